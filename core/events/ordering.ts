@@ -18,6 +18,7 @@
 
 import { invariant } from '../kit/assert.ts';
 import { Fifo } from '../kit/fifo.ts';
+import { TransientMap } from '../kit/transient-map.ts';
 import type { DeadLetter, Delivery } from './contracts.ts';
 import { DueQueue } from './due-queue.ts';
 import { isExpired, type Moment, timesOf } from './event-times.ts';
@@ -26,7 +27,7 @@ import { type Attempt, KeyLine } from './key-line.ts';
 import { type ParkedKey, ParkedLines, type ParkedSelection } from './parked-lines.ts';
 
 export class KeyedOrder {
-  readonly #byKey = new Map<string, KeyLine>();
+  readonly #byKey = new TransientMap<string, KeyLine>();
   /** Lines that may start, first come, first served. */
   readonly #ready = new Fifo<KeyLine>();
   readonly #waiting = new DueQueue<KeyLine>();
@@ -115,7 +116,7 @@ export class KeyedOrder {
       if (line.isAlone && batch.length > 0) break;
       this.#ready.shift();
       const taken = this.#takeFrom(line, room - batch.length, now);
-      batch.push(...taken);
+      for (const attempt of taken) batch.push(attempt);
       if (taken[0]?.alone === true) break;
     }
     this.#rateWakeMs = this.#ready.size === 0 ? null : this.#limiter.nextMs(now.elapsedMs);
@@ -253,7 +254,7 @@ export class KeyedOrder {
     const known = this.#byKey.get(key);
     if (known !== undefined) return known;
     const fresh = new KeyLine(key, partition);
-    this.#byKey.set(key, fresh);
+    this.#byKey.add(key, fresh);
     return fresh;
   }
 

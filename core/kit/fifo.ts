@@ -18,8 +18,9 @@ export class Fifo<Item> {
     this.#items.push(item);
   }
 
-  peek(): Item | undefined {
-    return this.#items[this.#head];
+  /** The oldest item, or the one so many places after it. */
+  peek(place = 0): Item | undefined {
+    return this.#items[this.#head + place];
   }
 
   shift(): Item | undefined {

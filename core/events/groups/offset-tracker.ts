@@ -30,7 +30,7 @@ const NONE: ReadonlySet<number> = new Set();
 
 export class OffsetTracker {
   readonly #out = new Fifo<Out>();
-  readonly #byOffset = new Map<number, Out>();
+  #unsettledCount = 0;
   /** Ranges settled before a restart, and not passed yet. */
   #ahead: readonly OffsetRange[];
   #position: number;
@@ -58,10 +58,9 @@ export class OffsetTracker {
     });
     const isSettled = this.#ahead.length > 0 && this.#wasSettled(offset, next);
     this.#position = next;
-    const out = { offset, next, isSettled };
-    this.#out.push(out);
+    this.#out.push({ offset, next, isSettled });
     if (isSettled) this.#passSettled();
-    else this.#byOffset.set(offset, out);
+    else this.#unsettledCount += 1;
     return !isSettled;
   }
 
@@ -72,14 +71,15 @@ export class OffsetTracker {
   }
 
   isOut(offset: number): boolean {
-    return this.#byOffset.has(offset);
+    return this.#find(offset)?.isSettled === false;
   }
 
   /** What could be committed if these offsets were settled too. Changes nothing. */
   placeWith(offsets: ReadonlySet<number> = NONE): OffsetPlace {
     let first: number | null = null;
     const ahead: [number, number][] = [];
-    for (const out of this.#out.items()) {
+    for (let place = 0; place < this.#out.size; place++) {
+      const out = this.#out.peek(place) as Out;
       const isSettled = out.isSettled || offsets.has(out.offset);
       if (!isSettled) first ??= out.offset;
       else if (first !== null) join(ahead, out.offset, out.next);
@@ -92,18 +92,31 @@ export class OffsetTracker {
   lagTo(end: number, start: number): number {
     const from = Math.max(this.#position, start);
     const done = this.#ahead.reduce((sum, [first, next]) => sum + Math.max(0, next - Math.max(first, from)), 0);
-    return this.#byOffset.size + Math.max(0, end - from - done);
+    return this.#unsettledCount + Math.max(0, end - from - done);
   }
 
   /** Ignores offsets that are not in progress: they were settled before, or belong to another member now. */
   settle(offsets: Iterable<number>): void {
     for (const offset of offsets) {
-      const out = this.#byOffset.get(offset);
-      if (out === undefined) continue;
+      const out = this.#find(offset);
+      if (out === undefined || out.isSettled) continue;
       out.isSettled = true;
-      this.#byOffset.delete(offset);
+      this.#unsettledCount -= 1;
     }
     this.#passSettled();
+  }
+
+  /** A binary search that looks first where the delivery is if the offsets have no gaps. */
+  #find(offset: number): Out | undefined {
+    let low = 0;
+    let high = Math.min(this.#out.size - 1, offset - (this.#out.peek()?.offset ?? 0));
+    for (let place = high; low <= high; place = (low + high) >>> 1) {
+      const out = this.#out.peek(place) as Out;
+      if (out.offset === offset) return out;
+      if (out.offset < offset) low = place + 1;
+      else high = place - 1;
+    }
+    return undefined;
   }
 
   /** Whether it was settled before a restart. Forgets ranges that end at `next` or before. */

@@ -81,6 +81,13 @@ export class WriteQueue<Item extends QueueItem> {
     return this.#sent.length === 0;
   }
 
+  /** Whether what waits gains nothing by waiting for more. */
+  get isWorthSending(): boolean {
+    const { bytes, count, hasStamped } = this.#waiting;
+    // Nothing can join a batch in front of an item that goes alone.
+    return hasStamped || bytes >= this.#limits.worthBytes || count >= this.#limits.worthItems;
+  }
+
   add(item: Item): void {
     this.#waiting.push(item);
   }
@@ -162,13 +169,9 @@ export class WriteQueue<Item extends QueueItem> {
   }
 
   #maySend({ stamp }: Item): boolean {
-    const { sentMax, worthBytes, worthItems } = this.#limits;
-    if (this.#sent.length >= sentMax) return false;
+    if (this.#sent.length >= this.#limits.sentMax) return false;
     if (stamp !== null) return true;
-    if (this.#isBroken) return false;
-    const { bytes, count, hasStamped } = this.#waiting;
-    // Nothing can join a batch in front of an item that goes alone.
-    return this.#sent.length === 0 || hasStamped || bytes >= worthBytes || count >= worthItems;
+    return !this.#isBroken && (this.#sent.length === 0 || this.isWorthSending);
   }
 
   #takeItems(first: Item): readonly Item[] {

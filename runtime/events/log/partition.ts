@@ -160,7 +160,7 @@ export class Partition {
   enqueue(item: ProduceItem): void {
     if (this.#closedFor !== null) return item.reject(this.#closedFor);
     this.#queue.add(item);
-    this.#pump();
+    this.#pumpSoon();
   }
 
   /** Takes over the znode's present content. */
@@ -338,13 +338,19 @@ export class Partition {
     this.#changed();
   }
 
-  #pump(): void {
+  /** A small batch waits for the end of the turn: other publishes may join it, and each batch costs a write and a sync. */
+  #pumpSoon(): void {
+    if (this.#queue.isWorthSending) this.#pump();
+    else this.#opening?.link.atTurnEnd(this.#pump);
+  }
+
+  readonly #pump = (): void => {
     const opening = this.#opening;
     if (opening === null) return;
     for (let batch = this.#queue.take(); batch !== null; batch = this.#queue.take()) {
       opening.answered = this.#write(opening, batch, opening.answered);
     }
-  }
+  };
 
   /** Never rejects. */
   async #write(opening: Opening, batch: WriteBatch<ProduceItem>, before: Promise<void>): Promise<void> {
@@ -360,7 +366,7 @@ export class Partition {
       // Without an owner it waits for the next one.
       if (!(error instanceof OwnerGoneError)) this.#tellRefused(batch, error);
     }
-    this.#pump();
+    this.#pumpSoon();
   }
 
   #encode({ items, stamp }: WriteBatch<ProduceItem>, events: readonly CloudEvent[]): Buffer {

@@ -19,7 +19,7 @@ import type { EventLogReport } from '../../ensemble/admin/metrics/runtime-report
 import { eventBytes, eventFault } from './batches.ts';
 import type { ByteBudget } from './byte-budget.ts';
 import { OwnerError } from './owner/owner-errors.ts';
-import type { LogPlace, Partition } from './partition.ts';
+import type { Partition } from './partition.ts';
 import { PublishRefusedError } from './publish-refused-error.ts';
 import { type Admission, Repetitions } from './repetitions.ts';
 import type { PreparedPart } from './transactions/prepared-part.ts';
@@ -121,15 +121,18 @@ export class TopicLog implements Propagator {
    * too large. PublishRefusedError: it refused them for the moment, for example because the disk is full
    */
   async publish(events: readonly CloudEvent[], signal: AbortSignal): Promise<void> {
-    const routed = this.#route(events).flatMap(inBatches);
+    const routed = this.#route(events);
     const bytes = totalBytes(routed);
     await this.#options.budget.take(bytes, signal);
     try {
       if (this.#looksForRepetitions) await this.#windowsReady(routed);
       const { shares, pending } = this.#admit(routed);
-      const outcomes = await Promise.allSettled([...shares.map((share) => this.#publishShare(share)), ...pending]);
-      const failed = outcomes.flatMap((outcome) => (outcome.status === 'rejected' ? [outcome.reason] : []));
-      if (failed.length > 0) throw this.#failureOf(failed, { outcomes, shares, events });
+      const [refused, awaited] = await Promise.all([this.#publishShares(shares), Promise.allSettled(pending)]);
+      const others = awaited.flatMap((outcome) => (outcome.status === 'rejected' ? [outcome.reason] : []));
+      if (refused.size > 0 || others.length > 0) {
+        const missing = shares.filter((share) => refused.has(share));
+        throw this.#failureOf([...missing.map((share) => refused.get(share)), ...others], missing, events);
+      }
     } finally {
       this.#options.budget.release(bytes);
     }
@@ -142,7 +145,7 @@ export class TopicLog implements Propagator {
    */
   async prepare(events: readonly CloudEvent[], signal: AbortSignal): Promise<TransactionPart> {
     signal.throwIfAborted();
-    const routed = this.#route(events).flatMap(inBatches);
+    const routed = this.#route(events);
     const bytes = totalBytes(routed);
     this.#options.budget.claim(bytes);
     const shares = await this.#admitDecided(routed).catch((error: unknown) => {
@@ -192,36 +195,27 @@ export class TopicLog implements Propagator {
     });
   }
 
-  #publishShare(share: Share): Promise<LogPlace> {
-    const { partition, events, bytes } = share;
-    return new Promise((resolve, reject) => {
-      partition.enqueue({
-        events,
-        bytes,
-        count: events.length,
-        stamp: null,
-        resolve: (place) => {
-          this.#conclude(share, null);
-          resolve(place);
-        },
-        reject: (error) => {
-          this.#conclude(share, error);
-          reject(error);
-        },
-      });
+  /** One promise for all: with many partitions, a share has only an event or two. @returns those that were refused, once all are answered */
+  #publishShares(shares: readonly Share[]): Promise<ReadonlyMap<Share, Error>> {
+    return new Promise((done) => {
+      const refused = new Map<Share, Error>();
+      let left = shares.length;
+      if (left === 0) done(refused);
+      for (const share of shares) {
+        const end = (failure: Error | null): void => {
+          this.#conclude(share, failure);
+          if (failure !== null) refused.set(share, failure);
+          left -= 1;
+          if (left === 0) done(refused);
+        };
+        const { partition, events, bytes } = share;
+        partition.enqueue({ events, bytes, count: events.length, stamp: null, resolve: () => end(null), reject: end });
+      }
     });
   }
 
   /** A temporary failure names the events to send again; a permanent one of any share is thrown as it is. */
-  #failureOf(
-    failed: readonly unknown[],
-    tried: {
-      readonly outcomes: readonly PromiseSettledResult<unknown>[];
-      readonly shares: readonly Share[];
-      readonly events: readonly CloudEvent[];
-    },
-  ): unknown {
-    const { outcomes, shares, events } = tried;
+  #failureOf(failed: readonly unknown[], refused: readonly Share[], events: readonly CloudEvent[]): unknown {
     const lasting = failed.find((reason) => !(reason instanceof OwnerError && reason.retryable));
     const [first] = failed;
     if (lasting !== undefined || !(first instanceof OwnerError)) return lasting ?? first;
@@ -229,7 +223,7 @@ export class TopicLog implements Propagator {
     if (this.#looksForRepetitions) return new PublishRefusedError(first, events);
     return new PublishRefusedError(
       first,
-      shares.flatMap((share, index) => (outcomes[index]?.status === 'rejected' ? share.events : [])),
+      refused.flatMap((share) => share.events),
     );
   }
 
@@ -289,7 +283,8 @@ export class TopicLog implements Propagator {
       share.events.push(event);
       share.bytes += eventBytes(event);
     }
-    return [...shares.values()];
+    const all = [...shares.values()];
+    return all.some(({ bytes }) => bytes > SHARE_BYTES) ? all.flatMap(inBatches) : all;
   }
 
   /** With deduplication, an event without a key goes by its id, so that a repetition meets the first one. */

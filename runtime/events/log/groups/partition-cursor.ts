@@ -212,8 +212,22 @@ export class PartitionCursor {
   }
 }
 
-function* inOrder(events: readonly CloudEvent[], first: number): Iterator<NextEvent> {
-  for (const [index, event] of events.entries()) yield { offset: first + index, event: () => event };
+function inOrder(events: readonly CloudEvent[], first: number): Iterator<NextEvent> {
+  return events.map((event, index) => new CopiedEvent(first + index, event)).values();
+}
+
+class CopiedEvent implements NextEvent {
+  readonly offset: number;
+  readonly #event: CloudEvent;
+
+  constructor(offset: number, event: CloudEvent) {
+    this.offset = offset;
+    this.#event = event;
+  }
+
+  event(): CloudEvent {
+    return this.#event;
+  }
 }
 
 function headOf(events: Iterator<NextEvent>): NextEvent | null {

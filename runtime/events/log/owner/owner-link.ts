@@ -6,12 +6,14 @@
  * Bound: the callers limit what they have in flight (write queues, prefetch).
  */
 
+import { setImmediate } from 'node:timers';
 import type { Api } from '../../../../core/events/kafka/api.ts';
 import { apis } from '../../../../core/events/kafka/apis.ts';
 import type { Fields, ReadOf, WrittenOf } from '../../../../core/events/kafka/field.ts';
 import { decodeResponse, encodeRequest } from '../../../../core/events/kafka/frames.ts';
 import { JuteReader } from '../../../../core/kit/jute-reader.ts';
 import type { JuteWriter } from '../../../../core/kit/jute-writer.ts';
+import { TransientMap } from '../../../../core/kit/transient-map.ts';
 import type { Link } from '../../../kit/bus/message-bus.ts';
 import type { OpenRequest } from './broker.ts';
 import { LinkFrame, type OpenedPartition, readOpened, writeOpenRequest } from './link-frames.ts';
@@ -41,13 +43,14 @@ interface Pending {
 export class OwnerLink {
   readonly replica: number;
   readonly #link: Link;
-  readonly #pending = new Map<number, Pending>();
+  readonly #pending = new TransientMap<number, Pending>();
   readonly #onMoved = new Map<number, (extent: VisibleExtent) => void>();
   readonly #reader = new JuteReader();
   readonly #batches = new ProduceRequests(async (topic) => {
     const { responses } = await this.request(apis.produce, { acks: -1, timeoutMs: 0, topicData: [topic] });
     return responses[0]?.partitionResponses ?? [];
   });
+  #atTurnEnd = new Set<() => void>();
   #ids = 0;
   #handles = 0;
   #onGone: (() => void) | null = null;
@@ -122,6 +125,18 @@ export class OwnerLink {
     return this.#batches.append(topic, partition, records);
   }
 
+  /** Calls it once, after this turn of the event loop. The batches that all such calls append share a request. */
+  atTurnEnd(write: () => void): void {
+    const writes = this.#atTurnEnd;
+    if (writes.size === 0) {
+      setImmediate(() => {
+        this.#atTurnEnd = new Set();
+        for (const each of writes) each();
+      });
+    }
+    writes.add(write);
+  }
+
   /** A request of Kafka's protocol. @throws OwnerGoneError */
   request<Request extends Fields, Response extends Fields>(
     api: Api<Request, Response>,
@@ -167,7 +182,7 @@ export class OwnerLink {
     this.#ids = (this.#ids + 1) & 0x7fffffff;
     const id = this.#ids;
     return new Promise((resolve, reject) => {
-      this.#pending.set(id, { resolve: (bytes, at, end) => resolve(read(bytes, at, end)), reject });
+      this.#pending.add(id, { resolve: (bytes, at, end) => resolve(read(bytes, at, end)), reject });
       send(id);
     });
   }
@@ -192,7 +207,7 @@ export class OwnerLink {
   }
 
   #onDown(): void {
-    const pending = [...this.#pending.values()];
+    const pending = this.#pending.values();
     this.#pending.clear();
     for (const { reject } of pending) reject(new OwnerGoneError(this.replica));
     this.#onGone?.();

@@ -3,6 +3,7 @@
  *
  * Batches are copied one after the other into a block, so that a read is one view of it. After a full block comes a larger one, up to a
  * limit, and only the one before it is kept. So the memory of a partition grows with its traffic. Written bytes never change.
+ * Nothing is kept while nobody reads: pipelines of this process get their batches from the writer.
  */
 
 interface Block {
@@ -16,13 +17,18 @@ interface Block {
 
 const BLOCK_BYTES_MIN = 4 << 10;
 const BLOCK_BYTES_MAX = 256 << 10;
+/** After so many bytes without a read, no reader is near the end. */
+const UNREAD_BYTES_MAX = 2 * BLOCK_BYTES_MAX;
 
 export class TailCache {
   /** At most two, ascending, without a gap. */
   #blocks: Block[] = [];
+  #unreadBytes = 0;
 
   /** Adds a batch that was appended, with its offsets. */
   add(batch: Buffer, { first, next }: { readonly first: number; readonly next: number }): void {
+    if (this.#unreadBytes > UNREAD_BYTES_MAX) return this.clear();
+    this.#unreadBytes += batch.length;
     let block = this.#blocks.at(-1);
     if (block === undefined || block.used + batch.length > block.bytes.length) {
       const size = Math.min(Math.max(BLOCK_BYTES_MIN, (block?.bytes.length ?? 0) * 2), BLOCK_BYTES_MAX);
@@ -46,6 +52,7 @@ export class TailCache {
     from: number,
     { to, bytesMax }: { readonly to: number; readonly bytesMax: number },
   ): { readonly batches: Buffer; readonly first: number; readonly next: number } | null {
+    this.#unreadBytes = 0;
     const block = this.#blocks.find(({ offsets, endOffset }) => (offsets[0] ?? endOffset) <= from && from < endOffset);
     if (block === undefined) return null;
     const { offsets, places, bytes, used, endOffset } = block;

@@ -1,8 +1,9 @@
 /**
  * Runs one batch through one handler, on whichever thread: events in, outcomes out, never a throw.
  *
- * An outcome covers events that succeed or fail together: with `handle`, the successful events of one key, and each failed
- * event by itself; with `handleBatch`, the whole batch. When an event fails, later events of its key are skipped, so that
+ * An outcome covers events that succeed or fail together: with `handle`, the successful events of one key (of all keys that
+ * have no effects), and each failed event by itself;
+ * with `handleBatch`, the whole batch. When an event fails, later events of its key are skipped, so that
  * none overtakes it. Failures travel as data, because an error loses its class and fields between threads.
  */
 
@@ -97,7 +98,22 @@ async function handleByKey(
     for (const run of runs) outcomes.push(...(await handleRun(handler, run, started)));
   };
   await Promise.all(Array.from({ length: Math.min(concurrency, deliveries.length) }, lane));
-  return outcomes;
+  return joinEffectless(outcomes);
+}
+
+/** Settling an outcome costs more than most handlers do. Those without effects cannot be refused, so they are settled as one. */
+function joinEffectless(outcomes: readonly Outcome[]): readonly Outcome[] {
+  const indexes: number[] = [];
+  const others: Outcome[] = [];
+  for (const outcome of outcomes) {
+    if (outcome.status !== 'done' || hasEffects(outcome.result)) others.push(outcome);
+    else for (const index of outcome.indexes) indexes.push(index);
+  }
+  return indexes.length === 0 ? others : [{ status: 'done', indexes, result: {} }, ...others];
+}
+
+function hasEffects({ znodes = [], events = [] }: HandlerResult): boolean {
+  return znodes.length > 0 || events.length > 0;
 }
 
 interface Run {

@@ -1,0 +1,36 @@
+/**
+ * A map for entries that come and go quickly.
+ *
+ * V8 links each table that a Map has outgrown to the next one. Once one of them is in the old generation, all later tables survive until
+ * a full collection, and so does everything that they held. So new entries go to a new Map whenever the one before the last is empty.
+ */
+export class TransientMap<Key, Value extends object> {
+  #older = new Map<Key, Value>();
+  #newer = new Map<Key, Value>();
+
+  get(key: Key): Value | undefined {
+    return this.#newer.get(key) ?? this.#older.get(key);
+  }
+
+  /** The key must not be in the map. */
+  add(key: Key, value: Value): void {
+    this.#newer.set(key, value);
+  }
+
+  delete(key: Key): void {
+    if (!this.#older.delete(key)) this.#newer.delete(key);
+    if (this.#older.size > 0) return;
+    this.#older = this.#newer;
+    this.#newer = new Map();
+  }
+
+  /** A copy, oldest first. */
+  values(): Value[] {
+    return [...this.#older.values(), ...this.#newer.values()];
+  }
+
+  clear(): void {
+    this.#older.clear();
+    this.#newer.clear();
+  }
+}
