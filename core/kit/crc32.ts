@@ -7,7 +7,20 @@ const POLYNOMIAL = 0xedb88320;
 // TABLES[256 * k + b]: what byte b does to the sum once k more bytes have followed it.
 const TABLES = makeTables();
 
+/** Below this, the call of a native function costs more than it saves. */
+const NATIVE_FROM_BYTES = 256;
+
+type NativeCrc32 = (bytes: Uint8Array, previous: number) => number;
+let native: NativeCrc32 | undefined;
+
+/** Hands in a faster function with the same results, unsigned: `zlib.crc32`. */
+export function useNativeCrc32(sum: NativeCrc32 | undefined): void {
+  native = sum;
+}
+
 export function crc32(bytes: Uint8Array, start: number, end: number, previous: number): number {
+  if (end - start >= NATIVE_FROM_BYTES && native !== undefined)
+    return native(bytes.subarray(start, end), previous >>> 0) | 0;
   const t = TABLES;
   let crc = ~previous;
   let at = start;

@@ -50,7 +50,7 @@ export class JuteReader {
   }
 
   readInt(): number {
-    return this.#bytes.readInt32BE(this.#take(4));
+    return intAt(this.#bytes, this.#take(4));
   }
 
   /** The next int, which stays to be read. */
@@ -63,7 +63,7 @@ export class JuteReader {
   /** A long as a Number. @throws JuteError outside ±2^53: such a value is no zxid, time or count that we could hold */
   readLong(): number {
     const at = this.#take(8);
-    const value = this.#bytes.readInt32BE(at) * 0x100000000 + this.#bytes.readUInt32BE(at + 4);
+    const value = intAt(this.#bytes, at) * 0x100000000 + (intAt(this.#bytes, at + 4) >>> 0);
     if (!Number.isSafeInteger(value)) throw longTooLarge(at);
     return value;
   }
@@ -71,7 +71,7 @@ export class JuteReader {
   /** A long that uses all its 64 bits: a session id or an ephemeral owner. */
   readSessionId(): SessionId {
     const at = this.#take(8);
-    return makeSessionId(this.#bytes.readInt32BE(at), this.#bytes.readInt32BE(at + 4));
+    return makeSessionId(intAt(this.#bytes, at), intAt(this.#bytes, at + 4));
   }
 
   readString(): string | null {
@@ -84,7 +84,11 @@ export class JuteReader {
   /** A view of the frame's own bytes, or null. Null and empty differ, and both survive. */
   readBuffer(): Uint8Array | null {
     const length = this.#length('buffer');
-    if (length < 0) return null;
+    return length < 0 ? null : this.readBytes(length);
+  }
+
+  /** A view of the next bytes, which have no length before them. */
+  readBytes(length: number): Uint8Array {
     const at = this.#take(length);
     return this.#bytes.subarray(at, at + length);
   }
@@ -108,13 +112,23 @@ export class JuteReader {
 
   #take(length: number): number {
     const at = this.position;
-    if (length > this.end - at) throw new JuteError(`${length} bytes wanted at offset ${at}, ${this.end - at} left`);
+    if (length > this.end - at) throw tooShort(this, length);
     this.position = at + length;
     return at;
   }
 }
 
-/** Not inline, because there the message was built for every long. */
+/** Without the checks of Buffer's own reader: the range is checked already. */
+function intAt(bytes: Buffer, at: number): number {
+  const high = ((bytes[at] as number) << 24) | ((bytes[at + 1] as number) << 16);
+  return high | ((bytes[at + 2] as number) << 8) | (bytes[at + 3] as number);
+}
+
+// Messages are built here, which keeps the readers small enough for V8 to inline them.
+function tooShort({ position, remaining }: JuteReader, length: number): JuteError {
+  return new JuteError(`${length} bytes wanted at offset ${position}, ${remaining} left`);
+}
+
 function longTooLarge(at: number): JuteError {
   return new JuteError(`a long at offset ${at} exceeds 2^53`);
 }

@@ -1,8 +1,8 @@
 /**
  * Writes jute's binary archive into one growing buffer (org.apache.jute.BinaryOutputArchive).
  *
- * A writer is reused: `reset` forgets what was written and keeps the memory. `view` lends the bytes until the next
- * write, `copy` gives them away.
+ * A writer is reused: `reset` forgets what was written and keeps the memory. `view` lends the bytes until
+ * then, `copy` gives them away.
  */
 
 import type { SessionId } from './ids.ts';
@@ -10,6 +10,8 @@ import type { SessionId } from './ids.ts';
 const SHORT_STRING = 64;
 // Up to here a loop beats making a view of the source and copying that.
 const SHORT_SLICE = 64;
+// Separate memory for a small reply costs more than the reply. Larger buffers may be handed to another thread.
+const POOLED_BYTES_MAX = 2048;
 
 const NO_BYTES = Buffer.alloc(0);
 
@@ -28,9 +30,9 @@ export class JuteWriter {
     return this;
   }
 
-  /** The bytes written so far; valid until the next write. */
-  view(): Buffer {
-    return this.#bytes.subarray(0, this.length);
+  /** The bytes written so far, from `start` on; valid until they are overwritten after a `reset`. */
+  view(start = 0): Buffer {
+    return this.#bytes.subarray(start, this.length);
   }
 
   /** A copy to keep. Small ones share pooled memory: thousands of buffers of their own would burden the collector. */
@@ -64,7 +66,7 @@ export class JuteWriter {
 
   /** Overwrites an int written earlier: for lengths and counts known only afterwards. */
   patchInt(position: number, value: number): void {
-    this.#bytes.writeInt32BE(value, position);
+    putInt(this.#bytes, position, value);
   }
 
   /** A Number as a long; exact within ±2^53. */
@@ -92,7 +94,7 @@ export class JuteWriter {
     const at = this.#grow(4 + value.length * 3);
     const written = value.length <= SHORT_STRING ? this.#writeAscii(value, at + 4) : -1;
     const size = written >= 0 ? written : this.#bytes.write(value, at + 4, 'utf8');
-    this.#bytes.writeInt32BE(size, at);
+    putInt(this.#bytes, at, size);
     this.length = at + 4 + size;
   }
 
@@ -127,10 +129,11 @@ export class JuteWriter {
 
   // A loop beats the runtime's encoder by three for the short ASCII paths that nearly every frame carries.
   #writeAscii(value: string, at: number): number {
+    const bytes = this.#bytes;
     for (let index = 0; index < value.length; index++) {
       const unit = value.charCodeAt(index);
       if (unit > 0x7f) return -1;
-      this.#bytes[at + index] = unit;
+      bytes[at + index] = unit;
     }
     return value.length;
   }
@@ -138,13 +141,16 @@ export class JuteWriter {
   #grow(size: number): number {
     const at = this.length;
     const needed = at + size;
-    if (needed > this.#bytes.length) {
-      const larger = Buffer.allocUnsafeSlow(Math.max(needed, this.#bytes.length * 2, this.#capacity));
-      larger.set(this.#bytes.subarray(0, at));
-      this.#bytes = larger;
-    }
+    if (needed > this.#bytes.length) this.#enlarge(needed);
     this.length = needed;
     return at;
+  }
+
+  #enlarge(needed: number): void {
+    const size = Math.max(needed, this.#bytes.length * 2, this.#capacity);
+    const larger = size <= POOLED_BYTES_MAX ? Buffer.allocUnsafe(size) : Buffer.allocUnsafeSlow(size);
+    if (this.length > 0) larger.set(this.view());
+    this.#bytes = larger;
   }
 }
 

@@ -52,7 +52,7 @@ export function epochOf(zxid: Zxid): Epoch {
 }
 
 export function counterOf(zxid: Zxid): number {
-  return zxid % COUNTER_RANGE;
+  return zxid >>> 0;
 }
 
 /** The zxid that opens an epoch; it never carries a txn. */

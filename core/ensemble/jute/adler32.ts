@@ -1,35 +1,55 @@
 /** Adler-32 (RFC 1950), the checksum of ZooKeeper's logs and snapshots. To continue a sum, pass the previous one. */
 const MODULUS = 65521;
-// The longest run for which the second sum still fits in 32 bits (zlib's NMAX).
-const RUN = 5552;
+/** Up to 5552 bytes the second sum fits in 32 bits (zlib's NMAX). */
+const RUN = 4096;
+const ROUND = 16;
+
+/** A copy of one run, to read it four bytes at a time. */
+const RUN_BYTES = new Uint8Array(RUN);
+const RUN_WORDS = new DataView(RUN_BYTES.buffer);
 
 export const ADLER32_START = 1;
 
 export function adler32(bytes: Uint8Array, start = 0, end = bytes.length, previous = ADLER32_START): number {
+  let sum = previous;
+  for (let at = start; at < end; at += RUN) {
+    const size = Math.min(RUN, end - at);
+    if (size === 1) RUN_BYTES[0] = bytes[at] as number;
+    else RUN_BYTES.set(size === bytes.length ? bytes : bytes.subarray(at, at + size));
+    sum = sumRun(size, sum);
+  }
+  return sum >>> 0;
+}
+
+/**
+ * In a round of 16 bytes, `a` grows by their sum, and `b` by 16 times the first, 15 times the second, and so on. Each int holds two sums
+ * of 16 bits, of the even or the odd bytes of the words. A multiplication weighs both, and adds them up in its upper half.
+ */
+function sumRun(size: number, previous: number): number {
+  const words = RUN_WORDS;
   let a = previous & 0xffff;
   let b = previous >>> 16;
-  let at = start;
-  while (at < end) {
-    const stop = Math.min(at + RUN, end);
-    // Eight bytes a round: their own sums need not wait for those before, which is nearly twice as fast.
-    for (; at + 8 <= stop; at += 8) {
-      const s1 = bytes[at] as number;
-      const s2 = s1 + (bytes[at + 1] as number);
-      const s3 = s2 + (bytes[at + 2] as number);
-      const s4 = s3 + (bytes[at + 3] as number);
-      const s5 = s4 + (bytes[at + 4] as number);
-      const s6 = s5 + (bytes[at + 5] as number);
-      const s7 = s6 + (bytes[at + 6] as number);
-      const s8 = s7 + (bytes[at + 7] as number);
-      b = (b + (a << 3) + (s1 + s2 + s3 + s4) + (s5 + s6 + s7 + s8)) | 0;
-      a = (a + s8) | 0;
-    }
-    for (; at < stop; at++) {
-      a = (a + (bytes[at] as number)) | 0;
-      b = (b + a) | 0;
-    }
-    a = (a >>> 0) % MODULUS;
-    b = (b >>> 0) % MODULUS;
+  let at = 0;
+  for (; at + ROUND <= size; at += ROUND) {
+    const word1 = words.getInt32(at, true);
+    const word2 = words.getInt32(at + 4, true);
+    const word3 = words.getInt32(at + 8, true);
+    const word4 = words.getInt32(at + 12, true);
+    const even1 = word1 & 0xff00ff;
+    const even2 = even1 + (word2 & 0xff00ff);
+    const even3 = even2 + (word3 & 0xff00ff);
+    const even4 = even3 + (word4 & 0xff00ff);
+    const odd1 = (word1 >>> 8) & 0xff00ff;
+    const odd2 = odd1 + ((word2 >>> 8) & 0xff00ff);
+    const odd3 = odd2 + ((word3 >>> 8) & 0xff00ff);
+    const odd4 = odd3 + ((word4 >>> 8) & 0xff00ff);
+    const earlier = Math.imul(even1 + even2 + even3 + odd1 + odd2 + odd3, 0x40004);
+    b = (b + (a << 4) + ((earlier + Math.imul(even4, 0x40002) + Math.imul(odd4, 0x30001)) >>> 16)) | 0;
+    a = (a + (Math.imul(even4 + odd4, 0x10001) >>> 16)) | 0;
   }
-  return ((b << 16) | a) >>> 0;
+  for (; at < size; at++) {
+    a = (a + words.getUint8(at)) | 0;
+    b = (b + a) | 0;
+  }
+  return (((b >>> 0) % MODULUS) << 16) | (a % MODULUS);
 }

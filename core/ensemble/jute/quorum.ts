@@ -140,6 +140,8 @@ const PROTOCOL_VERSION = 0x10000;
 const NO_ZXID = -1;
 const NO_IDENTITIES: readonly Identity[] = Object.freeze([]);
 const SESSION_AND_INT_SIZE = 12;
+/** Session, cxid and op code. */
+const REQUEST_HEAD_SIZE = 16;
 
 export function writePeerMessage(writer: JuteWriter, message: PeerMessage): void {
   if (message.type === 'notification') {
@@ -257,7 +259,7 @@ function writeQuorumPacket(writer: JuteWriter, packet: QuorumPacket): void {
       break;
     case 'request':
       writeHeader(writer, PacketType.request, NO_ZXID);
-      writer.writeInt(16 + packet.body.length);
+      writer.writeInt(REQUEST_HEAD_SIZE + packet.body.length);
       writer.writeSessionId(packet.session);
       writer.writeInt(packet.cxid);
       writer.writeInt(packet.opCode);
@@ -302,8 +304,9 @@ function writeHandshake(writer: JuteWriter, packet: Handshake): void {
 function readQuorumPacket(reader: JuteReader): QuorumPacket {
   const number = reader.readInt();
   const zxid = reader.readLong();
+  if (number === PacketType.request) return readRequest(reader);
   const data = reader.readBuffer();
-  const identities = readIdentities(reader);
+  readIdentities(reader);
   switch (number) {
     case PacketType.proposal:
     case PacketType.inform: {
@@ -350,17 +353,19 @@ function readQuorumPacket(reader: JuteReader): QuorumPacket {
       return { type: 'ping', zxid: checkZxid(zxid), sessions: readTouchedSessions(data) };
     case PacketType.revalidate:
       return readRevalidation(required(data, 'revalidate'));
-    case PacketType.request: {
-      const bytes = required(data, 'request');
-      const body = new JuteReader(bytes);
-      const session = body.readSessionId();
-      const cxid = body.readInt();
-      const opCode = body.readInt();
-      return { type: 'request', session, cxid, opCode, body: bytes.subarray(body.position), identities };
-    }
     default:
       throw new JuteError(`a quorum packet has the unknown type ${number}`);
   }
+}
+
+function readRequest(reader: JuteReader): QuorumPacket {
+  const bodySize = reader.readInt() - REQUEST_HEAD_SIZE;
+  if (bodySize < 0) throw new JuteError('a request packet has no data');
+  const session = reader.readSessionId();
+  const cxid = reader.readInt();
+  const opCode = reader.readInt();
+  const body = reader.readBytes(bodySize);
+  return { type: 'request', session, cxid, opCode, body, identities: readIdentities(reader) };
 }
 
 function writeHeader(writer: JuteWriter, number: number, zxid: number): void {

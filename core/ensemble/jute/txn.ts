@@ -245,9 +245,9 @@ function readSingleTxn(reader: JuteReader, type: number): SingleTxn {
   switch (type) {
     case OpCode.create:
     case OpCode.create2: {
-      const creation = readCreation(reader);
+      const { path, data, acl } = readCreation(reader);
       const ephemeral = reader.readBoolean();
-      return { type, ...creation, ephemeral, parentCVersion: reader.remaining === 0 ? -1 : reader.readInt() };
+      return { type, path, data, acl, ephemeral, parentCVersion: reader.remaining === 0 ? -1 : reader.readInt() };
     }
     case OpCode.createContainer:
       return { type, ...readCreation(reader), parentCVersion: reader.readInt() };

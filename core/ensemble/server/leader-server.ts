@@ -63,6 +63,9 @@ export type LeaderReport = Pick<LeaderServer, 'waitingCount' | 'expiries' | 'onA
 /** Ops of a multi that are prepared in one turn, which takes a few milliseconds. */
 const OPS_AT_ONCE = 1000;
 
+/** Entries are encoded one after another into memory of this size, and stay there. */
+const ENTRIES_BYTES = 64 << 10;
+
 /** A multi that takes several turns to prepare. */
 interface LongMulti {
   readonly request: UpstreamRequest;
@@ -91,7 +94,7 @@ export class LeaderServer implements Upstream {
   readonly #rules: WriteRules;
   readonly #reaper: Reaper;
   readonly #reader = new JuteReader();
-  readonly #writer = new JuteWriter(4096);
+  readonly #writer = new JuteWriter(ENTRIES_BYTES);
   readonly #callbacks = new Fifo<CommitCallback>();
   #longMulti: LongMulti | null = null;
   /** Work that waits for the long multi. */
@@ -300,7 +303,7 @@ export class LeaderServer implements Upstream {
   }
 
   #propose(header: TxnHeader, txn: Txn): void {
-    this.#writer.reset();
+    const start = this.#writer.length;
     writeTxnHeader(this.#writer, header);
     writeTxnBody(this.#writer, txn);
     const isDigestDue = this.#nowMs >= this.#digestDueMs && txn.type !== OpCode.error;
@@ -308,7 +311,9 @@ export class LeaderServer implements Upstream {
     if (digest !== null) writeTxnDigest(this.#writer, digest);
     this.#proposed.push({ header, txn, digest });
     this.#lastProposed = header.zxid;
-    this.#peer.step({ type: 'propose', zxid: header.zxid, entry: this.#writer.copy() });
+    const entry = this.#writer.view(start);
+    if (this.#writer.length + 2 * entry.length > ENTRIES_BYTES) this.#writer.detach(ENTRIES_BYTES);
+    this.#peer.step({ type: 'propose', zxid: header.zxid, entry });
   }
 
   #digestAfter(last: Omit<LoggedTxn, 'digest'>): TxnDigest {

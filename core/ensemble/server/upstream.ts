@@ -45,8 +45,8 @@ export class RemoteLeader implements Upstream {
     this.#peer = peer;
   }
 
-  submit(request: UpstreamRequest): void {
-    this.#send({ type: 'request', ...request });
+  submit({ session, cxid, opCode, body, identities }: UpstreamRequest): void {
+    this.#send({ type: 'request', session, cxid, opCode, body, identities });
   }
 
   sync(session: SessionId, cxid: number): void {

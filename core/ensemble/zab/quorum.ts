@@ -14,7 +14,13 @@ export function isQuorum(voters: readonly PeerId[], has: (voter: PeerId) => bool
 }
 
 /** The largest zxid that a quorum has reached. `zxids` has one entry per voter. */
-export function quorumZxid(zxids: Zxid[]): Zxid {
-  zxids.sort((a, b) => b - a);
-  return zxids[quorumSize(zxids.length) - 1] as Zxid;
+export function quorumZxid(zxids: readonly Zxid[]): Zxid {
+  // For a handful of voters, counting is faster than sorting.
+  let largest = 0 as Zxid;
+  for (const zxid of zxids) {
+    let count = 0;
+    for (const other of zxids) if (other >= zxid) count++;
+    if (zxid > largest && count >= quorumSize(zxids.length)) largest = zxid;
+  }
+  return largest;
 }

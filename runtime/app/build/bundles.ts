@@ -72,7 +72,6 @@ for (const bundle of BUNDLES) {
     platform: 'node',
     target: 'node20',
     packages: 'external',
-    keepNames: true,
     // Everything is loaded already.
     define: { 'process.features.require_module': 'false' },
     banner: {

@@ -40,6 +40,8 @@ interface PeerLink {
 export class PeerLinks {
   readonly #listener: PeerLinksListener;
   readonly #links = new Map<PeerId, PeerLink>();
+  /** The same links, the one that was heard last first. */
+  #byLastHeard: PeerLink[] = [];
   #turn = 0;
   #timer: NodeJS.Timeout | undefined;
   #impatientUntilMs = 0;
@@ -55,12 +57,13 @@ export class PeerLinks {
     this.#drop(peer, this.get(peer));
     const entry: PeerLink = { link, heardIn: 0, hasSent: false, isDue: false };
     this.#links.set(peer, entry);
+    this.#sortLinks();
     link.onDown((reason) => {
       this.#drop(peer, link);
       if (reason === 'slow') this.#listener.onSlow(peer);
     });
     link.onFrames((bytes, start, end) => {
-      entry.heardIn = this.#turn;
+      if (entry.heardIn !== this.#turn) this.#onHeard(entry);
       if (end > start) this.#listener.onMessage(peer, readPeerMessage(this.#reader.reset(bytes, start, end)));
       else this.#onHello(peer, link);
     });
@@ -92,9 +95,10 @@ export class PeerLinks {
    * disks leave the way to those that the client waits for.
    */
   flush(neededCount: number): void {
-    const latest = [...this.#links.values()].sort((a, b) => b.heardIn - a.heardIn);
     let holds = false;
-    for (const [place, entry] of latest.entries()) {
+    let place = -1;
+    for (const entry of this.#byLastHeard) {
+      place += 1;
       if (!entry.hasSent) continue;
       const isNeeded = entry.isDue || place < neededCount || entry.heardIn === this.#turn;
       if (isNeeded || preciseMs() < this.#impatientUntilMs) post(entry);
@@ -103,6 +107,15 @@ export class PeerLinks {
     this.#turn += 1;
     if (holds) this.#timer ??= setTimeout(() => this.#postHeld(), HELD_MS);
     else this.#stopTimer();
+  }
+
+  #onHeard(entry: PeerLink): void {
+    entry.heardIn = this.#turn;
+    if (entry !== this.#byLastHeard[0]) this.#sortLinks();
+  }
+
+  #sortLinks(): void {
+    this.#byLastHeard = [...this.#links.values()].sort((a, b) => b.heardIn - a.heardIn);
   }
 
   #stopTimer(): void {
@@ -139,6 +152,7 @@ export class PeerLinks {
   #drop(peer: PeerId, link: Link | undefined): void {
     if (link === undefined || this.get(peer) !== link) return;
     this.#links.delete(peer);
+    this.#sortLinks();
     link.close();
     if (this.#up.delete(link)) this.#listener.onDown(peer);
   }

@@ -6,7 +6,9 @@
 import { readlinkSync } from 'node:fs';
 import { basename } from 'node:path';
 import { parentPort } from 'node:worker_threads';
+import zlib from 'node:zlib';
 import { invariant } from '../../../core/kit/assert.ts';
+import { useNativeCrc32 } from '../../../core/kit/crc32.ts';
 import { toPlainError } from '../../kit/bus/plain-error.ts';
 import { openPortLink } from '../../kit/bus/port-link.ts';
 import { loadAtOnce } from '../../kit/load-at-once.ts';
@@ -49,6 +51,8 @@ const LOAD_CONTROL_WITHIN_MS = 1000;
 /** Call it once, in a worker thread. */
 export function awaitBegin(): void {
   invariant(parentPort !== null, 'a replica runs in a worker thread');
+  // Undefined before Node.js 20.15.
+  useNativeCrc32(zlib.crc32);
   awaitNextBegin(new ThreadInbox(parentPort));
 }
 
@@ -189,7 +193,9 @@ class ReplicaLife {
   }
 
   #beat(): void {
-    Atomics.add(this.#data.pulses, this.#data.pulseIndex, 1);
+    // Not atomic, because it runs for every txn: only this thread writes here, and the monitor only looks for a change.
+    const { pulses, pulseIndex } = this.#data;
+    pulses[pulseIndex] = (pulses[pulseIndex] as number) + 1;
   }
 
   #onMessage(message: ToReplicaThread): void {

@@ -46,6 +46,8 @@ const INLINE_BELOW_MS = 1;
 const PROBE_EVERY = 100;
 /** The weight of the latest sync in the average: one slow sync does not change the decision, ten in a row do. */
 const WEIGHT = 1 / 8;
+/** A sync counts as this long at most, or one stall would send thousands of syncs to the pool. */
+const COUNTED_MS_MAX = 3;
 
 /**
  * Decides where to sync: in the calling thread while that takes less than a millisecond, otherwise in libuv's thread
@@ -66,7 +68,7 @@ export class SyncMode {
 
   /** How long a sync in the calling thread took. */
   record(durationMs: number): void {
-    this.#averageMs += (durationMs - this.#averageMs) * WEIGHT;
+    this.#averageMs += (Math.min(durationMs, COUNTED_MS_MAX) - this.#averageMs) * WEIGHT;
   }
 }
 

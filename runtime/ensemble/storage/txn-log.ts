@@ -40,6 +40,8 @@ export interface TxnLogOptions {
 const PENDING_BYTES_MAX = 64 << 20;
 /** The memory of a larger batch is released after use. */
 const KEPT_BATCH_BYTES = 1 << 20;
+/** For larger batches, writing every block twice costs more than their syncs gain. */
+const PREALLOCATED_BELOW_BYTES = 32 << 10;
 
 interface Batch {
   readonly writer: JuteWriter;
@@ -170,7 +172,9 @@ export class TxnLog {
     try {
       const file = this.#fileFor(batch);
       writeFully(this.#fileSystem, file.fd, batch.writer.view(), file.position);
-      file.preallocation.growFor(this.#fileSystem, file.fd, file.position + batch.writer.length);
+      const { length } = batch.writer;
+      if (length < PREALLOCATED_BELOW_BYTES)
+        file.preallocation.growFor(this.#fileSystem, file.fd, file.position + length);
       this.#busy = true;
       this.#sync(file, (error) => this.#onSynced(file, batch, error));
     } catch (error) {

@@ -28,6 +28,8 @@ import {
 } from './message-bus.ts';
 
 const LENGTH_SIZE = 4;
+/** Smaller batches are posted as Latin-1 text: an ArrayBuffer on each side costs more than the copies. */
+const TEXT_BYTES = 2 << 10;
 /** From this size on a batch's memory is handed over instead of copied: below, the copy is the cheaper. */
 const TRANSFER_BYTES = 16 << 10;
 /** From this size on a batch leaves without waiting for `flush`: the peer begins while this thread goes on. */
@@ -127,7 +129,7 @@ class PortLink implements Link {
   flush(): void {
     if (!this.#isUp || this.#frameAt >= 0 || this.#writer.length === HEAD_SIZE) return;
     const { length } = this.#writer;
-    const batch = length >= TRANSFER_BYTES ? this.#writer.detach() : exactCopy(this.#writer.view());
+    const batch = length >= TRANSFER_BYTES ? this.#writer.detach() : copyToPost(this.#writer.view());
     this.#startBatch();
     this.#waiting.push(batch);
     this.#waitingBytes += batch.length;
@@ -207,7 +209,8 @@ class PortLink implements Link {
   #post(batch: Buffer): void {
     this.#told = this.#received;
     batch.writeUInt32BE(this.#received % 2 ** 32, 0);
-    if (batch.length >= TRANSFER_BYTES && batch.buffer instanceof ArrayBuffer) {
+    if (batch.length < TEXT_BYTES) this.#port.postMessage(batch.toString('latin1'));
+    else if (batch.length >= TRANSFER_BYTES && batch.buffer instanceof ArrayBuffer) {
       this.#port.postMessage(batch, [batch.buffer]);
     } else this.#port.postMessage(batch);
   }
@@ -215,8 +218,8 @@ class PortLink implements Link {
   // ---- receiving
 
   #onMessage(message: unknown): void {
-    if (!this.#isUp || !(message instanceof Uint8Array)) return;
-    const batch = Buffer.from(message.buffer, message.byteOffset, message.byteLength);
+    const batch = batchIn(message);
+    if (!this.#isUp || batch === null) return;
     this.#onTaken(batch.readUInt32BE(0));
     if (batch.length === HEAD_SIZE) return;
     if (this.#paused) this.#heldBack.push(batch);
@@ -276,9 +279,14 @@ class PortLink implements Link {
   }
 }
 
-/** Memory of its own: a view of pooled memory would be posted with the whole pool. */
-function exactCopy(bytes: Buffer): Buffer {
-  const copy = Buffer.allocUnsafeSlow(bytes.length);
+function batchIn(message: unknown): Buffer | null {
+  if (typeof message === 'string') return Buffer.from(message, 'latin1');
+  return message instanceof Uint8Array ? Buffer.from(message.buffer, message.byteOffset, message.byteLength) : null;
+}
+
+/** Only what leaves as text may be pooled: a view of pooled memory would be posted with the whole pool. */
+function copyToPost(bytes: Buffer): Buffer {
+  const copy = bytes.length < TEXT_BYTES ? Buffer.allocUnsafe(bytes.length) : Buffer.allocUnsafeSlow(bytes.length);
   copy.set(bytes);
   return copy;
 }

@@ -6,9 +6,8 @@
  * a draft on top of these records, so that its ops see each other and a failure leaves no trace.
  */
 
-import { Fifo } from '../../../kit/fifo.ts';
 import { type SessionId, sessionIdEquals } from '../../../kit/ids.ts';
-import type { Zxid } from '../../../kit/zxid.ts';
+import { ZXID_ZERO, type Zxid } from '../../../kit/zxid.ts';
 import type { Acl } from '../../jute/acl.ts';
 import type { DataTree } from '../../tree/data-tree.ts';
 import type { OwnerKind } from '../../tree/ephemeral-owner.ts';
@@ -35,15 +34,18 @@ export interface ZnodeRecords {
 }
 
 interface Entry {
-  readonly path: string;
   readonly record: ZnodeRecord;
   readonly zxid: Zxid;
 }
 
 export class OutstandingChanges implements ZnodeRecords {
   readonly #tree: DataTree;
-  readonly #latest = new Map<string, ZnodeRecord>();
-  readonly #entries = new Fifo<Entry>();
+  // Entries are not deleted one by one (kit/transient-map.ts says why): the older map goes as a whole once all of it is applied.
+  #older = new Map<string, Entry>();
+  #newer = new Map<string, Entry>();
+  /** No entry of the older map is later. */
+  #olderZxid = ZXID_ZERO;
+  #appliedZxid = ZXID_ZERO;
   #zxid: Zxid;
 
   constructor(tree: DataTree) {
@@ -57,38 +59,46 @@ export class OutstandingChanges implements ZnodeRecords {
   }
 
   get(path: string): ZnodeRecord | null {
-    const pending = this.#latest.get(path);
+    const pending = this.#outstanding(path);
     if (pending !== undefined) return pending.exists ? pending : null;
     return recordOf(this.#tree, path);
   }
 
   set(path: string, record: ZnodeRecord): void {
-    this.#latest.set(path, record);
-    this.#entries.push({ path, record, zxid: this.#zxid });
+    this.#newer.set(path, { record, zxid: this.#zxid });
   }
 
   /** Whether an outstanding proposal changes this znode. */
   isOutstanding(path: string): boolean {
-    return this.#latest.has(path);
+    return this.#outstanding(path) !== undefined;
   }
 
   /** Drops the records of applied proposals: the tree has them now. */
   onApplied(zxid: Zxid): void {
-    for (let entry = this.#entries.peek(); entry !== undefined && entry.zxid <= zxid; entry = this.#entries.peek()) {
-      this.#entries.shift();
-      if (this.#latest.get(entry.path) === entry.record) this.#latest.delete(entry.path);
-    }
+    this.#appliedZxid = zxid;
+    if (zxid < this.#olderZxid) return;
+    this.#older = this.#newer;
+    this.#olderZxid = this.#zxid;
+    this.#newer = new Map();
   }
 
   /** The ephemerals of a session after all outstanding proposals. */
   ephemeralsOf(session: SessionId): string[] {
     const paths = new Set(this.#tree.ephemeralsOf(session));
-    for (const [path, record] of this.#latest) {
-      const isOwned = record.kind === 'ephemeral' && sessionIdEquals(record.owner, session);
-      if (record.exists && isOwned) paths.add(path);
-      else paths.delete(path);
+    for (const entries of [this.#older, this.#newer]) {
+      for (const [path, { record, zxid }] of entries) {
+        if (zxid <= this.#appliedZxid) continue;
+        const isOwned = record.kind === 'ephemeral' && sessionIdEquals(record.owner, session);
+        if (record.exists && isOwned) paths.add(path);
+        else paths.delete(path);
+      }
     }
     return [...paths];
+  }
+
+  #outstanding(path: string): ZnodeRecord | undefined {
+    const entry = this.#newer.get(path) ?? this.#older.get(path);
+    return entry !== undefined && entry.zxid > this.#appliedZxid ? entry.record : undefined;
   }
 }
 

@@ -72,7 +72,7 @@ export function prepareCreate(
   const kind = kindOf(request);
   // The tree ignores this beyond 2^31 - 1.
   const parentCVersion = nextVersion(parent.cversion);
-  records.set(parentPath, { ...parent, cversion: parentCVersion, childCount: parent.childCount + 1 });
+  records.set(parentPath, withNewChild(parent));
   records.set(path, newRecord({ kind, acl, dataLength, session }));
   switch (request.type) {
     case OpCode.createContainer:
@@ -111,6 +111,13 @@ interface NewZnode {
 function newRecord({ kind, acl, dataLength, session }: NewZnode): ZnodeRecord {
   const owner = kind === 'ephemeral' ? session : NO_SESSION;
   return { exists: true, version: 0, cversion: 0, aversion: 0, childCount: 0, dataLength, kind, owner, acl };
+}
+
+// Field by field, like `prepareSetData`.
+function withNewChild(parent: ZnodeRecord): ZnodeRecord {
+  const { exists, version, aversion, dataLength, kind, owner, acl } = parent;
+  const cversion = nextVersion(parent.cversion);
+  return { exists, version, cversion, aversion, childCount: parent.childCount + 1, dataLength, kind, owner, acl };
 }
 
 function isSequential(flags: number): boolean {

@@ -40,10 +40,18 @@ function readSetData(reader: JuteReader): WriteRequest {
   return { type: OpCode.setData, path, data, version };
 }
 
+function readCreate(
+  reader: JuteReader,
+  type: Exclude<AnyCreateRequest['type'], typeof OpCode.createTTL>,
+): WriteRequest {
+  const { path, data, acl, flags } = readCreateRequest(reader);
+  return { type, path, data, acl, flags };
+}
+
 const READERS: ReadonlyMap<number, Read> = new Map<number, Read>([
-  [OpCode.create, (reader) => ({ type: OpCode.create, ...readCreateRequest(reader) })],
-  [OpCode.create2, (reader) => ({ type: OpCode.create2, ...readCreateRequest(reader) })],
-  [OpCode.createContainer, (reader) => ({ type: OpCode.createContainer, ...readCreateRequest(reader) })],
+  [OpCode.create, (reader) => readCreate(reader, OpCode.create)],
+  [OpCode.create2, (reader) => readCreate(reader, OpCode.create2)],
+  [OpCode.createContainer, (reader) => readCreate(reader, OpCode.createContainer)],
   [OpCode.createTTL, (reader) => ({ type: OpCode.createTTL, ...readCreateTtlRequest(reader) })],
   [OpCode.delete, (reader) => ({ type: OpCode.delete, ...readVersionedRequest(reader) })],
   [OpCode.setData, readSetData],
