@@ -15,7 +15,7 @@ import {
   sourceOfCompiled,
 } from './support/source-graph.ts';
 import { assert, suite } from './support/suite.ts';
-import { findTestFiles, ON_REQUEST } from './support/test-files.ts';
+import { findTestFiles, ON_REQUEST, SOAK } from './support/test-files.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const files = listProjectFiles(root);
@@ -196,11 +196,13 @@ repository('no any, no skipped test and no other word that has no place in our c
   );
 });
 
-repository('every test file is run, by npm test or by a stage of .ci/run', () => {
-  const run = [...findTestFiles(root, []), ...findTestFiles(root, ON_REQUEST)].map(({ name }) => `test/${name}`);
+repository('every test file is run, by npm test, by a stage of .ci/run or by a soak', () => {
+  const run = [...findTestFiles(root, []), ...findTestFiles(root, [...ON_REQUEST, SOAK])].map(
+    ({ name }) => `test/${name}`,
+  );
   const looksLikeTest = files.filter((path) => /[.-](test|spec)\.[cm]?[jt]sx?$/.test(path));
   // Those of other people's runners are run by a test of ours, each by its name.
-  const runners = read('test/programs/examples.test.ts') + read('test/interop/test-runners.test.ts');
+  const runners = read('test/programs/examples.test.ts') + read('test/soak/test-runners.test.ts');
   const ofRunners = looksLikeTest.filter((path) => path.startsWith('examples/testing/'));
   assertNone(ofRunners.filter((path) => !runners.includes(path.slice('examples/testing/'.length))));
   // Those of the package to copy are run by its own `npm test`.

@@ -29,6 +29,10 @@ const KEYS = 1000;
 const REDIS = 'Redis Streams beside log with fsync, one stream, inline, 100 B';
 const DURABLE = 'log with fsync';
 const BESIDE_PAGE = `${DURABLE}, 8 partitions, inline, 100 B`;
+const THREADS = [
+  ['inline', 0],
+  ['pool', 1],
+] as const;
 const PROPAGATORS = {
   memory: (partitions: number) => ({ use: 'memory', options: { partitions, capacity: 100_000 } }),
   'log without fsync': (partitions: number) => ({ use: 'log', options: { partitions, fsync: false } }),
@@ -86,10 +90,7 @@ function rows(): readonly Row[] {
   const made: Row[] = [];
   for (const [kind, propagator] of Object.entries(PROPAGATORS)) {
     for (const partitions of kind === DURABLE ? [1, 8, 64] : [8]) {
-      for (const [handler, threads] of [
-        ['inline', 0],
-        ['pool', 1],
-      ] as const) {
+      for (const [handler, threads] of THREADS) {
         for (const bytes of [100, 1024]) {
           const name = `${kind}, ${partitions} partitions, ${handler}, ${bytes} B`;
           const reader = { handler: { use: testPlugin('idle-handler'), threads, batchMax: 500 } };
@@ -100,7 +101,16 @@ function rows(): readonly Row[] {
       }
     }
   }
-  return [...made, ...operatorRows()];
+  return [...made, ...eventByEventRows(), ...operatorRows()];
+}
+
+function eventByEventRows(): readonly Row[] {
+  return THREADS.map(([handler, threads]) => ({
+    name: `${DURABLE}, 8 partitions, ${handler}, event by event, 100 B`,
+    propagator: PROPAGATORS[DURABLE](8),
+    bytes: 100,
+    reader: { handler: { use: testPlugin('idle-event-handler'), threads, batchMax: 500 } },
+  }));
 }
 
 const OPERATORS = {

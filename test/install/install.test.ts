@@ -23,6 +23,9 @@ const clone = join(place.path, 'clone');
 const project = join(place.path, 'project');
 const installed = join(project, 'node_modules/threadkeeper');
 
+/** A download that stalls is repeated after a minute, not after five. */
+const INSTALLING = ['--no-audit', '--no-fund', '--prefer-offline', '--fetch-timeout=60000'];
+
 /** Uses something of each door, with types that a user would write. */
 const PROGRAM = `
 import { start, type Runtime } from 'threadkeeper';
@@ -60,7 +63,7 @@ t.before(async () => {
   writeFileSync(join(project, 'package.json'), JSON.stringify({ private: true, type: 'module' }));
   // Without its history: npm clones it anew, twice.
   await run('git', ['clone', '--quiet', '--depth', '1', pathToFileURL(ROOT).href, clone], place.path);
-  await run('npm', ['install', '--no-audit', '--no-fund', `git+${pathToFileURL(clone).href}`], project);
+  await run('npm', ['install', ...INSTALLING, `git+${pathToFileURL(clone).href}`], project);
 });
 t.after(() => place.remove());
 

@@ -10,6 +10,7 @@ import { addFailoverTests } from '../support/client-suite/failover.ts';
 import { settle } from '../support/client-suite/place.ts';
 import { addDataRecipeTests } from '../support/data-recipes.ts';
 import { eventually } from '../support/eventually.ts';
+import { IS_LONG_RUN } from '../support/long-run.ts';
 import { addRecipeFailoverTests } from '../support/recipe-suite/failover.ts';
 import { assert, suite } from '../support/suite.ts';
 
@@ -24,14 +25,21 @@ async function startServers() {
     tickTimeMs: 1000,
     config,
   });
+  const modes = () => Promise.all(ensemble.servers.map((_, index) => ensemble.mode(index)));
   return {
     connectString: ensemble.connectString,
-    modes: () => Promise.all(ensemble.servers.map((_, index) => ensemble.mode(index))),
+    modes,
+    // The leader's death ends the connections of all clients. Each further death costs the start of a Java process.
+    victims: async () => (IS_LONG_RUN ? [0, 1, 2] : [await leaderBy(modes)]),
     kill: (index: number) => ensemble.kill9(index),
     restart: (index: number) => ensemble.restart(index),
     revive: () => ensemble.revive(),
     stop: () => ensemble.stop(),
   };
+}
+
+async function leaderBy(modes: () => Promise<readonly (string | undefined)[]>): Promise<number> {
+  return (await eventually(async () => (await modes()).indexOf('leader') + 1, { everyMs: 100 })) - 1;
 }
 
 const t = suite('interop/three servers of Apache ZooKeeper');

@@ -8,6 +8,7 @@ import { chmodSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from '
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { findFreePortRun, findFreePorts } from '../support/free-ports.ts';
+import { SHORT_LIVED } from '../support/java-flags.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temporary-directory.ts';
 
@@ -39,7 +40,7 @@ const ZK_SERVER = `#!/bin/sh
 pid_file=$(sed -n 's/^dataDir=//p' "$2")/apache.pid
 case $1 in
   start)
-    java -Xmx256m -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp /usr/share/java/zookeeper.jar:/usr/share/java/slf4j-simple.jar \\
+    java -Xmx256m ${SHORT_LIVED.join(' ')} -cp /usr/share/java/zookeeper.jar:/usr/share/java/slf4j-simple.jar \\
       org.apache.zookeeper.server.quorum.QuorumPeerMain "$2" >>apache.log 2>&1 </dev/null &
     echo $! >"$pid_file"
     ;;

@@ -8,6 +8,5 @@
   <modules>
     <module>apache-3.9</module>
     <module>apache-kafka</module>
-    <module>kafka/mirror-maker</module>
   </modules>
 </project>

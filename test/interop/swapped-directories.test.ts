@@ -239,12 +239,15 @@ t('a single server: ours, theirs, ours, theirs', () =>
   ]),
 );
 
-t('an ensemble of three: theirs, ours, theirs', () =>
-  swap(3, [
-    { who: 'theirs', end: 'kill', compression: 'gz' },
-    { who: 'ours', end: 'kill', compression: 'snappy' },
-    { who: 'theirs', end: 'stop', compression: 'none' },
-  ]),
-);
+// In CI, apache-39-directory.test.ts swaps the directories of an ensemble.
+if (IS_LONG_RUN) {
+  t('an ensemble of three: theirs, ours, theirs', () =>
+    swap(3, [
+      { who: 'theirs', end: 'kill', compression: 'gz' },
+      { who: 'ours', end: 'kill', compression: 'snappy' },
+      { who: 'theirs', end: 'stop', compression: 'none' },
+    ]),
+  );
+}
 
 t.run();

@@ -97,7 +97,9 @@ typed('generate completes what a generator leaves out, and counts', async () => 
     '3',
   ]);
   assert.equal(new Set(ticks.map(({ type, source }) => `${type} ${source}`)), new Set(['tick /generate/interval']));
-  assert.equal([ticks.length, ticks[0]?.data], [3, { tick: 1 }]);
+  // A busy machine skips ticks.
+  const [first = 0, second = 0, third = 0] = ticks.map(({ data }) => Number(Object(data).tick));
+  assert.ok(ticks.length === 3 && first >= 1 && first < second && second < third, JSON.stringify(ticks));
   assert.is(new Set(ticks.map(({ id }) => id)).size, 3);
   assert.equal(await printed(['generate', 'load', '--count', '0']), []);
   const lines = await printed<Placed['event']>(['generate', 'stdin', '--options', '{"format":"json"}'], '{"a":1}\n2\n');

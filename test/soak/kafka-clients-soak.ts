@@ -8,6 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { startTestEnsemble } from '../../runtime/app/testing.ts';
 import { type ClientProgram, compareServers } from '../interop/kafka/client-program.ts';
 import { startApacheKafka } from '../support/apache-kafka.ts';
+import { SHORT_LIVED } from '../support/java-flags.ts';
 
 const root = fileURLToPath(new URL('../../..', import.meta.url));
 const programs = join(root, 'test/interop/kafka');
@@ -45,7 +46,7 @@ export async function kafkaClientsSoak(): Promise<string | null> {
 
 /** Both servers in one process, because its start takes longest. */
 function java(name: string): ClientProgram {
-  const flags = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-Dorg.slf4j.simpleLogger.defaultLogLevel=off'];
+  const flags = [...SHORT_LIVED, '-Dorg.slf4j.simpleLogger.defaultLogLevel=off'];
   const jars = join(root, 'dist/apache-kafka/*');
   return { command: 'java', options: [...flags, '-cp', jars, join(programs, `${name}.java`)], takesAll: true };
 }

@@ -1,8 +1,8 @@
-/** Soaks that are tests of CI with larger numbers, which those read from the environment. */
+/** Soaks that are test files: those of this folder, and those of CI with larger numbers, which they read from the environment. */
 
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { findTestFiles, type TestFile } from '../support/test-files.ts';
+import { findTestFiles, SOAK, type TestFile } from '../support/test-files.ts';
 import { runTestFiles } from '../support/test-process.ts';
 import type { SoakOptions } from './options.ts';
 
@@ -20,6 +20,13 @@ export function seedsSoak({ seeds }: SoakOptions): Promise<string | null> {
 export function idleSoak({ connections }: SoakOptions): Promise<string | null> {
   process.env.CONNECTIONS = String(connections);
   return run(findTestFiles(root, ['faults/idle-connections']));
+}
+
+/** `npm run soak -- interop`: the tests of this folder, and the whole of those that CI runs in part. */
+export function interopSoak(): Promise<string | null> {
+  const isLonger = ({ name }: TestFile) => readFileSync(`${root}/test/${name}`, 'utf8').includes('support/long-run.ts');
+  process.env.LONG_RUN = '1';
+  return run([...findTestFiles(root, [SOAK]), ...findTestFiles(root, ['interop/']).filter(isLonger)]);
 }
 
 async function run(files: readonly TestFile[]): Promise<string | null> {

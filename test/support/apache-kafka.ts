@@ -21,6 +21,7 @@ import { fileURLToPath } from 'node:url';
 import { classArchive } from './class-archive.ts';
 import { eventually } from './eventually.ts';
 import { findFreePorts } from './free-ports.ts';
+import { SHORT_LIVED } from './java-flags.ts';
 import { makeOnce } from './made-once.ts';
 import { makeTemporaryDirectory } from './temporary-directory.ts';
 
@@ -33,8 +34,7 @@ const FETCHED_WITHIN_MS = 300_000;
 const READY_WITHIN_MS = 120_000;
 const STOP_WITHIN_MS = 20_000;
 const START_ATTEMPTS = 3;
-/** For a Java process that lives for seconds: the optimising compiler and the collector's threads would only cost it time. */
-const JVM_FLAGS = ['-Xmx256m', '-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-Xshare:auto'];
+const JVM_FLAGS = ['-Xmx256m', ...SHORT_LIVED, '-Xshare:auto'];
 const LOG_FLAGS = [
   '-Dorg.slf4j.simpleLogger.defaultLogLevel=warn',
   '-Dorg.slf4j.simpleLogger.log.kafka.server.KafkaRaftServer=info',
@@ -69,7 +69,7 @@ export interface ApacheKafka {
   restart(): Promise<void>;
   /** Runs one of Kafka's tools by its class, such as `org.apache.kafka.tools.consumer.group.ConsumerGroupCommand`. */
   tool(mainClass: string, options: readonly string[]): Promise<string>;
-  /** Ends it (SIGTERM, then SIGKILL) and removes its data. Idempotent. */
+  /** Kills it and removes its data. Idempotent. */
   stop(): Promise<void>;
 }
 
@@ -105,7 +105,7 @@ export async function sharedApacheKafka(): Promise<Pick<ApacheKafka, 'address' |
 function brokerArchive(): Promise<readonly string[]> {
   return classArchive(join(JARS, '*'), async (recording) => {
     const broker = await startApacheKafka({ java: [...JVM_FLAGS, recording] });
-    await broker.stop();
+    await broker.stop('SIGTERM');
   });
 }
 
@@ -203,8 +203,8 @@ class Broker implements ApacheKafka {
     return output;
   }
 
-  async stop(): Promise<void> {
-    await this.#end('SIGTERM');
+  async stop(signal: 'SIGTERM' | 'SIGKILL' = 'SIGKILL'): Promise<void> {
+    await this.#end(signal);
     this.#directory.remove();
   }
 
@@ -284,7 +284,7 @@ export function fetchKafkaJars(): string {
 
 /** Returns their directory. */
 export function fetchMirrorMakerJars(): string {
-  return fetchJars(join(root, 'dist/mirror-maker'), 'test/interop/kafka/mirror-maker/pom.xml');
+  return fetchJars(join(root, 'dist/mirror-maker'), 'test/soak/mirror-maker/pom.xml');
 }
 
 /** By Maven, once. */

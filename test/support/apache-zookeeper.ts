@@ -11,6 +11,7 @@ import { basename, join } from 'node:path';
 import { classArchive } from './class-archive.ts';
 import { eventually } from './eventually.ts';
 import { findFreePorts } from './free-ports.ts';
+import { SHORT_LIVED } from './java-flags.ts';
 import { makeTemporaryDirectory } from './temporary-directory.ts';
 
 const JAR = '/usr/share/java/zookeeper.jar';
@@ -22,8 +23,6 @@ const READY_WITHIN_MS = 100_000;
 const SHORT_ROUNDS = { 'zookeeper.fastleader.maxNotificationInterval': 1000 };
 const STOP_WITHIN_MS = 10_000;
 const START_ATTEMPTS = 3;
-/** For Java processes that live for seconds: the optimising compiler and the collector's threads would only cost them time. */
-const SHORT_LIVED = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC'];
 
 export interface ApacheOptions {
   /** 1 (default) is a standalone server; from 3 on, an ensemble of voters. */

@@ -5,13 +5,9 @@
 import { pathToFileURL } from 'node:url';
 import { nextFilePasses } from './ledger.ts';
 
-async function runInTurn([file, ...others]: readonly string[]): Promise<void> {
-  if (file === undefined) return;
-  const passed = others.length > 0 ? nextFilePasses() : undefined;
+const files = process.argv.slice(2);
+for (const [index, file] of files.entries()) {
+  const passed = index < files.length - 1 ? nextFilePasses() : undefined;
   await import(pathToFileURL(file).href);
   await passed;
-  await runInTurn(others);
 }
-
-// Not awaited: a file that leaves a thread behind may end the process in good order before the next one begins.
-void runInTurn(process.argv.slice(2));

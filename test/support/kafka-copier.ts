@@ -5,14 +5,10 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { fetchKafkaJars } from './apache-kafka.ts';
+import { SHORT_LIVED } from './java-flags.ts';
 
 const PROGRAM = fileURLToPath(new URL('../../../test/interop/kafka/JavaCopier.java', import.meta.url));
-const FLAGS = [
-  '-Xmx256m',
-  '-XX:TieredStopAtLevel=1',
-  '-XX:+UseSerialGC',
-  '-Dorg.slf4j.simpleLogger.defaultLogLevel=off',
-];
+const FLAGS = ['-Xmx256m', ...SHORT_LIVED, '-Dorg.slf4j.simpleLogger.defaultLogLevel=off'];
 
 export interface Copy {
   /** Of the brokers. */

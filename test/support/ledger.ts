@@ -10,12 +10,10 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { inspect } from 'node:util';
-import type { Worker } from 'node:worker_threads';
+import { Worker } from 'node:worker_threads';
 
 /** What a finished file may take to let go of its sockets, threads and timers before it is said to leak. */
 const LEAK_GRACE_MS = Number(process.env.LEAK_GRACE_MS ?? 10_000);
-/** Threads that were told to end are gone by then; what is left may be one that keeps no process alive. */
-const THREADS_END_MS = 200;
 const LOOK_EVERY_MS = 10;
 
 export interface Entry {
@@ -29,6 +27,8 @@ let problemCount = 0;
 let secondsBefore = 0;
 const openSuites = new Set<object>();
 const liveWorkers = new Set<Worker>();
+/** Threads that keep no process alive, such as spare ones of ensembles: the next file may use them. */
+const idleWorkers = new WeakSet<Worker>();
 /** The process's own handles: its output streams, which are touched here so that they are counted. */
 const ownResources = process.stdout && process.stderr && process.getActiveResourcesInfo();
 let endTimer: NodeJS.Timeout | undefined;
@@ -79,11 +79,8 @@ export function closeSuite(key: object): void {
   const closedAt = performance.now();
   endTimer = setInterval(() => {
     const open = openResources();
-    if (open.length === 0 && liveWorkers.size === 0) return endFile();
-    const waitedMs = performance.now() - closedAt;
-    if (waitedMs >= LEAK_GRACE_MS) reportLeaks(open);
-    // Whether a thread keeps the process alive can only be found out by not keeping it alive oneself.
-    if (open.length === 0 && waitedMs >= THREADS_END_MS) endTimer?.unref();
+    if (open.length === 0) endFile();
+    else if (performance.now() - closedAt >= LEAK_GRACE_MS) reportLeaks(open);
   }, LOOK_EVERY_MS);
 }
 
@@ -98,7 +95,7 @@ function endFile(): void {
   next();
 }
 
-/** A user would see them on his terminal. */
+/** A user would see them in the terminal. */
 process.on('warning', (warning) => {
   if (warning.name === 'MaxListenersExceededWarning') reportProblem('Node.js warns of a leak of listeners', warning);
 });
@@ -109,11 +106,22 @@ process.on('worker', (worker) => {
   worker.once('exit', () => liveWorkers.delete(worker));
 });
 
+// A thread has no `hasRef`.
+const { ref, unref } = Worker.prototype;
+Worker.prototype.ref = function () {
+  idleWorkers.delete(this);
+  ref.call(this);
+};
+Worker.prototype.unref = function () {
+  idleWorkers.add(this);
+  unref.call(this);
+};
+
 /** The types of what keeps the event loop alive, beside this file's own timer. */
 function openResources(): string[] {
   const types = process.getActiveResourcesInfo();
-  const ownTimer = endTimer?.hasRef() === true ? ['Timeout'] : [];
-  for (const own of [...ownResources, ...ownTimer]) if (types.includes(own)) types.splice(types.indexOf(own), 1);
+  for (const own of [...ownResources, 'Timeout']) if (types.includes(own)) types.splice(types.indexOf(own), 1);
+  for (const worker of liveWorkers) if (!idleWorkers.has(worker)) types.push('Worker');
   return types;
 }
 
@@ -121,10 +129,9 @@ function reportLeaks(types: readonly string[]): void {
   const counts = new Map<string, number>();
   for (const type of types) counts.set(type, (counts.get(type) ?? 0) + 1);
   const open = [...counts].map(([type, count]) => `${count} × ${type}`);
-  if (liveWorkers.size > 0) open.push(`${liveWorkers.size} × Worker`);
   reportProblem(
-    `still open ${LEAK_GRACE_MS} ms after the last test: ${open.join(', ') || 'something that Node does not list'}` +
-      ' (whoever opens a socket, server, timer, port, thread or child process closes it)',
+    `still open ${LEAK_GRACE_MS} ms after the last test: ${open.join(', ')}` +
+      ' (close each socket, server, timer, port, thread and child process that you open)',
   );
   process.exit(1);
 }

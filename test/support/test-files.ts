@@ -2,7 +2,7 @@
  * Finds the test files of a run: each test/…/*.test.ts with the compiled file that stands for it under dist/. Sources lead:
  * an output without a source is left over from another branch and never runs; a source without an output is a failure.
  *
- * `npm test` is everything but the folders of `ON_REQUEST`, which are for `npm run test:rest` and .ci/run.
+ * `npm test` is everything but the folders of `ON_REQUEST`, which are for `npm run test:rest` and .ci/run, and `SOAK`.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, sep } from 'node:path';
@@ -11,6 +11,8 @@ import { join, sep } from 'node:path';
  * Run only where a filter asks for them: faults break threads, processes and disks for minutes; programs start one process for
  * each command; the others install packages, or need a browser, Apache ZooKeeper, Java and Python. */
 export const ON_REQUEST = ['faults/', 'install/', 'interop/', 'page/', 'programs/'];
+/** Long tests that `npm run soak -- interop` runs, and CI does not. */
+export const SOAK = 'soak/';
 /** A test that hangs is ended by its suite; this is for a file whose event loop does. */
 const DEFAULT_TIMEOUT_MS = 600_000;
 /**
@@ -21,12 +23,8 @@ export const LONGEST: readonly string[] = [
   'install/install',
   'interop/kafka-propagator',
   'interop/apache-ensemble',
-  'interop/test-runners',
   'interop/events-move',
-  'interop/outages',
-  'programs/cli-dead-letters',
   'interop/swapped-directories',
-  'interop/kafka/mirror-maker',
   'page/views',
   'faults/bad-directory',
   'faults/full-disk',
@@ -44,7 +42,6 @@ export const LONGEST: readonly string[] = [
   'programs/examples',
   'interop/kafka-kills',
   'interop/kafka/exactly-once',
-  'interop/shared-partitions',
   'interop/client-cli',
   'interop/client-against-us',
   'faults/processes',
@@ -60,36 +57,23 @@ export const LONGEST: readonly string[] = [
   'faults/operators-kill',
   'faults/plugin-handling',
   'unit/support/test-process',
-  'scenario/connected-ensemble',
-  'scenario/client-own-ensemble',
-  'scenario/pipeline-over-log',
-  'scenario/data-recipes',
-  'programs/cli-events',
   'interop/outgrown',
-  'scenario/time-travel',
-  'scenario/recipes-own-ensemble',
-  'scenario/config-reload',
-  'scenario/event-log-failover',
   'unit/runtime/app/testing/idle',
-  'scenario/security',
   'simulation/replica',
-  'scenario/client-examples',
   'unit/runtime/events/pipeline/reload/reload',
-  'scenario/znode-watch',
-  'scenario/differential',
-  'scenario/local-reads',
   'unit/support/suite',
   'simulation/recipes',
   'simulation/zab',
 ];
-/** Unit tests take milliseconds each, and a process to run them in takes half a second. */
-const SHARING = 'unit/';
-const SHARING_MAX = 30;
+/** How many files of a folder run in one process: loading and compiling the code, and starting threads, costs more than most tests. */
+const SHARING = { 'scenario/': 8, 'programs/': 4, 'unit/': 30 };
+/** They install packages. */
+const USING_REGISTRY = ['install/install', 'soak/test-runners'];
 
 /** Files that ask for the same server of Apache run in turn, in one process that starts it once (`shared…` in support/apache-….ts). */
 export const ONE_SERVER: readonly (readonly string[])[] = [
   ['interop/apache-server', 'interop/connected-to-apache', 'interop/client-cli'],
-  ['interop/events-move', 'interop/kafka/mirror-maker', 'interop/outgrown', 'interop/kafka/messages/apache-broker'],
+  ['interop/events-move', 'interop/outgrown', 'interop/kafka/messages/apache-broker'],
 ];
 
 export interface TestFile {
@@ -116,7 +100,7 @@ export function findTestFiles(root: string, filters: readonly string[]): TestFil
     if (!name.endsWith('.test.ts')) continue;
     const wanted =
       filters.length === 0
-        ? !ON_REQUEST.some((folder) => name.startsWith(folder))
+        ? ![...ON_REQUEST, SOAK].some((folder) => name.startsWith(folder))
         : filters.some((part) => name.includes(part));
     if (!wanted) continue;
     const compiled = join(root, 'dist', 'test', name.replace(/\.ts$/, '.js'));
@@ -129,7 +113,7 @@ export function findTestFiles(root: string, filters: readonly string[]): TestFil
   return found.sort((a, b) => placeOf(a) - placeOf(b) || (a.name < b.name ? -1 : 1));
 }
 
-/** Among the longest; behind them, where it is none. */
+/** Among the longest; behind them for all others. */
 function placeOf(file: TestFile): number {
   const place = LONGEST.indexOf(plainName(file));
   return place < 0 ? LONGEST.length : place;
@@ -139,20 +123,27 @@ function plainName({ name }: TestFile): string {
   return name.replace(/\.test\.ts$/, '');
 }
 
-/** The files of each process, in the order of `files`: short unit tests and those of `ONE_SERVER` share one, the others have their own. */
+/** The files of each process, in the order of `files`: short ones of `SHARING` and those of `ONE_SERVER` share one, the others have their own. */
 export function groupFiles(files: readonly TestFile[]): TestFile[][] {
-  const isSharing = (file: TestFile): boolean => file.name.startsWith(SHARING) && placeOf(file) === LONGEST.length;
+  const isSharing = (file: TestFile): boolean =>
+    Object.keys(SHARING).some((folder) => file.name.startsWith(folder)) && placeOf(file) === LONGEST.length;
   const byServer = new Map<unknown, TestFile[]>();
   for (const file of files.filter((file) => !isSharing(file))) {
     const key = serverOf(file) ?? file;
     byServer.set(key, [...(byServer.get(key) ?? []), file]);
   }
   const groups = [...byServer.values()];
-  for (const node of new Set(files.map((file) => file.node))) {
-    const sharing = files.filter((file) => isSharing(file) && file.node === node);
-    while (sharing.length > 0) groups.push(sharing.splice(0, SHARING_MAX));
+  for (const [folder, count] of Object.entries(SHARING)) {
+    for (const node of new Set(files.map((file) => file.node))) {
+      const sharing = files.filter((file) => isSharing(file) && file.name.startsWith(folder) && file.node === node);
+      while (sharing.length > 0) groups.push(sharing.splice(0, count));
+    }
   }
   return groups;
+}
+
+export function usesRegistry(file: TestFile): boolean {
+  return USING_REGISTRY.includes(plainName(file));
 }
 
 function serverOf(file: TestFile): readonly string[] | undefined {

@@ -11,7 +11,7 @@ import type { Readable } from 'node:stream';
 import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { toSourcePlaces } from './source-places.ts';
-import type { TestFile } from './test-files.ts';
+import { type TestFile, usesRegistry } from './test-files.ts';
 
 export interface FileResult {
   readonly file: TestFile;
@@ -81,7 +81,6 @@ class TestProcess {
   #timer: NodeJS.Timeout | undefined;
   #exitTimer: NodeJS.Timeout | undefined;
   #hungAtExit = false;
-  #hasPassed = false;
 
   constructor(file: TestFile, others: readonly TestFile[], cwd: string, onResult: (result: FileResult) => void) {
     this.#file = file;
@@ -99,6 +98,8 @@ class TestProcess {
         PATH: `${dirname(node)}:${process.env.PATH}`,
         NO_COLOR: '1',
         FORCE_COLOR: undefined,
+        // Node.js reads them at every start, which takes twice as long as the rest of it.
+        ...(usesRegistry(file) ? {} : { NODE_EXTRA_CA_CERTS: undefined }),
       },
       stdio: ['ignore', 'pipe', 'pipe'],
     });
@@ -128,7 +129,6 @@ class TestProcess {
       const ledger = PASSED.exec(this.#output);
       if (ledger === null) break;
       this.#report(Number(ledger[1]), 0);
-      this.#hasPassed = true;
       this.#output = this.#output.slice(ledger.index + ledger[0].length);
       this.#waiting.shift();
       this.#begin(next);
@@ -155,9 +155,6 @@ class TestProcess {
     await closed;
     clearTimeout(this.#exitTimer);
     running.delete(this.#child);
-    // A file that passed may leave a thread that keeps no process alive: then there is none for the next file.
-    const isBetweenFiles = this.#hasPassed && this.#output === '' && ended === '0';
-    if (isBetweenFiles) return [this.#file, ...this.#waiting];
     this.#judge(ended);
     return this.#waiting;
   }

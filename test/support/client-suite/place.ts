@@ -24,6 +24,13 @@ export interface MortalServers extends SuiteServers {
   kill(index: number): Promise<void>;
   /** Starts it again, and waits until it serves. */
   restart(index: number): Promise<void>;
+  /** Those that die in a test of several deaths. Default: all. */
+  victims?(): Promise<readonly number[]>;
+}
+
+/** The indexes of the servers to end, one after the other. */
+export async function victimsOf(servers: MortalServers): Promise<readonly number[]> {
+  return (await servers.victims?.()) ?? [...servers.connectString.split(',').keys()];
 }
 
 export interface Place<Servers extends SuiteServers = SuiteServers> {

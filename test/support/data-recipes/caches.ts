@@ -15,6 +15,7 @@ import {
   type MortalPlace,
   text,
   untilApplied,
+  victimsOf,
 } from '../client-suite/place.ts';
 import { eventually } from '../eventually.ts';
 import { assert } from '../suite.ts';
@@ -176,9 +177,8 @@ export function addCacheTests(t: AddTest<MortalPlace>): void {
     await tree.start();
     let isOver = false;
     const writing = writers.map((writer, index) => writeUntil(writer, `${root}/w${index}`, () => isOver));
-    const serverCount = servers.connectString.split(',').length;
     const kills = (async () => {
-      for (let index = 0; index < serverCount; index++) {
+      for (const index of await victimsOf(servers)) {
         await servers.kill(index);
         await servers.restart(index);
       }

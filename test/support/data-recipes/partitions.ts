@@ -1,7 +1,7 @@
 /** The claims about SetPartitioner. */
 
 import { type ObservableClient, SetPartitioner, type SetPartitionerOptions } from '../../../runtime/client/index.ts';
-import { type AddTest, codeOf, FAILOVER_SESSION_MS, type MortalPlace } from '../client-suite/place.ts';
+import { type AddTest, codeOf, FAILOVER_SESSION_MS, type MortalPlace, victimsOf } from '../client-suite/place.ts';
 import { eventually } from '../eventually.ts';
 import { assert } from '../suite.ts';
 
@@ -111,7 +111,7 @@ export function addPartitionTests(t: AddTest<MortalPlace>): void {
         error: () => undefined,
       });
     }
-    for (let index = 0; index < servers.connectString.split(',').length; index++) {
+    for (const index of await victimsOf(servers)) {
       await servers.kill(index);
       await servers.restart(index);
     }

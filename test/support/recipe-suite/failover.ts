@@ -1,12 +1,19 @@
 /** The claims about recipes on an ensemble whose servers die. */
 
 import { DistributedAtomicLong, InterProcessMutex, LeaderLatch } from '../../../runtime/client/index.ts';
-import { type AddTest, codeOf, type MortalPlace, type MortalServers, untilApplied } from '../client-suite/place.ts';
+import {
+  type AddTest,
+  codeOf,
+  type MortalPlace,
+  type MortalServers,
+  untilApplied,
+  victimsOf,
+} from '../client-suite/place.ts';
 import { eventually } from '../eventually.ts';
 import { assert } from '../suite.ts';
 
 export function addRecipeFailoverTests(t: AddTest<MortalPlace>): void {
-  t('a lock that is held outlives the death of every server, and so does the line behind it', async (place) => {
+  t('a lock that is held outlives the death of servers, and so does the line behind it', async (place) => {
     const { open, root, servers } = place;
     const client = open();
     const mutex = new InterProcessMutex(client, `${root}/lock`);
@@ -14,7 +21,7 @@ export function addRecipeFailoverTests(t: AddTest<MortalPlace>): void {
     const hold = await mutex.acquire();
     const waiting = waiter.acquire();
     await eventually(async () => (await mutex.participants()).length === 2);
-    for (const index of servers.connectString.split(',').keys()) {
+    for (const index of await victimsOf(servers)) {
       await servers.kill(index);
       await untilApplied(() => client.multi([hold.token.check()]));
       await servers.restart(index);
@@ -47,7 +54,7 @@ export function addRecipeFailoverTests(t: AddTest<MortalPlace>): void {
     competing.catch(() => {
       isOver = true;
     });
-    for (const index of servers.connectString.split(',').keys()) {
+    for (const index of await victimsOf(servers)) {
       const before = turns;
       await servers.kill(index);
       await eventually(() => isOver || turns >= before + 5).catch(async (cause: unknown) => {
@@ -68,7 +75,7 @@ export function addRecipeFailoverTests(t: AddTest<MortalPlace>): void {
     const leadership = await latch.untilLeader();
     const counter = new DistributedAtomicLong(open(), `${root}/count`);
     let count = 0n;
-    for (const index of servers.connectString.split(',').keys()) {
+    for (const index of await victimsOf(servers)) {
       const killing = servers.kill(index);
       for (let left = 20; left > 0; left--) {
         const { postValue } = await counter.increment();

@@ -145,21 +145,14 @@ runner('files share a process as long as they pass, and each is judged by itself
   assert.not.match(outputs[2] ?? '', /(first|second) in process/);
 });
 
-runner(
-  'a file may leave a thread that keeps no process alive, and the next one has a process all the same',
-  async () => {
-    const thread =
-      "new (await import('node:worker_threads')).Worker('setInterval(() => {}, 1000)', { eval: true }).unref();";
-    const results = await runFiles(
-      fileWithTest('first', thread),
-      fileWithTest('second', ''),
-      fileWithTest('third', ''),
-    );
-    assert.equal(
-      results.map(({ file, passed, failed }) => `${file.name} ${passed}/${failed}`),
-      ['first 1/0', 'second 1/0', 'third 1/0'],
-    );
-  },
-);
+runner('a file may leave a thread that keeps no process alive, and the next ones run', async () => {
+  const thread =
+    "new (await import('node:worker_threads')).Worker('setInterval(() => {}, 1000)', { eval: true }).unref();";
+  const results = await runFiles(fileWithTest('first', thread), fileWithTest('second', ''), fileWithTest('third', ''));
+  assert.equal(
+    results.map(({ file, passed, failed }) => `${file.name} ${passed}/${failed}`),
+    ['first 1/0', 'second 1/0', 'third 1/0'],
+  );
+});
 
 runner.run();

@@ -10,6 +10,7 @@ import { recordsIn } from '../../../../core/events/records/record-view.ts';
 import { encodeMarker, readMarker } from '../../../../core/events/records/transaction-marker.ts';
 import { compressBatch, decompress } from '../../../../runtime/events/records/batch-compression.ts';
 import { fetchKafkaJars } from '../../../support/apache-kafka.ts';
+import { SHORT_LIVED } from '../../../support/java-flags.ts';
 import { assert, suite } from '../../../support/suite.ts';
 import { makeTemporaryDirectory } from '../../../support/temporary-directory.ts';
 
@@ -22,7 +23,7 @@ let said = '';
 
 t.before(() => {
   for (const [name, batch] of ourBatches()) writeFileSync(join(directory.path, `ours-${name}`), batch);
-  const flags = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-Dorg.slf4j.simpleLogger.defaultLogLevel=error'];
+  const flags = [...SHORT_LIVED, '-Dorg.slf4j.simpleLogger.defaultLogLevel=error'];
   const java = spawnSync('java', [...flags, '-cp', join(fetchKafkaJars(), '*'), PROGRAM, directory.path], {
     encoding: 'utf8',
     timeout: 240_000,

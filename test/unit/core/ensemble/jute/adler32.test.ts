@@ -11,7 +11,7 @@ const sumOfZlib = (bytes: Uint8Array): number => deflateSync(bytes).subarray(-4)
 t('sums are those of zlib for every length, place and value', () => {
   const mixed = Buffer.from(Array.from({ length: 12_000 }, (_, index) => (index * 2_654_435_761) >>> 24));
   for (const bytes of [mixed, Buffer.alloc(12_000, 0xff)]) {
-    for (const size of [0, 1, 7, 8, 9, 15, 16, 100, 5551, 5552, 5553, 11_104, 11_900]) {
+    for (const size of [0, 1, 7, 8, 9, 15, 16, 17, 100, 4095, 4096, 4097, 5551, 5552, 5553, 11_104, 11_900]) {
       for (const start of [0, 1, 13]) {
         const expected = sumOfZlib(bytes.subarray(start, start + size));
         assert.is(adler32(bytes, start, start + size), expected, `${start}+${size}`);

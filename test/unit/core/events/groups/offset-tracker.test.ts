@@ -10,6 +10,13 @@ function withGaps(count: number): OffsetTracker {
   return tracker;
 }
 
+t('offsets in gaps, beyond the deliveries, or settled before are ignored', () => {
+  const tracker = withGaps(5);
+  tracker.settle([0, 0, 4, 4, 3, 7, 10, 2 ** 40]);
+  const out = Array.from({ length: 12 }, (_, offset) => offset).filter((offset) => tracker.isOut(offset));
+  assert.equal([out, tracker.lagTo(10, 0)], [[2, 6, 8], 3]);
+});
+
 t(
   'in any order of settling, the committed offset is the first unsettled one, with all that is settled beyond it',
   () => {

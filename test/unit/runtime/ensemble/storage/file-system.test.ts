@@ -16,7 +16,7 @@ pacing('a fast disk is synced in the thread', () => {
 pacing('a single slow sync does not change that', () => {
   const syncMode = new SyncMode();
   for (let sync = 0; sync < 100; sync++) syncMode.record(0.3);
-  syncMode.record(5);
+  syncMode.record(500);
   assert.ok(syncMode.isInline());
 });
 

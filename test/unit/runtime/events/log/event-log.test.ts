@@ -94,6 +94,15 @@ t('what is published to several partitions at once is seen, whichever answer com
   directory.remove();
 });
 
+t('small publishes of one turn share a batch, in the order of the calls', async () => {
+  const topic = await begin().log.openTopic('t', TOPIC_DEFAULTS);
+  await topic.publish(events('opened'), signal);
+  const batches: string[][] = [];
+  topic.partition(0).follow((batch) => batches.push(batch.events.map(({ id }) => id)));
+  await Promise.all(['a', 'b', 'c'].map((id) => topic.publish(events(id), signal)));
+  assert.equal(batches, [['a', 'b', 'c']]);
+});
+
 t('a part is seen with its transaction and not before, nor what is behind it; an aborted one never', async () => {
   const { log, znodes } = begin();
   const topic = await log.openTopic('t', TOPIC_DEFAULTS);

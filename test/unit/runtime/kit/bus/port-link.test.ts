@@ -53,6 +53,21 @@ function numbers(from: number, to: number): string[] {
   return Array.from({ length: to - from + 1 }, (_, index) => String(from + index));
 }
 
+bus('carries every value of a byte, as text, as a copy and in memory that is handed over', async () => {
+  const { a, got } = makePair();
+  const values = Buffer.from(Array.from({ length: 256 }, (_, value) => value));
+  const sent = [256, 2039, 2040, 5000, 20_000].map((size) => Buffer.alloc(size, values));
+  for (const bytes of sent) {
+    a.send(bytes);
+    a.flush();
+  }
+  await eventually(() => got.length === sent.length);
+  assert.equal(
+    got,
+    sent.map((bytes) => bytes.toString('latin1')),
+  );
+});
+
 bus('delivers frames in order, empty and large ones too', async () => {
   const { a, got } = makePair();
   const sent = ['', 'one', 'x'.repeat(3_000_000), '', 'last'];

@@ -33,6 +33,18 @@ batch('successful events of one key share an outcome; events without a key have 
   assert.equal(await fates(writing(), ['a', 'b', 'a', null, null]), ['done 0 2', 'done 1', 'done 3', 'done 4']);
 });
 
+batch('keys without effects share one outcome, apart from keys with effects and from failures', async () => {
+  const handler: Handler = {
+    handle({ id }, { key }) {
+      if (id === '4') throw new Error('bad');
+      if (key === 'emits') return { events: [{ topic: 't', event: { type: 't' } }] };
+      return id === '6' ? { znodes: [{ type: 'delete', path: '/c' }] } : { znodes: [] };
+    },
+  };
+  const keys = ['a', 'b', 'emits', 'c', 'a', 'a', 'c', null];
+  assert.equal(await fates(handler, keys), ['done 0 1 7', 'done 2', 'done 3 6', 'failed 4', 'skipped 5']);
+});
+
 batch('after a failure the rest of its key is skipped, and other keys continue', async () => {
   assert.equal(await fates(writing('1'), ['a', 'a', 'a', 'b']), ['done 0', 'done 3', 'failed 1', 'skipped 2']);
 });

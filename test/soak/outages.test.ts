@@ -14,7 +14,7 @@ import { IS_LONG_RUN } from '../support/long-run.ts';
 import { testPlugin } from '../support/pipelines.ts';
 import { assert, suite } from '../support/suite.ts';
 
-const t = suite('interop/outages', { timeoutMs: IS_LONG_RUN ? 900_000 : 500_000 });
+const t = suite('soak/outages', { timeoutMs: IS_LONG_RUN ? 900_000 : 500_000 });
 
 const OUTAGE_MS = IS_LONG_RUN ? 60_000 : 0;
 /** More than there is time for. */

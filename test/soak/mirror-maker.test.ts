@@ -6,20 +6,21 @@ import { closeSync, openSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { type Admin, Kafka, logLevel } from 'kafkajs';
-import { startTestEnsemble, type TestEnsemble } from '../../../runtime/app/testing.ts';
-import { fetchMirrorMakerJars, sharedApacheKafka } from '../../support/apache-kafka.ts';
-import { eventually } from '../../support/eventually.ts';
-import { assert, suite } from '../../support/suite.ts';
-import { makeTemporaryDirectory } from '../../support/temporary-directory.ts';
+import { startTestEnsemble, type TestEnsemble } from '../../runtime/app/testing.ts';
+import { fetchMirrorMakerJars, sharedApacheKafka } from '../support/apache-kafka.ts';
+import { eventually } from '../support/eventually.ts';
+import { SHORT_LIVED } from '../support/java-flags.ts';
+import { assert, suite } from '../support/suite.ts';
+import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
-const t = suite('interop/kafka/mirror-maker');
+const t = suite('soak/mirror-maker');
 
 const TOPIC = 'invoices';
 const GROUP = 'reminders';
 /** ConfigResource.Type */
 const OF_TOPIC = 2;
 const TIME = 1_700_000_000_000;
-const FLAGS = ['-Xmx256m', '-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-Dorg.slf4j.simpleLogger.showDateTime=true'];
+const FLAGS = ['-Xmx256m', ...SHORT_LIVED, '-Dorg.slf4j.simpleLogger.showDateTime=true'];
 
 const directory = makeTemporaryDirectory('mirror-maker');
 const logFile = join(directory.path, 'mirror-maker.log');
@@ -41,7 +42,7 @@ t.after(async () => {
 
 /** As the documentation has it; of two lines with the same name, the last one counts. */
 function writeConfig(path: string): void {
-  const page = readFileSync(fileURLToPath(new URL('../../../../docs/kafka.md', import.meta.url)), 'utf8');
+  const page = readFileSync(fileURLToPath(new URL('../../../docs/kafka.md', import.meta.url)), 'utf8');
   const [, documented = ''] = /```properties\n(clusters = [^`]*)```/.exec(page) ?? [];
   const internalTopics = ['offset-syncs.topic', 'checkpoints.topic', 'heartbeats.topic'];
   const stores = ['config.storage', 'offset.storage', 'status.storage'];

@@ -30,7 +30,7 @@
             </goals>
             <configuration>
               <includeScope>runtime</includeScope>
-              <outputDirectory>${project.basedir}/../../../../dist/mirror-maker</outputDirectory>
+              <outputDirectory>${project.basedir}/../../../dist/mirror-maker</outputDirectory>
             </configuration>
           </execution>
         </executions>

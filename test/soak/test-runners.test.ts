@@ -11,7 +11,7 @@ import { promisify } from 'node:util';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
-const t = suite('interop/test runners');
+const t = suite('soak/test runners');
 
 const ROOT = resolve(import.meta.dirname, '../../..');
 const MAIN = resolve(ROOT, 'dist/runtime/app/cli/main.js');

@@ -1,0 +1,28 @@
+import { TransientMap } from '../../../../core/kit/transient-map.ts';
+import { Prng } from '../../../simulation/prng.ts';
+import { seedsToPlay } from '../../../support/seeds.ts';
+import { assert, suite } from '../../../support/suite.ts';
+
+const t = suite('kit/transient-map');
+
+t('holds what a Map holds, in the same order, whatever is added and deleted', () => {
+  for (const seed of seedsToPlay(10)) {
+    const prng = new Prng(seed);
+    const map = new TransientMap<number, object>();
+    const model = new Map<number, object>();
+    for (let step = 0; step < 300; step++) {
+      const key = prng.below(8);
+      assert.is(map.get(key), model.get(key), `seed ${seed}`);
+      if (prng.below(50) === 0) for (const each of [map, model]) each.clear();
+      else if (model.has(key) || prng.below(4) === 0) for (const each of [map, model]) each.delete(key);
+      else {
+        const value = { step };
+        map.add(key, value);
+        model.set(key, value);
+      }
+      assert.equal(map.values(), [...model.values()], `seed ${seed}`);
+    }
+  }
+});
+
+t.run();
