@@ -18,7 +18,7 @@ import { consumedBy, isThrough, readVisible, visibleIn } from '../support/topic-
 const PRELOAD = fileURLToPath(new URL('../support/full-disk.js', import.meta.url));
 /** A sender that hears nothing for so long is not told. */
 const ANSWER_MS = 20_000;
-const MADE = 300;
+const MADE = 1000;
 const PLACE = { group: 'made', topic: 'made', partitions: 3 };
 const DOOR = /http: events at (\S+)/;
 
@@ -36,7 +36,7 @@ function configOf(dataDir: string) {
       {
         name: PLACE.group,
         topic: PLACE.topic,
-        generator: { use: 'load', options: { count: MADE, keys: 5, perSecond: 30 } },
+        generator: { use: 'load', options: { count: MADE, keys: 5, perSecond: 100 } },
         propagator: log,
         handler,
       },
@@ -123,7 +123,7 @@ full('the sender is told, nothing is lost or given up, and all goes on with room
   try {
     let url = await begin(service);
     await takes(service, url, range(1, 20));
-    await service.until('some events', async () => (await consumedBy(service.client, PLACE)) > 30);
+    await service.until('some events', async () => (await consumedBy(service.client, PLACE)) > 100);
 
     writeFileSync(marker, '');
     await beFull(service, url, range(21, 23));

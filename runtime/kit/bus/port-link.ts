@@ -33,7 +33,9 @@ const TEXT_BYTES = 2 << 10;
 /** From this size on a batch's memory is handed over instead of copied: below, the copy is the cheaper. */
 const TRANSFER_BYTES = 16 << 10;
 /** From this size on a batch leaves without waiting for `flush`: the peer begins while this thread goes on. */
-const FULL_BYTES = 1 << 13;
+const FULL_BYTES = 64 << 10;
+/** The writer keeps its memory after batches up to this size: growing again would cost more than their copy. */
+const KEPT_BYTES = 2 * FULL_BYTES;
 
 /** Takes over a port made by `makeLinkPorts`; the peer's end must be a PortLink as well. */
 export function openPortLink(port: MessagePort, options: Partial<LinkOptions> = {}): Link {
@@ -129,7 +131,7 @@ class PortLink implements Link {
   flush(): void {
     if (!this.#isUp || this.#frameAt >= 0 || this.#writer.length === HEAD_SIZE) return;
     const { length } = this.#writer;
-    const batch = length >= TRANSFER_BYTES ? this.#writer.detach() : copyToPost(this.#writer.view());
+    const batch = length > KEPT_BYTES ? this.#writer.detach() : copyToPost(this.#writer.view());
     this.#startBatch();
     this.#waiting.push(batch);
     this.#waitingBytes += batch.length;
