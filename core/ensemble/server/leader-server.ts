@@ -63,8 +63,10 @@ export type LeaderReport = Pick<LeaderServer, 'waitingCount' | 'expiries' | 'onA
 /** Ops of a multi that are prepared in one turn, which takes a few milliseconds. */
 const OPS_AT_ONCE = 1000;
 
-/** Entries are encoded one after another into memory of this size, and stay there. */
+/** Small entries are encoded one after another into memory of this size, and stay there. */
 const ENTRIES_BYTES = 64 << 10;
+/** Larger ones are copied out, so that they hold no more memory than their size. */
+const SMALL_ENTRY_BYTES = 4 << 10;
 
 /** A multi that takes several turns to prepare. */
 interface LongMulti {
@@ -311,9 +313,17 @@ export class LeaderServer implements Upstream {
     if (digest !== null) writeTxnDigest(this.#writer, digest);
     this.#proposed.push({ header, txn, digest });
     this.#lastProposed = header.zxid;
+    this.#peer.step({ type: 'propose', zxid: header.zxid, entry: this.#takeEntry(start) });
+  }
+
+  #takeEntry(start: number): Uint8Array {
     const entry = this.#writer.view(start);
-    if (this.#writer.length + 2 * entry.length > ENTRIES_BYTES) this.#writer.detach(ENTRIES_BYTES);
-    this.#peer.step({ type: 'propose', zxid: header.zxid, entry });
+    if (entry.length > SMALL_ENTRY_BYTES) {
+      this.#writer.length = start;
+      return Buffer.from(entry);
+    }
+    if (this.#writer.length + SMALL_ENTRY_BYTES > ENTRIES_BYTES) this.#writer.detach(ENTRIES_BYTES);
+    return entry;
   }
 
   #digestAfter(last: Omit<LoggedTxn, 'digest'>): TxnDigest {

@@ -72,6 +72,7 @@ for (const bundle of BUNDLES) {
     platform: 'node',
     target: 'node20',
     packages: 'external',
+    // No `keepNames`: it would define a property on every closure that a write makes.
     // Everything is loaded already.
     define: { 'process.features.require_module': 'false' },
     banner: {

@@ -46,8 +46,8 @@ const INLINE_BELOW_MS = 1;
 const PROBE_EVERY = 100;
 /** The weight of the latest sync in the average: one slow sync does not change the decision, ten in a row do. */
 const WEIGHT = 1 / 8;
-/** A sync counts as this long at most, or one stall would send thousands of syncs to the pool. */
-const COUNTED_MS_MAX = 3;
+/** A lone sync that takes longer counts as this long, or it would send thousands of syncs to the pool. */
+const STALL_MS = 3;
 
 /**
  * Decides where to sync: in the calling thread while that takes less than a millisecond, otherwise in libuv's thread
@@ -58,6 +58,7 @@ const COUNTED_MS_MAX = 3;
 export class SyncMode {
   #averageMs = 0;
   #pooledSinceProbe = 0;
+  #syncsSinceStall = PROBE_EVERY;
 
   /** Whether to make the next sync in the calling thread. */
   isInline(): boolean {
@@ -68,7 +69,9 @@ export class SyncMode {
 
   /** How long a sync in the calling thread took. */
   record(durationMs: number): void {
-    this.#averageMs += (Math.min(durationMs, COUNTED_MS_MAX) - this.#averageMs) * WEIGHT;
+    const countedMs = this.#syncsSinceStall >= PROBE_EVERY ? Math.min(durationMs, STALL_MS) : durationMs;
+    this.#syncsSinceStall = durationMs > STALL_MS ? 0 : this.#syncsSinceStall + 1;
+    this.#averageMs += (countedMs - this.#averageMs) * WEIGHT;
   }
 }
 

@@ -32,7 +32,7 @@ export const STORAGE_SETTINGS = {
       return typeof value === 'number' ? Math.max(value, 0) : value;
     },
   }),
-  /** Largest step in which disk space for a log file is allocated in advance. 0: never in advance. */
+  /** Largest step in which disk space for a log file is allocated in advance, while less than 32 KiB are synced at a time. 0: never in advance. */
   preAllocKiB: zoo('preAllocSize', number({ min: 0, max: 1 << 20, whole: true, otherwise: 1024 })),
   /** Size at which a new log file begins. `null`: only with a snapshot. */
   txnLogSizeLimitKiB: zoo('txnLogSizeLimitInKb', optional(number({ min: 1, max: KIB_MAX, whole: true })), {

@@ -30,12 +30,10 @@ import {
 const LENGTH_SIZE = 4;
 /** Smaller batches are posted as Latin-1 text: an ArrayBuffer on each side costs more than the copies. */
 const TEXT_BYTES = 2 << 10;
-/** From this size on a batch's memory is handed over instead of copied: below, the copy is the cheaper. */
+/** From this size on a batch's memory is handed over instead of cloned by the port: below, the clone is the cheaper. */
 const TRANSFER_BYTES = 16 << 10;
 /** From this size on a batch leaves without waiting for `flush`: the peer begins while this thread goes on. */
 const FULL_BYTES = 64 << 10;
-/** The writer keeps its memory after batches up to this size: growing again would cost more than their copy. */
-const KEPT_BYTES = 2 * FULL_BYTES;
 
 /** Takes over a port made by `makeLinkPorts`; the peer's end must be a PortLink as well. */
 export function openPortLink(port: MessagePort, options: Partial<LinkOptions> = {}): Link {
@@ -113,7 +111,9 @@ class PortLink implements Link {
       return;
     }
     if (queued >= this.#options.writableBytes) this.#wasFull = true;
-    if (this.#writer.length >= FULL_BYTES) this.flush();
+    // A large frame takes the writer's memory along. Small ones are copied, or the writer would grow anew for every batch.
+    if (this.#writer.length - at >= TRANSFER_BYTES) this.#sendBatch(this.#writer.detach());
+    else if (this.#writer.length >= FULL_BYTES) this.flush();
     else if (this.#options.autoFlush && !this.#isFlushScheduled) {
       this.#isFlushScheduled = true;
       queueMicrotask(() => {
@@ -130,12 +130,7 @@ class PortLink implements Link {
 
   flush(): void {
     if (!this.#isUp || this.#frameAt >= 0 || this.#writer.length === HEAD_SIZE) return;
-    const { length } = this.#writer;
-    const batch = length > KEPT_BYTES ? this.#writer.detach() : copyToPost(this.#writer.view());
-    this.#startBatch();
-    this.#waiting.push(batch);
-    this.#waitingBytes += batch.length;
-    this.#sendWaiting();
+    this.#sendBatch(copyToPost(this.#writer.view()));
   }
 
   onFrames(listener: FrameListener): void {
@@ -191,6 +186,13 @@ class PortLink implements Link {
 
   #startBatch(): void {
     this.#writer.reset().reserve(HEAD_SIZE);
+  }
+
+  #sendBatch(batch: Buffer): void {
+    this.#startBatch();
+    this.#waiting.push(batch);
+    this.#waitingBytes += batch.length;
+    this.#sendWaiting();
   }
 
   #sendWaiting(): void {

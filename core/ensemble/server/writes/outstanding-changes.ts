@@ -73,7 +73,7 @@ export class OutstandingChanges implements ZnodeRecords {
     return this.#outstanding(path) !== undefined;
   }
 
-  /** Drops the records of applied proposals: the tree has them now. */
+  /** Records of applied proposals no longer count: the tree has them now. */
   onApplied(zxid: Zxid): void {
     this.#appliedZxid = zxid;
     if (zxid < this.#olderZxid) return;

@@ -1,6 +1,7 @@
 /** A replica's thread loads from its modules, and from the one file that the build makes of them. */
 
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { Worker } from 'node:worker_threads';
 import { assert, suite } from '../../../../support/suite.ts';
 
@@ -17,5 +18,13 @@ for (const file of ['replica-thread.js', 'replica-thread.bundled.cjs']) {
     });
   }
 }
+
+t('no bundle renames a storage error, which takes its name from its class', () => {
+  for (const file of ['replica-thread.bundle.cjs', '../../app/cli/start.bundle.cjs']) {
+    const classes = readFileSync(new URL(file, FOLDER), 'utf8').match(/\w+ = class .*extends StorageError/g) ?? [];
+    assert.ok(classes.length > 0, file);
+    for (const text of classes) assert.match(text, /^[A-Za-z]+ = class extends/);
+  }
+});
 
 t.run();

@@ -20,6 +20,12 @@ pacing('a single slow sync does not change that', () => {
   assert.ok(syncMode.isInline());
 });
 
+pacing('a disk that stalls again and again is synced in the pool', () => {
+  const syncMode = new SyncMode();
+  for (const durationMs of [500, 0.2, 0.2, 0.2, 0.2, 500]) syncMode.record(durationMs);
+  assert.not(syncMode.isInline());
+});
+
 pacing('a slow disk is synced in the pool, except for one sync in a hundred, until it is fast again', () => {
   const syncMode = new SyncMode();
   for (let sync = 0; sync < 20; sync++) syncMode.record(10);
