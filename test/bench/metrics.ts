@@ -47,19 +47,19 @@ export const LIFE: readonly Metric[] = [
     key: 'first write',
     title: 'start of the process to the first acknowledged write',
     unit: 'ms',
-    target: { direction: 'atMost', least: 0.25, goal: 0.12 },
+    target: { direction: 'atMost', least: 0.18, goal: 0.12 },
   },
   {
     key: 'fan-out events',
     title: `events to ${WATCHERS} watchers of a znode, ${WRITES_AT_ONCE} writes outstanding`,
     unit: 'k/s',
-    target: { direction: 'atLeast', least: 2, goal: 5 },
+    target: { direction: 'atLeast', least: 5, goal: 5 },
   },
   { key: 'fan-out', title: `a single write until ${WATCHERS} watchers have its event`, unit: 'ms' },
   gap('gap follower', 'write gap when the leader dies, client on a follower'),
   gap('gap leader', 'write gap when the leader dies, client on the leader'),
   memory('memory idle', 'memory, idle', 0.6, 0.4),
-  memory('memory loaded', 'memory after the load, before the row that creates', 0.4, 0.2),
+  memory('memory loaded', 'memory after the load, before the row that creates', 0.25, 0.2),
   memory('memory filled', `memory with ${FILL_COUNT / 1000} k znodes of 16 B more`, 0.4, 0.2),
 ];
 
@@ -67,12 +67,12 @@ function throughputTarget(row: LoadRow): Pick<Metric, 'target'> {
   if (row.connections * row.outstanding < 1_000 || row.work === 'mixed') return {};
   return row.work === 'read'
     ? { target: { direction: 'atLeast', least: 2, goal: 4 } }
-    : { target: { direction: 'atLeast', least: 2.5, goal: 5 } };
+    : { target: { direction: 'atLeast', least: 4, goal: 5 } };
 }
 
 function p50Target(row: LoadRow): Pick<Metric, 'target'> {
   if (row.connections > 1) return {};
-  return { target: { direction: 'atMost', least: 0.8, goal: 0.4 } };
+  return { target: { direction: 'atMost', least: row.work === 'set' ? 0.6 : 0.8, goal: 0.4 } };
 }
 
 function p99Target(row: LoadRow): Pick<Metric, 'target'> {

@@ -31,7 +31,7 @@ const TMPFS_MAGIC = 0x01021994;
 
 export const HELP = `npm run bench -- <name> [options]
 
-  zookeeper   three durable replicas against three Apache ZooKeeper servers (Debian's package): throughput, latency,
+  zookeeper   three durable replicas against three Apache ZooKeeper servers (3.9, fetched by Maven): throughput, latency,
               first write, write gap when the leader dies, memory
   client      our client over the bus and over TCP beside npm's node-zookeeper-client, on the same replica: reads and
               writes a second, watch latency

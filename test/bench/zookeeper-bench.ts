@@ -32,7 +32,7 @@ export async function zookeeperBench(options: BenchOptions): Promise<void> {
 
 function report(options: BenchOptions, taken: ReturnType<typeof conditions>, samples: Samples, ceiling: Sample): void {
   const text = [
-    '## Three durable replicas against Apache ZooKeeper',
+    '## Three durable replicas against Apache ZooKeeper 3.9',
     showConditions(taken),
     `- ${options.repeats} start(s) of each side, ${options.seconds} s a row after ${options.warmup} s of warm-up, 100-byte values unless the row says otherwise, all with fdatasync before an acknowledgement`,
     comparisonTables(samples, { ours: threadkeeper.name, theirs: apacheZooKeeper.name }, ceiling),

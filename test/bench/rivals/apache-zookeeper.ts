@@ -1,7 +1,8 @@
-/** Apache ZooKeeper as the other side: three servers of Debian's package, forced sync, 512 MB heaps, tickTime 2000. */
+/** Apache ZooKeeper as the other side: three servers of version 3.9, forced sync, 512 MB heaps, tickTime 2000. */
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { apache39ClassPath } from '../../support/apache-39.ts';
 import { launchApacheZooKeeper } from '../../support/apache-zookeeper.ts';
 import type { RunningSide, Side } from '../sides/side.ts';
 
@@ -12,8 +13,15 @@ export const apacheZooKeeper: Side = {
   async launch(parent): Promise<RunningSide> {
     const directory = mkdtempSync(join(parent, 'apache-zookeeper-'));
     const dataDirs = Array.from({ length: SERVERS }, (_, index) => join(directory, `data-${index + 1}`));
+    const classPath = apache39ClassPath();
     const launchedAtMs = performance.now();
-    const ensemble = await launchApacheZooKeeper({ serverCount: SERVERS, heapMiB: 512, tickTimeMs: 2000, dataDirs });
+    const ensemble = await launchApacheZooKeeper({
+      classPath,
+      serverCount: SERVERS,
+      heapMiB: 512,
+      tickTimeMs: 2000,
+      dataDirs,
+    });
     let killedIndex: number | undefined;
     const leaderIndex = async () => {
       const modes = await Promise.all(ensemble.servers.map((_, index) => ensemble.mode(index)));

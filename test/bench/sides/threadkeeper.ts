@@ -48,6 +48,8 @@ export async function launchThreadkeeper(parent: string, nodeFlags: readonly str
   const launchedAtMs = performance.now();
   const child = spawn(process.execPath, [...nodeFlags, CLI, ...command], {
     cwd: directory,
+    // Where a machine sets it, Node.js reads certificates for up to 100 ms before it runs any code.
+    env: { ...process.env, NODE_EXTRA_CA_CERTS: undefined },
     stdio: ['ignore', 'pipe', 'pipe'],
   });
   const killWithUs = () => {
