@@ -1,5 +1,5 @@
 /**
- * Our client and our recipes on three servers of Apache ZooKeeper, which die one after the other. They are of version 3.9: the
+ * Our client and our recipes on three servers of Apache ZooKeeper, which are killed meanwhile. They are of version 3.9: the
  * servers of 3.8 come to hold different trees when their leader dies under writes (ZOOKEEPER-4712, ZOOKEEPER-4785), and a lock
  * whose removal one of them has lost stops its whole line.
  */

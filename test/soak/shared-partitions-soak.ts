@@ -1,4 +1,4 @@
-/** `npm run soak -- shared-partitions`: the run of test/interop with as many events as asked for. */
+/** `npm run soak -- shared-partitions`: the run of shared-partitions.test.ts with as many events as asked for. */
 
 import { sharedPartitionsRun } from '../kills/shared-partitions-run.ts';
 import type { SoakOptions } from './options.ts';
