@@ -5,6 +5,7 @@
  */
 
 import { spawn, spawnSync } from 'node:child_process';
+import { EventEmitter, once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
@@ -18,6 +19,8 @@ import { cpuSeconds } from '../process-cost.ts';
 const STREAM = 'bench';
 const GROUP = 'bench';
 const READ_EVENTS = 500;
+/** Publishers wait while more are unread. Otherwise they starve the consumer, and Redis works for events that are never counted. */
+const BACKLOG_EVENTS = 4 * READ_EVENTS;
 /** What is older goes, or the stream would fill the memory. */
 const KEPT_EVENTS = 100_000;
 
@@ -66,17 +69,27 @@ async function load(
 ): Promise<EventsSample> {
   let histogram = new LatencyHistogram();
   let isOver = false;
+  let backlog = 0;
+  const progress = new EventEmitter().setMaxListeners(connections);
   const publishers = Array.from({ length: connections }, async (_, publisher) => {
     for (let turn = publisher; !isOver; turn += connections) {
+      while (backlog > BACKLOG_EVENTS && !isOver) await once(progress, 'handled');
       const adding = producer.pipeline();
       for (const event of batch(turn)) {
         adding.xadd(STREAM, 'MAXLEN', '~', KEPT_EVENTS, '*', 'event', JSON.stringify(event));
       }
-      await adding.exec();
+      const added = await adding.exec();
+      backlog += added?.length ?? 0;
     }
   });
   const reading = (async () => {
-    while (!isOver) histogram = await handleSome(consumer, () => histogram);
+    while (!isOver) {
+      const sentMs = await handleSome(consumer);
+      const now = performance.now();
+      for (const ms of sentMs) histogram.add(now - ms);
+      backlog -= sentMs.length;
+      progress.emit('handled');
+    }
   })();
   await delay(warmup * 1000);
   histogram = new LatencyHistogram();
@@ -90,17 +103,14 @@ async function load(
   return { ...sample, cpuUs: sample.cpuUs + serverUs };
 }
 
-/** Reads, decodes and acknowledges. @returns the histogram of the moment at which they were acknowledged */
-async function handleSome(consumer: Redis, current: () => LatencyHistogram): Promise<LatencyHistogram> {
+/** Reads, decodes and acknowledges. @returns when each event was sent */
+async function handleSome(consumer: Redis): Promise<readonly number[]> {
   const answer = await consumer.xreadgroup(
     ...(['GROUP', GROUP, 'one', 'COUNT', READ_EVENTS, 'BLOCK', 100, 'STREAMS', STREAM, '>'] as const),
   );
   const [, entries = []] = ((answer ?? []) as Entries)[0] ?? [];
-  if (entries.length === 0) return current();
+  if (entries.length === 0) return [];
   const events = entries.map(([, [, text = '{}']]) => JSON.parse(text) as { data: { sent: number } });
   await consumer.xack(STREAM, GROUP, ...entries.map(([id]) => id));
-  const histogram = current();
-  const now = performance.now();
-  for (const { data } of events) histogram.add(now - data.sent);
-  return histogram;
+  return events.map(({ data }) => data.sent);
 }
