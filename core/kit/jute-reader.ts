@@ -15,19 +15,25 @@ export class JuteError extends Error {
   }
 }
 
-const EMPTY = Buffer.alloc(0);
+// Looked up once: the global is a getter, and V8 does not remember where a Buffer's methods are.
+const Bytes = Buffer;
+const { toString: decode } = Buffer.prototype as Buffer;
+const EMPTY = Bytes.alloc(0);
 
 export class JuteReader {
   position = 0;
   end = 0;
   #bytes: Buffer = EMPTY;
+  /** The memory of the bytes, once a view was needed: asking for it takes longer than making the view. */
+  #memory: ArrayBufferLike | null = null;
+  #memoryOffset = 0;
 
   constructor(bytes: Uint8Array = EMPTY, start = 0, end = bytes.length) {
     this.reset(bytes, start, end);
   }
 
   reset(bytes: Uint8Array, start = 0, end = bytes.length): this {
-    this.#bytes = Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+    if (bytes !== this.#bytes) this.#use(bytes);
     this.position = start;
     this.end = end;
     return this;
@@ -78,7 +84,7 @@ export class JuteReader {
     const length = this.#length('string');
     if (length < 0) return null;
     const at = this.#take(length);
-    return this.#bytes.toString('utf8', at, at + length);
+    return decode.call(this.#bytes, 'utf8', at, at + length);
   }
 
   /** A view of the frame's own bytes, or null. Null and empty differ, and both survive. */
@@ -90,7 +96,7 @@ export class JuteReader {
   /** A view of the next bytes, which have no length before them. */
   readBytes(length: number): Uint8Array {
     const at = this.#take(length);
-    return this.#bytes.subarray(at, at + length);
+    return Bytes.from(this.#memory ?? this.#findMemory(), this.#memoryOffset + at, length);
   }
 
   /** An element count; null (-1) and every other count below 0 mean no elements. Each element takes at least a byte. */
@@ -102,6 +108,28 @@ export class JuteReader {
 
   skip(length: number): void {
     this.#take(length);
+  }
+
+  /** Skips the next bytes if they are these. @returns whether they were */
+  skipIf(expected: Uint8Array): boolean {
+    const { length } = expected;
+    const at = this.position;
+    if (length > this.end - at) return false;
+    const bytes = this.#bytes;
+    for (let index = 0; index < length; index++) if (bytes[at + index] !== expected[index]) return false;
+    this.position = at + length;
+    return true;
+  }
+
+  #use(bytes: Uint8Array): void {
+    this.#bytes = Bytes.isBuffer(bytes) ? bytes : Bytes.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+    this.#memory = null;
+  }
+
+  #findMemory(): ArrayBufferLike {
+    this.#memoryOffset = this.#bytes.byteOffset;
+    this.#memory = this.#bytes.buffer;
+    return this.#memory;
   }
 
   #length(what: string): number {

@@ -12,17 +12,29 @@ const SHORT_STRING = 64;
 const SHORT_SLICE = 64;
 // Separate memory for a small reply costs more than the reply. Larger buffers may be handed to another thread.
 const POOLED_BYTES_MAX = 2048;
+// A few fields often follow a large one, and must not double the memory.
+const SPARE_BYTES = 64;
 
 const NO_BYTES = Buffer.alloc(0);
+const NO_WORDS = wordsOf(NO_BYTES);
+// Looked up once: on a Buffer, finding the method takes as long as copying a hundred bytes.
+const { set: copyInto } = Uint8Array.prototype;
 
 export class JuteWriter {
   length = 0;
   #bytes: Buffer = NO_BYTES;
+  #words = NO_WORDS;
+  #size = 0;
   /** What the first write gets: a writer without content holds no memory, as most connections have nothing to say. */
   #capacity: number;
 
   constructor(capacity = 256) {
     this.#capacity = capacity;
+  }
+
+  /** The writer's memory, to fill what `reserve` has left open. The next write may replace it. */
+  get words(): DataView {
+    return this.#words;
   }
 
   reset(): this {
@@ -44,6 +56,8 @@ export class JuteWriter {
   detach(capacity = 256): Buffer {
     const bytes = this.view();
     this.#bytes = NO_BYTES;
+    this.#words = NO_WORDS;
+    this.#size = 0;
     this.#capacity = capacity;
     this.length = 0;
     return bytes;
@@ -61,19 +75,18 @@ export class JuteWriter {
 
   writeInt(value: number): void {
     const at = this.#grow(4);
-    putInt(this.#bytes, at, value);
+    this.#words.setInt32(at, value);
   }
 
   /** Overwrites an int written earlier: for lengths and counts known only afterwards. */
   patchInt(position: number, value: number): void {
-    putInt(this.#bytes, position, value);
+    this.#words.setInt32(position, value);
   }
 
   /** A Number as a long; exact within ±2^53. */
   writeLong(value: number): void {
     const at = this.#grow(8);
-    putInt(this.#bytes, at, Math.floor(value / 0x100000000));
-    putInt(this.#bytes, at + 4, value);
+    putLong(this.#words, at, value);
   }
 
   writeSessionId(id: SessionId): void {
@@ -82,8 +95,8 @@ export class JuteWriter {
 
   writeLongHalves(hi: number, lo: number): void {
     const at = this.#grow(8);
-    putInt(this.#bytes, at, hi);
-    putInt(this.#bytes, at + 4, lo);
+    this.#words.setInt32(at, hi);
+    this.#words.setInt32(at + 4, lo);
   }
 
   writeString(value: string | null): void {
@@ -94,7 +107,7 @@ export class JuteWriter {
     const at = this.#grow(4 + value.length * 3);
     const written = value.length <= SHORT_STRING ? this.#writeAscii(value, at + 4) : -1;
     const size = written >= 0 ? written : this.#bytes.write(value, at + 4, 'utf8');
-    putInt(this.#bytes, at, size);
+    this.#words.setInt32(at, size);
     this.length = at + 4 + size;
   }
 
@@ -110,7 +123,7 @@ export class JuteWriter {
   /** Raw bytes without a length. */
   writeBytes(value: Uint8Array): void {
     const at = this.#grow(value.length);
-    this.#bytes.set(value, at);
+    copyInto.call(this.#bytes, value, at);
   }
 
   /** Raw bytes of a part of `source` without a length. */
@@ -118,11 +131,11 @@ export class JuteWriter {
     const size = end - start;
     const at = this.#grow(size);
     const bytes = this.#bytes;
-    if (size > SHORT_SLICE) bytes.set(source.subarray(start, end), at);
+    if (size > SHORT_SLICE) copyInto.call(bytes, source.subarray(start, end), at);
     else for (let index = 0; index < size; index++) bytes[at + index] = source[start + index] as number;
   }
 
-  /** The position of `size` bytes that the caller fills through `view()`. */
+  /** The position of `size` bytes that the caller fills through `words`. */
   reserve(size: number): number {
     return this.#grow(size);
   }
@@ -141,23 +154,28 @@ export class JuteWriter {
   #grow(size: number): number {
     const at = this.length;
     const needed = at + size;
-    if (needed > this.#bytes.length) this.#enlarge(needed);
+    if (needed > this.#size) this.#enlarge(needed);
     this.length = needed;
     return at;
   }
 
   #enlarge(needed: number): void {
-    const size = Math.max(needed, this.#bytes.length * 2, this.#capacity);
+    const size = Math.max(needed + SPARE_BYTES, this.#size * 2, this.#capacity);
     const larger = size <= POOLED_BYTES_MAX ? Buffer.allocUnsafe(size) : Buffer.allocUnsafeSlow(size);
     if (this.length > 0) larger.set(this.view());
     this.#bytes = larger;
+    this.#words = wordsOf(larger);
+    this.#size = size;
   }
 }
 
-// Four stores: Buffer's own writer checks type and range of the value again, and costs three times as much.
-function putInt(bytes: Buffer, at: number, value: number): void {
-  bytes[at] = value >>> 24;
-  bytes[at + 1] = value >>> 16;
-  bytes[at + 2] = value >>> 8;
-  bytes[at + 3] = value;
+/** A Number as a long; exact within ±2^53. */
+export function putLong(words: DataView, at: number, value: number): void {
+  words.setInt32(at, Math.floor(value / 0x100000000));
+  words.setInt32(at + 4, value);
+}
+
+/** The same memory, to read and write several bytes at a time. */
+export function wordsOf({ buffer, byteOffset, byteLength }: Uint8Array): DataView {
+  return new DataView(buffer, byteOffset, byteLength);
 }

@@ -2,6 +2,7 @@
  * Every reader of bytes that come from outside, with right bytes to begin from. Whatever the bytes are, the outcome is a
  * value or the one error that its callers look for; anything else would end a replica's thread, or a client's process.
  */
+
 import { DerError, readDerValues } from '../../core/ensemble/auth/der.ts';
 import { parseDirectives, SaslError } from '../../core/ensemble/auth/digest-md5.ts';
 import {
@@ -24,6 +25,7 @@ import { type PeerMessage, readPeerMessage, writePeerMessage } from '../../core/
 import { readReplyHeader, readWatchableRequest, readWatchedEvent } from '../../core/ensemble/jute/request.ts';
 import { readStat } from '../../core/ensemble/jute/stat.ts';
 import { readTxnBody, readTxnHeader, type Txn, writeTxnBody, writeTxnHeader } from '../../core/ensemble/jute/txn.ts';
+import { batchOf } from '../../core/ensemble/jute/txn-batch.ts';
 import { appendRecord, LogScanner } from '../../core/ensemble/jute/txn-log.ts';
 import {
   readAddWatchRequest,
@@ -95,7 +97,7 @@ const TXNS: readonly Txn[] = [
 ];
 
 const MESSAGES: readonly PeerMessage[] = [
-  { type: 'packet', stream: 1, packet: { type: 'proposal', zxid: ZXID, entry: entryOf(TXNS[0]) } },
+  { type: 'packet', stream: 1, packet: { type: 'proposal', batch: batchOf(ZXID, entryOf(TXNS[0])) } },
   { type: 'packet', stream: 2, packet: { type: 'ping', zxid: ZXID, sessions: [{ session: SESSION, timeoutMs: 9 }] } },
   { type: 'packet', stream: 3, packet: { type: 'revalidate', session: SESSION, timeoutMs: 5 } },
   {

@@ -28,6 +28,8 @@ export const MARKS = [
   'proposal before newLeader was acknowledged',
   'learner synchronised by an active leader',
   'commit before own sync',
+  'part of a batch committed',
+  'rest of a batch sent',
   'sync reported after its entries were cut',
   'packet of an older stream arrived',
   'observer synchronised',

@@ -9,6 +9,7 @@
 
 import { FrameDecoder } from '../../core/ensemble/jute/frame.ts';
 import { readPeerMessage, writePeerMessage } from '../../core/ensemble/jute/quorum.ts';
+import { batchOf } from '../../core/ensemble/jute/txn-batch.ts';
 import type { Connection } from '../../core/ensemble/server/connections/connection.ts';
 import type { ReplicaEffect } from '../../core/ensemble/server/effects.ts';
 import { type Clock, Replica, type ReplicaOptions } from '../../core/ensemble/server/replica.ts';
@@ -21,6 +22,7 @@ import type { PeerId } from '../../core/kit/ids.ts';
 import { JuteReader } from '../../core/kit/jute-reader.ts';
 import { JuteWriter } from '../../core/kit/jute-writer.ts';
 import { type Epoch, ZXID_ZERO, type Zxid } from '../../core/kit/zxid.ts';
+import { entriesOf } from '../support/txn-entries.ts';
 import type { PeerView } from './checkers/peer-invariants.ts';
 import { type Disk, truncateAfter } from './disk.ts';
 import type { Host, HostEnvironment, HostInput } from './host.ts';
@@ -200,7 +202,7 @@ export class ReplicaHost implements Host {
   /** Takes up what a step has left behind. */
   #collect(): void {
     for (const effect of this.replica.takeEffects()) {
-      if (effect.type === 'append') this.#onAppend(effect);
+      if (effect.type === 'append') for (const entry of entriesOf(effect.batch)) this.#onAppend(entry);
       else if (effect.type === 'truncate') truncateAfter(this.#believed, effect.zxid);
       else if (effect.type === 'install') this.#onSnapshotReceived(effect.zxid);
       this.#pending.push(effect);
@@ -256,7 +258,7 @@ export class ReplicaHost implements Host {
     this.#treeZxid = to;
     for (const entry of believed.slice(index)) {
       if (entry.zxid > to) return;
-      const effect: PeerEffect = { type: 'commit', ...entry };
+      const effect: PeerEffect = { type: 'commit', batch: batchOf(entry.zxid, entry.entry) };
       this.#environment.beforeEffect(this, effect);
       this.applied.push(entry);
       this.#environment.afterEffect(this, effect);
@@ -300,8 +302,11 @@ export class ReplicaHost implements Host {
         writePeerMessage(this.#writer, effect.message);
         return this.#environment.send(effect.to, this.#writer.copy());
       case 'append':
-        this.logged.push({ zxid: effect.zxid, entry: effect.entry });
-        return this.disk.append({ zxid: effect.zxid, entry: effect.entry });
+        for (const entry of entriesOf(effect.batch)) {
+          this.logged.push(entry);
+          this.disk.append(entry);
+        }
+        return;
       case 'saveAcceptedEpoch':
         this.disk.acceptedEpoch = effect.epoch;
         return;

@@ -5,12 +5,14 @@
 
 import { OpCode } from '../../core/ensemble/jute/op-code.ts';
 import { type QuorumPacket, readPeerMessage, writePeerMessage } from '../../core/ensemble/jute/quorum.ts';
+import { batchOf } from '../../core/ensemble/jute/txn-batch.ts';
 import type { PeerEffect, PeerInput } from '../../core/ensemble/zab/effects.ts';
 import { type LogEntry, Peer, type PeerOptions } from '../../core/ensemble/zab/peer.ts';
 import { makeSessionId, type PeerId } from '../../core/kit/ids.ts';
 import { JuteReader } from '../../core/kit/jute-reader.ts';
 import { JuteWriter } from '../../core/kit/jute-writer.ts';
-import { counterOf, toZxid, ZXID_ZERO, type Zxid } from '../../core/kit/zxid.ts';
+import { COUNTER_MAX, counterOf, toZxid, ZXID_ZERO, type Zxid } from '../../core/kit/zxid.ts';
+import { entriesOf } from '../support/txn-entries.ts';
 import { type Disk, truncateAfter } from './disk.ts';
 import type { Host, HostEnvironment, HostInput } from './host.ts';
 
@@ -26,6 +28,8 @@ export class ZabHost implements Host {
   #chunks: Uint8Array[] = [];
   /** Packets for the server layer, taken up once the effects before them are performed. */
   #delivered: { readonly from: PeerId; readonly packet: QuorumPacket }[] = [];
+  /** The requests of a turn are proposed as one batch. */
+  #toPropose: Uint8Array[] = [];
   #requestCount = 0;
 
   constructor(options: PeerOptions, environment: HostEnvironment) {
@@ -66,8 +70,9 @@ export class ZabHost implements Host {
         this.#environment.afterEffect(this, effect);
       }
       const delivered = this.#delivered.shift();
-      if (delivered === undefined) return;
-      this.#onDelivered(delivered.from, delivered.packet);
+      if (delivered !== undefined) this.#onDelivered(delivered.from, delivered.packet);
+      else if (this.#toPropose.length > 0) this.#propose(this.#toPropose.splice(0));
+      else return;
     }
   }
 
@@ -83,8 +88,11 @@ export class ZabHost implements Host {
         writePeerMessage(this.#writer, effect.message);
         return this.#environment.send(effect.to, this.#writer.copy());
       case 'append':
-        this.logged.push({ zxid: effect.zxid, entry: effect.entry });
-        return this.disk.append({ zxid: effect.zxid, entry: effect.entry });
+        for (const entry of entriesOf(effect.batch)) {
+          this.logged.push(entry);
+          this.disk.append(entry);
+        }
+        return;
       case 'saveAcceptedEpoch':
         this.disk.acceptedEpoch = effect.epoch;
         return;
@@ -105,7 +113,7 @@ export class ZabHost implements Host {
         this.disk.mayVote = true;
         return;
       case 'commit':
-        this.applied.push({ zxid: effect.zxid, entry: effect.entry });
+        this.applied.push(...entriesOf(effect.batch));
         return;
       case 'role':
         // The connection over which a snapshot was coming is over: the next one starts from its beginning.
@@ -118,18 +126,19 @@ export class ZabHost implements Host {
   }
 
   #onClient(entry: Uint8Array): void {
-    if (this.view.active && this.view.state === 'leading') return this.#propose(entry);
+    if (this.view.active && this.view.state === 'leading') return void this.#toPropose.push(entry);
     const session = makeSessionId(this.id, this.#requestCount++);
     const request = { type: 'request', session, cxid: 1, opCode: OpCode.setData, body: entry, identities: [] } as const;
     this.#step({ type: 'sendToLeader', packet: request });
   }
 
-  #propose(entry: Uint8Array): void {
+  #propose(entries: readonly Uint8Array[]): void {
     const zxid = this.view.nextZxid;
     // Counter 0: the epoch has no zxid left, and the leader is about to step down.
-    if (counterOf(zxid) === 0) return;
-    this.#environment.onProposed(this, { zxid, entry });
-    this.#step({ type: 'propose', zxid, entry });
+    if (!this.view.active || this.view.state !== 'leading' || counterOf(zxid) === 0) return;
+    const batch = batchOf(zxid, ...entries.slice(0, COUNTER_MAX - counterOf(zxid) + 1));
+    for (const entry of entriesOf(batch)) this.#environment.onProposed(this, entry);
+    this.#step({ type: 'propose', batch });
   }
 
   #onProbe(token: number): void {
@@ -141,7 +150,7 @@ export class ZabHost implements Host {
 
   #onDelivered(from: PeerId, packet: QuorumPacket): void {
     if (packet.type === 'request') {
-      if (this.view.active && this.view.state === 'leading') this.#propose(packet.body);
+      this.#toPropose.push(packet.body);
     } else if (packet.type === 'revalidate') {
       const { session } = packet;
       this.#environment.onProbeAnswered(this, session.lo);

@@ -4,6 +4,8 @@
  */
 
 import type { PeerMessage, QuorumPacket } from '../../core/ensemble/jute/quorum.ts';
+import { type TxnBatch, txnCountOf } from '../../core/ensemble/jute/txn-batch.ts';
+import { RECORD_OVERHEAD } from '../../core/ensemble/jute/txn-log.ts';
 import type { PeerEffect, PeerInput, RoleReport } from '../../core/ensemble/zab/effects.ts';
 import { unreachable } from '../../core/kit/assert.ts';
 import { formatSessionId } from '../../core/kit/ids.ts';
@@ -12,6 +14,14 @@ import { counterOf, epochOf, type Zxid } from '../../core/kit/zxid.ts';
 /** epoch:counter, which is easier to read than the hex of `formatZxid`. */
 export function describeZxid(zxid: Zxid): string {
   return `${epochOf(zxid)}:${counterOf(zxid)}`;
+}
+
+function describeBatch({ first, last }: TxnBatch): string {
+  return first === last ? describeZxid(first) : `${describeZxid(first)}…${counterOf(last)}`;
+}
+
+function entryBytesOf(batch: TxnBatch): number {
+  return batch.records.length - txnCountOf(batch) * RECORD_OVERHEAD;
 }
 
 export function describeMessage(message: PeerMessage): string {
@@ -39,7 +49,7 @@ export function describePacket(packet: QuorumPacket): string {
       return `${packet.type} ${describeZxid(packet.zxid)}`;
     case 'proposal':
     case 'inform':
-      return `${packet.type} ${describeZxid(packet.zxid)} ${packet.entry.length} B`;
+      return `${packet.type} ${describeBatch(packet.batch)} ${entryBytesOf(packet.batch)} B`;
     case 'snapshotChunk':
       return `snapshotChunk ${packet.bytes.length} B${packet.last ? ' last' : ''}`;
     case 'ping':
@@ -73,7 +83,7 @@ export function describeInput(input: PeerInput): string {
     case 'installed':
       return `${input.type} ${describeZxid(input.zxid)}`;
     case 'propose':
-      return `propose ${describeZxid(input.zxid)} ${input.entry.length} B`;
+      return `propose ${describeBatch(input.batch)} ${entryBytesOf(input.batch)} B`;
     case 'sendToLeader':
       return `sendToLeader ${describePacket(input.packet)}`;
     case 'sendToLearner':
@@ -89,7 +99,7 @@ export function describeEffect(effect: PeerEffect): string {
       return `to ${effect.to}: ${describeMessage(effect.message)}`;
     case 'append':
     case 'commit':
-      return `${effect.type} ${describeZxid(effect.zxid)}`;
+      return `${effect.type} ${describeBatch(effect.batch)}`;
     case 'saveAcceptedEpoch':
     case 'saveCurrentEpoch':
       return `${effect.type} ${effect.epoch}`;

@@ -4,6 +4,7 @@
  */
 
 import { writeSync } from 'node:fs';
+import { batchOf } from '../../core/ensemble/jute/txn-batch.ts';
 import { toPeerId } from '../../core/kit/ids.ts';
 import { toZxid } from '../../core/kit/zxid.ts';
 import { ENSEMBLE_DEFAULTS } from '../../runtime/ensemble/replica/ensemble-config.ts';
@@ -41,7 +42,7 @@ function write(): void {
   let next = storage.recover().lastZxid + 1;
   const fill = (): void => {
     for (let count = 0; count < 50; count++) {
-      storage.append(toZxid(next), createEntry(next, next % 700));
+      storage.append(batchOf(toZxid(next), createEntry(next, next % 700)));
       next += 1;
     }
     storage.flush();

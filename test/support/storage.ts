@@ -3,6 +3,7 @@
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { batchOf } from '../../core/ensemble/jute/txn-batch.ts';
 import type { Zxid } from '../../core/kit/zxid.ts';
 import { toZxid } from '../../core/kit/zxid.ts';
 import { ENSEMBLE_DEFAULTS } from '../../runtime/ensemble/replica/ensemble-config.ts';
@@ -131,7 +132,7 @@ export class TestReplica {
   }
 
   append(from: number, to = from, size = 10): void {
-    for (let zxid = from; zxid <= to; zxid++) this.storage.append(toZxid(zxid), createEntry(zxid, size));
+    for (let zxid = from; zxid <= to; zxid++) this.storage.append(batchOf(toZxid(zxid), createEntry(zxid, size)));
   }
 
   /** Appends, flushes and waits for the disk. */

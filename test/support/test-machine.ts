@@ -16,6 +16,7 @@ import type { LogEntry } from '../../core/ensemble/zab/options.ts';
 import type { PeerId } from '../../core/kit/ids.ts';
 import { JuteReader } from '../../core/kit/jute-reader.ts';
 import { EPOCH_ZERO, type Epoch, ZXID_ZERO, type Zxid } from '../../core/kit/zxid.ts';
+import { entriesOf } from './txn-entries.ts';
 
 const CHUNK_BYTES = 4096;
 
@@ -95,7 +96,7 @@ export class TestMachine {
       case 'send':
         return this.#send(this.options.id, effect.to, effect.message);
       case 'append':
-        this.#unsynced.push(effect);
+        this.#unsynced.push(...entriesOf(effect.batch));
         return;
       case 'saveAcceptedEpoch':
         this.#acceptedEpoch = effect.epoch;

@@ -3,6 +3,8 @@
 import { OPEN_ACL } from '../../core/ensemble/jute/acl.ts';
 import { OpCode } from '../../core/ensemble/jute/op-code.ts';
 import { writeTxnBody, writeTxnHeader } from '../../core/ensemble/jute/txn.ts';
+import { forEachEntry, type TxnBatch } from '../../core/ensemble/jute/txn-batch.ts';
+import type { LogEntry } from '../../core/ensemble/zab/peer.ts';
 import { makeSessionId } from '../../core/kit/ids.ts';
 import { JuteWriter } from '../../core/kit/jute-writer.ts';
 import { toZxid } from '../../core/kit/zxid.ts';
@@ -27,4 +29,10 @@ export function createEntry(zxid: number, size = 10): Uint8Array {
 /** Entries with zxids `from` … `to`. */
 export function createEntries(from: number, to: number, size = 10): Uint8Array[] {
   return Array.from({ length: to - from + 1 }, (_, index) => createEntry(from + index, size));
+}
+
+export function entriesOf(batch: TxnBatch): LogEntry[] {
+  const entries: LogEntry[] = [];
+  forEachEntry(batch, (zxid, start, end) => entries.push({ zxid, entry: batch.records.subarray(start, end) }));
+  return entries;
 }

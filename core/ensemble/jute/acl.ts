@@ -9,7 +9,7 @@
  */
 
 import type { JuteReader } from '../../kit/jute-reader.ts';
-import type { JuteWriter } from '../../kit/jute-writer.ts';
+import { JuteWriter } from '../../kit/jute-writer.ts';
 
 export interface Acl {
   readonly perms: number;
@@ -24,7 +24,10 @@ export const OPEN_ACL: readonly Acl[] = Object.freeze([
   Object.freeze({ perms: Permission.all, scheme: 'world', id: 'anyone' }),
 ]);
 
+const OPEN_ACL_BYTES = writeEntries(new JuteWriter(), OPEN_ACL).detach();
+
 export function readAcl(reader: JuteReader): readonly Acl[] {
+  if (reader.skipIf(OPEN_ACL_BYTES)) return OPEN_ACL;
   const count = reader.readCount();
   const list: Acl[] = [];
   for (let index = 0; index < count; index++) {
@@ -36,12 +39,18 @@ export function readAcl(reader: JuteReader): readonly Acl[] {
 }
 
 export function writeAcl(writer: JuteWriter, list: readonly Acl[]): void {
+  if (list === OPEN_ACL) writer.writeBytes(OPEN_ACL_BYTES);
+  else writeEntries(writer, list);
+}
+
+function writeEntries(writer: JuteWriter, list: readonly Acl[]): JuteWriter {
   writer.writeInt(list.length);
   for (const entry of list) {
     writer.writeInt(entry.perms);
     writer.writeString(entry.scheme);
     writer.writeString(entry.id);
   }
+  return writer;
 }
 
 export interface AuthPacket {

@@ -1,23 +1,22 @@
 /** Adler-32 (RFC 1950), the checksum of ZooKeeper's logs and snapshots. To continue a sum, pass the previous one. */
+
+import { wordsOf } from '../../kit/jute-writer.ts';
+
 const MODULUS = 65521;
 /** Up to 5552 bytes the second sum fits in 32 bits (zlib's NMAX). */
 const RUN = 4096;
 const ROUND = 16;
 
-/** A copy of one run, to read it four bytes at a time. */
-const RUN_BYTES = new Uint8Array(RUN);
-const RUN_WORDS = new DataView(RUN_BYTES.buffer);
-
 export const ADLER32_START = 1;
 
 export function adler32(bytes: Uint8Array, start = 0, end = bytes.length, previous = ADLER32_START): number {
+  return adler32In(wordsOf(bytes), start, end, previous);
+}
+
+/** For many sums over the same memory. */
+export function adler32In(words: DataView, start: number, end: number, previous = ADLER32_START): number {
   let sum = previous;
-  for (let at = start; at < end; at += RUN) {
-    const size = Math.min(RUN, end - at);
-    if (size === 1) RUN_BYTES[0] = bytes[at] as number;
-    else RUN_BYTES.set(size === bytes.length ? bytes : bytes.subarray(at, at + size));
-    sum = sumRun(size, sum);
-  }
+  for (let at = start; at < end; at += RUN) sum = sumRun(words, at, Math.min(at + RUN, end), sum);
   return sum >>> 0;
 }
 
@@ -25,12 +24,11 @@ export function adler32(bytes: Uint8Array, start = 0, end = bytes.length, previo
  * In a round of 16 bytes, `a` grows by their sum, and `b` by 16 times the first, 15 times the second, and so on. Each int holds two sums
  * of 16 bits, of the even or the odd bytes of the words. A multiplication weighs both, and adds them up in its upper half.
  */
-function sumRun(size: number, previous: number): number {
-  const words = RUN_WORDS;
+function sumRun(words: DataView, start: number, end: number, previous: number): number {
   let a = previous & 0xffff;
   let b = previous >>> 16;
-  let at = 0;
-  for (; at + ROUND <= size; at += ROUND) {
+  let at = start;
+  for (; at + ROUND <= end; at += ROUND) {
     const word1 = words.getInt32(at, true);
     const word2 = words.getInt32(at + 4, true);
     const word3 = words.getInt32(at + 8, true);
@@ -47,7 +45,7 @@ function sumRun(size: number, previous: number): number {
     b = (b + (a << 4) + ((earlier + Math.imul(even4, 0x40002) + Math.imul(odd4, 0x30001)) >>> 16)) | 0;
     a = (a + (Math.imul(even4 + odd4, 0x10001) >>> 16)) | 0;
   }
-  for (; at < size; at++) {
+  for (; at < end; at++) {
     a = (a + words.getUint8(at)) | 0;
     b = (b + a) | 0;
   }

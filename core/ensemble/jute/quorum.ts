@@ -9,13 +9,13 @@
  *
  * Two departures, because a link between threads outlives the quorum connections made over it (core/SPEC.md, D3): a
  * snapshot travels in `snapshotChunk` packets instead of a raw stream after SNAP, and `close` stands for the end of a
- * TCP connection.
+ * TCP connection. And the data of PROPOSAL and INFORM is a count and that many records of the log, not one txn (D54).
  */
 
 import { unreachable } from '../../kit/assert.ts';
 import { type PeerId, type SessionId, toPeerId } from '../../kit/ids.ts';
 import { JuteError, JuteReader } from '../../kit/jute-reader.ts';
-import type { JuteWriter } from '../../kit/jute-writer.ts';
+import { JuteWriter } from '../../kit/jute-writer.ts';
 import {
   EPOCH_LIMIT,
   type Epoch,
@@ -26,6 +26,7 @@ import {
   ZXID_ZERO,
   type Zxid,
 } from '../../kit/zxid.ts';
+import { type TxnBatch, txnCountOf } from './txn-batch.ts';
 
 export type PeerState = 'looking' | 'following' | 'leading' | 'observing';
 
@@ -59,10 +60,10 @@ export type QuorumPacket =
     }
   | { readonly type: 'newLeader'; readonly zxid: Zxid }
   | { readonly type: 'upToDate' }
-  | { readonly type: 'proposal'; readonly zxid: Zxid; readonly entry: Uint8Array }
+  | { readonly type: 'proposal'; readonly batch: TxnBatch }
   | { readonly type: 'ack'; readonly zxid: Zxid }
   | { readonly type: 'commit'; readonly zxid: Zxid }
-  | { readonly type: 'inform'; readonly zxid: Zxid; readonly entry: Uint8Array }
+  | { readonly type: 'inform'; readonly batch: TxnBatch }
   /**
    * From the leader: its last proposed zxid, no sessions. From a learner: the same zxid, and the sessions that it heard
    * from since the last ping.
@@ -139,6 +140,7 @@ const PROTOCOL_VERSION = 0x10000;
 /** The zxid of packets that have none. */
 const NO_ZXID = -1;
 const NO_IDENTITIES: readonly Identity[] = Object.freeze([]);
+const COUNT_SIZE = 4;
 const SESSION_AND_INT_SIZE = 12;
 /** Session, cxid and op code. */
 const REQUEST_HEAD_SIZE = 16;
@@ -155,7 +157,7 @@ export function writePeerMessage(writer: JuteWriter, message: PeerMessage): void
 }
 
 /**
- * Reads one message. Entries, chunks and bodies are views of the reader's bytes: copy what you keep.
+ * Reads one message. Records, chunks and bodies are views of the reader's bytes: copy what you keep.
  * @throws JuteError if the bytes are not a message of a peer
  */
 export function readPeerMessage(reader: JuteReader): PeerMessage {
@@ -214,8 +216,10 @@ function writeQuorumPacket(writer: JuteWriter, packet: QuorumPacket): void {
   switch (packet.type) {
     case 'proposal':
     case 'inform':
-      writeHeader(writer, PacketType[packet.type], packet.zxid);
-      writer.writeBuffer(packet.entry);
+      writeHeader(writer, PacketType[packet.type], packet.batch.first);
+      writer.writeInt(COUNT_SIZE + packet.batch.records.length);
+      writer.writeInt(txnCountOf(packet.batch));
+      writer.writeBytes(packet.batch.records);
       break;
     case 'ack':
     case 'commit':
@@ -305,14 +309,11 @@ function readQuorumPacket(reader: JuteReader): QuorumPacket {
   const number = reader.readInt();
   const zxid = reader.readLong();
   if (number === PacketType.request) return readRequest(reader);
+  if (number === PacketType.proposal) return { type: 'proposal', batch: readBatch(reader, checkZxid(zxid)) };
+  if (number === PacketType.inform) return { type: 'inform', batch: readBatch(reader, checkZxid(zxid)) };
   const data = reader.readBuffer();
   readIdentities(reader);
   switch (number) {
-    case PacketType.proposal:
-    case PacketType.inform: {
-      const type = number === PacketType.proposal ? 'proposal' : 'inform';
-      return { type, zxid: checkZxid(zxid), entry: required(data, type) };
-    }
     case PacketType.ack:
       return { type: 'ack', zxid: checkZxid(zxid) };
     case PacketType.commit:
@@ -356,6 +357,17 @@ function readQuorumPacket(reader: JuteReader): QuorumPacket {
     default:
       throw new JuteError(`a quorum packet has the unknown type ${number}`);
   }
+}
+
+function readBatch(reader: JuteReader, first: Zxid): TxnBatch {
+  const size = reader.readInt() - COUNT_SIZE;
+  if (size < 0) throw new JuteError('a proposal packet has no data');
+  const count = reader.readCount();
+  if (count === 0 || !Number.isSafeInteger(first + count))
+    throw new JuteError('a proposal has no valid txns');
+  const records = reader.readBytes(size);
+  readIdentities(reader);
+  return { first, last: toZxid(first + count - 1), records };
 }
 
 function readRequest(reader: JuteReader): QuorumPacket {
@@ -403,15 +415,32 @@ function readRevalidation(data: Uint8Array): QuorumPacket {
     : { type: 'revalidated', session, valid: reader.readBoolean() };
 }
 
+// Every forwarded request has its client's identities. Copying and comparing their bytes is cheaper than encoding and decoding texts.
+const encodedIdentities = new WeakMap<readonly Identity[], Uint8Array>();
+let lastRead = { identities: NO_IDENTITIES, bytes: encodeIdentities(NO_IDENTITIES) };
+
 function writeIdentities(writer: JuteWriter, identities: readonly Identity[]): void {
+  let bytes = encodedIdentities.get(identities);
+  if (bytes === undefined) {
+    bytes = encodeIdentities(identities);
+    encodedIdentities.set(identities, bytes);
+  }
+  writer.writeBytes(bytes);
+}
+
+function encodeIdentities(identities: readonly Identity[]): Uint8Array {
+  const writer = new JuteWriter(0);
   writer.writeInt(identities.length);
   for (const { scheme, id } of identities) {
     writer.writeString(scheme);
     writer.writeString(id);
   }
+  return Uint8Array.from(writer.view());
 }
 
 function readIdentities(reader: JuteReader): readonly Identity[] {
+  if (reader.skipIf(lastRead.bytes)) return lastRead.identities;
+  const start = reader.position;
   const count = reader.readCount();
   if (count === 0) return NO_IDENTITIES;
   const identities: Identity[] = [];
@@ -421,6 +450,7 @@ function readIdentities(reader: JuteReader): readonly Identity[] {
     if (scheme === null || id === null) throw new JuteError('an identity has no scheme or no id');
     identities.push({ scheme, id });
   }
+  lastRead = { identities, bytes: Buffer.from(reader.bytes.subarray(start, reader.position)) };
   return identities;
 }
 

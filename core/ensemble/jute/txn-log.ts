@@ -8,24 +8,52 @@
  * ZooKeeper FileTxnLog. The verdict is stricter than ZooKeeper's: see `judgeTail`.
  */
 
-import type { JuteWriter } from '../../kit/jute-writer.ts';
-import { adler32 } from './adler32.ts';
+import { type JuteWriter, wordsOf } from '../../kit/jute-writer.ts';
+import { adler32, adler32In } from './adler32.ts';
 import { LOG_HEADER_SIZE } from './log-header.ts';
 import { TXN_HEADER_SIZE } from './txn.ts';
 
 /** Bytes of a record around its entry: checksum, length, end byte. */
 export const RECORD_OVERHEAD = 13;
 
+/** Where its entry starts in a record. */
+export const ENTRY_OFFSET = 12;
+
 const END_BYTE = 0x42;
 const LENGTH_OFFSET = 8;
-const ENTRY_OFFSET = 12;
 const ZXID_IN_ENTRY = 12;
 
 export function appendRecord(writer: JuteWriter, entry: Uint8Array): void {
-  writer.writeLong(adler32(entry));
-  writer.writeInt(entry.length);
+  const start = beginRecord(writer);
   writer.writeBytes(entry);
+  endRecord(writer, start);
+}
+
+/** The record's entry is what you write before `endRecord`. @returns where the record starts */
+export function beginRecord(writer: JuteWriter): number {
+  return writer.reserve(ENTRY_OFFSET);
+}
+
+export function endRecord(writer: JuteWriter, start: number): void {
+  const { words, length: end } = writer;
+  words.setInt32(start, 0);
+  words.setUint32(start + 4, adler32In(words, start + ENTRY_OFFSET, end));
+  words.setInt32(start + LENGTH_OFFSET, end - start - ENTRY_OFFSET);
   writer.writeByte(END_BYTE);
+}
+
+/** The length of the entry in the record that starts there. */
+export function entryLengthAt(words: DataView, start: number): number {
+  return words.getInt32(start + LENGTH_OFFSET);
+}
+
+/** Whether a whole record with the right checksum starts there, and ends before `end`. */
+export function isRecordAt(words: DataView, start: number, end: number): boolean {
+  if (start + RECORD_OVERHEAD > end) return false;
+  const length = entryLengthAt(words, start);
+  const entryEnd = start + ENTRY_OFFSET + length;
+  if (length < 0 || entryEnd >= end || words.getUint8(entryEnd) !== END_BYTE) return false;
+  return words.getInt32(start) === 0 && words.getUint32(start + 4) === adler32In(words, start + ENTRY_OFFSET, entryEnd);
 }
 
 /**
@@ -48,6 +76,7 @@ export class LogScanner {
   needed = ENTRY_OFFSET;
   readonly #fileSize: number;
   #bytes: Buffer = Buffer.alloc(0);
+  #words = wordsOf(this.#bytes);
   #at = 0;
 
   /** @param fileSize  size of the whole file; push bytes from after the header on */
@@ -57,6 +86,7 @@ export class LogScanner {
 
   push(bytes: Buffer): void {
     this.#bytes = this.#at === this.#bytes.length ? bytes : Buffer.concat([this.#bytes.subarray(this.#at), bytes]);
+    this.#words = wordsOf(this.#bytes);
     this.#at = 0;
   }
 
@@ -75,7 +105,7 @@ export class LogScanner {
     if (available < length + RECORD_OVERHEAD) return this.#need(length + RECORD_OVERHEAD - available);
     const entryAt = at + ENTRY_OFFSET;
     if (bytes[entryAt + length] !== END_BYTE) return this.#end('endByte');
-    if (!hasChecksum(bytes, at, adler32(bytes, entryAt, entryAt + length))) return this.#end('checksum');
+    if (!hasChecksum(bytes, at, adler32In(this.#words, entryAt, entryAt + length))) return this.#end('checksum');
     const zxid = zxidAt(bytes, entryAt, length);
     if (!(zxid > this.lastZxid)) return this.#end('zxid');
     this.lastZxid = zxid;
@@ -173,9 +203,9 @@ function hasOnlyFramingDamage(bytes: Buffer): boolean {
   }
   let end = ENTRY_OFFSET + TXN_HEADER_SIZE;
   let sum = adler32(bytes, ENTRY_OFFSET, end);
-  for (; end < bytes.length; end++) {
+  for (const words = wordsOf(bytes); end < bytes.length; end++) {
     if (bytes[end] === END_BYTE && hasChecksum(bytes, 0, sum)) return true;
-    sum = adler32(bytes, end, end + 1, sum);
+    sum = adler32In(words, end, end + 1, sum);
   }
   return false;
 }

@@ -7,25 +7,17 @@ import { type OutcomeCode, zkCodeOf } from '../../kit/errors.ts';
 import { Fifo } from '../../kit/fifo.ts';
 import { NO_SESSION, type PeerId, type SessionId } from '../../kit/ids.ts';
 import { JuteError, JuteReader } from '../../kit/jute-reader.ts';
-import { JuteWriter } from '../../kit/jute-writer.ts';
-import { counterOf, type Epoch, epochOf, ZXID_ZERO, type Zxid } from '../../kit/zxid.ts';
+import { ZXID_ZERO, type Zxid } from '../../kit/zxid.ts';
 import { OpCode } from '../jute/op-code.ts';
 import type { QuorumPacket } from '../jute/quorum.ts';
-import {
-  type LoggedTxn,
-  type Txn,
-  type TxnDigest,
-  type TxnHeader,
-  writeTxnBody,
-  writeTxnDigest,
-  writeTxnHeader,
-} from '../jute/txn.ts';
+import type { LoggedTxn, Txn, TxnDigest, TxnHeader } from '../jute/txn.ts';
 import type { DataTree } from '../tree/data-tree.ts';
 import { DIGEST_EVERY_MS, DigestForecast } from '../tree/digest-forecast.ts';
 import type { Peer } from '../zab/peer.ts';
 import { type AuthPolicy, aclSchemesOf } from './access/auth-policy.ts';
 import type { Connection } from './connections/connection.ts';
 import type { Membership } from './ensemble-config.ts';
+import { Proposals } from './proposals.ts';
 import { attachTxn, SessionTracker } from './sessions/session-tracker.ts';
 import type { Upstream, UpstreamRequest } from './upstream.ts';
 import { OutstandingChanges } from './writes/outstanding-changes.ts';
@@ -63,11 +55,6 @@ export type LeaderReport = Pick<LeaderServer, 'waitingCount' | 'expiries' | 'onA
 /** Ops of a multi that are prepared in one turn, which takes a few milliseconds. */
 const OPS_AT_ONCE = 1000;
 
-/** Small entries are encoded one after another into memory of this size, and stay there. */
-const ENTRIES_BYTES = 64 << 10;
-/** Larger ones are copied out, so that they hold no more memory than their size. */
-const SMALL_ENTRY_BYTES = 4 << 10;
-
 /** A multi that takes several turns to prepare. */
 interface LongMulti {
   readonly request: UpstreamRequest;
@@ -82,11 +69,10 @@ interface CommitCallback {
 
 export class LeaderServer implements Upstream {
   readonly isReadOnly = false;
+  readonly proposals: Proposals;
   readonly #self: PeerId;
   /** A standalone server: sessions cannot move. */
   readonly #isStandalone: boolean;
-  readonly #epoch: Epoch;
-  readonly #peer: Peer;
   readonly #tree: DataTree;
   readonly #replies: LeaderReplies;
   readonly #changes: OutstandingChanges;
@@ -96,13 +82,10 @@ export class LeaderServer implements Upstream {
   readonly #rules: WriteRules;
   readonly #reaper: Reaper;
   readonly #reader = new JuteReader();
-  readonly #writer = new JuteWriter(ENTRIES_BYTES);
   readonly #callbacks = new Fifo<CommitCallback>();
   #longMulti: LongMulti | null = null;
   /** Work that waits for the long multi. */
   readonly #deferred = new Fifo<() => void>();
-  /** Outstanding proposals, so that the leader need not decode what it has encoded. */
-  readonly #proposed = new Fifo<LoggedTxn>();
   #lastProposed = ZXID_ZERO;
   #nowMs: number;
   #wallMs: number;
@@ -111,8 +94,7 @@ export class LeaderServer implements Upstream {
     const { self, tickMs, heartbeatIntervalMs, nowMs, wallMs, settings, auth, membership } = options;
     this.#self = self;
     this.#isStandalone = membership.isStandalone;
-    this.#epoch = epochOf(peer.nextZxid);
-    this.#peer = peer;
+    this.proposals = new Proposals(peer);
     this.#tree = tree;
     this.#replies = replies;
     this.#wallMs = wallMs;
@@ -253,14 +235,6 @@ export class LeaderServer implements Upstream {
     }
   }
 
-  /** The decoded form of a proposal that is now committed, if this leader made it. */
-  takeProposed(zxid: Zxid): LoggedTxn | null {
-    const proposed = this.#proposed.peek();
-    if (proposed === undefined || proposed.header.zxid !== zxid) return null;
-    this.#proposed.shift();
-    return proposed;
-  }
-
   /** The txn has been applied to the tree. */
   onApplied(header: TxnHeader): void {
     this.#changes.onApplied(header.zxid);
@@ -296,40 +270,24 @@ export class LeaderServer implements Upstream {
     this.#propose({ clientId: request.session, cxid: request.cxid, zxid, time: this.#wallMs, type }, txn);
   }
 
-  /** The zxid of the next proposal; null if this leader's epoch is over, or has none left. */
+  /** The zxid of the next proposal; null if this leader's epoch has none left. */
   #beginProposal(): Zxid | null {
-    const zxid = this.#peer.nextZxid;
-    if (epochOf(zxid) !== this.#epoch || counterOf(zxid) === 0) return null;
-    this.#changes.begin(zxid);
+    const zxid = this.proposals.nextZxid;
+    if (zxid !== null) this.#changes.begin(zxid);
     return zxid;
   }
 
   #propose(header: TxnHeader, txn: Txn): void {
-    const start = this.#writer.length;
-    writeTxnHeader(this.#writer, header);
-    writeTxnBody(this.#writer, txn);
     const isDigestDue = this.#nowMs >= this.#digestDueMs && txn.type !== OpCode.error;
     const digest = isDigestDue ? this.#digestAfter({ header, txn }) : null;
-    if (digest !== null) writeTxnDigest(this.#writer, digest);
-    this.#proposed.push({ header, txn, digest });
     this.#lastProposed = header.zxid;
-    this.#peer.step({ type: 'propose', zxid: header.zxid, entry: this.#takeEntry(start) });
-  }
-
-  #takeEntry(start: number): Uint8Array {
-    const entry = this.#writer.view(start);
-    if (entry.length > SMALL_ENTRY_BYTES) {
-      this.#writer.length = start;
-      return Buffer.from(entry);
-    }
-    if (this.#writer.length + SMALL_ENTRY_BYTES > ENTRIES_BYTES) this.#writer.detach(ENTRIES_BYTES);
-    return entry;
+    this.proposals.add({ header, txn, digest });
   }
 
   #digestAfter(last: Omit<LoggedTxn, 'digest'>): TxnDigest {
     this.#digestDueMs = this.#nowMs + DIGEST_EVERY_MS;
     const forecast = new DigestForecast(this.#tree);
-    for (const proposed of this.#proposed.items()) forecast.take(proposed);
+    for (const proposed of this.proposals.outstanding()) forecast.take(proposed);
     forecast.take(last);
     return forecast.value;
   }

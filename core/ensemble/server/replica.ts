@@ -19,7 +19,8 @@ import type { HistoryAnswer, HistoryTicket } from '../history/past-records.ts';
 import { serverCapabilities } from '../jute/extensions.ts';
 import { OpCode } from '../jute/op-code.ts';
 import type { PeerMessage, QuorumPacket } from '../jute/quorum.ts';
-import { readEntry } from '../jute/txn.ts';
+import { type LoggedTxn, readEntry } from '../jute/txn.ts';
+import { forEachEntry, type TxnBatch } from '../jute/txn-batch.ts';
 import type { DataTree } from '../tree/data-tree.ts';
 import { SnapshotReader } from '../tree/snapshot-reader.ts';
 import type { PeerEffect, PeerInput, RoleReport } from '../zab/effects.ts';
@@ -140,7 +141,7 @@ export class Replica {
     return this.#clients.outstandingCount;
   }
 
-  /** What only a leader knows and does; null on others. Its proposals are processed with the next input. */
+  /** What only a leader knows and does; null on others. */
   get leading(): LeaderReport | null {
     return this.#leader;
   }
@@ -151,6 +152,8 @@ export class Replica {
   }
 
   takeEffects(): ReplicaEffect[] {
+    this.#leader?.proposals.flush();
+    this.#performEffects();
     const effects = this.#effects;
     this.#effects = [];
     return effects;
@@ -297,7 +300,7 @@ export class Replica {
         this.statistics.onPeerMessage(effect.message);
         return this.#transfers.send(effect.to, effect.message);
       case 'append':
-        this.statistics.onAppended(this.#role, effect.entry.length);
+        this.statistics.onAppended(this.#role, effect.batch);
         this.#effects.push(effect);
         return;
       case 'saveAcceptedEpoch':
@@ -313,7 +316,7 @@ export class Replica {
       case 'receiveSnapshot':
         return this.#receiveSnapshot(effect);
       case 'commit':
-        return this.#commit(effect.zxid, effect.entry);
+        return this.#commit(effect.batch);
       case 'role':
         return this.#onRole(effect.role, effect.reason);
       case 'deliver':
@@ -323,16 +326,25 @@ export class Replica {
     }
   }
 
-  #commit(zxid: Zxid, entry: Uint8Array): void {
-    const { header, txn, digest } = this.#leader?.takeProposed(zxid) ?? readEntry(this.#entryReader.reset(entry));
+  #commit(batch: TxnBatch): void {
+    const reader = this.#entryReader;
+    forEachEntry(batch, (zxid, start, end) => {
+      this.#apply(
+        this.#leader?.proposals.take(zxid) ?? readEntry(reader.reset(batch.records, start, end)),
+        end - start,
+      );
+    });
+    this.statistics.onCommitted(this.#role, batch);
+  }
+
+  #apply({ header, txn, digest }: LoggedTxn, bytes: number): void {
     const result = this.#tree.apply(header, txn, this.#clients.beforeApply(header));
     if (header.type === OpCode.createSession) this.#sessionIds.onKnown(header.clientId);
     this.#leader?.onApplied(header);
-    this.statistics.onCommitted(this.#role);
     this.#options.onApplied?.();
     this.#clients.onApplied(header, result);
     if (digest !== null) this.digests.compare(this.#tree, digest, this.#clock.nowMs);
-    if (this.#snapshots.onTxn(entry.length, this.#tree.znodeCount)) this.#beginSnapshot();
+    if (this.#snapshots.onTxn(bytes, this.#tree.znodeCount)) this.#beginSnapshot();
   }
 
   #beginSnapshot(): void {

@@ -7,6 +7,7 @@
  */
 
 import type { PeerMessage } from '../jute/quorum.ts';
+import { forEachEntry, type TxnBatch, txnCountOf } from '../jute/txn-batch.ts';
 import type { RoleReport } from '../zab/effects.ts';
 import { Summary } from './summary.ts';
 
@@ -213,19 +214,19 @@ export class ServerStatistics {
     connection.onAnswered(xid, zxid, opCode, this.#nowMs, latencyMs);
   }
 
-  /** A txn was appended to the log: a proposal of this leader, or of the one that it follows. */
-  onAppended({ state }: RoleReport, bytes: number): void {
+  /** Txns were appended to the log: proposals of this leader, or of the one that it follows. */
+  onAppended({ state }: RoleReport, batch: TxnBatch): void {
     if (state === 'leading') {
-      this.counts.proposals += 1;
-      this.proposalSizes.record(bytes);
+      this.counts.proposals += txnCountOf(batch);
+      forEachEntry(batch, (_zxid, start, end) => this.proposalSizes.record(end - start));
     } else {
-      this.counts.learnerProposals += 1;
+      this.counts.learnerProposals += txnCountOf(batch);
     }
   }
 
-  onCommitted({ state }: RoleReport): void {
-    if (state === 'leading') this.counts.commits += 1;
-    else this.counts.learnerCommits += 1;
+  onCommitted({ state }: RoleReport, batch: TxnBatch): void {
+    if (state === 'leading') this.counts.commits += txnCountOf(batch);
+    else this.counts.learnerCommits += txnCountOf(batch);
   }
 
   /** A message is sent to another peer. Counts the three ways of synchronising a learner. */

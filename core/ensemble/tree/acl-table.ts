@@ -29,7 +29,7 @@ export class AclTable {
 
   /** Adds a holder. @returns the key of `list`. Lists are equal if they have equal entries in the same order. */
   hold(list: readonly Acl[]): AclKey {
-    if (isOpen(list)) return OPEN_ACL_KEY;
+    if (list === OPEN_ACL || isOpen(list)) return OPEN_ACL_KEY;
     const name = JSON.stringify(list.map((acl) => [acl.perms, acl.scheme, acl.id]));
     const entry = this.#byName.get(name) ?? this.#add(name, list);
     entry.holders += 1;

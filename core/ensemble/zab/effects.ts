@@ -10,6 +10,7 @@
 import type { PeerId } from '../../kit/ids.ts';
 import type { Epoch, Zxid } from '../../kit/zxid.ts';
 import type { Notification, PeerMessage, PeerState, QuorumPacket } from '../jute/quorum.ts';
+import type { TxnBatch } from '../jute/txn-batch.ts';
 
 export type PeerInput =
   /** The host's monotonic clock, in whole milliseconds. Never goes back; may jump. */
@@ -24,8 +25,8 @@ export type PeerInput =
   /** The truncation is done and durable, and so is the log before it. */
   | { readonly type: 'truncated'; readonly zxid: Zxid }
   | { readonly type: 'installed'; readonly zxid: Zxid }
-  /** Leader only: the next txn, encoded; its zxid must be `nextZxid`. */
-  | { readonly type: 'propose'; readonly zxid: Zxid; readonly entry: Uint8Array }
+  /** Leader only: the next txns; the first zxid must be `nextZxid`. */
+  | { readonly type: 'propose'; readonly batch: TxnBatch }
   /** A packet of the server layer for the leader (request, revalidate); dropped if there is no leader. */
   | { readonly type: 'sendToLeader'; readonly packet: QuorumPacket }
   /** A packet of the server layer for a learner of this leader (revalidated, sync); dropped if the learner is gone. */
@@ -33,8 +34,8 @@ export type PeerInput =
 
 export type PeerEffect =
   | { readonly type: 'send'; readonly to: PeerId; readonly message: PeerMessage }
-  /** Write to the txn log, after all earlier entries. `entry` never changes. */
-  | { readonly type: 'append'; readonly zxid: Zxid; readonly entry: Uint8Array }
+  /** Write to the txn log, after all earlier entries. */
+  | { readonly type: 'append'; readonly batch: TxnBatch }
   | { readonly type: 'saveAcceptedEpoch'; readonly epoch: Epoch }
   | { readonly type: 'saveCurrentEpoch'; readonly epoch: Epoch }
   /** Remove all log records after `zxid`. If the tree had applied one of them, the host reloads the tree from disk. */
@@ -52,8 +53,8 @@ export type PeerEffect =
     }
   /** This peer has all committed txns again: record durably that it may vote. */
   | { readonly type: 'completeResync' }
-  /** Apply to the tree. Comes exactly once for each entry, in zxid order. */
-  | { readonly type: 'commit'; readonly zxid: Zxid; readonly entry: Uint8Array }
+  /** Apply to the tree. Each txn comes exactly once, in zxid order. */
+  | { readonly type: 'commit'; readonly batch: TxnBatch }
   /**
    * This peer's role has changed, with the reason in words. `active` means synchronised with a quorum, so it may serve
    * clients.

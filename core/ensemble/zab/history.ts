@@ -10,6 +10,7 @@
 
 import { invariant } from '../../kit/assert.ts';
 import { COUNTER_MAX, counterOf, type Epoch, epochOf, firstZxidOf, type Zxid } from '../../kit/zxid.ts';
+import type { TxnBatch } from '../jute/txn-batch.ts';
 import type { Outbox } from './effects.ts';
 import type { PeerOptions, RestoredPeer } from './options.ts';
 import { RecentLog } from './recent-log.ts';
@@ -94,9 +95,9 @@ export class History {
     return zxid > last && counterOf(zxid) === 1;
   }
 
-  append(zxid: Zxid, entry: Uint8Array): void {
-    this.log.append(zxid, entry);
-    this.#outbox.push({ type: 'append', zxid, entry });
+  append(batch: TxnBatch): void {
+    this.log.append(batch);
+    this.#outbox.push({ type: 'append', batch });
   }
 
   /**
@@ -112,9 +113,7 @@ export class History {
   commitThrough(zxid: Zxid): void {
     invariant(zxid <= this.lastLogged, 'I12: only logged txns are committed', { zxid, lastLogged: this.lastLogged });
     if (zxid <= this.#lastCommitted) return;
-    for (const { zxid: next, entry } of this.log.between(this.#lastCommitted, zxid)) {
-      this.#outbox.push({ type: 'commit', zxid: next, entry });
-    }
+    for (const batch of this.log.between(this.#lastCommitted, zxid)) this.#outbox.push({ type: 'commit', batch });
     this.#lastCommitted = zxid;
     this.log.trim(zxid);
   }

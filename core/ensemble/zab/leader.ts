@@ -22,6 +22,7 @@ import {
   type Zxid,
 } from '../../kit/zxid.ts';
 import type { QuorumPacket } from '../jute/quorum.ts';
+import type { TxnBatch } from '../jute/txn-batch.ts';
 import type { Outbox } from './effects.ts';
 import type { History } from './history.ts';
 import type { PeerOptions } from './options.ts';
@@ -191,11 +192,12 @@ export class Leader {
     if (learner.phase === 'following') this.#outbox.push({ type: 'deliver', from, packet });
   }
 
-  propose(zxid: Zxid, entry: Uint8Array): void {
+  propose(batch: TxnBatch): void {
+    const { first: zxid } = batch;
     invariant(this.isActive, 'I7: only an active leader proposes', { zxid, phase: this.#phase });
     invariant(zxid === this.nextZxid, 'I4: proposals are contiguous', { zxid, next: this.nextZxid });
-    this.#history.append(zxid, entry);
-    const packet: QuorumPacket = { type: 'proposal', zxid, entry };
+    this.#history.append(batch);
+    const packet: QuorumPacket = { type: 'proposal', batch };
     for (const learner of this.#learners.values()) {
       if (learner.isVoter && learner.receivesProposals) this.#send(learner, packet);
     }
@@ -282,8 +284,8 @@ export class Leader {
       this.#send(learner, plan.type === 'diff' ? { type: 'diff', zxid: log.lastZxid } : { type: 'trunc', zxid: after });
     }
     const limit = learner.isVoter ? log.lastZxid : this.#committableZxid;
-    for (const { zxid, entry } of log.between(after, limit)) {
-      this.#send(learner, { type: learner.isVoter ? 'proposal' : 'inform', zxid, entry });
+    for (const batch of log.between(after, limit)) {
+      this.#send(learner, { type: learner.isVoter ? 'proposal' : 'inform', batch });
     }
     this.#send(learner, { type: 'commit', zxid: this.#committableZxid });
     learner.informedZxid = this.#committableZxid;
@@ -339,8 +341,8 @@ export class Leader {
   #sendCommit(learner: LearnerHandler, zxid: Zxid): void {
     if (!learner.receivesProposals) return;
     if (learner.isVoter) return this.#send(learner, { type: 'commit', zxid });
-    for (const entry of this.#history.log.between(learner.informedZxid, zxid)) {
-      this.#send(learner, { type: 'inform', ...entry });
+    for (const batch of this.#history.log.between(learner.informedZxid, zxid)) {
+      this.#send(learner, { type: 'inform', batch });
     }
     learner.informedZxid = zxid;
   }

@@ -13,6 +13,7 @@
 import type { PeerId } from '../../kit/ids.ts';
 import { counterOf, type Epoch, epochOf, firstZxidOf, formatZxid, ZXID_ZERO, type Zxid } from '../../kit/zxid.ts';
 import type { QuorumPacket } from '../jute/quorum.ts';
+import { isIntact, type TxnBatch } from '../jute/txn-batch.ts';
 import type { Outbox, RoleReport } from './effects.ts';
 import type { History } from './history.ts';
 import type { PeerOptions } from './options.ts';
@@ -103,9 +104,9 @@ export class Learner {
       case 'snapshotChunk':
         return this.#onSnapshotChunk(packet);
       case 'proposal':
-        return this.#onProposal(packet.zxid, packet.entry);
+        return this.#onProposal(packet.batch);
       case 'inform':
-        return this.#onInform(packet.zxid, packet.entry);
+        return this.#onInform(packet.batch);
       case 'commit':
         return this.#onCommit(packet.zxid);
       case 'newLeader':
@@ -184,16 +185,18 @@ export class Learner {
     this.#outbox.push({ type: 'receiveSnapshot', bytes, last, zxid, consistentFrom });
   }
 
-  #onProposal(zxid: Zxid, entry: Uint8Array): void {
+  #onProposal(batch: TxnBatch): void {
+    const { first: zxid } = batch;
     if (!this.#isReceiving) return this.#fail('the leader proposed before synchronising');
     if (!this.#history.isNext(zxid)) return this.#fail(`the leader's proposal ${formatZxid(zxid)} leaves a gap`);
-    this.#history.append(zxid, entry);
+    if (!isIntact(batch)) return this.#fail(`the leader's proposal ${formatZxid(zxid)} is damaged`);
+    this.#history.append(batch);
   }
 
-  /** A txn that is already committed, sent to observers. */
-  #onInform(zxid: Zxid, entry: Uint8Array): void {
-    this.#onProposal(zxid, entry);
-    if (this.#failure === null) this.#onCommit(zxid);
+  /** Txns that are already committed, sent to observers. */
+  #onInform(batch: TxnBatch): void {
+    this.#onProposal(batch);
+    if (this.#failure === null) this.#onCommit(batch.last);
   }
 
   #onCommit(zxid: Zxid): void {

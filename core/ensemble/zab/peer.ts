@@ -146,7 +146,7 @@ export class Peer {
         this.#onDurable();
         break;
       case 'propose':
-        if (this.#role.type === 'leading') this.#role.leader.propose(input.zxid, input.entry);
+        if (this.#role.type === 'leading') this.#role.leader.propose(input.batch);
         break;
       case 'sendToLeader':
         if (this.#role.type === 'learning') this.#role.learner.sendToLeader(input.packet);

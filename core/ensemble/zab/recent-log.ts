@@ -8,6 +8,7 @@
 
 import { invariant } from '../../kit/assert.ts';
 import { counterOf, type Zxid } from '../../kit/zxid.ts';
+import { batchOf, sliceBatch, type TxnBatch, txnCountOf } from '../jute/txn-batch.ts';
 import type { LogEntry } from './options.ts';
 
 interface RecentLogBounds {
@@ -17,11 +18,13 @@ interface RecentLogBounds {
 
 export class RecentLog {
   readonly #bounds: RecentLogBounds;
-  // A queue in an array: entries before #head have been dropped.
-  #entries: LogEntry[];
+  // A queue in an array: batches before #head have been dropped. The base may lie within the first one.
+  #batches: TxnBatch[] = [];
   #head = 0;
+  #count = 0;
   #bytes = 0;
   #baseZxid: Zxid;
+  #lastZxid: Zxid;
 
   constructor(recent: readonly LogEntry[], lastZxid: Zxid, bounds: RecentLogBounds) {
     this.#bounds = bounds;
@@ -29,9 +32,9 @@ export class RecentLog {
     // The base is the zxid before the first entry, which is known only within an epoch; otherwise the first entry
     // serves as the base.
     const isBaseKnown = first !== undefined && counterOf(first.zxid) > 1;
-    this.#entries = isBaseKnown ? [...recent] : rest;
     this.#baseZxid = first === undefined ? lastZxid : isBaseKnown ? ((first.zxid - 1) as Zxid) : first.zxid;
-    for (const { entry } of this.#entries) this.#bytes += entry.length;
+    this.#lastZxid = this.#baseZxid;
+    for (const { zxid, entry } of isBaseKnown ? recent : rest) this.append(batchOf(zxid, entry));
     invariant(this.lastZxid === lastZxid, 'the recent log ends where the log ends', { last: this.lastZxid, lastZxid });
   }
 
@@ -40,78 +43,91 @@ export class RecentLog {
   }
 
   get lastZxid(): Zxid {
-    return this.#entries.at(-1)?.zxid ?? this.#baseZxid;
+    return this.#lastZxid;
   }
 
+  /** The number of txns. */
   get length(): number {
-    return this.#entries.length - this.#head;
+    return this.#count;
   }
 
-  append(zxid: Zxid, entry: Uint8Array): void {
-    invariant(zxid > this.lastZxid, 'I4: zxids ascend within the log', { zxid, last: this.lastZxid });
-    this.#entries.push({ zxid, entry });
-    this.#bytes += entry.length;
+  append(batch: TxnBatch): void {
+    const { first } = batch;
+    invariant(first > this.#lastZxid, 'I4: zxids ascend within the log', { first, last: this.#lastZxid });
+    this.#batches.push(batch);
+    this.#lastZxid = batch.last;
+    this.#count += txnCountOf(batch);
+    this.#bytes += batch.records.length;
   }
 
-  /** Drops the oldest committed entries beyond the bounds. */
+  /** Drops the oldest committed txns beyond the bounds. */
   trim(committedZxid: Zxid): void {
     const { count, bytes } = this.#bounds;
-    for (let first = this.#first(); first !== undefined && first.zxid <= committedZxid; first = this.#first()) {
-      if (this.length <= count && this.#bytes <= bytes) break;
-      this.#baseZxid = first.zxid;
-      this.#bytes -= first.entry.length;
+    for (let oldest = this.#batches[this.#head]; oldest !== undefined; oldest = this.#batches[this.#head]) {
+      const after = Math.max(this.#baseZxid, oldest.first - 1);
+      // Only a whole batch frees its memory.
+      const wanted = this.#bytes > bytes ? oldest.last : after + this.#count - count;
+      const through = Math.min(wanted, oldest.last, committedZxid) as Zxid;
+      if (through <= after) break;
+      this.#count -= through - after;
+      this.#baseZxid = through;
+      if (through < oldest.last) break;
+      this.#bytes -= oldest.records.length;
       this.#head++;
     }
-    if (this.#head <= this.#entries.length / 2) return;
-    this.#entries = this.#entries.slice(this.#head);
+    if (this.#head <= this.#batches.length / 2) return;
+    this.#batches = this.#batches.slice(this.#head);
     this.#head = 0;
   }
 
   /** Drops everything after `zxid`. */
   truncateAfter(zxid: Zxid): void {
-    for (let last = this.#entries.at(-1); last !== undefined && this.length > 0; last = this.#entries.at(-1)) {
-      if (last.zxid <= zxid) return;
-      this.#entries.pop();
-      this.#bytes -= last.entry.length;
-    }
-    if (this.length === 0 && zxid < this.#baseZxid) this.reset(zxid);
+    const kept = this.between(this.#baseZxid, zxid);
+    this.reset(Math.min(this.#baseZxid, zxid) as Zxid);
+    for (const batch of kept) this.append(batch);
   }
 
   /** Drops everything: the history now ends at `zxid`, in a snapshot. */
   reset(zxid: Zxid): void {
-    this.#entries = [];
+    this.#batches = [];
     this.#head = 0;
+    this.#count = 0;
     this.#bytes = 0;
     this.#baseZxid = zxid;
+    this.#lastZxid = zxid;
   }
 
   /** Whether the history has this zxid; valid only from the base on. */
   holds(zxid: Zxid): boolean {
-    return zxid === this.#baseZxid || this.#entries[this.#indexAfter(zxid) - 1]?.zxid === zxid;
+    return this.floor(zxid) === zxid;
   }
 
   /** The last zxid of the history at or below `zxid`; the base if that one is not in memory. */
   floor(zxid: Zxid): Zxid {
-    const index = this.#indexAfter(zxid) - 1;
-    return (index >= this.#head ? this.#entries[index]?.zxid : undefined) ?? this.#baseZxid;
+    const index = this.#indexAfter(zxid);
+    if (zxid > this.#baseZxid && (this.#batches[index]?.first ?? Infinity) <= zxid) return zxid;
+    return (index > this.#head ? this.#batches[index - 1]?.last : undefined) ?? this.#baseZxid;
   }
 
-  /** Entries after `zxid` and up to `limit`, ascending. */
-  between(zxid: Zxid, limit: Zxid): readonly LogEntry[] {
-    return this.#entries.slice(this.#indexAfter(zxid), this.#indexAfter(limit));
+  /** The txns after `zxid` and up to `limit`, ascending. */
+  between(zxid: Zxid, limit: Zxid): readonly TxnBatch[] {
+    const after = Math.max(zxid, this.#baseZxid) as Zxid;
+    const found: TxnBatch[] = [];
+    for (let index = this.#indexAfter(after); after < limit; index++) {
+      const batch = this.#batches[index];
+      if (batch === undefined || batch.first > limit) break;
+      found.push(sliceBatch(batch, after, limit));
+    }
+    return found;
   }
 
-  #first(): LogEntry | undefined {
-    return this.#entries[this.#head];
-  }
-
-  /** Index of the first entry above `zxid`: a binary search over the ascending zxids. */
+  /** Index of the first batch that ends above `zxid`: a binary search over the ascending zxids. */
   #indexAfter(zxid: Zxid): number {
     let low = this.#head;
-    let high = this.#entries.length;
+    let high = this.#batches.length;
     while (low < high) {
       const middle = (low + high) >>> 1;
-      if ((this.#entries[middle] as LogEntry).zxid <= zxid) low = middle + 1;
+      if ((this.#batches[middle] as TxnBatch).last <= zxid) low = middle + 1;
       else high = middle;
     }
     return low;

@@ -300,7 +300,7 @@ export class ReplicaHost {
         return this.#links.send(effect.to, effect.message);
       case 'append':
         this.#hasAppended = true;
-        return this.#storage.append(effect.zxid, effect.entry);
+        return this.#storage.append(effect.batch);
       case 'saveAcceptedEpoch':
         return this.#storage.saveAcceptedEpoch(effect.epoch);
       case 'saveCurrentEpoch':

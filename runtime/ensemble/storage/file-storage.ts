@@ -6,6 +6,7 @@
  */
 
 import { basename } from 'node:path';
+import type { TxnBatch } from '../../../core/ensemble/jute/txn-batch.ts';
 import { describeMismatch } from '../../../core/ensemble/server/digest-check.ts';
 import { DataTree } from '../../../core/ensemble/tree/data-tree.ts';
 import { SnapshotWriter } from '../../../core/ensemble/tree/snapshot-writer.ts';
@@ -194,9 +195,10 @@ class FileStorage implements ReplicaStorage {
     return state;
   }
 
-  append(zxid: Zxid, entry: Uint8Array): void {
-    if (epochOf(zxid) > this.#notedEpoch) this.#noteEpoch(epochOf(zxid));
-    this.#log.append(zxid, entry);
+  append(batch: TxnBatch): void {
+    const epoch = epochOf(batch.first);
+    if (epoch > this.#notedEpoch) this.#noteEpoch(epoch);
+    this.#log.append(batch);
   }
 
   flush(): void {

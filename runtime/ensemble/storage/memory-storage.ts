@@ -5,6 +5,7 @@
  * that was restarted has no vote until it is up to date again; quarantine.ts explains why.
  */
 
+import type { TxnBatch } from '../../../core/ensemble/jute/txn-batch.ts';
 import { DataTree } from '../../../core/ensemble/tree/data-tree.ts';
 import { SnapshotReader } from '../../../core/ensemble/tree/snapshot-reader.ts';
 import { SnapshotWriter } from '../../../core/ensemble/tree/snapshot-writer.ts';
@@ -87,8 +88,8 @@ class MemoryStorage implements ReplicaStorage {
     return reader.finish(zxid);
   }
 
-  append(zxid: Zxid): void {
-    this.#appended = zxid;
+  append({ last }: TxnBatch): void {
+    this.#appended = last;
   }
 
   flush(): void {

@@ -4,6 +4,7 @@
  * returns.
  */
 
+import type { TxnBatch } from '../../../core/ensemble/jute/txn-batch.ts';
 import type { Epoch, Zxid } from '../../../core/kit/zxid.ts';
 import type { LogFencedError, StorageWriteError, TruncateImpossibleError } from './errors.ts';
 import type { RecoveredState } from './recovery.ts';
@@ -39,10 +40,10 @@ export interface ReplicaStorage {
   recover(): RecoveredState;
 
   /**
-   * Appends a txn to the log. @throws LogFencedError when too much is waiting for the disk: the replica must then leave
+   * Appends txns to the log. @throws LogFencedError when too much is waiting for the disk: the replica must then leave
    * the ensemble
    */
-  append(zxid: Zxid, entry: Uint8Array): void;
+  append(batch: TxnBatch): void;
   /** Starts to write and sync what was appended, behind any sync in flight. Call it once per turn. */
   flush(): void;
   /** Tries again after a full disk. Does nothing if the log is not fenced, or cannot recover. */

@@ -9,7 +9,7 @@
  */
 
 import { LOG_HEADER_SIZE, writeLogHeader } from '../../../core/ensemble/jute/log-header.ts';
-import { appendRecord, RECORD_OVERHEAD } from '../../../core/ensemble/jute/txn-log.ts';
+import type { TxnBatch } from '../../../core/ensemble/jute/txn-batch.ts';
 import { invariant } from '../../../core/kit/assert.ts';
 import { JuteWriter } from '../../../core/kit/jute-writer.ts';
 import type { Zxid } from '../../../core/kit/zxid.ts';
@@ -95,19 +95,19 @@ export class TxnLog {
   }
 
   /**
-   * Copies an entry. The next `flush` writes it, or it follows the batch in flight. A fenced log still accepts entries,
+   * Copies records. The next `flush` writes them, or they follow the batch in flight. A fenced log still accepts entries,
    * because the leader has already proposed them; new writes are refused before that.
    * @throws LogFencedError once `pendingBytesMax` is reached: this replica cannot keep up any more
    */
-  append(zxid: Zxid, entry: Uint8Array): void {
-    invariant(!this.#closed && this.#finishing === null, 'a log that is being finished takes no entries', { zxid });
-    const size = entry.length + RECORD_OVERHEAD;
+  append({ first, last, records }: TxnBatch): void {
+    invariant(!this.#closed && this.#finishing === null, 'a log that is being finished takes no entries', { first });
+    const size = records.length;
     if (this.#pendingBytes + size > this.#pendingBytesMax) {
       throw this.#fenced ?? new LogFencedError(this.#options.directory, { code: 'EBUSY' });
     }
-    const batch = this.#batchFor(zxid, size);
-    appendRecord(batch.writer, entry);
-    batch.lastZxid = zxid;
+    const batch = this.#batchFor(first, size);
+    batch.writer.writeBytes(records);
+    batch.lastZxid = last;
     this.#pendingBytes += size;
   }
 

@@ -62,8 +62,8 @@ export class AgreementChecker extends Checker {
   override beforeEffect(host: Host, effect: PeerEffect): void {
     if (effect.type === 'commit') {
       const last = host.applied.at(-1)?.zxid ?? ZXID_ZERO;
-      const seen = { id: host.id, zxid: describeZxid(effect.zxid), last: describeZxid(last) };
-      invariant(effect.zxid > last, 'I21: each entry is applied once, in zxid order', seen);
+      const seen = { id: host.id, zxid: describeZxid(effect.batch.first), last: describeZxid(last) };
+      invariant(effect.batch.first > last, 'I21: each entry is applied once, in zxid order', seen);
     } else if (effect.type === 'send' && effect.message.type === 'packet') {
       const { packet } = effect.message;
       if (packet.type === 'newLeader') this.#onDiscovered(host, epochOf(packet.zxid));

@@ -25,7 +25,7 @@ export class PromiseChecker extends Checker {
   }
 
   override beforeEffect(host: Host, effect: PeerEffect): void {
-    if (effect.type === 'append') this.#onAppend(host, effect.zxid);
+    if (effect.type === 'append') this.#onAppend(host, effect.batch.first);
     else if (effect.type === 'send' && effect.message.type === 'packet')
       this.#onPacket(host, effect.to, effect.message);
   }

@@ -1,6 +1,7 @@
 /** Recognises the rare paths of marks.ts from what hosts do. Decides nothing about right and wrong. */
 
 import type { QuorumPacket } from '../../../core/ensemble/jute/quorum.ts';
+import type { TxnBatch } from '../../../core/ensemble/jute/txn-batch.ts';
 import type { PeerEffect } from '../../../core/ensemble/zab/effects.ts';
 import type { LogEntry } from '../../../core/ensemble/zab/peer.ts';
 import type { PeerId } from '../../../core/kit/ids.ts';
@@ -18,6 +19,8 @@ export class RarePathWatcher extends Checker {
   /** Learners that were sent a diff and nothing since. */
   readonly #diffsSent = new Set<PeerId>();
   readonly #forwarded = new Set<Zxid>();
+  /** The batch in which each txn was proposed. */
+  readonly #batchOf = new Map<number, TxnBatch>();
   readonly #midSnapshot = new Set<PeerId>();
   readonly #roles = new Map<PeerId, PeerEffect & { type: 'role' }>();
 
@@ -59,10 +62,13 @@ export class RarePathWatcher extends Checker {
           this.#onSend(host, effect.to, effect.message.packet, effect.message.stream);
         return;
       case 'append':
-        return this.#onAppend(host, effect.zxid);
+        if (!this.#batchOf.has(effect.batch.first)) this.#onNewBatch(effect.batch);
+        return this.#onAppend(host, effect.batch.first);
       case 'commit':
-        if (effect.zxid > host.disk.lastZxid) marks.hit('commit before own sync');
-        if (this.#forwarded.delete(effect.zxid)) marks.hit('request forwarded and committed');
+        if (effect.batch.last > host.disk.lastZxid) marks.hit('commit before own sync');
+        if (this.#forwarded.delete(effect.batch.first)) marks.hit('request forwarded and committed');
+        if (effect.batch.last < (this.#batchOf.get(effect.batch.last)?.last ?? 0))
+          marks.hit('part of a batch committed');
         return;
       case 'truncate':
         if ((host.logged.at(-1)?.zxid ?? ZXID_ZERO) > effect.zxid) marks.hit('entry of a lost leader cut');
@@ -103,6 +109,8 @@ export class RarePathWatcher extends Checker {
         return marks.hit('snap sent');
       case 'proposal':
       case 'inform':
+        if (packet.batch.first > (this.#batchOf.get(packet.batch.first)?.first ?? Infinity))
+          marks.hit('rest of a batch sent');
         this.#diffsSent.delete(to);
         return;
       case 'newLeader':
@@ -112,6 +120,10 @@ export class RarePathWatcher extends Checker {
       default:
         return;
     }
+  }
+
+  #onNewBatch(batch: TxnBatch): void {
+    for (let zxid: number = batch.first; zxid <= batch.last; zxid++) this.#batchOf.set(zxid, batch);
   }
 
   #onAppend(host: Host, zxid: Zxid): void {

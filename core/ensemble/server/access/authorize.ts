@@ -5,7 +5,7 @@
 
 import { isDistinguishedName } from '../../auth/distinguished-name.ts';
 import { equalSecrets, isDigestId } from '../../auth/hash.ts';
-import type { Acl } from '../../jute/acl.ts';
+import { type Acl, OPEN_ACL } from '../../jute/acl.ts';
 import type { Identity } from '../../jute/quorum.ts';
 import { RequestRefused } from '../writes/refusal.ts';
 import { isValidAddressMask, matchesAddress } from './address-mask.ts';
@@ -18,7 +18,7 @@ const SASL_SUPER = 'super';
  * everything.
  */
 export function isAllowed(acl: readonly Acl[], permission: number, identities: readonly Identity[]): boolean {
-  if (acl.length === 0) return true;
+  if (acl === OPEN_ACL || acl.length === 0) return true;
   for (const entry of acl) {
     if ((entry.perms & permission) === 0) continue;
     if (isWorld(entry)) return true;
@@ -41,6 +41,7 @@ export function fixUpAcl(
   identities: readonly Identity[],
   aclSchemes: ReadonlySet<string>,
 ): readonly Acl[] {
+  if (acl === OPEN_ACL) return acl;
   const fixed: Acl[] = [];
   for (const entry of withoutDuplicates(acl)) {
     if (entry.scheme === null) throw new RequestRefused('INVALID_ACL');

@@ -4,6 +4,7 @@ import {
   readPeerMessage,
   writePeerMessage,
 } from '../../../../../core/ensemble/jute/quorum.ts';
+import { batchOf } from '../../../../../core/ensemble/jute/txn-batch.ts';
 import { makeSessionId, toPeerId } from '../../../../../core/kit/ids.ts';
 import { JuteError, JuteReader } from '../../../../../core/kit/jute-reader.ts';
 import { JuteWriter } from '../../../../../core/kit/jute-writer.ts';
@@ -29,10 +30,10 @@ const PACKETS: readonly QuorumPacket[] = [
   { type: 'snapshotChunk', bytes: Buffer.alloc(0), last: true, consistentFrom: toZxid(0x300000007) },
   { type: 'newLeader', zxid: makeZxid(8, 0) },
   { type: 'upToDate' },
-  { type: 'proposal', zxid, entry: bytes },
+  { type: 'proposal', batch: batchOf(zxid, bytes) },
   { type: 'ack', zxid },
   { type: 'commit', zxid },
-  { type: 'inform', zxid, entry: bytes },
+  { type: 'inform', batch: batchOf(zxid, bytes) },
   { type: 'ping', zxid, sessions: [] },
   { type: 'ping', zxid, sessions: [{ session, timeoutMs: 4000 }] },
   {
@@ -129,11 +130,11 @@ quorum('writes Long.MIN_VALUE for all three numbers of a server without a vote',
   );
 });
 
-quorum('returns the entry of a proposal as a view, not a copy', () => {
-  const encoded = encode({ type: 'packet', stream: 1, packet: { type: 'proposal', zxid, entry: bytes } });
+quorum('returns the records of a proposal as a view, not a copy', () => {
+  const encoded = encode({ type: 'packet', stream: 1, packet: { type: 'proposal', batch: batchOf(zxid, bytes) } });
   const message = readPeerMessage(new JuteReader(encoded));
   assert.ok(message.type === 'packet' && message.packet.type === 'proposal');
-  assert.ok(message.packet.entry.buffer === encoded.buffer);
+  assert.ok(message.packet.batch.records.buffer === encoded.buffer);
 });
 
 quorum('refuses messages that ZooKeeper’s peers never send', () => {

@@ -1,4 +1,5 @@
 /** Zab, phase 3: when txns are committed, and when a leader gives up. */
+import { batchOf } from '../../../../../core/ensemble/jute/txn-batch.ts';
 import { toPeerId } from '../../../../../core/kit/ids.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 import {
@@ -17,6 +18,7 @@ import {
   propose,
   synced,
   tick,
+  zxid,
 } from './driver.ts';
 
 const broadcast = suite('zab/broadcast');
@@ -152,16 +154,37 @@ broadcast('a peer that stops leading keeps its log, and does not apply the uncom
   assert.not.match(said, 'commit');
 });
 
-broadcast('the entry of a proposal is passed on as it is', () => {
+broadcast('the records of a proposal are passed on as they are', () => {
   const leader = establishedLeader([1]);
-  leader.step(propose('1:1'));
-  const entries = leader.takeEffects().flatMap((effect) => {
-    if (effect.type === 'append') return [effect.entry];
+  const batch = batchOf(zxid('1:1'), ENTRY, ENTRY);
+  leader.step({ type: 'propose', batch });
+  const passed = leader.takeEffects().flatMap((effect) => {
+    if (effect.type === 'append') return [effect.batch];
     if (effect.type !== 'send' || effect.message.type !== 'packet') return [];
-    return effect.message.packet.type === 'proposal' ? [effect.message.packet.entry] : [];
+    return effect.message.packet.type === 'proposal' ? [effect.message.packet.batch] : [];
   });
-  assert.is(entries.length, 2);
-  assert.ok(entries.every((entry) => entry === ENTRY));
+  assert.is(passed.length, 2);
+  assert.ok(passed.every(({ records }) => records === batch.records));
+});
+
+broadcast('a commit within a batch applies its first part, and a later one the rest', () => {
+  const follower = activeFollower(1);
+  const batch = batchOf(zxid('1:1'), ENTRY, ENTRY, ENTRY, ENTRY);
+  assert.is(feed(follower, packet(3, { type: 'proposal', batch })), 'append 1:1…4');
+  assert.is(feed(follower, at(3, 'commit', '1:2'), at(3, 'commit', '1:4')), 'commit 1:1…2 | commit 1:3…4');
+});
+
+broadcast('a follower appends no batch with a changed byte, or with another number of txns than it claims', () => {
+  const batch = batchOf(zxid('1:1'), ENTRY, ENTRY);
+  const changed = Array.from(batch.records, (_, place) => ({
+    ...batch,
+    records: batch.records.map((byte, index) => (index === place ? byte ^ 1 : byte)),
+  }));
+  for (const damaged of [...changed, { ...batch, last: zxid('1:1') }, { ...batch, last: zxid('1:3') }]) {
+    const said = feed(activeFollower(1), packet(3, { type: 'proposal', batch: damaged }));
+    assert.match(said, 'role looking');
+    assert.not.match(said, 'append');
+  }
 });
 
 broadcast.run();

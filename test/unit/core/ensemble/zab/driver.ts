@@ -4,6 +4,7 @@
  */
 
 import type { Notification, PeerState, QuorumPacket } from '../../../../../core/ensemble/jute/quorum.ts';
+import { batchOf } from '../../../../../core/ensemble/jute/txn-batch.ts';
 import type { PeerInput } from '../../../../../core/ensemble/zab/effects.ts';
 import { type LogEntry, Peer, type PeerOptions } from '../../../../../core/ensemble/zab/peer.ts';
 import { type PeerId, toPeerId } from '../../../../../core/kit/ids.ts';
@@ -114,7 +115,7 @@ export const linkDown = (peer: number): PeerInput => ({ type: 'linkDown', peer: 
 export const synced = (last: string): PeerInput => ({ type: 'synced', zxid: zxid(last) });
 export const truncated = (last: string): PeerInput => ({ type: 'truncated', zxid: zxid(last) });
 export const installed = (last: string): PeerInput => ({ type: 'installed', zxid: zxid(last) });
-export const propose = (next: string): PeerInput => ({ type: 'propose', zxid: zxid(next), entry: ENTRY });
+export const propose = (next: string): PeerInput => ({ type: 'propose', batch: batchOf(zxid(next), ENTRY) });
 
 export const followerInfo = (from: number, accepted: number, stream = 1): PeerInput =>
   packet(from, { type: 'followerInfo', acceptedEpoch: toEpoch(accepted) }, stream);
@@ -134,9 +135,9 @@ type ZxidPacket = 'ack' | 'commit' | 'diff' | 'trunc' | 'snap' | 'newLeader';
 export const at = (from: number, type: ZxidPacket, last: string, stream = 1): PeerInput =>
   packet(from, { type, zxid: zxid(last) }, stream);
 export const proposal = (from: number, next: string, stream = 1): PeerInput =>
-  packet(from, { type: 'proposal', zxid: zxid(next), entry: ENTRY }, stream);
+  packet(from, { type: 'proposal', batch: batchOf(zxid(next), ENTRY) }, stream);
 export const inform = (from: number, next: string, stream = 1): PeerInput =>
-  packet(from, { type: 'inform', zxid: zxid(next), entry: ENTRY }, stream);
+  packet(from, { type: 'inform', batch: batchOf(zxid(next), ENTRY) }, stream);
 export const upToDate = (from: number, stream = 1): PeerInput => packet(from, { type: 'upToDate' }, stream);
 
 /** The peer with the highest id, elected by all, before any learner has connected. */

@@ -1,3 +1,4 @@
+import { batchOf } from '../../../../../core/ensemble/jute/txn-batch.ts';
 import { Outbox } from '../../../../../core/ensemble/zab/effects.ts';
 import { History } from '../../../../../core/ensemble/zab/history.ts';
 import { toPeerId } from '../../../../../core/kit/ids.ts';
@@ -24,7 +25,7 @@ function historyOf(last: Zxid, applied = last): { readonly subject: History; rea
 history('the first zxid of an epoch has counter 1, the next is one more', () => {
   const { subject } = historyOf(zxid('2:7'));
   assert.is(subject.nextZxid(toEpoch(3)), zxid('3:1'));
-  subject.append(zxid('3:1'), ENTRY);
+  subject.append(batchOf(zxid('3:1'), ENTRY));
   assert.is(subject.nextZxid(toEpoch(3)), zxid('3:2'));
 });
 
@@ -67,8 +68,8 @@ history('a tree that lacks txns before the recent log is refused at once', () =>
 
 history('the log before a truncation is durable when the truncation is', () => {
   const { subject } = historyOf(zxid('2:7'));
-  subject.append(zxid('3:1'), ENTRY);
-  subject.append(zxid('3:2'), ENTRY);
+  subject.append(batchOf(zxid('3:1'), ENTRY));
+  subject.append(batchOf(zxid('3:2'), ENTRY));
   subject.truncate(zxid('3:1'));
   assert.not.ok(subject.isDurable);
   subject.onRewritten(zxid('3:1'));

@@ -1,7 +1,9 @@
+import { batchOf } from '../../../../../core/ensemble/jute/txn-batch.ts';
 import type { LogEntry } from '../../../../../core/ensemble/zab/peer.ts';
 import { RecentLog } from '../../../../../core/ensemble/zab/recent-log.ts';
 import { ZXID_ZERO, type Zxid } from '../../../../../core/kit/zxid.ts';
 import { assert, suite } from '../../../../support/suite.ts';
+import { entriesOf } from '../../../../support/txn-entries.ts';
 import { zxid } from './driver.ts';
 
 const recentLog = suite('zab/recent-log');
@@ -13,9 +15,10 @@ function entry(text: string, size = 1): LogEntry {
 }
 
 function list(log: RecentLog, after = '0:0', limit = '9:9'): string[] {
-  return [...log.between(zxid(after), zxid(limit))].map(
-    (found) => `${Math.floor(found.zxid / 2 ** 32)}:${found.zxid % 2 ** 32}`,
-  );
+  return log
+    .between(zxid(after), zxid(limit))
+    .flatMap(entriesOf)
+    .map((found) => `${Math.floor(found.zxid / 2 ** 32)}:${found.zxid % 2 ** 32}`);
 }
 
 recentLog('begins before its first entry if the zxid before that is known, else with it', () => {
@@ -30,7 +33,7 @@ recentLog('refuses entries that do not end where the log ends', () => {
 
 recentLog('drops the oldest beyond its count, but only committed ones', () => {
   const log = new RecentLog([], ZXID_ZERO, { count: 2, bytes: 1000 });
-  for (const text of ['1:1', '1:2', '1:3', '1:4']) log.append(zxid(text), Buffer.alloc(1));
+  for (const text of ['1:1', '1:2', '1:3', '1:4']) log.append(batchOf(zxid(text), Buffer.alloc(1)));
   log.trim(zxid('1:1'));
   assert.equal(list(log), ['1:2', '1:3', '1:4']);
   log.trim(zxid('1:4'));
@@ -39,10 +42,27 @@ recentLog('drops the oldest beyond its count, but only committed ones', () => {
 });
 
 recentLog('drops the oldest beyond its bytes', () => {
-  const log = new RecentLog([], ZXID_ZERO, { count: 500, bytes: 25 });
-  for (const text of ['1:1', '1:2', '1:3']) log.append(zxid(text), Buffer.alloc(10));
+  const log = new RecentLog([], ZXID_ZERO, { count: 500, bytes: 50 });
+  for (const text of ['1:1', '1:2', '1:3']) log.append(batchOf(zxid(text), Buffer.alloc(10)));
   log.trim(zxid('1:3'));
   assert.equal(list(log), ['1:2', '1:3']);
+});
+
+recentLog('drops, lists and truncates single txns of a batch', () => {
+  const log = new RecentLog([], ZXID_ZERO, { count: 4, bytes: 1000 });
+  log.append(batchOf(zxid('1:1'), ...[1, 2, 3, 4].map((size) => Buffer.alloc(size))));
+  log.append(batchOf(zxid('1:5'), ...[5, 6].map((size) => Buffer.alloc(size))));
+  log.trim(zxid('1:6'));
+  assert.equal([log.baseZxid, log.length], [zxid('1:2'), 4]);
+  assert.not(log.holds(zxid('1:1')));
+  assert.equal(list(log, '1:3', '1:5'), ['1:4', '1:5']);
+  log.truncateAfter(zxid('1:5'));
+  const sizes = log
+    .between(ZXID_ZERO, zxid('9:9'))
+    .flatMap(entriesOf)
+    .map(({ entry }) => entry.length);
+  assert.equal(sizes, [3, 4, 5]);
+  assert.equal([log.lastZxid, log.length], [zxid('1:5'), 3]);
 });
 
 recentLog('a truncation below the range in memory leaves only its zxid', () => {
@@ -75,7 +95,10 @@ recentLog('finds, truncates and lists like a plain array', () => {
         `floor of ${text} after a cut at ${cut}`,
       );
       assert.equal(
-        [...log.between(at, zxid('9:9'))].map((found) => found.zxid),
+        log
+          .between(at, zxid('9:9'))
+          .flatMap(entriesOf)
+          .map((found) => found.zxid),
         left.filter((found) => found > at),
       );
     }

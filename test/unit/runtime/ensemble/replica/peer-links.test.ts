@@ -1,5 +1,6 @@
 import type { MessagePort } from 'node:worker_threads';
 import type { PeerMessage } from '../../../../../core/ensemble/jute/quorum.ts';
+import { batchOf } from '../../../../../core/ensemble/jute/txn-batch.ts';
 import { type PeerId, toPeerId } from '../../../../../core/kit/ids.ts';
 import { ZXID_ZERO } from '../../../../../core/kit/zxid.ts';
 import { PeerLinks } from '../../../../../runtime/ensemble/replica/peer-links.ts';
@@ -31,7 +32,7 @@ const COMMIT: PeerMessage = { type: 'packet', stream: 1, packet: { type: 'commit
 const PROPOSAL: PeerMessage = {
   type: 'packet',
   stream: 1,
-  packet: { type: 'proposal', zxid: ZXID_ZERO, entry: new Uint8Array(1) },
+  packet: { type: 'proposal', batch: batchOf(ZXID_ZERO, new Uint8Array(1)) },
 };
 const PING: PeerMessage = { type: 'packet', stream: 1, packet: { type: 'ping', zxid: ZXID_ZERO, sessions: [] } };
 

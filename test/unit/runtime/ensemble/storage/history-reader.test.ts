@@ -1,5 +1,6 @@
 import { rmSync } from 'node:fs';
 import { writeTxnBody, writeTxnHeader } from '../../../../../core/ensemble/jute/txn.ts';
+import { batchOf } from '../../../../../core/ensemble/jute/txn-batch.ts';
 import { DataTree } from '../../../../../core/ensemble/tree/data-tree.ts';
 import { SnapshotWriter } from '../../../../../core/ensemble/tree/snapshot-writer.ts';
 import { CompactedError, EnsembleError } from '../../../../../core/kit/errors.ts';
@@ -59,7 +60,7 @@ class LivedReplica {
       const writer = this.#writer.reset();
       writeTxnHeader(writer, header);
       writeTxnBody(writer, txn);
-      this.#replica.storage.append(header.zxid, writer.copy());
+      this.#replica.storage.append(batchOf(header.zxid, writer.copy()));
       this.tree.apply(header, txn, false);
       this.states.set(header.zxid, content(this.tree));
     }

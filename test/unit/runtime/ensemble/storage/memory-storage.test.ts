@@ -1,3 +1,4 @@
+import { batchOf } from '../../../../../core/ensemble/jute/txn-batch.ts';
 import { toEpoch, toZxid } from '../../../../../core/kit/zxid.ts';
 import { openMemoryStorage, snapshotOf } from '../../../../../runtime/ensemble/storage/memory-storage.ts';
 import { assert, suite } from '../../../../support/suite.ts';
@@ -23,8 +24,8 @@ memory('starts empty', () => {
 
 memory('reports flushed entries as durable later, together and once', async () => {
   const { storage, durable } = open();
-  storage.append(toZxid(1), createEntry(1));
-  storage.append(toZxid(2), createEntry(2));
+  storage.append(batchOf(toZxid(1), createEntry(1)));
+  storage.append(batchOf(toZxid(2), createEntry(2)));
   storage.flush();
   storage.flush();
   assert.equal(durable, []);
@@ -37,15 +38,15 @@ memory('reports flushed entries as durable later, together and once', async () =
 
 memory('continues after a truncation and after an installation', async () => {
   const { storage, durable } = open();
-  storage.append(toZxid(5), createEntry(5));
+  storage.append(batchOf(toZxid(5), createEntry(5)));
   await new Promise((resolve) => storage.truncate(toZxid(3), resolve));
-  storage.append(toZxid(4), createEntry(4));
+  storage.append(batchOf(toZxid(4), createEntry(4)));
   storage.flush();
   await Promise.resolve();
   const sink = storage.beginInstall(toZxid(9));
   sink.write(Buffer.from('ZKSN'));
   assert.is(await new Promise((resolve) => sink.commit(resolve)), null);
-  storage.append(toZxid(10), createEntry(10));
+  storage.append(batchOf(toZxid(10), createEntry(10)));
   storage.flush();
   await Promise.resolve();
   assert.equal(durable, [5, 4, 10]);
@@ -62,7 +63,7 @@ memory('may vote at the first start, and after a restart only once it is up to d
 
 memory('reports nothing after it was closed', async () => {
   const { storage, durable } = open();
-  storage.append(toZxid(1), createEntry(1));
+  storage.append(batchOf(toZxid(1), createEntry(1)));
   storage.flush();
   await storage.close();
   await Promise.resolve();
