@@ -19,13 +19,15 @@ export class JuteError extends Error {
 const Bytes = Buffer;
 const { toString: decode } = Buffer.prototype as Buffer;
 const EMPTY = Bytes.alloc(0);
+const NO_WORDS: DataView = new DataView(EMPTY.buffer);
 
 export class JuteReader {
   position = 0;
   end = 0;
   #bytes: Buffer = EMPTY;
-  /** The memory of the bytes, once a view was needed: asking for it takes longer than making the view. */
-  #memory: ArrayBufferLike | null = null;
+  #words = NO_WORDS;
+  /** Kept, because asking the bytes for their memory takes longer than making a view of it. */
+  #memory: ArrayBufferLike = EMPTY.buffer;
   #memoryOffset = 0;
 
   constructor(bytes: Uint8Array = EMPTY, start = 0, end = bytes.length) {
@@ -56,7 +58,7 @@ export class JuteReader {
   }
 
   readInt(): number {
-    return intAt(this.#bytes, this.#take(4));
+    return this.#words.getInt32(this.#take(4));
   }
 
   /** The next int, which stays to be read. */
@@ -69,7 +71,7 @@ export class JuteReader {
   /** A long as a Number. @throws JuteError outside ±2^53: such a value is no zxid, time or count that we could hold */
   readLong(): number {
     const at = this.#take(8);
-    const value = intAt(this.#bytes, at) * 0x100000000 + (intAt(this.#bytes, at + 4) >>> 0);
+    const value = this.#words.getInt32(at) * 0x100000000 + this.#words.getUint32(at + 4);
     if (!Number.isSafeInteger(value)) throw longTooLarge(at);
     return value;
   }
@@ -77,7 +79,7 @@ export class JuteReader {
   /** A long that uses all its 64 bits: a session id or an ephemeral owner. */
   readSessionId(): SessionId {
     const at = this.#take(8);
-    return makeSessionId(intAt(this.#bytes, at), intAt(this.#bytes, at + 4));
+    return makeSessionId(this.#words.getInt32(at), this.#words.getInt32(at + 4));
   }
 
   readString(): string | null {
@@ -96,7 +98,7 @@ export class JuteReader {
   /** A view of the next bytes, which have no length before them. */
   readBytes(length: number): Uint8Array {
     const at = this.#take(length);
-    return Bytes.from(this.#memory ?? this.#findMemory(), this.#memoryOffset + at, length);
+    return Bytes.from(this.#memory, this.#memoryOffset + at, length);
   }
 
   /** An element count; null (-1) and every other count below 0 mean no elements. Each element takes at least a byte. */
@@ -122,14 +124,11 @@ export class JuteReader {
   }
 
   #use(bytes: Uint8Array): void {
-    this.#bytes = Bytes.isBuffer(bytes) ? bytes : Bytes.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
-    this.#memory = null;
-  }
-
-  #findMemory(): ArrayBufferLike {
-    this.#memoryOffset = this.#bytes.byteOffset;
-    this.#memory = this.#bytes.buffer;
-    return this.#memory;
+    const { buffer, byteOffset, length } = bytes;
+    this.#bytes = Bytes.isBuffer(bytes) ? bytes : Bytes.from(buffer, byteOffset, length);
+    this.#words = new DataView(buffer, byteOffset, length);
+    this.#memory = buffer;
+    this.#memoryOffset = byteOffset;
   }
 
   #length(what: string): number {
@@ -144,12 +143,6 @@ export class JuteReader {
     this.position = at + length;
     return at;
   }
-}
-
-/** Without the checks of Buffer's own reader: the range is checked already. */
-function intAt(bytes: Buffer, at: number): number {
-  const high = ((bytes[at] as number) << 24) | ((bytes[at + 1] as number) << 16);
-  return high | ((bytes[at + 2] as number) << 8) | (bytes[at + 3] as number);
 }
 
 // Messages are built here, which keeps the readers small enough for V8 to inline them.

@@ -17,8 +17,7 @@ const SPARE_BYTES = 64;
 
 const NO_BYTES = Buffer.alloc(0);
 const NO_WORDS = wordsOf(NO_BYTES);
-// Looked up once: on a Buffer, finding the method takes as long as copying a hundred bytes.
-const { set: copyInto } = Uint8Array.prototype;
+const { set } = Uint8Array.prototype;
 
 export class JuteWriter {
   length = 0;
@@ -123,7 +122,7 @@ export class JuteWriter {
   /** Raw bytes without a length. */
   writeBytes(value: Uint8Array): void {
     const at = this.#grow(value.length);
-    copyInto.call(this.#bytes, value, at);
+    copyBytes(value, this.#bytes, at);
   }
 
   /** Raw bytes of a part of `source` without a length. */
@@ -131,7 +130,7 @@ export class JuteWriter {
     const size = end - start;
     const at = this.#grow(size);
     const bytes = this.#bytes;
-    if (size > SHORT_SLICE) copyInto.call(bytes, source.subarray(start, end), at);
+    if (size > SHORT_SLICE) copyBytes(source.subarray(start, end), bytes, at);
     else for (let index = 0; index < size; index++) bytes[at + index] = source[start + index] as number;
   }
 
@@ -173,6 +172,11 @@ export class JuteWriter {
 export function putLong(words: DataView, at: number, value: number): void {
   words.setInt32(at, Math.floor(value / 0x100000000));
   words.setInt32(at + 4, value);
+}
+
+/** `target.set(source, at)`. On a Buffer, finding that method takes as long as copying a hundred bytes. */
+export function copyBytes(source: Uint8Array, target: Uint8Array, at: number): void {
+  set.call(target, source, at);
 }
 
 /** The same memory, to read and write several bytes at a time. */

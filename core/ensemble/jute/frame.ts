@@ -41,7 +41,7 @@ const LONG_FRAME_BYTES_MAX = 1 << 30;
 
 const PREFIX_SIZE = 4;
 const FIRST_CAPACITY = 256;
-const NOTHING = new Uint8Array(0);
+const NOTHING = Buffer.alloc(0);
 
 export class FrameDecoder {
   /** If set, gets the frames that are longer than allowed; otherwise these are `FrameError`s. */
@@ -119,7 +119,7 @@ export class FrameDecoder {
     const length = this.#partialLength + end - at;
     if (length > this.#partial.length) {
       const bound = PREFIX_SIZE + Math.max(this.maxBytes, LONG_FRAME_HEAD_BYTES);
-      const larger = new Uint8Array(Math.min(Math.max(length, this.#partial.length * 2, FIRST_CAPACITY), bound));
+      const larger = Buffer.allocUnsafe(Math.min(Math.max(length, this.#partial.length * 2, FIRST_CAPACITY), bound));
       larger.set(this.#partial.subarray(0, this.#partialLength));
       this.#partial = larger;
     }

@@ -239,6 +239,7 @@ class AclNumbers {
   readonly #numbers = new Map<readonly Acl[], number>();
 
   numberOf(acl: readonly Acl[]): number {
+    if (acl === this.lists[0]) return 0;
     const known = this.#numbers.get(acl);
     if (known !== undefined) return known;
     const number = this.lists.push(acl) - 1;

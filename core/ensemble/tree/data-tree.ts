@@ -338,7 +338,8 @@ export class DataTree {
         return wantResult ? plainResult(txn.type, ApplyError.ok) : null;
       default: {
         const error = this.#applier.apply(header, txn);
-        return wantResult ? { ...plainResult(txn.type, error), path: pathOf(txn), row: this.#applier.row } : null;
+        if (!wantResult) return null;
+        return { type: txn.type, error, path: pathOf(txn), row: this.#applier.row, stat: null, results: null };
       }
     }
   }
@@ -359,7 +360,7 @@ export class DataTree {
       if (!wantResult) continue;
       const { row } = this.#applier;
       const stat = row === NO_ROW ? null : this.stat(row);
-      results.push({ ...plainResult(txn.type, error), path: pathOf(txn), stat });
+      results.push({ type: txn.type, error, path: pathOf(txn), row: NO_ROW, stat, results: null });
     }
     return wantResult ? multiResult(results) : null;
   }

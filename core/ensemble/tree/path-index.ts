@@ -1,6 +1,6 @@
 /** Finds znodes by path: a path's hash, and a hash table from these to rows. */
 
-import { Int, NO_ROW, type Row, type ZnodeRecords } from './znode-records.ts';
+import { NO_ROW, type Row } from './znode-records.ts';
 
 const SLASH = 0x2f;
 // FNV-1a, because its hash of a prefix can be continued. PathIndex mixes the bits before it chooses a bucket.
@@ -94,65 +94,69 @@ const CHUNK_MASK = (1 << CHUNK_BITS) - 1;
 const FIRST_BUCKETS = 1024;
 
 /**
- * Maps the hash of a path to the rows that may have it, by linear hashing. The chains are stored in the records.
+ * Maps the hash of a path to the rows that may have it, by linear hashing. Hashes and chains are kept apart from the
+ * records: they are visited at random, and together they are small enough for the processor's caches.
  *
  * A full table grows by one bucket per insertion, so no insertion pays for rehashing the whole tree (doubling the table
- * would stop a replica with a million znodes for a tenth of a second). It never shrinks: at most 4 bytes remain for
+ * would stop a replica with a million znodes for a tenth of a second). It never shrinks: 12 bytes remain for
  * each znode of the largest size so far.
  */
 export class PathIndex {
-  readonly #records: ZnodeRecords;
   /** Row + 1 of each bucket's first row, so that zeroed memory means "empty". */
-  readonly #heads: Int32Array[] = [];
+  readonly #heads = new IntChunks();
+  /** For each row its hash, and then the next row in its bucket. */
+  readonly #links = new IntChunks();
   /** Buckets below `#split` use twice this mask plus one, the others this mask. */
   #mask = FIRST_BUCKETS - 1;
   #split = 0;
   #count = 0;
 
-  constructor(records: ZnodeRecords) {
-    this.#records = records;
-  }
-
   get bytesHeld(): number {
-    return this.#heads.length * (CHUNK_MASK + 1) * 4;
+    return this.#heads.bytesHeld + this.#links.bytesHeld;
   }
 
-  /** The first row in the hash's bucket. Continue with `Int.hashNext`, and compare `Int.hash`. */
+  /** The first row with this hash, or NO_ROW. */
   first(hash: number): Row {
-    return this.#head(this.#bucketOf(hash));
+    return this.#from(this.#head(this.#bucketOf(hash)), hash);
   }
 
-  insert(row: Row): void {
-    this.#push(this.#bucketOf(this.#records.int(row, Int.hash)), row);
+  /** The next row with the same hash, or NO_ROW. */
+  next(row: Row): Row {
+    return this.#from(this.#after(row), this.#hashOf(row));
+  }
+
+  insert(row: Row, hash: number): void {
+    this.#links.set(row * 2, hash);
+    this.#push(row);
     this.#count += 1;
     if (this.#count > this.#mask + 1 + this.#split) this.#splitNext();
   }
 
   remove(row: Row): void {
-    const records = this.#records;
-    const bucket = this.#bucketOf(records.int(row, Int.hash));
-    const next = records.int(row, Int.hashNext);
+    const bucket = this.#bucketOf(this.#hashOf(row));
     let before = this.#head(bucket);
     if (before === row) {
-      this.#setHead(bucket, next);
+      this.#heads.set(bucket, this.#after(row) + 1);
     } else {
-      for (let at = records.int(before, Int.hashNext); at !== row; at = records.int(at, Int.hashNext)) before = at;
-      records.setInt(before, Int.hashNext, next);
+      while (this.#after(before) !== row) before = this.#after(before);
+      this.#links.set(before * 2 + 1, this.#after(row));
     }
     this.#count -= 1;
   }
 
+  #from(start: Row, hash: number): Row {
+    let row = start;
+    while (row !== NO_ROW && this.#hashOf(row) !== hash) row = this.#after(row);
+    return row;
+  }
+
   #splitNext(): void {
-    const records = this.#records;
-    const from = this.#split;
-    const to = from + this.#mask + 1;
-    let row = this.#head(from);
+    let row = this.#head(this.#split);
+    this.#heads.set(this.#split, 0);
     this.#split += 1;
-    this.#setHead(from, NO_ROW);
-    this.#setHead(to, NO_ROW);
     while (row !== NO_ROW) {
-      const next = records.int(row, Int.hashNext);
-      this.#push(this.#bucketOf(records.int(row, Int.hash)), row);
+      const next = this.#after(row);
+      this.#push(row);
       row = next;
     }
     if (this.#split > this.#mask) {
@@ -161,9 +165,10 @@ export class PathIndex {
     }
   }
 
-  #push(bucket: number, row: Row): void {
-    this.#records.setInt(row, Int.hashNext, this.#head(bucket));
-    this.#setHead(bucket, row);
+  #push(row: Row): void {
+    const bucket = this.#bucketOf(this.#hashOf(row));
+    this.#links.set(row * 2 + 1, this.#head(bucket));
+    this.#heads.set(bucket, row + 1);
   }
 
   #bucketOf(hash: number): number {
@@ -173,14 +178,35 @@ export class PathIndex {
   }
 
   #head(bucket: number): Row {
-    const chunk = this.#heads[bucket >> CHUNK_BITS];
-    return chunk === undefined ? NO_ROW : (chunk[bucket & CHUNK_MASK] as number) - 1;
+    return this.#heads.get(bucket) - 1;
   }
 
-  #setHead(bucket: number, row: Row): void {
-    const at = bucket >> CHUNK_BITS;
-    while (this.#heads.length <= at) this.#heads.push(new Int32Array(CHUNK_MASK + 1));
-    (this.#heads[at] as Int32Array)[bucket & CHUNK_MASK] = row + 1;
+  #hashOf(row: Row): number {
+    return this.#links.get(row * 2);
+  }
+
+  #after(row: Row): Row {
+    return this.#links.get(row * 2 + 1);
+  }
+}
+
+/** An array of ints that grows without a copy. What was never set is 0. */
+class IntChunks {
+  readonly #chunks: Int32Array[] = [];
+
+  get bytesHeld(): number {
+    return this.#chunks.length * (CHUNK_MASK + 1) * 4;
+  }
+
+  get(index: number): number {
+    const chunk = this.#chunks[index >> CHUNK_BITS];
+    return chunk === undefined ? 0 : (chunk[index & CHUNK_MASK] as number);
+  }
+
+  set(index: number, value: number): void {
+    const at = index >> CHUNK_BITS;
+    while (this.#chunks.length <= at) this.#chunks.push(new Int32Array(CHUNK_MASK + 1));
+    (this.#chunks[at] as Int32Array)[index & CHUNK_MASK] = value;
   }
 }
 

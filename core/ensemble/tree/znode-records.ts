@@ -1,5 +1,5 @@
 /**
- * The fixed-size part of each znode: a record of 112 bytes per row, in chunks of typed arrays.
+ * The fixed-size part of each znode: a record of 104 bytes per row, in chunks of typed arrays.
  *
  * Records are contiguous, so a row touches two or three cache lines and not one for each field. Chunks are added and
  * never copied, and there is no JS object per znode. Zxids and times are doubles, which hold every value that
@@ -26,22 +26,20 @@ export const Int = {
   ownerHi: 13,
   ownerLo: 14,
   aclKey: 15,
-  hash: 16,
-  /** Next row in the same bucket, or in the list of free rows. */
-  hashNext: 17,
-  parent: 18,
-  firstChild: 19,
-  nextSibling: 20,
+  parent: 16,
+  firstChild: 17,
+  /** Of a free row: the next free one. */
+  nextSibling: 18,
   /** For the first child: the last one, so that appending needs no extra field. */
-  prevSibling: 21,
-  childCount: 22,
-  cell: 23,
-  nameLength: 24,
+  prevSibling: 19,
+  childCount: 20,
+  cell: 21,
+  nameLength: 22,
   /** -1 for null data. */
-  dataLength: 25,
+  dataLength: 23,
   /** The znode's checksum in the tree's digest, as last computed. */
-  digest: 26,
-  flags: 27,
+  digest: 24,
+  flags: 25,
 } as const;
 type Int = (typeof Int)[keyof typeof Int];
 
@@ -55,7 +53,7 @@ export const Flag = {
   outsideDigest: 4,
 } as const;
 
-const INTS = 28;
+const INTS = 26;
 const LONGS = INTS / 2;
 // Large, so that a million rows need few chunks (finding the chunk is a cache miss of its own). Memory that no row has
 // touched is not resident.
@@ -99,8 +97,6 @@ export class ZnodeRecords {
   /** A live row with all other fields 0. */
   allocate(): Row {
     const row = this.#takeRow();
-    const start = (row & ROW_MASK) * INTS;
-    (this.#ints[row >> ROW_BITS] as Int32Array).fill(0, start, start + INTS);
     this.setInt(row, Int.flags, Flag.live);
     this.#liveCount += 1;
     return row;
@@ -108,7 +104,7 @@ export class ZnodeRecords {
 
   free(row: Row): void {
     this.setInt(row, Int.flags, 0);
-    this.setInt(row, Int.hashNext, this.#freeHead);
+    this.setInt(row, Int.nextSibling, this.#freeHead);
     this.#freeHead = row;
     this.#liveCount -= 1;
   }
@@ -116,7 +112,9 @@ export class ZnodeRecords {
   #takeRow(): Row {
     const reused = this.#freeHead;
     if (reused !== NO_ROW) {
-      this.#freeHead = this.int(reused, Int.hashNext);
+      this.#freeHead = this.int(reused, Int.nextSibling);
+      const start = (reused & ROW_MASK) * INTS;
+      (this.#ints[reused >> ROW_BITS] as Int32Array).fill(0, start, start + INTS);
       return reused;
     }
     const row = this.#fresh;

@@ -4,11 +4,11 @@
  *
  * A row stores only its own name. A lookup uses the hash of the whole path, and confirms it by comparing names from the
  * last one up to the root. Name and data share one cell, so a read touches one record and one cell. Children stay in
- * order of creation. A small znode takes 112 bytes of record, 4 of index, and its cell.
+ * order of creation. A small znode takes 104 bytes of record, 12 of index, and its cell.
  */
 
 import { invariant } from '../../kit/assert.ts';
-import type { JuteWriter } from '../../kit/jute-writer.ts';
+import { copyBytes, type JuteWriter } from '../../kit/jute-writer.ts';
 import { PathIndex, type PathKey } from './path-index.ts';
 import { Slab } from './slab.ts';
 import { Int, NO_ROW, type Row, ZnodeRecords } from './znode-records.ts';
@@ -26,7 +26,7 @@ export class ZnodeStore {
   /** Stat fields and links by row. Links, names and lengths are written only here. */
   readonly records = new ZnodeRecords();
   readonly #cells = new Slab();
-  readonly #index = new PathIndex(this.records);
+  readonly #index = new PathIndex();
   readonly #walks = new Set<TreeWalk>();
   #path = Buffer.allocUnsafeSlow(256);
 
@@ -87,7 +87,7 @@ export class ZnodeStore {
         cells.bytes(cell).set(cells.bytes(old).subarray(start, start + nameLength), cells.offset(cell));
       }
     }
-    if (data !== null && data.length > 0) cells.bytes(cell).set(data, cells.offset(cell) + nameLength);
+    if (data !== null && data.length > 0) copyBytes(data, cells.bytes(cell), cells.offset(cell) + nameLength);
     // Freed last: `data` may be a view of the old cell.
     if (cell !== old) cells.free(old);
     records.setInt(row, Int.cell, cell);
@@ -235,9 +235,8 @@ export class ZnodeStore {
   }
 
   #lookup(hash: number, bytes: Uint8Array, length: number): Row {
-    const { records } = this;
-    for (let row = this.#index.first(hash); row !== NO_ROW; row = records.int(row, Int.hashNext)) {
-      if (records.int(row, Int.hash) === hash && this.#hasPath(row, bytes, length)) return row;
+    for (let row = this.#index.first(hash); row !== NO_ROW; row = this.#index.next(row)) {
+      if (this.#hasPath(row, bytes, length)) return row;
     }
     return NO_ROW;
   }
@@ -268,7 +267,8 @@ export class ZnodeStore {
       const to = this.#cells.offset(cell);
       for (let index = 0; index < nameLength; index++) page[to + index] = key.bytes[nameStart + index] as number;
     }
-    if (data !== null && data.length > 0) this.#cells.bytes(cell).set(data, this.#cells.offset(cell) + nameLength);
+    if (data !== null && data.length > 0)
+      copyBytes(data, this.#cells.bytes(cell), this.#cells.offset(cell) + nameLength);
     const row = records.allocate();
     records.setInt(row, Int.cell, cell);
     records.setInt(row, Int.nameLength, nameLength);
@@ -277,8 +277,7 @@ export class ZnodeStore {
     records.setInt(row, Int.firstChild, NO_ROW);
     records.setInt(row, Int.nextSibling, NO_ROW);
     records.setInt(row, Int.prevSibling, row);
-    records.setInt(row, Int.hash, key.hash);
-    this.#index.insert(row);
+    this.#index.insert(row, key.hash);
     return row;
   }
 

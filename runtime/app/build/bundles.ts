@@ -5,7 +5,8 @@
 
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, relative, resolve } from 'node:path';
-import { build, type Plugin } from 'esbuild';
+import { pathToFileURL } from 'node:url';
+import { type BuildOptions, build, type Plugin } from 'esbuild';
 
 const HERE = import.meta.dirname;
 const DIST = resolve(HERE, '../../..');
@@ -63,9 +64,48 @@ function placesOf({ file, isWhole }: Bundle): Plugin {
   };
 }
 
+/**
+ * esbuild defers every module that a later `import()` can reach, and turns its constants into variables, which V8 cannot fold: writes
+ * then cost a twentieth more. So later modules do not import those of the start. They get their exports from a table.
+ */
+async function startFirst(options: BuildOptions, entry: string): Promise<BuildOptions> {
+  const { inputs } = (await build({ ...options, entryPoints: [entry], metafile: true })).metafile;
+  const importsOf = (path: string): readonly string[] =>
+    (inputs[relative(DIST, path)]?.imports ?? [])
+      .filter(({ kind, external }) => kind === 'import-statement' && external !== true)
+      .map((imported) => resolve(DIST, imported.path));
+  const first = new Set([entry]);
+  for (const path of first) for (const imported of importsOf(path)) first.add(imported);
+  const later = Object.keys(inputs)
+    .map((path) => resolve(DIST, path))
+    .filter((path) => !first.has(path));
+  const shared = [...new Set(later.flatMap(importsOf))].filter((path) => first.has(path));
+  const table: Plugin = {
+    name: 'table',
+    setup({ onLoad, onResolve }) {
+      onResolve({ filter: /^\./ }, ({ path, resolveDir, importer }) => {
+        const index = first.has(importer) ? -1 : shared.indexOf(resolve(resolveDir, path));
+        return index < 0 ? undefined : { path: String(index), namespace: 'table' };
+      });
+      onLoad({ filter: /./, namespace: 'table' }, async ({ path: index }) => {
+        const names = Object.keys(await import(pathToFileURL(shared[Number(index)] ?? '').href));
+        return { contents: `export const { ${names.join(', ')} } = exportsOfStart[${index}];` };
+      });
+    },
+  };
+  const contents = [
+    ...shared.map(
+      (path, index) => `import * as m${index} from ${JSON.stringify(path)}; exportsOfStart.push(m${index});`,
+    ),
+    `import ${JSON.stringify(entry)};`,
+  ].join('\n');
+  return { ...options, stdin: { contents, resolveDir: DIST }, plugins: [table, ...(options.plugins ?? [])] };
+}
+
 for (const bundle of BUNDLES) {
-  const { outputFiles } = await build({
-    entryPoints: [resolve(HERE, bundle.entry)],
+  const entry = resolve(HERE, bundle.entry);
+  const options: BuildOptions = {
+    absWorkingDir: DIST,
     outfile: resolve(HERE, bundle.file),
     bundle: true,
     format: 'cjs',
@@ -76,12 +116,15 @@ for (const bundle of BUNDLES) {
     // Everything is loaded already.
     define: { 'process.features.require_module': 'false' },
     banner: {
-      js: "'use strict'; const urlOf = (path) => require('node:url').pathToFileURL(require.resolve(path)).href;",
+      js: "'use strict'; const exportsOfStart = [], urlOf = (path) => require('node:url').pathToFileURL(require.resolve(path)).href;",
     },
     plugins: [placesOf(bundle)],
     logLevel: 'warning',
     write: false,
-  });
+  };
+  const { outputFiles = [] } = await build(
+    bundle.isWhole ? await startFirst(options, entry) : { ...options, entryPoints: [entry] },
+  );
   // See kit/load-bundle.cts.
   for (const { path, text } of outputFiles) writeFileSync(path, text.replaceAll(/\bimport\(/g, 'importModule('));
 }

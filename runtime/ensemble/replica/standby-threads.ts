@@ -100,8 +100,8 @@ function exitThread(thread: Worker): Promise<void> {
 const MODULE = new URL('./replica-thread.js', import.meta.url);
 const BUNDLE = new URL('./replica-thread.bundle.cjs', import.meta.url);
 const BUNDLED = new URL('./replica-thread.bundled.cjs', import.meta.url);
-/** Of 48 by default: writes are as fast, and three replicas take 40 MiB less under load. */
-const YOUNG_MIB = 24;
+/** Of 48 by default: writes are as fast, and three replicas take far less memory under load. With 6 they are slower. */
+const YOUNG_MIB = 12;
 let chosen: URL | null = null;
 
 /** The thread's code in one file, unless the compiler alone has run since. */
