@@ -133,7 +133,7 @@ export class KeyedOrder {
   /** Ends an attempt for good: it was handled, or given up. */
   finish(attempt: Attempt): void {
     this.#held -= 1;
-    if (this.#expiredOut.delete(attempt)) return;
+    if (this.#expiredOut.size > 0 && this.#expiredOut.delete(attempt)) return;
     // An event without a key was alone in its line.
     if (attempt.delivery.key === null) return this.#limiter.ended();
     const line = this.#returning(attempt);

@@ -9,6 +9,7 @@
  * Source: `DefaultRecord` and `ByteUtils` of Apache Kafka.
  */
 
+import { wordsOf } from '../../kit/jute-writer.ts';
 import { BATCH_HEADER_SIZE, type BatchHeader, writeBatchHeader } from './batch-header.ts';
 
 /** The largest batch, bytes. A record as large as this is still sent, stored and read. */
@@ -40,21 +41,24 @@ export type BatchFacts = Omit<BatchHeader, 'bytes' | 'baseTimeMs' | 'recordCount
 const LENGTH_BYTES = 2;
 const VARINT_BYTES_MAX = 8;
 /** Up to here a loop over ASCII beats Node.js's encoder. */
-const SHORT_TEXT = 20;
+const SHORT_TEXT = 32;
 const FIRST_BYTES = 4096;
 /** A buffer that is larger than this is given back after use. */
 const KEPT_BYTES = 1 << 20;
 
+/** Looked up once, because V8 does not remember where a Buffer's methods are. */
+const encode: (text: string, at: number) => number = Buffer.prototype.write;
+
 export class BatchBuffer {
   /** Valid up to `at`; replaced when it grows. */
   bytes: Buffer = Buffer.allocUnsafeSlow(FIRST_BYTES);
-  #words = wordsOf(this.bytes);
+  /** The same memory. */
+  words = wordsOf(this.bytes);
+  #size = FIRST_BYTES;
   at = BATCH_HEADER_SIZE;
   count = 0;
   baseTimeMs = 0;
   maxTimeMs = 0;
-  /** Counts the times that something already written was moved, or dropped. */
-  moves = 0;
 
   /** @throws RangeError for a time that is not whole or beyond TIME_MS_MAX */
   beginRecord(timeMs: number, offsetDelta: number): void {
@@ -78,12 +82,14 @@ export class BatchBuffer {
   /** Drops what was written from `begin` on. */
   dropRecord(begin: number): void {
     this.at = begin;
-    this.moves += 1;
   }
 
   /** Makes sure that `size` more bytes fit; of texts it is three times their length. @throws BatchTooLargeError */
   room(size: number): void {
-    if (this.at + size <= this.bytes.length) return;
+    if (this.at + size > this.#size) this.#enlarge(size);
+  }
+
+  #enlarge(size: number): void {
     if (size > 4 * BATCH_BYTES_MAX) throw new BatchTooLargeError(this.at + Math.floor(size / 3));
     const larger = Buffer.allocUnsafeSlow(Math.max(this.at + size, this.bytes.length * 2));
     larger.set(this.bytes.subarray(0, this.at));
@@ -106,7 +112,6 @@ export class BatchBuffer {
     if (size !== reserved) {
       this.room(Math.max(size - reserved, 0));
       this.bytes.copyWithin(place + size, place + reserved, this.at);
-      this.moves += 1;
     }
     this.at = place;
     this.putVarint(value);
@@ -126,9 +131,15 @@ export class BatchBuffer {
     // As many bytes as characters, in nearly all texts.
     const reserved = varintBytes(text.length);
     const begin = this.at;
-    const size = this.bytes.write(text, begin + reserved);
-    this.at += reserved + size;
-    this.putBefore(begin, reserved, size);
+    this.at += reserved;
+    this.putUtf8(text);
+    this.putBefore(begin, reserved, this.at - begin - reserved);
+  }
+
+  /** Writes a text without a count. Makes room. */
+  putUtf8(text: string): void {
+    this.room(text.length * 3);
+    this.at += encode.call(this.bytes, text, this.at);
   }
 
   /** Writes bytes with their count in front. Makes room. */
@@ -145,9 +156,9 @@ export class BatchBuffer {
     const size = to - from;
     // Four at a time, which may write up to three too many: after the end, where nothing is written yet.
     this.room(size + 3);
-    const words = this.#words;
+    const words = this.words;
     const { at } = this;
-    for (let done = 0; done < size; done += 4) words.setInt32(at + done, words.getInt32(from + done));
+    for (let done = 0; done < size; done += 4) words.setInt32(at + done, words.getInt32(from + done, true), true);
     this.at += size;
   }
 
@@ -182,12 +193,12 @@ export class BatchBuffer {
     if (this.bytes.length > KEPT_BYTES) this.#use(Buffer.allocUnsafeSlow(FIRST_BYTES));
     this.at = BATCH_HEADER_SIZE;
     this.count = 0;
-    this.moves += 1;
   }
 
   #use(bytes: Buffer): void {
     this.bytes = bytes;
-    this.#words = wordsOf(bytes);
+    this.words = wordsOf(bytes);
+    this.#size = bytes.length;
   }
 
   #putAscii(text: string): boolean {
@@ -204,12 +215,9 @@ export class BatchBuffer {
   }
 }
 
-function wordsOf({ buffer, byteOffset, length }: Buffer): DataView {
-  return new DataView(buffer, byteOffset, length);
-}
-
 /** Of a number that is not negative. */
 function varintBytes(value: number): number {
+  if (value < 1 << 13) return value < 1 << 6 ? 1 : 2;
   let size = 1;
   for (let rest = value; rest > 0x3f; rest = Math.floor(rest / 128)) size += 1;
   return size;

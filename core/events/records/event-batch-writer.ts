@@ -16,20 +16,13 @@ import {
   usualKindOf,
 } from '../kafka-binding.ts';
 import { BatchBuffer, type ProducerStamp } from './batch-buffer.ts';
-
-/** Attributes that are remembered; a program may make up names all the time. */
-const KNOWN_NAMES_MAX = 100;
+import { putJson } from './json-value.ts';
 
 const USUAL_WITHOUT_TYPE = { contentType: undefined, kind: usualKindOf(undefined) };
 
 export class EventBatchWriter {
   readonly #buffer = new BatchBuffer();
-  readonly #contentType = new HeaderWriter(CONTENT_TYPE);
-  readonly #types = new HeaderWriter(TYPES);
-  /** By the attribute's name. */
-  readonly #attributes = new Map<string, HeaderWriter>();
-  /** Those of the last event, in its order: the next one nearly always has the same. */
-  readonly #recent: { readonly name: string; readonly header: HeaderWriter }[] = [];
+  readonly #headers = new HeaderWriter(this.#buffer);
   /** What data of the last content type usually is. */
   #usual: { readonly contentType: string | undefined; readonly kind: DataKind } = USUAL_WITHOUT_TYPE;
 
@@ -53,11 +46,13 @@ export class EventBatchWriter {
     const buffer = this.#buffer;
     const begin = buffer.at;
     try {
+      this.#headers.begin();
       buffer.beginRecord(timeMs, buffer.count);
       this.#putEvent(event);
       buffer.endRecord(begin, timeMs);
     } catch (error) {
       buffer.dropRecord(begin);
+      this.#headers.forget();
       throw error;
     }
   }
@@ -81,8 +76,8 @@ export class EventBatchWriter {
     const dataType = this.#putData(event);
     buffer.room(1);
     const countAt = buffer.at++;
-    const count = this.#putHeaders(event, dataType);
-    buffer.putBefore(countAt, 1, count);
+    this.#putHeaders(event, dataType);
+    buffer.putBefore(countAt, 1, this.#headers.end());
   }
 
   /** Returns the data's kind where a reader could not tell it by the content type. */
@@ -91,73 +86,109 @@ export class EventBatchWriter {
     if (contentType !== this.#usual.contentType) this.#usual = { contentType, kind: usualKindOf(contentType) };
     const { kind: usual } = this.#usual;
     const kind = kindOf(event, usual);
+    if (kind === 'json' && putJson(this.#buffer, event.data)) return kind === usual ? null : kind;
     const value = recordValue(event, kind);
     if (typeof value === 'string') this.#buffer.putText(value);
     else this.#buffer.putBytes(value);
     return value === null || kind === usual ? null : kind;
   }
 
-  /** Returns how many. */
-  #putHeaders(event: CloudEvent, dataType: DataKind | null): number {
-    const buffer = this.#buffer;
-    let count = 0;
+  #putHeaders(event: CloudEvent, dataType: DataKind | null): void {
+    const headers = this.#headers;
     let types = '';
     for (const name in event) {
       const value = event[name];
       if (value === undefined || name === 'data' || name === 'data_base64' || name === 'datacontenttype') continue;
-      const recent = this.#recent[count];
-      const header = recent !== undefined && recent.name === name ? recent.header : this.#headerOf(name, count);
-      header.put(buffer, typeof value === 'string' ? value : String(value));
+      headers.put(ATTRIBUTE_PREFIX, name, typeof value === 'string' ? value : String(value));
       if (typeof value !== 'string') types += ` ${name}=${typeof value}`;
-      count += 1;
     }
-    if (event.datacontenttype !== undefined) {
-      this.#contentType.put(buffer, event.datacontenttype);
-      count += 1;
-    }
+    if (event.datacontenttype !== undefined) headers.put('', CONTENT_TYPE, event.datacontenttype);
     if (dataType !== null) types += ` data=${dataType}`;
-    if (types === '') return count;
-    this.#types.put(buffer, types.slice(1));
-    return count + 1;
-  }
-
-  #headerOf(name: string, place: number): HeaderWriter {
-    if (this.#attributes.size >= KNOWN_NAMES_MAX) this.#attributes.clear();
-    const header = this.#attributes.get(name) ?? new HeaderWriter(ATTRIBUTE_PREFIX + name);
-    this.#attributes.set(name, header);
-    this.#recent[place] = { name, header };
-    return header;
+    if (types !== '') headers.put('', TYPES, types.slice(1));
   }
 }
 
-/** One of the headers that events have, and where it stands in the batch with its last text. */
-class HeaderWriter {
-  readonly #name: string;
-  #text = '';
-  #nameFrom = 0;
-  #textFrom = 0;
-  #textTo = 0;
-  /** The places hold as long as the buffer has moved nothing since. */
-  #moves = -1;
+/** A header as the last record has it. */
+interface WrittenHeader {
+  readonly prefix: string;
+  readonly name: string;
+  readonly fullName: string;
+  text: string;
+  nameBytes: number;
+  textBytes: number;
+}
 
-  constructor(name: string) {
-    this.#name = name;
+/** Writes the headers of a record. What is the same as in the record before is copied from there, in as few pieces as possible. */
+class HeaderWriter {
+  readonly #buffer: BatchBuffer;
+  readonly #headers: WrittenHeader[] = [];
+  /** How many of them the last record has, and the bytes that they take at its end. */
+  #lastCount = 0;
+  #lastBytes = 0;
+  #count = 0;
+  #bytes = 0;
+  /** The part of the last record that is still to be copied. The header that may come next begins at its end. */
+  #from = 0;
+  #to = 0;
+
+  constructor(buffer: BatchBuffer) {
+    this.#buffer = buffer;
   }
 
-  put(buffer: BatchBuffer, text: string): void {
-    const isThere = this.#moves === buffer.moves;
-    if (isThere && text === this.#text) {
-      buffer.repeat(this.#nameFrom, this.#textTo);
+  /** Call it before anything of the next record is written. */
+  begin(): void {
+    if (this.#buffer.count === 0) this.forget();
+    this.#count = 0;
+    this.#bytes = 0;
+    this.#from = this.#buffer.at - this.#lastBytes;
+    this.#to = this.#from;
+  }
+
+  put(prefix: string, name: string, text: string): void {
+    const place = this.#count++;
+    const known = this.#headers[place];
+    const isNamed = known !== undefined && known.name === name && known.prefix === prefix;
+    if (isNamed && place < this.#lastCount && known.text === text) {
+      this.#to += known.nameBytes + known.textBytes;
+      this.#bytes += known.nameBytes + known.textBytes;
       return;
     }
-    const from = buffer.at;
-    if (isThere) buffer.repeat(this.#nameFrom, this.#textFrom);
-    else buffer.putText(this.#name);
-    this.#nameFrom = from;
-    this.#textFrom = buffer.at;
-    buffer.putText(text);
-    this.#textTo = buffer.at;
-    this.#text = text;
-    this.#moves = buffer.moves;
+    const next =
+      place < this.#lastCount && known !== undefined ? this.#to + known.nameBytes + known.textBytes : this.#to;
+    const header = isNamed ? known : { prefix, name, fullName: prefix + name, text, nameBytes: 0, textBytes: 0 };
+    const hasName = isNamed && place < this.#lastCount;
+    if (hasName) this.#to += header.nameBytes;
+    this.#copyAndSkipTo(next);
+    if (!hasName) header.nameBytes = this.#putText(header.fullName);
+    header.text = text;
+    header.textBytes = this.#putText(text);
+    this.#headers[place] = header;
+    this.#bytes += header.nameBytes + header.textBytes;
+  }
+
+  /** @returns how many headers the record has */
+  end(): number {
+    this.#copyAndSkipTo(this.#to);
+    this.#lastCount = this.#count;
+    this.#lastBytes = this.#bytes;
+    return this.#count;
+  }
+
+  /** The next record copies nothing. */
+  forget(): void {
+    this.#lastCount = 0;
+  }
+
+  /** Copies what is pending, and goes on at `next`. */
+  #copyAndSkipTo(next: number): void {
+    if (this.#to > this.#from) this.#buffer.repeat(this.#from, this.#to);
+    this.#from = next;
+    this.#to = next;
+  }
+
+  #putText(text: string): number {
+    const { at } = this.#buffer;
+    this.#buffer.putText(text);
+    return this.#buffer.at - at;
   }
 }

@@ -45,6 +45,53 @@ t('events become the records of the Kafka binding, byte for byte, and read back 
   }
 });
 
+t('data is written as JSON.stringify writes it, whatever stands where in a text', () => {
+  const units = [
+    '\0',
+    '\x1f',
+    ' ',
+    '!',
+    '"',
+    '#',
+    '[',
+    '\\',
+    ']',
+    '\x7f',
+    '\x80',
+    '\xa2',
+    '\xdc',
+    '€',
+    '\u2028',
+    '🙂',
+    '\ud800',
+    '\udc00',
+  ];
+  const texts = units.flatMap((unit) =>
+    [0, 3, 31, 32, 33, 34, 35].flatMap((length) =>
+      Array.from({ length: length + 1 }, (_, place) => 'a'.repeat(place) + unit + 'b'.repeat(length - place)),
+    ),
+  );
+  const deep = Array.from({ length: 40 }).reduce<unknown>((inner) => [{ inner }], 1);
+  const others = [
+    [0, -0, 1.5e300, -1e-7, Number.NaN, Number.POSITIVE_INFINITY, true, null, {}, []],
+    [undefined, () => 1],
+    { b: undefined, 2: 1, a: Symbol('left out'), 1: 2 },
+    { first: undefined, at: new Date(0), own: { toJSON: () => 'short' } },
+    [Object(5), Object('text'), new Map([[1, 2]]), Buffer.from('a'), new Array(2)],
+    Object.assign(Object.create({ inherited: 1 }), { own: 2 }),
+    JSON.parse('{"__proto__":1}'),
+    'x'.repeat(9000),
+    deep,
+  ];
+  const all: readonly unknown[] = [...texts, ...texts.map((text) => ({ [text]: [text] })), ...others];
+  const writer = new EventBatchWriter();
+  for (const data of all) writer.add({ ...EVENT, data }, 0);
+  assert.equal(
+    contentOf(writer.finish(null)).map(({ value }) => value?.toString()),
+    all.map((data) => JSON.stringify(data)),
+  );
+});
+
 t('records of other programs become the same events as by the Kafka binding', () => {
   for (const seed of seedsToPlay(150)) {
     const prng = new Prng(seed);
