@@ -15,7 +15,7 @@ export class JuteError extends Error {
   }
 }
 
-// Looked up once: the global is a getter, and V8 does not remember where a Buffer's methods are.
+// Looked up once: the global is a getter, and V8 does not cache method lookups on a Buffer.
 const Bytes = Buffer;
 const { toString: decode } = Buffer.prototype as Buffer;
 const EMPTY = Bytes.alloc(0);
@@ -26,7 +26,7 @@ export class JuteReader {
   end = 0;
   #bytes: Buffer = EMPTY;
   #words = NO_WORDS;
-  /** Kept, because asking the bytes for their memory takes longer than making a view of it. */
+  /** Cached, because reading `bytes.buffer` is slower than creating a view. */
   #memory: ArrayBufferLike = EMPTY.buffer;
   #memoryOffset = 0;
 
@@ -112,7 +112,7 @@ export class JuteReader {
     this.#take(length);
   }
 
-  /** Skips the next bytes if they are these. @returns whether they were */
+  /** Skips the next bytes if they equal `expected`. @returns whether it did */
   skipIf(expected: Uint8Array): boolean {
     const { length } = expected;
     const at = this.position;

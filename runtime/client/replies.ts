@@ -85,7 +85,8 @@ function readChildren(reader: JuteReader): ZnodeChildren {
 }
 
 function readZnodeAcl(reader: JuteReader): ZnodeAcl {
-  const acl = readAcl(reader);
+  // A copy, because the open ACL is shared and frozen, and programs change what they have read.
+  const acl = readAcl(reader).map((entry) => ({ ...entry }));
   return { acl, stat: readStat(reader) };
 }
 

@@ -157,7 +157,7 @@ export function writePeerMessage(writer: JuteWriter, message: PeerMessage): void
 }
 
 /**
- * Reads one message. Records, chunks and bodies are views of the reader's bytes: copy what you keep.
+ * Reads one message. Records, chunks and bodies are views of the reader's bytes, which must not change afterwards.
  * @throws JuteError if the bytes are not a message of a peer
  */
 export function readPeerMessage(reader: JuteReader): PeerMessage {
@@ -363,8 +363,7 @@ function readBatch(reader: JuteReader, first: Zxid): TxnBatch {
   const size = reader.readInt() - COUNT_SIZE;
   if (size < 0) throw new JuteError('a proposal packet has no data');
   const count = reader.readCount();
-  if (count === 0 || !Number.isSafeInteger(first + count))
-    throw new JuteError('a proposal has no valid txns');
+  if (count === 0 || !Number.isSafeInteger(first + count)) throw new JuteError('a proposal has no valid txns');
   const records = reader.readBytes(size);
   readIdentities(reader);
   return { first, last: toZxid(first + count - 1), records };

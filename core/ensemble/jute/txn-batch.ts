@@ -1,6 +1,6 @@
 /**
  * Consecutive txns of one epoch, as records of the log (txn-log.ts). The leader encodes them once; proposals carry these bytes, logs
- * append them, and trees are changed from them. So the work of consensus is done once for each batch, not for each txn.
+ * append them, and replicas apply them. So the work of consensus is done once for each batch, not for each txn.
  */
 
 import { JuteWriter, wordsOf } from '../../kit/jute-writer.ts';
@@ -11,7 +11,7 @@ export interface TxnBatch {
   readonly first: Zxid;
   /** At least `first`. */
   readonly last: Zxid;
-  /** One for each zxid. They never change. */
+  /** One record for each zxid. The bytes never change. */
   readonly records: Uint8Array;
 }
 

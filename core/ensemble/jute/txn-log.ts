@@ -42,12 +42,12 @@ export function endRecord(writer: JuteWriter, start: number): void {
   writer.writeByte(END_BYTE);
 }
 
-/** The length of the entry in the record that starts there. */
+/** The length of the entry in the record at `start`. */
 export function entryLengthAt(words: DataView, start: number): number {
   return words.getInt32(start + LENGTH_OFFSET);
 }
 
-/** Whether a whole record with the right checksum starts there, and ends before `end`. */
+/** Whether a whole record with the right checksum is at `start`, and ends at or before `end`. */
 export function isRecordAt(words: DataView, start: number, end: number): boolean {
   if (start + RECORD_OVERHEAD > end) return false;
   const length = entryLengthAt(words, start);

@@ -1,4 +1,4 @@
-/** Encodes the leader's txns as records of the log, and proposes those of one turn as one batch. */
+/** Encodes the leader's txns as records of the log, and proposes them in batches: at the end of a turn, or when 64 KiB are full. */
 
 import { Fifo } from '../../kit/fifo.ts';
 import { JuteWriter } from '../../kit/jute-writer.ts';
@@ -12,8 +12,10 @@ const MEMORY_BYTES = 64 << 10;
 /** With less room than this, the batch is proposed and the next one gets new memory. */
 const ROOM_BYTES = 4 << 10;
 
+type LeadingPeer = Pick<Peer, 'nextZxid' | 'epoch' | 'step'>;
+
 export class Proposals {
-  readonly #peer: Peer;
+  readonly #peer: LeadingPeer;
   readonly #epoch: Epoch;
   readonly #writer = new JuteWriter(MEMORY_BYTES);
   /** Kept until they are committed, so that the leader need not decode what it has encoded. */
@@ -24,7 +26,7 @@ export class Proposals {
   #last: Zxid;
 
   /** @param peer  an active leader */
-  constructor(peer: Peer) {
+  constructor(peer: LeadingPeer) {
     this.#peer = peer;
     this.#first = peer.nextZxid;
     this.#last = (this.#first - 1) as Zxid;
@@ -71,13 +73,16 @@ export class Proposals {
     return oldest;
   }
 
-  /** A txn that has outgrown the memory. Together with others it could exceed the largest write to a log. */
+  /**
+   * A txn that has outgrown the memory. Together with others it could exceed the largest write to a log. Both are copied out of the
+   * enlarged memory, so that they hold no more than their size.
+   */
   #proposeAlone(start: number, zxid: Zxid): void {
     const records = this.#writer.view(this.#start);
     const before = start - this.#start;
-    if (before > 0) this.#propose(records.subarray(0, before));
+    if (before > 0) this.#propose(Buffer.from(records.subarray(0, before)));
     this.#last = zxid;
-    this.#propose(records.subarray(before));
+    this.#propose(Buffer.from(records.subarray(before)));
   }
 
   #propose(records: Uint8Array): void {

@@ -151,6 +151,7 @@ export class Replica {
     return !this.#transfers.isEmpty || this.#clients.hasBackgroundWork || this.#leader?.hasBackgroundWork === true;
   }
 
+  /** On a leader, this proposes the txns that it has prepared since the last call. */
   takeEffects(): ReplicaEffect[] {
     this.#leader?.proposals.flush();
     this.#performEffects();

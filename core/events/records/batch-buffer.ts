@@ -46,7 +46,7 @@ const FIRST_BYTES = 4096;
 /** A buffer that is larger than this is given back after use. */
 const KEPT_BYTES = 1 << 20;
 
-/** Looked up once, because V8 does not remember where a Buffer's methods are. */
+/** Looked up once, because V8 does not cache method lookups on a Buffer. */
 const encode: (text: string, at: number) => number = Buffer.prototype.write;
 
 export class BatchBuffer {

@@ -127,7 +127,7 @@ class HeaderWriter {
   #lastBytes = 0;
   #count = 0;
   #bytes = 0;
-  /** The part of the last record that is still to be copied. The header that may come next begins at its end. */
+  /** The part of the last record that is still to be copied. That record's next header starts at `#to`. */
   #from = 0;
   #to = 0;
 

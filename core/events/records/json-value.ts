@@ -14,7 +14,7 @@ const SHORT_TEXT = 32;
 const [QUOTE, BACKSLASH, COMMA, COLON] = [0x22, 0x5c, 0x2c, 0x3a];
 const [OPEN_LIST, CLOSE_LIST, OPEN_OBJECT, CLOSE_OBJECT] = [0x5b, 0x5d, 0x7b, 0x7d];
 
-/** Writes the data with the count of its bytes in front. @returns false if it is not plain: nothing was written then */
+/** Writes the data with the count of its bytes in front. @returns false, with the buffer unchanged, if it is not plain */
 export function putJson(buffer: BatchBuffer, data: unknown): boolean {
   const begin = buffer.at;
   buffer.room(SIZE_BYTES);
@@ -29,7 +29,8 @@ function putValue(buffer: BatchBuffer, value: unknown, depth: number): boolean {
   if (typeof value === 'string') putString(buffer, value);
   else if (typeof value === 'number') putWord(buffer, Number.isFinite(value) ? String(value) : 'null');
   else if (typeof value === 'boolean' || value === null) putWord(buffer, String(value));
-  else if (typeof value !== 'object' || depth === DEPTH_MAX || 'toJSON' in value) return false;
+  else if (typeof value !== 'object' || depth === DEPTH_MAX || (value as { toJSON?: unknown }).toJSON !== undefined)
+    return false;
   else return Array.isArray(value) ? putList(buffer, value, depth + 1) : putObject(buffer, value, depth + 1);
   return true;
 }

@@ -66,7 +66,8 @@ function placesOf({ file, isWhole }: Bundle): Plugin {
 
 /**
  * esbuild defers every module that a later `import()` can reach, and turns its constants into variables, which V8 cannot fold: writes
- * then cost a twentieth more. So later modules do not import those of the start. They get their exports from a table.
+ * then cost a twentieth more. So lazily loaded modules do not import those of the start, but copy their exports from a table. They
+ * load after the bundle has run, when the table is filled. An `export let` would not follow its later values.
  */
 async function startFirst(options: BuildOptions, entry: string): Promise<BuildOptions> {
   const { inputs } = (await build({ ...options, entryPoints: [entry], metafile: true })).metafile;

@@ -32,6 +32,8 @@ import { SnapshotTask } from './snapshot-task.ts';
 const STEPS_AT_ONCE = 1000;
 /** How long txns that are committed already may wait for their sync. */
 const GATHERED_MS = 5;
+/** A leader proposes after so many forwarded requests without waiting for the end of its turn, so that followers have work meanwhile. */
+const REQUESTS_AT_ONCE = 100;
 
 export interface ReplicaHostOptions {
   readonly replica: ReplicaOptions;
@@ -74,6 +76,8 @@ export class ReplicaHost {
   #onSnapshotEnd: ((error: Error | null) => void) | null = null;
   readonly #history: HistoryService | null;
   #isTurnScheduled = false;
+  /** Forwarded requests since the effects were last performed. */
+  #forwardedCount = 0;
   /** Whether the log has entries that were not flushed. */
   #hasAppended = false;
   #syncTimer: NodeJS.Timeout | undefined;
@@ -121,6 +125,7 @@ export class ReplicaHost {
       onMessage: (from, message) => {
         this.#scheduleTurn();
         this.#replica.onPeerMessage(from, message);
+        if (message.type === 'packet' && message.packet.type === 'request') this.#onForwarded();
       },
       onUp: (peer) => {
         this.#scheduleTurn();
@@ -251,16 +256,31 @@ export class ReplicaHost {
     if (this.#isClosed) return;
     try {
       this.#continueInBackground();
-      this.#performAll(this.#replica.takeEffects());
       // Links first, so that the disks of followers work at the same time as this one. Nothing sent here claims that this
       // turn's log entries are durable; that follows their sync.
-      this.#links.flush(quorumSize(this.#options.replica.voters.length) - 1);
+      this.#performAndPost();
       this.clients.flush();
       this.#syncLog();
       this.#options.onTurnEnd?.();
     } catch (error) {
       this.#fail(error);
     }
+  }
+
+  #onForwarded(): void {
+    this.#forwardedCount += 1;
+    if (this.#forwardedCount < REQUESTS_AT_ONCE || this.#isClosed) return;
+    try {
+      this.#performAndPost();
+    } catch (error) {
+      this.#fail(error);
+    }
+  }
+
+  #performAndPost(): void {
+    this.#forwardedCount = 0;
+    this.#performAll(this.#replica.takeEffects());
+    this.#links.flush(quorumSize(this.#options.replica.voters.length) - 1);
   }
 
   /**

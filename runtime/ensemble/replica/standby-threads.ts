@@ -100,7 +100,7 @@ function exitThread(thread: Worker): Promise<void> {
 const MODULE = new URL('./replica-thread.js', import.meta.url);
 const BUNDLE = new URL('./replica-thread.bundle.cjs', import.meta.url);
 const BUNDLED = new URL('./replica-thread.bundled.cjs', import.meta.url);
-/** Of 48 by default: writes are as fast, and three replicas take far less memory under load. With 6 they are slower. */
+/** The default is 48. With 12, writes are as fast and replicas take far less memory under load; with 6, writes are slower. */
 const YOUNG_MIB = 12;
 let chosen: URL | null = null;
 

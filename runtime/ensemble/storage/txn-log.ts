@@ -95,7 +95,7 @@ export class TxnLog {
   }
 
   /**
-   * Copies records. The next `flush` writes them, or they follow the batch in flight. A fenced log still accepts entries,
+   * Copies records. The next `flush` writes them, or they follow the write in flight. A fenced log still accepts entries,
    * because the leader has already proposed them; new writes are refused before that.
    * @throws LogFencedError once `pendingBytesMax` is reached: this replica cannot keep up any more
    */

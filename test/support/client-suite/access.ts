@@ -21,6 +21,20 @@ export function addAccessTests(t: AddTest<Place>): void {
     await client.setData(root, 'x');
   });
 
+  t('the ACL that you read is yours to change', async ({ open, root }) => {
+    const client = open();
+    const { acl } = await client.getAcl(root);
+    Object.assign(acl[0] ?? {}, { perms: Permission.read });
+    Object.assign(acl, { 1: { perms: Permission.admin, scheme: 'world', id: 'anyone' } });
+    assert.equal((await client.getAcl(root)).acl, OPEN_ACL);
+    await client.setAcl(root, acl);
+    assert.equal(
+      (await client.getAcl(root)).acl.map(({ perms }) => perms),
+      [Permission.read, Permission.admin],
+    );
+    await client.setAcl(root, OPEN_ACL);
+  });
+
   t('an invalid ACL is refused', async ({ open, root }) => {
     const client = open();
     await rejectsWith(client.setAcl(root, []), 'INVALID_ACL', root);

@@ -80,6 +80,7 @@ t('data is written as JSON.stringify writes it, whatever stands where in a text'
     [Object(5), Object('text'), new Map([[1, 2]]), Buffer.from('a'), new Array(2)],
     Object.assign(Object.create({ inherited: 1 }), { own: 2 }),
     JSON.parse('{"__proto__":1}'),
+    new Proxy({ hidden: 1 }, { get: (_, name) => (name === 'toJSON' ? () => 'shown' : 1) }),
     'x'.repeat(9000),
     deep,
   ];
