@@ -4,6 +4,7 @@ import { clientBench } from './client-bench.ts';
 import { eventsBench } from './events-bench.ts';
 import { kafkaBench } from './kafka-bench.ts';
 import { localReadsBench } from './local-reads.ts';
+import { longRequestsBench } from './long-requests.ts';
 import { HELP, parseOptions, UsageError } from './options.ts';
 import { profileBench } from './profile-bench.ts';
 import { segmentsBench } from './segments-bench.ts';
@@ -23,6 +24,7 @@ const BENCHES = {
   segments: segmentsBench,
   testing: testingBench,
   'local-reads': localReadsBench,
+  'long-requests': longRequestsBench,
 };
 
 async function main(args: readonly string[]): Promise<void> {

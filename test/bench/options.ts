@@ -25,7 +25,7 @@ export interface BenchOptions {
 
 export class UsageError extends Error {}
 
-const REPEATS: Readonly<Record<string, number>> = { start: 15, testing: 100, kafka: 2 };
+const REPEATS: Readonly<Record<string, number>> = { start: 15, testing: 100, kafka: 2, 'long-requests': 9 };
 const REPEATS_OF_OTHERS = 3;
 const TMPFS_MAGIC = 0x01021994;
 
@@ -43,10 +43,12 @@ export const HELP = `npm run bench -- <name> [options]
   segments    the log of one partition, on one thread: append, append and sync, read, decode; sizes and compressions
   testing     from startTestEnsemble() to the first acknowledged write, for one and three replicas; restore, fork, close
   local-reads reads in the caller's thread, at once and awaited, against the same over the bus
+  long-requests
+              how long a large multi, a long list or the end of a large session keeps other clients waiting, beside Apache ZooKeeper
   profile     our server under one load with --cpu-prof: the functions with most self time, thread by thread
 
   --quick              one start, one second a row; for a first look, never for a claim
-  --repeats N          starts of each side (3; start: 15; testing: 100; kafka: 2)
+  --repeats N          starts of each side (3; start: 15; testing: 100; kafka: 2; long-requests: 9 rounds)
   --seconds S          measured seconds of a row (5)
   --warmup S           seconds before them (2)
   --only TEXT          only rows whose name contains TEXT
