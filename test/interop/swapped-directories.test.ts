@@ -86,6 +86,8 @@ async function startOurs({ compression }: Turn, replicas: number): Promise<strin
     clientPort: 0,
     dataDir: join(root.path, 'data'),
     snapCount: SNAP_COUNT,
+    // A large tree needs far more txns than a turn has for a snapshot, so their size must bring it about.
+    ...(IS_LONG_RUN && { snapSizeLimitKiB: 4 }),
     snapshotCompression: compression,
     sessionPasswords: 'zookeeper',
     extendedTypes: true,
