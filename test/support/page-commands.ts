@@ -21,7 +21,9 @@ const PRELUDE = `
 stop() { if [ -n "$server" ]; then kill "$server"; wait "$server" || true; fi; server=; }
 start() {
   stop
-  threadkeeper start "$@" >server.log 2>&1 &
+  # Emptied here: on a busy machine, the job would do it only after grep has found the last server's line.
+  : >server.log
+  threadkeeper start "$@" >>server.log 2>&1 &
   server=$!
   until grep -q '^ready ' server.log; do kill -0 "$server" || { cat server.log; exit 1; }; sleep 0.1; done
 }
