@@ -16,6 +16,7 @@ import { encodeOwner, parseOwner, UNOWNED } from '../../../core/events/topics/pa
 import { TOPIC_DEFAULTS, type TopicSettings } from '../../../core/events/topics/topic-settings.ts';
 import type { EventLogAccess, Propagator, TopicReading } from '../../../core/hooks/steps.ts';
 import type { TopicReader } from '../../../core/hooks/topic-access.ts';
+import { CountedIds } from '../../../core/kit/counted-ids.ts';
 import type { EventLogReport } from '../../ensemble/admin/metrics/runtime-report.ts';
 import { sharedAbort } from '../../kit/shared-abort.ts';
 import { GroupCoordinator } from '../kafka/groups/group-coordinator.ts';
@@ -91,12 +92,13 @@ export class EventLog implements EventLogAccess {
   readonly #topics = new Map<string, TopicLog>();
   readonly #groups = new Map<string, ConsumerGroup>();
   #closed: Promise<void> | null = null;
-  #ids = 0;
+  readonly #ids: CountedIds;
   #members = 0;
   #topicsRevision = 0;
 
   constructor(options: EventLogOptions) {
     this.#options = options;
+    this.#ids = new CountedIds(`${options.run}-`);
     const { znodes, hosts, seams } = options;
     const { signal } = this.#closing;
     this.#znodes = new EventZnodes(znodes, seams, signal);
@@ -226,10 +228,7 @@ export class EventLog implements EventLogAccess {
   async publish(topic: string, events: readonly EventInit[]): Promise<void> {
     const opened = await this.openTopic(topic);
     const time = new Date(this.#options.seams.clock.now()).toISOString();
-    const complete = events.map((event) => {
-      this.#ids += 1;
-      return completeEvent(event, { id: `${this.#options.run}-${this.#ids}`, source: '/api', time });
-    });
+    const complete = events.map((event) => completeEvent(event, { id: this.#ids.next(), source: '/api', time }));
     await publishInSlices(complete, opened.batchMax, (slice) => opened.publish(slice, this.#closing.signal));
   }
 

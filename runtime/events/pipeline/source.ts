@@ -17,6 +17,7 @@ import { type GeneratedBatch, OverflowBuffer, type OverflowPolicy } from '../../
 import { readYielded } from '../../../core/events/yielded.ts';
 import type { HookTable } from '../../../core/hooks/plugin-hooks.ts';
 import type { Generator, HealthReport, PluginLog } from '../../../core/hooks/steps.ts';
+import { CountedIds } from '../../../core/kit/counted-ids.ts';
 import { PluginError } from '../../../core/kit/errors.ts';
 import { isRetryable } from '../../kit/retry.ts';
 import type { Checkpoint } from './checkpoint.ts';
@@ -59,7 +60,7 @@ export class Source {
   /** The generator's error. */
   #fault: string | null = null;
   #generated = 0;
-  #ids = 0;
+  readonly #ids: CountedIds;
   /** Publishes the buffer while it holds events. Never rejects. */
   #pumping: Promise<void> | null = null;
   #failure: { readonly cause: unknown } | null = null;
@@ -68,6 +69,7 @@ export class Source {
 
   constructor(options: SourceOptions) {
     this.#options = options;
+    this.#ids = new CountedIds(`${options.run}-`);
     const { overflow, overflowMax } = options;
     this.#buffer = overflow === 'wait' ? null : new OverflowBuffer({ capacity: overflowMax, policy: overflow });
   }
@@ -211,13 +213,12 @@ export class Source {
   }
 
   #complete(yielded: readonly unknown[]): readonly CloudEvent[] {
-    const { pipeline, plugin, topic, hooks, seams, run } = this.#options;
+    const { pipeline, plugin, topic, hooks, seams } = this.#options;
     const events: CloudEvent[] = [];
     const time = new Date(seams.clock.now()).toISOString();
     for (const value of yielded) {
-      this.#ids += 1;
       try {
-        events.push(completeEvent(value, { id: `${run}-${this.#ids}`, source: `/pipelines/${pipeline}`, time }));
+        events.push(completeEvent(value, { id: this.#ids.next(), source: `/pipelines/${pipeline}`, time }));
       } catch (cause) {
         this.#deadLetter(
           value instanceof UndecodedEvent ? value.value : value,

@@ -8,6 +8,7 @@
 import type { EmittedEvent } from '../../../core/events/contracts.ts';
 import { type CloudEvent, completeEvent, EventFormatError, type EventInit } from '../../../core/events/envelope.ts';
 import type { Clock } from '../../../core/hooks/steps.ts';
+import { CountedIds } from '../../../core/kit/counted-ids.ts';
 import { anySignal } from '../../kit/shared-abort.ts';
 import type { Topic } from './topic.ts';
 import type { TopicEvents } from './transaction.ts';
@@ -26,16 +27,15 @@ interface TopicEvent {
 }
 
 export class Topics {
-  readonly #run: string;
+  readonly #ids: CountedIds;
   readonly #clock: Clock;
   readonly #byName = new Map<string, Topic>();
-  #ids = 0;
   #timeMs = Number.NaN;
   #timeText = '';
 
   /** @param run  part of generated event ids, unique for each start of the process */
   constructor({ run, clock }: { readonly run: string; readonly clock: Clock }) {
-    this.#run = run;
+    this.#ids = new CountedIds(`${run}-e`);
     this.#clock = clock;
   }
 
@@ -79,8 +79,7 @@ export class Topics {
   }
 
   #complete(event: EventInit, source: string, time: string): CloudEvent {
-    this.#ids += 1;
-    return completeEvent(event, { id: `${this.#run}-e${this.#ids}`, source, time });
+    return completeEvent(event, { id: this.#ids.next(), source, time });
   }
 
   /** The time as text. Formatting it costs more than the rest of an event, so it is done once a millisecond. */
