@@ -46,8 +46,8 @@ const QUEUE_LIMITS: QueueLimits = Object.freeze({
   sentMax: 4,
   batchBytes: 900 << 10,
   batchItems: 4096,
-  worthBytes: 64 << 10,
-  worthItems: 256,
+  worthBytes: 160 << 10,
+  worthItems: 500,
 });
 const SEQUENCE_MASK = 0x7fffffff;
 

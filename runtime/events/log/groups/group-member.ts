@@ -27,7 +27,7 @@ interface Pull {
 interface GroupMemberOptions {
   readonly name: string;
   readonly topic: string;
-  readonly commits: Pick<OffsetCommits, 'settle' | 'progress'>;
+  readonly commits: Pick<OffsetCommits, 'settle' | 'progress' | 'hurry'>;
 }
 
 export class GroupMember<Held extends Cursor> implements OffsetHolder {
@@ -132,6 +132,7 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
       if (partition !== undefined && cursor !== undefined) this.#takeFrom(partition, cursor, max, deliveries);
     }
     this.#turn += 1;
+    if (deliveries.length === max) this.#commits.hurry();
     return deliveries;
   }
 

@@ -36,6 +36,8 @@ export class Member extends GroupMember<PartitionCursor> implements Subscription
   readonly #options: MemberOptions;
   #closing: Promise<void> | null = null;
   #isServing = false;
+  /** Of all cursors. */
+  #bytes = 0;
 
   constructor(options: MemberOptions) {
     super(options);
@@ -45,17 +47,19 @@ export class Member extends GroupMember<PartitionCursor> implements Subscription
   /** Gives the member a partition, from this place on. */
   grant(partition: Partition, place: OffsetPlace): PartitionCursor {
     const events: CursorEvents = {
-      room: () => this.#room(),
+      room: () => this.#options.prefetchBytes - this.#bytes,
       share: () => this.#share(),
-      onFetched: () => this.#onFetched(),
-      onRoom: () => this.#fetch(),
+      onChange: () => this.#onChange(),
+      onBytes: (more) => {
+        this.#bytes += more;
+      },
       onProblem: this.#options.onProblem,
       pause: this.#options.pause,
     };
     const cursor = new PartitionCursor(partition, place, events);
     this.hold(partition.index, cursor);
     // Fetches once per turn, so that all partitions that are granted together get a share.
-    this.#onFetched();
+    this.#onChange();
     return cursor;
   }
 
@@ -90,7 +94,7 @@ export class Member extends GroupMember<PartitionCursor> implements Subscription
   }
 
   /** Runs once for all partitions with new events in this turn. Others may use the room that one of them leaves. */
-  #onFetched(): void {
+  #onChange(): void {
     if (this.#isServing) return;
     this.#isServing = true;
     queueMicrotask(() => {
@@ -109,11 +113,5 @@ export class Member extends GroupMember<PartitionCursor> implements Subscription
     let count = 0;
     for (const cursor of this.cursors.values()) if (cursor.isFetching || cursor.isBehind) count += 1;
     return Math.max(SHARE_MIN_BYTES, Math.floor(this.#options.prefetchBytes / Math.max(1, count)));
-  }
-
-  #room(): number {
-    let bytes = 0;
-    for (const cursor of this.cursors.values()) bytes += cursor.bytes;
-    return this.#options.prefetchBytes - bytes;
   }
 }

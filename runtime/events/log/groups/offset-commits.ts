@@ -14,6 +14,7 @@ import type { CommittedOffset } from '../../../../core/events/groups/group-state
 import type { OffsetPlace, OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
 import type { TransactionPart } from '../../../../core/hooks/steps.ts';
 import type { EventZnodes } from '../event-znodes.ts';
+import { CommitPace } from './commit-pace.ts';
 import type { GroupOffsets } from './group-offsets.ts';
 
 /** A member as its commits see it. */
@@ -54,6 +55,7 @@ export class OffsetCommits {
   /** Gives up transactions that hold an offset, by member: for when it leaves. */
   readonly #parts = new Map<OffsetHolder, Set<() => void>>();
   readonly #unsaved = new Set<number>();
+  readonly #pace = new CommitPace();
   /** The round that will commit what is settled now; null: none is planned. */
   #nextRound: Promise<void> | null = null;
   /** Settled when the next round may begin; never rejects. */
@@ -75,14 +77,20 @@ export class OffsetCommits {
       if (cursor === null) continue;
       cursor.tracker.settle(settled);
       this.#unsaved.add(partition);
+      this.#pace.settled(settled.size);
     }
     if (this.#unsaved.size === 0) return Promise.resolve();
     if (this.#nextRound === null) {
       const round = this.#rounds.then(() => this.#save());
       this.#nextRound = round;
-      this.#rounds = round.catch(() => undefined);
+      this.#rounds = round.catch(() => undefined).then(() => this.#pace.pause());
     }
     return this.#nextRound;
+  }
+
+  /** See `CommitPace`. */
+  hurry(): void {
+    this.#pace.hurry();
   }
 
   /** @throws FencedError if one of the deliveries no longer belongs to the member */
@@ -139,6 +147,7 @@ export class OffsetCommits {
   /** One round: repeated until everything is committed, or turns out to belong to another member. */
   async #save(): Promise<void> {
     this.#nextRound = null;
+    this.#pace.begin();
     let partitions: readonly number[] = [...this.#unsaved];
     this.#unsaved.clear();
     while (partitions.length > 0) {

@@ -12,8 +12,8 @@ import { copyEvents } from '../../../../core/events/records/event-copy.ts';
 import { firstOffsetIn, type LoggedEvent, type ReadBatches, readEvents } from '../batches.ts';
 import type { CommittedBatch, Partition } from '../partition.ts';
 
-/** Bytes of one fetch at most, unless a single batch is larger. */
-export const FETCH_BYTES = 256 << 10;
+/** Bytes of one fetch at most, unless a single batch is larger. With less than producers write meanwhile, a reader never catches up. */
+export const FETCH_BYTES = 512 << 10;
 /** A cursor with more than this lags. */
 const COPIED_BYTES_MAX = 256 << 10;
 const READ_AGAIN_MS = 1000;
@@ -23,10 +23,10 @@ export interface CursorEvents {
   readonly room: () => number;
   /** Bytes that one fetch may bring: the cursor's share of the whole room. */
   readonly share: () => number;
-  /** A fetch has ended: there may be something to pull. */
-  readonly onFetched: () => void;
-  /** Bytes were pulled: there is room for others. */
-  readonly onRoom: () => void;
+  /** There may be something to pull, or room for others. */
+  readonly onChange: () => void;
+  /** The cursor has so many more bytes that are fetched and not pulled, or asked for. */
+  readonly onBytes: (more: number) => void;
   /** A part of the log is unreadable, and is skipped. */
   readonly onProblem: (text: string) => void;
   /** Waits before a read that failed is tried again. */
@@ -58,8 +58,6 @@ export class PartitionCursor {
   readonly #stop: readonly (() => void)[];
   #fetchAt: number;
   #isFetching = false;
-  /** Bytes of the open request. */
-  #asked = 0;
   /** Batches that were committed since it was sent. They mostly follow its answer: without them, a busy partition would always be behind. */
   #news: CommittedBatch[] = [];
   #isRevoked = false;
@@ -75,7 +73,7 @@ export class PartitionCursor {
 
   /** Bytes fetched and not pulled, and those of the open request. */
   get bytes(): number {
-    return this.#bytes + this.#asked;
+    return this.#bytes;
   }
 
   /** Whether the owner is being asked. */
@@ -116,9 +114,9 @@ export class PartitionCursor {
 
   #finish(chunk: Chunk): void {
     this.#chunks.shift();
-    this.#bytes -= chunk.bytes;
+    this.#count(-chunk.bytes);
     this.tracker.passTo(chunk.next);
-    this.#events.onRoom();
+    this.#events.onChange();
   }
 
   #deliver(logged: NextEvent): PulledEvent | null {
@@ -141,7 +139,14 @@ export class PartitionCursor {
     for (const stop of this.#stop) stop();
     this.#chunks.length = 0;
     this.#news.length = 0;
+    this.#events.onBytes(-this.#bytes);
     this.#bytes = 0;
+  }
+
+  #count(bytes: number): void {
+    if (this.#isRevoked) return;
+    this.#bytes += bytes;
+    this.#events.onBytes(bytes);
   }
 
   /** Takes only the very next batch. Others are fetched: transactions leave gaps, and batches without room were skipped. */
@@ -150,7 +155,7 @@ export class PartitionCursor {
     if (this.#isRevoked || this.#events.room() < bytes.length) return;
     if (this.#isFetching) {
       this.#news.push(batch);
-      this.#bytes += bytes.length;
+      this.#count(bytes.length);
       return;
     }
     if (first !== this.#fetchAt) return;
@@ -158,12 +163,12 @@ export class PartitionCursor {
     const copies = this.#bytes < COPIED_BYTES_MAX ? copyEvents(events) : null;
     const logged = copies === null ? this.#decode({ bytes, aborted: [] }, first) : inOrder(copies, first);
     this.#keep(logged, { bytes: bytes.length, next });
-    this.#events.onFetched();
+    this.#events.onChange();
   }
 
   #takeNews(): void {
     for (const { first, next, bytes } of this.#news.splice(0)) {
-      this.#bytes -= bytes.length;
+      this.#count(-bytes.length);
       if (this.#isRevoked || first !== this.#fetchAt) continue;
       this.#fetchAt = next;
       this.#keep(this.#decode({ bytes, aborted: [] }, first), { bytes: bytes.length, next });
@@ -176,7 +181,7 @@ export class PartitionCursor {
   }
 
   #keep(events: Iterator<NextEvent>, { bytes, next }: { readonly bytes: number; readonly next: number }): void {
-    this.#bytes += bytes;
+    this.#count(bytes);
     this.#chunks.push({ bytes, events, head: headOf(events), next });
   }
 
@@ -190,7 +195,7 @@ export class PartitionCursor {
 
   async #fetchOnce(bytesMax: number): Promise<void> {
     this.#isFetching = true;
-    this.#asked = bytesMax;
+    this.#count(bytesMax);
     try {
       const from = this.#fetchAt;
       const reply = await this.partition.read(from, bytesMax);
@@ -205,10 +210,10 @@ export class PartitionCursor {
       await this.#events.pause(READ_AGAIN_MS).catch(() => this.revoke());
     } finally {
       this.#isFetching = false;
-      this.#asked = 0;
+      this.#count(-bytesMax);
       this.#takeNews();
     }
-    if (!this.#isRevoked) this.#events.onFetched();
+    if (!this.#isRevoked) this.#events.onChange();
   }
 }
 

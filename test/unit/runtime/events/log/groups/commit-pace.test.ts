@@ -1,0 +1,33 @@
+import { CommitPace } from '../../../../../../runtime/events/log/groups/commit-pace.ts';
+import { assert, suite } from '../../../../../support/suite.ts';
+
+const t = suite('runtime/events/log/groups/commit-pace');
+
+function after(settled: number): CommitPace {
+  const pace = new CommitPace();
+  pace.settled(100_000);
+  pace.begin();
+  pace.settled(settled);
+  return pace;
+}
+
+t('a commit follows at once unless many events were settled during the last one', async () => {
+  assert.is(after(0).pause(), undefined);
+  assert.is(after(100).pause(), undefined);
+  const pause = after(500).pause();
+  assert.instance(pause, Promise);
+  await pause;
+});
+
+t('a member that is out of room ends the pause, or prevents it', async () => {
+  const pace = after(500);
+  const pause = pace.pause();
+  pace.hurry();
+  assert.is(
+    await Promise.race([pause?.then(() => 'ended'), new Promise((done) => setImmediate(done, 'waits'))]),
+    'ended',
+  );
+  assert.is(pace.pause(), undefined);
+});
+
+t.run();
