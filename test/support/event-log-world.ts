@@ -1,5 +1,6 @@
 /** An event log over znodes in a Map and owners in this thread, on a file system that fails when told to. */
 
+import { randomUUID } from 'node:crypto';
 import type { Clock } from '../../core/hooks/steps.ts';
 import { MapZnodes } from '../../runtime/app/testing.ts';
 import type { FileSystem } from '../../runtime/ensemble/storage/file-system.ts';
@@ -44,7 +45,7 @@ export class EventLogWorld {
           const { port1, port2 } = makeLinkPorts();
           const link = openPortLink(port2);
           this.#owners.set(replica, link);
-          new OwnerService({ link, directory, files, nowMs: Date.now, warn });
+          new OwnerService({ link, directory, files, nowMs: Date.now, warn, journal: `${replica}.${randomUUID()}` });
           return openPortLink(port1);
         },
         openDoor: () => null,

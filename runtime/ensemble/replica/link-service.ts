@@ -25,5 +25,5 @@ export interface LinkService {
 
 /** The exports of the module. */
 export interface LinkServiceModule {
-  openService(log: Log): LinkService;
+  openService(log: Log, replica: number): LinkService;
 }

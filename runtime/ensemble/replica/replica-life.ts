@@ -222,7 +222,7 @@ class ReplicaLife {
 
   #serve({ module, ...link }: ServedLink & { readonly module: string }): void {
     const { log, fail } = this.#options;
-    this.#service ??= loadService(module).then((loaded) => loaded.openService(log));
+    this.#service ??= loadService(module).then((loaded) => loaded.openService(log, this.#data.id));
     this.#service.then((service) => service.serve(link)).catch(fail);
   }
 

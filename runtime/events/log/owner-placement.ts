@@ -5,6 +5,7 @@
  *       ─▶ plan (core/kit/placement/partition-owners.ts)
  *       ─▶ one transaction: the next epoch and the new owner of each partition that moves, at the known versions
  *       ─▶ old owners answer the batches that they have, and close their files
+ *       ─▶ the journals of owners that have ended are replayed
  *       ─▶ new owners open the logs, and get unanswered batches again
  *
  * One round at a time; changes meanwhile cause another. An owner that is lost, or hangs and was given up, may still write: but
@@ -65,6 +66,8 @@ export class OwnerPlacement {
   readonly #returning = new Set<string>();
   /** Names of topics to plan in the next round. Planning all of them for each opening would cost the square of their number. */
   readonly #unplaced = new Set<string>();
+  /** Replicas whose last owner may have left a journal; null: all of an earlier process. */
+  readonly #unreplayed = new Set<number | null>([null]);
   readonly #reports: MoveReport[] = [];
   #totals = { moveRounds: 0, movedPartitions: 0, movePauseMs: 0 };
   readonly #stopWatching: () => void;
@@ -156,6 +159,7 @@ export class OwnerPlacement {
   #onGone(link: OwnerLink): void {
     if (this.#links.get(link.replica) === link) this.#links.delete(link.replica);
     this.#returning.delete(String(link.replica));
+    this.#unreplayed.add(link.replica);
     for (const partition of this.#partitions()) if (partition.servedBy === link.replica) partition.lose();
     if (!this.#options.signal.aborted) void this.place();
     this.#connect();
@@ -260,12 +264,27 @@ export class OwnerPlacement {
     }
     await Promise.all(moves.map(({ partition }) => partition.release()));
     for (const move of moves) move.partition.ownedBy(nextOwnerOf(move), move.partition.version + 1);
-    const opened = await Promise.all(moves.map((move) => this.#open(move)));
+    const replayed = this.#replayJournals(moves);
+    const opened = await Promise.all(moves.map((move) => this.#open(move, replayed)));
     return opened.every(Boolean);
   }
 
-  async #open({ partition, to }: Move): Promise<boolean> {
+  /** A replica's next owner has no partition before this has succeeded, so no journal that is in use is removed. */
+  async #replayJournals([move]: readonly Move[]): Promise<void> {
+    for (const replica of this.#unreplayed) {
+      this.#unreplayed.delete(replica);
+      try {
+        await move?.to.replayJournals(replica);
+      } catch (error) {
+        this.#unreplayed.add(replica);
+        throw error;
+      }
+    }
+  }
+
+  async #open({ partition, to }: Move, replayed: Promise<void>): Promise<boolean> {
     try {
+      await replayed;
       await partition.openAt(to);
       return true;
     } catch (error) {

@@ -79,6 +79,7 @@ class EventWorld {
   #lives = 0;
   #answered = 0;
   /** Failures of code that runs by itself. */
+  #journals = 0;
   #broken: Error | null = null;
 
   constructor(seed: number) {
@@ -243,7 +244,9 @@ class EventWorld {
       connect: (replica) => {
         const [near, far] = makeSimLinks(this.#scheduler, this.#prng);
         const options = { link: far, directory: '/events', files: this.#files, nowMs: () => this.#scheduler.nowMs };
-        const service = new OwnerService({ ...options, warn: (text) => this.#say(text) });
+        this.#journals += 1;
+        const journal = `${replica}.${this.#journals}`;
+        const service = new OwnerService({ ...options, journal, warn: (text) => this.#say(text) });
         owners.set(replica, { service, link: far });
         return near;
       },

@@ -10,15 +10,18 @@
 
 import type { RequestOf } from '../../../../core/events/kafka/api.ts';
 import type { apis } from '../../../../core/events/kafka/apis.ts';
+import { JOURNAL_FOLDER } from '../../../../core/events/log/journal-record.ts';
 import { checkName } from '../../../../core/events/topics/names.ts';
 import type { TopicSettings } from '../../../../core/events/topics/topic-settings.ts';
-import type { FileSystem, SyncCallback } from '../../../ensemble/storage/file-system.ts';
+import type { FileSystem } from '../../../ensemble/storage/file-system.ts';
 import type { ApiHandlers, ServeRequest } from '../../kafka/api-handlers.ts';
 import { gated, type JoiningBatch } from '../../kafka/transactions/transaction-gate.ts';
+import { settled } from '../partition/group-sync.ts';
 import { PartitionLog } from '../partition/partition-log.ts';
 import { segmentSettingsOf } from '../partition/segment-settings.ts';
 import { appendRecords } from './append.ts';
 import { fetchRecords } from './fetch.ts';
+import { Journal } from './journal.ts';
 import { offsetHandlers } from './offset-handlers.ts';
 import { PartitionHome } from './partition-home.ts';
 import { ReadAhead } from './read-ahead.ts';
@@ -33,6 +36,8 @@ export interface BrokerOptions {
   /** Milliseconds since 1970. */
   readonly nowMs: () => number;
   readonly warn: (text: string) => void;
+  /** See `JournalOptions.name`. Default: no journal. */
+  readonly journal?: string;
 }
 
 export interface OpenRequest {
@@ -49,14 +54,25 @@ export class Broker {
   readonly #options: BrokerOptions;
   readonly #homes = new Map<string, PartitionHome>();
   readonly #topicNames = new Map<string, string>();
-  readonly #rounds = new SyncRounds();
+  readonly #onFailed: (error: unknown) => void;
+  readonly #journal: Journal | null;
+  readonly #rounds: SyncRounds;
   readonly #ahead = new ReadAhead();
   readonly #cleaner: NodeJS.Timeout;
   #cleanTurn = 0;
   #isClosed = false;
 
-  constructor(options: BrokerOptions) {
+  /** @param onFailed  its journal has to be replayed: ends this owner at once */
+  constructor(options: BrokerOptions, onFailed: (error: unknown) => void) {
+    const { journal: name, files } = options;
+    const directory = `${options.directory}/${JOURNAL_FOLDER}`;
     this.#options = options;
+    this.#onFailed = (error) => {
+      this.#journal?.keep();
+      onFailed(error);
+    };
+    this.#journal = name === undefined ? null : new Journal({ directory, name, files, onFailed: this.#onFailed });
+    this.#rounds = new SyncRounds(this.#journal);
     this.#cleaner = setInterval(() => this.#clean(), CLEAN_EVERY_MS);
     this.#cleaner.unref();
   }
@@ -101,6 +117,7 @@ export class Broker {
       files,
       nowMs,
       warn,
+      onJournalNeeded: this.#onFailed,
       version1: highWater === null ? null : { highWater },
     });
     if (this.#isClosed) {
@@ -136,6 +153,8 @@ export class Broker {
     const theirs = [...this.#homes.values()].filter((home) => home.topic === topic);
     for (const { topicId } of theirs) this.#topicNames.delete(topicId);
     await Promise.all(theirs.map((home) => this.close(home)));
+    // A replay must not put its batches into a new topic of this name.
+    await this.#journal?.empty();
   }
 
   /** Removes the files of a topic, also those of earlier owners. They must not be open. */
@@ -153,6 +172,7 @@ export class Broker {
     this.#isClosed = true;
     clearInterval(this.#cleaner);
     await Promise.all([...this.#homes.values()].map((home) => this.close(home)));
+    await this.#journal?.empty();
   }
 
   /** Ends without closing anything, like a killed thread. */
@@ -160,6 +180,7 @@ export class Broker {
     this.#isClosed = true;
     clearInterval(this.#cleaner);
     this.#homes.clear();
+    this.#journal?.keep();
   }
 
   #find(topic: string, partition: number): PartitionHome | null {
@@ -169,6 +190,7 @@ export class Broker {
   /** Removes old events in slices: the next partition each time, or the same one while it has more. */
   #clean(): void {
     this.#ahead.dropUnused();
+    this.#journal?.tick();
     const homes = [...this.#homes.values()];
     const home = homes[this.#cleanTurn % Math.max(1, homes.length)];
     if (home === undefined) return;
@@ -186,10 +208,4 @@ export class Broker {
 
 function keyOf(topic: string, partition: number): string {
   return `${topic}/${partition}`;
-}
-
-function settled(act: (done: SyncCallback) => void): Promise<void> {
-  return new Promise((resolve, reject) => {
-    act((error) => (error === null ? resolve() : reject(error)));
-  });
 }

@@ -9,6 +9,7 @@
  *       close             int id · int handle
  *       forget, remove    int id · string topic        no file of it is open any more; its files are gone, durably
  *       explain           int id · int handle · long from      why nothing can be read there, which Kafka's protocol cannot say
+ *       replay            int id · string prefix       the journals of ended owners whose names begin with it
  *     from the owner
  *       kafka             the response, in no order
  *       done              int id · for open: long start · long stable · int count · { long producerId · int epoch }
@@ -33,6 +34,7 @@ export const LinkFrame = {
   failed: 6,
   moved: 7,
   explain: 8,
+  replay: 9,
 } as const;
 
 /** A transaction whose marker is missing in a partition. */

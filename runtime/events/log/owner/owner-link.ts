@@ -120,6 +120,12 @@ export class OwnerLink {
     return this.#tell(LinkFrame.remove, (writer) => writer.writeString(topic), nothing);
   }
 
+  /** Replays the journals of a replica's ended owners. @param replica  null: those of all, before any partition is opened */
+  replayJournals(replica: number | null): Promise<void> {
+    const prefix = replica === null ? '' : `${replica}.`;
+    return this.#tell(LinkFrame.replay, (writer) => writer.writeString(prefix), nothing);
+  }
+
   /** Appends a batch, after those of earlier calls. Resolves once it is durable, or refused. @throws OwnerGoneError */
   append(topic: string, partition: number, records: Buffer): Promise<ProduceAnswer> {
     return this.#batches.append(topic, partition, records);

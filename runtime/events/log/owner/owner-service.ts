@@ -9,6 +9,7 @@ import type { JuteWriter } from '../../../../core/kit/jute-writer.ts';
 import type { Link } from '../../../kit/bus/message-bus.ts';
 import { type Answer, type RequestContext, type ServeRequest, serversOf } from '../../kafka/api-handlers.ts';
 import { Broker, type BrokerOptions, type OpenRequest } from './broker.ts';
+import { replayJournals } from './journal-replay.ts';
 import { LinkFrame, readOpenRequest, writeOpened } from './link-frames.ts';
 import type { PartitionHome } from './partition-home.ts';
 
@@ -31,8 +32,8 @@ const OWN_CONTEXT: RequestContext = {
 
 export class OwnerService {
   readonly broker: Broker;
+  readonly #options: OwnerServiceOptions;
   readonly #link: Link;
-  readonly #warn: (text: string) => void;
   readonly #servers: ReadonlyMap<number, ServeRequest>;
   readonly #reader = new JuteReader();
   /** By handle, which the event log gives each opening. */
@@ -47,10 +48,10 @@ export class OwnerService {
 
   constructor(options: OwnerServiceOptions) {
     const { link, warn } = options;
-    this.broker = new Broker(options);
+    this.broker = new Broker(options, (error) => this.#fail(error));
+    this.#options = options;
     this.#servers = serversOf(this.broker.handlersFor('runtime'));
     this.#link = link;
-    this.#warn = warn;
     link.onFrames((bytes, start, end) => this.#onFrame(bytes, start, end));
     link.onWritable(() => this.#onWritable());
     // The event log is gone. Its next start opens the files again.
@@ -92,6 +93,8 @@ export class OwnerService {
         return this.#answerAfter(id, this.#forget(reader.readString() ?? ''));
       case LinkFrame.remove:
         return this.#answerAfter(id, this.broker.remove(reader.readString() ?? ''));
+      case LinkFrame.replay:
+        return this.#answerAfter(id, replayJournals(reader.readString() ?? '', this.#options));
       default:
         throw new RangeError(`a frame of kind ${kind} is unknown`);
     }
@@ -134,9 +137,9 @@ export class OwnerService {
     }
   }
 
-  /** A bug of ours: ends the link, so that the partitions move to another owner. */
+  /** A bug of ours, or a disk that fails: ends the link, so that the partitions move to another owner. */
   #fail(error: unknown): void {
-    this.#warn(`the owner of partitions has failed: ${error instanceof Error ? error.stack : String(error)}`);
+    this.#options.warn(`the owner of partitions has failed: ${error instanceof Error ? error.stack : String(error)}`);
     this.#link.close();
   }
 

@@ -3,6 +3,7 @@
  * to the event log.
  */
 
+import { randomUUID } from 'node:crypto';
 import type { LinkService, ServedLink } from '../../../ensemble/replica/link-service.ts';
 import { nodeFileSystem } from '../../../ensemble/storage/file-system.ts';
 import { openPortLink } from '../../../kit/bus/port-link.ts';
@@ -15,10 +16,12 @@ import { OwnerService } from './owner-service.ts';
 
 class PartitionOwners implements LinkService {
   readonly #log: Log;
+  readonly #replica: number;
   readonly #services: OwnerService[] = [];
   #door: Promise<KafkaDoor | null> | null = null;
 
-  constructor(log: Log) {
+  constructor(log: Log, replica: number) {
+    this.#replica = replica;
     this.#log = log;
   }
 
@@ -31,7 +34,8 @@ class PartitionOwners implements LinkService {
     }
     const warn = (text: string): void => log('warn', text);
     const link = openPortLink(port);
-    this.#services.push(new OwnerService({ link, directory, files: nodeFileSystem, nowMs: wallMs, warn }));
+    const journal = `${this.#replica}.${randomUUID()}`;
+    this.#services.push(new OwnerService({ link, directory, files: nodeFileSystem, nowMs: wallMs, warn, journal }));
   }
 
   /** Disconnects Kafka clients, and closes all partitions with their files synced. */
@@ -41,6 +45,6 @@ class PartitionOwners implements LinkService {
   }
 }
 
-export function openService(log: Log): LinkService {
-  return new PartitionOwners(log);
+export function openService(log: Log, replica: number): LinkService {
+  return new PartitionOwners(log, replica);
 }

@@ -6,6 +6,7 @@
  * Only the growing segment can have unsynced data: a sealed one was synced before. A sync covers everything that was appended before it
  * began. After a failed one, it is unknown what is on the disk, so every later call fails too (the kernel may have dropped the
  * pages, and would report success next time).
+ * Batches are also durable once the owner's journal has them (owner/journal.ts). The next sync of the segment covers them again.
  */
 
 import type { FileSystem, SyncCallback } from '../../../ensemble/storage/file-system.ts';
@@ -18,11 +19,25 @@ export interface GroupSyncOptions {
   readonly durableOffset: number;
   /** The present growing segment. */
   readonly growing: () => Segment | null;
+  /** A sync has failed, and only the journal has batches that count as durable. Called before anybody gets the error. */
+  readonly onJournalNeeded: (error: Error) => void;
+}
+
+/** The end of a growing segment. */
+export interface UnsyncedPiece {
+  readonly segment: Segment;
+  readonly baseOffset: number;
+  readonly position: number;
+  readonly size: number;
+  readonly endOffset: number;
 }
 
 export class GroupSync {
   readonly #options: GroupSyncOptions;
   #durableOffset: number;
+  #syncedOffset: number;
+  /** Where the durable batches end; null before the first sync. */
+  #durableEnd: { readonly segment: Segment; readonly bytes: number } | null = null;
   /** Changes of the directory so far, and those that are durable. */
   #names = 0;
   #durableNames = 0;
@@ -35,11 +50,17 @@ export class GroupSync {
   constructor(options: GroupSyncOptions) {
     this.#options = options;
     this.#durableOffset = options.durableOffset;
+    this.#syncedOffset = options.durableOffset;
   }
 
   /** Everything below is on the disk. */
   get durableOffset(): number {
     return this.#durableOffset;
+  }
+
+  /** Everything below is on the disk in its segment. */
+  get syncedOffset(): number {
+    return this.#syncedOffset;
   }
 
   /** The failed sync, after which no other succeeds; null: none has failed. */
@@ -66,17 +87,34 @@ export class GroupSync {
     return next;
   }
 
-  /** The same synchronously, for a segment that is about to be sealed. @throws SyncFailedError */
+  /** What is not durable yet; null if there is nothing, or it takes a sync of the segment. */
+  unsynced(): UnsyncedPiece | null {
+    const end = this.#durableEnd;
+    if (end === null || end.segment !== this.#options.growing()) return null;
+    if (this.#failed !== null || this.#names > this.#durableNames) return null;
+    const { segment, bytes: position } = end;
+    const { baseOffset, endOffset, bytes } = segment.facts;
+    return bytes === position ? null : { segment, baseOffset, position, size: bytes - position, endOffset };
+  }
+
+  /** The journal has made the piece durable. @throws SyncFailedError */
+  journaled({ segment, position, size, endOffset }: UnsyncedPiece): void {
+    if (this.#failed !== null) throw this.#failed;
+    this.#reach(segment, { bytes: position + size, endOffset });
+  }
+
+  /** As `sync`, but synchronously, for a segment that is about to be sealed. @throws SyncFailedError */
   syncNow(segment: Segment): void {
     const { files, directory } = this.#options;
     try {
-      if (segment.endOffset > this.#durableOffset) files.datasyncSync(segment.fd);
+      if (segment.endOffset > this.#syncedOffset) files.datasyncSync(segment.fd);
       if (this.#names > this.#durableNames) files.syncDirectorySync(directory);
     } catch (error) {
       throw this.#fail(error);
     }
     this.#durableNames = this.#names;
-    this.#durableOffset = Math.max(this.#durableOffset, segment.endOffset);
+    this.#syncedOffset = Math.max(this.#syncedOffset, segment.endOffset);
+    this.#reach(segment, segment.facts);
   }
 
   /** Closes a segment that no longer grows, once no sync needs its descriptor. */
@@ -95,10 +133,10 @@ export class GroupSync {
     if (this.#failed !== null) throw this.#failed;
     const { files, directory, growing } = this.#options;
     const segment = growing();
-    const endOffset = segment?.endOffset ?? 0;
+    const end = segment?.facts ?? { bytes: 0, endOffset: 0 };
     const names = this.#names;
     try {
-      if (segment !== null && endOffset > this.#durableOffset) {
+      if (segment !== null && end.endOffset > this.#syncedOffset) {
         this.#syncing = segment;
         segment.reserve();
         await settled((done) => files.datasync(segment.fd, done, where));
@@ -110,11 +148,20 @@ export class GroupSync {
       this.#syncing = null;
     }
     this.#durableNames = Math.max(this.#durableNames, names);
-    this.#durableOffset = Math.max(this.#durableOffset, endOffset);
+    this.#syncedOffset = Math.max(this.#syncedOffset, end.endOffset);
+    if (segment !== null) this.#reach(segment, end);
+  }
+
+  #reach(segment: Segment, { bytes, endOffset }: { readonly bytes: number; readonly endOffset: number }): void {
+    if (endOffset <= this.#durableOffset) return;
+    this.#durableOffset = endOffset;
+    this.#durableEnd = { segment, bytes };
   }
 
   #fail(error: unknown): SyncFailedError {
-    this.#failed ??= new SyncFailedError(this.#options.directory, error);
+    if (this.#failed !== null) return this.#failed;
+    this.#failed = new SyncFailedError(this.#options.directory, error);
+    if (this.#syncedOffset < this.#durableOffset) this.#options.onJournalNeeded(this.#failed);
     return this.#failed;
   }
 }

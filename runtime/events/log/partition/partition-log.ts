@@ -34,7 +34,7 @@ import { DiskFullError, OffsetOutOfRangeError, RefusedBatchError, writeError } f
 import type { ReadMemory } from '../segments/read-memory.ts';
 import { convertPartition } from '../version-1/conversion.ts';
 import { Cleaner, type CleanReport } from './cleaner.ts';
-import { GroupSync } from './group-sync.ts';
+import { GroupSync, type UnsyncedPiece } from './group-sync.ts';
 import { PartitionFiles } from './partition-files.ts';
 import { type FoundPartition, openPartition } from './recovery.ts';
 import { type LogMarks, restSegment, sealSegment } from './sealing.ts';
@@ -56,6 +56,8 @@ export interface PartitionLogOptions {
   readonly nowMs: () => number;
   /** Gets one sentence for each damage or loss, and for work that takes long. */
   readonly warn: (text: string) => void;
+  /** See `GroupSyncOptions`. Only for an owner with a journal. */
+  readonly onJournalNeeded?: (error: Error) => void;
   /**
    * For a partition that an earlier release wrote, which has to be converted: where its committed events end, by its znode. Null: no
    * conversion is needed. After the first opening it has no effect.
@@ -150,9 +152,9 @@ export class PartitionLog {
     this.#growing = found.growing;
     this.#marks = found.marks;
     this.#endOffset = found.endOffset;
-    const { files, directory } = options;
+    const { files, directory, onJournalNeeded = () => {} } = options;
     const growing = (): Segment | null => this.#growing;
-    this.#sync = new GroupSync({ files, directory, durableOffset: found.endOffset, growing });
+    this.#sync = new GroupSync({ files, directory, durableOffset: found.endOffset, growing, onJournalNeeded });
     this.#reader = new SegmentReader(this.#segments, decompress);
     const { settings, warn } = options;
     const { segments, marks, producers } = found;
@@ -253,6 +255,22 @@ export class PartitionLog {
     this.#producers.transactions.settle(this.durableOffset);
   }
 
+  /** What a journal has to make durable in place of a `sync`; null: it cannot. */
+  unsynced(): UnsyncedPiece | null {
+    return this.#isClosed ? null : this.#sync.unsynced();
+  }
+
+  /** In place of a `sync`. @throws SyncFailedError */
+  journaled(piece: UnsyncedPiece): void {
+    this.#sync.journaled(piece);
+    this.#producers.transactions.settle(this.durableOffset);
+  }
+
+  /** Resolves once the log needs no journal for what it has now. It may be closed. @throws SyncFailedError */
+  flush(): Promise<void> {
+    return this.#sync.sync('pool');
+  }
+
   /**
    * Reads from the batch that contains an offset: whole batches up to `bytesMax`, and at least one if there is any.
    * @throws OffsetOutOfRangeError
@@ -334,7 +352,7 @@ export class PartitionLog {
       this.#producers.expire(nowMs);
       this.#expiredAtMs = nowMs;
     }
-    if (nowMs - this.#usedAtMs > RESTS_AFTER_MS && this.durableOffset === this.#endOffset) this.#rest();
+    if (nowMs - this.#usedAtMs > RESTS_AFTER_MS && this.#isSynced) this.#rest();
     return this.#orWriteError(() => {
       this.#sealOld(nowMs);
       const { stableOffset } = this;
@@ -354,10 +372,14 @@ export class PartitionLog {
     if (this.#isClosed) return;
     this.#isClosed = true;
     // Those who wait for the sync get its error.
-    if (this.durableOffset < this.#endOffset) await this.#sync.sync().catch(() => undefined);
+    if (!this.#isSynced) await this.#sync.sync().catch(() => undefined);
     await this.#sync.settled();
     await this.#cleaner.close();
     this.#rest();
+  }
+
+  get #isSynced(): boolean {
+    return !this.#options.settings.forceSync || this.#sync.syncedOffset >= this.#endOffset;
   }
 
   #visibleTo(isolation: Isolation): number {

@@ -6,7 +6,7 @@ import { type OffsetFileKind, offsetFileName } from '../../../../core/events/log
 import { NO_TIME_MS, type SegmentFacts } from '../../../../core/events/log/partition/segment-checkpoint.ts';
 import { latestTimeIn, SegmentIndex } from '../../../../core/events/log/partition/segment-index.ts';
 import { type BatchHeader, nextOffsetOf } from '../../../../core/events/records/batch-header.ts';
-import { writeFully } from '../../../ensemble/storage/file-system.ts';
+import { readFully, writeFully } from '../../../ensemble/storage/file-system.ts';
 import { Preallocation } from '../../../ensemble/storage/preallocation.ts';
 import type { ReadMemory } from '../segments/read-memory.ts';
 import { BatchScan } from './batch-scan.ts';
@@ -112,6 +112,12 @@ export class Segment {
       atMs: position === 0 ? nowMs : atMs,
       cleanTo: -1,
     };
+  }
+
+  /** Fills the target from a growing segment. @throws a system error */
+  read(position: number, target: Buffer): void {
+    const { length } = readFully(this.#place.files.files, this.fd, position, target.length, target);
+    if (length < target.length) throw new Error(`${this.path} ends before byte ${position + target.length}`);
   }
 
   /**
