@@ -54,7 +54,7 @@ export class GroupsWorld {
         seams,
         signal,
       },
-      cluster: { brokers: () => [{ id: 2, host: 'here', port: 9092 }] },
+      cluster: { brokers: () => [1, 2].map((id) => ({ id, host: 'here', port: 9091 + id })) },
       pendingOffsets: async (group) => this.pending.get(group) ?? [],
       topics: {
         get revision() {

@@ -97,10 +97,13 @@ export function membershipHandlers(parts: GroupParts): ApiHandlers {
   };
 }
 
-/** All brokers take requests for every group to the same coordinator, so each names itself. */
+/**
+ * Every broker passes requests on to the one coordinator, and yet all must name the same broker. librdkafka asks several, and starts its join
+ * again when the answer changes; the group then waits a whole session timeout for the first attempt.
+ */
 function coordinatorFor(keyType: number, cluster: GroupParts['cluster'], context: RequestContext) {
   if (!COORDINATOR_TYPES.includes(keyType)) return { errorCode: KafkaErrorCode.invalidRequest, ...NO_ONE };
-  const broker = cluster.brokers(context).find(({ id }) => id === context.broker);
+  const [broker] = cluster.brokers(context);
   if (broker === undefined) return { errorCode: KafkaErrorCode.coordinatorNotAvailable, ...NO_ONE };
   return { errorCode: KafkaErrorCode.none, nodeId: broker.id, host: broker.host, port: broker.port };
 }

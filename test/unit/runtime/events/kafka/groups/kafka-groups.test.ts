@@ -87,12 +87,12 @@ async function fetched(groupId: string, requireStable = false) {
   );
 }
 
-t('every broker says that it is the coordinator', async () => {
-  const place = { nodeId: 2, host: 'here', port: 9092 };
+t('the coordinator is the same whichever broker is asked', async () => {
+  const place = { nodeId: 1, host: 'here', port: 9092 };
   const { coordinators } = await world.ask(apis.findCoordinator, 4, { keyType: 0, coordinatorKeys: ['g'] });
   assert.equal(coordinators, [{ key: 'g', ...place, errorCode: 0, errorMessage: null }]);
   const older = await world.ask(apis.findCoordinator, 0, { key: 'g' });
-  assert.equal([older.nodeId, older.host, older.port], [2, 'here', 9092]);
+  assert.equal([older.nodeId, older.host, older.port], [1, 'here', 9092]);
 });
 
 t('a client joins, commits, leaves; its offsets stay', async () => {
