@@ -8,7 +8,6 @@ import { differentialSoak } from './differential-soak.ts';
 import { exactlyOnceSoak } from './exactly-once-soak.ts';
 import { framesSoak } from './frames-soak.ts';
 import { gapsSoak } from './gaps-soak.ts';
-import { kafkaClientsSoak } from './kafka-clients-soak.ts';
 import { idleSoak, interopSoak, seedsSoak } from './longer-tests.ts';
 import { HELP, parseOptions, type SoakOptions, UsageError } from './options.ts';
 import { pressureSoak } from './pressure-soak.ts';
@@ -26,7 +25,6 @@ const SOAKS: Readonly<Record<string, (options: SoakOptions) => Promise<string | 
   busy: busySoak,
   'exactly-once': exactlyOnceSoak,
   'shared-partitions': sharedPartitionsSoak,
-  'kafka-clients': kafkaClientsSoak,
 };
 
 /** The same command once more: node hears what all its threads are to load when it starts, and not later. */

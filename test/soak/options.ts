@@ -71,7 +71,6 @@ export const HELP = `npm run soak -- <name> [options]
                  started again: every count must be exact, and the longest pause of a partition is printed
     --events N         how many (1000000)
 
-  kafka-clients  Kafka's clients and tools in six languages see the same here as on Apache Kafka
 
   --clock-jumps  the wall clock jumps forward and back every two seconds, by up to a day, in all threads and processes
   --seed S       of the first sequence or case, of the events and the kills (1)

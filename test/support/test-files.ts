@@ -23,6 +23,7 @@ export const LONGEST: readonly string[] = [
   'install/install',
   'interop/kafka-propagator',
   'interop/apache-ensemble',
+  'interop/kafka/clients',
   'interop/events-move',
   'interop/swapped-directories',
   'page/views',

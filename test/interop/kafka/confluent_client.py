@@ -133,6 +133,8 @@ def transactions():
         producer.begin_transaction()
         for at in range(3):
             producer.produce(topic, f"{is_commit} {at}")
+        # An abort drops what the client has not sent yet.
+        producer.flush(30)
         offsets = [TopicPartition(source, 0, 1 if is_commit else 0)]
         producer.send_offsets_to_transaction(offsets, reader.consumer_group_metadata(), 30)
         if is_commit:
