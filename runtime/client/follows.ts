@@ -6,7 +6,7 @@
  *                                    └──compacted──▶ waiting, and another server is asked; over, if each was
  *
  * Every server remembers commits of its own: since its last snapshot after a restart, or since it was brought up to date by
- * one (SPEC G15). So what one has forgotten is asked of the others, of each once, before the listener gets COMPACTED.
+ * one (SPEC G15). So what one has forgotten is asked of the others before the listener gets COMPACTED.
  *
  * How far: to the zxid of the last commit reported; and while it is live, to that of the last reply on the connection,
  * because a server reports a commit before any reply that shows it. So a place that seldom changes does not fall behind.
@@ -72,6 +72,7 @@ export interface FollowOutlet {
 
 /** Bytes of one commit that may have come in part; a server that exceeds it is given up. */
 const PARTIAL_BYTES_MAX = 64 << 20;
+const REPEATS_MAX = 3;
 const RESPONSE: ReplyShape<FollowResponse> = { decode: readFollowResponse };
 
 interface Follow {
@@ -83,6 +84,8 @@ interface Follow {
   isLive: boolean;
   /** Servers that have forgotten what lies after `since`, with the oldest zxid that each still remembers. */
   readonly compactedAt: Map<string, number>;
+  /** How often one of them has said it again, because the others were out of reach. */
+  repeats: number;
   /** The changes of a commit that has come in part. */
   partial: FollowedChange[];
   partialBytes: number;
@@ -102,7 +105,8 @@ export class FollowTable {
   add(place: FollowPlace, listener: FollowListener): number {
     const id = this.#nextId++;
     const since = place.since;
-    const follow = { id, place, listener, since, isLive: false, compactedAt: new Map(), partial: [], partialBytes: 0 };
+    const unasked = { isLive: false, compactedAt: new Map(), repeats: 0 };
+    const follow = { id, place, listener, since, ...unasked, partial: [], partialBytes: 0 };
     this.#follows.set(id, follow);
     callListener(() => listener.onBegin?.(() => this.#reachedBy(follow)));
     return id;
@@ -194,11 +198,12 @@ export class FollowTable {
       follow.isLive = true;
       follow.since = Math.max(since, zxid);
       compactedAt.clear();
+      follow.repeats = 0;
       return;
     }
-    const isNews = !compactedAt.has(server);
+    if (compactedAt.has(server)) follow.repeats += 1;
     compactedAt.set(server, zxid);
-    if (isNews && compactedAt.size < serverCount) return onLeave();
+    if (follow.repeats < REPEATS_MAX && compactedAt.size < serverCount) return onLeave();
     const oldestZxid = Math.min(...compactedAt.values());
     this.#end(follow, new CompactedError(place.shownPath, { since, oldestZxid }));
   }

@@ -174,6 +174,22 @@ t(
   },
 );
 
+t('a server that is away is tried a few more times before the commits count as forgotten', async () => {
+  const all = start();
+  const { servers, client, log, listener } = all;
+  const { host } = servers.last;
+  client.followCommits('/a', listener, { since: 5 });
+  for (let round = 0; round < 3; round++) {
+    respond(servers.last, 40, FollowOutcome.compacted);
+    await settle();
+    assert.equal(log, []);
+    assert.is.not(servers.last.host, host);
+    assert.is((await reconnect(all)).host, host);
+  }
+  respond(servers.last, 40, FollowOutcome.compacted);
+  assert.equal(log, ['end COMPACTED 40']);
+});
+
 t(
   'commits that no server remembers end it, with the oldest zxid; and so does a server that cannot follow',
   async () => {
