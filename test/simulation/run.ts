@@ -18,14 +18,16 @@ const { values } = parseArgs({
     replicas: { type: 'boolean', default: false },
     recipes: { type: 'boolean', default: false },
     trace: { type: 'boolean', default: false },
+    help: { type: 'boolean', default: false },
   },
 });
 const first = Number(values.seed);
 const count = Number(values.count);
 const peers = values.peers === undefined ? undefined : Number(values.peers);
-if (!Number.isInteger(first) || !Number.isInteger(count) || (peers !== undefined && peers !== 3 && peers !== 5)) {
+
+if (values.help || ![first, count].every(Number.isInteger) || (peers !== undefined && peers !== 3 && peers !== 5)) {
   console.error('usage: run.js --seed N [--count N] [--peers 3|5] [--replicas | --recipes] [--trace]');
-  process.exit(2);
+  process.exit(values.help ? 0 : 2);
 }
 
 for (let seed = first; seed < first + count; seed++) {

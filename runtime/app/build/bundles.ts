@@ -67,7 +67,7 @@ function placesOf({ file, isWhole }: Bundle): Plugin {
 /**
  * esbuild defers every module that a later `import()` can reach, and turns its constants into variables, which V8 cannot fold: writes
  * then cost a twentieth more. So lazily loaded modules do not import those of the start, but copy their exports from a table. They
- * load after the bundle has run, when the table is filled. An `export let` would not follow its later values.
+ * load after the bundle has run, when the table is filled.
  */
 async function startFirst(options: BuildOptions, entry: string): Promise<BuildOptions> {
   const { inputs } = (await build({ ...options, entryPoints: [entry], metafile: true })).metafile;
@@ -89,7 +89,11 @@ async function startFirst(options: BuildOptions, entry: string): Promise<BuildOp
         return index < 0 ? undefined : { path: String(index), namespace: 'table' };
       });
       onLoad({ filter: /./, namespace: 'table' }, async ({ path: index }) => {
-        const names = Object.keys(await import(pathToFileURL(shared[Number(index)] ?? '').href));
+        const file = shared[Number(index)] ?? '';
+        if (/^export let /m.test(readFileSync(file, 'utf8'))) {
+          throw new Error(`${file}: a copy of an \`export let\` would miss its later values: export a function`);
+        }
+        const names = Object.keys(await import(pathToFileURL(file).href));
         return { contents: `export const { ${names.join(', ')} } = exportsOfStart[${index}];` };
       });
     },

@@ -207,6 +207,7 @@ export class Pipeline {
       this.resume();
       this.#state = 'draining';
     }
+    const handledBefore = this.#sink?.counts.handled ?? 0;
     const ended = isPaused ? this.#sink?.untilHandlersFinish() : this.#generating.then(() => this.#sink?.untilIdle());
     if (await isBefore(late, ended ?? Promise.resolve())) {
       const waiting = this.#sink?.inFlight ?? 0;
@@ -216,7 +217,10 @@ export class Pipeline {
       return true;
     }
     const what = this.#source?.state === 'running' ? 'generator' : 'handler';
-    this.#log.warn(`its ${what} did not finish within ${boundMs} ms`);
+    const handled = (this.#sink?.counts.handled ?? 0) - handledBefore;
+    if (what === 'handler' && handled > 0)
+      this.#log.warn(`it handled ${handled} events in ${boundMs} ms, but more are left`);
+    else this.#log.warn(`its ${what} did not finish within ${boundMs} ms`);
     return false;
   }
 

@@ -1,4 +1,5 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { defineHandler } from 'threadkeeper/plugin';
 import { ConfigError } from '../../../../../core/kit/errors.ts';
 import { eventually } from '../../../../support/eventually.ts';
 import { type PipelinesUnderTest, startTestPipelines, testPlugin } from '../../../../support/pipelines.ts';
@@ -23,6 +24,33 @@ const AGGREGATE = { use: 'znode-aggregate', options: { root: '/sum', value: 'dat
 function burst(count: number, keys = 1): unknown {
   return { use: testPlugin('burst-generator'), options: { count, keys } };
 }
+
+pipelines('a drain that runs out of time tells a backlog from a handler that hangs', async () => {
+  for (const [passing, line] of [
+    [0, /its handler did not finish within 50 ms/],
+    [2, /it handled 2 events in 50 ms, but more are left/],
+  ] as const) {
+    const gates: (() => void)[] = [];
+    let left = passing;
+    const handleBatch = () =>
+      gates.length > 0 && --left > 0 ? undefined : new Promise<undefined>((open) => gates.push(() => open(undefined)));
+    const use = defineHandler({ name: 'gated', create: () => ({ handleBatch }) });
+    const run = await start({ pipelines: [{ name: 'p', topic: 't', handler: { use, threads: 0, batchMax: 1 } }] });
+    await run.pipelines.publish(
+      't',
+      Array.from({ length: 3 }, () => ({ type: 'x' })),
+    );
+    await eventually(() => gates.length > 0);
+    const draining = run.pipelines.drain(undefined, { withinMs: 50 });
+    // Within this turn, so before the time can run out.
+    while (run.pipelines.status().pipelines[0]?.state !== 'draining') await Promise.resolve();
+    if (passing > 0) gates[0]?.();
+    assert.is(await draining, false);
+    assert.match(run.lines.join('\n'), line);
+    for (const open of gates) open();
+    await run.pipelines.close();
+  }
+});
 
 pipelines('twenty pipelines drain and close without a warning about listeners', async () => {
   const warnings: string[] = [];
