@@ -1,13 +1,16 @@
 /** Power failures under an owner with a journal: what it has acknowledged is there afterwards, at its offset. */
+
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { JOURNAL_FOLDER } from '../../core/events/log/journal-record.ts';
 import type { FileSystem } from '../../runtime/ensemble/storage/file-system.ts';
 import { Journal } from '../../runtime/events/log/owner/journal.ts';
 import { replayJournals } from '../../runtime/events/log/owner/journal-replay.ts';
 import { type SyncedPartition, SyncRounds } from '../../runtime/events/log/owner/sync-rounds.ts';
+import type { PartitionLog } from '../../runtime/events/log/partition/partition-log.ts';
+import { memoryFileSystem } from '../../runtime/events/log/segments/memory-file-system.ts';
 import { Prng } from '../simulation/prng.ts';
 import { CrashDisk } from '../support/crash-disk.ts';
-import { batch, contentOf, openLog } from '../support/partition-records.ts';
+import { batch, contentOf, openLog, store } from '../support/partition-records.ts';
 import { seedsToPlay } from '../support/seeds.ts';
 import { assert, suite } from '../support/suite.ts';
 
@@ -45,11 +48,14 @@ class World {
   async start(): Promise<void> {
     const files = this.disk.files();
     const sizeBefore = segmentBytes(files);
-    await replayJournals('', { directory: '/events', files, warn: assert.unreachable });
+    await replayJournals('', {
+      directory: '/events',
+      files,
+      warn: (text) => assert.match(text, /cannot be read at byte/),
+    });
     if (segmentBytes(files) > sizeBefore) this.savedByReplay += 1;
     this.#owners += 1;
-    const directory = `/events/${JOURNAL_FOLDER}`;
-    const journal = new Journal({ directory, name: `1.${this.#owners}`, files, onFailed: () => journal.keep() });
+    const journal = journalOf(files, `1.${this.#owners}`);
     const owner: Owner = { files, journal, rounds: new SyncRounds(journal), homes: [] };
     this.#owner = owner;
     for (const partition of PARTITIONS) await this.#open(owner, partition);
@@ -128,7 +134,7 @@ class World {
         dirtyRatioMin: 0.1,
       },
     });
-    homes[partition] = { topic: 't', partition, log, waitsForDisk: true, onSynced: () => undefined };
+    homes[partition] = homeOf(partition, log);
   }
 
   async #write({ rounds }: Owner, home: SyncedPartition): Promise<void> {
@@ -140,6 +146,22 @@ class World {
     if (failure !== null) throw failure;
     this.#promised[home.partition]?.push(`${first} ${value}`);
   }
+}
+
+function journalOf(files: FileSystem, name: string): Journal {
+  const directory = `/events/${JOURNAL_FOLDER}`;
+  const journal: Journal = new Journal({
+    directory,
+    name,
+    files,
+    warn: () => undefined,
+    onFailed: () => journal.keep(),
+  });
+  return journal;
+}
+
+function homeOf(partition: number, log: PartitionLog): SyncedPartition {
+  return { topic: 't', partition, log, waitsForDisk: true, onSynced: () => undefined };
 }
 
 function keyIn(line: string): string | undefined {
@@ -175,5 +197,34 @@ for (const cleanup of ['delete', 'compact'] as const) {
     assert.ok(savedByReplay > 0, 'some events were in the journal alone');
   });
 }
+
+t(
+  'the journal of a replaced owner does not reach a segment that its successor has made under the same name',
+  async () => {
+    const files = memoryFileSystem();
+    const open = (partition: number, epoch: number) => openLog({ files, directory: `/events/t/${partition}`, epoch });
+    const [old, other] = [await open(0, 1), await open(1, 1)];
+    const rounds = new SyncRounds(journalOf(files, '1.old'));
+    const write = (word: string) =>
+      Promise.all(
+        [old, other].map((log, partition) => {
+          log.append(batch([word]), 'client');
+          return new Promise((resolve) => rounds.afterSync(homeOf(partition, log), resolve));
+        }),
+      );
+    await write('first');
+    // An empty segment keeps the next offset.
+    old.removeBefore(1);
+    old.clean();
+    old.clean();
+    const next = await open(0, 2);
+    await store(next, batch(['new-1']), batch(['new-2']));
+    await write('OLD-1');
+    await write('OLD-2');
+    await replayJournals('1.', { directory: '/events', files, warn: assert.unreachable });
+    await next.close();
+    assert.equal(contentOf(await open(0, 2)), ['1 new-1', '2 new-2']);
+  },
+);
 
 t.run();

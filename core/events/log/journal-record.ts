@@ -2,7 +2,7 @@
  * The records of an owner's journal. One record has what a round of syncs added to the segments of several partitions.
  *
  *     file    { record } · zeros, or an unfinished record
- *     record  int length · int CRC-32 · { piece }          both are about the pieces
+ *     record  int length · int CRC-32 · { piece }          both cover only the pieces
  *     piece   string topic · int partition · long baseOffset of the segment · long position in it · int size · bytes
  */
 
@@ -25,8 +25,8 @@ export interface JournalPiece extends PiecePlace {
 
 export interface JournalContent {
   readonly pieces: readonly JournalPiece[];
-  /** Where damaged records begin. The last record does not count: it may have been unfinished. */
-  readonly damagedAt: readonly number[];
+  /** Where records begin that are damaged or unfinished. */
+  readonly unreadAt: readonly number[];
 }
 
 /** In the folder of the topics, none of which can have this name. */
@@ -60,20 +60,19 @@ export function encodeRecord<Piece extends PiecePlace & { readonly size: number 
 
 export function decodeJournal(file: Buffer): JournalContent {
   const pieces: JournalPiece[] = [];
-  const damagedAt: number[] = [];
-  let doubtful: number[] = [];
+  const unreadAt: number[] = [];
   for (let at = 0; at + HEADER_BYTES < file.length; ) {
     const start = at + HEADER_BYTES;
     const end = start + file.readInt32BE(at);
-    if (end <= start || end > file.length) break;
-    if (crc32(file, start, end, 0) === file.readInt32BE(at + 4)) {
-      damagedAt.push(...doubtful);
-      doubtful = [];
-      for (const piece of piecesIn(file, start, end)) pieces.push(piece);
-    } else doubtful.push(at);
+    if (end <= start || end > file.length) {
+      if (file.subarray(at).some((byte) => byte !== 0)) unreadAt.push(at);
+      break;
+    }
+    if (crc32(file, start, end, 0) !== file.readInt32BE(at + 4)) unreadAt.push(at);
+    else for (const piece of piecesIn(file, start, end)) pieces.push(piece);
     at = end;
   }
-  return { pieces, damagedAt };
+  return { pieces, unreadAt };
 }
 
 function* piecesIn(file: Buffer, start: number, end: number): Iterable<JournalPiece> {

@@ -78,6 +78,7 @@ export class EventConsumer implements AsyncIterable<Delivery> {
 
   /** Resolves once these are committed as consumed. */
   settle(deliveries: readonly Delivery[]): Promise<void> {
+    this.#member.hurry();
     return this.#member.settle(deliveries);
   }
 

@@ -28,6 +28,11 @@ export class LeaderEpochs {
     return this.#starts.at(-1)?.epoch ?? -1;
   }
 
+  /** Whether a later leader has found out where it begins. */
+  isOver(epoch: number): boolean {
+    return this.#starts.some((start) => start.epoch > epoch && start.startOffset !== NOWHERE);
+  }
+
   /** Adds the epoch unless it is known, and drops epochs in which nothing was written. @returns whether anything changed */
   begin(epoch: number, startOffset: number): boolean {
     const last = this.#starts.at(-1);

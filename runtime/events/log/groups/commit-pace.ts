@@ -8,7 +8,7 @@
 
 import { clearTimeout, setTimeout } from 'node:timers';
 
-/** So many events were settled during the last commit: they come in bulk. */
+/** If this many events were settled during the last commit, they count as bulk. */
 const BULK_EVENTS = 128;
 const PAUSE_MS = 20;
 

@@ -113,6 +113,11 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
     return this.#commits.settle(this, offsetsOf(deliveries.filter((delivery) => !this.#isVoid(delivery))));
   }
 
+  /** For a caller that waits for `settle` before it goes on: see `CommitPace`. */
+  hurry(): void {
+    this.#commits.hurry();
+  }
+
   progress(deliveries: readonly Delivery[], guarded: readonly number[] = []): Promise<TransactionPart> {
     const isVoid = (): boolean => deliveries.some((delivery) => this.#isVoid(delivery));
     return this.#commits.progress(this, offsetsOf(deliveries, guarded), isVoid);

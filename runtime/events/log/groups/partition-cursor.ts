@@ -25,7 +25,7 @@ export interface CursorEvents {
   readonly share: () => number;
   /** There may be something to pull, or room for others. */
   readonly onChange: () => void;
-  /** The cursor has so many more bytes that are fetched and not pulled, or asked for. */
+  /** The change in bytes that are asked for, or fetched but not yet pulled. */
   readonly onBytes: (more: number) => void;
   /** A part of the log is unreadable, and is skipped. */
   readonly onProblem: (text: string) => void;
@@ -58,7 +58,7 @@ export class PartitionCursor {
   readonly #stop: readonly (() => void)[];
   #fetchAt: number;
   #isFetching = false;
-  /** Batches that were committed since it was sent. They mostly follow its answer: without them, a busy partition would always be behind. */
+  /** Batches that were committed since the open request was sent. They mostly follow its answer: without them, a busy partition would always be behind. */
   #news: CommittedBatch[] = [];
   #isRevoked = false;
   #bytes = 0;

@@ -64,14 +64,15 @@ export class Broker {
 
   /** @param onFailed  its journal has to be replayed: ends this owner at once */
   constructor(options: BrokerOptions, onFailed: (error: unknown) => void) {
-    const { journal: name, files } = options;
+    const { journal: name, files, warn } = options;
     const directory = `${options.directory}/${JOURNAL_FOLDER}`;
     this.#options = options;
     this.#onFailed = (error) => {
+      this.#isClosed = true;
       this.#journal?.keep();
       onFailed(error);
     };
-    this.#journal = name === undefined ? null : new Journal({ directory, name, files, onFailed: this.#onFailed });
+    this.#journal = name === undefined ? null : new Journal({ directory, name, files, warn, onFailed: this.#onFailed });
     this.#rounds = new SyncRounds(this.#journal);
     this.#cleaner = setInterval(() => this.#clean(), CLEAN_EVERY_MS);
     this.#cleaner.unref();
@@ -109,6 +110,8 @@ export class Broker {
     const { directory, files, nowMs, warn } = this.#options;
     const before = this.#find(topic, partition);
     if (before !== null) await this.close(before);
+    // If that has failed, the journal must be replayed first.
+    if (this.#isClosed) throw new Error('the owner is closing');
     const log = await PartitionLog.open({
       directory: `${directory}/${topic}/${partition}`,
       epoch,

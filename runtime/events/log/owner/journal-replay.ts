@@ -1,10 +1,11 @@
 /**
- * Puts what the journals of ended owners have into the segments, syncs those, and removes the journals. It comes before any of their
+ * Copies the journals of stopped owners into the segments, syncs those, and removes the journals. It comes before any of their
  * partitions is opened again.
  *
  * A piece has the bytes that its owner wrote to that place, and they never change while the segment grows. So a replay may be interrupted
  * and repeated, and the order does not matter. What lies before a later segment or a snapshot of the producers was synced, and may have been
  * compacted since: it is left alone. The checkpoint cannot tell that, because compaction takes a segment out of it for a moment.
+ * Nor does a replaced owner's piece count: its successor has synced what it found, and may have a new file of the same name.
  */
 
 import {
@@ -13,6 +14,7 @@ import {
   JOURNAL_FOLDER,
   type JournalPiece,
 } from '../../../../core/events/log/journal-record.ts';
+import { offsetFileName } from '../../../../core/events/log/partition/file-names.ts';
 import { readBatchHeader } from '../../../../core/events/records/batch-header.ts';
 import { systemCodeOf } from '../../../ensemble/storage/errors.ts';
 import { type FileSystem, readSmallFile, writeFully } from '../../../ensemble/storage/file-system.ts';
@@ -33,10 +35,21 @@ export async function replayJournals(prefix: string, place: ReplayPlace): Promis
   const names = files.list(folder).filter((name) => name.startsWith(prefix) && name.endsWith(JOURNAL_EXTENSION));
   for (const name of names) {
     const path = `${folder}/${name}`;
-    const { pieces, damagedAt } = decodeJournal(unlessGone(() => readSmallFile(files, path)) ?? Buffer.alloc(0));
-    for (const at of damagedAt)
-      warn(`journal ${path} is damaged at byte ${at}: events of its last seconds may be lost`);
-    for (const ofSegment of bySegment(pieces)) await restore(ofSegment, place);
+    const { pieces, unreadAt } = decodeJournal(unlessGone(() => readSmallFile(files, path)) ?? Buffer.alloc(0));
+    for (const at of unreadAt) {
+      warn(
+        `journal ${path} cannot be read at byte ${at}: that is harmless if the machine went down while it was written`,
+      );
+    }
+    for (const ofSegment of bySegment(pieces)) {
+      await restore(ofSegment, place).catch((cause: unknown) => {
+        const [{ topic, partition, baseOffset }] = ofSegment;
+        const segment = `${topic}/${partition}/${offsetFileName(baseOffset, 'log')}`;
+        const error = new Error(`journal ${path} cannot be replayed into ${segment}: ${String(cause)}`, { cause });
+        // An error of the system, which is no event's fault.
+        throw Object.assign(error, { syscall: 'write' });
+      });
+    }
     files.remove(path);
   }
   if (names.length > 0) await settled((done) => files.syncDirectory(folder, done));
@@ -70,8 +83,10 @@ async function restore(pieces: Pieces, { directory, files }: ReplayPlace): Promi
     const listed = folder.list();
     if (listed.some(({ kind, offset }) => kind === 'log' && offset > baseOffset)) return;
     const syncedTo = listed.findLast(({ kind }) => kind === 'snapshot')?.offset ?? 0;
+    const epochs = folder.readEpochs();
     for (const { bytes, position } of pieces) {
-      if (readBatchHeader(bytes, 0).baseOffset >= syncedTo) writeFully(files, fd, bytes, position);
+      const { baseOffset: first, leaderEpoch } = readBatchHeader(bytes, 0);
+      if (first >= syncedTo && epochs?.isOver(leaderEpoch) !== true) writeFully(files, fd, bytes, position);
     }
     await settled((done) => files.datasync(fd, done, 'pool'));
   } finally {

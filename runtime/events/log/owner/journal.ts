@@ -1,11 +1,11 @@
 /**
- * Makes small appends to many partitions durable with one sync. A sync takes about as much of the processor as a hundred events, however
+ * Makes small appends to many partitions durable with one sync. A sync costs about as much processor time as ten events, however
  * little it writes.
  *
  *     segments (page cache) ─copy─▶ journal file ─sync─▶ answers
  *     a file is full or old ─▶ its segments are synced ─▶ it is removed
  *
- * The journal is only read when its owner has not ended in order (journal-replay.ts). It is a short cut: what it does not take, for
+ * The journal is only read if its owner did not shut down cleanly (journal-replay.ts). It is a shortcut: what it does not take, for
  * whatever reason, is synced in its segment.
  */
 
@@ -23,6 +23,7 @@ export interface JournalOptions {
   /** Its files' names begin with it. No other journal has ever had it. */
   readonly name: string;
   readonly files: FileSystem;
+  readonly warn: (text: string) => void;
   /** A file could not be removed. */
   readonly onFailed: (error: unknown) => void;
 }
@@ -39,7 +40,7 @@ interface JournalFile {
   readonly path: string;
   readonly fd: number;
   readonly preallocation: Preallocation;
-  /** Those with pieces in it. */
+  /** The logs that have pieces in this file. */
   readonly logs: Set<PartitionLog>;
   bytes: number;
   ticks: number;
@@ -67,6 +68,7 @@ export class Journal {
   readonly #retiring = new Set<Promise<void>>();
   /** After a failed write, until the next tick. */
   #isPaused = false;
+  #hasWarned = false;
   #isKept = false;
 
   constructor(options: JournalOptions) {
@@ -88,7 +90,7 @@ export class Journal {
     return pieces.length > 1 ? pieces : [];
   }
 
-  /** Call it right after `choose`, and after the last call has resolved. Never rejects. @returns whether the pieces are durable */
+  /** Call it right after `choose`, once the previous call has resolved. Never rejects. @returns whether the pieces are durable */
   async write(pieces: readonly Piece[]): Promise<boolean> {
     try {
       this.#file ??= this.#create();
@@ -97,8 +99,13 @@ export class Journal {
       file.syncing = syncing.catch(() => undefined);
       if (file.bytes >= FILE_BYTES) this.#retire();
       await syncing;
+      this.#hasWarned = false;
       return true;
-    } catch {
+    } catch (error) {
+      const { warn, directory } = this.#options;
+      if (!this.#hasWarned)
+        warn(`${directory} cannot be written, so each partition is synced by itself: ${String(error)}`);
+      this.#hasWarned = true;
       // The syncs of the segments show whether the disk has failed.
       this.#isPaused = true;
       this.#retire();
@@ -112,7 +119,7 @@ export class Journal {
     if (this.#file !== null && ++this.#file.ticks >= FILE_TICKS) this.#retire();
   }
 
-  /** Resolves once nothing that was written before is in a file, unless the files are kept. */
+  /** Resolves once all files written so far have been removed, unless they are kept. */
   async empty(): Promise<void> {
     this.#retire();
     await Promise.all(this.#retiring);
@@ -161,7 +168,7 @@ export class Journal {
     this.#retiring.add(retiring);
   }
 
-  /** A log whose sync fails with acknowledged batches reports that, upon which the files are kept. */
+  /** If a log fails to sync acknowledged batches, it reports this, and the files are kept. */
   async #remove({ path, fd, logs, syncing }: JournalFile): Promise<void> {
     const { files, directory } = this.#options;
     await syncing;

@@ -64,20 +64,22 @@ export class SyncRounds {
   /** Never rejects. @returns the errors of those that failed */
   async #sync(round: readonly SyncedPartition[]): Promise<ReadonlyMap<PartitionLog, Error>> {
     const failures = new Map<PartitionLog, Error>();
-    const syncAll = (logs: readonly PartitionLog[]): Promise<unknown> => {
-      const where = round.length > 1 ? 'pool' : undefined;
-      return Promise.all(logs.map((log) => log.sync(where).catch((error) => failures.set(log, asError(error)))));
-    };
     const pieces = this.#journal?.choose(round) ?? [];
     const inJournal = new Set(pieces.map(({ log }) => log));
-    const others = syncAll(round.map(({ log }) => log).filter((log) => !inJournal.has(log)));
-    if (pieces.length > 0 && (await this.#journal?.write(pieces)) === true) markDurable(pieces, failures);
-    else await syncAll([...inJournal]);
-    await others;
+    const where = round.length > 1 ? 'pool' : undefined;
+    const others = round
+      .filter(({ log }) => !inJournal.has(log))
+      .map(({ log }) => log.sync(where).catch((error: unknown) => failures.set(log, asError(error))));
+    if (pieces.length > 0 && (await this.#journal?.write(pieces)) !== true) {
+      await Promise.allSettled(pieces.map(({ log }) => log.flush()));
+    }
+    markDurable(pieces, failures);
+    await Promise.all(others);
     return failures;
   }
 }
 
+/** A log whose flush has failed gives its error here. */
 function markDurable(pieces: readonly Piece[], failures: Map<PartitionLog, Error>): void {
   for (const piece of pieces) {
     try {

@@ -63,6 +63,11 @@ export class GroupSync {
     return this.#syncedOffset;
   }
 
+  /** Whether the sync in flight covers batches that only the journal has. If another sync overlaps it, only one of them sees a failure. */
+  get isFlushing(): boolean {
+    return this.#syncing !== null && this.#syncedOffset < this.#durableOffset;
+  }
+
   /** The failed sync, after which no other succeeds; null: none has failed. */
   get failed(): SyncFailedError | null {
     return this.#failed;

@@ -266,7 +266,7 @@ export class PartitionLog {
     this.#producers.transactions.settle(this.durableOffset);
   }
 
-  /** Resolves once the log needs no journal for what it has now. It may be closed. @throws SyncFailedError */
+  /** Resolves once the log needs no journal for what it has now. Also works on a closed log. @throws SyncFailedError */
   flush(): Promise<void> {
     return this.#sync.sync('pool');
   }
@@ -419,10 +419,10 @@ export class PartitionLog {
     if (growing === null) return this.#begin(batch.nowMs);
     if (!this.#isWriting) this.#claim(growing);
     const { segmentBytesMax } = this.#options.settings;
-    const isFull =
-      growing.bytes + batch.size > Math.min(segmentBytesMax, SEGMENT_BYTES_MAX) ||
-      batch.next - growing.baseOffset > SEGMENT_OFFSETS_MAX;
-    if (growing.bytes === 0 || !(isFull || this.#isAged(growing, batch.nowMs))) return growing;
+    const bytes = growing.bytes + batch.size;
+    const isFull = bytes > SEGMENT_BYTES_MAX || batch.next - growing.baseOffset > SEGMENT_OFFSETS_MAX;
+    const isDue = (bytes > segmentBytesMax || this.#isAged(growing, batch.nowMs)) && !this.#sync.isFlushing;
+    if (growing.bytes === 0 || !(isFull || isDue)) return growing;
     this.#seal(growing, batch.nowMs);
     return this.#begin(batch.nowMs);
   }
@@ -434,7 +434,7 @@ export class PartitionLog {
   /** Seals the growing segment once it is old, so that its events can be removed too. */
   #sealOld(nowMs: number): void {
     const segment = this.#growing;
-    if (segment === null || segment.bytes === 0) return;
+    if (segment === null || segment.bytes === 0 || this.#sync.isFlushing) return;
     if (!this.#isAged(segment, nowMs) && segment.endOffset > this.#marks.startOffset) return;
     try {
       if (!this.#isWriting) this.#claim(segment);

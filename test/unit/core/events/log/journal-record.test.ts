@@ -23,22 +23,25 @@ t('the bytes of a record never change: later releases replay them', () => {
   );
 });
 
-t('an unfinished last record is left out, and is no damage', () => {
+t('an unfinished last record is left out', () => {
   const [first, last] = [record(['a', 'b']), record(['c'.repeat(300)])];
-  assert.is(wordsIn(Buffer.concat([first, last, Buffer.alloc(100)])).length, 3);
+  const whole = decodeJournal(Buffer.concat([first, last, Buffer.alloc(100)]));
+  assert.equal([whole.pieces.length, whole.unreadAt], [3, []]);
   for (let size = 0; size < last.length; size++) {
     for (const zeros of [0, 1000]) {
       const file = Buffer.concat([first, last.subarray(0, size), Buffer.alloc(zeros)]);
-      assert.equal([wordsIn(file), decodeJournal(file).damagedAt], [['a', 'b'], []], `${size} bytes`);
+      assert.equal(wordsIn(file), ['a', 'b'], `${size} bytes`);
     }
   }
 });
 
-t('a damaged record before others is named, and costs only itself', () => {
+t('a damaged record is named, and costs only itself unless its length is hit', () => {
   const [first, damaged] = [record(['a']), record(['b'])];
   damaged[damaged.length - 1] = 0;
   const file = Buffer.concat([first, damaged, record(['c'])]);
-  assert.equal([wordsIn(file), decodeJournal(file).damagedAt], [['a', 'c'], [first.length]]);
+  assert.equal([wordsIn(file), decodeJournal(file).unreadAt], [['a', 'c'], [first.length]]);
+  file[first.length] = 0x40;
+  assert.equal([wordsIn(file), decodeJournal(file).unreadAt], [['a'], [first.length]]);
 });
 
 t('a piece cannot name a file outside of the topics', () => {

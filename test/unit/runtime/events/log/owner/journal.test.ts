@@ -135,12 +135,22 @@ t('a segment whose sync fails gets the acknowledged events back from the journal
   assert.match(world.lines.join('\n'), /the owner of partitions has failed.*EIO/);
 });
 
+t('so does one whose sync fails when its owner opens it again, with other settings', async () => {
+  const { files, failing } = new WatchedDisk();
+  const { world, topic } = await journaled(files);
+  failing.logSync = 1;
+  await world.log.openTopic('t', { ...SETTINGS, retentionMs: 3_600_000 });
+  await assertWhole(topic);
+});
+
 t('nothing is opened while a replay fails', async () => {
   const { files, failing } = new WatchedDisk();
   const { world, topic } = await journaled(files);
   failing.logSync = Number.POSITIVE_INFINITY;
   const publishing = publish(topic, 1);
-  await eventually(() => world.lines.some((line) => line.includes('cannot be opened: EIO')));
+  await eventually(() =>
+    world.lines.some((line) => /cannot be opened: journal .* cannot be replayed into .*\.log: .*EIO/.test(line)),
+  );
   assert.is(topic.partition(0).servedBy, null);
   failing.logSync = 0;
   await publishing;
@@ -154,7 +164,7 @@ for (const fault of ['journalWrite', 'journalSync'] as const) {
     const { world, topic } = await journaled(files);
     failing[fault] = 2;
     await publish(topic, 8);
-    assert.equal(world.lines, []);
+    assert.is(world.lines.filter((line) => line.includes('each partition is synced by itself')).length, 2);
     disk.restart();
     await world.log.close();
     await assertWhole((await open({ files: disk.files(), znodes: world.znodes })).topic);

@@ -321,4 +321,20 @@ log('deleted records are gone for readers at once, also after a restart, and fro
   await last.close();
 });
 
+log('a full segment is not sealed while the sync of its journaled batches is under way', async () => {
+  const partition = await openLog({ settings: { segmentBytesMax: 200 } });
+  await store(partition, batch(['a']));
+  partition.append(batch(['b']), 'client');
+  const piece = partition.unsynced();
+  assert.ok(piece);
+  partition.journaled(piece);
+  const flushing = partition.flush();
+  await Promise.resolve();
+  partition.append(batch(['c']), 'client');
+  assert.is(partition.segmentCount, 1);
+  await flushing;
+  partition.append(batch(['d']), 'client');
+  assert.is(partition.segmentCount, 2);
+});
+
 log.run();
