@@ -95,7 +95,7 @@ export async function exactlyOnceRun(options: ExactlyOnceOptions): Promise<Exact
     };
   } catch (error) {
     if (copier === null || copier.errors === '') throw error;
-    throw new Error(`the Kafka client has said:\n${copier.errors.slice(-4000)}`, { cause: error });
+    throw new Error(`${String(error)}\nthe Kafka client has said:\n${copier.errors.slice(-4000)}`, { cause: error });
   } finally {
     await copier?.close();
     await service.kill9();

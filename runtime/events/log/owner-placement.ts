@@ -118,7 +118,7 @@ export class OwnerPlacement {
   /** The owner can no longer be trusted with this partition. Begins the next epoch, there or elsewhere. */
   replace(partition: Partition, why: string): void {
     this.#options.seams.log.warn(`${partition.topic}/${partition.index}: ${why}; opening its log again`);
-    partition.lose();
+    partition.suspend();
     void this.place([partition.topic]);
   }
 
@@ -137,7 +137,7 @@ export class OwnerPlacement {
 
   /** Opens a topic's partitions again, with its present settings. Resolves as `place`. */
   async reopen({ name, partitions }: TopicLog): Promise<void> {
-    for (const partition of partitions) partition.lose();
+    for (const partition of partitions) partition.suspend();
     await this.place([name]);
   }
 

@@ -88,6 +88,8 @@ export class Partition {
   #owned: PartitionOwner;
   #version: number;
   #opening: Opening | null = null;
+  /** The owner may still have it open, but gets no more requests. */
+  #leaving: Opening | null = null;
   #wasAsked = false;
   #extent: VisibleExtent = { start: 0, stable: 0 };
   /** Whether every decided transaction has its marker. */
@@ -169,9 +171,17 @@ export class Partition {
     this.#version = version;
   }
 
+  /** The log has to be opened again. The next `release` closes it at its owner, which serves Kafka clients until then. */
+  suspend(): void {
+    const leaving = this.#opening ?? this.#leaving;
+    this.lose();
+    this.#leaving = leaving;
+  }
+
   /** The owner is gone, or must not be asked any more. */
   lose(): void {
     const opening = this.#opening;
+    this.#leaving = null;
     this.#opening = null;
     this.#queue.lost();
     if (opening !== null) for (const giveUp of [...opening.asking]) giveUp(new OwnerGoneError(opening.link.replica));
@@ -180,10 +190,11 @@ export class Partition {
 
   /** Lets the present owner answer the batches that it has, and close its files. */
   async release(): Promise<void> {
-    const opening = this.#opening;
+    const opening = this.#opening ?? this.#leaving;
+    this.#leaving = opening;
     this.#queue.paused();
     if (opening?.link.isUp === true) await opening.link.closePartition(opening.handle).catch(ignoreGone);
-    if (this.#opening === opening) this.lose();
+    if (this.#leaving === opening) this.lose();
   }
 
   /** Opens the log at a new owner, which the znode names. @throws OwnerError, OwnerGoneError */
@@ -445,9 +456,10 @@ export class Partition {
   /** Asks the present owner, and the next one if that one is lost meanwhile. Null once closed. @throws any other error of `ask` */
   async #atOwner<Result>(ask: (opening: Opening) => Promise<Result>): Promise<Result | null> {
     for (;;) {
-      await this.until(() => this.#opening !== null);
+      await this.until(() => this.#opening !== null && this.#leaving === null);
       const opening = this.#opening;
-      if (this.#closedFor !== null || opening === null) return null;
+      if (this.#closedFor !== null) return null;
+      if (opening === null) continue;
       try {
         return await answerOf(opening, ask(opening));
       } catch (error) {
@@ -462,7 +474,7 @@ export class Partition {
   /** @throws OwnerGoneError: ask again */
   #checkLeads({ replica }: OwnerLink, errorCode: number): void {
     if (errorCode === KafkaErrorCode.none) return;
-    const isOurs = this.servedBy === replica && errorCode !== KafkaErrorCode.offsetOutOfRange;
+    const isOurs = this.servedBy === replica && this.#leaving === null && errorCode !== KafkaErrorCode.offsetOutOfRange;
     if (isOurs) this.#break(ownerError(errorCode, null));
     throw new OwnerGoneError(replica);
   }

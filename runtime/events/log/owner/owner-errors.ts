@@ -36,6 +36,7 @@ export class OwnerError extends Error {
 const CODES = new Map<number, string>([
   [KafkaErrorCode.notEnoughReplicas, 'OWNER_SYSTEM'],
   [KafkaErrorCode.kafkaStorageError, 'OWNER_FAILED'],
+  [KafkaErrorCode.notLeaderOrFollower, 'OWNER_FAILED'],
   [KafkaErrorCode.messageTooLarge, 'BATCH_TOO_LARGE'],
 ]);
 
