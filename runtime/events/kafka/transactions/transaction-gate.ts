@@ -3,7 +3,8 @@
  * and readers of committed records would wait for it until the next start.
  *
  * The coordinator is asked with the first batch of each transaction in a partition, by the request that Apache Kafka's brokers use for
- * this (AddPartitionsToTxn from version 4 on, KIP-890).
+ * this (AddPartitionsToTxn from version 4 on, KIP-890). Later requests of the connection wait meanwhile: if they overtook, their batches would
+ * be out of sequence.
  */
 
 import type { RequestOf, ResponseOf } from '../../../../core/events/kafka/api.ts';
@@ -35,12 +36,25 @@ interface GateParts {
 }
 
 export function gated(produce: Produce, { isClosed, ask }: GateParts): Produce {
-  return (request, call) => {
+  /** By connection: resolves once its last waiting request is appended; never rejects. */
+  const lines = new WeakMap<AbortSignal, Promise<unknown>>();
+  /** Resolves after the append, with the answer that is still to come. */
+  const pass = async (request: ProduceRequest, call: ApiCall) => {
     const joining = transactionalBatches(request).filter(isClosed);
-    if (joining.length === 0) return produce(request, call);
-    return checkJoined(request, joining, { ask, ...call }).then((refused) =>
-      refused.size === 0 ? produce(request, call) : produceOthers(request, refused, (others) => produce(others, call)),
+    const refused = joining.length === 0 ? null : await checkJoined(request, joining, { ask, ...call });
+    if (refused === null || refused.size === 0) return { answer: produce(request, call) };
+    return { answer: produceOthers(request, refused, (others) => produce(others, call)) };
+  };
+  return (request, call) => {
+    const { signal: connection } = call.context;
+    const before = lines.get(connection);
+    if (before === undefined && !transactionalBatches(request).some(isClosed)) return produce(request, call);
+    const passing = before === undefined ? pass(request, call) : before.then(() => pass(request, call));
+    const line: Promise<unknown> = Promise.allSettled([passing]).then(
+      () => lines.get(connection) === line && lines.delete(connection),
     );
+    lines.set(connection, line);
+    return passing.then(({ answer }) => answer);
   };
 }
 

@@ -74,10 +74,15 @@ t(
         files.close(fd);
       },
     });
-    const changing = world.log.openTopic('t', { ...SETTINGS, retentionMs: 3_600_000 });
-    while (topic.partition(0).servedBy !== null) await Promise.resolve();
+    const commit = world.znodes.commit.bind(world.znodes);
+    // The move is decided only after the settings have changed.
+    world.znodes.commit = async (ops) => {
+      const isMove = ops.some(({ path }) => path === topic.partition(1).path);
+      if (isMove) await eventually(() => topic.partition(1).servedBy === null);
+      return await commit(ops);
+    };
     world.revive(2);
-    await changing;
+    await world.log.openTopic('t', { ...SETTINGS, retentionMs: 3_600_000 });
     await eventually(() => topic.partitions.some(({ servedBy }) => servedBy === 2));
     assert.is(open.size, 0);
   },
