@@ -10,6 +10,8 @@ import { clearTimeout, setTimeout } from 'node:timers';
 
 /** If this many events were settled during the last commit, they count as bulk. */
 const BULK_EVENTS = 128;
+/** A commit for so many costs little for each, and their credits are needed. */
+const ENOUGH_EVENTS = 4096;
 const PAUSE_MS = 20;
 
 export class CommitPace {
@@ -19,6 +21,7 @@ export class CommitPace {
 
   settled(events: number): void {
     this.#events += events;
+    if (this.#events >= ENOUGH_EVENTS) this.hurry();
   }
 
   /** A member may be waiting for the next commit. */

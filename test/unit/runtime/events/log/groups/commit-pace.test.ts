@@ -11,13 +11,17 @@ function after(settled: number): CommitPace {
   return pace;
 }
 
-t('a commit follows at once unless many events were settled during the last one', async () => {
-  assert.is(after(0).pause(), undefined);
-  assert.is(after(100).pause(), undefined);
-  const pause = after(500).pause();
-  assert.instance(pause, Promise);
-  await pause;
-});
+t(
+  'a commit follows at once unless hundreds of events were settled during the last one, but not thousands',
+  async () => {
+    assert.is(after(0).pause(), undefined);
+    assert.is(after(100).pause(), undefined);
+    assert.is(after(5000).pause(), undefined);
+    const pause = after(500).pause();
+    assert.instance(pause, Promise);
+    await pause;
+  },
+);
 
 t('a member that is out of room ends the pause, or prevents it', async () => {
   const pace = after(500);
