@@ -1,6 +1,6 @@
 /**
  * Spaces out the commits of a group that handles events in bulk. Each commit is a transaction on all replicas, with an operation for each
- * partition; back to back, they take a quarter of the processor from the events.
+ * partition; back to back, they take up to a quarter of the processor time.
  *
  * Only offsets wait, never handlers: a member that gets as many events as it has room for ends the pause. The timer is the machine's, because
  * a test that holds the clock still has to see its commits.

@@ -37,9 +37,9 @@ export async function replayJournals(prefix: string, place: ReplayPlace): Promis
     const path = `${folder}/${name}`;
     const { pieces, unreadAt } = decodeJournal(unlessGone(() => readSmallFile(files, path)) ?? Buffer.alloc(0));
     for (const at of unreadAt) {
-      warn(
-        `journal ${path} cannot be read at byte ${at}: that is harmless if the machine went down while it was written`,
-      );
+      const meaning =
+        'after a crash that is an unfinished write; otherwise the disk is damaged, and recent events may be lost';
+      warn(`journal ${path} cannot be read at byte ${at}: ${meaning}`);
     }
     for (const ofSegment of bySegment(pieces)) {
       await restore(ofSegment, place).catch((cause: unknown) => {

@@ -14,8 +14,7 @@ import { encodeRecord, JOURNAL_EXTENSION } from '../../../../core/events/log/jou
 import { JuteWriter } from '../../../../core/kit/jute-writer.ts';
 import { type FileSystem, writeFully } from '../../../ensemble/storage/file-system.ts';
 import { Preallocation } from '../../../ensemble/storage/preallocation.ts';
-import type { UnsyncedPiece } from '../partition/group-sync.ts';
-import { settled } from '../partition/group-sync.ts';
+import { settled, type UnsyncedPiece } from '../partition/group-sync.ts';
 import type { PartitionLog } from '../partition/partition-log.ts';
 
 export interface JournalOptions {
@@ -56,7 +55,7 @@ const FILE_BYTES = 16 << 20;
 const RETIRING_MAX = 2;
 const FILE_TICKS = 5;
 const PREALLOCATE_BYTES = 1 << 20;
-/** As in `Segment.reserve`. */
+/** Zeros ahead make small syncs cheaper; with larger records they would only be written twice. */
 const RESERVE_BELOW_BYTES = 16 << 10;
 
 export class Journal {
