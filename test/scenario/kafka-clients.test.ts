@@ -7,6 +7,7 @@ import { RecordBatchWriter } from '../../core/events/records/record-batch-writer
 import { recordsIn } from '../../core/events/records/record-view.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import { startTestEnsemble, type TestEnsemble } from '../../runtime/app/testing.ts';
+import { IGNORED_MAX } from '../../runtime/events/log/owner/extent-news.ts';
 import { decompress } from '../../runtime/events/records/batch-compression.ts';
 import { eventually } from '../support/eventually.ts';
 import { KafkaClient } from '../support/kafka-client.ts';
@@ -94,6 +95,24 @@ t('a topic is the same for programs of the runtime and for Kafka clients', async
   }
   assert.equal(seen, [{ item: 'tea' }, { item: 'milk' }]);
 });
+
+t(
+  'the end of a topic that only Kafka clients have written to is exact when asked for, and reported unasked too',
+  async () => {
+    const runtime: Runtime = await start({ config: { ensemble: { clientPort: 0, inMemory: true, kafkaPort: 0 } } });
+    opened.push(runtime);
+    const { replicas } = await runtime.status();
+    const client = await leaderOf('busy', `127.0.0.1:${replicas[0]?.kafkaPort}`);
+    const partition = (await (await runtime.eventLog()).openTopic('busy')).partition(0);
+    const count = IGNORED_MAX * 2;
+    for (let round = 1; round <= 3; round++) {
+      for (let index = 0; index < count; index++) await write(client, 'busy', '"old"');
+      assert.is(await partition.visibleEnd(), round * count);
+    }
+    for (let index = 0; index < count; index++) await write(client, 'busy', '"old"');
+    await eventually(() => partition.highWater === 4 * count);
+  },
+);
 
 for (const inMemory of [true, false]) {
   t(`after the death of a leader the records are at the next one, ${inMemory ? 'in memory' : 'on disk'}`, async () => {

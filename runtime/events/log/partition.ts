@@ -14,9 +14,9 @@ import type { PartitionOwner } from '../../../core/events/topics/partition-owner
 import type { TopicSettings } from '../../../core/events/topics/topic-settings.ts';
 import { type QueueItem, type WriteBatch, WriteQueue } from '../../../core/events/topics/write-queue.ts';
 import { encodeEvents, endOfBatches, type ReadBatches } from './batches.ts';
-import type { OpenTransaction } from './owner/link-frames.ts';
+import type { ExtentReport, OpenTransaction, VisibleExtent } from './owner/link-frames.ts';
 import { OwnerGoneError, ownerError } from './owner/owner-errors.ts';
-import type { OwnerLink, VisibleExtent } from './owner/owner-link.ts';
+import type { OwnerLink } from './owner/owner-link.ts';
 import type { ProduceAnswer } from './owner/produce-requests.ts';
 
 /** Offsets first … next - 1. */
@@ -98,7 +98,7 @@ export class Partition {
   /** Markers on their way to the owner. */
   readonly #markers = new Set<Promise<unknown>>();
   #committedEnd = 0;
-  /** Whether readers may see more than the owner has reported: markers were sent since. */
+  /** Whether readers may see more than the owner has reported: markers were sent since, or its reports are spaced out. */
   #mayShowMore = false;
   /** Called after each change: listeners wait for an owner, or for events. */
   readonly #watchers = new Set<() => void>();
@@ -206,12 +206,12 @@ export class Partition {
     this.#wasAsked = true;
     const request = { topic, topicId, partition, epoch, highWater, settings: settings() };
     // The owner may report a change together with the answer.
-    let news: VisibleExtent | null = null;
+    let news: ExtentReport | null = null;
     let isOurs = false;
     const { handle, open, ...extent } = await link.open(request, (moved) => {
       news = moved;
       // It was sent after the answers to all markers.
-      if (this.#markers.size === 0) this.#mayShowMore = false;
+      this.#mayShowMore = moved.isSpaced || this.#markers.size > 0;
       if (isOurs && this.#opening === opening) this.#moveTo(moved);
     });
     if (this.#closedFor !== null || this.#owned.epoch !== epoch || !link.isUp) {

@@ -32,7 +32,7 @@ export class LogTopic implements MoveSide {
   }
 
   async ends(): Promise<readonly number[]> {
-    return this.#topic.partitions.map(({ highWater }) => highWater);
+    return await Promise.all(this.#topic.partitions.map(async (one) => (await one.visibleEnd()) ?? one.highWater));
   }
 
   /** @throws Error for an event that does not read any more: a copy without it would not be one */

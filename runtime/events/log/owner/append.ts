@@ -53,7 +53,7 @@ function appendTo(
       // A repeated batch waits too: the first one may be on its way to the disk.
       rounds.afterSync(home, (failure) => {
         if (failure !== null) return resolve(failed(index, KafkaErrorCode.kafkaStorageError, failure));
-        if (from === 'runtime') home.onAnswered({ first, next });
+        if (from === 'runtime') home.news.onAnswered({ first, next });
         const logStartOffset = log.startOffset;
         resolve({ index, errorCode: 0, baseOffset: first, logAppendTimeMs: appendTimeMs, logStartOffset });
       });

@@ -23,7 +23,7 @@ import { appendRecords } from './append.ts';
 import { fetchRecords } from './fetch.ts';
 import { Journal } from './journal.ts';
 import { offsetHandlers } from './offset-handlers.ts';
-import { PartitionHome } from './partition-home.ts';
+import { type HomeOptions, PartitionHome } from './partition-home.ts';
 import { ReadAhead } from './read-ahead.ts';
 import { SyncRounds } from './sync-rounds.ts';
 
@@ -84,7 +84,11 @@ export class Broker {
    * @param ask   asks the controller about transactions of clients
    */
   handlersFor(from: 'client' | 'runtime', ask: ServeRequest | null = null): ApiHandlers {
-    const find = (topic: string, partition: number): PartitionHome | null => this.#find(topic, partition);
+    const find = (topic: string, partition: number): PartitionHome | null => {
+      const home = this.#find(topic, partition);
+      if (from === 'runtime') home?.news.onAsked();
+      return home;
+    };
     const nameOf = (topicId: string): string | null => this.#topicNames.get(topicId) ?? null;
     const place = {
       find,
@@ -105,7 +109,7 @@ export class Broker {
   }
 
   /** Takes a partition over. @throws a system error, or an error of `PartitionLog.open` */
-  async open(request: OpenRequest, onMoved: (home: PartitionHome) => void): Promise<PartitionHome> {
+  async open(request: OpenRequest, onMoved: HomeOptions['onMoved']): Promise<PartitionHome> {
     const { topic, topicId, partition, epoch, highWater, settings } = request;
     const { directory, files, nowMs, warn } = this.#options;
     const before = this.#find(topic, partition);
@@ -127,14 +131,14 @@ export class Broker {
       await log.close();
       throw new Error('the owner is closing');
     }
-    const home: PartitionHome = new PartitionHome({
+    const home = new PartitionHome({
       topic,
       topicId,
       partition,
       epoch,
       log,
       waitsForDisk: settings.fsync,
-      onMoved: () => onMoved(home),
+      onMoved,
     });
     this.#homes.set(keyOf(topic, partition), home);
     this.#topicNames.set(topicId, topic);

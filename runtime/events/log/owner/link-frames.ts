@@ -15,7 +15,7 @@
  *       done              int id · for open: long start · long stable · int count · { long producerId · int epoch }
  *                                  for explain: long next (where to continue) · string problem
  *       failed            int id · string code · string message
- *       moved             int handle · long start · long stable       what readers of committed events may see
+ *       moved             int handle · long start · long stable · boolean isSpaced      see `ExtentReport`
  *
  * A frame that does not decode is a bug of ours, and ends the link.
  */
@@ -43,9 +43,18 @@ export interface OpenTransaction {
   readonly producerEpoch: number;
 }
 
-export interface OpenedPartition {
+/** The part of a partition that readers of committed events may see. */
+export interface VisibleExtent {
   readonly start: number;
   readonly stable: number;
+}
+
+export interface ExtentReport extends VisibleExtent {
+  /** The next report may be late (extent-news.ts). */
+  readonly isSpaced: boolean;
+}
+
+export interface OpenedPartition extends VisibleExtent {
   readonly open: readonly OpenTransaction[];
 }
 

@@ -16,7 +16,7 @@ import type { JuteWriter } from '../../../../core/kit/jute-writer.ts';
 import { TransientMap } from '../../../../core/kit/transient-map.ts';
 import type { Link } from '../../../kit/bus/message-bus.ts';
 import type { OpenRequest } from './broker.ts';
-import { LinkFrame, type OpenedPartition, readOpened, writeOpenRequest } from './link-frames.ts';
+import { type ExtentReport, LinkFrame, type OpenedPartition, readOpened, writeOpenRequest } from './link-frames.ts';
 import { OwnerError, OwnerGoneError } from './owner-errors.ts';
 import { type ProduceAnswer, ProduceRequests } from './produce-requests.ts';
 
@@ -28,12 +28,6 @@ const VERSIONS = new Map([
   [apis.writeTxnMarkers.key, 1],
 ]);
 
-/** The part of a partition that readers of committed events may see. */
-export interface VisibleExtent {
-  readonly start: number;
-  readonly stable: number;
-}
-
 interface Pending {
   /** @param at  where the answer's content begins */
   readonly resolve: (bytes: Buffer, at: number, end: number) => void;
@@ -44,7 +38,7 @@ export class OwnerLink {
   readonly replica: number;
   readonly #link: Link;
   readonly #pending = new TransientMap<number, Pending>();
-  readonly #onMoved = new Map<number, (extent: VisibleExtent) => void>();
+  readonly #onMoved = new Map<number, (report: ExtentReport) => void>();
   readonly #reader = new JuteReader();
   readonly #batches = new ProduceRequests(async (topic) => {
     const { responses } = await this.request(apis.produce, { acks: -1, timeoutMs: 0, topicData: [topic] });
@@ -77,7 +71,7 @@ export class OwnerLink {
    */
   async open(
     request: OpenRequest,
-    onMoved: (extent: VisibleExtent) => void,
+    onMoved: (report: ExtentReport) => void,
   ): Promise<OpenedPartition & { readonly handle: number }> {
     this.#handles += 1;
     const handle = this.#handles;
@@ -200,7 +194,8 @@ export class OwnerLink {
     const number = bytes.readInt32BE(at);
     if (kind === LinkFrame.moved) {
       const reader = this.#reader.reset(bytes, at + 4, end);
-      return this.#onMoved.get(number)?.({ start: reader.readLong(), stable: reader.readLong() });
+      const report = { start: reader.readLong(), stable: reader.readLong(), isSpaced: reader.readBoolean() };
+      return this.#onMoved.get(number)?.(report);
     }
     const pending = this.#pending.get(number);
     if (pending === undefined) return;

@@ -10,7 +10,7 @@ import type { Link } from '../../../kit/bus/message-bus.ts';
 import { type Answer, type RequestContext, type ServeRequest, serversOf } from '../../kafka/api-handlers.ts';
 import { Broker, type BrokerOptions, type OpenRequest } from './broker.ts';
 import { replayJournals } from './journal-replay.ts';
-import { LinkFrame, readOpenRequest, writeOpened } from './link-frames.ts';
+import { type ExtentReport, LinkFrame, readOpenRequest, writeOpened } from './link-frames.ts';
 import type { PartitionHome } from './partition-home.ts';
 
 /** Partitions that are opened before the thread's replica gets a turn again: thousands may come at once. */
@@ -151,9 +151,7 @@ export class OwnerService {
       if (opening === undefined) break;
       const { id, handle, request } = opening;
       try {
-        const home = await this.broker.open(request, ({ log }) =>
-          this.#tellMoved(handle, log.startOffset, log.stableOffset),
-        );
+        const home = await this.broker.open(request, (report) => this.#tellMoved(handle, report));
         this.#homes.set(handle, home);
         const { startOffset: start, stableOffset: stable } = home.log;
         this.#answer(id, (writer) => writeOpened(writer, { start, stable, open: home.log.openTransactions() }));
@@ -186,13 +184,14 @@ export class OwnerService {
     await this.broker.forget(topic);
   }
 
-  #tellMoved(handle: number, start: number, stable: number): void {
+  #tellMoved(handle: number, { start, stable, isSpaced }: ExtentReport): void {
     if (this.#isClosed || !this.#link.isUp) return;
     const writer = this.#link.beginFrame();
     writer.writeByte(LinkFrame.moved);
     writer.writeInt(handle);
     writer.writeLong(start);
     writer.writeLong(stable);
+    writer.writeBoolean(isSpaced);
     this.#link.endFrame();
   }
 

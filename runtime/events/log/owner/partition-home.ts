@@ -2,6 +2,8 @@
 
 import { KafkaErrorCode } from '../../../../core/events/kafka/error-code.ts';
 import type { PartitionLog } from '../partition/partition-log.ts';
+import { ExtentNews } from './extent-news.ts';
+import type { ExtentReport } from './link-frames.ts';
 import type { SyncedPartition } from './sync-rounds.ts';
 
 export interface HomeOptions {
@@ -13,8 +15,8 @@ export interface HomeOptions {
   readonly log: PartitionLog;
   /** Whether a sync takes time. If not, answers need not wait for a round of syncs. */
   readonly waitsForDisk: boolean;
-  /** Called when readers may see more, or less. */
-  readonly onMoved: () => void;
+  /** Sends a report to the event log. */
+  readonly onMoved: (report: ExtentReport) => void;
 }
 
 /** What readers may see. */
@@ -31,12 +33,9 @@ export class PartitionHome implements SyncedPartition {
   readonly epoch: number;
   readonly log: PartitionLog;
   readonly waitsForDisk: boolean;
-  readonly #onMoved: () => void;
+  readonly news: ExtentNews;
   readonly #watchers = new Set<() => void>();
   #seen: Extent;
-  /** The extent that the event log knows. */
-  #told: Pick<Extent, 'start' | 'stable'>;
-  #isNewsDue = false;
   #isClosed = false;
 
   constructor({ topic, topicId, partition, epoch, log, waitsForDisk, onMoved }: HomeOptions) {
@@ -46,9 +45,8 @@ export class PartitionHome implements SyncedPartition {
     this.epoch = epoch;
     this.log = log;
     this.waitsForDisk = waitsForDisk;
-    this.#onMoved = onMoved;
+    this.news = new ExtentNews(log, onMoved);
     this.#seen = this.#extent();
-    this.#told = this.#seen;
   }
 
   /** Whether this owner has released it. */
@@ -63,21 +61,7 @@ export class PartitionHome implements SyncedPartition {
     if (extent.start === start && extent.stable === stable && extent.durable === durable) return;
     this.#seen = extent;
     this.#tell();
-    if (this.#isNewsDue) return;
-    this.#isNewsDue = true;
-    // After the answers of this round, from which the event log mostly knows it already.
-    setImmediate(() => {
-      this.#isNewsDue = false;
-      const { startOffset, stableOffset } = this.log;
-      if (this.#isClosed || (startOffset === this.#told.start && stableOffset === this.#told.stable)) return;
-      this.#told = { start: startOffset, stable: stableOffset };
-      this.#onMoved();
-    });
-  }
-
-  /** The answer to its own batch tells the event log that readers see the batch, if they saw everything before it. */
-  onAnswered({ first, next }: { readonly first: number; readonly next: number }): void {
-    if (first === this.#told.stable && this.log.stableOffset >= next) this.#told = { ...this.#told, stable: next };
+    if (!this.#isClosed) this.news.onMoved();
   }
 
   /** Called when readers may see more, or the partition is closed. @returns how to stop that */
@@ -89,6 +73,7 @@ export class PartitionHome implements SyncedPartition {
   /** Releases it: requests that wait for events are answered, and clients look for the next owner. */
   close(): void {
     this.#isClosed = true;
+    this.news.flush();
     this.#tell();
   }
 
