@@ -28,6 +28,8 @@ export class KeyLine {
   /** Whether it waits behind a poison event. */
   isParked = false;
   #waiting: Attempt[] = [];
+  /** Attempts were put back at the end. Sorting them once is linear; inserting each would take the square of a batch. */
+  #isUnsorted = false;
   #waitsUntilMs: number | null = null;
 
   constructor(key: string | null, partition: number) {
@@ -50,7 +52,7 @@ export class KeyLine {
 
   /** Whether its next attempt needs a batch of its own. */
   get isAlone(): boolean {
-    return this.#waiting[0]?.alone === true;
+    return this.#inOrder()[0]?.alone === true;
   }
 
   /** Elapsed time before which it may not start; null: it may start now. */
@@ -71,14 +73,13 @@ export class KeyLine {
 
   /** Puts the attempt back in front of those that came after it. */
   putBack(attempt: Attempt): void {
-    const successor = this.#waiting.findIndex(({ turn }) => turn > attempt.turn);
-    if (successor === -1) this.#waiting.push(attempt);
-    else this.#waiting.splice(successor, 0, attempt);
+    this.#waiting.push(attempt);
+    this.#isUnsorted = true;
   }
 
   /** Removes the expired attempts at the front. */
   takeExpired(wallMs: number): readonly Attempt[] {
-    const first = this.#waiting[0];
+    const first = this.#inOrder()[0];
     if (first === undefined || !isExpired(timesOf(first.delivery.event), wallMs)) return NONE;
     const alive = this.#waiting.findIndex(({ delivery }) => !isExpired(timesOf(delivery.event), wallMs));
     return this.#waiting.splice(0, alive === -1 ? this.#waiting.length : alive);
@@ -87,23 +88,27 @@ export class KeyLine {
   /** Takes at most `max` attempts that may share a batch: those that never failed, or a single one that did. */
   take(max: number): readonly Attempt[] {
     if (this.isAlone) return this.#waiting.splice(0, 1);
-    const alone = this.#waiting.findIndex((attempt) => attempt.alone);
-    if (alone === -1 && this.#waiting.length <= max) {
-      const all = this.#waiting;
-      this.#waiting = [];
-      return all;
-    }
-    return this.#waiting.splice(0, Math.min(max, alone === -1 ? this.#waiting.length : alone));
+    const waiting = this.#waiting;
+    const end = waiting.findIndex(({ alone }, index) => alone || index >= max);
+    if (end !== -1) return waiting.splice(0, end);
+    this.#waiting = [];
+    return waiting;
   }
 
   /** Removes everything that waits. */
   takeAll(): readonly Attempt[] {
-    return this.#waiting.splice(0);
+    return this.#inOrder().splice(0);
   }
 
   /** Removes the attempt with that turn. */
   remove(turn: number): Attempt | undefined {
     const at = this.#waiting.findIndex((attempt) => attempt.turn === turn);
     return at === -1 ? undefined : this.#waiting.splice(at, 1)[0];
+  }
+
+  #inOrder(): Attempt[] {
+    if (this.#isUnsorted) this.#waiting.sort((a, b) => a.turn - b.turn);
+    this.#isUnsorted = false;
+    return this.#waiting;
   }
 }

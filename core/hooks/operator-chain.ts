@@ -100,14 +100,14 @@ export class OperatorChain {
   }
 
   #goOn(made: Iterable<OperatorOutput>, step: Step): void {
-    const { at, outputs } = step;
+    const { at, state, nowMs, outputs } = step;
     const link = this.#links[at];
     if (link === undefined) return;
     for (const output of attributedEach(link, made)) {
       const event = attributed(link, () => this.#wholeEvent(output, step.event));
       if (outputs.length >= OUTPUTS_MAX)
         throw new OperatorError(link, new RangeError(`more than ${OUTPUTS_MAX} events at once`));
-      if (output.topic === null) this.#pass({ ...step, event, at: at + 1 });
+      if (output.topic === null) this.#pass({ event, at: at + 1, state, nowMs, outputs });
       else outputs.push({ event, topic: output.topic });
     }
   }

@@ -78,11 +78,14 @@ export class OffsetTracker {
   placeWith(offsets: ReadonlySet<number> = NONE): OffsetPlace {
     let first: number | null = null;
     const ahead: [number, number][] = [];
-    for (let place = 0; place < this.#out.size; place++) {
+    // The walk ends after the last settled one: thousands more may be out.
+    let settledLeft = this.#out.size - this.#unsettledCount + offsets.size;
+    for (let place = 0; place < this.#out.size && (settledLeft > 0 || first === null); place++) {
       const out = this.#out.peek(place) as Out;
-      const isSettled = out.isSettled || offsets.has(out.offset);
-      if (!isSettled) first ??= out.offset;
-      else if (first !== null) join(ahead, out.offset, out.next);
+      if (out.isSettled || offsets.has(out.offset)) {
+        settledLeft -= 1;
+        if (first !== null) join(ahead, out.offset, out.next);
+      } else first ??= out.offset;
     }
     for (const [begin, end] of this.#ahead) join(ahead, Math.max(begin, this.#position), end);
     return { offset: first ?? this.#position, ahead };

@@ -16,8 +16,7 @@ import { type QueueItem, type WriteBatch, WriteQueue } from '../../../core/event
 import { encodeEvents, endOfBatches, type ReadBatches } from './batches.ts';
 import type { ExtentReport, OpenTransaction, VisibleExtent } from './owner/link-frames.ts';
 import { OwnerGoneError, ownerError } from './owner/owner-errors.ts';
-import type { OwnerLink } from './owner/owner-link.ts';
-import type { ProduceAnswer } from './owner/produce-requests.ts';
+import type { Marker, OwnerLink, ProduceAnswer } from './owner/owner-link.ts';
 
 /** Offsets first … next - 1. */
 export interface LogPlace {
@@ -285,7 +284,7 @@ export class Partition {
   }
 
   /** Ends a producer's transaction here. Resolves once the marker is durable, even if the owner changes, or the partition is closed. */
-  async writeMarker(marker: OpenTransaction & { readonly isCommit: boolean }): Promise<void> {
+  async writeMarker(marker: Marker): Promise<void> {
     const writing = this.#sendMarker(marker);
     this.#markers.add(writing);
     this.#mayShowMore = true;
@@ -296,16 +295,9 @@ export class Partition {
     }
   }
 
-  async #sendMarker({
-    producerId,
-    producerEpoch,
-    isCommit,
-  }: OpenTransaction & { readonly isCommit: boolean }): Promise<void> {
+  async #sendMarker(marker: Marker): Promise<void> {
     await this.#atOwner(async ({ link }) => {
-      const topics = [{ name: this.topic, partitionIndexes: [this.index] }];
-      const markers = [{ producerId, producerEpoch, transactionResult: isCommit, topics, coordinatorEpoch: 0 }];
-      const answer = await link.request(apis.writeTxnMarkers, { markers });
-      const { errorCode = 0 } = answer.markers[0]?.topics[0]?.partitions[0] ?? {};
+      const errorCode = await link.writeMarker(this.topic, this.index, marker);
       if (errorCode === KafkaErrorCode.notEnoughReplicas) throw ownerError(errorCode, null);
       this.#checkLeads(link, errorCode);
       return null;

@@ -29,7 +29,7 @@ import type { HandlingConfig } from './pipeline-config.ts';
 import { CauseLog } from './pipeline-log.ts';
 import type { Seams } from './seams.ts';
 import type { Topic } from './topic.ts';
-import type { Topics } from './topics.ts';
+import { NO_EMISSION, type Topics } from './topics.ts';
 import type { TopicEvents } from './transaction.ts';
 
 export interface SettlementOptions {
@@ -146,13 +146,13 @@ export class Settlement {
     const { writer, topics, pipeline, signal } = this.#options;
     const { znodes = [] } = result;
     const events = [...(result.events ?? []), ...this.#asEvents(letters)];
-    const refusal = topics.refusalOf(events) ?? (events.length === 0 ? null : await topics.faultOf(events));
-    if (refusal !== null) {
+    const emission = events.length === 0 ? NO_EMISSION : await topics.emissionOf(events, pipeline);
+    if (typeof emission === 'string') {
       staged?.aborted('refused');
-      await this.#fail(attempts, { message: refusal, retryable: true });
+      await this.#fail(attempts, { message: emission, retryable: true });
       return false;
     }
-    const { publishes, later } = topics.split(events, pipeline);
+    const { publishes, later } = emission;
     // If there is nothing else to commit, the propagator may commit offsets in its own, cheaper way.
     const settles = znodes.length > 0 || publishes.length > 0 ? this.#offsets.progressOf(attempts) : [];
     try {

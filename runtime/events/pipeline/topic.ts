@@ -47,11 +47,6 @@ export class Topic {
     return this.propagator.prepare !== undefined;
   }
 
-  /** Whether a schema validates its events. */
-  get isChecked(): boolean {
-    return this.#validate !== null;
-  }
-
   /** For each event, how its data violates the topic's schema, or null. Null if all are valid, or there is no schema. */
   async faultsOf(events: readonly { readonly data?: unknown }[]): Promise<readonly (string | null)[] | null> {
     const validate = this.#validate;

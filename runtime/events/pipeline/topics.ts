@@ -1,8 +1,8 @@
 /**
  * All topics of this process, by name.
  *
- * Also publishes what handlers emit: checks events before anything is applied (`refusalOf`), then separates those that can
- * join the handler's transaction from those that follow it (`split`).
+ * Also publishes what handlers emit: checks events before anything is applied, and separates those that can join the handler's
+ * transaction from those that follow it (`emissionOf`).
  */
 
 import type { EmittedEvent } from '../../../core/events/contracts.ts';
@@ -17,9 +17,12 @@ import type { TopicEvents } from './transaction.ts';
 const ROOM_TIMEOUT_MS = 10_000;
 
 interface Emission {
+  /** One for each topic. */
   readonly publishes: readonly TopicEvents[];
   readonly later: readonly TopicEvent[];
 }
+
+export const NO_EMISSION: Emission = Object.freeze({ publishes: [], later: [] });
 
 interface TopicEvent {
   readonly topic: Topic;
@@ -108,45 +111,28 @@ export class Topics {
     return faults;
   }
 
-  /** Why the events that a handler emits cannot be published; null if they can. */
-  refusalOf(events: readonly EmittedEvent[]): string | null {
-    const counts = new Map<Topic, number>();
+  /** Completes and checks the events that a pipeline emits. @returns a text if they cannot be published: why not */
+  async emissionOf(emitted: readonly EmittedEvent[], pipeline: string): Promise<Emission | string> {
+    const byTopic = new Map<Topic, CloudEvent[]>();
+    const later: TopicEvent[] = [];
+    const [source, time] = [`/pipelines/${pipeline}`, this.#now()];
     try {
-      for (const { topic: name, event } of events) {
+      for (const { topic: name, event: init } of emitted) {
         const topic = this.named(name);
-        this.complete(event, '/check');
-        counts.set(topic, (counts.get(topic) ?? 0) + 1);
+        const event = this.#complete(init, source, time);
+        const others = byTopic.get(topic);
+        if (others === undefined) byTopic.set(topic, [event]);
+        else others.push(event);
+        if (!topic.canPrepare) later.push({ topic, event });
       }
     } catch (error) {
       return error instanceof Error ? error.message : String(error);
     }
-    for (const [{ name, batchMax, canPrepare }, count] of counts) {
-      if (canPrepare && count > batchMax)
-        return `${count} events for topic ${name} exceed its limit of ${batchMax} in one transaction`;
-    }
-    return null;
-  }
-
-  /** How the emitted data violates a topic's schema; null if it does not. */
-  async faultOf(events: readonly EmittedEvent[]): Promise<string | null> {
-    for (const { topic: name, event } of events) {
-      const topic = this.named(name);
-      if (!topic.isChecked) continue;
-      const [fault = null] = (await topic.faultsOf([this.complete(event, '/check')])) ?? [];
-      if (fault !== null) return `an event for topic ${name} does not match its schema: ${fault}`;
-    }
-    return null;
-  }
-
-  /** Completes the events, and separates those that can join a transaction. */
-  split(events: readonly EmittedEvent[], from: string): Emission {
     const publishes: TopicEvents[] = [];
-    const later: TopicEvent[] = [];
-    for (const { topic: name, event: init } of events) {
-      const topic = this.named(name);
-      const event = this.complete(init, `/pipelines/${from}`);
-      if (topic.canPrepare) publishes.push({ topic, events: [event] });
-      else later.push({ topic, event });
+    for (const [topic, events] of byTopic) {
+      const refusal = await refusalOf(topic, events);
+      if (refusal !== null) return refusal;
+      if (topic.canPrepare) publishes.push({ topic, events });
     }
     return { publishes, later };
   }
@@ -189,4 +175,13 @@ export class Topics {
   async close(): Promise<void> {
     for (const topic of this.#byName.values()) await topic.close();
   }
+}
+
+async function refusalOf(topic: Topic, events: readonly CloudEvent[]): Promise<string | null> {
+  const { name, batchMax, canPrepare } = topic;
+  if (canPrepare && events.length > batchMax) {
+    return `${events.length} events for topic ${name} exceed its limit of ${batchMax} in one transaction`;
+  }
+  const fault = (await topic.faultsOf(events))?.find((one) => one !== null) ?? null;
+  return fault === null ? null : `an event for topic ${name} does not match its schema: ${fault}`;
 }

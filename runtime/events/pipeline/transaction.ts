@@ -47,10 +47,10 @@ interface PartRequest {
 /** @throws FencedError for a duplicate delivery, or a lost hold; any error of the propagators. Nothing stays prepared then */
 export async function openPart({ marks, subscription, fence = null, signal }: PartRequest): Promise<TransactionPart> {
   const parts: TransactionPart[] = fence === null ? [] : [{ ops: [fence()], committed() {}, aborted() {} }];
-  rejectDuplicates(marks);
+  const settles = marks.flatMap(({ settles }) => settles);
+  rejectDuplicates(settles);
   try {
     for (const { topic, events } of byTopic(marks)) parts.push(await topic.prepare(events, signal));
-    const settles = marks.flatMap(({ settles }) => settles);
     const guards = marks.flatMap(({ guards = [] }) => guards);
     if (settles.length + guards.length > 0 && subscription?.progress !== undefined) {
       parts.push(await subscription.progress(settles, guards));
@@ -70,12 +70,13 @@ export function joinOps(part: readonly ZnodeOp[], plan: readonly ZnodeOp[]): rea
 }
 
 /** If a delivery came again while its first copy was in progress, one transaction with both would apply its effects twice. */
-function rejectDuplicates(marks: readonly Marks[]): void {
-  const seen = new Set<string>();
-  for (const { partition, offset } of marks.flatMap(({ settles }) => settles)) {
-    const place = `${partition}/${offset}`;
-    if (seen.has(place)) throw new FencedError(`event ${place} was delivered twice`);
-    seen.add(place);
+function rejectDuplicates(settles: readonly Delivery[]): void {
+  const seen = new Map<number, Set<number>>();
+  for (const { partition, offset } of settles) {
+    const offsets = seen.get(partition);
+    if (offsets === undefined) seen.set(partition, new Set([offset]));
+    else if (offsets.has(offset)) throw new FencedError(`event ${partition}/${offset} was delivered twice`);
+    else offsets.add(offset);
   }
 }
 

@@ -16,9 +16,16 @@ import type { JuteWriter } from '../../../../core/kit/jute-writer.ts';
 import { TransientMap } from '../../../../core/kit/transient-map.ts';
 import type { Link } from '../../../kit/bus/message-bus.ts';
 import type { OpenRequest } from './broker.ts';
-import { type ExtentReport, LinkFrame, type OpenedPartition, readOpened, writeOpenRequest } from './link-frames.ts';
+import { JoinedRequests } from './joined-requests.ts';
+import {
+  type ExtentReport,
+  LinkFrame,
+  type OpenedPartition,
+  type OpenTransaction,
+  readOpened,
+  writeOpenRequest,
+} from './link-frames.ts';
 import { OwnerError, OwnerGoneError } from './owner-errors.ts';
-import { type ProduceAnswer, ProduceRequests } from './produce-requests.ts';
 
 /** The versions of requests to the owner: the last ones with names of topics in place of ids. */
 const VERSIONS = new Map([
@@ -27,6 +34,31 @@ const VERSIONS = new Map([
   [apis.listOffsets.key, 7],
   [apis.writeTxnMarkers.key, 1],
 ]);
+
+/** The owner's answer for one batch. */
+export interface ProduceAnswer {
+  readonly errorCode: number;
+  readonly baseOffset: number;
+  readonly errorMessage: string | null;
+}
+
+/** Ends a producer's transaction in a partition. */
+export interface Marker extends OpenTransaction {
+  readonly isCommit: boolean;
+}
+
+interface PartitionBatch {
+  readonly index: number;
+  readonly records: Buffer;
+}
+
+interface PartitionMarker {
+  readonly index: number;
+  readonly marker: Marker;
+}
+
+/** About its size in a request. */
+const MARKER_BYTES = 64;
 
 interface Pending {
   /** @param at  where the answer's content begins */
@@ -40,10 +72,8 @@ export class OwnerLink {
   readonly #pending = new TransientMap<number, Pending>();
   readonly #onMoved = new Map<number, (report: ExtentReport) => void>();
   readonly #reader = new JuteReader();
-  readonly #batches = new ProduceRequests(async (topic) => {
-    const { responses } = await this.request(apis.produce, { acks: -1, timeoutMs: 0, topicData: [topic] });
-    return responses[0]?.partitionResponses ?? [];
-  });
+  readonly #batches = new JoinedRequests(this.#produce.bind(this));
+  readonly #markers = new JoinedRequests(this.#writeMarkers.bind(this));
   #atTurnEnd = new Set<() => void>();
   #ids = 0;
   #handles = 0;
@@ -122,7 +152,12 @@ export class OwnerLink {
 
   /** Appends a batch, after those of earlier calls. Resolves once it is durable, or refused. @throws OwnerGoneError */
   append(topic: string, partition: number, records: Buffer): Promise<ProduceAnswer> {
-    return this.#batches.append(topic, partition, records);
+    return this.#batches.add(topic, { index: partition, records }, records.length);
+  }
+
+  /** Resolves with the error code once the marker is durable, or refused. @throws OwnerGoneError */
+  writeMarker(topic: string, partition: number, marker: Marker): Promise<number> {
+    return this.#markers.add(topic, { index: partition, marker }, MARKER_BYTES);
   }
 
   /** Calls it once, after this turn of the event loop. The batches that all such calls append share a request. */
@@ -159,12 +194,28 @@ export class OwnerLink {
     this.#link.close();
   }
 
+  async #produce(name: string, partitionData: readonly PartitionBatch[]): Promise<readonly ProduceAnswer[]> {
+    const topicData = [{ name, partitionData }];
+    const { responses } = await this.request(apis.produce, { acks: -1, timeoutMs: 0, topicData });
+    return responses[0]?.partitionResponses ?? [];
+  }
+
+  async #writeMarkers(name: string, items: readonly PartitionMarker[]): Promise<readonly number[]> {
+    const markers = items.map(({ index, marker: { producerId, producerEpoch, isCommit } }) => {
+      const topics = [{ name, partitionIndexes: [index] }];
+      return { producerId, producerEpoch, transactionResult: isCommit, topics, coordinatorEpoch: 0 };
+    });
+    const answer = await this.request(apis.writeTxnMarkers, { markers });
+    return answer.markers.map(({ topics }) => topics[0]?.partitions[0]?.errorCode ?? 0);
+  }
+
   #tell<Result>(
     kind: number,
     write: (writer: JuteWriter) => void,
     read: (reader: JuteReader) => Result,
   ): Promise<Result> {
     this.#batches.flush();
+    this.#markers.flush();
     return this.#ask(
       (id) => {
         const writer = this.#link.beginFrame();

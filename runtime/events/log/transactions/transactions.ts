@@ -10,6 +10,7 @@ import { pauseAfter } from '../../../kit/retry.ts';
 import type { Seams } from '../../pipeline/seams.ts';
 import type { EventZnodes } from '../event-znodes.ts';
 import type { OpenTransaction } from '../owner/link-frames.ts';
+import type { Marker } from '../owner/owner-link.ts';
 import type { LogPlace, Partition, ProduceItem } from '../partition.ts';
 import { LeftOutcomes } from './left-outcomes.ts';
 import { PreparedPart } from './prepared-part.ts';
@@ -137,7 +138,7 @@ export class Transactions {
   }
 
   /** Tries again until it is written, for example while the disk is full. Rejects when the event log closes. */
-  async writeMarker(partition: Partition, marker: OpenTransaction & { readonly isCommit: boolean }): Promise<void> {
+  async writeMarker(partition: Partition, marker: Marker): Promise<void> {
     const { seams, signal } = this.#options;
     for (let attempt = 1; !partition.isClosed; attempt += 1) {
       try {

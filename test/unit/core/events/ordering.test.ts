@@ -67,6 +67,17 @@ ordering('a failed event waits for its retry, comes alone, and is not overtaken'
   assert.equal(offsets(order.take(10, at(100))), [1]);
 });
 
+ordering('events that come back unhandled start again before those that arrived meanwhile', () => {
+  const order = new KeyedOrder();
+  order.offer(deliveries(['a', 'a', 'a', 'a']), at(0));
+  const taken = order.take(3, at(0));
+  for (const [index, attempt] of taken.toReversed().entries()) {
+    order.retry(attempt, { atMs: 0, attempt: 1 });
+    order.offer([delivery(4 + index, 'a')], at(0));
+  }
+  assert.equal(offsets(order.take(6, at(0))), [0, 1, 2, 3, 4, 5]);
+});
+
 ordering('finished events are forgotten', () => {
   const order = new KeyedOrder();
   order.offer(deliveries(['a', null, 'b']), at(0));

@@ -1,6 +1,8 @@
 /** Rounds of syncs: what is answered, when, and in how many batches; on a disk that syncs when it is told to. */
+
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { apis } from '../../../../../../core/events/kafka/apis.ts';
+import { KafkaErrorCode } from '../../../../../../core/events/kafka/error-code.ts';
 import { TOPIC_DEFAULTS } from '../../../../../../core/events/topics/topic-settings.ts';
 import type { FileSystem, SyncCallback } from '../../../../../../runtime/ensemble/storage/file-system.ts';
 import { encodeEvents } from '../../../../../../runtime/events/log/batches.ts';
@@ -126,6 +128,24 @@ t('a sync that fails is told to those whose batches it was for, and to nobody el
   await assert.rejects(bad, /cannot be written/);
   assert.is(await good, 0);
   await assert.rejects(append(link, a, 'c'), /cannot be written/);
+});
+
+t('the markers of a transaction share a round of syncs, and each gets its own answer', async () => {
+  const { link, syncs, open } = begin();
+  const partitions = [await open(0), await open(1)];
+  const appended = partitions.map((partition) => append(link, partition, 'a', { isTransactional: true }));
+  await eventually(() => syncs.length === 2);
+  for (const { end } of syncs.splice(0)) end(null);
+  await Promise.all(appended);
+  const written = [7, ...partitions].map((partition) =>
+    link.writeMarker('t', partition, { producerId: producers - 1 + partition, producerEpoch: 0, isCommit: true }),
+  );
+  await eventually(() => syncs.length === 2);
+  const [first, second] = syncs.splice(0);
+  first?.end(new Error('the disk is gone'));
+  second?.end(null);
+  const { notLeaderOrFollower, kafkaStorageError, none } = KafkaErrorCode;
+  assert.equal(await Promise.all(written), [notLeaderOrFollower, kafkaStorageError, none]);
 });
 
 t('a topic that is forgotten takes nothing more; others go on', async () => {

@@ -1,17 +1,21 @@
-import { ProduceRequests } from '../../../../../../runtime/events/log/owner/produce-requests.ts';
+import { JoinedRequests } from '../../../../../../runtime/events/log/owner/joined-requests.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
 
-const t = suite('runtime/events/log/owner/produce-requests');
+const t = suite('runtime/events/log/owner/joined-requests');
 
 /** An owner that gives each batch the next offset; it notes what came in one request. */
 function begin() {
   const requests: string[] = [];
   let offset = 0;
-  const writer = new ProduceRequests(async ({ name, partitionData }) => {
+  const joined = new JoinedRequests(async (name, partitionData: readonly { index: number; records: Buffer }[]) => {
     requests.push(`${name} ${partitionData.map(({ index, records }) => `${index}:${records.length}`).join(' ')}`);
     if (name === 'gone') throw new Error('the owner is gone');
     return partitionData.map(() => ({ errorCode: 0, baseOffset: offset++, errorMessage: null }));
   });
+  const writer = {
+    append: (topic: string, index: number, records: Buffer) => joined.add(topic, { index, records }, records.length),
+    flush: () => joined.flush(),
+  };
   return { writer, requests };
 }
 
