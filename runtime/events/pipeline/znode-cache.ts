@@ -8,6 +8,8 @@ import type { Known, Plan } from './effect-plan.ts';
 import type { Znodes } from './znodes.ts';
 
 const CACHE_MAX = 4096;
+/** Reads that share a round trip to the ensemble. */
+export const READS_AT_ONCE = 500;
 
 export class ZnodeCache {
   readonly #znodes: Znodes;
@@ -19,28 +21,20 @@ export class ZnodeCache {
 
   async read(paths: Iterable<string>): Promise<ReadonlyMap<string, Known>> {
     const known = new Map<string, Known>();
+    const missing: string[] = [];
     for (const path of paths) {
       const cached = this.#known.get(path);
-      known.set(path, cached === undefined ? await this.readAgain(path) : cached);
+      if (cached === undefined) missing.push(path);
+      else known.set(path, cached);
     }
-    return known;
-  }
-
-  async readAgain(path: string): Promise<Known> {
-    const found = await this.#znodes.read(path);
-    const known = found === null ? null : { data: Buffer.from(found.data).toString('utf8'), version: found.version };
-    this.#remember(path, known);
+    if (missing.length > 0) for (const [path, found] of await this.#readAll(missing)) known.set(path, found);
     return known;
   }
 
   /** Reads every znode again. @returns whether one of them has changed */
   async hasChanged(known: ReadonlyMap<string, Known>): Promise<boolean> {
-    let changed = false;
-    for (const [path, before] of known) {
-      const now = await this.readAgain(path);
-      changed ||= now?.version !== before?.version;
-    }
-    return changed;
+    const found = await this.#readAll([...known.keys()]);
+    return found.some(([path, now]) => now?.version !== known.get(path)?.version);
   }
 
   /** Updates the cache after the plan was committed. */
@@ -48,8 +42,19 @@ export class ZnodeCache {
     for (const [path, value] of after) this.#remember(path, value);
   }
 
-  forget(paths: Iterable<string>): void {
-    for (const path of paths) this.#known.delete(path);
+  async #readAll(paths: readonly string[]): Promise<readonly (readonly [path: string, known: Known])[]> {
+    const all: [string, Known][] = [];
+    for (let at = 0; at < paths.length; at += READS_AT_ONCE) {
+      const some = paths.slice(at, at + READS_AT_ONCE);
+      all.push(...(await Promise.all(some.map((path) => this.#readOne(path)))));
+    }
+    for (const [path, known] of all) this.#remember(path, known);
+    return all;
+  }
+
+  async #readOne(path: string): Promise<[path: string, known: Known]> {
+    const found = await this.#znodes.read(path);
+    return [path, found === null ? null : { data: Buffer.from(found.data).toString('utf8'), version: found.version }];
   }
 
   #remember(path: string, known: Known): void {
