@@ -8,7 +8,7 @@
 
 import { EnsembleError } from '../../core/kit/errors.ts';
 import { retry } from '../kit/retry.ts';
-import { anySignal } from '../kit/shared-abort.ts';
+import { withAnySignal } from '../kit/shared-abort.ts';
 import { retryTimeOf, type SessionClock } from './clock.ts';
 import { elapsedMsMax, mayRetry, pausesOf, type Repetition, type RetryPolicy } from './retry-policy.ts';
 import { callListener } from './session-states.ts';
@@ -88,13 +88,15 @@ export class Retrier {
     };
     const { wait } = retryTimeOf(clock).clock;
     try {
-      return await retry(attempt, {
-        time: { clock: { wait: (ms, signal) => wait(Math.min(ms, leftMs()), signal) }, random: () => clock.random() },
-        signal: call.signal === undefined ? ended.signal : anySignal([ended.signal, call.signal]),
-        policy: pausesOf(policy),
-        passes: (thrown) => leftMs() > 0 && mayRetry(thrown, call.repetition),
-        onFailure: (thrown, count, delayMs) => this.#tell(call, count, Math.min(delayMs, leftMs()), thrown),
-      });
+      return await withAnySignal([ended.signal, call.signal], (until) =>
+        retry(attempt, {
+          time: { clock: { wait: (ms, signal) => wait(Math.min(ms, leftMs()), signal) }, random: () => clock.random() },
+          signal: until,
+          policy: pausesOf(policy),
+          passes: (thrown) => leftMs() > 0 && mayRetry(thrown, call.repetition),
+          onFailure: (thrown, count, delayMs) => this.#tell(call, count, Math.min(delayMs, leftMs()), thrown),
+        }),
+      );
     } catch (thrown) {
       // The session ended during the pause, so the call fails now like every other one.
       if (ended.signal.aborted && thrown === ended.signal.reason) return await start();

@@ -162,10 +162,14 @@ interface WaitOptions {
 }
 
 async function untilChange(bell: DirectoryBell, { clock, waitMs, signal }: WaitOptions): Promise<void> {
+  if (signal.aborted) return;
+  // Not `AbortSignal.any`, with which the generator's signal would keep an entry for each wait.
   const over = new AbortController();
-  const poll = clock.wait(waitMs, AbortSignal.any([signal, over.signal])).catch(() => {});
-  await Promise.race([poll, bell.rung]);
-  over.abort();
+  const end = (): void => over.abort();
+  signal.addEventListener('abort', end);
+  await Promise.race([clock.wait(waitMs, over.signal).catch(() => {}), bell.rung]);
+  signal.removeEventListener('abort', end);
+  end();
 }
 
 /**

@@ -151,16 +151,21 @@ export class KafkaCluster {
     { signal = this.signal, onFailure = () => {} }: RetryOptions = {},
   ): Promise<Result> {
     const { clock, log } = this.context;
-    const either = signal === this.signal ? signal : AbortSignal.any([signal, this.signal]);
+    const throwIfAborted = (): void => {
+      signal.throwIfAborted();
+      this.signal.throwIfAborted();
+    };
+    // Only made after a failure: both signals keep an entry for it as long as they live.
+    let either = signal === this.signal ? signal : null;
     for (let pauseMs = PAUSE_MIN_MS; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MAX_MS)) {
-      either.throwIfAborted();
+      throwIfAborted();
       try {
         const result = await act();
         if (this.#isWaiting) log.info(`topic ${this.topic}: Kafka answers again`);
         this.#isWaiting = false;
         return result;
       } catch (error) {
-        either.throwIfAborted();
+        throwIfAborted();
         const refusal = this.refusalOf(error);
         if (refusal !== null) throw refusal;
         onFailure(error);
@@ -174,6 +179,7 @@ export class KafkaCluster {
           log.warn(`topic ${this.topic}: ${what} waits for Kafka at ${this.#brokers}: ${reasonOf(error)}`);
         }
       }
+      either ??= AbortSignal.any([signal, this.signal]);
       await clock.wait(pauseMs, either);
     }
   }

@@ -8,7 +8,7 @@
  */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { anySignal, sharedAbort } from '../../kit/shared-abort.ts';
+import { sharedAbort, withAnySignal } from '../../kit/shared-abort.ts';
 import type { Client } from '../client.ts';
 import type { Data } from '../data.ts';
 import { type Hold, runWithHold, SharedHold, type ZnodeHold } from './hold.ts';
@@ -82,7 +82,7 @@ export class InterProcessLock {
   async tryAcquire({ signal }: WaitOptions = {}): Promise<Hold | null> {
     const outer = this.#outer;
     if (outer !== null) return outer.share();
-    const hold = await tryTurn(this.#client, this.#line, this.#turn(signal));
+    const hold = await this.#inLine(signal, (turn) => tryTurn(this.#client, this.#line, turn));
     return hold === null ? null : this.#keep(hold).share();
   }
 
@@ -150,7 +150,7 @@ export class InterProcessLock {
   }
 
   async #acquire({ signal }: WaitOptions): Promise<SharedHold> {
-    return this.#outer ?? this.#keep(await waitForTurn(this.#client, this.#line, this.#turn(signal)));
+    return this.#outer ?? this.#keep(await this.#inLine(signal, (turn) => waitForTurn(this.#client, this.#line, turn)));
   }
 
   #keep(hold: ZnodeHold): SharedHold {
@@ -162,10 +162,9 @@ export class InterProcessLock {
     return shared;
   }
 
-  #turn(signal: AbortSignal | undefined): TurnOptions {
+  #inLine<Result>(signal: AbortSignal | undefined, ask: (turn: TurnOptions) => Promise<Result>): Promise<Result> {
     this.#parts.check?.();
-    const closing = this.#closing.signal;
-    const until = signal === undefined ? closing : anySignal([signal, closing]);
-    return { signal: until, beside: this.#parts.beside?.() };
+    const beside = this.#parts.beside?.();
+    return withAnySignal([signal, this.#closing.signal], (until) => ask({ signal: until, beside }));
   }
 }

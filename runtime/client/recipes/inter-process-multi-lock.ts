@@ -5,7 +5,7 @@
  */
 
 import { EnsembleError } from '../../../core/kit/errors.ts';
-import { anySignal } from '../../kit/shared-abort.ts';
+import { anySignal, withAnySignal } from '../../kit/shared-abort.ts';
 import type { TransactionOp } from '../transaction.ts';
 import { type Hold, runWithHold } from './hold.ts';
 import type { InterProcessLock } from './inter-process-lock.ts';
@@ -49,8 +49,8 @@ export class InterProcessMultiLock {
       const holds: Hold[] = [];
       try {
         for (const lock of this.#locks) {
-          const until = [...holds.map((hold) => hold.signal), ...(signal === undefined ? [] : [signal])];
-          holds.push(await lock.acquire({ signal: anySignal(until) }));
+          const signals = [...holds.map((hold) => hold.signal), signal];
+          holds.push(await withAnySignal(signals, (until) => lock.acquire({ signal: until })));
         }
         return new HoldOfAll(holds);
       } catch (error) {

@@ -9,7 +9,7 @@
 
 import { leaseVerdict } from '../../../core/client/recipes/lock-rule.ts';
 import { EnsembleError, isOutcome } from '../../../core/kit/errors.ts';
-import { anySignal, sharedAbort } from '../../kit/shared-abort.ts';
+import { anySignal, sharedAbort, withAnySignal } from '../../kit/shared-abort.ts';
 import type { Client } from '../client.ts';
 import { childOf, nameOf } from '../path.ts';
 import { type Hold, runWithHold, SharedHold, ZnodeHold } from './hold.ts';
@@ -119,8 +119,10 @@ export class InterProcessSemaphoreV2 {
 
   async #acquire({ count = 1, signal }: LeaseOptions): Promise<readonly [Hold, ...Hold[]]> {
     checkCount(this.path, 'count', count, this.leasesMax);
-    const closing = this.#closing.signal;
-    const until = signal === undefined ? closing : anySignal([signal, closing]);
+    return await withAnySignal([signal, this.#closing.signal], (until) => this.#takeInTurn(count, until));
+  }
+
+  async #takeInTurn(count: number, until: AbortSignal): Promise<readonly [Hold, ...Hold[]]> {
     for (;;) {
       const turn = await this.#mutex.acquire({ signal: until });
       try {

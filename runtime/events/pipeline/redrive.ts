@@ -15,7 +15,7 @@ import { deadLetterIn } from '../../../core/events/dead-letter.ts';
 import { TokenBucket } from '../../../core/events/handling-limits.ts';
 import { checkFilter, matches, type RedriveFilter, redrivenEvent } from '../../../core/events/redrive.ts';
 import type { Subscription } from '../../../core/hooks/steps.ts';
-import { anySignal } from '../../kit/shared-abort.ts';
+import { withAnySignal } from '../../kit/shared-abort.ts';
 import type { DeadLetters } from './dead-letters.ts';
 import type { EffectWriter } from './effect-writer.ts';
 import type { Seams } from './seams.ts';
@@ -132,7 +132,7 @@ class Redrive {
   async #pull(subscription: Subscription, max: number): Promise<readonly Delivery[] | null> {
     const { seams, signal } = this.#parts;
     const quiet = new AbortController();
-    const silence = seams.clock.wait(QUIET_MS, anySignal([quiet.signal, signal])).then(
+    const silence = withAnySignal([quiet.signal, signal], (until) => seams.clock.wait(QUIET_MS, until)).then(
       () => null,
       () => null,
     );

@@ -9,7 +9,7 @@ import type { EmittedEvent } from '../../../core/events/contracts.ts';
 import { type CloudEvent, completeEvent, EventFormatError, type EventInit } from '../../../core/events/envelope.ts';
 import type { Clock } from '../../../core/hooks/steps.ts';
 import { CountedIds } from '../../../core/kit/counted-ids.ts';
-import { anySignal } from '../../kit/shared-abort.ts';
+import { withAnySignal } from '../../kit/shared-abort.ts';
 import type { Topic } from './topic.ts';
 import type { TopicEvents } from './transaction.ts';
 
@@ -27,6 +27,11 @@ export const NO_EMISSION: Emission = Object.freeze({ publishes: [], later: [] })
 interface TopicEvent {
   readonly topic: Topic;
   readonly event: CloudEvent;
+}
+
+interface LostEvent {
+  readonly lost: TopicEvent;
+  readonly message: string;
 }
 
 export class Topics {
@@ -141,34 +146,44 @@ export class Topics {
    * Publishes one event after another. Each waits for room for `ROOM_TIMEOUT_MS` at most.
    * @returns the events that were not accepted, with the reason; once `signal` is aborted, only those known by then
    */
-  async publishLater(
-    events: readonly TopicEvent[],
-    signal: AbortSignal,
-  ): Promise<readonly { readonly lost: TopicEvent; readonly message: string }[]> {
-    const lost: { readonly lost: TopicEvent; readonly message: string }[] = [];
-    for (const one of events) {
-      try {
-        await this.#publishInTime(one, signal);
-      } catch (error) {
-        if (signal.aborted) return lost;
-        lost.push({ lost: one, message: `topic ${one.topic.name} did not accept it: ${String(error)}` });
-      }
+  async publishLater(events: readonly TopicEvent[], signal: AbortSignal): Promise<readonly LostEvent[]> {
+    const lost: LostEvent[] = [];
+    // A signal costs more than publishing to memory, so the events share one until their time is over.
+    for (let at = 0; at < events.length && !signal.aborted; ) {
+      await withAnySignal([signal], async (until, abort) => {
+        for (let one = events[at]; one !== undefined && !until.aborted; one = events[++at]) {
+          try {
+            await this.#publishInTime(one, until, abort);
+          } catch (error) {
+            if (signal.aborted) return;
+            lost.push({ lost: one, message: `topic ${one.topic.name} did not accept it: ${String(error)}` });
+          }
+        }
+      });
     }
     return lost;
   }
 
-  async #publishInTime({ topic, event }: TopicEvent, signal: AbortSignal): Promise<void> {
-    const late = new AbortController();
-    const taken = new AbortController();
-    this.#clock.wait(ROOM_TIMEOUT_MS, taken.signal).then(
-      () => late.abort(new Error(`it had no room for ${ROOM_TIMEOUT_MS} ms`)),
-      () => {}, // accepted or refused in time
-    );
+  async #publishInTime(
+    { topic, event }: TopicEvent,
+    until: AbortSignal,
+    abort: (reason: Error) => void,
+  ): Promise<void> {
+    let taken: AbortController | undefined;
+    // Nearly all are accepted within the turn, and need no timer.
+    const timing = setImmediate(() => {
+      taken = new AbortController();
+      this.#clock.wait(ROOM_TIMEOUT_MS, taken.signal).then(
+        () => abort(new Error(`it had no room for ${ROOM_TIMEOUT_MS} ms`)),
+        () => {}, // accepted or refused in time
+      );
+    });
     try {
-      await topic.publish([event], anySignal([late.signal, signal]));
+      await topic.publish([event], until);
     } finally {
+      clearImmediate(timing);
       // Without a reason it would be an error with a stack trace, which takes longer than the rest.
-      taken.abort(null);
+      taken?.abort(null);
     }
   }
 

@@ -9,7 +9,7 @@ import type { FollowedPlace, TreeCommit } from '../../../core/hooks/tree-access.
 import { EnsembleError } from '../../../core/kit/errors.ts';
 import type { Client } from '../../client/client.ts';
 import type { ZnodeCommit } from '../../client/operations/following.ts';
-import { anySignal } from '../../kit/shared-abort.ts';
+import { withAnySignal } from '../../kit/shared-abort.ts';
 import { checkTreePath, isSystemPath, type TreeSessions } from './tree-sessions.ts';
 
 /** How often the place that was reached is reported while nothing changes. */
@@ -110,7 +110,7 @@ class Following {
     const arrival = new Promise<false>((resolve) => {
       this.#wake = () => resolve(false);
     });
-    const late = timeOver(anySignal([signal, over.signal])).then(
+    const late = withAnySignal([signal, over.signal], (until) => timeOver(until)).then(
       () => true,
       () => false,
     );

@@ -1,16 +1,12 @@
+import { getEventListeners } from 'node:events';
 import { setTimeout as pause } from 'node:timers/promises';
-import { setFlagsFromString } from 'node:v8';
-import { runInNewContext } from 'node:vm';
-import { anySignal, sharedAbort, sharedSignal } from '../../../../runtime/kit/shared-abort.ts';
+import { untilAborted } from '../../../../runtime/kit/race-abort.ts';
+import { anySignal, sharedAbort, sharedSignal, withAnySignal } from '../../../../runtime/kit/shared-abort.ts';
 import { eventually } from '../../../support/eventually.ts';
+import { collectGarbage } from '../../../support/garbage.ts';
 import { assert, suite } from '../../../support/suite.ts';
 
 const signals = suite('kit/shared-abort');
-
-function collectGarbage(): void {
-  setFlagsFromString('--expose-gc');
-  runInNewContext('gc')();
-}
 
 signals('a timeout aborts what is made of it, although nothing else holds it', async () => {
   const closing = sharedAbort().signal;
@@ -26,6 +22,27 @@ signals('a timeout aborts what is made of it, although nothing else holds it', a
   }
   await eventually(() => aborted === 40, { withinMs: 20_000 });
   assert.not(closing.aborted);
+});
+
+signals('calls share one listener on a signal, get its reason, and leave none behind', async () => {
+  const source = new AbortController();
+  const listeners = (): number => getEventListeners(source.signal, 'abort').length;
+  const wait = () =>
+    withAnySignal([undefined, source.signal], async (signal) => {
+      await untilAborted(signal);
+      return signal.reason;
+    });
+  await assert.rejects(
+    withAnySignal([source.signal], () => Promise.reject(new Error('failed'))),
+    /failed/,
+  );
+  assert.is(listeners(), 0);
+  const waits = Array.from({ length: 20 }, wait);
+  await withAnySignal([source.signal], async (_, abort) => abort('only this one'));
+  assert.is(listeners(), 1);
+  source.abort('why');
+  assert.equal(new Set(await Promise.all([...waits, wait()])), new Set(['why']));
+  assert.is(listeners(), 0);
 });
 
 signals.run();
