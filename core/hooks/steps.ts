@@ -85,6 +85,11 @@ export interface StepContext {
    * What fell due after that and after the checkpoint, nobody has made. Absent where no other process could run it.
    */
   readonly standbySince?: number;
+  /**
+   * For generators: how many events to yield at once when many are due. It is larger where each batch costs a transaction, and never more
+   * than may wait for room. Absent for other steps.
+   */
+  readonly batchSize?: number;
 }
 
 /** For propagators whose brokers learn later than the runtime that a process has died. */

@@ -9,7 +9,9 @@
 
 import { defineGenerator, type EventInit, fields, number, optional, text } from 'threadkeeper/plugin';
 
-const BATCH_MAX = 256;
+/** Where the runtime names no size. */
+const BATCH_SIZE = 256;
+const BATCH_BYTES = 16 << 20;
 /** How often events are due when `perSecond` is set. */
 const TICK_MS = 20;
 
@@ -33,7 +35,11 @@ type Options = NonNullable<(typeof options)['~standard']['types']>['output'];
 export default defineGenerator({
   name: 'load',
   options,
-  async *generate({ seed, count, perSecond, keys, bytes, type }, { clock, signal, checkpoint }) {
+  async *generate(
+    { seed, count, perSecond, keys, bytes, type },
+    { clock, signal, checkpoint, batchSize = BATCH_SIZE },
+  ) {
+    const batchMax = Math.min(batchSize, Math.floor(BATCH_BYTES / bytes));
     const before = typeof checkpoint === 'number' ? checkpoint : 0;
     const last = count ?? Infinity;
     const shape: LoadShape = { seed, keys, type, pad: 'x'.repeat(Math.max(0, bytes - 40)) };
@@ -41,7 +47,7 @@ export default defineGenerator({
     let made = before;
     while (made < last && !signal.aborted) {
       const due = perSecond === null ? last : before + Math.floor(((clock.elapsedMs() - startMs) / 1000) * perSecond);
-      const until = Math.min(last, due, made + BATCH_MAX);
+      const until = Math.min(last, due, made + batchMax);
       if (until <= made) {
         await clock.wait(TICK_MS, signal);
         continue;

@@ -39,7 +39,8 @@ import { LINE_FIELDS, type LineOptions, lineEvents } from './line-event.ts';
 import type { Place } from './tailed-file.ts';
 import { type Places, QUIET_MS, type Reached, TailedFiles } from './tailed-files.ts';
 
-const BATCH_MAX = 256;
+/** Where the runtime names no size. */
+const BATCH_SIZE = 256;
 
 const options = fields({
   /** A file or a directory, from the configuration's directory. */
@@ -81,7 +82,7 @@ interface Following {
 /** Ends when a directory appears where a file was expected. */
 async function* follow(
   { place, names, reached, how: { from, pollMs, ...line } }: Following,
-  { log, clock, signal, report }: StepContext,
+  { log, clock, signal, report, batchSize = BATCH_SIZE }: StepContext,
 ): AsyncGenerator<CheckpointedEvents> {
   const warn = (message: string): void => log.warn(message);
   const { lineBytesMax, encoding } = line;
@@ -95,7 +96,7 @@ async function* follow(
       const nextScanMs = clock.elapsedMs() + pollMs;
       let hasRead = true;
       while (hasRead && !signal.aborted && clock.elapsedMs() <= nextScanMs)
-        hasRead = yield* readOnce(files, line, clock);
+        hasRead = yield* readOnce(files, line, { clock, batchSize });
       if (hasRead || files.hasRewritten) continue;
       if (files.hasNews) yield { events: [], checkpoint: checkpointOf(files.takePlaces()) };
       const waitMs = files.awaitsSilence ? Math.min(pollMs, QUIET_MS) : pollMs;
@@ -118,14 +119,14 @@ function reportOn({ problem, files }: TailedFiles, report: StepContext['report']
 async function* readOnce(
   files: TailedFiles,
   options: LineOptions,
-  clock: Clock,
+  { clock, batchSize }: { readonly clock: Clock; readonly batchSize: number },
 ): AsyncGenerator<CheckpointedEvents, boolean> {
   let hasRead = false;
   for (const file of files.files) {
     const lines = await files.read(file, clock.elapsedMs());
     hasRead ||= lines !== null;
-    for (let at = 0; lines !== null && at < lines.length; at += BATCH_MAX) {
-      const batch = lines.slice(at, at + BATCH_MAX);
+    for (let at = 0; lines !== null && at < lines.length; at += batchSize) {
+      const batch = lines.slice(at, at + batchSize);
       files.advance(file, batch);
       yield { events: lineEvents(batch, options, file.name), checkpoint: checkpointOf(files.takePlaces()) };
     }

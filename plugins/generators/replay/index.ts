@@ -38,8 +38,8 @@ import {
 import { valueIn } from './table.ts';
 import { readTimedRows, type TimedRow } from './timed-rows.ts';
 
-/** Rows that are due together go as one batch, at most this many. */
-const BATCH_MAX = 256;
+/** Rows that are due together go as one batch, at most this many, where the runtime names no size. */
+const BATCH_SIZE = 256;
 const LOOK_EVERY_MS = 1000;
 
 const options = fields({
@@ -71,7 +71,7 @@ export default defineGenerator({
   name: 'replay',
   options,
   async *generate({ file, type, id, key, speed, loop, ...reading }, context) {
-    const { clock, log, signal, directory } = context;
+    const { clock, log, signal, directory, batchSize = BATCH_SIZE } = context;
     const path = resolve(directory, file);
     await untilThere(path, context);
     const rows = await readTimedRows(path, reading, (problem) => log.warn(`replay: ${problem}`));
@@ -86,7 +86,7 @@ export default defineGenerator({
         const until = first.timeMs + (clock.elapsedMs() - start) * speed;
         const from = at;
         at += 1;
-        while (at < rows.length && at - from < BATCH_MAX && (rows[at]?.timeMs ?? 0) <= until) at += 1;
+        while (at < rows.length && at - from < batchSize && (rows[at]?.timeMs ?? 0) <= until) at += 1;
         yield rows.slice(from, at).map((row): EventInit => toEvent(row, { type, id, key, round }));
       }
       // The next round begins at once; without this pause, a file with one row would keep the event loop busy.

@@ -14,7 +14,8 @@ import type { PartitionOwner } from '../../../core/events/topics/partition-owner
 import type { TopicSettings } from '../../../core/events/topics/topic-settings.ts';
 import { type QueueItem, type WriteBatch, WriteQueue } from '../../../core/events/topics/write-queue.ts';
 import { encodeEvents, endOfBatches, type ReadBatches } from './batches.ts';
-import type { ExtentReport, OpenTransaction, VisibleExtent } from './owner/link-frames.ts';
+import type { ExtentReport, VisibleExtent } from './owner/extent-news.ts';
+import type { OpenTransaction } from './owner/link-frames.ts';
 import { OwnerGoneError, ownerError } from './owner/owner-errors.ts';
 import type { Marker, OwnerLink, ProduceAnswer } from './owner/owner-link.ts';
 

@@ -30,6 +30,9 @@ import type { Topic } from './topic.ts';
 import type { Topics } from './topics.ts';
 import type { Znodes } from './znodes.ts';
 
+const BATCH_SIZE = 256;
+const DURABLE_BATCH_SIZE = 1024;
+
 /** What all pipelines of a process share. */
 export interface PipelineServices {
   readonly directory: string;
@@ -186,6 +189,7 @@ async function makeSource(
     ...contextOf(pipeline, topic.name, { ...services, draining: signal }),
     report: health.report,
     checkpoint: reached,
+    batchSize: batchSizeFor(topic, checked.config),
     ...(lease === null ? {} : { standbySince: lease.standbySince }),
     faultsOf: (events: readonly EventInit[]) => topics.faultsFor(topic, events),
   };
@@ -219,6 +223,12 @@ async function makeSource(
       gone.abort();
     },
   };
+}
+
+/** A durable topic takes each batch with a sync or a transaction, which costs as much as a thousand events. */
+function batchSizeFor({ canPrepare }: Topic, { overflow, overflowMax }: CheckedPipeline['config']): number {
+  if (overflow !== 'wait') return Math.min(BATCH_SIZE, overflowMax);
+  return canPrepare ? DURABLE_BATCH_SIZE : BATCH_SIZE;
 }
 
 interface SinkParts extends Pick<StageParts, 'topic' | 'letters'> {

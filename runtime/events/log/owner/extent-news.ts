@@ -7,11 +7,21 @@
  */
 
 import type { PartitionLog } from '../partition/partition-log.ts';
-import type { ExtentReport } from './link-frames.ts';
 
 /** Reports without a request in between, after which they are spaced out. */
 export const IGNORED_MAX = 100;
 const SPACED_MS = 20;
+
+/** The part of a partition that readers of committed events may see. */
+export interface VisibleExtent {
+  readonly start: number;
+  readonly stable: number;
+}
+
+export interface ExtentReport extends VisibleExtent {
+  /** The next report may be late. */
+  readonly isSpaced: boolean;
+}
 
 type Offsets = Pick<PartitionLog, 'startOffset' | 'stableOffset'>;
 

@@ -23,6 +23,7 @@
 import type { JuteReader } from '../../../../core/kit/jute-reader.ts';
 import type { JuteWriter } from '../../../../core/kit/jute-writer.ts';
 import type { OpenRequest } from './broker.ts';
+import type { VisibleExtent } from './extent-news.ts';
 
 export const LinkFrame = {
   kafka: 0,
@@ -41,17 +42,6 @@ export const LinkFrame = {
 export interface OpenTransaction {
   readonly producerId: number;
   readonly producerEpoch: number;
-}
-
-/** The part of a partition that readers of committed events may see. */
-export interface VisibleExtent {
-  readonly start: number;
-  readonly stable: number;
-}
-
-export interface ExtentReport extends VisibleExtent {
-  /** The next report may be late (extent-news.ts). */
-  readonly isSpaced: boolean;
 }
 
 export interface OpenedPartition extends VisibleExtent {

@@ -16,15 +16,9 @@ import type { JuteWriter } from '../../../../core/kit/jute-writer.ts';
 import { TransientMap } from '../../../../core/kit/transient-map.ts';
 import type { Link } from '../../../kit/bus/message-bus.ts';
 import type { OpenRequest } from './broker.ts';
+import type { ExtentReport } from './extent-news.ts';
 import { JoinedRequests } from './joined-requests.ts';
-import {
-  type ExtentReport,
-  LinkFrame,
-  type OpenedPartition,
-  type OpenTransaction,
-  readOpened,
-  writeOpenRequest,
-} from './link-frames.ts';
+import { LinkFrame, type OpenedPartition, type OpenTransaction, readOpened, writeOpenRequest } from './link-frames.ts';
 import { OwnerError, OwnerGoneError } from './owner-errors.ts';
 
 /** The versions of requests to the owner: the last ones with names of topics in place of ids. */

@@ -9,8 +9,9 @@ import type { JuteWriter } from '../../../../core/kit/jute-writer.ts';
 import type { Link } from '../../../kit/bus/message-bus.ts';
 import { type Answer, type RequestContext, type ServeRequest, serversOf } from '../../kafka/api-handlers.ts';
 import { Broker, type BrokerOptions, type OpenRequest } from './broker.ts';
+import type { ExtentReport } from './extent-news.ts';
 import { replayJournals } from './journal-replay.ts';
-import { type ExtentReport, LinkFrame, readOpenRequest, writeOpened } from './link-frames.ts';
+import { LinkFrame, readOpenRequest, writeOpened } from './link-frames.ts';
 import type { PartitionHome } from './partition-home.ts';
 
 /** Partitions that are opened before the thread's replica gets a turn again: thousands may come at once. */

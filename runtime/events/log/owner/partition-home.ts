@@ -2,8 +2,7 @@
 
 import { KafkaErrorCode } from '../../../../core/events/kafka/error-code.ts';
 import type { PartitionLog } from '../partition/partition-log.ts';
-import { ExtentNews } from './extent-news.ts';
-import type { ExtentReport } from './link-frames.ts';
+import { ExtentNews, type ExtentReport } from './extent-news.ts';
 import type { SyncedPartition } from './sync-rounds.ts';
 
 export interface HomeOptions {

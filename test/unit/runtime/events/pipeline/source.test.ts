@@ -163,6 +163,13 @@ async function startStuck(
   return { run, release };
 }
 
+source('a built-in generator yields no more at once than may wait, so a topic with room loses nothing', async () => {
+  const generator = { use: 'load', options: { count: 200 } };
+  const run = await start({ generator, overflow: 'drop-newest', overflowMax: 100, handler: HANDLER }, new MapZnodes());
+  await eventually(() => statusOf(run).generator === 'ended');
+  assert.equal([statusOf(run).generated, statusOf(run).dropped], [200, 0]);
+});
+
 source('wait: a full topic pauses the generator, and nothing is lost', async () => {
   const { run, release } = await startStuck('wait');
   await eventually(() => feed.asked === 3);

@@ -1,8 +1,7 @@
 /** When an owner tells the event log how far a partition reaches. */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { ExtentNews, IGNORED_MAX } from '../../../../../../runtime/events/log/owner/extent-news.ts';
-import type { ExtentReport } from '../../../../../../runtime/events/log/owner/link-frames.ts';
+import { ExtentNews, type ExtentReport, IGNORED_MAX } from '../../../../../../runtime/events/log/owner/extent-news.ts';
 import { eventually } from '../../../../../support/eventually.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
 
