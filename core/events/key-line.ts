@@ -28,7 +28,7 @@ export class KeyLine {
   /** Whether it waits behind a poison event. */
   isParked = false;
   #waiting: Attempt[] = [];
-  /** Attempts were put back at the end. Sorting them once is linear; inserting each would take the square of a batch. */
+  /** Attempts were put back at the end. Sorting them once is linear; inserting each would be quadratic. */
   #isUnsorted = false;
   #waitsUntilMs: number | null = null;
 

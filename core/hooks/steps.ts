@@ -86,8 +86,8 @@ export interface StepContext {
    */
   readonly standbySince?: number;
   /**
-   * For generators: how many events to yield at once when many are due. It is larger where each batch costs a transaction, and never more
-   * than may wait for room. Absent for other steps.
+   * For generators: how many events to yield at once when many are due. So many fit into one transaction with their checkpoint, and
+   * into `overflowMax` where that applies. Absent for other steps.
    */
   readonly batchSize?: number;
 }

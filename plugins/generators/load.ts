@@ -9,7 +9,7 @@
 
 import { defineGenerator, type EventInit, fields, number, optional, text } from 'threadkeeper/plugin';
 
-/** Where the runtime names no size. */
+/** Default if the context has no `batchSize`. */
 const BATCH_SIZE = 256;
 const BATCH_BYTES = 16 << 20;
 /** How often events are due when `perSecond` is set. */

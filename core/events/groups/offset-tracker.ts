@@ -78,7 +78,7 @@ export class OffsetTracker {
   placeWith(offsets: ReadonlySet<number> = NONE): OffsetPlace {
     let first: number | null = null;
     const ahead: [number, number][] = [];
-    // The walk ends after the last settled one: thousands more may be out.
+    // The walk ends after the last settled one: thousands more may be in flight.
     let settledLeft = this.#out.size - this.#unsettledCount + offsets.size;
     for (let place = 0; place < this.#out.size && (settledLeft > 0 || first === null); place++) {
       const out = this.#out.peek(place) as Out;

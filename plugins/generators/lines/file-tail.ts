@@ -39,7 +39,7 @@ import { LINE_FIELDS, type LineOptions, lineEvents } from './line-event.ts';
 import type { Place } from './tailed-file.ts';
 import { type Places, QUIET_MS, type Reached, TailedFiles } from './tailed-files.ts';
 
-/** Where the runtime names no size. */
+/** Default if the context has no `batchSize`. */
 const BATCH_SIZE = 256;
 
 const options = fields({

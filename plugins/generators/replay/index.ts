@@ -38,7 +38,7 @@ import {
 import { valueIn } from './table.ts';
 import { readTimedRows, type TimedRow } from './timed-rows.ts';
 
-/** Rows that are due together go as one batch, at most this many, where the runtime names no size. */
+/** Rows that are due together go as one batch. Default if the context has no `batchSize`. */
 const BATCH_SIZE = 256;
 const LOOK_EVERY_MS = 1000;
 

@@ -7,7 +7,7 @@
 
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { EnsembleError, isOutcome } from '../../../core/kit/errors.ts';
-import { anySignal, sharedAbort, withAnySignal } from '../../kit/shared-abort.ts';
+import { anySignal, sharedAbort } from '../../kit/shared-abort.ts';
 import type { Client } from '../client.ts';
 import { isClosing } from '../session-states.ts';
 import type { Hold } from './hold.ts';
@@ -184,11 +184,8 @@ export class LeaderSelector {
     this.#leadership = leadership;
     this.#interrupting = sharedAbort();
     try {
-      await withAnySignal([signal], async (closing) => {
-        // What the work leaves running is aborted with the leadership.
-        const until = anySignal([leadership.signal, this.#interrupting.signal, closing]);
-        await this.#inside.run(leadership, () => this.#work(leadership, until));
-      });
+      const until = anySignal([leadership.signal, this.#interrupting.signal, signal]);
+      await this.#inside.run(leadership, () => this.#work(leadership, until));
     } catch (error) {
       if (!isAbort(error, leadership.signal, this.#interrupting.signal, signal)) this.#tell(error);
     } finally {

@@ -226,9 +226,10 @@ async function makeSource(
 }
 
 /** A durable topic takes each batch with a sync or a transaction, which costs as much as a thousand events. */
-function batchSizeFor({ canPrepare }: Topic, { overflow, overflowMax }: CheckedPipeline['config']): number {
-  if (overflow !== 'wait') return Math.min(BATCH_SIZE, overflowMax);
-  return canPrepare ? DURABLE_BATCH_SIZE : BATCH_SIZE;
+function batchSizeFor({ canPrepare, batchMax }: Topic, { overflow, overflowMax }: CheckedPipeline['config']): number {
+  const waitingMax = overflow === 'wait' ? Number.POSITIVE_INFINITY : Math.min(BATCH_SIZE, overflowMax);
+  // What exceeds `batchMax` would be published before the transaction of its checkpoint.
+  return Math.min(waitingMax, canPrepare ? Math.min(DURABLE_BATCH_SIZE, batchMax) : BATCH_SIZE);
 }
 
 interface SinkParts extends Pick<StageParts, 'topic' | 'letters'> {

@@ -116,7 +116,7 @@ export class Topics {
     return faults;
   }
 
-  /** Completes and checks the events that a pipeline emits. @returns a text if they cannot be published: why not */
+  /** Completes and checks the events that a pipeline emits. @returns the reason, as a string, if they cannot be published */
   async emissionOf(emitted: readonly EmittedEvent[], pipeline: string): Promise<Emission | string> {
     const byTopic = new Map<Topic, CloudEvent[]>();
     const later: TopicEvent[] = [];
@@ -148,7 +148,7 @@ export class Topics {
    */
   async publishLater(events: readonly TopicEvent[], signal: AbortSignal): Promise<readonly LostEvent[]> {
     const lost: LostEvent[] = [];
-    // A signal costs more than publishing to memory, so the events share one until their time is over.
+    // A signal costs more than publishing to memory, so the events share one until a publish times out.
     for (let at = 0; at < events.length && !signal.aborted; ) {
       await withAnySignal([signal], async (until, abort) => {
         for (let one = events[at]; one !== undefined && !until.aborted; one = events[++at]) {

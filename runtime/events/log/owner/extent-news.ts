@@ -1,9 +1,9 @@
 /**
  * Tells the event log what readers may see of a partition.
  *
- * Each report wakes the main thread, which would take a fifth of the work for a partition that only Kafka clients use. So when the event
- * log ignores many reports in a row, they are spaced out, and say so: it then asks whenever it needs the exact end. With its next request,
- * they come at once again.
+ * Each report wakes the main thread, which would be a fifth of the work for a partition that only Kafka clients use. So after many reports
+ * without a request of the event log, they are spaced out and marked `isSpaced`. The event log then asks when it needs the exact end. Its
+ * next request ends the spacing.
  */
 
 import type { PartitionLog } from '../partition/partition-log.ts';

@@ -72,6 +72,14 @@ source('a generator starts with the checkpoint that was committed with its last 
   assert.equal(feed.started, [null, { line: 2 }]);
 });
 
+source('a full batch of a built-in generator fits into the transaction of its checkpoint', async () => {
+  const before = world.znodes.commits;
+  const run = await start({ generator: { use: 'load', options: { count: 3000 } }, propagator: MODEL });
+  await eventually(() => statusOf(run).generator === 'ended');
+  assert.is(idsIn('t').flat().length, 3000);
+  assert.is(world.znodes.commits - before, 3, 'the topic takes 1000 events in a transaction');
+});
+
 source('after a crash at any commit, a generator with checkpoints neither loses nor repeats events', async () => {
   for (let crash = 1; crash <= 6; crash += 1) {
     newWorld();
