@@ -22,7 +22,9 @@ t('sums are those of the standard', () => {
 
 t('sums are right for every length and place, also where they are made in pieces', () => {
   const bytes = Buffer.from(Array.from({ length: 140_000 }, (_, index) => (index * 2_654_435_761) >>> 24));
-  for (const size of [0, 1, 7, 8, 15, 16, 511, 512, 513, 527, 65_535, 65_536, 65_537, 131_100]) {
+  for (const size of [
+    0, 1, 7, 8, 15, 16, 511, 512, 513, 527, 528, 5000, 32_767, 32_768, 32_769, 33_279, 33_280, 131_100,
+  ]) {
     for (const start of [0, 1, 13]) {
       assert.is(crc32c(bytes, start, start + size), plainSum(bytes.subarray(start, start + size)), `${start}+${size}`);
     }
