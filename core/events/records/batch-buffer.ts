@@ -6,6 +6,9 @@
  *
  * All numbers but the attributes are zigzag varints: 0, -1, 1, -2 become 0, 1, 2, 3, written seven bits a byte, the lowest
  * first. A number that is known only after what follows it leaves room, and is put there later.
+ *
+ * Each step takes the place where it writes, and returns the place after it, which is faster than a position in a field.
+ * A record that is not ended is overwritten by the next one.
  * Source: `DefaultRecord` and `ByteUtils` of Apache Kafka.
  */
 
@@ -50,129 +53,120 @@ const KEPT_BYTES = 1 << 20;
 const encode: (text: string, at: number) => number = Buffer.prototype.write;
 
 export class BatchBuffer {
-  /** Valid up to `at`; replaced when it grows. */
-  bytes: Buffer = Buffer.allocUnsafeSlow(FIRST_BYTES);
-  /** The same memory. */
-  words = wordsOf(this.bytes);
+  #bytes: Buffer = Buffer.allocUnsafeSlow(FIRST_BYTES);
+  /** The batch's memory; replaced when it grows. */
+  words = wordsOf(this.#bytes);
   #size = FIRST_BYTES;
-  at = BATCH_HEADER_SIZE;
+  /** Where the last whole record ends. */
+  end = BATCH_HEADER_SIZE;
   count = 0;
-  baseTimeMs = 0;
-  maxTimeMs = 0;
+  #baseTimeMs = 0;
+  #maxTimeMs = 0;
 
   /** @throws RangeError for a time that is not whole or beyond TIME_MS_MAX */
-  beginRecord(timeMs: number, offsetDelta: number): void {
+  beginRecord(timeMs: number, offsetDelta: number): number {
     if (!Number.isInteger(timeMs) || Math.abs(timeMs) > TIME_MS_MAX) throw new RangeError(`${timeMs} is no time`);
-    if (this.count === 0) this.baseTimeMs = timeMs;
-    this.room(LENGTH_BYTES + 1 + 2 * VARINT_BYTES_MAX);
-    this.at += LENGTH_BYTES;
-    this.bytes[this.at++] = 0;
-    this.putVarint(timeMs - this.baseTimeMs);
-    this.putVarint(offsetDelta);
+    if (this.count === 0) this.#baseTimeMs = timeMs;
+    const at = this.end + LENGTH_BYTES;
+    const bytes = this.reach(at + 1 + 2 * VARINT_BYTES_MAX);
+    bytes[at] = 0;
+    return putVarint(bytes, putVarint(bytes, at + 1, timeMs - this.#baseTimeMs), offsetDelta);
   }
 
   /** @throws BatchTooLargeError */
-  endRecord(begin: number, timeMs: number): void {
-    this.putBefore(begin, LENGTH_BYTES, this.at - begin - LENGTH_BYTES);
-    if (this.at > BATCH_BYTES_MAX) throw new BatchTooLargeError(this.at);
-    this.maxTimeMs = this.count === 0 ? timeMs : Math.max(this.maxTimeMs, timeMs);
+  endRecord(at: number, timeMs: number): void {
+    const end = this.putLength(this.end, LENGTH_BYTES, at);
+    if (end > BATCH_BYTES_MAX) throw new BatchTooLargeError(end);
+    if (this.count === 0 || timeMs > this.#maxTimeMs) this.#maxTimeMs = timeMs;
     this.count += 1;
+    this.end = end;
   }
 
-  /** Drops what was written from `begin` on. */
-  dropRecord(begin: number): void {
-    this.at = begin;
+  /** The batch's memory, with room up to `end`. A text needs three times its length. @throws BatchTooLargeError */
+  reach(end: number): Buffer {
+    if (end > this.#size) this.#enlarge(end);
+    return this.#bytes;
   }
 
-  /** Makes sure that `size` more bytes fit; of texts it is three times their length. @throws BatchTooLargeError */
-  room(size: number): void {
-    if (this.at + size > this.#size) this.#enlarge(size);
-  }
-
-  #enlarge(size: number): void {
-    if (size > 4 * BATCH_BYTES_MAX) throw new BatchTooLargeError(this.at + Math.floor(size / 3));
-    const larger = Buffer.allocUnsafeSlow(Math.max(this.at + size, this.bytes.length * 2));
-    larger.set(this.bytes.subarray(0, this.at));
+  #enlarge(end: number): void {
+    if (end > 5 * BATCH_BYTES_MAX) throw new BatchTooLargeError(Math.floor(end / 3));
+    const larger = Buffer.allocUnsafeSlow(Math.max(end, this.#size * 2));
+    larger.set(this.#bytes);
     this.#use(larger);
   }
 
-  /** Checks no room, as all methods below that do not say so. @param value  whole, up to 2^52 either side of 0 */
-  putVarint(value: number): void {
-    const { bytes } = this;
-    let rest = value < 0 ? -2 * value - 1 : 2 * value;
-    for (; rest > 0x7fffffff; rest = Math.floor(rest / 128)) bytes[this.at++] = (rest % 128) | 0x80;
-    for (; rest > 0x7f; rest >>>= 7) bytes[this.at++] = (rest & 0x7f) | 0x80;
-    bytes[this.at++] = rest;
+  /** Fills the `reserved` bytes at `place` with the count of those that follow them up to `end`. @returns where these end now */
+  putLength(place: number, reserved: number, end: number): number {
+    return this.putBefore(place, reserved, end, end - place - reserved);
   }
 
-  /** Puts a number that is not negative into the `reserved` bytes at `place`; what follows moves if they are not its size. */
-  putBefore(place: number, reserved: number, value: number): void {
-    const size = varintBytes(value);
-    const end = this.at + size - reserved;
-    if (size !== reserved) {
-      this.room(Math.max(size - reserved, 0));
-      this.bytes.copyWithin(place + size, place + reserved, this.at);
+  /** The same with any number that is not negative. What follows moves if the number needs more or fewer bytes. */
+  putBefore(place: number, reserved: number, end: number, value: number): number {
+    const more = varintBytes(value) - reserved;
+    if (more !== 0) this.reach(end + more).copyWithin(place + reserved + more, place + reserved, end);
+    putVarint(this.#bytes, place, value);
+    return end + more;
+  }
+
+  putCount(at: number, value: number): number {
+    return putVarint(this.reach(at + VARINT_BYTES_MAX), at, value);
+  }
+
+  /** Writes a text as UTF-8, with the count of its bytes in front. */
+  putText(at: number, text: string): number {
+    const { length } = text;
+    if (length > SHORT_TEXT) return this.#putAnyText(at, text);
+    const bytes = this.reach(at + 1 + length);
+    let all = 0;
+    for (let index = 0; index < length; index++) {
+      const unit = text.charCodeAt(index);
+      all |= unit;
+      bytes[at + 1 + index] = unit;
     }
-    this.at = place;
-    this.putVarint(value);
-    this.at = end;
+    bytes[at] = length * 2;
+    return all > 0x7f ? this.#putAnyText(at, text) : at + 1 + length;
   }
 
-  /** Makes room. */
-  putCount(value: number): void {
-    this.room(VARINT_BYTES_MAX);
-    this.putVarint(value);
-  }
-
-  /** Writes a text as UTF-8, with the count of its bytes in front. Makes room. */
-  putText(text: string): void {
-    this.room(text.length * 3 + VARINT_BYTES_MAX);
-    if (text.length <= SHORT_TEXT && this.#putAscii(text)) return;
+  #putAnyText(at: number, text: string): number {
     // As many bytes as characters, in nearly all texts.
     const reserved = varintBytes(text.length);
-    const begin = this.at;
-    this.at += reserved;
-    this.putUtf8(text);
-    this.putBefore(begin, reserved, this.at - begin - reserved);
+    return this.putLength(at, reserved, this.putUtf8(at + reserved, text));
   }
 
-  /** Writes a text without a count. Makes room. */
-  putUtf8(text: string): void {
-    this.room(text.length * 3);
-    this.at += encode.call(this.bytes, text, this.at);
+  /** Writes a text without a count. */
+  putUtf8(at: number, text: string): number {
+    return at + encode.call(this.reach(at + text.length * 3), text, at);
   }
 
-  /** Writes bytes with their count in front. Makes room. */
-  putBytes(value: Uint8Array | null): void {
-    this.room((value?.length ?? 0) + VARINT_BYTES_MAX);
-    this.putVarint(value?.length ?? -1);
-    if (value === null) return;
-    this.bytes.set(value, this.at);
-    this.at += value.length;
+  /** Writes bytes with their count in front. */
+  putBytes(at: number, value: Uint8Array | null): number {
+    const start = this.putCount(at, value?.length ?? -1);
+    if (value === null) return start;
+    this.reach(start + value.length).set(value, start);
+    return start + value.length;
   }
 
-  /** Repeats a few bytes that stand in the batch. Makes room. */
-  repeat(from: number, to: number): void {
+  /** Repeats a few bytes that stand in the batch. */
+  repeat(at: number, from: number, to: number): number {
     const size = to - from;
     // Four at a time, which may write up to three too many: after the end, where nothing is written yet.
-    this.room(size + 3);
-    const words = this.words;
-    const { at } = this;
+    this.reach(at + size + 3);
+    const { words } = this;
     for (let done = 0; done < size; done += 4) words.setInt32(at + done, words.getInt32(from + done, true), true);
-    this.at += size;
+    return at + size;
   }
 
   /** The batch, in memory of its own, so that it can be handed to another thread; the buffer is ready for the next one. */
   finish(facts: Partial<BatchFacts>): Buffer {
-    const batch = Buffer.allocUnsafeSlow(this.at);
-    this.bytes.copy(batch, BATCH_HEADER_SIZE, BATCH_HEADER_SIZE, this.at);
+    const batch = Buffer.allocUnsafeSlow(this.end);
+    this.#bytes.copy(batch, BATCH_HEADER_SIZE, BATCH_HEADER_SIZE, this.end);
     // Field by field: spread, the objects took longer than the records of a small batch.
     writeBatchHeader(batch, 0, {
       bytes: batch.length,
       codec: 'none',
       recordCount: this.count,
-      baseTimeMs: this.baseTimeMs,
-      maxTimeMs: this.maxTimeMs,
+      baseTimeMs: this.#baseTimeMs,
+      maxTimeMs: this.#maxTimeMs,
       baseOffset: facts.baseOffset ?? 0,
       lastOffsetDelta: facts.lastOffsetDelta ?? this.count - 1,
       leaderEpoch: facts.leaderEpoch ?? -1,
@@ -190,29 +184,26 @@ export class BatchBuffer {
 
   /** Forgets what was written. */
   reset(): void {
-    if (this.bytes.length > KEPT_BYTES) this.#use(Buffer.allocUnsafeSlow(FIRST_BYTES));
-    this.at = BATCH_HEADER_SIZE;
+    if (this.#size > KEPT_BYTES) this.#use(Buffer.allocUnsafeSlow(FIRST_BYTES));
+    this.end = BATCH_HEADER_SIZE;
     this.count = 0;
   }
 
   #use(bytes: Buffer): void {
-    this.bytes = bytes;
+    this.#bytes = bytes;
     this.words = wordsOf(bytes);
     this.#size = bytes.length;
   }
+}
 
-  #putAscii(text: string): boolean {
-    const { bytes, at } = this;
-    const { length } = text;
-    for (let index = 0; index < length; index++) {
-      const unit = text.charCodeAt(index);
-      if (unit > 0x7f) return false;
-      bytes[at + 1 + index] = unit;
-    }
-    bytes[at] = length * 2;
-    this.at = at + 1 + length;
-    return true;
-  }
+/** Needs room for VARINT_BYTES_MAX. @param value  whole, up to 2^52 either side of 0 */
+function putVarint(bytes: Buffer, start: number, value: number): number {
+  let at = start;
+  let rest = value < 0 ? -2 * value - 1 : 2 * value;
+  for (; rest > 0x7fffffff; rest = Math.floor(rest / 128)) bytes[at++] = (rest % 128) | 0x80;
+  for (; rest > 0x7f; rest >>>= 7) bytes[at++] = (rest & 0x7f) | 0x80;
+  bytes[at] = rest;
+  return at + 1;
 }
 
 /** Of a number that is not negative. */

@@ -14,62 +14,52 @@ const SHORT_TEXT = 32;
 const [QUOTE, BACKSLASH, COMMA, COLON] = [0x22, 0x5c, 0x2c, 0x3a];
 const [OPEN_LIST, CLOSE_LIST, OPEN_OBJECT, CLOSE_OBJECT] = [0x5b, 0x5d, 0x7b, 0x7d];
 
-/** Writes the data with the count of its bytes in front. @returns false, with the buffer unchanged, if it is not plain */
-export function putJson(buffer: BatchBuffer, data: unknown): boolean {
-  const begin = buffer.at;
-  buffer.room(SIZE_BYTES);
-  buffer.at += SIZE_BYTES;
-  const isPlain = putValue(buffer, data, 0);
-  if (isPlain) buffer.putBefore(begin, SIZE_BYTES, buffer.at - begin - SIZE_BYTES);
-  else buffer.at = begin;
-  return isPlain;
+/** In place of where the data ends. */
+export const NOT_PLAIN = -1;
+
+/** Writes the data with the count of its bytes in front. @returns where it ends, or NOT_PLAIN */
+export function putJson(buffer: BatchBuffer, at: number, data: unknown): number {
+  const end = putValue(buffer, at + SIZE_BYTES, data, 0);
+  return end === NOT_PLAIN ? end : buffer.putLength(at, SIZE_BYTES, end);
 }
 
-function putValue(buffer: BatchBuffer, value: unknown, depth: number): boolean {
-  if (typeof value === 'string') putString(buffer, value);
-  else if (typeof value === 'number') putWord(buffer, Number.isFinite(value) ? String(value) : 'null');
-  else if (typeof value === 'boolean' || value === null) putWord(buffer, String(value));
-  else if (typeof value !== 'object' || depth === DEPTH_MAX || (value as { toJSON?: unknown }).toJSON !== undefined)
-    return false;
-  else return Array.isArray(value) ? putList(buffer, value, depth + 1) : putObject(buffer, value, depth + 1);
-  return true;
+function putValue(buffer: BatchBuffer, at: number, value: unknown, depth: number): number {
+  if (typeof value === 'string') return putString(buffer, at, value);
+  if (typeof value === 'number') return putWord(buffer, at, Number.isFinite(value) ? `${value}` : 'null');
+  if (typeof value === 'boolean' || value === null) return putWord(buffer, at, String(value));
+  if (typeof value !== 'object' || depth === DEPTH_MAX) return NOT_PLAIN;
+  if ((value as { toJSON?: unknown }).toJSON !== undefined) return NOT_PLAIN;
+  return Array.isArray(value) ? putList(buffer, at, value, depth + 1) : putObject(buffer, at, value, depth + 1);
 }
 
-function putList(buffer: BatchBuffer, list: readonly unknown[], depth: number): boolean {
-  putByte(buffer, OPEN_LIST);
+function putList(buffer: BatchBuffer, begin: number, list: readonly unknown[], depth: number): number {
+  let at = putByte(buffer, begin, OPEN_LIST);
   for (let index = 0; index < list.length; index++) {
-    if (index > 0) putByte(buffer, COMMA);
-    if (!putValue(buffer, list[index], depth)) return false;
+    at = putValue(buffer, index === 0 ? at : putByte(buffer, at, COMMA), list[index], depth);
+    if (at === NOT_PLAIN) return at;
   }
-  putByte(buffer, CLOSE_LIST);
-  return true;
+  return putByte(buffer, at, CLOSE_LIST);
 }
 
-function putObject(buffer: BatchBuffer, object: object, depth: number): boolean {
-  if (Object.getPrototypeOf(object) !== Object.prototype) return false;
-  putByte(buffer, OPEN_OBJECT);
-  const begin = buffer.at;
+function putObject(buffer: BatchBuffer, begin: number, object: object, depth: number): number {
+  if (Object.getPrototypeOf(object) !== Object.prototype) return NOT_PLAIN;
+  let at = putByte(buffer, begin, OPEN_OBJECT);
   for (const name in object) {
     const value = (object as Readonly<Record<string, unknown>>)[name];
     // biome-ignore lint/suspicious/noPrototypeBuiltins: V8 answers this form from the loop, without a look-up
     if (value === undefined || !Object.prototype.hasOwnProperty.call(object, name)) continue;
-    if (buffer.at > begin) putByte(buffer, COMMA);
-    putString(buffer, name);
-    putByte(buffer, COLON);
-    if (!putValue(buffer, value, depth)) return false;
+    at = putString(buffer, at === begin + 1 ? at : putByte(buffer, at, COMMA), name);
+    at = putValue(buffer, putByte(buffer, at, COLON), value, depth);
+    if (at === NOT_PLAIN) return at;
   }
-  putByte(buffer, CLOSE_OBJECT);
-  return true;
+  return putByte(buffer, at, CLOSE_OBJECT);
 }
 
-function putString(buffer: BatchBuffer, text: string): void {
-  if (text.length <= SHORT_TEXT) return putShortString(buffer, text);
-  const begin = buffer.at;
-  putByte(buffer, QUOTE);
-  buffer.putUtf8(text);
-  if (text.isWellFormed() && !needsEscapes(buffer.words, begin + 1, buffer.at)) return putByte(buffer, QUOTE);
-  buffer.at = begin;
-  buffer.putUtf8(JSON.stringify(text));
+function putString(buffer: BatchBuffer, at: number, text: string): number {
+  if (text.length <= SHORT_TEXT) return putShortString(buffer, at, text);
+  const end = buffer.putUtf8(putByte(buffer, at, QUOTE), text);
+  if (text.isWellFormed() && !needsEscapes(buffer.words, at + 1, end)) return putByte(buffer, end, QUOTE);
+  return buffer.putUtf8(at, JSON.stringify(text));
 }
 
 /**
@@ -86,30 +76,29 @@ function needsEscapes(words: DataView, start: number, end: number): boolean {
   return (found & 0x80808080) !== 0;
 }
 
-function putShortString(buffer: BatchBuffer, text: string): void {
+function putShortString(buffer: BatchBuffer, at: number, text: string): number {
   const { length } = text;
-  buffer.room(length + 2);
-  const { bytes, at } = buffer;
+  const bytes = buffer.reach(at + length + 2);
   for (let index = 0; index < length; index++) {
     const unit = text.charCodeAt(index);
-    if (unit < 0x20 || unit > 0x7f || unit === QUOTE || unit === BACKSLASH) return buffer.putUtf8(JSON.stringify(text));
+    if (unit < 0x20 || unit > 0x7f || unit === QUOTE || unit === BACKSLASH)
+      return buffer.putUtf8(at, JSON.stringify(text));
     bytes[at + 1 + index] = unit;
   }
   bytes[at] = QUOTE;
   bytes[at + 1 + length] = QUOTE;
-  buffer.at = at + length + 2;
+  return at + length + 2;
 }
 
 /** @param word  ASCII */
-function putWord(buffer: BatchBuffer, word: string): void {
+function putWord(buffer: BatchBuffer, at: number, word: string): number {
   const { length } = word;
-  buffer.room(length);
-  const { bytes, at } = buffer;
+  const bytes = buffer.reach(at + length);
   for (let index = 0; index < length; index++) bytes[at + index] = word.charCodeAt(index);
-  buffer.at = at + length;
+  return at + length;
 }
 
-function putByte(buffer: BatchBuffer, byte: number): void {
-  buffer.room(1);
-  buffer.bytes[buffer.at++] = byte;
+function putByte(buffer: BatchBuffer, at: number, byte: number): number {
+  buffer.reach(at + 1)[at] = byte;
+  return at + 1;
 }

@@ -27,7 +27,7 @@ export class RecordBatchWriter {
 
   /** Of the batch as far as it goes, header included. */
   get bytes(): number {
-    return this.#buffer.at;
+    return this.#buffer.end;
   }
 
   /**
@@ -37,22 +37,13 @@ export class RecordBatchWriter {
    */
   add({ timeMs, key, value, headers = [], offsetDelta = this.#nextDelta }: NewRecord): void {
     const buffer = this.#buffer;
-    const begin = buffer.at;
-    try {
-      buffer.beginRecord(timeMs, offsetDelta);
-      buffer.putBytes(key);
-      buffer.putBytes(value);
-      const all = [...headers];
-      buffer.putCount(all.length);
-      for (const [name, text] of all) {
-        buffer.putText(name);
-        buffer.putBytes(text);
-      }
-      buffer.endRecord(begin, timeMs);
-    } catch (error) {
-      buffer.dropRecord(begin);
-      throw error;
-    }
+    const all = [...headers];
+    let at = buffer.beginRecord(timeMs, offsetDelta);
+    at = buffer.putBytes(at, key);
+    at = buffer.putBytes(at, value);
+    at = buffer.putCount(at, all.length);
+    for (const [name, text] of all) at = buffer.putBytes(buffer.putText(at, name), text);
+    buffer.endRecord(at, timeMs);
     this.#nextDelta = offsetDelta + 1;
   }
 

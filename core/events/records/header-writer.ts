@@ -1,0 +1,112 @@
+/**
+ * Writes the attributes of events as the headers of their records.
+ *
+ * Most events have the same attributes as the one before, and most of those the same texts: source, type, time. What is the same is
+ * copied from that record, in as few pieces as possible.
+ */
+
+import type { CloudEvent } from '../envelope.ts';
+import { ATTRIBUTE_PREFIX, CONTENT_TYPE, type DataKind, TYPES } from '../kafka-binding.ts';
+import type { BatchBuffer } from './batch-buffer.ts';
+
+/** An attribute as the last record has it. */
+interface Written {
+  readonly name: string;
+  readonly nameBytes: number;
+  /** The header `threadkeeper-types` depends on it. */
+  readonly type: string;
+  value: unknown;
+  valueBytes: number;
+}
+
+const OTHER_ATTRIBUTES = -1;
+
+export class HeaderWriter {
+  readonly #buffer: BatchBuffer;
+  #attributes: Written[] = [];
+  #contentType: string | undefined;
+  #dataType: DataKind | null = null;
+  /** Of all headers with their count, which end the record; and of the count alone. */
+  #bytes = 0;
+  #countBytes = 0;
+  /** The number of the record that may copy. If the one before it was refused, it is never reached. */
+  #nextRecord = -1;
+
+  constructor(buffer: BatchBuffer) {
+    this.#buffer = buffer;
+  }
+
+  /** Writes the headers with their count. @param dataType  the data's kind, where a reader could not tell it by the content type */
+  put(at: number, event: CloudEvent, dataType: DataKind | null): number {
+    const { count } = this.#buffer;
+    const mayCopy =
+      count === this.#nextRecord && event.datacontenttype === this.#contentType && dataType === this.#dataType;
+    this.#nextRecord = -1;
+    let end = mayCopy ? this.#putLikeLast(at, event) : OTHER_ATTRIBUTES;
+    if (end === OTHER_ATTRIBUTES) end = this.#putAll(at, event, dataType);
+    this.#bytes = end - at;
+    this.#nextRecord = count + 1;
+    return end;
+  }
+
+  #putLikeLast(begin: number, event: CloudEvent): number {
+    const buffer = this.#buffer;
+    const attributes = this.#attributes;
+    let at = begin;
+    let place = 0;
+    // The part of the last record that is still to be copied.
+    let from = buffer.end - this.#bytes;
+    let to = from + this.#countBytes;
+    for (const name in event) {
+      const value = event[name];
+      if (!isHeader(name, value)) continue;
+      const last = attributes[place++];
+      if (last === undefined || last.name !== name) return OTHER_ATTRIBUTES;
+      const valueAt = to + last.nameBytes;
+      to = valueAt + last.valueBytes;
+      if (value === last.value) continue;
+      if (typeof value !== last.type) return OTHER_ATTRIBUTES;
+      const start = buffer.repeat(at, from, valueAt);
+      at = buffer.putText(start, textOf(value));
+      from = to;
+      last.value = value;
+      last.valueBytes = at - start;
+    }
+    return place === attributes.length ? buffer.repeat(at, from, buffer.end) : OTHER_ATTRIBUTES;
+  }
+
+  #putAll(begin: number, event: CloudEvent, dataType: DataKind | null): number {
+    const buffer = this.#buffer;
+    const { datacontenttype: contentType } = event;
+    const attributes: Written[] = [];
+    let types = '';
+    let at = begin + 1;
+    for (const name in event) {
+      const value = event[name];
+      if (!isHeader(name, value)) continue;
+      const valueAt = buffer.putText(at, ATTRIBUTE_PREFIX + name);
+      const end = buffer.putText(valueAt, textOf(value));
+      attributes.push({ name, nameBytes: valueAt - at, type: typeof value, value, valueBytes: end - valueAt });
+      if (typeof value !== 'string') types += ` ${name}=${typeof value}`;
+      at = end;
+    }
+    if (dataType !== null) types += ` data=${dataType}`;
+    if (contentType !== undefined) at = buffer.putText(buffer.putText(at, CONTENT_TYPE), contentType);
+    if (types !== '') at = buffer.putText(buffer.putText(at, TYPES), types.slice(1));
+    const count = attributes.length + Number(contentType !== undefined) + Number(types !== '');
+    const end = buffer.putBefore(begin, 1, at, count);
+    this.#countBytes = 1 + end - at;
+    this.#attributes = attributes;
+    this.#contentType = contentType;
+    this.#dataType = dataType;
+    return end;
+  }
+}
+
+function isHeader(name: string, value: unknown): boolean {
+  return value !== undefined && name !== 'data' && name !== 'data_base64' && name !== 'datacontenttype';
+}
+
+function textOf(value: unknown): string {
+  return typeof value === 'string' ? value : String(value);
+}
