@@ -85,9 +85,9 @@ propagator('certificates and passwords are read as they were saved, and unusable
 });
 
 propagator('without its client, the error says what to install', async () => {
-  // As if it were not installed: this process resolves its name no more.
-  register(`data:text/javascript,export const resolve = (name, context, next) => {
-    if (name !== '@platformatic/kafka') return next(name, context);
+  // As if it were not installed: its name does not resolve. Only once, because other test files share this process.
+  register(`data:text/javascript,let asked = 0; export const resolve = (name, context, next) => {
+    if (name !== '@platformatic/kafka' || asked++ > 0) return next(name, context);
     throw Object.assign(new Error('Cannot find package ' + name), { code: 'ERR_MODULE_NOT_FOUND' });
   }`);
   const bench = makeBench();
