@@ -96,7 +96,7 @@ const INT32_MAX = 2 ** 31 - 1;
 /** @throws EventFormatError unless the value is a CloudEvent 1.0 in its JSON form */
 export function parseEvent(value: unknown): CloudEvent {
   if (!isRecord(value)) throw new EventFormatError([`expected an object, found ${describe(value)}`]);
-  return checked(value, null);
+  return checked(value, value);
 }
 
 /** Removes attributes that are null, which is how JSON may express missing ones. `data` may be null. */
@@ -110,7 +110,7 @@ export function withoutNulls<Value extends object>(event: Value): Value {
 export function completeEvent(value: unknown, { id, source, time }: EventDefaults): CloudEvent {
   if (value instanceof UndecodedEvent) throw new EventFormatError([value.reason]);
   if (!isRecord(value)) throw new EventFormatError([`expected an object, found ${describe(value)}`]);
-  return checked({ specversion: '1.0', id, source, time, ...value }, time);
+  return checked({ specversion: '1.0', id, source, time, ...value }, value);
 }
 
 /** The key whose order the event keeps; null if it has none. */
@@ -128,9 +128,9 @@ export function partOf(event: CloudEvent | EventInit, path: string): unknown {
   return value;
 }
 
-/** @param knownTime  a time known to be valid: all events of a millisecond share one */
-function checked(event: Readonly<Record<string, unknown>>, knownTime: string | null): CloudEvent {
-  if (!isSound(event, knownTime)) {
+/** @param given  the attributes that came from outside; the others are known to be valid */
+function checked(event: Readonly<Record<string, unknown>>, given: Readonly<Record<string, unknown>>): CloudEvent {
+  if (!isSound(event, given)) {
     const faults = faultsOf(event);
     if (faults.length > 0) throw new EventFormatError(faults);
   }
@@ -139,12 +139,8 @@ function checked(event: Readonly<Record<string, unknown>>, knownTime: string | n
 }
 
 /** A fast check without messages: it runs for every event, and nearly all are valid. `faultsOf` decides about the others. */
-function isSound(event: Readonly<Record<string, unknown>>, knownTime: string | null): boolean {
-  for (const name in event) {
-    const value = event[name];
-    if (name === 'time' && value === knownTime) continue;
-    if (!isSoundAttribute(name, value)) return false;
-  }
+function isSound(event: Readonly<Record<string, unknown>>, given: Readonly<Record<string, unknown>>): boolean {
+  for (const name in given) if (!isSoundAttribute(name, given[name])) return false;
   const { specversion, id, source, type, data, data_base64: base64 } = event;
   return (
     specversion === '1.0' &&

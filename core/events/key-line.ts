@@ -17,7 +17,8 @@ export interface Attempt {
   readonly alone: boolean;
 }
 
-const NONE: readonly Attempt[] = Object.freeze([]);
+/** Never changed. Not frozen, because V8 would take it for another kind of list, and loop over both more slowly. */
+const NONE: Attempt[] = [];
 
 export class KeyLine {
   readonly key: string | null;
@@ -27,7 +28,7 @@ export class KeyLine {
   out = 0;
   /** Whether it waits behind a poison event. */
   isParked = false;
-  #waiting: Attempt[] = [];
+  #waiting = NONE;
   /** Attempts were put back at the end. Sorting them once is linear; inserting each would be quadratic. */
   #isUnsorted = false;
   #waitsUntilMs: number | null = null;
@@ -73,7 +74,7 @@ export class KeyLine {
 
   /** Puts the attempt back in front of those that came after it. */
   putBack(attempt: Attempt): void {
-    this.#waiting.push(attempt);
+    this.add(attempt);
     this.#isUnsorted = true;
   }
 
@@ -89,9 +90,10 @@ export class KeyLine {
   take(max: number): readonly Attempt[] {
     if (this.isAlone) return this.#waiting.splice(0, 1);
     const waiting = this.#waiting;
-    const end = waiting.findIndex(({ alone }, index) => alone || index >= max);
-    if (end !== -1) return waiting.splice(0, end);
-    this.#waiting = [];
+    let end = 1;
+    while (end < waiting.length && end < max && waiting[end]?.alone === false) end += 1;
+    if (end < waiting.length) return waiting.splice(0, end);
+    this.#waiting = NONE;
     return waiting;
   }
 

@@ -125,6 +125,15 @@ export class JuteWriter {
     copyBytes(value, this.#bytes, at);
   }
 
+  /** As `writeBytes` for each, and the memory grows once at most. */
+  writeParts(parts: readonly Uint8Array[]): void {
+    let at = this.#grow(parts.reduce((sum, { length }) => sum + length, 0));
+    for (const part of parts) {
+      copyBytes(part, this.#bytes, at);
+      at += part.length;
+    }
+  }
+
   /** Raw bytes of a part of `source` without a length. */
   writeSlice(source: Uint8Array, start: number, end: number): void {
     const size = end - start;

@@ -3,8 +3,8 @@
  *
  * Events are delivered in the order of their offsets, and may be settled in any order. What is settled beyond the first
  * unsettled event is committed too, as ranges: after a crash it is not delivered again, so no effect is applied twice.
- * Offsets have gaps (aborted batches, compaction), so each delivery names the offset that follows it. Holds one entry for
- * each delivery that is unsettled or waits behind one; the consumer's credits bound them.
+ * Offsets have gaps (aborted batches, compaction). Holds a bit for each delivery that is unsettled or waits behind one; the
+ * consumer's credits bound them.
  */
 
 import { invariant } from '../../kit/assert.ts';
@@ -20,16 +20,20 @@ export interface OffsetPlace {
   readonly ahead: readonly OffsetRange[];
 }
 
-interface Out {
-  readonly offset: number;
-  readonly next: number;
-  isSettled: boolean;
+/** Deliveries whose offsets follow each other. */
+interface Run {
+  readonly first: number;
+  count: number;
+  /** Bit n is set while `first + n` is not settled. */
+  unsettled: number;
 }
 
-const NONE: ReadonlySet<number> = new Set();
+/** With more bits, V8 would allocate the number. */
+const RUN_MAX = 30;
 
 export class OffsetTracker {
-  readonly #out = new Fifo<Out>();
+  /** The first one has an unsettled delivery. */
+  readonly #runs = new Fifo<Run>();
   #unsettledCount = 0;
   /** Ranges settled before a restart, and not passed yet. */
   #ahead: readonly OffsetRange[];
@@ -45,47 +49,51 @@ export class OffsetTracker {
     return this.#position;
   }
 
-  /**
-   * Records that the event at `offset` is next.
-   * @param next  the offset that follows it
-   * @returns false if it was settled before a restart: do not deliver it
-   */
-  deliver(offset: number, next: number): boolean {
-    invariant(offset >= this.#position && next > offset, 'E15: deliveries of a partition ascend', {
-      offset,
-      next,
-      position: this.#position,
-    });
-    const isSettled = this.#ahead.length > 0 && this.#wasSettled(offset, next);
-    this.#position = next;
-    this.#out.push({ offset, next, isSettled });
-    if (isSettled) this.#passSettled();
-    else this.#unsettledCount += 1;
-    return !isSettled;
+  /** Records that the event at `offset` is next. @returns false if it was settled before a restart: do not deliver it */
+  deliver(offset: number): boolean {
+    invariant(offset >= this.#position, 'E15: deliveries of a partition ascend', { offset, position: this.#position });
+    const isSettled = this.#ahead.length > 0 && this.#wasSettled(offset);
+    this.#position = offset + 1;
+    const { size } = this.#runs;
+    if (isSettled && size === 0) return false;
+    let run = size === 0 ? undefined : this.#runs.peek(size - 1);
+    if (run === undefined || run.count === RUN_MAX || run.first + run.count !== offset) {
+      run = { first: offset, count: 0, unsettled: 0 };
+      this.#runs.push(run);
+    }
+    run.count += 1;
+    if (isSettled) return false;
+    run.unsettled |= bitOf(run, offset);
+    this.#unsettledCount += 1;
+    return true;
   }
 
   /** Skips to `next`: there are no events before it. */
   passTo(next: number): void {
     this.#position = Math.max(this.#position, next);
-    this.#passSettled();
   }
 
   isOut(offset: number): boolean {
-    return this.#find(offset)?.isSettled === false;
+    const run = this.#find(offset);
+    return run !== undefined && (run.unsettled & bitOf(run, offset)) !== 0;
   }
 
   /** What could be committed if these offsets were settled too. Changes nothing. */
-  placeWith(offsets: ReadonlySet<number> = NONE): OffsetPlace {
+  placeWith(offsets: readonly number[] = []): OffsetPlace {
+    const coming = new Map<Run, number>();
+    for (const offset of offsets) {
+      const run = this.#find(offset);
+      if (run !== undefined) coming.set(run, (coming.get(run) ?? 0) | bitOf(run, offset));
+    }
     let first: number | null = null;
     const ahead: [number, number][] = [];
-    // The walk ends after the last settled one: thousands more may be in flight.
-    let settledLeft = this.#out.size - this.#unsettledCount + offsets.size;
-    for (let place = 0; place < this.#out.size && (settledLeft > 0 || first === null); place++) {
-      const out = this.#out.peek(place) as Out;
-      if (out.isSettled || offsets.has(out.offset)) {
-        settledLeft -= 1;
-        if (first !== null) join(ahead, out.offset, out.next);
-      } else first ??= out.offset;
+    for (const run of this.#runs.items()) {
+      const unsettled = run.unsettled & ~(coming.get(run) ?? 0);
+      if (first !== null && unsettled === (1 << run.count) - 1) continue;
+      for (let offset = run.first; offset < run.first + run.count; offset++) {
+        if ((unsettled & bitOf(run, offset)) !== 0) first ??= offset;
+        else if (first !== null) join(ahead, offset, offset + 1);
+      }
     }
     for (const [begin, end] of this.#ahead) join(ahead, Math.max(begin, this.#position), end);
     return { offset: first ?? this.#position, ahead };
@@ -99,39 +107,44 @@ export class OffsetTracker {
   }
 
   /** Ignores offsets that are not in progress: they were settled before, or belong to another member now. */
-  settle(offsets: Iterable<number>): void {
+  settle(offsets: readonly number[]): void {
+    let run: Run | undefined;
     for (const offset of offsets) {
-      const out = this.#find(offset);
-      if (out === undefined || out.isSettled) continue;
-      out.isSettled = true;
+      if (run === undefined || !has(run, offset)) run = this.#find(offset);
+      if (run === undefined || (run.unsettled & bitOf(run, offset)) === 0) continue;
+      run.unsettled ^= bitOf(run, offset);
       this.#unsettledCount -= 1;
     }
-    this.#passSettled();
+    while (this.#runs.peek()?.unsettled === 0) this.#runs.shift();
   }
 
-  /** A binary search that looks first where the delivery is if the offsets have no gaps. */
-  #find(offset: number): Out | undefined {
+  #find(offset: number): Run | undefined {
     let low = 0;
-    let high = Math.min(this.#out.size - 1, offset - (this.#out.peek()?.offset ?? 0));
-    for (let place = high; low <= high; place = (low + high) >>> 1) {
-      const out = this.#out.peek(place) as Out;
-      if (out.offset === offset) return out;
-      if (out.offset < offset) low = place + 1;
+    let high = this.#runs.size - 1;
+    while (low <= high) {
+      const place = (low + high) >>> 1;
+      const run = this.#runs.peek(place) as Run;
+      if (has(run, offset)) return run;
+      if (run.first < offset) low = place + 1;
       else high = place - 1;
     }
     return undefined;
   }
 
-  /** Whether it was settled before a restart. Forgets ranges that end at `next` or before. */
-  #wasSettled(offset: number, next: number): boolean {
+  /** Whether it was settled before a restart. Forgets ranges that end with it or before. */
+  #wasSettled(offset: number): boolean {
     const isSettled = this.#ahead.some(([first, end]) => offset >= first && offset < end);
-    this.#ahead = this.#ahead.filter(([, end]) => end > next);
+    this.#ahead = this.#ahead.filter(([, end]) => end > offset + 1);
     return isSettled;
   }
+}
 
-  #passSettled(): void {
-    for (let head = this.#out.peek(); head?.isSettled === true; head = this.#out.peek()) this.#out.shift();
-  }
+function has({ first, count }: Run, offset: number): boolean {
+  return offset >= first && offset < first + count;
+}
+
+function bitOf({ first }: Run, offset: number): number {
+  return 1 << (offset - first);
 }
 
 /** What is settled in one place or the other. */

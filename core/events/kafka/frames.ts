@@ -36,11 +36,30 @@ export function decodeRequestHeader(bytes: Buffer, start: number, end: number): 
   return { key, version, correlationId, clientId, bodyAt: input.position };
 }
 
+type OwnHeader = Pick<RequestHeader, 'version' | 'correlationId' | 'clientId'>;
+
 export function encodeRequest<Request extends Fields>(
-  { key, flexibleSince, request }: Api<Request>,
-  { version, correlationId, clientId }: { version: number; correlationId: number; clientId: string },
+  api: Api<Request>,
+  header: OwnHeader,
   body: WrittenOf<Request>,
 ): Buffer {
+  return writeRequest(api, header, body).finish();
+}
+
+/** As `encodeRequest`, in parts: record batches are not copied. */
+export function encodeRequestParts<Request extends Fields>(
+  api: Api<Request>,
+  header: OwnHeader,
+  body: WrittenOf<Request>,
+): readonly Buffer[] {
+  return writeRequest(api, header, body).finishParts();
+}
+
+function writeRequest<Request extends Fields>(
+  { key, flexibleSince, request }: Api<Request>,
+  { version, correlationId, clientId }: OwnHeader,
+  body: WrittenOf<Request>,
+): FrameWriter {
   const output = writer.reset();
   output.int16(key);
   output.int16(version);
@@ -50,7 +69,7 @@ export function encodeRequest<Request extends Fields>(
   output.string(clientId, clientIdSize);
   if (version >= flexibleSince) output.varint(0);
   request.write(output, version, body);
-  return output.finish();
+  return output;
 }
 
 /** @throws KafkaFormatError, as for a version that does not exist. Bytes after the message are ignored, as Kafka does. */

@@ -10,6 +10,7 @@ import type { CloudEvent } from '../../../core/events/envelope.ts';
 import { apis } from '../../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../../core/events/kafka/error-code.ts';
 import { stampPlace } from '../../../core/events/records/batch-header.ts';
+import { copyEvents } from '../../../core/events/records/event-copy.ts';
 import type { PartitionOwner } from '../../../core/events/topics/partition-owner.ts';
 import type { TopicSettings } from '../../../core/events/topics/topic-settings.ts';
 import { type QueueItem, type WriteBatch, WriteQueue } from '../../../core/events/topics/write-queue.ts';
@@ -55,8 +56,8 @@ export interface PartitionOptions {
 /** A batch that has become visible, as the log keeps it. */
 export interface CommittedBatch extends LogPlace {
   readonly bytes: Buffer;
-  /** The producers' own objects, which they may change once the listener has returned. */
-  readonly events: readonly CloudEvent[];
+  /** Its events without decoding, as the caller's own; null if only the bytes tell them. Call it before the listener returns. */
+  copyEvents(): readonly CloudEvent[] | null;
 }
 
 export interface ReadReply extends ReadBatches {
@@ -361,11 +362,13 @@ export class Partition {
     try {
       const events = eventsOf(batch);
       const bytes = this.#encode(batch, events);
+      // Now, because producers may change their objects before the answer comes.
+      const copies = this.#followers.size > 0 && !batch.stamp.isTransactional ? copyEvents(events) : null;
       const answer = await opening.link.append(this.topic, this.index, bytes);
       // An answer for few partitions can overtake one for many. But what readers see grows batch by batch.
       await before;
-      if (answer.errorCode === KafkaErrorCode.none) this.#onWritten(batch, { bytes, events, first: answer.baseOffset });
-      else this.#onRefused(opening, batch, answer);
+      if (answer.errorCode !== KafkaErrorCode.none) this.#onRefused(opening, batch, answer);
+      else this.#onWritten(batch, new WrittenBatch(bytes, answer.baseOffset, events.length, copies));
     } catch (error) {
       // Without an owner it waits for the next one.
       if (!(error instanceof OwnerGoneError)) this.#tellRefused(batch, error);
@@ -377,17 +380,17 @@ export class Partition {
     return encodeEvents(events, { stamp, nowMs: this.#options.nowMs(), timesMs: items[0]?.timesMs });
   }
 
-  #onWritten(batch: WriteBatch<ProduceItem>, { bytes, events, first }: Omit<CommittedBatch, 'next'>): void {
+  #onWritten(batch: WriteBatch<ProduceItem>, written: CommittedBatch): void {
     if (!this.#queue.answered(batch)) return;
-    const place = { first, next: first + events.length };
+    const { bytes, first, next } = written;
     // Directly after the visible events, and outside of transactions: readers see it at once.
     const isSeen = !batch.stamp.isTransactional && this.highWater === first;
     if (isSeen && this.#followers.size > 0) {
       stampPlace(bytes, 0, { baseOffset: first, leaderEpoch: this.#owned.epoch });
-      const committed = { first, next: place.next, bytes, events };
-      for (const listener of [...this.#followers]) listener(committed);
+      for (const listener of [...this.#followers]) listener(written);
     }
-    if (isSeen) this.#moveTo({ start: this.#extent.start, stable: place.next });
+    if (isSeen) this.#moveTo({ start: this.#extent.start, stable: next });
+    const place = { first, next };
     for (const item of batch.items) item.resolve(place);
   }
 
@@ -479,6 +482,27 @@ export class Partition {
 
   #changed(): void {
     for (const watcher of [...this.#watchers]) watcher();
+  }
+}
+
+class WrittenBatch implements CommittedBatch {
+  readonly bytes: Buffer;
+  readonly first: number;
+  readonly next: number;
+  readonly #copies: readonly CloudEvent[] | null;
+  #isTaken = false;
+
+  constructor(bytes: Buffer, first: number, count: number, copies: readonly CloudEvent[] | null) {
+    this.bytes = bytes;
+    this.first = first;
+    this.next = first + count;
+    this.#copies = copies;
+  }
+
+  copyEvents(): readonly CloudEvent[] | null {
+    if (this.#isTaken && this.#copies !== null) return copyEvents(this.#copies);
+    this.#isTaken = true;
+    return this.#copies;
   }
 }
 

@@ -19,7 +19,7 @@ import type { EventLogReport } from '../../ensemble/admin/metrics/runtime-report
 import { eventBytes, eventFault } from './batches.ts';
 import type { ByteBudget } from './byte-budget.ts';
 import { OwnerError } from './owner/owner-errors.ts';
-import type { Partition } from './partition.ts';
+import type { Partition, ProduceItem } from './partition.ts';
 import { PublishRefusedError } from './publish-refused-error.ts';
 import { type Admission, Repetitions } from './repetitions.ts';
 import type { PreparedPart } from './transactions/prepared-part.ts';
@@ -201,16 +201,13 @@ export class TopicLog implements Propagator {
       const refused = new Map<Share, Error>();
       let left = shares.length;
       if (left === 0) done(refused);
-      for (const share of shares) {
-        const end = (failure: Error | null): void => {
-          this.#conclude(share, failure);
-          if (failure !== null) refused.set(share, failure);
-          left -= 1;
-          if (left === 0) done(refused);
-        };
-        const { partition, events, bytes } = share;
-        partition.enqueue({ events, bytes, count: events.length, stamp: null, resolve: () => end(null), reject: end });
-      }
+      const end = (share: Share, failure: Error | null): void => {
+        this.#conclude(share, failure);
+        if (failure !== null) refused.set(share, failure);
+        left -= 1;
+        if (left === 0) done(refused);
+      };
+      for (const share of shares) share.partition.enqueue(new ShareItem(share, end));
     });
   }
 
@@ -292,6 +289,31 @@ export class TopicLog implements Propagator {
     const key = keyOf(event);
     if (key !== null || !this.#looksForRepetitions) return this.#partitioner.partitionOf(key);
     return partitionOfKey(identityOf(event), this.partitions.length);
+  }
+}
+
+class ShareItem implements ProduceItem {
+  readonly stamp = null;
+  readonly events: readonly CloudEvent[];
+  readonly bytes: number;
+  readonly count: number;
+  readonly #share: Share;
+  readonly #end: (share: Share, failure: Error | null) => void;
+
+  constructor(share: Share, end: (share: Share, failure: Error | null) => void) {
+    this.events = share.events;
+    this.bytes = share.bytes;
+    this.count = share.events.length;
+    this.#share = share;
+    this.#end = end;
+  }
+
+  resolve(): void {
+    this.#end(this.#share, null);
+  }
+
+  reject(error: Error): void {
+    this.#end(this.#share, error);
   }
 }
 

@@ -162,9 +162,13 @@ export class Sink {
   #stillAssigned(deliveries: readonly Delivery[]): readonly Delivery[] {
     const assignments = this.#options.subscription.assignments?.();
     if (assignments === undefined) return deliveries;
-    return deliveries.filter(({ partition, assignment }) => {
-      if (assignment === undefined) return true;
+    let accepted: Delivery | null = null;
+    return deliveries.filter((delivery) => {
+      const { partition, assignment } = delivery;
+      if (assignment === undefined || (assignment === accepted?.assignment && partition === accepted.partition))
+        return true;
       if (assignments.get(partition) !== assignment) return false;
+      accepted = delivery;
       const before = this.#assignments.get(partition);
       if (before === assignment) return true;
       this.#assignments.set(partition, assignment);
@@ -379,6 +383,7 @@ function inPartition(delivery: Delivery): Delivery {
 }
 
 function pick(batch: readonly Attempt[], indexes: readonly number[]): readonly Attempt[] {
+  if (indexes.length === batch.length && indexes.every((index, place) => index === place)) return batch;
   const picked: Attempt[] = [];
   for (const index of indexes) {
     const attempt = batch[index];

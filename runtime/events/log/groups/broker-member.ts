@@ -67,7 +67,7 @@ class Share {
     for (let read = this.#queue.shift(); read !== undefined; read = this.#queue.shift()) {
       const { offset, event } = read;
       // What was settled ahead of an unsettled event before a restart does not come again.
-      const isNew = offset >= this.tracker.position && this.tracker.deliver(offset, offset + 1);
+      const isNew = offset >= this.tracker.position && this.tracker.deliver(offset);
       this.#passEmpty();
       if (isNew) return { offset, key: keyOf(event), event };
     }

@@ -3,6 +3,7 @@
  * pulled; the caller bounds what is pulled and not settled.
  */
 
+import { setImmediate } from 'node:timers';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { OffsetPlace } from '../../../../core/events/groups/offset-tracker.ts';
 import type { Subscription } from '../../../../core/hooks/steps.ts';
@@ -20,6 +21,12 @@ interface MembersGroup {
 
 /** Partitions share the room for fetched events: otherwise a few would take all of it, and the others would wait. No share is smaller. */
 const SHARE_MIN_BYTES = 16 << 10;
+/**
+ * New events mostly mean that their producers have just been answered, and publish again within a turn or two of the event loop. From so
+ * many bytes on, handlers let them go first: then owners write and sync while handlers run, and neither waits for the other.
+ */
+const BULK_BYTES = 32 << 10;
+const PRODUCER_TURNS = 3;
 
 interface MemberOptions {
   readonly name: string;
@@ -97,11 +104,14 @@ export class Member extends GroupMember<PartitionCursor> implements Subscription
   #onChange(): void {
     if (this.#isServing) return;
     this.#isServing = true;
-    queueMicrotask(() => {
-      this.#isServing = false;
-      this.serve();
-      this.#fetch();
-    });
+    queueMicrotask(() => this.#serveAfter(this.#bytes < BULK_BYTES ? 0 : PRODUCER_TURNS));
+  }
+
+  #serveAfter(turns: number): void {
+    if (turns > 0) return void setImmediate(() => this.#serveAfter(turns - 1));
+    this.#isServing = false;
+    this.serve();
+    this.#fetch();
   }
 
   #fetch(): void {

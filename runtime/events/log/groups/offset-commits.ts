@@ -30,7 +30,7 @@ interface Cursor {
 }
 
 /** Offsets by partition. */
-export type SettledOffsets = ReadonlyMap<number, ReadonlySet<number>>;
+export type SettledOffsets = ReadonlyMap<number, readonly number[]>;
 
 export interface OffsetCommitsOptions {
   readonly group: string;
@@ -46,7 +46,7 @@ export interface OffsetCommitsOptions {
 interface Move {
   readonly partition: number;
   readonly committed: CommittedOffset;
-  readonly settled: ReadonlySet<number>;
+  readonly settled: readonly number[];
   readonly cursor: Cursor;
 }
 
@@ -77,7 +77,7 @@ export class OffsetCommits {
       if (cursor === null) continue;
       cursor.tracker.settle(settled);
       this.#unsaved.add(partition);
-      this.#pace.settled(settled.size);
+      this.#pace.settled(settled.length);
     }
     if (this.#unsaved.size === 0) return Promise.resolve();
     if (this.#nextRound === null) {
@@ -110,7 +110,7 @@ export class OffsetCommits {
     }
   }
 
-  async #moveOf(member: OffsetHolder, partition: number, settled: ReadonlySet<number>): Promise<Move> {
+  async #moveOf(member: OffsetHolder, partition: number, settled: readonly number[]): Promise<Move> {
     await this.#requireHis(member, partition);
     const cursor = member.cursor(partition);
     if (cursor === null) throw fenced(this.#options.group, partition);
@@ -210,11 +210,16 @@ export class OffsetCommits {
 /** @param guarded  partitions that must not have moved, even if nothing of them is settled. Default: none */
 export function offsetsOf(deliveries: readonly Delivery[], guarded: readonly number[] = []): SettledOffsets {
   // Writing an unchanged offset proves that no other process has moved it, or taken the partition.
-  const offsets = new Map<number, Set<number>>(guarded.map((partition) => [partition, new Set()]));
+  const offsets = new Map<number, number[]>(guarded.map((partition) => [partition, []]));
+  // Deliveries mostly come partition by partition.
+  let [last, ofLast] = [-1, [] as number[]];
   for (const { partition, offset } of deliveries) {
-    const known = offsets.get(partition);
-    if (known === undefined) offsets.set(partition, new Set([offset]));
-    else known.add(offset);
+    if (partition !== last) {
+      last = partition;
+      ofLast = offsets.get(partition) ?? [];
+      offsets.set(partition, ofLast);
+    }
+    ofLast.push(offset);
   }
   return offsets;
 }

@@ -8,14 +8,14 @@
 
 import { type CloudEvent, keyOf } from '../../../../core/events/envelope.ts';
 import { type OffsetPlace, OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
-import { copyEvents } from '../../../../core/events/records/event-copy.ts';
-import { firstOffsetIn, type LoggedEvent, type ReadBatches, readEvents } from '../batches.ts';
+import { firstOffsetIn, type ReadBatches, readEvents } from '../batches.ts';
 import type { CommittedBatch, Partition } from '../partition.ts';
+import { CopiedEvents, DecodedEvents, type EventRow } from './event-rows.ts';
 
 /** Bytes of one fetch at most, unless a single batch is larger. With less than producers write meanwhile, a reader never catches up. */
 export const FETCH_BYTES = 512 << 10;
 /** A cursor with more than this lags. */
-const COPIED_BYTES_MAX = 256 << 10;
+const COPIED_BYTES_MAX = 1 << 20;
 const READ_AGAIN_MS = 1000;
 
 export interface CursorEvents {
@@ -39,13 +39,9 @@ export interface PulledEvent {
   readonly event: CloudEvent;
 }
 
-type NextEvent = Pick<LoggedEvent, 'offset' | 'event'>;
-
 interface Chunk {
   readonly bytes: number;
-  readonly events: Iterator<NextEvent>;
-  /** What comes next; null: nothing is left. */
-  head: NextEvent | null;
+  readonly events: EventRow;
   /** The offset after it. */
   readonly next: number;
 }
@@ -102,11 +98,11 @@ export class PartitionCursor {
   /** The next event that is not settled yet; null when none is fetched. */
   next(): PulledEvent | null {
     for (let chunk = this.#chunks[0]; chunk !== undefined && !this.#isRevoked; chunk = this.#chunks[0]) {
-      const logged = chunk.head;
-      if (logged !== null) chunk.head = headOf(chunk.events);
-      const pulled = logged === null || logged.offset < this.tracker.position ? null : this.#deliver(logged);
+      const { events } = chunk;
+      const pulled = this.#deliver(events);
+      events.advance();
       // Together with the chunk's last event, so that the next commit passes the markers of transactions too.
-      if (chunk.head === null) this.#finish(chunk);
+      if (events.offset === null) this.#finish(chunk);
       if (pulled !== null) return pulled;
     }
     return null;
@@ -119,11 +115,11 @@ export class PartitionCursor {
     this.#events.onChange();
   }
 
-  #deliver(logged: NextEvent): PulledEvent | null {
-    const { offset } = logged;
-    if (!this.tracker.deliver(offset, offset + 1)) return null;
+  #deliver(events: EventRow): PulledEvent | null {
+    const { offset } = events;
+    if (offset === null || offset < this.tracker.position || !this.tracker.deliver(offset)) return null;
     try {
-      const event = logged.event();
+      const event = events.event();
       return { offset, key: keyOf(event), event };
     } catch (error) {
       // Its checksum is right, so no later attempt will read it either.
@@ -151,7 +147,7 @@ export class PartitionCursor {
 
   /** Takes only the very next batch. Others are fetched: transactions leave gaps, and batches without room were skipped. */
   #onCommitted(batch: CommittedBatch): void {
-    const { first, next, bytes, events } = batch;
+    const { first, next, bytes } = batch;
     if (this.#isRevoked || this.#events.room() < bytes.length) return;
     if (this.#isFetching) {
       this.#news.push(batch);
@@ -160,8 +156,8 @@ export class PartitionCursor {
     }
     if (first !== this.#fetchAt) return;
     this.#fetchAt = next;
-    const copies = this.#bytes < COPIED_BYTES_MAX ? copyEvents(events) : null;
-    const logged = copies === null ? this.#decode({ bytes, aborted: [] }, first) : inOrder(copies, first);
+    const copies = this.#bytes < COPIED_BYTES_MAX ? batch.copyEvents() : null;
+    const logged = copies === null ? this.#decode({ bytes, aborted: [] }, first) : new CopiedEvents(copies, first);
     this.#keep(logged, { bytes: bytes.length, next });
     this.#events.onChange();
   }
@@ -175,14 +171,14 @@ export class PartitionCursor {
     }
   }
 
-  #decode(batches: ReadBatches, from: number): Iterator<NextEvent> {
+  #decode(batches: ReadBatches, from: number): EventRow {
     const { topic, index: partition } = this.partition;
-    return readEvents(batches, { topic, partition, from, onProblem: this.#events.onProblem });
+    return new DecodedEvents(readEvents(batches, { topic, partition, from, onProblem: this.#events.onProblem }));
   }
 
-  #keep(events: Iterator<NextEvent>, { bytes, next }: { readonly bytes: number; readonly next: number }): void {
+  #keep(events: EventRow, { bytes, next }: { readonly bytes: number; readonly next: number }): void {
     this.#count(bytes);
-    this.#chunks.push({ bytes, events, head: headOf(events), next });
+    this.#chunks.push({ bytes, events, next });
   }
 
   /** Reports events that retention removed before they were read. Other gaps lose nothing: aborted events, and replaced ones. */
@@ -215,27 +211,4 @@ export class PartitionCursor {
     }
     if (!this.#isRevoked) this.#events.onChange();
   }
-}
-
-function inOrder(events: readonly CloudEvent[], first: number): Iterator<NextEvent> {
-  return events.map((event, index) => new CopiedEvent(first + index, event)).values();
-}
-
-class CopiedEvent implements NextEvent {
-  readonly offset: number;
-  readonly #event: CloudEvent;
-
-  constructor(offset: number, event: CloudEvent) {
-    this.offset = offset;
-    this.#event = event;
-  }
-
-  event(): CloudEvent {
-    return this.#event;
-  }
-}
-
-function headOf(events: Iterator<NextEvent>): NextEvent | null {
-  const { done, value } = events.next();
-  return done === true ? null : value;
 }

@@ -10,7 +10,7 @@ import { setImmediate } from 'node:timers';
 import type { Api } from '../../../../core/events/kafka/api.ts';
 import { apis } from '../../../../core/events/kafka/apis.ts';
 import type { Fields, ReadOf, WrittenOf } from '../../../../core/events/kafka/field.ts';
-import { decodeResponse, encodeRequest } from '../../../../core/events/kafka/frames.ts';
+import { decodeResponse, encodeRequestParts } from '../../../../core/events/kafka/frames.ts';
 import { JuteReader } from '../../../../core/kit/jute-reader.ts';
 import type { JuteWriter } from '../../../../core/kit/jute-writer.ts';
 import { TransientMap } from '../../../../core/kit/transient-map.ts';
@@ -174,9 +174,10 @@ export class OwnerLink {
     const version = VERSIONS.get(api.key) ?? api.highest;
     return this.#ask(
       (id) => {
+        const parts = encodeRequestParts(api, { version, correlationId: id, clientId: '' }, body);
         const writer = this.#link.beginFrame();
         writer.writeByte(LinkFrame.kafka);
-        writer.writeBytes(encodeRequest(api, { version, correlationId: id, clientId: '' }, body));
+        writer.writeParts(parts);
         this.#link.endFrame();
       },
       (bytes, at, end) => decodeResponse(api, version, bytes, at, end).body,

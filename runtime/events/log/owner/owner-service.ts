@@ -124,7 +124,7 @@ export class OwnerService {
     writer.writeByte(LinkFrame.kafka);
     if (Buffer.isBuffer(answer)) writer.writeBytes(answer);
     else {
-      for (const part of answer.parts) writer.writeBytes(part);
+      writer.writeParts(answer.parts);
       answer.onSent();
     }
     this.#link.endFrame();

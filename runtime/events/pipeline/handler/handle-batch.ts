@@ -77,7 +77,7 @@ export function failAll(
 }
 
 async function handleTogether(handler: Handler, deliveries: readonly Delivery[]): Promise<Outcome> {
-  const indexes = [...deliveries.keys()];
+  const indexes = deliveries.map((_, index) => index);
   try {
     const events = deliveries.map(({ event }) => event);
     return { status: 'done', indexes, result: portable(await handler.handleBatch?.(events, deliveries)) };

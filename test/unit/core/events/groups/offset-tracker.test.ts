@@ -1,4 +1,6 @@
 import { combinePlaces, OffsetTracker } from '../../../../../core/events/groups/offset-tracker.ts';
+import { Prng } from '../../../../simulation/prng.ts';
+import { seedsToPlay } from '../../../../support/seeds.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const t = suite('events/groups/offset-tracker');
@@ -6,7 +8,8 @@ const t = suite('events/groups/offset-tracker');
 /** Delivers offsets 0, 2, 4 …: every second one was compacted. */
 function withGaps(count: number): OffsetTracker {
   const tracker = new OffsetTracker({ offset: 0, ahead: [] });
-  for (let index = 0; index < count; index += 1) tracker.deliver(index * 2, index * 2 + 2);
+  for (let index = 0; index < count; index += 1) tracker.deliver(index * 2);
+  tracker.passTo(count * 2);
   return tracker;
 }
 
@@ -26,7 +29,7 @@ t(
       for (const index of order) {
         settled.add(index);
         const expected = [0, 1, 2, 3].find((candidate) => !settled.has(candidate)) ?? 4;
-        const preview = tracker.placeWith(new Set([index * 2]));
+        const preview = tracker.placeWith([index * 2]);
         tracker.settle([index * 2]);
         assert.is(tracker.placeWith().offset, expected * 2, `${order}`);
         assert.equal(tracker.placeWith(), preview, 'the preview was right');
@@ -42,13 +45,14 @@ t(
 );
 
 t('adjacent settled offsets form one range', () => {
-  const tracker = withGaps(6);
-  tracker.settle([2, 4, 8]);
+  const tracker = new OffsetTracker({ offset: 0, ahead: [] });
+  for (let offset = 0; offset < 100; offset++) tracker.deliver(offset);
+  tracker.settle([28, 29, 30, 31, 80]);
   assert.equal(tracker.placeWith(), {
     offset: 0,
     ahead: [
-      [2, 6],
-      [8, 10],
+      [28, 32],
+      [80, 81],
     ],
   });
 });
@@ -61,8 +65,8 @@ t('events settled ahead before a restart are not delivered again, and stay commi
       [9, 10],
     ],
   });
-  assert.ok(tracker.deliver(3, 4));
-  assert.not(tracker.deliver(4, 5));
+  assert.ok(tracker.deliver(3));
+  assert.not(tracker.deliver(4));
   assert.equal(tracker.placeWith(), {
     offset: 3,
     ahead: [
@@ -70,15 +74,45 @@ t('events settled ahead before a restart are not delivered again, and stay commi
       [9, 10],
     ],
   });
-  assert.not(tracker.deliver(5, 6));
-  assert.ok(tracker.deliver(6, 7));
+  assert.not(tracker.deliver(5));
+  assert.ok(tracker.deliver(6));
   tracker.settle([3]);
   assert.equal(tracker.placeWith(), { offset: 6, ahead: [[9, 10]] });
   tracker.settle([6]);
-  for (const offset of [7, 8]) assert.ok(tracker.deliver(offset, offset + 1));
+  for (const offset of [7, 8]) assert.ok(tracker.deliver(offset));
   tracker.settle([7, 8]);
-  assert.not(tracker.deliver(9, 10));
+  assert.not(tracker.deliver(9));
   assert.equal(tracker.placeWith(), { offset: 10, ahead: [] });
+});
+
+t('among many deliveries, with and without gaps, each one is out until it is settled', () => {
+  for (const seed of seedsToPlay(200)) {
+    const prng = new Prng(seed);
+    let next = prng.chance(0.5) ? 0 : 2 ** 40;
+    const tracker = new OffsetTracker({ offset: next, ahead: [] });
+    const delivered: number[] = [];
+    const out = new Set<number>();
+    for (let round = 0; round < 10; round++) {
+      for (let count = prng.between(0, 80); count > 0; count--) {
+        const offset = prng.chance(0.03) ? next + prng.between(1, 40) : next;
+        assert.ok(tracker.deliver(offset));
+        delivered.push(offset);
+        out.add(offset);
+        next = offset + 1;
+      }
+      const share = prng.between(0, 4) / 4;
+      const settled = delivered.filter(() => prng.chance(share));
+      const preview = tracker.placeWith(settled);
+      tracker.settle(prng.chance(0.5) ? settled : settled.toReversed());
+      for (const offset of settled) out.delete(offset);
+      const [first = next] = out;
+      const ahead = preview.ahead.flatMap(([from, to]) => Array.from({ length: to - from }, (_, at) => from + at));
+      const seen = [preview.offset, ahead, delivered.filter((one) => tracker.isOut(one)), tracker.lagTo(next, 0)];
+      const expected = [first, delivered.filter((one) => one > first && !out.has(one)), [...out], out.size];
+      assert.equal(seen, expected, `seed ${seed}`);
+      assert.equal(tracker.placeWith(), preview, `seed ${seed}`);
+    }
+  }
 });
 
 t('what two places say is settled is settled', () => {
@@ -90,7 +124,7 @@ t('what two places say is settled is settled', () => {
 
 t('a gap at the end is skipped once all events before it are settled', () => {
   const tracker = new OffsetTracker({ offset: 0, ahead: [] });
-  tracker.deliver(0, 1);
+  tracker.deliver(0);
   tracker.passTo(5);
   assert.is(tracker.placeWith().offset, 0);
   tracker.settle([0]);
@@ -99,8 +133,8 @@ t('a gap at the end is skipped once all events before it are settled', () => {
 
 t('the lag counts what is not settled, and no offset without an event once it is passed', () => {
   const tracker = new OffsetTracker({ offset: 0, ahead: [[8, 9]] });
-  tracker.deliver(0, 1);
-  tracker.deliver(2, 3);
+  tracker.deliver(0);
+  tracker.deliver(2);
   assert.is(tracker.lagTo(10, 0), 2 + 6);
   tracker.passTo(4);
   assert.is(tracker.lagTo(10, 0), 2 + 5);
@@ -113,12 +147,12 @@ t('the lag counts what is not settled, and no offset without an event once it is
 t('settling an offset twice, or one that is not in progress, changes nothing', () => {
   const tracker = withGaps(2);
   tracker.settle([2, 2, 99, 1]);
-  assert.equal(tracker.placeWith(), { offset: 0, ahead: [[2, 4]] });
+  assert.equal(tracker.placeWith(), { offset: 0, ahead: [[2, 3]] });
 });
 
 t('an offset that goes back violates an invariant', () => {
   const tracker = withGaps(2);
-  assert.throws(() => tracker.deliver(1, 2), /E15/);
+  assert.throws(() => tracker.deliver(1), /E15/);
 });
 
 function permutations(items: readonly number[]): number[][] {

@@ -1,0 +1,58 @@
+/** The events that a cursor has fetched, one after the other: copies of those that this process wrote, or decoded from their batches. */
+
+import type { CloudEvent } from '../../../../core/events/envelope.ts';
+import type { LoggedEvent } from '../batches.ts';
+
+export interface EventRow {
+  /** Of the present event; null: none is left. */
+  readonly offset: number | null;
+  /** Only while one is left. @throws if it does not decode */
+  event(): CloudEvent;
+  advance(): void;
+}
+
+export class CopiedEvents implements EventRow {
+  readonly #events: readonly CloudEvent[];
+  readonly #first: number;
+  #index = 0;
+
+  constructor(events: readonly CloudEvent[], first: number) {
+    this.#events = events;
+    this.#first = first;
+  }
+
+  get offset(): number | null {
+    return this.#index < this.#events.length ? this.#first + this.#index : null;
+  }
+
+  event(): CloudEvent {
+    return this.#events[this.#index] as CloudEvent;
+  }
+
+  advance(): void {
+    this.#index += 1;
+  }
+}
+
+export class DecodedEvents implements EventRow {
+  readonly #events: Iterator<LoggedEvent>;
+  #present: LoggedEvent | null = null;
+
+  constructor(events: Iterator<LoggedEvent>) {
+    this.#events = events;
+    this.advance();
+  }
+
+  get offset(): number | null {
+    return this.#present?.offset ?? null;
+  }
+
+  event(): CloudEvent {
+    return (this.#present as LoggedEvent).event();
+  }
+
+  advance(): void {
+    const { done, value } = this.#events.next();
+    this.#present = done === true ? null : value;
+  }
+}
