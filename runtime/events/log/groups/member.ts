@@ -3,7 +3,7 @@
  * pulled; the caller bounds what is pulled and not settled.
  */
 
-import { setImmediate } from 'node:timers';
+import { clearImmediate, setImmediate } from 'node:timers';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { OffsetPlace } from '../../../../core/events/groups/offset-tracker.ts';
 import type { Subscription } from '../../../../core/hooks/steps.ts';
@@ -43,6 +43,7 @@ export class Member extends GroupMember<PartitionCursor> implements Subscription
   readonly #options: MemberOptions;
   #closing: Promise<void> | null = null;
   #isServing = false;
+  #waiting: NodeJS.Immediate | null = null;
   /** Of all cursors. */
   #bytes = 0;
 
@@ -104,12 +105,23 @@ export class Member extends GroupMember<PartitionCursor> implements Subscription
   #onChange(): void {
     if (this.#isServing) return;
     this.#isServing = true;
-    queueMicrotask(() => this.#serveAfter(this.#bytes < BULK_BYTES ? 0 : PRODUCER_TURNS));
+    queueMicrotask(() => {
+      this.#isServing = false;
+      // With little room left, the next batches would have to be fetched and decoded.
+      const mayWait = this.#bytes >= BULK_BYTES && this.#bytes <= this.#options.prefetchBytes / 2;
+      if (!mayWait) this.#serveNow();
+      else if (this.#waiting === null) this.#serveAfter(PRODUCER_TURNS);
+    });
   }
 
   #serveAfter(turns: number): void {
-    if (turns > 0) return void setImmediate(() => this.#serveAfter(turns - 1));
-    this.#isServing = false;
+    if (turns === 0) this.#serveNow();
+    else this.#waiting = setImmediate(() => this.#serveAfter(turns - 1));
+  }
+
+  #serveNow(): void {
+    if (this.#waiting !== null) clearImmediate(this.#waiting);
+    this.#waiting = null;
     this.serve();
     this.#fetch();
   }
