@@ -45,6 +45,24 @@ t('events become the records of the Kafka binding, byte for byte, and read back 
   }
 });
 
+t('an event that differs little from the one before is written byte for byte too, also after a refused one', () => {
+  const many = Object.fromEntries(Array.from({ length: 70 }, (_, index) => [`a${index}`, 'x']));
+  for (const seed of seedsToPlay(200)) {
+    const prng = new Prng(seed);
+    const [fast, plain] = [new EventBatchWriter(), new RecordBatchWriter()];
+    let event: CloudEvent = { ...randomEvent(prng), ...(prng.chance(0.2) ? many : {}) };
+    for (let count = 0; count < 40; count++) {
+      const [name, value] = prng.pick(Object.entries(randomEvent(prng)));
+      const changes = [{ [name]: value }, { ext: prng.pick([undefined, 1, '1', true, 'true']) }, { id: `${count}` }];
+      event = { ...event, ...prng.pick(changes) };
+      if (prng.chance(0.1)) assert.throws(() => fast.add({ ...EVENT, data: 5n }, 1000), TypeError);
+      fast.add(event, 1000);
+      plain.add({ timeMs: 1000, ...writeKafkaRecord(event) });
+      if (prng.chance(0.1) || count === 39) assert.equal(fast.finish(null), plain.finish(), `seed ${seed}`);
+    }
+  }
+});
+
 t('data is written as JSON.stringify writes it, whatever stands where in a text', () => {
   const units = [
     '\0',

@@ -1,4 +1,5 @@
 /** Members of a group come and go: only what must move moves, what moves is fenced, and nothing is handled twice by a commit. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Delivery } from '../../../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../../../core/events/envelope.ts';
 import { FencedError } from '../../../../../../core/events/failure.ts';
@@ -370,6 +371,43 @@ t('whoever settles waits for the transaction with his offsets, and for no later 
   await Promise.all(all);
   znodes.isSlow = false;
   assert.is((await log.groups('t'))[0]?.lag, 0);
+});
+
+/** A member that waits for events, and has all partitions of a topic that was written to before. */
+async function caughtUp(log: EventLogWorld['log'], group: string, options = {}): Promise<Member> {
+  const member = await log.join('t', group, options);
+  await untilHas(member, PARTITIONS);
+  await pullAtLeast(member, 40);
+  return member;
+}
+
+t('a producer of many events publishes again before handlers get them, unless they fill half the room', async () => {
+  const { log } = await begin(40);
+  const topic = await log.openTopic('t', { ...TOPIC_DEFAULTS, partitions: PARTITIONS });
+  const large = { ...(eventsOf(1)[0] as CloudEvent), data: 'x'.repeat(40 << 10) };
+  const members = { roomy: await caughtUp(log, 'a'), tight: await caughtUp(log, 'b', { prefetchBytes: 64 << 10 }) };
+  const order: string[] = [];
+  const pulls = Object.entries(members).map(([name, member]) => member.pull(10).then(() => order.push(name)));
+  await topic.publish([large], signal);
+  await nextTurn();
+  order.push('producer');
+  await Promise.all(pulls);
+  assert.equal(order, ['tight', 'producer', 'roomy']);
+});
+
+t('each group gets events of its own, as they were written, whatever their producer changes afterwards', async () => {
+  const { log } = await begin(40);
+  const topic = await log.openTopic('t', { ...TOPIC_DEFAULTS, partitions: PARTITIONS });
+  const members = [await caughtUp(log, 'a'), await caughtUp(log, 'b')];
+  const data = { count: 1 };
+  // So many leave at once, and their answer needs a turn.
+  const events = eventsOf(500).map((event) => ({ ...event, partitionkey: 'k', data }));
+  const publishing = topic.publish(events, signal);
+  queueMicrotask(() => queueMicrotask(() => (data.count = 2)));
+  await publishing;
+  const [a, b] = await Promise.all(members.map(async (member) => (await pullAtLeast(member, 500))[0]?.event.data));
+  assert.equal([a, b, data], [{ count: 1 }, { count: 1 }, { count: 2 }]);
+  assert.is.not(a, b);
 });
 
 t('at most prefetchBytes are fetched ahead, and every partition gets its turn', async () => {
