@@ -26,6 +26,7 @@ import {
   type TopicReader,
   text,
 } from 'threadkeeper/plugin';
+import { BATCH_SIZE } from '../batch-size.ts';
 import { PartitionTape } from './partition-tape.ts';
 import { beginReplay, place, type ReplayPlace, readReplayPlace, type Selection } from './selection.ts';
 
@@ -74,8 +75,6 @@ function speed(): Field<number> {
   };
 }
 
-/** Events of one batch. */
-const BATCH_MAX = 256;
 /** Bytes read ahead: all tapes together, and the bounds for a single one. */
 const READ_BYTES = 16 << 20;
 const TAPE_BYTES_MAX = 256 << 10;
@@ -86,7 +85,7 @@ interface ReplayParts {
   readonly selection: Selection;
   readonly how: ReplayRules;
   readonly eventLog: EventLogAccess;
-  readonly context: Pick<StepContext, 'pipeline' | 'checkpoint' | 'clock' | 'log' | 'signal' | 'report'>;
+  readonly context: Pick<StepContext, 'pipeline' | 'checkpoint' | 'clock' | 'log' | 'signal' | 'report' | 'batchSize'>;
 }
 
 /** Partitions are merged by time. Events that are due together form a batch, with the place after them. */
@@ -131,7 +130,8 @@ async function* play(
   { selection, run }: ReplayPlace,
   { selection: { topic }, how, context }: ReplayParts,
 ): AsyncGenerator<CheckpointedEvents> {
-  const { clock, signal } = context;
+  const { clock, signal, batchSize = BATCH_SIZE } = context;
+  const batchMax = Math.min(batchSize, BATCH_SIZE);
   const pace = new Pace(how, clock.elapsedMs());
   let events: EventInit[] = [];
   const batch = (): CheckpointedEvents => {
@@ -141,7 +141,7 @@ async function* play(
   };
   for (let tape = await earliest(tapes); tape?.head && !signal.aborted; tape = await earliest(tapes)) {
     const dueMs = pace.dueAt(tape.dueMs);
-    if (events.length >= BATCH_MAX || (dueMs > clock.elapsedMs() && events.length > 0)) yield batch();
+    if (events.length >= batchMax || (dueMs > clock.elapsedMs() && events.length > 0)) yield batch();
     // Computed again, because the batch may have waited for room.
     const waitMs = dueMs - clock.elapsedMs();
     if (waitMs > 0) await clock.wait(waitMs, signal);

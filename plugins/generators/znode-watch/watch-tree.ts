@@ -19,10 +19,9 @@ import {
   type TreeChange,
   type TreeCommit,
 } from 'threadkeeper/plugin';
+import { BATCH_SIZE } from '../batch-size.ts';
 import { commitEvents, type Gap, gapEvent, hex, listedEvent, listedEvents, type WatchOptions } from './tree-events.ts';
 
-/** Events of one batch, unless a single commit has more. */
-const BATCH_MAX = 256;
 /** After this many commits without an event the checkpoint is written anyway: far fewer than a history holds. */
 export const PLACE_EVERY = 100;
 
@@ -31,11 +30,11 @@ interface WatchParts {
   /** Where to begin at the very first start. */
   readonly from: 'now' | 'listing';
   readonly tree: TreeAccess;
-  readonly context: Pick<StepContext, 'checkpoint' | 'log' | 'signal'>;
+  readonly context: Pick<StepContext, 'checkpoint' | 'log' | 'signal' | 'batchSize'>;
 }
 
 export async function* watchTree({ watched, from, tree, context }: WatchParts): AsyncGenerator<CheckpointedEvents> {
-  const { signal, log, checkpoint } = context;
+  const { signal, log, checkpoint, batchSize = BATCH_SIZE } = context;
   const known = readPlace(checkpoint, watched);
   const watch = new TreeWatch(watched, tree, signal);
   if (known === null && from === 'now') yield await watch.beginAtNow();
@@ -43,7 +42,7 @@ export async function* watchTree({ watched, from, tree, context }: WatchParts): 
   else watch.beginAt(known.zxid);
   while (!signal.aborted) {
     try {
-      yield* watch.follow();
+      yield* watch.follow(Math.min(batchSize, BATCH_SIZE));
     } catch (error) {
       if (!(error instanceof CompactedError)) throw error;
       const { place, gap } = watch.beginGap(error);
@@ -107,16 +106,19 @@ class TreeWatch {
     yield this.#advance([listedEvent(listing, count, this.#watched)]);
   }
 
-  async *follow(): AsyncGenerator<CheckpointedEvents> {
+  /** @param batchMax  events of one batch, unless a single commit has more */
+  async *follow(batchMax: number): AsyncGenerator<CheckpointedEvents> {
     const { path } = this.#watched;
     for await (const commits of this.#tree.follow({ path, since: this.#yieldedZxid }, this.#signal)) {
       let events: EventInit[] = [];
       for (const commit of commits) {
-        events.push(...commitEvents(this.#overlap.without(commit), this.#watched));
+        const more = commitEvents(this.#overlap.without(commit), this.#watched);
+        if (events.length > 0 && events.length + more.length > batchMax) {
+          yield this.#advance(events);
+          events = [];
+        }
+        events.push(...more);
         this.#yieldedZxid = commit.zxid;
-        if (events.length < BATCH_MAX) continue;
-        yield this.#advance(events);
-        events = [];
       }
       if (events.length > 0 || this.#isPlaceOld) yield this.#advance(events);
     }

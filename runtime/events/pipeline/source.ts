@@ -150,14 +150,16 @@ export class Source {
   async #send(batch: GeneratedBatch): Promise<void> {
     if (this.#buffer === null) return await this.#publish(batch);
     if (this.#failure !== null) throw this.#failure.cause;
-    if (!this.#buffer.offer(batch)) throw new Error(`its topic is full, and ${this.#buffer.size} events are waiting`);
-    this.#pumping ??= this.#pump(this.#buffer);
+    // Only what has to wait can overflow.
+    if (this.#pumping === null) this.#pumping = this.#pump(batch, this.#buffer);
+    else if (!this.#buffer.offer(batch))
+      throw new Error(`its topic is full, and ${this.#buffer.size} events are waiting`);
   }
 
-  async #pump(buffer: OverflowBuffer): Promise<void> {
+  async #pump(first: GeneratedBatch, buffer: OverflowBuffer): Promise<void> {
     const { closing } = this.#options;
     try {
-      for (let batch = buffer.take(); batch !== null; batch = buffer.take()) {
+      for (let batch: GeneratedBatch | null = first; batch !== null; batch = buffer.take()) {
         await this.#gate.pass(closing);
         await this.#publish(batch);
       }

@@ -142,6 +142,13 @@ t('at speed max nothing waits, and many events form one batch', async () => {
   assert.equal([played.end, played.ids.length, played.batches], ['ended', 600, [0, 256, 256, 88]]);
 });
 
+t('a batch has at most batchSize events', async () => {
+  const usual = makeBench();
+  const bench = { ...usual, context: { ...usual.context, batchSize: 2 } };
+  const played = await play(bench, await open(bench, readerOf(TWO), { speed: 'max' }), 0);
+  assert.equal(played.batches, [0, 2, 2, 1]);
+});
+
 t('long pauses are cut to gapMsMax', async () => {
   const bench = makeBench();
   const rows: readonly Recorded[] = [

@@ -29,7 +29,7 @@ const listed = (path: string, mzxid: number): ListedZnode => {
 };
 
 /** Runs a watch to the end of its script. */
-async function play(script: Script, checkpoint: unknown, options: object = {}) {
+async function play(script: Script, checkpoint: unknown, options: object = {}, batchSize = 1024) {
   const bench = makeBench();
   const asked: string[] = [];
   const reached = [...(script.reached ?? [])];
@@ -49,7 +49,7 @@ async function play(script: Script, checkpoint: unknown, options: object = {}) {
       for (const znode of script.listed ?? []) yield [znode];
     },
   };
-  const context = { ...bench.context, tree, checkpoint };
+  const context = { ...bench.context, tree, checkpoint, batchSize };
   const generator = await makeGenerator(znodeWatch, { path: '/app', ...options }, { ...bench, context });
   const told: Told[] = [];
   for await (const yielded of generator) {
@@ -166,6 +166,18 @@ t('many commits become several batches, each with a checkpoint', async () => {
     ],
   );
 });
+
+t(
+  'only a single commit makes a batch larger than batchSize: the rest would miss the transaction of its checkpoint',
+  async () => {
+    const commits = [1, 2, 2, 5, 1].map((count, index) => commit(10 + index, ...Array<string>(count).fill('/app')));
+    const { told } = await play({ follows: [[commits]] }, at(9), {}, 4);
+    assert.equal(
+      told.map(({ events, place }) => `${events.length} up to ${place}`),
+      ['3 up to 11', '2 up to 12', '5 up to 13', '1 up to 14'],
+    );
+  },
+);
 
 t('it refuses invalid options, and to run without an ensemble', async () => {
   const bench = makeBench();

@@ -178,6 +178,18 @@ source('a built-in generator yields no more at once than may wait, so a topic wi
   assert.equal([statusOf(run).generated, statusOf(run).dropped], [200, 0]);
 });
 
+source('a batch above overflowMax loses nothing while no other is on its way', async () => {
+  for (const overflow of ['drop-newest', 'drop-oldest', 'fail']) {
+    feed.reset();
+    const run = await start({ overflow, overflowMax: 3, handler: HANDLER }, new MapZnodes());
+    feed.push(events('1', '2', '3', '4', '5'));
+    await eventually(() => feed.asked === 2 || statusOf(run).generator === 'failed');
+    assert.equal([statusOf(run).generator, statusOf(run).dropped], ['running', 0], overflow);
+    await eventually(() => statusOf(run).handled === 5);
+    await run.pipelines.close();
+  }
+});
+
 source('wait: a full topic pauses the generator, and nothing is lost', async () => {
   const { run, release } = await startStuck('wait');
   await eventually(() => feed.asked === 3);
