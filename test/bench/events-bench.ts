@@ -45,6 +45,12 @@ interface Row {
   readonly bytes: number;
   /** What reads the topic: a handler, or operators, as the configuration says it. */
   readonly reader: Readonly<Record<string, unknown>>;
+  /** Further pipelines. */
+  readonly others?: readonly {
+    readonly name: string;
+    readonly topic: string;
+    readonly propagator: Row['propagator'];
+  }[];
   /** Whether the web page is open, and shows the overview. */
   readonly hasPage?: boolean;
 }
@@ -101,7 +107,7 @@ function rows(): readonly Row[] {
       }
     }
   }
-  return [...made, ...eventByEventRows(), ...operatorRows()];
+  return [...made, ...eventByEventRows(), ...effectRows(), ...operatorRows()];
 }
 
 function eventByEventRows(): readonly Row[] {
@@ -110,6 +116,16 @@ function eventByEventRows(): readonly Row[] {
     propagator: PROPAGATORS[DURABLE](8),
     bytes: 100,
     reader: { handler: { use: testPlugin('idle-event-handler'), threads, batchMax: 500 } },
+  }));
+}
+
+function effectRows(): readonly Row[] {
+  return Object.entries({ event: 'emits an event', znode: 'counts in a znode' }).map(([effect, what]) => ({
+    name: `${DURABLE}, 8 partitions, inline, ${what} for each, 100 B`,
+    propagator: PROPAGATORS[DURABLE](8),
+    bytes: 100,
+    reader: { handler: { use: testPlugin('effect-handler'), options: { effect }, threads: 0, batchMax: 500 } },
+    others: effect === 'event' ? [{ name: 'made', topic: 'made', propagator: PROPAGATORS[DURABLE](8) }] : [],
   }));
 }
 
@@ -131,7 +147,7 @@ function operatorRows(): readonly Row[] {
 }
 
 async function measure(
-  { propagator, bytes, reader, hasPage = false }: Row,
+  { propagator, bytes, reader, others = [], hasPage = false }: Row,
   options: BenchOptions,
 ): Promise<EventsSample> {
   const directory = await mkdtemp(join(options.directory, 'tk-bench-events-'));
@@ -140,7 +156,7 @@ async function measure(
     config: {
       ensemble: { clientPort: 0, dataDir: directory, ...(hasPage ? { ui: { port: 0 } } : {}) },
       plugins: [testPlugin('event-meter')],
-      pipelines: [{ name: 'bench', topic: 'bench', propagator, inFlightMax: 10_000, ...reader }],
+      pipelines: [{ name: 'bench', topic: 'bench', propagator, inFlightMax: 10_000, ...reader }, ...others],
     },
     log: () => undefined,
     onReady: ({ page: address }) => {
