@@ -5,7 +5,7 @@
 
 import { validatePath } from '../kit/path.ts';
 import type { Combination, EmittedEvent, HandlerResult, ZnodeEffect } from './contracts.ts';
-import { EventFormatError, isRecord } from './envelope.ts';
+import { EventFormatError, type EventInit, isRecord } from './envelope.ts';
 
 const NOTHING: HandlerResult = Object.freeze({});
 /** The runtime's own znodes: offsets, marks, checkpoints. A handler that wrote there would break their guarantees. */
@@ -73,10 +73,13 @@ function parseEmitted(value: unknown, index: number): EmittedEvent {
   const at = `events[${index}]`;
   const { topic, event } = recordOf(value, at);
   if (typeof topic !== 'string' || topic === '') throw new TypeError(`${at}.topic: expected the name of a topic`);
-  const { type, ...rest } = recordOf(event, `${at}.event`);
+  const given = recordOf(event, `${at}.event`);
+  const { type } = given;
   if (typeof type !== 'string')
     throw new EventFormatError([`${at}.event.type: expected a string, found ${show(type)}`]);
-  return { topic, event: { ...rest, type } };
+  // Spread alone where that has the type: with a further field behind it, V8 makes a new shape for each event.
+  const own = { ...given };
+  return { topic, event: own.type === type ? (own as EventInit) : { ...own, type } };
 }
 
 function recordOf(value: unknown, at: string): Readonly<Record<string, unknown>> {

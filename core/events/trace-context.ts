@@ -25,5 +25,6 @@ export function traceOf(event: CloudEvent): { readonly traceparent: string; read
 export function withTraceOf(cause: CloudEvent, event: EventInit): EventInit {
   if (event.traceparent !== undefined) return event;
   const trace = traceOf(cause);
-  return trace === null ? event : { ...event, ...trace };
+  // With a spread, V8 would make a new shape for each event.
+  return trace === null ? event : Object.assign({}, event, trace);
 }

@@ -69,7 +69,9 @@ function lineEvent(line: string, { format, type, key }: LineOptions): EventInit 
   const event = format === 'json' ? { type, data: value } : isEvent(value) ? withoutNulls(value) : null;
   if (event === null) return new UndecodedEvent(line, 'the line is JSON, but not a CloudEvent: it has no type');
   const found = key === null ? undefined : partOf(event, key);
-  return found === undefined || found === null || found === '' ? event : { ...event, partitionkey: String(found) };
+  if (found === undefined || found === null || found === '') return event;
+  // With a spread, V8 would make a new shape for each event.
+  return Object.assign(event, { partitionkey: String(found) });
 }
 
 function isEvent(value: unknown): value is EventInit {

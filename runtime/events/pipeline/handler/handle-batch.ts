@@ -12,6 +12,7 @@ import { type Failure, failureOf } from '../../../../core/events/failure.ts';
 import { parseHandlerResult } from '../../../../core/events/handler-result.ts';
 import { withTraceOf } from '../../../../core/events/trace-context.ts';
 import type { Handler } from '../../../../core/hooks/steps.ts';
+import { clone } from '../../../../core/kit/clone.ts';
 
 export type Outcome =
   | DoneOutcome
@@ -184,5 +185,5 @@ function traced({ event: origin }: Delivery, result: HandlerResult): HandlerResu
 /** Checks the result and clones its events here, because their `data` must be able to cross threads. */
 function portable(value: unknown): HandlerResult {
   const result = parseHandlerResult(value);
-  return result.events === undefined ? result : { ...result, events: structuredClone(result.events) };
+  return result.events === undefined ? result : { ...result, events: clone(result.events) };
 }
