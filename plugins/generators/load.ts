@@ -8,8 +8,9 @@
  */
 
 import { defineGenerator, type EventInit, fields, number, optional, text } from 'threadkeeper/plugin';
-import { BATCH_SIZE } from './batch-size.ts';
 
+/** Default if the context has no `batchSize`. */
+const BATCH_SIZE = 256;
 const BATCH_BYTES = 16 << 20;
 /** How often events are due when `perSecond` is set. */
 const TICK_MS = 20;

@@ -91,9 +91,10 @@ function clientNote(path: string, fields: JsonFields): ClientNote {
 
 function ranges(path: string, value: unknown): readonly OffsetRange[] {
   if (!Array.isArray(value)) throw new EventZnodeError(path, `ahead is ${JSON.stringify(value)}, not a list of ranges`);
-  return value.map((entry) => {
+  return value.flatMap((entry): readonly OffsetRange[] => {
     const [first, next] = numbers(path, entry);
-    if (first !== undefined && next !== undefined && next > first) return [first, next];
+    // Earlier builds wrote a range that they had skipped with its end before its start.
+    if (first !== undefined && next !== undefined) return next > first ? [[first, next]] : [];
     throw new EventZnodeError(path, `${JSON.stringify(entry)} is not a range of offsets`);
   });
 }

@@ -28,7 +28,7 @@ interface Run {
   unsettled: number;
 }
 
-/** With more bits, V8 would allocate the number. */
+/** With more bits, V8 would box the number on the heap. */
 const RUN_MAX = 30;
 
 export class OffsetTracker {
@@ -71,6 +71,7 @@ export class OffsetTracker {
   /** Skips to `next`: there are no events before it. */
   passTo(next: number): void {
     this.#position = Math.max(this.#position, next);
+    if (this.#ahead.length > 0) this.#ahead = this.#ahead.filter(([, end]) => end > next);
   }
 
   isOut(offset: number): boolean {

@@ -34,11 +34,13 @@ import {
   type StepContext,
   text,
 } from 'threadkeeper/plugin';
-import { BATCH_SIZE } from '../batch-size.ts';
 import { type FollowedNames, isCompressed } from './found-files.ts';
 import { LINE_FIELDS, type LineOptions, lineEvents } from './line-event.ts';
 import type { Place } from './tailed-file.ts';
 import { type Places, QUIET_MS, type Reached, TailedFiles } from './tailed-files.ts';
+
+/** Default if the context has no `batchSize`. */
+const BATCH_SIZE = 256;
 
 const options = fields({
   /** A file or a directory, from the configuration's directory. */

@@ -35,10 +35,11 @@ import {
   text,
   textEncoding,
 } from 'threadkeeper/plugin';
-import { BATCH_SIZE } from '../batch-size.ts';
 import { valueIn } from './table.ts';
 import { readTimedRows, type TimedRow } from './timed-rows.ts';
 
+/** Rows that are due together go as one batch. Default if the context has no `batchSize`. */
+const BATCH_SIZE = 256;
 const LOOK_EVERY_MS = 1000;
 
 const options = fields({

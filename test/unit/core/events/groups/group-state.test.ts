@@ -18,6 +18,11 @@ t('group znodes are read back as written, and are readable JSON', () => {
   assert.is(Buffer.from(encodeOffset({ ...offset, ahead: [] })).toString(), '{"offset":7,"generation":2,"member":"a"}');
 });
 
+t('a range of offsets that an earlier build wrote without content is left out', () => {
+  const text = '{"offset":3,"generation":0,"ahead":[[10,7],[10,10],[12,14]]}';
+  assert.equal(parseOffset('/o', Buffer.from(text)).ahead, [[12, 14]]);
+});
+
 t('an assignment converts to members and back', () => {
   const assignment = new Map([
     [1, 'a'],
@@ -42,7 +47,7 @@ t('invalid content of a znode is an error that names its path', () => {
   const offsets = [
     '{}',
     '{"offset":-1,"generation":0}',
-    '{"offset":1,"generation":0,"ahead":[[3,3]]}',
+    '{"offset":1,"generation":0,"ahead":[[3]]}',
     '{"offset":1,"generation":0,"ahead":7}',
   ];
   for (const text of offsets) assert.throws(() => parseOffset('/o', Buffer.from(text)), /the znode \/o is invalid/);

@@ -85,6 +85,12 @@ t('events settled ahead before a restart are not delivered again, and stay commi
   assert.equal(tracker.placeWith(), { offset: 10, ahead: [] });
 });
 
+t('a range that was settled before a restart is forgotten once it is skipped, as after compaction', () => {
+  const tracker = new OffsetTracker({ offset: 0, ahead: [[5, 7]] });
+  tracker.passTo(10);
+  assert.equal(tracker.placeWith(), { offset: 10, ahead: [] });
+});
+
 t('among many deliveries, with and without gaps, each one is out until it is settled', () => {
   for (const seed of seedsToPlay(200)) {
     const prng = new Prng(seed);
