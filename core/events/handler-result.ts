@@ -77,7 +77,7 @@ function parseEmitted(value: unknown, index: number): EmittedEvent {
   const { type } = given;
   if (typeof type !== 'string')
     throw new EventFormatError([`${at}.event.type: expected a string, found ${show(type)}`]);
-  // Spread alone where that has the type: with a further field behind it, V8 makes a new shape for each event.
+  // Use the plain spread if it has `type`: a field after it makes V8 create a shape for each event.
   const own = { ...given };
   return { topic, event: own.type === type ? (own as EventInit) : { ...own, type } };
 }

@@ -1,8 +1,8 @@
-/** `structuredClone`, several times as fast for small trees of plain objects and lists. */
+/** `structuredClone`, several times as fast for small trees of plain objects and lists. Unlike it, this keeps symbol keys. */
 
 const OBJECTS_MAX = 4096;
 const DEPTH_MAX = 32;
-/** Longer ones are cloned faster than they are searched for properties. */
+/** For longer lists, `structuredClone` is faster than the check for extra properties. */
 const LIST_MAX = 64;
 const NOT_PLAIN = Symbol('not plain');
 

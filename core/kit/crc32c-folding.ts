@@ -1,5 +1,5 @@
 /**
- * Shortens bytes to 224 that have the same CRC-32C, without a table and sixteen at a time.
+ * Reduces input to 224 bytes with the same CRC-32C, sixteen bytes at a time and without a table.
  *
  * x^209 + x^144 + x^54 + x^39 + x^14 + 1 is a multiple of the CRC's polynomial, and so is the same with x^8 in place of x. So the CRC
  * stays as it is if a byte is cleared, and XORed into five later ones at fixed distances. Doing so from the front leaves only the end.
@@ -52,7 +52,7 @@ export function startFolding(): Fold | null {
 }
 
 /**
- * The module: a page of memory, and one function. Each step takes what earlier ones have for it:
+ * The module: a page of memory, and one function. Each step XORs in what earlier steps contribute:
  *
  *     bytes[0] ^= crc;
  *     step = () => bytes[at] ^ bytes[at - 65] ^ bytes[at - 155] ^ …

@@ -26,10 +26,10 @@ export class HeaderWriter {
   #attributes: Written[] = [];
   #contentType: string | undefined;
   #dataType: DataKind | null = null;
-  /** Of all headers with their count, which end the record; and of the count alone. */
+  /** Bytes of the headers including their count, and of the count alone. The headers end the record. */
   #bytes = 0;
   #countBytes = 0;
-  /** The number of the record that may copy. If the one before it was refused, it is never reached. */
+  /** Index of the record that may copy from the one before; never reached if that one was refused. */
   #nextRecord = -1;
 
   constructor(buffer: BatchBuffer) {

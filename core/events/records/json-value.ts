@@ -14,7 +14,7 @@ const SHORT_TEXT = 32;
 const [QUOTE, BACKSLASH, COMMA, COLON] = [0x22, 0x5c, 0x2c, 0x3a];
 const [OPEN_LIST, CLOSE_LIST, OPEN_OBJECT, CLOSE_OBJECT] = [0x5b, 0x5d, 0x7b, 0x7d];
 
-/** In place of where the data ends. */
+/** Returned instead of an end position. */
 export const NOT_PLAIN = -1;
 
 /** Writes the data with the count of its bytes in front. @returns where it ends, or NOT_PLAIN */

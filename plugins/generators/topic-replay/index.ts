@@ -26,7 +26,6 @@ import {
   type TopicReader,
   text,
 } from 'threadkeeper/plugin';
-import { BATCH_SIZE } from '../batch-size.ts';
 import { PartitionTape } from './partition-tape.ts';
 import { beginReplay, place, type ReplayPlace, readReplayPlace, type Selection } from './selection.ts';
 
@@ -75,6 +74,8 @@ function speed(): Field<number> {
   };
 }
 
+/** Events may be large, so a batch has no more, even if `batchSize` allows it. */
+const BATCH_MAX = 256;
 /** Bytes read ahead: all tapes together, and the bounds for a single one. */
 const READ_BYTES = 16 << 20;
 const TAPE_BYTES_MAX = 256 << 10;
@@ -130,8 +131,8 @@ async function* play(
   { selection, run }: ReplayPlace,
   { selection: { topic }, how, context }: ReplayParts,
 ): AsyncGenerator<CheckpointedEvents> {
-  const { clock, signal, batchSize = BATCH_SIZE } = context;
-  const batchMax = Math.min(batchSize, BATCH_SIZE);
+  const { clock, signal, batchSize = BATCH_MAX } = context;
+  const batchMax = Math.min(batchSize, BATCH_MAX);
   const pace = new Pace(how, clock.elapsedMs());
   let events: EventInit[] = [];
   const batch = (): CheckpointedEvents => {

@@ -19,9 +19,10 @@ import {
   type TreeChange,
   type TreeCommit,
 } from 'threadkeeper/plugin';
-import { BATCH_SIZE } from '../batch-size.ts';
 import { commitEvents, type Gap, gapEvent, hex, listedEvent, listedEvents, type WatchOptions } from './tree-events.ts';
 
+/** Events may be large, so a batch has no more, even if `batchSize` allows it. */
+const BATCH_MAX = 256;
 /** After this many commits without an event the checkpoint is written anyway: far fewer than a history holds. */
 export const PLACE_EVERY = 100;
 
@@ -34,7 +35,7 @@ interface WatchParts {
 }
 
 export async function* watchTree({ watched, from, tree, context }: WatchParts): AsyncGenerator<CheckpointedEvents> {
-  const { signal, log, checkpoint, batchSize = BATCH_SIZE } = context;
+  const { signal, log, checkpoint, batchSize = BATCH_MAX } = context;
   const known = readPlace(checkpoint, watched);
   const watch = new TreeWatch(watched, tree, signal);
   if (known === null && from === 'now') yield await watch.beginAtNow();
@@ -42,7 +43,7 @@ export async function* watchTree({ watched, from, tree, context }: WatchParts): 
   else watch.beginAt(known.zxid);
   while (!signal.aborted) {
     try {
-      yield* watch.follow(Math.min(batchSize, BATCH_SIZE));
+      yield* watch.follow(Math.min(batchSize, BATCH_MAX));
     } catch (error) {
       if (!(error instanceof CompactedError)) throw error;
       const { place, gap } = watch.beginGap(error);

@@ -56,7 +56,7 @@ export interface PartitionOptions {
 /** A batch that has become visible, as the log keeps it. */
 export interface CommittedBatch extends LogPlace {
   readonly bytes: Buffer;
-  /** Its events without decoding, as the caller's own; null if only the bytes tell them. Call it before the listener returns. */
+  /** Copies of its events that the caller may keep; null if they must be decoded. Call it before the listener returns. */
   copyEvents(): readonly CloudEvent[] | null;
 }
 
@@ -103,7 +103,7 @@ export class Partition {
   #mayShowMore = false;
   /** Called after each change: listeners wait for an owner, or for events. */
   readonly #watchers = new Set<() => void>();
-  readonly #followers = new Set<(batch: CommittedBatch) => void>();
+  readonly #followers = new Map<(batch: CommittedBatch) => void, () => boolean>();
 
   constructor(options: PartitionOptions) {
     this.#options = options;
@@ -312,9 +312,12 @@ export class Partition {
     return () => this.#watchers.delete(listener);
   }
 
-  /** Called, before `watch`, with each batch that is written here and visible at once. Some may be missing. @returns how to stop that */
-  follow(listener: (batch: CommittedBatch) => void): () => void {
-    this.#followers.add(listener);
+  /**
+   * Called, before `watch`, with each batch that is written here and visible at once. Some may be missing. @returns how to stop that
+   * @param wantsCopies  asked when a batch is sent: its events are copied only if a follower says yes
+   */
+  follow(listener: (batch: CommittedBatch) => void, wantsCopies: () => boolean): () => void {
+    this.#followers.set(listener, wantsCopies);
     return () => this.#followers.delete(listener);
   }
 
@@ -363,7 +366,7 @@ export class Partition {
       const events = eventsOf(batch);
       const bytes = this.#encode(batch, events);
       // Now, because producers may change their objects before the answer comes.
-      const copies = this.#followers.size > 0 && !batch.stamp.isTransactional ? copyEvents(events) : null;
+      const copies = !batch.stamp.isTransactional && this.#areCopiesWanted ? copyEvents(events) : null;
       const answer = await opening.link.append(this.topic, this.index, bytes);
       // An answer for few partitions can overtake one for many. But what readers see grows batch by batch.
       await before;
@@ -374,6 +377,11 @@ export class Partition {
       if (!(error instanceof OwnerGoneError)) this.#tellRefused(batch, error);
     }
     this.#pumpSoon();
+  }
+
+  get #areCopiesWanted(): boolean {
+    for (const wantsCopies of this.#followers.values()) if (wantsCopies()) return true;
+    return false;
   }
 
   #encode({ items, stamp }: WriteBatch<ProduceItem>, events: readonly CloudEvent[]): Buffer {
@@ -387,7 +395,7 @@ export class Partition {
     const isSeen = !batch.stamp.isTransactional && this.highWater === first;
     if (isSeen && this.#followers.size > 0) {
       stampPlace(bytes, 0, { baseOffset: first, leaderEpoch: this.#owned.epoch });
-      for (const listener of [...this.#followers]) listener(written);
+      for (const listener of [...this.#followers.keys()]) listener(written);
     }
     if (isSeen) this.#moveTo({ start: this.#extent.start, stable: next });
     const place = { first, next };

@@ -183,10 +183,10 @@ export class Sink {
    */
   async untilIdle(): Promise<void> {
     while (!this.#closing.signal.aborted) {
-      // One turn of the event loop lets a pull resolve if the propagator has events. A pull still open then has none.
+      // One turn of the event loop lets a pull resolve if a propagator in memory has events.
       await nextTurn();
       const isAtRest = this.inFlight === 0 && (this.#pulling || this.#room === 0);
-      // A durable propagator may have events that it has not fetched yet. Its lag includes them.
+      // A durable propagator may have events that it has not fetched or handed out yet. Its lag includes them.
       if (isAtRest && ((await this.lag()) ?? 0) <= this.#setAside) return;
       if (this.inFlight > 0) await this.#change();
       else if (isAtRest) await this.#options.seams.clock.wait(LAG_MS, this.#closing.signal).catch(() => {}); // closed

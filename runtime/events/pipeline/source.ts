@@ -153,7 +153,9 @@ export class Source {
     // Only what has to wait can overflow.
     if (this.#pumping === null) this.#pumping = this.#pump(batch, this.#buffer);
     else if (!this.#buffer.offer(batch))
-      throw new Error(`its topic is full, and ${this.#buffer.size} events are waiting`);
+      throw new Error(
+        `its topic is full, and ${this.#buffer.size} events are waiting: ${batch.events.length} more would exceed overflowMax`,
+      );
   }
 
   async #pump(first: GeneratedBatch, buffer: OverflowBuffer): Promise<void> {

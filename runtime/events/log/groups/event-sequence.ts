@@ -3,15 +3,15 @@
 import type { CloudEvent } from '../../../../core/events/envelope.ts';
 import type { LoggedEvent } from '../batches.ts';
 
-export interface EventRow {
-  /** Of the present event; null: none is left. */
+export interface EventSequence {
+  /** Of the current event; null: none is left. */
   readonly offset: number | null;
   /** Only while one is left. @throws if it does not decode */
   event(): CloudEvent;
   advance(): void;
 }
 
-export class CopiedEvents implements EventRow {
+export class CopiedEvents implements EventSequence {
   readonly #events: readonly CloudEvent[];
   readonly #first: number;
   #index = 0;
@@ -34,9 +34,9 @@ export class CopiedEvents implements EventRow {
   }
 }
 
-export class DecodedEvents implements EventRow {
+export class DecodedEvents implements EventSequence {
   readonly #events: Iterator<LoggedEvent>;
-  #present: LoggedEvent | null = null;
+  #current: LoggedEvent | null = null;
 
   constructor(events: Iterator<LoggedEvent>) {
     this.#events = events;
@@ -44,15 +44,15 @@ export class DecodedEvents implements EventRow {
   }
 
   get offset(): number | null {
-    return this.#present?.offset ?? null;
+    return this.#current?.offset ?? null;
   }
 
   event(): CloudEvent {
-    return (this.#present as LoggedEvent).event();
+    return (this.#current as LoggedEvent).event();
   }
 
   advance(): void {
     const { done, value } = this.#events.next();
-    this.#present = done === true ? null : value;
+    this.#current = done === true ? null : value;
   }
 }

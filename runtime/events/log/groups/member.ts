@@ -22,8 +22,8 @@ interface MembersGroup {
 /** Partitions share the room for fetched events: otherwise a few would take all of it, and the others would wait. No share is smaller. */
 const SHARE_MIN_BYTES = 16 << 10;
 /**
- * New events mostly mean that their producers have just been answered, and publish again within a turn or two of the event loop. From so
- * many bytes on, handlers let them go first: then owners write and sync while handlers run, and neither waits for the other.
+ * New events mostly mean that their producers have just been answered, and publish again within a turn or two of the event loop. At this
+ * many bytes or more, handlers let them go first: then owners write and sync while handlers run, and neither waits for the other.
  */
 const BULK_BYTES = 32 << 10;
 const PRODUCER_TURNS = 3;

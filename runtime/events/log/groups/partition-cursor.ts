@@ -10,12 +10,12 @@ import { type CloudEvent, keyOf } from '../../../../core/events/envelope.ts';
 import { type OffsetPlace, OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
 import { firstOffsetIn, type ReadBatches, readEvents } from '../batches.ts';
 import type { CommittedBatch, Partition } from '../partition.ts';
-import { CopiedEvents, DecodedEvents, type EventRow } from './event-rows.ts';
+import { CopiedEvents, DecodedEvents, type EventSequence } from './event-sequence.ts';
 
 /** Bytes of one fetch at most, unless a single batch is larger. With less than producers write meanwhile, a reader never catches up. */
 export const FETCH_BYTES = 512 << 10;
 /** A cursor with more than this lags. */
-const COPIED_BYTES_MAX = 1 << 20;
+const COPIED_BYTES_MAX = 512 << 10;
 const READ_AGAIN_MS = 1000;
 
 export interface CursorEvents {
@@ -41,7 +41,7 @@ export interface PulledEvent {
 
 interface Chunk {
   readonly bytes: number;
-  readonly events: EventRow;
+  readonly events: EventSequence;
   /** The offset after it. */
   readonly next: number;
 }
@@ -64,7 +64,13 @@ export class PartitionCursor {
     this.tracker = new OffsetTracker(place);
     this.#events = events;
     this.#fetchAt = place.offset;
-    this.#stop = [partition.follow((batch) => this.#onCommitted(batch)), partition.watch(() => this.fetch())];
+    this.#stop = [
+      partition.follow(
+        (batch) => this.#onCommitted(batch),
+        () => this.#keepsUp,
+      ),
+      partition.watch(() => this.fetch()),
+    ];
   }
 
   /** Bytes fetched and not pulled, and those of the open request. */
@@ -115,7 +121,7 @@ export class PartitionCursor {
     this.#events.onChange();
   }
 
-  #deliver(events: EventRow): PulledEvent | null {
+  #deliver(events: EventSequence): PulledEvent | null {
     const { offset } = events;
     if (offset === null || offset < this.tracker.position || !this.tracker.deliver(offset)) return null;
     try {
@@ -145,6 +151,10 @@ export class PartitionCursor {
     this.#events.onBytes(bytes);
   }
 
+  get #keepsUp(): boolean {
+    return this.#bytes < COPIED_BYTES_MAX && this.#fetchAt >= this.partition.highWater;
+  }
+
   /** Takes only the very next batch. Others are fetched: transactions leave gaps, and batches without room were skipped. */
   #onCommitted(batch: CommittedBatch): void {
     const { first, next, bytes } = batch;
@@ -171,12 +181,12 @@ export class PartitionCursor {
     }
   }
 
-  #decode(batches: ReadBatches, from: number): EventRow {
+  #decode(batches: ReadBatches, from: number): EventSequence {
     const { topic, index: partition } = this.partition;
     return new DecodedEvents(readEvents(batches, { topic, partition, from, onProblem: this.#events.onProblem }));
   }
 
-  #keep(events: EventRow, { bytes, next }: { readonly bytes: number; readonly next: number }): void {
+  #keep(events: EventSequence, { bytes, next }: { readonly bytes: number; readonly next: number }): void {
     this.#count(bytes);
     this.#chunks.push({ bytes, events, next });
   }

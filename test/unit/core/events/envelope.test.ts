@@ -88,4 +88,8 @@ envelope('the key is the partitioning extension, and is optional', () => {
   assert.is(keyOf(parseEvent(EVENT)), null);
 });
 
+envelope('a time of null is refused like any other that is no time', () => {
+  assert.throws(() => parseEvent({ ...EVENT, time: null }), /time: expected an RFC 3339 time, found null/);
+});
+
 envelope.run();

@@ -167,17 +167,14 @@ t('many commits become several batches, each with a checkpoint', async () => {
   );
 });
 
-t(
-  'only a single commit makes a batch larger than batchSize: the rest would miss the transaction of its checkpoint',
-  async () => {
-    const commits = [1, 2, 2, 5, 1].map((count, index) => commit(10 + index, ...Array<string>(count).fill('/app')));
-    const { told } = await play({ follows: [[commits]] }, at(9), {}, 4);
-    assert.equal(
-      told.map(({ events, place }) => `${events.length} up to ${place}`),
-      ['3 up to 11', '2 up to 12', '5 up to 13', '1 up to 14'],
-    );
-  },
-);
+t('commits share a batch only within batchSize, so that it fits the transaction of its checkpoint', async () => {
+  const commits = [1, 2, 2, 5, 1].map((count, index) => commit(10 + index, ...Array<string>(count).fill('/app')));
+  const { told } = await play({ follows: [[commits]] }, at(9), {}, 4);
+  assert.equal(
+    told.map(({ events, place }) => `${events.length} up to ${place}`),
+    ['3 up to 11', '2 up to 12', '5 up to 13', '1 up to 14'],
+  );
+});
 
 t('it refuses invalid options, and to run without an ensemble', async () => {
   const bench = makeBench();

@@ -98,7 +98,10 @@ t('small publishes of one turn share a batch, in the order of the calls', async 
   const topic = await begin().log.openTopic('t', TOPIC_DEFAULTS);
   await topic.publish(events('opened'), signal);
   const batches: string[][] = [];
-  topic.partition(0).follow((batch) => batches.push(batch.copyEvents()?.map(({ id }) => id) ?? []));
+  topic.partition(0).follow(
+    (batch) => batches.push(batch.copyEvents()?.map(({ id }) => id) ?? []),
+    () => true,
+  );
   await Promise.all(['a', 'b', 'c'].map((id) => topic.publish(events(id), signal)));
   assert.equal(batches, [['a', 'b', 'c']]);
 });
