@@ -49,6 +49,10 @@ export class OffsetTracker {
     return this.#position;
   }
 
+  get hasUnsettled(): boolean {
+    return this.#unsettledCount > 0;
+  }
+
   /** Records that the event at `offset` is next. @returns false if it was settled before a restart: do not deliver it */
   deliver(offset: number): boolean {
     invariant(offset >= this.#position, 'E15: deliveries of a partition ascend', { offset, position: this.#position });

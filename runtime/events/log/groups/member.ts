@@ -107,11 +107,17 @@ export class Member extends GroupMember<PartitionCursor> implements Subscription
     this.#isServing = true;
     queueMicrotask(() => {
       this.#isServing = false;
-      // With little room left, the next batches would have to be fetched and decoded.
-      const mayWait = this.#bytes >= BULK_BYTES && this.#bytes <= this.#options.prefetchBytes / 2;
-      if (!mayWait) this.#serveNow();
+      if (!this.#mayWait) this.#serveNow();
       else if (this.#waiting === null) this.#serveAfter(PRODUCER_TURNS);
     });
+  }
+
+  get #mayWait(): boolean {
+    // With little room left, the next batches would have to be fetched and decoded.
+    if (this.#bytes < BULK_BYTES || this.#bytes > this.#options.prefetchBytes / 2) return false;
+    // Handlers that are still busy are the slower side already.
+    for (const { tracker } of this.cursors.values()) if (tracker.hasUnsettled) return false;
+    return true;
   }
 
   #serveAfter(turns: number): void {

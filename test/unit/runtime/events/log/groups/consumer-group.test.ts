@@ -377,23 +377,30 @@ t('whoever settles waits for the transaction with his offsets, and for no later 
 async function caughtUp(log: EventLogWorld['log'], group: string, options = {}): Promise<Member> {
   const member = await log.join('t', group, options);
   await untilHas(member, PARTITIONS);
-  await pullAtLeast(member, 40);
+  await member.settle(await pullAtLeast(member, 40));
   return member;
 }
 
-t('a producer of many events publishes again before handlers get them, unless they fill half the room', async () => {
-  const { log } = await begin(40);
-  const topic = await log.openTopic('t', { ...TOPIC_DEFAULTS, partitions: PARTITIONS });
-  const large = { ...(eventsOf(1)[0] as CloudEvent), data: 'x'.repeat(40 << 10) };
-  const members = { roomy: await caughtUp(log, 'a'), tight: await caughtUp(log, 'b', { prefetchBytes: 64 << 10 }) };
-  const order: string[] = [];
-  const pulls = Object.entries(members).map(([name, member]) => member.pull(10).then(() => order.push(name)));
-  await topic.publish([large], signal);
-  await nextTurn();
-  order.push('producer');
-  await Promise.all(pulls);
-  assert.equal(order, ['tight', 'producer', 'roomy']);
-});
+t(
+  'a producer of many events publishes again before handlers get them, unless these are busy or have little room',
+  async () => {
+    const { log } = await begin(40);
+    const topic = await log.openTopic('t', { ...TOPIC_DEFAULTS, partitions: PARTITIONS });
+    const large = { ...(eventsOf(1)[0] as CloudEvent), data: 'x'.repeat(40 << 10) };
+    const members = { roomy: await caughtUp(log, 'a'), tight: await caughtUp(log, 'b', { prefetchBytes: 64 << 10 }) };
+    const busy = await log.join('t', 'c');
+    await pullAtLeast(busy, 40);
+    const order: string[] = [];
+    const pulls = Object.entries({ ...members, busy }).map(([name, member]) =>
+      member.pull(10).then(() => order.push(name)),
+    );
+    await topic.publish([large], signal);
+    await nextTurn();
+    order.push('producer');
+    await Promise.all(pulls);
+    assert.equal(order, ['tight', 'busy', 'producer', 'roomy']);
+  },
+);
 
 t('each group gets events of its own, as they were written, whatever their producer changes afterwards', async () => {
   const { log } = await begin(40);
