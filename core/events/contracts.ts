@@ -7,7 +7,7 @@
  * in core/hooks.
  */
 
-import type { CloudEvent, EventInit } from './envelope.ts';
+import type { CloudEvent, EventInit } from './envelope/envelope.ts';
 
 /** One event as a propagator delivers it. Offsets of a partition ascend; a key belongs to one partition. */
 export interface Delivery {

@@ -5,7 +5,7 @@
  * absent meets `exists: false`, `isNot` and nothing else.
  */
 
-import { type CloudEvent, partOf } from '../events/envelope.ts';
+import { type CloudEvent, partOf } from '../events/envelope/envelope.ts';
 import type { Field } from '../kit/fields.ts';
 import type { StandardIssue } from '../kit/standard-schema.ts';
 

@@ -27,16 +27,7 @@ export {
   partOf,
   UndecodedEvent,
   withoutNulls,
-} from '../events/envelope.ts';
-export {
-  type EventClockRules,
-  eventTimeMs,
-  observeTime,
-  timeKey,
-  timeOfKey,
-  watermark,
-} from '../events/event-clock.ts';
-export { FencedError, NonRetryableError, RetryLaterError } from '../events/failure.ts';
+} from '../events/envelope/envelope.ts';
 export {
   HttpEventError,
   type HttpHeaders,
@@ -45,13 +36,27 @@ export {
   readHttpEvents,
   writeBinary,
   writeStructured,
-} from '../events/http-binding.ts';
-export { type KafkaPlace, type KafkaRecord, readKafkaRecord, writeKafkaRecord } from '../events/kafka-binding.ts';
-export { Partitioner, partitionOfKey } from '../events/partitioner.ts';
-export type { StateStore } from '../events/state-table.ts';
+} from '../events/envelope/http-binding.ts';
+export {
+  type KafkaPlace,
+  type KafkaRecord,
+  readKafkaRecord,
+  writeKafkaRecord,
+} from '../events/envelope/kafka-binding.ts';
+export { Partitioner, partitionOfKey } from '../events/envelope/partitioner.ts';
+export { traceOf, withTraceOf } from '../events/envelope/trace-context.ts';
+export { FencedError, NonRetryableError, RetryLaterError } from '../events/results/failure.ts';
+export type { ZnodeOp } from '../events/results/znode-op.ts';
+export {
+  type EventClockRules,
+  eventTimeMs,
+  observeTime,
+  timeKey,
+  timeOfKey,
+  watermark,
+} from '../events/state/event-clock.ts';
+export type { StateStore } from '../events/state/state-table.ts';
 export { TOPIC_DEFAULTS, TOPIC_PARTITIONS_MAX, type TopicSettings } from '../events/topics/topic-settings.ts';
-export { traceOf, withTraceOf } from '../events/trace-context.ts';
-export type { ZnodeOp } from '../events/znode-op.ts';
 export { CompactedError } from '../kit/errors.ts';
 export {
   checked,

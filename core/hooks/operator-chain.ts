@@ -9,10 +9,10 @@
  * Bound: `OUTPUTS_MAX` of one event or one tick; more are refused.
  */
 
-import type { CloudEvent, EventInit } from '../events/envelope.ts';
-import type { PartitionState } from '../events/partition-state.ts';
-import { NO_STATE } from '../events/state-table.ts';
-import { withTraceOf } from '../events/trace-context.ts';
+import type { CloudEvent, EventInit } from '../events/envelope/envelope.ts';
+import { withTraceOf } from '../events/envelope/trace-context.ts';
+import type { PartitionState } from '../events/state/partition-state.ts';
+import { NO_STATE } from '../events/state/state-table.ts';
 import type { Operator, OperatorOutput, OperatorScope } from './operator.ts';
 
 export const OUTPUTS_MAX = 4096;

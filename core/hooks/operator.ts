@@ -6,8 +6,8 @@
  * transformed exactly once, whatever is killed. State belongs to one partition of the pipeline's topic and moves with it.
  */
 
-import type { CloudEvent, EventInit } from '../events/envelope.ts';
-import type { StateStore } from '../events/state-table.ts';
+import type { CloudEvent, EventInit } from '../events/envelope/envelope.ts';
+import type { StateStore } from '../events/state/state-table.ts';
 
 export interface Operator {
   /**

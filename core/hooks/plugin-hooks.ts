@@ -10,7 +10,7 @@
 
 import { AsyncSeriesHook, HookMap, SyncBailHook, SyncHook, SyncWaterfallHook } from 'tapable';
 import type { DeadLetter } from '../events/contracts.ts';
-import type { CloudEvent } from '../events/envelope.ts';
+import type { CloudEvent } from '../events/envelope/envelope.ts';
 import { PluginError } from '../kit/errors.ts';
 import type { Operator } from './operator.ts';
 import type { Generator, Handler, HealthReport, Propagator, StepRecipe } from './steps.ts';

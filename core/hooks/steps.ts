@@ -7,9 +7,9 @@
  */
 
 import type { Delivery, HandlerResult } from '../events/contracts.ts';
-import type { CloudEvent, EventInit, UndecodedEvent } from '../events/envelope.ts';
+import type { CloudEvent, EventInit, UndecodedEvent } from '../events/envelope/envelope.ts';
+import type { ZnodeOp } from '../events/results/znode-op.ts';
 import type { TopicSettings } from '../events/topics/topic-settings.ts';
-import type { ZnodeOp } from '../events/znode-op.ts';
 import type { StandardSchema } from '../kit/standard-schema.ts';
 import type { TopicReader } from './topic-access.ts';
 import type { TreeAccess } from './tree-access.ts';

@@ -4,7 +4,7 @@
  * Nothing is moved by it and nothing is kept for it: what the retention or a compaction takes away meanwhile is passed over.
  */
 
-import type { CloudEvent } from '../events/envelope.ts';
+import type { CloudEvent } from '../events/envelope/envelope.ts';
 
 /** Where the log begins, what is published from now on, an offset, or a time (ms since 1970). */
 export type TopicPlace = 'start' | 'end' | { readonly offset: number } | { readonly timeMs: number };

@@ -4,13 +4,13 @@
  */
 
 import { isOutcome } from '../../core/kit/errors.ts';
-import { parseConnectString } from '../client/connect-string.ts';
+import { parseConnectString } from '../client/connection/connect-string.ts';
 import { type ClientOptions, ObservableClient, type SessionState, type SessionTicket } from '../client/index.ts';
 import { lastingClient } from '../client/lasting-client.ts';
 import type { HttpServer } from '../ensemble/admin/http/http-server.ts';
 import { NO_PIPELINES, type PipelinesReport } from '../ensemble/admin/metrics/runtime-report.ts';
 import type { EnsembleConfig } from '../ensemble/replica/ensemble-config.ts';
-import { seedZnodes } from '../events/pipeline/client-znodes.ts';
+import { seedZnodes } from '../events/shared/client-znodes.ts';
 import { monotonicMs } from '../kit/clock.ts';
 import type { Log } from '../kit/logger.ts';
 import { sharedAbort } from '../kit/shared-abort.ts';

@@ -1,6 +1,6 @@
 /** The connection of a process to an ensemble elsewhere, for the log, `status` and `/readyz`. */
 
-import type { SessionState } from '../client/session-states.ts';
+import type { SessionState } from '../client/session/session-states.ts';
 
 export interface Connection {
   /** As configured. */

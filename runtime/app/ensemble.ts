@@ -35,7 +35,7 @@ import { type DataDirectories, openDirectories } from './data-directories.ts';
 import { listenError } from './listen-error.ts';
 
 /** A replica's thread loads it when the event log is first used. */
-const PARTITION_OWNERS = new URL('../events/log/owner/partition-owners.js', import.meta.url).href;
+const PARTITION_OWNERS = new URL('../events/broker/partition-owners.js', import.meta.url).href;
 
 /** How long replicas may take to drain and sync when they stop. */
 const STOP_GRACE_MS = 10_000;

@@ -7,7 +7,7 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Observable } from 'rxjs';
-import type { CloudEvent, EventInit } from '../../core/events/envelope.ts';
+import type { CloudEvent, EventInit } from '../../core/events/envelope/envelope.ts';
 import type { PluginHealth } from '../../core/hooks/plugin-hooks.ts';
 import type { EventLogAccess } from '../../core/hooks/steps.ts';
 import { type PeerId, toPeerId } from '../../core/kit/ids.ts';
@@ -16,13 +16,13 @@ import { lastingClient } from '../client/lasting-client.ts';
 import type { LocalClient } from '../client/local/local-client.ts';
 import type { SupervisedReplica } from '../ensemble/replica/supervised-replica.ts';
 import type { ReplicaStatus } from '../ensemble/replica/thread-messages.ts';
-import type { KafkaController } from '../events/kafka/controller/kafka-controller.ts';
-import type { ConsumerOptions, EventConsumer } from '../events/log/consumer.ts';
-import type { EventLog, TopicSummary } from '../events/log/event-log.ts';
-import type { ZnodesWithChildren } from '../events/log/event-znodes.ts';
-import type { Config } from '../events/pipeline/pipeline-config.ts';
+import type { KafkaController } from '../events/kafka-api/controller/kafka-controller.ts';
+import type { Config } from '../events/pipeline/config/pipeline-config.ts';
 import type { PipelinesStatus } from '../events/pipeline/pipeline-status.ts';
 import type { Pipelines } from '../events/pipeline/pipelines.ts';
+import type { ZnodesWithChildren } from '../events/shared/event-znodes.ts';
+import type { ConsumerOptions, EventConsumer } from '../events/topics/consume/consumer.ts';
+import type { EventLog, TopicSummary } from '../events/topics/event-log.ts';
 import type { Log } from '../kit/logger.ts';
 import { sharedAbort } from '../kit/shared-abort.ts';
 import type { LoadedConfig } from './config/load.ts';
@@ -124,8 +124,8 @@ export class Runtime {
     this.#page = page;
     this.#openEventLog = async (replicas) => {
       const [{ openEventLog }, { clientZnodes }] = await Promise.all([
-        import('../events/log/open-event-log.ts'),
-        import('../events/pipeline/client-znodes.ts'),
+        import('../events/topics/open-event-log.ts'),
+        import('../events/shared/client-znodes.ts'),
       ]);
       return openEventLog({ ensemble: replicas, inMemory, log, znodes: clientZnodes(() => this.client()) });
     };
@@ -222,7 +222,10 @@ export class Runtime {
    * at least once: see `EventConsumer`. @throws RangeError for an unknown topic
    */
   async consumer(topic: string, options: ConsumerOptions): Promise<EventConsumer> {
-    const [log, { openConsumer }] = await Promise.all([this.eventLog(), import('../events/log/consumer.ts')]);
+    const [log, { openConsumer }] = await Promise.all([
+      this.eventLog(),
+      import('../events/topics/consume/consumer.ts'),
+    ]);
     return await openConsumer(log, topic, options);
   }
 
@@ -290,7 +293,7 @@ export class Runtime {
 
   async #begin(loaded: LoadedConfig, begin: Begin): Promise<void> {
     await begin.whenReached?.(this.#ending.signal);
-    const { clientZnodes, seedZnodes } = await import('../events/pipeline/client-znodes.ts');
+    const { clientZnodes, seedZnodes } = await import('../events/shared/client-znodes.ts');
     const seed = (znodes: Readonly<Record<string, string>>): Promise<void> =>
       seedZnodes(this.#ownClient, znodes, this.#ending.signal);
     await seed(loaded.config.znodes);
@@ -322,7 +325,7 @@ export class Runtime {
   ): Promise<Pipelines> {
     const [{ startPipelines }, { clientTree }] = await Promise.all([
       import('../events/pipeline/pipelines.ts'),
-      import('../events/tree-access/client-tree.ts'),
+      import('../events/shared/tree-access/client-tree.ts'),
       // `close` needs this module; loading it then could fail for lack of file descriptors.
       import('../kit/bus/control.ts'),
     ]);
@@ -339,7 +342,7 @@ export class Runtime {
       znodes,
       ...(this.hasEventLog ? { eventLog } : {}),
       brokerGroups: async (seams, signal) => {
-        const { openBrokerGroups } = await import('../events/log/groups/broker-member.ts');
+        const { openBrokerGroups } = await import('../events/topics/groups/broker-member.ts');
         return openBrokerGroups(znodes, seams, signal);
       },
       tree: clientTree({ connect: () => this.client() }),
@@ -376,7 +379,7 @@ export class Runtime {
   /** After the pipelines have made their topics: clients could make them too, with other settings. */
   async #openKafka(config: Config['ensemble']): Promise<void> {
     if (!isHere(this.#ensemble) || config.kafkaPort === null) return;
-    const [{ openKafka }, eventLog] = await Promise.all([import('../events/kafka/open-kafka.ts'), this.eventLog()]);
+    const [{ openKafka }, eventLog] = await Promise.all([import('../events/kafka-api/open-kafka.ts'), this.eventLog()]);
     this.#kafka = await openKafka({ eventLog, endpoints: this.#ensemble.kafkaEndpoints, config });
     if (this.#ending.signal.aborted) this.#kafka.close();
   }

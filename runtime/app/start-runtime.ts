@@ -7,7 +7,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { ConfigError } from '../../core/kit/errors.ts';
 import type { EnsembleConfig } from '../ensemble/replica/ensemble-config.ts';
 import { StandbyThreads } from '../ensemble/replica/standby-threads.ts';
-import type { Config } from '../events/pipeline/pipeline-config.ts';
+import type { Config } from '../events/pipeline/config/pipeline-config.ts';
 import { monotonicMs } from '../kit/clock.ts';
 import { createLog, describeError, type Log, setLogFormat } from '../kit/logger.ts';
 import type { Configuration } from './config/configuration.ts';

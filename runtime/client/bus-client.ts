@@ -4,8 +4,8 @@ import type { MessagePort } from 'node:worker_threads';
 import { type PeerId, toPeerId } from '../../core/kit/ids.ts';
 import { openPortLink } from '../kit/bus/port-link.ts';
 import type { Client } from './client.ts';
+import type { OpenTransport } from './connection/transport.ts';
 import type { ClientOptions } from './options.ts';
-import type { OpenTransport } from './transport.ts';
 
 /** What the client sees of the ensemble. */
 interface BusReach {

@@ -8,18 +8,22 @@ import type { Acl, ClientInfo } from '../../core/ensemble/jute/acl.ts';
 import { Capability, type CapabilityName } from '../../core/ensemble/jute/extensions.ts';
 import { OpCode } from '../../core/ensemble/jute/op-code.ts';
 import type { Stat } from '../../core/ensemble/jute/stat.ts';
-import type { CallOptions, ReadOptions, VersionOptions, WriteOptions, ZnodeReadOptions } from './call-options.ts';
-import type { CreateOptions } from './create-request.ts';
-import type { Data } from './data.ts';
+import { writeNothing } from './connection/frame-writer.ts';
 import { CONFIG_PATH, type EnsembleConfig, getConfig, type Reconfiguration, reconfig } from './ensemble-config.ts';
-import { writeNothing } from './frame-writer.ts';
 import * as bulk from './operations/bulk.ts';
 import { type CommitListener, type FollowOptions, followCommits } from './operations/following.ts';
 import * as watching from './operations/watching.ts';
 import * as znodes from './operations/znodes.ts';
 import type { ClientOptions } from './options.ts';
-import { PastHandle } from './past.ts';
-import type { ReplyShape } from './pending-request.ts';
+import type {
+  CallOptions,
+  ReadOptions,
+  VersionOptions,
+  WriteOptions,
+  ZnodeReadOptions,
+} from './requests/call-options.ts';
+import type { CreateOptions } from './requests/create-request.ts';
+import type { Data } from './requests/data.ts';
 import {
   ACL_REPLY,
   COUNT_REPLY,
@@ -32,10 +36,12 @@ import {
   type ZnodeAcl,
   type ZnodeChildren,
   type ZnodeData,
-} from './replies.ts';
-import type { Repetition } from './retry-policy.ts';
-import { changesOnce, type TransactionOp, type TransactionResult } from './transaction.ts';
-import type { WatchListener } from './watches.ts';
+} from './requests/replies.ts';
+import type { Repetition } from './requests/retry-policy.ts';
+import { changesOnce, type TransactionOp, type TransactionResult } from './requests/transaction.ts';
+import type { ReplyShape } from './session/pending-request.ts';
+import { PastHandle } from './watches/past.ts';
+import type { WatchListener } from './watches/watches.ts';
 
 /**
  * A session with an ensemble, and all operations of ZooKeeper. Create it with `connect`.

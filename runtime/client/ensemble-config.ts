@@ -13,11 +13,11 @@ import { writeReconfigRequest, writeWatchableRequest } from '../../core/ensemble
 import type { Stat } from '../../core/ensemble/jute/stat.ts';
 import { readEnsembleConfig } from '../../core/ensemble/server/ensemble-config.ts';
 import type { JuteReader } from '../../core/kit/jute-reader.ts';
-import { ANY_VERSION, type CallOptions, type ReadOptions } from './call-options.ts';
-import { formatServer, type ServerAddress } from './connect-string.ts';
-import { DATA_REPLY } from './replies.ts';
-import type { Requester } from './requester.ts';
-import type { WatchedEvent } from './watches.ts';
+import { formatServer, type ServerAddress } from './connection/connect-string.ts';
+import { ANY_VERSION, type CallOptions, type ReadOptions } from './requests/call-options.ts';
+import { DATA_REPLY } from './requests/replies.ts';
+import type { Requester } from './requests/requester.ts';
+import type { WatchedEvent } from './watches/watches.ts';
 
 /** The same for every chroot. */
 export const CONFIG_PATH = '/zookeeper/config';

@@ -10,6 +10,9 @@
 
 import type { Observable } from 'rxjs';
 import { Client } from './client.ts';
+import type { ZnodeCommit } from './operations/following.ts';
+import type { ClientOptions } from './options.ts';
+import type { SessionState } from './session/session.ts';
 import {
   type ChildrenState,
   watchChildren,
@@ -18,12 +21,9 @@ import {
   watchZnode,
   type ZnodeEvent,
   type ZnodeState,
-} from './observe.ts';
-import { watchCommits } from './observe-commits.ts';
-import type { ZnodeCommit } from './operations/following.ts';
-import type { ClientOptions } from './options.ts';
-import type { SessionState } from './session.ts';
-import type { LastingWatchKind } from './watches.ts';
+} from './watches/observe.ts';
+import { watchCommits } from './watches/observe-commits.ts';
+import type { LastingWatchKind } from './watches/watches.ts';
 
 export interface SinceOptions {
   /** Of a Stat (`mzxid` of a znode, `pzxid` of its children), of the last emission, or `client.lastZxid`. */
@@ -176,19 +176,15 @@ export type { Stat } from '../../core/ensemble/jute/stat.ts';
 export { type Applied, CompactedError, ConfigError, EnsembleError, type OutcomeCode } from '../../core/kit/errors.ts';
 export { formatSessionId, parseSessionId, type SessionId } from '../../core/kit/ids.ts';
 export type { StandardSchema } from '../../core/kit/standard-schema.ts';
-export type { CallOptions, ReadOptions, VersionOptions, WriteOptions, ZnodeReadOptions } from './call-options.ts';
-export type { CreateMode, CreateOptions } from './create-request.ts';
-export type { Credential } from './credentials.ts';
-export type { Data } from './data.ts';
+export type { LookUp } from './connection/host-addresses.ts';
+export type { ClientTls } from './connection/socket-transport.ts';
+export type { OpenTransport, Transport, TransportListener } from './connection/transport.ts';
 export type { Reconfiguration } from './ensemble-config.ts';
 export { clientConnectString, type EnsembleConfig, type EnsembleMember } from './ensemble-config.ts';
-export type { LookUp } from './host-addresses.ts';
-export type { ChildrenState, ZnodeEvent, ZnodeState } from './observe.ts';
 export type { ReadOp } from './operations/bulk.ts';
 export type { CommitListener, FollowedPlace, FollowOptions, ZnodeChange, ZnodeCommit } from './operations/following.ts';
 export type { AddWatchOptions, RemoveWatchesOptions, WatchSelection } from './operations/watching.ts';
 export type { ClientOptions } from './options.ts';
-export type { DiffOptions, Past, PastView, When } from './past.ts';
 export { ChildrenCache } from './recipes/children-cache.ts';
 export { type ConfigEntries, ConfigMap, type ConfigMapOptions } from './recipes/config-map.ts';
 export type {
@@ -230,14 +226,30 @@ export { SharedCount, type VersionedCount } from './recipes/shared-count.ts';
 export { TreeCache, type TreeCacheOptions } from './recipes/tree-cache.ts';
 export type { WaitOptions } from './recipes/wakeup.ts';
 export type { CachedZnode, CacheEvent } from './recipes/znode-mirror.ts';
-export type { CreatedZnode, ReadResult, ZnodeAcl, ZnodeChildren, ZnodeData } from './replies.ts';
-export type { RetryEvent, RetryListener } from './retrier.ts';
-export type { RetryDelays, RetryPolicy } from './retry-policy.ts';
-export type { SaslCredentials } from './sasl-login.ts';
-export type { SessionState } from './session.ts';
-export type { SessionTicket } from './session-link.ts';
-export type { ClientTls } from './socket-transport.ts';
-export { TransactionError, type TransactionOp, type TransactionResult } from './transaction.ts';
-export type { OpenTransport, Transport, TransportListener } from './transport.ts';
-export type { LastingWatchKind, WatchedEvent, WatchedEventType, WatchListener, WatchRemovedType } from './watches.ts';
+export type {
+  CallOptions,
+  ReadOptions,
+  VersionOptions,
+  WriteOptions,
+  ZnodeReadOptions,
+} from './requests/call-options.ts';
+export type { CreateMode, CreateOptions } from './requests/create-request.ts';
+export type { Data } from './requests/data.ts';
+export type { CreatedZnode, ReadResult, ZnodeAcl, ZnodeChildren, ZnodeData } from './requests/replies.ts';
+export type { RetryEvent, RetryListener } from './requests/retrier.ts';
+export type { RetryDelays, RetryPolicy } from './requests/retry-policy.ts';
+export { TransactionError, type TransactionOp, type TransactionResult } from './requests/transaction.ts';
+export type { Credential } from './session/credentials.ts';
+export type { SaslCredentials } from './session/sasl-login.ts';
+export type { SessionState } from './session/session.ts';
+export type { SessionTicket } from './session/session-link.ts';
+export type { ChildrenState, ZnodeEvent, ZnodeState } from './watches/observe.ts';
+export type { DiffOptions, Past, PastView, When } from './watches/past.ts';
+export type {
+  LastingWatchKind,
+  WatchedEvent,
+  WatchedEventType,
+  WatchListener,
+  WatchRemovedType,
+} from './watches/watches.ts';
 export { Client };

@@ -2,17 +2,17 @@
 
 import { JUTE_MAX_BUFFER } from '../../core/ensemble/jute/frame.ts';
 import { ConfigError, type ConfigProblem } from '../../core/kit/errors.ts';
-import { type SessionClock, SYSTEM_CLOCK } from './clock.ts';
-import { parseConnectString } from './connect-string.ts';
-import type { Credential } from './credentials.ts';
-import { HostAddresses, type LookUp } from './host-addresses.ts';
-import { Chroot } from './path.ts';
-import { type RetryPolicy, retryProblems } from './retry-policy.ts';
-import type { SaslCredentials } from './sasl-login.ts';
-import type { SessionOptions } from './session.ts';
-import type { SessionTicket } from './session-link.ts';
-import { type ClientTls, socketTransport } from './socket-transport.ts';
-import type { OpenTransport } from './transport.ts';
+import { parseConnectString } from './connection/connect-string.ts';
+import { HostAddresses, type LookUp } from './connection/host-addresses.ts';
+import { type ClientTls, socketTransport } from './connection/socket-transport.ts';
+import type { OpenTransport } from './connection/transport.ts';
+import { Chroot } from './requests/path.ts';
+import { type RetryPolicy, retryProblems } from './requests/retry-policy.ts';
+import { type SessionClock, SYSTEM_CLOCK } from './session/clock.ts';
+import type { Credential } from './session/credentials.ts';
+import type { SaslCredentials } from './session/sasl-login.ts';
+import type { SessionOptions } from './session/session.ts';
+import type { SessionTicket } from './session/session-link.ts';
 
 export interface ClientOptions {
   /** Requested session timeout in milliseconds; the server may change it to fit its own limits. Default 30 000. */

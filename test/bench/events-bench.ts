@@ -11,7 +11,7 @@ import { rmSync } from 'node:fs';
 import { mkdtemp } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as delay, setImmediate as nextTurn } from 'node:timers/promises';
-import type { EventInit } from '../../core/events/envelope.ts';
+import type { EventInit } from '../../core/events/envelope/envelope.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
 import { LatencyHistogram } from '../../runtime/kit/latency-histogram.ts';
 import { testPlugin } from '../support/pipelines.ts';

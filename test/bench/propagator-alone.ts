@@ -4,7 +4,7 @@
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { CloudEvent } from '../../core/events/envelope.ts';
+import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
 import memory from '../../plugins/propagators/memory.ts';
 import { LatencyHistogram } from '../../runtime/kit/latency-histogram.ts';
 import { makeBench, makePropagator } from '../support/plugin-bench.ts';

@@ -6,15 +6,15 @@
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import type { CloudEvent } from '../../core/events/envelope.ts';
+import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
 import { type Codec, readBatchHeader } from '../../core/events/records/batch-header.ts';
 import { EventBatchWriter } from '../../core/events/records/event-batch-writer.ts';
 import { eventIn } from '../../core/events/records/event-reader.ts';
 import { recordsIn } from '../../core/events/records/record-view.ts';
 import { nodeFileSystem } from '../../runtime/ensemble/storage/file-system.ts';
-import { PartitionLog } from '../../runtime/events/log/partition/partition-log.ts';
-import { SEGMENT_DEFAULTS } from '../../runtime/events/log/partition/segment-settings.ts';
-import { decompress } from '../../runtime/events/records/batch-compression.ts';
+import { PartitionLog } from '../../runtime/events/storage/partition/partition-log.ts';
+import { SEGMENT_DEFAULTS } from '../../runtime/events/storage/partition/segment-settings.ts';
+import { decompress } from '../../runtime/events/storage/records/batch-compression.ts';
 import { conditions, showConditions } from './conditions.ts';
 import type { BenchOptions } from './options.ts';
 import { recordSection, writeSamples } from './record.ts';

@@ -7,7 +7,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { CloudEvent } from '../../core/events/envelope.ts';
+import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
 import type { Configuration } from '../../runtime/app/config/configuration.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
 import { connect, type ObservableClient } from '../../runtime/client/index.ts';

@@ -5,7 +5,7 @@
  */
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import type { CloudEvent } from '../../core/events/envelope.ts';
+import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { KilledService } from '../support/killed-service.ts';

@@ -1,6 +1,6 @@
 /** Power failures under partition logs: what was acknowledged is there afterwards, in order and once, with nothing in between. */
-import type { Appended, PartitionLog } from '../../runtime/events/log/partition/partition-log.ts';
-import { RefusedBatchError } from '../../runtime/events/log/segments/errors.ts';
+import type { Appended, PartitionLog } from '../../runtime/events/storage/partition/partition-log.ts';
+import { RefusedBatchError } from '../../runtime/events/storage/segments/errors.ts';
 import { Prng } from '../simulation/prng.ts';
 import { CrashDisk } from '../support/crash-disk.ts';
 import { batch, contentOf, openLog } from '../support/partition-records.ts';

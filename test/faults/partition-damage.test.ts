@@ -1,8 +1,8 @@
 /** Damaged and full disks under partition logs: damage is found, named and stepped over; a full disk loses nothing. */
 import type { FileSystem } from '../../runtime/ensemble/storage/file-system.ts';
-import type { PartitionLog } from '../../runtime/events/log/partition/partition-log.ts';
-import { DiskFullError, SegmentWriteError, SyncFailedError } from '../../runtime/events/log/segments/errors.ts';
-import { memoryFileSystem } from '../../runtime/events/log/segments/memory-file-system.ts';
+import type { PartitionLog } from '../../runtime/events/storage/partition/partition-log.ts';
+import { DiskFullError, SegmentWriteError, SyncFailedError } from '../../runtime/events/storage/segments/errors.ts';
+import { memoryFileSystem } from '../../runtime/events/storage/segments/memory-file-system.ts';
 import { batch, contentOf, openLog, store } from '../support/partition-records.ts';
 import { faultyDisk, systemError } from '../support/storage.ts';
 import { assert, suite } from '../support/suite.ts';

@@ -4,7 +4,7 @@
  */
 
 import type { DeadLetter } from '../../core/events/contracts.ts';
-import type { EventInit } from '../../core/events/envelope.ts';
+import type { EventInit } from '../../core/events/envelope/envelope.ts';
 import { eventually } from '../support/eventually.ts';
 import { type PipelinesUnderTest, startTestPipelines, testPlugin } from '../support/pipelines.ts';
 import { lateAnswers } from '../support/plugins/faulty-handler.ts';

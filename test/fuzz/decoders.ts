@@ -57,8 +57,8 @@ import { encodeMarker, readMarker } from '../../core/events/records/transaction-
 import { JuteError, JuteReader } from '../../core/kit/jute-reader.ts';
 import { JuteWriter } from '../../core/kit/jute-writer.ts';
 import { toZxid } from '../../core/kit/zxid.ts';
-import { compressBatch, decompress } from '../../runtime/events/records/batch-compression.ts';
-import { unpackZstd } from '../../runtime/events/records/zstd-frames.ts';
+import { compressBatch, decompress } from '../../runtime/events/storage/records/batch-compression.ts';
+import { unpackZstd } from '../../runtime/events/storage/records/zstd-frames.ts';
 import { ZSTD_SAMPLES } from '../support/zstd-samples.ts';
 import { handshake } from './handshake.ts';
 import { REQUEST_SAMPLES } from './requests.ts';

@@ -1,8 +1,8 @@
 /** A client that follows /zookeeper/config, on Apache ZooKeeper's and on our servers: it knows one, and learns the others. */
 
 import { startTestEnsemble } from '../../runtime/app/testing.ts';
-import { SYSTEM_CLOCK } from '../../runtime/client/clock.ts';
 import { connect, type ObservableClient } from '../../runtime/client/index.ts';
+import { SYSTEM_CLOCK } from '../../runtime/client/session/clock.ts';
 import { type ApacheEnsemble, startApacheZooKeeper } from '../support/apache-zookeeper.ts';
 import { FAILOVER_SESSION_MS } from '../support/client-suite/place.ts';
 import { eventually } from '../support/eventually.ts';

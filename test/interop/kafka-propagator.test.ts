@@ -2,7 +2,7 @@
 
 import { Producer } from '@platformatic/kafka';
 import type { Delivery } from '../../core/events/contracts.ts';
-import type { CloudEvent } from '../../core/events/envelope.ts';
+import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
 import { type CheckedPropagator, propagatorChecks, withBench } from '../../runtime/app/testing/propagator-checks.ts';
 import { type ApacheKafka, SHORT_SESSION, startApacheKafka } from '../support/apache-kafka.ts';

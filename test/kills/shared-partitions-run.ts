@@ -7,7 +7,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { Partitioner } from '../../core/events/partitioner.ts';
+import { Partitioner } from '../../core/events/envelope/partitioner.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
 import { startTestEnsemble } from '../../runtime/app/testing.ts';
 import type { ObservableClient } from '../../runtime/client/index.ts';

@@ -9,7 +9,7 @@ import { ADMIN_SETTINGS, UI_SETTINGS } from '../../runtime/ensemble/replica/ense
 import { KAFKA_SETTINGS } from '../../runtime/ensemble/security/kafka-settings.ts';
 import { ACCESS_SETTINGS, TLS_SETTINGS } from '../../runtime/ensemble/security/security-config.ts';
 import { STORAGE_SETTINGS } from '../../runtime/ensemble/storage/storage-settings.ts';
-import * as pipeline from '../../runtime/events/pipeline/pipeline-config.ts';
+import * as pipeline from '../../runtime/events/pipeline/config/pipeline-config.ts';
 import type { Meanings } from './meanings.ts';
 
 const HEAD = `# Settings

@@ -1,8 +1,8 @@
 /** Where clients that follow the ensemble's configuration go: to addresses that it names, and else nowhere. */
 
 import type { Runtime } from '../../runtime/app/index.ts';
-import { SYSTEM_CLOCK } from '../../runtime/client/clock.ts';
 import { connect, type ObservableClient } from '../../runtime/client/index.ts';
+import { SYSTEM_CLOCK } from '../../runtime/client/session/clock.ts';
 import { eventually } from '../support/eventually.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';

@@ -5,8 +5,8 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import type { Delivery } from '../../core/events/contracts.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
-import type { EventLog } from '../../runtime/events/log/event-log.ts';
-import type { MoveReport } from '../../runtime/events/log/owner-placement.ts';
+import type { EventLog } from '../../runtime/events/topics/event-log.ts';
+import type { MoveReport } from '../../runtime/events/topics/owners/owner-placement.ts';
 import { numbered, numberOf, startEventRuntime } from '../support/event-runtime.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';

@@ -7,8 +7,8 @@ import { RecordBatchWriter } from '../../core/events/records/record-batch-writer
 import { recordsIn } from '../../core/events/records/record-view.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import { startTestEnsemble, type TestEnsemble } from '../../runtime/app/testing.ts';
-import { IGNORED_MAX } from '../../runtime/events/log/owner/extent-news.ts';
-import { decompress } from '../../runtime/events/records/batch-compression.ts';
+import { IGNORED_MAX } from '../../runtime/events/broker/extent-news.ts';
+import { decompress } from '../../runtime/events/storage/records/batch-compression.ts';
 import { eventually } from '../support/eventually.ts';
 import { KafkaClient } from '../support/kafka-client.ts';
 import { start } from '../support/start-runtime.ts';

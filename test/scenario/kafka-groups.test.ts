@@ -6,7 +6,7 @@
 import { Consumer, type MessagesStream } from '@platformatic/kafka';
 import { TOPIC_DEFAULTS } from '../../core/events/topics/topic-settings.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
-import type { EventConsumer } from '../../runtime/events/log/consumer.ts';
+import type { EventConsumer } from '../../runtime/events/topics/consume/consumer.ts';
 import { eventually } from '../support/eventually.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';

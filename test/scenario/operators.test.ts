@@ -3,7 +3,7 @@
  * partitions change hands. (The process itself is killed in test/faults/operators-kill.test.ts.)
  */
 
-import type { CloudEvent, EventInit } from '../../core/events/envelope.ts';
+import type { CloudEvent, EventInit } from '../../core/events/envelope/envelope.ts';
 import type { StepSettings } from '../../runtime/app/config/configuration.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import { eventually } from '../support/eventually.ts';

@@ -3,14 +3,14 @@
  * in test/faults/processes.test.ts.
  */
 
-import type { CloudEvent } from '../../core/events/envelope.ts';
+import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
 import { loadConfig } from '../../runtime/app/config/load.ts';
 import { Processes } from '../../runtime/app/processes/processes.ts';
 import { startTestEnsemble, type TestEnsemble } from '../../runtime/app/testing.ts';
 import type { ObservableClient } from '../../runtime/client/index.ts';
-import { clientZnodes } from '../../runtime/events/pipeline/client-znodes.ts';
 import { type Pipelines, startPipelines } from '../../runtime/events/pipeline/pipelines.ts';
-import { SYSTEM_SEAMS } from '../../runtime/events/pipeline/seams.ts';
+import { clientZnodes } from '../../runtime/events/shared/client-znodes.ts';
+import { SYSTEM_SEAMS } from '../../runtime/events/shared/seams.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
 

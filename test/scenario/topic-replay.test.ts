@@ -4,7 +4,7 @@
  */
 
 import { join } from 'node:path';
-import type { EventInit } from '../../core/events/envelope.ts';
+import type { EventInit } from '../../core/events/envelope/envelope.ts';
 import type { PipelineSettings } from '../../runtime/app/config/configuration.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import { eventually } from '../support/eventually.ts';

@@ -2,7 +2,7 @@
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { EventFormatError } from '../../core/events/envelope.ts';
+import { EventFormatError } from '../../core/events/envelope/envelope.ts';
 import { ConfigError } from '../../core/kit/errors.ts';
 import { MapZnodes } from '../../runtime/app/testing.ts';
 import { eventually } from '../support/eventually.ts';

@@ -4,7 +4,7 @@
  */
 
 import { join } from 'node:path';
-import type { CloudEvent } from '../../core/events/envelope.ts';
+import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { start } from '../support/start-runtime.ts';

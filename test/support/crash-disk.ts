@@ -4,7 +4,7 @@
  * errors afterwards. All chance comes from the seed.
  */
 import type { FileSystem, SyncCallback } from '../../runtime/ensemble/storage/file-system.ts';
-import { memoryFileSystem } from '../../runtime/events/log/segments/memory-file-system.ts';
+import { memoryFileSystem } from '../../runtime/events/storage/segments/memory-file-system.ts';
 
 const SECTOR = 512;
 

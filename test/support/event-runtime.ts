@@ -1,7 +1,7 @@
 /** A runtime with topics of the event log, its log lines kept, and events that tell their key and place. */
 
 import type { Delivery } from '../../core/events/contracts.ts';
-import type { EventInit } from '../../core/events/envelope.ts';
+import type { EventInit } from '../../core/events/envelope/envelope.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import { start } from './start-runtime.ts';
 

@@ -5,12 +5,12 @@ import type { Fields, ReadOf, WrittenOf } from '../../core/events/kafka/field.ts
 import { decodeRequestHeader, decodeResponse, encodeRequest } from '../../core/events/kafka/frames.ts';
 import { TOPIC_DEFAULTS } from '../../core/events/topics/topic-settings.ts';
 import { MapZnodes, VirtualClock } from '../../runtime/app/testing.ts';
-import { serversOf, wholeAnswer } from '../../runtime/events/kafka/api-handlers.ts';
-import { GroupCoordinator } from '../../runtime/events/kafka/groups/group-coordinator.ts';
-import { KafkaGroups } from '../../runtime/events/kafka/groups/kafka-groups.ts';
-import type { EventLog } from '../../runtime/events/log/event-log.ts';
-import { EventZnodes } from '../../runtime/events/log/event-znodes.ts';
-import { OffsetsOfGroups } from '../../runtime/events/log/groups/group-offsets.ts';
+import { KafkaGroups } from '../../runtime/events/kafka-api/groups/kafka-groups.ts';
+import { serversOf, wholeAnswer } from '../../runtime/events/shared/api-handlers.ts';
+import { EventZnodes } from '../../runtime/events/shared/event-znodes.ts';
+import type { EventLog } from '../../runtime/events/topics/event-log.ts';
+import { GroupCoordinator } from '../../runtime/events/topics/groups/group-coordinator.ts';
+import { OffsetsOfGroups } from '../../runtime/events/topics/groups/group-offsets.ts';
 import { withChildren } from './map-tree.ts';
 import { assert } from './suite.ts';
 

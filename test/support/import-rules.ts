@@ -40,6 +40,15 @@ function runtime(room: Room): ImportRule {
   return { from: `runtime/${room}/`, areas, except: ['runtime/app/cli/'], packages: 'dependencies', node: true };
 }
 
+/** The folders of runtime/events, cut by thread and layer: each imports only those before it. */
+const EVENT_FOLDERS = ['shared', 'storage', 'broker', 'topics', 'kafka-api', 'move'] as const;
+
+function events(folder: string, below: readonly string[]): ImportRule {
+  const room = runtime('events');
+  const folders = [...below, folder].map((name) => `runtime/events/${name}/`);
+  return { ...room, from: `runtime/events/${folder}/`, areas: [...room.areas.slice(0, -1), ...folders] };
+}
+
 export const IMPORT_RULES: readonly ImportRule[] = [
   core('core/kit/'),
   ensemble('jute'),
@@ -59,7 +68,10 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   },
   { from: 'runtime/app/build/', areas: ['core/', 'runtime/'], packages: ['esbuild'], node: true },
   { from: 'runtime/app/cli/', areas: ['core/', 'runtime/'], packages: 'dependencies', node: true },
-  ...ROOMS.map(runtime),
+  ...EVENT_FOLDERS.map((folder, index) => events(folder, EVENT_FOLDERS.slice(0, index))),
+  // Pipelines run over any propagator, so they know nothing of the log.
+  events('pipeline', ['shared']),
+  ...ROOMS.filter((room) => room !== 'events').map(runtime),
   { from: 'plugins/', areas: ['core/hooks/index.ts'], packages: 'dependencies', node: true },
   { from: 'examples/', areas: [], packages: 'dependencies', node: true },
   { from: 'test/support/', areas: ['core/', 'runtime/', 'test/support/'], packages: ['uvu', 'uvu/assert'], node: true },

@@ -1,7 +1,7 @@
 /** A tree in a Map as the event log uses it. */
 
 import type { MapZnodes } from '../../runtime/app/testing.ts';
-import type { ZnodesWithChildren } from '../../runtime/events/log/event-znodes.ts';
+import type { ZnodesWithChildren } from '../../runtime/events/shared/event-znodes.ts';
 
 export function withChildren(znodes: MapZnodes): ZnodesWithChildren {
   return {

@@ -1,8 +1,8 @@
 /** Topics in memory, as far as the controller of Kafka's door needs the event log. */
 
 import type { TopicSettings } from '../../core/events/topics/topic-settings.ts';
-import type { Topics, TopicView } from '../../runtime/events/kafka/controller/cluster-view.ts';
-import { TopicInUseError } from '../../runtime/events/log/topic-deletion.ts';
+import type { Topics, TopicView } from '../../runtime/events/topics/admin/cluster-view.ts';
+import { TopicInUseError } from '../../runtime/events/topics/admin/topic-deletion.ts';
 
 export class MemoryTopics implements Topics {
   readonly #topics = new Map<string, TopicView>();

@@ -9,10 +9,10 @@ import {
   type Isolation,
   PartitionLog,
   type PartitionLogOptions,
-} from '../../runtime/events/log/partition/partition-log.ts';
-import { SEGMENT_DEFAULTS, type SegmentSettings } from '../../runtime/events/log/partition/segment-settings.ts';
-import { memoryFileSystem } from '../../runtime/events/log/segments/memory-file-system.ts';
-import { decompress } from '../../runtime/events/records/batch-compression.ts';
+} from '../../runtime/events/storage/partition/partition-log.ts';
+import { SEGMENT_DEFAULTS, type SegmentSettings } from '../../runtime/events/storage/partition/segment-settings.ts';
+import { decompress } from '../../runtime/events/storage/records/batch-compression.ts';
+import { memoryFileSystem } from '../../runtime/events/storage/segments/memory-file-system.ts';
 
 export const TIME_MS = 1_700_000_000_000;
 

@@ -5,7 +5,7 @@ import type { Clock } from '../../core/hooks/steps.ts';
 import { loadConfig } from '../../runtime/app/config/load.ts';
 import { MapZnodes } from '../../runtime/app/testing/map-znodes.ts';
 import { type Pipelines, startPipelines } from '../../runtime/events/pipeline/pipelines.ts';
-import { systemClock } from '../../runtime/events/pipeline/seams.ts';
+import { systemClock } from '../../runtime/events/shared/seams.ts';
 
 /** Plugins of the tests, as `use` and `plugins` name them. */
 export function testPlugin(name: string): string {

@@ -17,8 +17,8 @@ import type { Stat } from '../../core/ensemble/jute/stat.ts';
 import { makeSessionId, type SessionId } from '../../core/kit/ids.ts';
 import { JuteReader } from '../../core/kit/jute-reader.ts';
 import { JuteWriter } from '../../core/kit/jute-writer.ts';
-import type { SessionClock } from '../../runtime/client/clock.ts';
-import type { OpenTransport, TransportListener } from '../../runtime/client/transport.ts';
+import type { OpenTransport, TransportListener } from '../../runtime/client/connection/transport.ts';
+import type { SessionClock } from '../../runtime/client/session/clock.ts';
 
 export const SESSION_ID: SessionId = makeSessionId(0x01000001, 0x23456789);
 export const PASSWORD = Uint8Array.from({ length: 16 }, (_, index) => index + 1);

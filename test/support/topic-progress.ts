@@ -8,9 +8,9 @@ import { parseOffset } from '../../core/events/groups/group-state.ts';
 import { offsetPath } from '../../core/events/topics/names.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import type { ObservableClient } from '../../runtime/client/index.ts';
-import type { GroupSummary } from '../../runtime/events/log/summaries.ts';
-import { scanTopic } from '../../runtime/events/log/topic-scan.ts';
-import { checkpointPath } from '../../runtime/events/pipeline/checkpoint.ts';
+import { checkpointPath } from '../../runtime/events/pipeline/source/checkpoint.ts';
+import type { GroupSummary } from '../../runtime/events/topics/admin/summaries.ts';
+import { scanTopic } from '../../runtime/events/topics/consume/topic-scan.ts';
 import { askAdmin } from './ask-admin.ts';
 import type { KilledService } from './killed-service.ts';
 

@@ -3,12 +3,12 @@
  * what their readers saw. One event has base 64 without its padding, which it gets now.
  */
 import { readFileSync } from 'node:fs';
-import type { CloudEvent } from '../../core/events/envelope.ts';
+import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
 import { eventIn } from '../../core/events/records/event-reader.ts';
 import { recordsIn } from '../../core/events/records/record-view.ts';
 import type { FileSystem } from '../../runtime/ensemble/storage/file-system.ts';
-import type { PartitionLog } from '../../runtime/events/log/partition/partition-log.ts';
-import { decompress } from '../../runtime/events/records/batch-compression.ts';
+import type { PartitionLog } from '../../runtime/events/storage/partition/partition-log.ts';
+import { decompress } from '../../runtime/events/storage/records/batch-compression.ts';
 import { batchesOf } from './partition-records.ts';
 
 interface SeenRecord {

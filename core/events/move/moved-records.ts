@@ -3,7 +3,7 @@
  * copy once, in its order, as it was, and nothing else is. Excused is only what either side's own settings may have deleted since.
  */
 
-import type { KafkaRecord } from '../kafka-binding.ts';
+import type { KafkaRecord } from '../envelope/kafka-binding.ts';
 import type { TopicSettings } from '../topics/topic-settings.ts';
 
 /** A record where it stands. */

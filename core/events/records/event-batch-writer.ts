@@ -3,8 +3,8 @@
  * kafka-binding.ts, which has the rules, but straight into the batch.
  */
 
-import type { CloudEvent } from '../envelope.ts';
-import { type DataKind, kindOf, recordValue, usualKindOf } from '../kafka-binding.ts';
+import type { CloudEvent } from '../envelope/envelope.ts';
+import { type DataKind, kindOf, recordValue, usualKindOf } from '../envelope/kafka-binding.ts';
 import { BatchBuffer, type ProducerStamp } from './batch-buffer.ts';
 import { HeaderWriter } from './header-writer.ts';
 import { NOT_PLAIN, putJson } from './json-value.ts';

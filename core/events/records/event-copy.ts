@@ -5,7 +5,7 @@
  * replaced. An event with such a value is not copied here; its bytes tell what it has become.
  */
 
-import type { CloudEvent } from '../envelope.ts';
+import type { CloudEvent } from '../envelope/envelope.ts';
 
 declare global {
   interface String {

@@ -6,8 +6,8 @@
 
 import { isoTime } from '../../kit/iso-time.ts';
 import { JSON_LEVELS_MAX } from '../../kit/json-text.ts';
-import { type CloudEvent, EventFormatError, parseEvent } from '../envelope.ts';
-import { dataOf, eventAt, keyText, readKafkaRecord, typed, typesIn } from '../kafka-binding.ts';
+import { type CloudEvent, EventFormatError, parseEvent } from '../envelope/envelope.ts';
+import { dataOf, eventAt, keyText, readKafkaRecord, typed, typesIn } from '../envelope/kafka-binding.ts';
 import { CorruptBatchError } from './batch-header.ts';
 import type { RecordView } from './record-view.ts';
 import { VarintReader } from './varint-reader.ts';

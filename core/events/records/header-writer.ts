@@ -5,8 +5,8 @@
  * copied from that record, in as few pieces as possible.
  */
 
-import type { CloudEvent } from '../envelope.ts';
-import { ATTRIBUTE_PREFIX, CONTENT_TYPE, type DataKind, TYPES } from '../kafka-binding.ts';
+import type { CloudEvent } from '../envelope/envelope.ts';
+import { ATTRIBUTE_PREFIX, CONTENT_TYPE, type DataKind, TYPES } from '../envelope/kafka-binding.ts';
 import type { BatchBuffer } from './batch-buffer.ts';
 
 /** An attribute as the last record has it. */

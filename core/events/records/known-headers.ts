@@ -3,7 +3,14 @@
  * a few bytes with those of an earlier record is cheaper than making the text anew, and the events share one copy.
  */
 
-import { ATTRIBUTE_PREFIX, CONTENT_TYPE, type DataKind, STRUCTURED, TYPES, usualKindOf } from '../kafka-binding.ts';
+import {
+  ATTRIBUTE_PREFIX,
+  CONTENT_TYPE,
+  type DataKind,
+  STRUCTURED,
+  TYPES,
+  usualKindOf,
+} from '../envelope/kafka-binding.ts';
 
 /** A record with more is read by the general way. */
 const HEADERS_MAX = 64;

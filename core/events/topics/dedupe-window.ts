@@ -6,7 +6,7 @@
  * Times come with the events.
  */
 
-import type { CloudEvent } from '../envelope.ts';
+import type { CloudEvent } from '../envelope/envelope.ts';
 
 interface WindowBounds {
   readonly windowMs: number;

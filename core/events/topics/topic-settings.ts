@@ -1,7 +1,7 @@
 /**
  * The settings of a topic, kept in its znode: partitions, log, deduplication.
  *
- * The number of partitions can only grow, and only once all events are read (runtime/events/log/topic-growth.ts), because
+ * The number of partitions can only grow, and only once all events are read (runtime/events/topics/admin/topic-growth.ts), because
  * keys then change partitions. All other settings can change at any time, and apply when a partition is next opened.
  */
 

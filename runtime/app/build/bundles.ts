@@ -16,9 +16,9 @@ const DIST = resolve(HERE, '../../..');
  * twice.
  */
 const SHARED = [
-  'core/events/failure.js',
+  'core/events/results/failure.js',
   'core/kit/errors.js',
-  'runtime/events/pipeline/inline-plugin.js',
+  'runtime/events/pipeline/config/inline-plugin.js',
   'runtime/kit/logger.js',
   'runtime/kit/shared-abort.js',
 ];

@@ -10,10 +10,10 @@ import {
   type RequestParameters,
 } from '../../ensemble/admin/admin-client.ts';
 import type { ProcessName } from '../../ensemble/admin/admin-protocol.ts';
-import type { GroupSummary } from '../../events/log/summaries.ts';
-import type { TailedEvent, TailProblem } from '../../events/log/topic-tail.ts';
 import type { MoveProgress, MoveReport } from '../../events/move/move-topic.ts';
 import type { ParkedEvent, PipelineStatus } from '../../events/pipeline/pipeline-status.ts';
+import type { GroupSummary } from '../../events/topics/admin/summaries.ts';
+import type { TailedEvent, TailProblem } from '../../events/topics/consume/topic-tail.ts';
 import type { EntryHead } from '../live-config/config-entry.ts';
 import type { AppliedConfig, ConfigPlan } from '../live-config/live-config.ts';
 import type { LagReport, TopicReport } from '../requests/event-requests.ts';

@@ -3,10 +3,15 @@
  * `events tail --json` print it, or any other JSON, which is the data of an event.
  */
 
-import { type CloudEvent, completeEvent, type EventInit, withoutNulls } from '../../../core/events/envelope.ts';
+import {
+  type CloudEvent,
+  completeEvent,
+  type EventInit,
+  withoutNulls,
+} from '../../../core/events/envelope/envelope.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { parseJson } from '../../../core/kit/json-text.ts';
-import { SYSTEM_SEAMS } from '../../events/pipeline/seams.ts';
+import { SYSTEM_SEAMS } from '../../events/shared/seams.ts';
 import { UsageError } from './asking.ts';
 import { type InputLine, readInputLines } from './input-lines.ts';
 

@@ -1,13 +1,13 @@
 /** `threadkeeper start`: runs the ensemble and its pipelines until SIGTERM or Ctrl-C, then drains them and exits with 0. */
 
 import { setTimeout as pause } from 'node:timers/promises';
-import { failureOf } from '../../../core/events/failure.ts';
+import { failureOf } from '../../../core/events/results/failure.ts';
 import { ConfigError, PluginError } from '../../../core/kit/errors.ts';
 import { connectedName } from '../../ensemble/admin/admin-protocol.ts';
 import { type AdminServer, openAdminServer } from '../../ensemble/admin/admin-server.ts';
 import { StandbyThreads } from '../../ensemble/replica/standby-threads.ts';
 import { isStorageError } from '../../ensemble/storage/errors.ts';
-import type { Config } from '../../events/pipeline/pipeline-config.ts';
+import type { Config } from '../../events/pipeline/config/pipeline-config.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import { createLog, describeError, LOG_FORMATS, logFormat, setLogFormat, writeLog } from '../../kit/logger.ts';
 import { type OpenedRuntime, openOn, type ReadyReport } from '../start-runtime.ts';

@@ -4,7 +4,7 @@
  */
 
 import { ConfigError, type ConfigProblem } from '../../../core/kit/errors.ts';
-import { parseConnectString } from '../../client/connect-string.ts';
+import { parseConnectString } from '../../client/connection/connect-string.ts';
 import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
 import { portAt, securePortOf } from '../../ensemble/replica/ensemble-ports.ts';
 import { hasTls, needsTlsKey, TLS_PROTOCOLS } from '../../ensemble/security/security-config.ts';

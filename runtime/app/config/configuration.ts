@@ -16,7 +16,7 @@ import {
   written,
 } from '../../../core/kit/fields.ts';
 import { ENSEMBLE_SETTINGS, type SERVER_SETTINGS } from '../../ensemble/replica/ensemble-config.ts';
-import { isPlugin } from '../../events/pipeline/inline-plugin.ts';
+import { isPlugin } from '../../events/pipeline/config/inline-plugin.ts';
 import {
   type HANDLER_SETTINGS,
   type HANDLING_SETTINGS,
@@ -28,7 +28,7 @@ import {
   type STEP_SETTINGS,
   TOPIC_SCHEMA_SETTINGS,
   type TopicSchemaConfig,
-} from '../../events/pipeline/pipeline-config.ts';
+} from '../../events/pipeline/config/pipeline-config.ts';
 
 /** A path, a package, or the result of `definePlugin` and similar functions. */
 type PluginUse = string | Plugin | ConfiguredPlugin;

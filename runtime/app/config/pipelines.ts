@@ -6,13 +6,13 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import { type HandlingLimits, type Limits, NO_LIMITS } from '../../../core/events/handling-limits.ts';
-import { stateTopicOf } from '../../../core/events/state-log.ts';
+import { type HandlingLimits, type Limits, NO_LIMITS } from '../../../core/events/scheduling/handling-limits.ts';
+import { stateTopicOf } from '../../../core/events/state/state-log.ts';
 import type { Plugin } from '../../../core/hooks/define.ts';
 import type { ConfigProblem } from '../../../core/kit/errors.ts';
 import { complete, type Written } from '../../../core/kit/fields.ts';
 import { RETRY_SETTINGS } from '../../../core/kit/retry.ts';
-import { type HandleFunction, inlinePlugin } from '../../events/pipeline/inline-plugin.ts';
+import { type HandleFunction, inlinePlugin } from '../../events/pipeline/config/inline-plugin.ts';
 import {
   HANDLER_SETTINGS,
   HANDLING_SETTINGS,
@@ -25,7 +25,7 @@ import {
   type StepConfig,
   TOPIC_SCHEMA_SETTINGS,
   type TopicSchemaConfig,
-} from '../../events/pipeline/pipeline-config.ts';
+} from '../../events/pipeline/config/pipeline-config.ts';
 import type { Sections } from './configuration.ts';
 
 type PipelineValues = Written<typeof PIPELINE_SETTINGS>;

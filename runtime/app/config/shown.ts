@@ -3,7 +3,7 @@
 import { redact } from '../../../core/events/plan/redaction.ts';
 import { type Fields, HIDDEN } from '../../../core/kit/fields.ts';
 import { ENSEMBLE_SETTINGS } from '../../ensemble/replica/ensemble-config.ts';
-import type { Config } from '../../events/pipeline/pipeline-config.ts';
+import type { Config } from '../../events/pipeline/config/pipeline-config.ts';
 
 export function shownConfig(config: Config) {
   return {

@@ -6,8 +6,8 @@
  * ConfigConflictError. Numbers have no gaps.
  */
 
-import type { ZnodeOp } from '../../../core/events/znode-op.ts';
-import type { EventZnodes } from '../../events/log/event-znodes.ts';
+import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';
+import type { EventZnodes } from '../../events/shared/event-znodes.ts';
 import { type ConfigEntry, type EntryHead, encodeEntry, parseEntry } from './config-entry.ts';
 
 export const APPLIED_PATH = '/threadkeeper/config/applied';

@@ -14,10 +14,10 @@
 import type { Neighbours } from '../../../core/hooks/steps.ts';
 import type { ClientOptions, ObservableClient } from '../../client/index.ts';
 import { persist } from '../../client/recipes/persist.ts';
-import { seedZnodes } from '../../events/pipeline/client-znodes.ts';
 import type { Pipelines } from '../../events/pipeline/pipelines.ts';
-import { SYSTEM_SEAMS } from '../../events/pipeline/seams.ts';
 import type { SharingNames } from '../../events/pipeline/sharing.ts';
+import { seedZnodes } from '../../events/shared/client-znodes.ts';
+import { SYSTEM_SEAMS } from '../../events/shared/seams.ts';
 import { wallMs } from '../../kit/clock.ts';
 import type { Log } from '../../kit/logger.ts';
 import { untilAborted } from '../../kit/race-abort.ts';

@@ -3,10 +3,10 @@
 import { derived, flag, number, oneOf, optional, text } from '../../../core/kit/fields.ts';
 import { parseTime } from '../../../core/kit/written-time.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
-import type { GroupSummary, TopicSummary } from '../../events/log/summaries.ts';
-import type { TopicLog } from '../../events/log/topic-log.ts';
-import { TAIL_LAST_MAX, type TailOptions, tailTopic } from '../../events/log/topic-tail.ts';
 import type { TopicStatus } from '../../events/pipeline/pipeline-status.ts';
+import type { GroupSummary, TopicSummary } from '../../events/topics/admin/summaries.ts';
+import { TAIL_LAST_MAX, type TailOptions, tailTopic } from '../../events/topics/consume/topic-tail.ts';
+import type { TopicLog } from '../../events/topics/topic-log.ts';
 import { wallMs } from '../../kit/clock.ts';
 import { combineLags } from '../processes/combined-flows.ts';
 import type { Runtime } from '../runtime.ts';

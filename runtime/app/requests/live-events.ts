@@ -3,8 +3,8 @@
  * wait for a viewer: at most `WAITING_MAX` events are buffered. A slower viewer misses the oldest ones, and learns how many.
  */
 
-import type { CloudEvent } from '../../../core/events/envelope.ts';
-import type { TailOptions, TailProblem } from '../../events/log/topic-tail.ts';
+import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
+import type { TailOptions, TailProblem } from '../../events/topics/consume/topic-tail.ts';
 import type { Runtime } from '../runtime.ts';
 
 export const WAITING_MAX = 1024;

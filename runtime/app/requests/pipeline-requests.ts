@@ -3,10 +3,14 @@
 import type { DeadLetter } from '../../../core/events/contracts.ts';
 import { derived, flag, number, oneOf, optional, text } from '../../../core/kit/fields.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
-import { DEAD_LETTERS_MAX } from '../../events/pipeline/dead-letters.ts';
+import { DEAD_LETTERS_MAX } from '../../events/pipeline/dead-letters/dead-letters.ts';
+import {
+  LETTERS_SHOWN_MAX,
+  type RedriveOptions,
+  type RedriveReport,
+} from '../../events/pipeline/dead-letters/redrive.ts';
 import type { ParkedEvent, PipelineStatus } from '../../events/pipeline/pipeline-status.ts';
-import { LETTERS_SHOWN_MAX, type RedriveOptions, type RedriveReport } from '../../events/pipeline/redrive.ts';
-import { RELEASE_MODES } from '../../events/pipeline/sink.ts';
+import { RELEASE_MODES } from '../../events/pipeline/sink/sink.ts';
 import type { Runtime } from '../runtime.ts';
 import { letterFilter, partition } from './request-fields.ts';
 

@@ -1,9 +1,9 @@
 /** Parameters of several requests: places in a topic, filters for dead letters, events. */
 
-import type { EventInit } from '../../../core/events/envelope.ts';
-import type { RedriveFilter } from '../../../core/events/redrive.ts';
+import type { EventInit } from '../../../core/events/envelope/envelope.ts';
+import type { RedriveFilter } from '../../../core/events/results/redrive.ts';
 import { type Field, list, number, object, optional, text } from '../../../core/kit/fields.ts';
-import type { Place } from '../../events/log/groups/place.ts';
+import type { Place } from '../../events/topics/groups/place.ts';
 
 export const COUNT_MAX = Number.MAX_SAFE_INTEGER;
 

@@ -3,8 +3,8 @@
  * request or reply is lost. `hits` counts how often a fault occurred, so that no test passes because nothing went wrong.
  */
 
-import type { CloudEvent } from '../../../core/events/envelope.ts';
-import type { ZnodeOp } from '../../../core/events/znode-op.ts';
+import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
+import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';
 import type { Handler } from '../../../core/hooks/steps.ts';
 import type { CommitFault } from './map-znodes.ts';
 

@@ -3,7 +3,7 @@
  * Commits happen in the order of the calls, and a lost request never arrives later.
  */
 
-import type { ZnodeOp } from '../../../core/events/znode-op.ts';
+import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';
 
 interface MapZnode {
   readonly data: Uint8Array;

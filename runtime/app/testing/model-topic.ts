@@ -7,13 +7,13 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Delivery } from '../../../core/events/contracts.ts';
-import { type CloudEvent, keyOf } from '../../../core/events/envelope.ts';
-import { FencedError } from '../../../core/events/failure.ts';
-import { Partitioner } from '../../../core/events/partitioner.ts';
-import type { ZnodeOp } from '../../../core/events/znode-op.ts';
+import { type CloudEvent, keyOf } from '../../../core/events/envelope/envelope.ts';
+import { Partitioner } from '../../../core/events/envelope/partitioner.ts';
+import { FencedError } from '../../../core/events/results/failure.ts';
+import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';
 import type { Propagator, Subscription, TransactionPart } from '../../../core/hooks/steps.ts';
-import type { Repeat } from '../../client/exactly-once.ts';
-import { commitOnce } from '../../events/pipeline/znodes.ts';
+import type { Repeat } from '../../client/requests/exactly-once.ts';
+import { commitOnce } from '../../events/shared/znodes.ts';
 import { type RetryTime, retry } from '../../kit/retry.ts';
 import type { MapZnodes } from './map-znodes.ts';
 

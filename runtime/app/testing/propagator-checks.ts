@@ -8,15 +8,15 @@
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import type { Delivery } from '../../../core/events/contracts.ts';
-import type { CloudEvent } from '../../../core/events/envelope.ts';
-import { FencedError } from '../../../core/events/failure.ts';
+import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
+import { FencedError } from '../../../core/events/results/failure.ts';
 import type { Plugin } from '../../../core/hooks/define.ts';
 import type { Propagator, StepContext, Subscription, TransactionPart } from '../../../core/hooks/steps.ts';
-import { clientZnodes } from '../../events/pipeline/client-znodes.ts';
 import { checkOptions } from '../../events/pipeline/plugins/check-options.ts';
 import { PluginLoader } from '../../events/pipeline/plugins/plugin-loader.ts';
-import { SYSTEM_SEAMS } from '../../events/pipeline/seams.ts';
-import { commitOnce } from '../../events/pipeline/znodes.ts';
+import { clientZnodes } from '../../events/shared/client-znodes.ts';
+import { SYSTEM_SEAMS } from '../../events/shared/seams.ts';
+import { commitOnce } from '../../events/shared/znodes.ts';
 import { type Runtime, start } from '../index.ts';
 
 export interface PropagatorCheck {
@@ -347,7 +347,7 @@ function contextIn(runtime: Runtime, signal: AbortSignal): StepContext {
       reader: async (topic) => await (await runtime.eventLog()).reader(topic),
     },
     brokerGroups: async () => {
-      const { openBrokerGroups } = await import('../../events/log/groups/broker-member.ts');
+      const { openBrokerGroups } = await import('../../events/topics/groups/broker-member.ts');
       return openBrokerGroups(znodes, SYSTEM_SEAMS, signal);
     },
   };

@@ -3,13 +3,13 @@
 import type { Clock } from '../../../core/hooks/steps.ts';
 import { type SessionId, toPeerId } from '../../../core/kit/ids.ts';
 import { connectByBus } from '../../client/bus-client.ts';
-import { type SessionClock, SYSTEM_CLOCK } from '../../client/clock.ts';
-import type { ServerAddress } from '../../client/connect-string.ts';
-import { HostAddresses } from '../../client/host-addresses.ts';
+import type { ServerAddress } from '../../client/connection/connect-string.ts';
+import { HostAddresses } from '../../client/connection/host-addresses.ts';
+import { socketTransport } from '../../client/connection/socket-transport.ts';
+import type { OpenTransport, Transport, TransportListener } from '../../client/connection/transport.ts';
 import { ObservableClient } from '../../client/index.ts';
 import type { LocalClient } from '../../client/local/local-client.ts';
-import { socketTransport } from '../../client/socket-transport.ts';
-import type { OpenTransport, Transport, TransportListener } from '../../client/transport.ts';
+import { type SessionClock, SYSTEM_CLOCK } from '../../client/session/clock.ts';
 import type { Ensemble } from '../ensemble.ts';
 import type { TestClientOptions } from './options.ts';
 import type { VirtualClock } from './virtual-clock.ts';

@@ -3,11 +3,11 @@
 import { connectByBus } from '../../client/bus-client.ts';
 import { ObservableClient } from '../../client/index.ts';
 import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
-import type { KafkaController } from '../../events/kafka/controller/kafka-controller.ts';
-import { openKafka } from '../../events/kafka/open-kafka.ts';
-import type { EventLog } from '../../events/log/event-log.ts';
-import { openEventLog } from '../../events/log/open-event-log.ts';
-import { clientZnodes } from '../../events/pipeline/client-znodes.ts';
+import type { KafkaController } from '../../events/kafka-api/controller/kafka-controller.ts';
+import { openKafka } from '../../events/kafka-api/open-kafka.ts';
+import { clientZnodes } from '../../events/shared/client-znodes.ts';
+import type { EventLog } from '../../events/topics/event-log.ts';
+import { openEventLog } from '../../events/topics/open-event-log.ts';
 import type { Log } from '../../kit/logger.ts';
 import type { Ensemble } from '../ensemble.ts';
 

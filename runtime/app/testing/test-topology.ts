@@ -9,8 +9,8 @@
 import { fileURLToPath } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
 import type { DeadLetter } from '../../../core/events/contracts.ts';
-import type { CloudEvent, EventInit } from '../../../core/events/envelope.ts';
-import type { Config } from '../../events/pipeline/pipeline-config.ts';
+import type { CloudEvent, EventInit } from '../../../core/events/envelope/envelope.ts';
+import type { Config } from '../../events/pipeline/config/pipeline-config.ts';
 import type { PipelinesStatus } from '../../events/pipeline/pipeline-status.ts';
 import { type Pipelines, startPipelines } from '../../events/pipeline/pipelines.ts';
 import { loadConfig } from '../config/load.ts';

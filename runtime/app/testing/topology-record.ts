@@ -5,7 +5,7 @@
  * for one that never came; `forget` makes room. It keeps the last `LINES_MAX` lines.
  */
 
-import type { CloudEvent } from '../../../core/events/envelope.ts';
+import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import type { PluginLog } from '../../../core/hooks/steps.ts';
 
 export const EVENTS_MAX = 100_000;

@@ -7,7 +7,7 @@
  * `HELD_BYTES_MAX` bytes of waiting chunks; above it the connection is closed, like that of a client that does not read.
  */
 
-import type { OpenTransport, Transport, TransportListener } from '../transport.ts';
+import type { OpenTransport, Transport, TransportListener } from '../connection/transport.ts';
 
 /** What says how far the local tree has come. */
 interface Gate {

@@ -20,11 +20,11 @@ import { isAllowed } from '../../../core/ensemble/server/access/authorize.ts';
 import { type DataTree, NO_ROW, type Row } from '../../../core/ensemble/tree/data-tree.ts';
 import { EnsembleError } from '../../../core/kit/errors.ts';
 import { hash } from '../../ensemble/security/auth-policy.ts';
-import type { CallOptions, ZnodeReadOptions } from '../call-options.ts';
-import { parseConnectString } from '../connect-string.ts';
-import { type Data, toBytes } from '../data.ts';
+import { parseConnectString } from '../connection/connect-string.ts';
 import { type ClientOptions, ObservableClient, type ZnodeChildren, type ZnodeData } from '../index.ts';
-import { Chroot, checkPath } from '../path.ts';
+import type { CallOptions, ZnodeReadOptions } from '../requests/call-options.ts';
+import { type Data, toBytes } from '../requests/data.ts';
+import { Chroot, checkPath } from '../requests/path.ts';
 import { gatedTransport } from './gated-transport.ts';
 import type { LocalObserver } from './local-observer.ts';
 

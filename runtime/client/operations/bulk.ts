@@ -3,12 +3,17 @@
 import { writeMultiOps, writeMultiReadOps } from '../../../core/ensemble/jute/multi.ts';
 import { OpCode } from '../../../core/ensemble/jute/op-code.ts';
 import { errorFromZkCode } from '../../../core/kit/errors.ts';
-import type { CallOptions } from '../call-options.ts';
-import { checkPath } from '../path.ts';
-import { isSessionEnd } from '../pending-request.ts';
-import { MULTI_READ_REPLY, MULTI_REPLY, NAMES_REPLY, type ReadResult } from '../replies.ts';
-import type { Requester } from '../requester.ts';
-import { type TransactionOp, type TransactionResult, toMultiOp, toTransactionResults } from '../transaction.ts';
+import type { CallOptions } from '../requests/call-options.ts';
+import { checkPath } from '../requests/path.ts';
+import { MULTI_READ_REPLY, MULTI_REPLY, NAMES_REPLY, type ReadResult } from '../requests/replies.ts';
+import type { Requester } from '../requests/requester.ts';
+import {
+  type TransactionOp,
+  type TransactionResult,
+  toMultiOp,
+  toTransactionResults,
+} from '../requests/transaction.ts';
+import { isSessionEnd } from '../session/pending-request.ts';
 
 /** One read of a multiRead. */
 export interface ReadOp {

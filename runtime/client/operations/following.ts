@@ -7,10 +7,10 @@
 import { type FollowedChange, FollowMode, SINCE_NOW } from '../../../core/ensemble/jute/follow.ts';
 import { EventType } from '../../../core/ensemble/jute/request.ts';
 import { EnsembleError } from '../../../core/kit/errors.ts';
-import type { ReportedCommit } from '../follows.ts';
-import { type Chroot, checkPath } from '../path.ts';
-import type { Requester } from '../requester.ts';
-import type { Tagged } from '../watches.ts';
+import { type Chroot, checkPath } from '../requests/path.ts';
+import type { Requester } from '../requests/requester.ts';
+import type { ReportedCommit } from '../watches/follows.ts';
+import type { Tagged } from '../watches/watches.ts';
 
 /** `data`: a znode. `children`: a znode and the names of its children. `tree`: a znode and everything below it. */
 export type FollowedPlace = keyof typeof FollowMode;

@@ -11,11 +11,11 @@ import {
   writeCheckWatchesRequest,
 } from '../../../core/ensemble/jute/watch.ts';
 import { EnsembleError } from '../../../core/kit/errors.ts';
-import type { CallOptions } from '../call-options.ts';
-import { checkPath } from '../path.ts';
-import { NO_REPLY } from '../replies.ts';
-import type { Requester } from '../requester.ts';
-import type { LastingWatchKind, WatchKind, WatchListener } from '../watches.ts';
+import type { CallOptions } from '../requests/call-options.ts';
+import { checkPath } from '../requests/path.ts';
+import { NO_REPLY } from '../requests/replies.ts';
+import type { Requester } from '../requests/requester.ts';
+import type { LastingWatchKind, WatchKind, WatchListener } from '../watches/watches.ts';
 
 export interface AddWatchOptions extends CallOptions {
   /**

@@ -8,11 +8,10 @@ import {
   writeWatchableRequest,
 } from '../../../core/ensemble/jute/request.ts';
 import type { Stat } from '../../../core/ensemble/jute/stat.ts';
-import { ANY_VERSION, type CallOptions, type VersionOptions, type ZnodeReadOptions } from '../call-options.ts';
-import { type CreateOptions, makeCreate, writeCreate } from '../create-request.ts';
-import { type Data, toBytes } from '../data.ts';
-import { checkPath } from '../path.ts';
-import type { ReplyShape, Settlement } from '../pending-request.ts';
+import { ANY_VERSION, type CallOptions, type VersionOptions, type ZnodeReadOptions } from '../requests/call-options.ts';
+import { type CreateOptions, makeCreate, writeCreate } from '../requests/create-request.ts';
+import { type Data, toBytes } from '../requests/data.ts';
+import { checkPath } from '../requests/path.ts';
 import {
   CHILDREN_REPLY,
   DATA_REPLY,
@@ -21,10 +20,11 @@ import {
   STAT_REPLY,
   type ZnodeChildren,
   type ZnodeData,
-} from '../replies.ts';
-import { type Requester, writePath } from '../requester.ts';
-import type { RequestSpec, Session } from '../session.ts';
-import type { WatchKind } from '../watches.ts';
+} from '../requests/replies.ts';
+import { type Requester, writePath } from '../requests/requester.ts';
+import type { ReplyShape, Settlement } from '../session/pending-request.ts';
+import type { RequestSpec, Session } from '../session/session.ts';
+import type { WatchKind } from '../watches/watches.ts';
 
 interface CreateCall<Value> {
   readonly path: string;

@@ -6,7 +6,7 @@
 import type { Observable } from 'rxjs';
 import { filter } from '../../kit/rxjs.ts';
 import type { Client } from '../client.ts';
-import { childOf, nameOf } from '../path.ts';
+import { childOf, nameOf } from '../requests/path.ts';
 import { type CacheOptions, MirrorCache } from './mirror-cache.ts';
 import type { CachedZnode, CacheEvent } from './znode-mirror.ts';
 

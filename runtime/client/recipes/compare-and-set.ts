@@ -8,10 +8,10 @@
 import type { Acl } from '../../../core/ensemble/jute/acl.ts';
 import { isOutcome } from '../../../core/kit/errors.ts';
 import type { Client } from '../client.ts';
-import { writeOnce } from '../exactly-once.ts';
-import { childOf } from '../path.ts';
-import type { TransactionOp } from '../transaction.ts';
-import { unlessAbsent } from '../unless-absent.ts';
+import { writeOnce } from '../requests/exactly-once.ts';
+import { childOf } from '../requests/path.ts';
+import type { TransactionOp } from '../requests/transaction.ts';
+import { unlessAbsent } from '../requests/unless-absent.ts';
 import { createBelow } from './parents.ts';
 import { removeZnode } from './pending-work.ts';
 import { persist } from './persist.ts';

@@ -11,7 +11,7 @@ import type { Acl } from '../../../core/ensemble/jute/acl.ts';
 import { EnsembleError } from '../../../core/kit/errors.ts';
 import type { StandardSchema } from '../../../core/kit/standard-schema.ts';
 import type { Client } from '../client.ts';
-import { childOf, nameOf } from '../path.ts';
+import { childOf, nameOf } from '../requests/path.ts';
 import { ChildrenCache } from './children-cache.ts';
 import { type ConfigEntry, ConfigNode, decodeValue } from './config-node.ts';
 import { Latest } from './latest.ts';

@@ -7,7 +7,7 @@
  */
 
 import type { Client } from '../client.ts';
-import { type Data, toBytes } from '../data.ts';
+import { type Data, toBytes } from '../requests/data.ts';
 import type { AclOptions } from './parents.ts';
 import { ProtectedValue } from './protected-value.ts';
 import type { WaitOptions } from './wakeup.ts';

@@ -6,7 +6,7 @@
 
 import type { Acl } from '../../../core/ensemble/jute/acl.ts';
 import type { Client } from '../client.ts';
-import { unlessAbsent } from '../unless-absent.ts';
+import { unlessAbsent } from '../requests/unless-absent.ts';
 import { type AclOptions, createMissing } from './parents.ts';
 import { persist } from './persist.ts';
 import { untilGone, type WaitOptions } from './wakeup.ts';

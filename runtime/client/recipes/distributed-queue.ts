@@ -12,9 +12,9 @@
 import { type Czxids, NO_CZXIDS, queuedNames } from '../../../core/client/recipes/sequence.ts';
 import { EnsembleError, isOutcome } from '../../../core/kit/errors.ts';
 import type { Client } from '../client.ts';
-import type { Data } from '../data.ts';
-import { childOf } from '../path.ts';
-import { unlessAbsent } from '../unless-absent.ts';
+import type { Data } from '../requests/data.ts';
+import { childOf } from '../requests/path.ts';
+import { unlessAbsent } from '../requests/unless-absent.ts';
 import { listNumbered } from './numbered-children.ts';
 import type { AclOptions } from './parents.ts';
 import { PendingWork } from './pending-work.ts';

@@ -9,7 +9,7 @@
 
 import { sharedAbort } from '../../kit/shared-abort.ts';
 import type { Client } from '../client.ts';
-import type { TransactionOp } from '../transaction.ts';
+import type { TransactionOp } from '../requests/transaction.ts';
 import { type PendingWork, removeZnode } from './pending-work.ts';
 import { type Doubt, trustOf } from './session-trust.ts';
 import type { ZnodeWatch } from './znode-watch.ts';

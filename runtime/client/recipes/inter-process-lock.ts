@@ -10,7 +10,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { sharedAbort, withAnySignal } from '../../kit/shared-abort.ts';
 import type { Client } from '../client.ts';
-import type { Data } from '../data.ts';
+import type { Data } from '../requests/data.ts';
 import { type Hold, runWithHold, SharedHold, type ZnodeHold } from './hold.ts';
 import type { AclOptions } from './parents.ts';
 import { listLine } from './participants.ts';

@@ -6,7 +6,7 @@
 
 import { EnsembleError } from '../../../core/kit/errors.ts';
 import { anySignal, withAnySignal } from '../../kit/shared-abort.ts';
-import type { TransactionOp } from '../transaction.ts';
+import type { TransactionOp } from '../requests/transaction.ts';
 import { type Hold, runWithHold } from './hold.ts';
 import type { InterProcessLock } from './inter-process-lock.ts';
 import type { WaitOptions } from './wakeup.ts';

@@ -11,7 +11,7 @@ import { leaseVerdict } from '../../../core/client/recipes/lock-rule.ts';
 import { EnsembleError, isOutcome } from '../../../core/kit/errors.ts';
 import { anySignal, sharedAbort, withAnySignal } from '../../kit/shared-abort.ts';
 import type { Client } from '../client.ts';
-import { childOf, nameOf } from '../path.ts';
+import { childOf, nameOf } from '../requests/path.ts';
 import { type Hold, runWithHold, SharedHold, ZnodeHold } from './hold.ts';
 import type { LockOptions } from './inter-process-lock.ts';
 import { InterProcessMutex } from './inter-process-mutex.ts';

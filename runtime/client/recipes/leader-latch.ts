@@ -17,7 +17,7 @@ import { EnsembleError } from '../../../core/kit/errors.ts';
 import { untilAborted } from '../../kit/race-abort.ts';
 import { anySignal, sharedAbort } from '../../kit/shared-abort.ts';
 import type { Client } from '../client.ts';
-import { isClosing } from '../session-states.ts';
+import { isClosing } from '../session/session-states.ts';
 import type { Hold, ZnodeHold } from './hold.ts';
 import type { LockOptions } from './inter-process-lock.ts';
 import { Latest } from './latest.ts';

@@ -9,7 +9,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { EnsembleError, isOutcome } from '../../../core/kit/errors.ts';
 import { anySignal, sharedAbort } from '../../kit/shared-abort.ts';
 import type { Client } from '../client.ts';
-import { isClosing } from '../session-states.ts';
+import { isClosing } from '../session/session-states.ts';
 import type { Hold } from './hold.ts';
 import type { AclOptions } from './parents.ts';
 import { listParticipants, type Participant } from './participants.ts';

@@ -7,9 +7,9 @@
 import { placeIn } from '../../../core/client/recipes/contender.ts';
 import { type Czxids, hasSpentNumber, NO_CZXIDS } from '../../../core/client/recipes/sequence.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
-import type { ReadOptions } from '../call-options.ts';
 import type { Client } from '../client.ts';
-import { childOf } from '../path.ts';
+import type { ReadOptions } from '../requests/call-options.ts';
+import { childOf } from '../requests/path.ts';
 import { persist } from './persist.ts';
 
 export interface NumberedChildren {

@@ -7,9 +7,9 @@
 import type { Acl } from '../../../core/ensemble/jute/acl.ts';
 import { isOutcome } from '../../../core/kit/errors.ts';
 import type { Client } from '../client.ts';
-import type { CreateMode } from '../create-request.ts';
-import type { Data } from '../data.ts';
-import { parentOf } from '../path.ts';
+import type { CreateMode } from '../requests/create-request.ts';
+import type { Data } from '../requests/data.ts';
+import { parentOf } from '../requests/path.ts';
 import { persist } from './persist.ts';
 
 /** If so many containers in a row have disappeared between two requests, something else is wrong. */

@@ -2,8 +2,8 @@
 
 import { lineOf } from '../../../core/client/recipes/contender.ts';
 import type { Client } from '../client.ts';
-import { childOf } from '../path.ts';
-import { unlessAbsent } from '../unless-absent.ts';
+import { childOf } from '../requests/path.ts';
+import { unlessAbsent } from '../requests/unless-absent.ts';
 import { listNumbered } from './numbered-children.ts';
 import { persist } from './persist.ts';
 import type { WaitOptions } from './wakeup.ts';

@@ -9,7 +9,7 @@ import { CONTENTION } from '../../../core/kit/retry.ts';
 import { pauseAfter, retry } from '../../kit/retry.ts';
 import { NEVER } from '../../kit/shared-abort.ts';
 import type { Client } from '../client.ts';
-import { retryTimeOf } from '../clock.ts';
+import { retryTimeOf } from '../session/clock.ts';
 
 export async function persist<Value>(
   client: Client,

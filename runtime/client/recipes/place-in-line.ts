@@ -11,9 +11,9 @@ import { type LockVerdict, lockVerdict } from '../../../core/client/recipes/lock
 import { NO_CZXIDS } from '../../../core/client/recipes/sequence.ts';
 import type { Acl } from '../../../core/ensemble/jute/acl.ts';
 import type { Client } from '../client.ts';
-import type { Data } from '../data.ts';
-import { childOf, nameOf } from '../path.ts';
-import { unlessAbsent } from '../unless-absent.ts';
+import type { Data } from '../requests/data.ts';
+import { childOf, nameOf } from '../requests/path.ts';
+import { unlessAbsent } from '../requests/unless-absent.ts';
 import { ZnodeHold } from './hold.ts';
 import { listNumbered, type NumberedChildren } from './numbered-children.ts';
 import { type PendingWork, removeZnode } from './pending-work.ts';

@@ -9,8 +9,8 @@ import { formatInstance, parseInstance, type ServiceInstance } from '../../../co
 import type { Acl } from '../../../core/ensemble/jute/acl.ts';
 import { wallMs } from '../../kit/clock.ts';
 import type { Client } from '../client.ts';
-import { childOf } from '../path.ts';
-import { unlessAbsent } from '../unless-absent.ts';
+import { childOf } from '../requests/path.ts';
+import { unlessAbsent } from '../requests/unless-absent.ts';
 import { type AclOptions, createMissing } from './parents.ts';
 import { removeZnode } from './pending-work.ts';
 import { persist } from './persist.ts';

@@ -8,7 +8,7 @@
  */
 
 import type { Client } from '../client.ts';
-import { TRUSTED_SHARE } from '../session-proof.ts';
+import { TRUSTED_SHARE } from '../session/session-proof.ts';
 
 export type Doubt = 'SESSION_IN_DOUBT' | 'SESSION_ENDED';
 

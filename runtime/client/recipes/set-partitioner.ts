@@ -14,8 +14,8 @@ import { partitionVerdict } from '../../../core/client/recipes/partition-rule.ts
 import { EnsembleError } from '../../../core/kit/errors.ts';
 import { sharedAbort } from '../../kit/shared-abort.ts';
 import type { Client } from '../client.ts';
-import { childOf } from '../path.ts';
-import { isClosing } from '../session-states.ts';
+import { childOf } from '../requests/path.ts';
+import { isClosing } from '../session/session-states.ts';
 import { ChildrenCache } from './children-cache.ts';
 import type { Hold } from './hold.ts';
 import { Latest } from './latest.ts';

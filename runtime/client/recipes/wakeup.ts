@@ -6,7 +6,7 @@
 import { EnsembleError } from '../../../core/kit/errors.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import type { Client } from '../client.ts';
-import type { WatchListener } from '../watches.ts';
+import type { WatchListener } from '../watches/watches.ts';
 import { persist } from './persist.ts';
 
 export interface WaitOptions {

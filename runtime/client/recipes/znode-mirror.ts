@@ -15,9 +15,9 @@ import type { Stat } from '../../../core/ensemble/jute/stat.ts';
 import { EnsembleError, isOutcome } from '../../../core/kit/errors.ts';
 import { Fifo } from '../../../core/kit/fifo.ts';
 import type { Client } from '../client.ts';
-import { childOf } from '../path.ts';
-import { isClosing } from '../session-states.ts';
-import { isWatchRemoved, type Tagged, type WatchedEvent, type WatchListener } from '../watches.ts';
+import { childOf } from '../requests/path.ts';
+import { isClosing } from '../session/session-states.ts';
+import { isWatchRemoved, type Tagged, type WatchedEvent, type WatchListener } from '../watches/watches.ts';
 import { persist } from './persist.ts';
 
 const READS_MAX = 64;

@@ -5,7 +5,7 @@
 
 import type { Stat } from '../../../core/ensemble/jute/stat.ts';
 import type { Client } from '../client.ts';
-import { isWatchRemoved, type WatchedEvent } from '../watches.ts';
+import { isWatchRemoved, type WatchedEvent } from '../watches/watches.ts';
 import { persist } from './persist.ts';
 
 export class ZnodeWatch {

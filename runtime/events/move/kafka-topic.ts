@@ -8,13 +8,13 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Admin, Consumer, Producer, RecordsBatch } from '@platformatic/kafka';
+import { writeKafkaRecord } from '../../../core/events/envelope/kafka-binding.ts';
 import { parseOffset } from '../../../core/events/groups/group-state.ts';
-import { writeKafkaRecord } from '../../../core/events/kafka-binding.ts';
 import { CommittedBatches } from '../../../core/events/move/committed-batches.ts';
 import { isSameRecord, type PlacedRecord } from '../../../core/events/move/moved-records.ts';
-import { BATCH_BYTES_MAX } from '../log/batches.ts';
-import type { EventZnodes } from '../log/event-znodes.ts';
-import { brokerGroupsPath } from '../log/groups/broker-member.ts';
+import type { EventZnodes } from '../shared/event-znodes.ts';
+import { BATCH_BYTES_MAX } from '../topics/batches.ts';
+import { brokerGroupsPath } from '../topics/groups/broker-member.ts';
 import type { KafkaAddress } from './kafka-address.ts';
 import {
   type CopiedRecords,

@@ -1,12 +1,12 @@
 /** A topic of our event log as one side of a move. */
 
-import { writeKafkaRecord } from '../../../core/events/kafka-binding.ts';
+import { writeKafkaRecord } from '../../../core/events/envelope/kafka-binding.ts';
 import type { PlacedRecord } from '../../../core/events/move/moved-records.ts';
 import { checkName } from '../../../core/events/topics/names.ts';
-import type { EventLog } from '../log/event-log.ts';
-import type { TopicIntake } from '../log/topic-intake.ts';
-import type { TopicLog } from '../log/topic-log.ts';
-import { topicReader } from '../log/topic-reader.ts';
+import { topicReader } from '../topics/consume/topic-reader.ts';
+import type { EventLog } from '../topics/event-log.ts';
+import type { TopicIntake } from '../topics/produce/topic-intake.ts';
+import type { TopicLog } from '../topics/topic-log.ts';
 import {
   type CopiedRecords,
   eventOf,

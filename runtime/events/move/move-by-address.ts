@@ -1,10 +1,10 @@
 /** `threadkeeper events move` as the running process carries it out: opens both sides, and closes them whatever happens. */
 
 import type { Client } from '../../client/client.ts';
-import type { EventLog } from '../log/event-log.ts';
-import { EventZnodes } from '../log/event-znodes.ts';
-import { clientZnodes } from '../pipeline/client-znodes.ts';
-import { SYSTEM_SEAMS } from '../pipeline/seams.ts';
+import { clientZnodes } from '../shared/client-znodes.ts';
+import { EventZnodes } from '../shared/event-znodes.ts';
+import { SYSTEM_SEAMS } from '../shared/seams.ts';
+import type { EventLog } from '../topics/event-log.ts';
 import { type KafkaAddress, parseKafkaAddress } from './kafka-address.ts';
 import { KafkaSource, KafkaTarget, loadKafkaClient } from './kafka-topic.ts';
 import { LogTarget, LogTopic } from './log-topic.ts';

@@ -1,7 +1,7 @@
 /** The two ends of a move, whichever log they are in. Offsets are those of each side itself. */
 
-import type { CloudEvent } from '../../../core/events/envelope.ts';
-import { readKafkaRecord } from '../../../core/events/kafka-binding.ts';
+import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
+import { readKafkaRecord } from '../../../core/events/envelope/kafka-binding.ts';
 import type { Deletion, PlacedRecord } from '../../../core/events/move/moved-records.ts';
 
 export interface MovedGroup {

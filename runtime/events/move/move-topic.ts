@@ -9,7 +9,7 @@
  */
 
 import { createHash, type Hash } from 'node:crypto';
-import type { KafkaRecord } from '../../../core/events/kafka-binding.ts';
+import type { KafkaRecord } from '../../../core/events/envelope/kafka-binding.ts';
 import {
   deletesAnything,
   isSameRecord,

@@ -5,7 +5,7 @@
  * counted. An observer gets at most `TURN_MAX` events per turn, so that sockets and timers are served too.
  */
 
-import type { CloudEvent } from '../../../core/events/envelope.ts';
+import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 
 export const BUFFER_MAX = 1024;
 const TURN_MAX = 256;

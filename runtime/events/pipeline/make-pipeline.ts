@@ -5,30 +5,30 @@
  * what it got, even if a later pipeline fails. Source and sink are made separately, because a reload can replace each alone.
  */
 
-import type { EventInit } from '../../../core/events/envelope.ts';
+import type { EventInit } from '../../../core/events/envelope/envelope.ts';
 import { isReader } from '../../../core/events/plan/config-shape.ts';
 import type { HookTable } from '../../../core/hooks/plugin-hooks.ts';
 import type { BrokerGroups, EventLogAccess, StepContext, Subscription } from '../../../core/hooks/steps.ts';
 import type { TreeAccess } from '../../../core/hooks/tree-access.ts';
 import { PluginError } from '../../../core/kit/errors.ts';
 import { sharedAbort, sharedSignal } from '../../kit/shared-abort.ts';
-import { type CheckedPipeline, makeStep } from './check-pipelines.ts';
-import { Checkpoint, checkpointPath, readCheckpoint } from './checkpoint.ts';
-import { DeadLetters, writeDeadLetters } from './dead-letters.ts';
-import { EffectWriter } from './effect-writer.ts';
-import { GroupMembership } from './group-membership.ts';
+import { namedLog } from '../shared/pipeline-log.ts';
+import type { Seams } from '../shared/seams.ts';
+import type { Znodes } from '../shared/znodes.ts';
+import { type CheckedPipeline, makeStep } from './config/check-pipelines.ts';
+import { DeadLetters, writeDeadLetters } from './dead-letters/dead-letters.ts';
+import { EffectWriter } from './effects/effect-writer.ts';
 import type { HandlerRunner } from './handler/handler-runner.ts';
 import { makeOperatorRunner } from './operators/operator-runner.ts';
-import type { OperatorStates } from './operators/operator-states.ts';
 import { Pipeline, type SinkStage, type SourceStage } from './pipeline.ts';
-import { namedLog } from './pipeline-log.ts';
-import type { Seams } from './seams.ts';
 import { fenceOf, type GeneratorLease, placeOf, runsHere, type Sharing } from './sharing.ts';
-import { Sink } from './sink.ts';
-import { GeneratorHealth, Source } from './source.ts';
+import { GroupMembership } from './sink/group-membership.ts';
+import { Sink } from './sink/sink.ts';
+import { Checkpoint, checkpointPath, readCheckpoint } from './source/checkpoint.ts';
+import { GeneratorHealth, Source } from './source/source.ts';
+import type { OperatorStates } from './state/operator-states.ts';
 import type { Topic } from './topic.ts';
 import type { Topics } from './topics.ts';
-import type { Znodes } from './znodes.ts';
 
 const BATCH_SIZE = 256;
 const DURABLE_BATCH_SIZE = 1024;

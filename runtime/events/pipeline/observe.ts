@@ -4,7 +4,7 @@
  * A separate module, because importing RxJS takes 80 ms: the ensemble starts meanwhile.
  */
 
-import type { CloudEvent } from '../../../core/events/envelope.ts';
+import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import { Observable } from '../../kit/rxjs.ts';
 import type { EventFeed } from './event-feed.ts';
 

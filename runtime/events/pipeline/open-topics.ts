@@ -5,11 +5,11 @@
  * uses the sender's propagator. Open topics stay as they are.
  */
 
-import type { CloudEvent } from '../../../core/events/envelope.ts';
+import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import { neededTopics } from '../../../core/events/plan/config-shape.ts';
-import { stateTopicOf } from '../../../core/events/state-log.ts';
+import { stateTopicOf } from '../../../core/events/state/state-log.ts';
 import type { Propagator, StepContext } from '../../../core/hooks/steps.ts';
-import { type CheckedPipeline, type CheckedStep, makeStep } from './check-pipelines.ts';
+import { type CheckedPipeline, type CheckedStep, makeStep } from './config/check-pipelines.ts';
 import { contextOf, logsFor, type PipelineServices } from './make-pipeline.ts';
 import { Topic } from './topic.ts';
 

@@ -1,6 +1,6 @@
 /** What pipelines report for `threadkeeper status`, metrics and programs. Plain data; counters start with the process. */
 
-import type { ParkedKey } from '../../../core/events/parked-lines.ts';
+import type { ParkedKey } from '../../../core/events/scheduling/parked-lines.ts';
 import type { GeneratorState } from '../../ensemble/admin/metrics/runtime-report.ts';
 
 /**

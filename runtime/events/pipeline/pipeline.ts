@@ -8,15 +8,15 @@
  * dead letters stay. The caller's signal bounds everything that takes time; the log names what did not finish.
  */
 
-import type { ParkedSelection } from '../../../core/events/parked-lines.ts';
+import type { ParkedSelection } from '../../../core/events/scheduling/parked-lines.ts';
 import type { PluginLog } from '../../../core/hooks/steps.ts';
 import { PluginError } from '../../../core/kit/errors.ts';
-import type { DeadLetters } from './dead-letters.ts';
-import type { GroupMembership } from './group-membership.ts';
-import type { OperatorStates } from './operators/operator-states.ts';
+import type { DeadLetters } from './dead-letters/dead-letters.ts';
 import type { FlowState, ParkedEvent, PipelineStatus } from './pipeline-status.ts';
-import type { ReleaseMode, Sink } from './sink.ts';
-import type { Source } from './source.ts';
+import type { GroupMembership } from './sink/group-membership.ts';
+import type { ReleaseMode, Sink } from './sink/sink.ts';
+import type { Source } from './source/source.ts';
+import type { OperatorStates } from './state/operator-states.ts';
 import type { Topic } from './topic.ts';
 
 /** A source, and how to end its generator. */

@@ -20,28 +20,28 @@
 
 import type { Observable } from 'rxjs';
 import type { DeadLetter } from '../../../core/events/contracts.ts';
-import { type CloudEvent, EventFormatError, type EventInit } from '../../../core/events/envelope.ts';
-import type { ParkedSelection } from '../../../core/events/parked-lines.ts';
+import { type CloudEvent, EventFormatError, type EventInit } from '../../../core/events/envelope/envelope.ts';
 import type { Plan } from '../../../core/events/plan/plan.ts';
+import type { ParkedSelection } from '../../../core/events/scheduling/parked-lines.ts';
 import type { PluginHealth } from '../../../core/hooks/plugin-hooks.ts';
 import type { BrokerGroups, EventLogAccess, GeneratorInstances } from '../../../core/hooks/steps.ts';
 import type { TreeAccess } from '../../../core/hooks/tree-access.ts';
 import { sharedAbort, sharedSignal } from '../../kit/shared-abort.ts';
-import { type CheckedPipeline, checkPipelines, type WrapHandler } from './check-pipelines.ts';
+import { type Seams, SYSTEM_SEAMS } from '../shared/seams.ts';
+import type { Znodes } from '../shared/znodes.ts';
+import { type CheckedPipeline, checkPipelines, type WrapHandler } from './config/check-pipelines.ts';
+import type { Config } from './config/pipeline-config.ts';
+import { type RedriveOptions, type RedriveReport, redrive } from './dead-letters/redrive.ts';
 import { logsFor, makePipeline, makeStages, type PipelineServices, writerOf } from './make-pipeline.ts';
 import { openTopics } from './open-topics.ts';
 import type { Pipeline } from './pipeline.ts';
-import type { Config } from './pipeline-config.ts';
 import type { ParkedEvent, PipelinesStatus } from './pipeline-status.ts';
 import { mainThreadLoader, type PluginLoader } from './plugins/plugin-loader.ts';
-import { type RedriveOptions, type RedriveReport, redrive } from './redrive.ts';
 import type { ReloadOptions, ReloadOutcome } from './reload/reload.ts';
 import { openSchemas } from './schemas/open-schemas.ts';
-import { type Seams, SYSTEM_SEAMS } from './seams.ts';
 import { type GeneratorLease, runsHere, type SharingNames } from './sharing.ts';
-import type { ReleaseMode } from './sink.ts';
+import type { ReleaseMode } from './sink/sink.ts';
 import { Topics } from './topics.ts';
-import type { Znodes } from './znodes.ts';
 
 /** @param signal  ends all waiting */
 export type OpenBrokerGroups = (seams: Seams, signal: AbortSignal) => Promise<BrokerGroups>;

@@ -6,10 +6,10 @@
  * session. So everything that its generator writes to znodes names the lease, and is refused once another process can have it.
  */
 
-import { FencedError } from '../../../core/events/failure.ts';
-import type { ZnodeOp } from '../../../core/events/znode-op.ts';
+import { FencedError } from '../../../core/events/results/failure.ts';
+import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';
 import type { Neighbours } from '../../../core/hooks/steps.ts';
-import type { CheckedPipeline } from './check-pipelines.ts';
+import type { CheckedPipeline } from './config/check-pipelines.ts';
 
 /** The right to run the generator of a pipeline. */
 export interface GeneratorLease {

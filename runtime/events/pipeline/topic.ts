@@ -5,13 +5,13 @@
  * Observers see a slice once the propagator has accepted it, and prepared events once they are committed.
  */
 
-import type { CloudEvent } from '../../../core/events/envelope.ts';
+import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import type { Propagator, TransactionPart } from '../../../core/hooks/steps.ts';
 import { isRetryable, pauseAfter } from '../../kit/retry.ts';
-import { publishInSlices } from '../log/publish-refused-error.ts';
+import { publishInSlices } from '../shared/publish-refused-error.ts';
+import type { Seams } from '../shared/seams.ts';
 import { EventFeed } from './event-feed.ts';
 import type { Validator } from './schemas/validator.ts';
-import type { Seams } from './seams.ts';
 
 export class Topic {
   readonly name: string;

@@ -6,12 +6,17 @@
  */
 
 import type { EmittedEvent } from '../../../core/events/contracts.ts';
-import { type CloudEvent, completeEvent, EventFormatError, type EventInit } from '../../../core/events/envelope.ts';
+import {
+  type CloudEvent,
+  completeEvent,
+  EventFormatError,
+  type EventInit,
+} from '../../../core/events/envelope/envelope.ts';
 import type { Clock } from '../../../core/hooks/steps.ts';
 import { CountedIds } from '../../../core/kit/counted-ids.ts';
 import { withAnySignal } from '../../kit/shared-abort.ts';
+import type { TopicEvents } from './effects/transaction.ts';
 import type { Topic } from './topic.ts';
-import type { TopicEvents } from './transaction.ts';
 
 /** How long an emitted event waits for room in its topic. Without a limit, a cycle of full topics would never move again. */
 const ROOM_TIMEOUT_MS = 10_000;

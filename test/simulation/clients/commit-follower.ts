@@ -1,6 +1,6 @@
 /**
  * A client in virtual time that only follows: places whose commits it has told, over changing connections, replicas and
- * sessions, by the very table that our client keeps (runtime/client/follows.ts). What it hears must be the committed
+ * sessions, by the very table that our client keeps (runtime/client/watches/follows.ts). What it hears must be the committed
  * history, each commit that concerns the place once, in order, with all of its changes, and before any reply that shows it
  * (I27). Where a replica remembers no more, it says from where on it does, and the follower goes on there (I28).
  */
@@ -17,9 +17,9 @@ import { NO_SESSION, type PeerId, type SessionId } from '../../../core/kit/ids.t
 import { JuteReader } from '../../../core/kit/jute-reader.ts';
 import { JuteWriter } from '../../../core/kit/jute-writer.ts';
 import { toZxid } from '../../../core/kit/zxid.ts';
-import { FollowTable, type ReportedCommit } from '../../../runtime/client/follows.ts';
-import { writeFrame, writeNothing } from '../../../runtime/client/frame-writer.ts';
-import { RequestQueue } from '../../../runtime/client/request-queue.ts';
+import { writeFrame, writeNothing } from '../../../runtime/client/connection/frame-writer.ts';
+import { RequestQueue } from '../../../runtime/client/session/request-queue.ts';
+import { FollowTable, type ReportedCommit } from '../../../runtime/client/watches/follows.ts';
 import { describeZxid } from '../../support/describe-peer.ts';
 import { contentOf, type FollowedHistory, HistoryCursor, textOf } from '../../support/followed-history.ts';
 import type { AgreementChecker } from '../checkers/agreement.ts';
@@ -239,7 +239,7 @@ export class CommitFollower implements WireEnd {
     this.#wire?.send(writer.copy());
   }
 
-  // In the order of runtime/client/session.ts.
+  // In the order of runtime/client/session/session.ts.
   #onFrame(reader: JuteReader): void {
     if (!this.#isEstablished) return this.#onConnected(reader);
     const xid = reader.readInt();

@@ -6,17 +6,17 @@
  */
 
 import type { Delivery } from '../../../core/events/contracts.ts';
-import type { CloudEvent } from '../../../core/events/envelope.ts';
-import { FencedError } from '../../../core/events/failure.ts';
+import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
+import { FencedError } from '../../../core/events/results/failure.ts';
 import { TOPIC_DEFAULTS } from '../../../core/events/topics/topic-settings.ts';
 import type { TransactionPart } from '../../../core/hooks/steps.ts';
-import { EventLog } from '../../../runtime/events/log/event-log.ts';
-import { EventZnodes } from '../../../runtime/events/log/event-znodes.ts';
-import type { Member } from '../../../runtime/events/log/groups/member.ts';
-import { OwnerService } from '../../../runtime/events/log/owner/owner-service.ts';
-import type { OwnerHosts } from '../../../runtime/events/log/owner-hosts.ts';
-import { memoryFileSystem } from '../../../runtime/events/log/segments/memory-file-system.ts';
-import type { TopicLog } from '../../../runtime/events/log/topic-log.ts';
+import { OwnerService } from '../../../runtime/events/broker/owner-service.ts';
+import { EventZnodes } from '../../../runtime/events/shared/event-znodes.ts';
+import { memoryFileSystem } from '../../../runtime/events/storage/segments/memory-file-system.ts';
+import { EventLog } from '../../../runtime/events/topics/event-log.ts';
+import type { Member } from '../../../runtime/events/topics/groups/member.ts';
+import type { OwnerHosts } from '../../../runtime/events/topics/owners/owner-hosts.ts';
+import type { TopicLog } from '../../../runtime/events/topics/topic-log.ts';
 import { Prng } from '../prng.ts';
 import { Scheduler } from '../scheduler.ts';
 import { makeSimLinks, type SimLink } from './sim-link.ts';

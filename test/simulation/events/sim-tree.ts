@@ -4,10 +4,10 @@
  * had sent may be carried out still.
  */
 
-import type { ZnodeOp } from '../../../core/events/znode-op.ts';
+import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';
 import { MapZnodes } from '../../../runtime/app/testing.ts';
-import type { ZnodesWithChildren } from '../../../runtime/events/log/event-znodes.ts';
-import type { ZnodeValue } from '../../../runtime/events/pipeline/znodes.ts';
+import type { ZnodesWithChildren } from '../../../runtime/events/shared/event-znodes.ts';
+import type { ZnodeValue } from '../../../runtime/events/shared/znodes.ts';
 import type { Prng } from '../prng.ts';
 import type { Scheduler } from '../scheduler.ts';
 

@@ -5,8 +5,8 @@
  */
 
 import { toPeerId } from '../../../core/kit/ids.ts';
-import type { SessionClock } from '../../../runtime/client/clock.ts';
-import type { OpenTransport, Transport, TransportListener } from '../../../runtime/client/transport.ts';
+import type { OpenTransport, Transport, TransportListener } from '../../../runtime/client/connection/transport.ts';
+import type { SessionClock } from '../../../runtime/client/session/clock.ts';
 import { ClientWire } from '../clients/wire.ts';
 import type { Cluster } from '../cluster.ts';
 import type { Prng } from '../prng.ts';

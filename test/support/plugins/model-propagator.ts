@@ -4,7 +4,7 @@
  */
 
 import { definePropagator, fields, number } from 'threadkeeper/plugin';
-import type { CloudEvent } from '../../../core/events/envelope.ts';
+import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import type { TransactionPart } from '../../../core/hooks/steps.ts';
 import { MapZnodes } from '../../../runtime/app/testing/map-znodes.ts';
 import { type ModelDisk, ModelTopic } from '../../../runtime/app/testing/model-topic.ts';

@@ -46,6 +46,8 @@ const bad = [
   'runtime/client/client.ts ../events/log/event-log.ts',
   'runtime/events/pipeline/pipelines.ts ../../app/runtime.ts',
   'runtime/events/pipeline/pipelines.ts ../../../plugins/handlers/log.ts',
+  'runtime/events/pipeline/pipelines.ts ../topics/event-log.ts',
+  'runtime/events/storage/partition/segment.ts ../../broker/broker.ts',
   'runtime/events/pipeline/pipelines.ts left-pad',
   'runtime/events/pipeline/pipelines.ts ../../../test/support/suite.ts',
   'runtime/events/pipeline/pipelines.ts threadkeeper/plugin',

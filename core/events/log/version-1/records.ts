@@ -15,7 +15,7 @@
  */
 
 import { parseStoredJson } from '../../../kit/json-text.ts';
-import type { CloudEvent } from '../../envelope.ts';
+import type { CloudEvent } from '../../envelope/envelope.ts';
 import type { BatchHeader } from './batch-header.ts';
 import { BatchFormatError, ByteReader } from './byte-reader.ts';
 

@@ -7,8 +7,8 @@
 
 import { ConfigError } from '../../../../core/kit/errors.ts';
 import { readSecurity } from '../../../ensemble/security/read-security.ts';
-import { type Finding, lintPipelines, problemFinding } from '../../../events/pipeline/lint.ts';
-import { systemClock } from '../../../events/pipeline/seams.ts';
+import { type Finding, lintPipelines, problemFinding } from '../../../events/pipeline/config/lint.ts';
+import { systemClock } from '../../../events/shared/seams.ts';
 import { clientOptionsOf } from '../../config/client-options.ts';
 import { inspectConfig, usablePart } from '../../config/load.ts';
 import { ExitCode } from '../exit-code.ts';

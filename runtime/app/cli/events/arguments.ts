@@ -1,10 +1,10 @@
 /** Reads arguments of `threadkeeper events`: places in a topic (`start`, `15m`), and filters of dead letters (`type=order`). */
 
 import { InvalidArgumentError } from 'commander';
-import { checkFilter, type RedriveFilter } from '../../../../core/events/redrive.ts';
+import { checkFilter, type RedriveFilter } from '../../../../core/events/results/redrive.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { parseTime } from '../../../../core/kit/written-time.ts';
-import type { Place } from '../../../events/log/groups/place.ts';
+import type { Place } from '../../../events/topics/groups/place.ts';
 
 const AGE = /^(\d{1,9})(ms|s|m|h|d)$/;
 const UNIT_MS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;

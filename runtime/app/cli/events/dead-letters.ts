@@ -1,7 +1,7 @@
 /** `threadkeeper events dlq`: lists the dead letters of a pipeline, and publishes them again. */
 
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
-import type { RedriveFilter } from '../../../../core/events/redrive.ts';
+import type { RedriveFilter } from '../../../../core/events/results/redrive.ts';
 import type { AdminClient } from '../../../ensemble/admin/admin-client.ts';
 import type { LettersReport } from '../../requests/pipeline-requests.ts';
 import { type AskFlags, asking, askStream, printAnswer } from '../asking.ts';

@@ -3,7 +3,7 @@
  * answer to the last one, so every event that it counts is in the topic.
  */
 
-import type { EventInit } from '../../../../core/events/envelope.ts';
+import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import type { AdminClient } from '../../../ensemble/admin/admin-client.ts';
 import { type AskFlags, ask, asking, UsageError } from '../asking.ts';

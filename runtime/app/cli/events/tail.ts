@@ -1,8 +1,8 @@
 /** `threadkeeper events tail`: prints the events of a topic, one per line, without moving any consumer group. */
 
-import type { CloudEvent } from '../../../../core/events/envelope.ts';
-import type { Place } from '../../../events/log/groups/place.ts';
-import type { TailedEvent } from '../../../events/log/topic-tail.ts';
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import type { TailedEvent } from '../../../events/topics/consume/topic-tail.ts';
+import type { Place } from '../../../events/topics/groups/place.ts';
 import type { LiveEvent } from '../../requests/live-events.ts';
 import { type AskFlags, asking, askStream } from '../asking.ts';
 import { ExitCode } from '../exit-code.ts';

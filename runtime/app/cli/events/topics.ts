@@ -1,7 +1,7 @@
 /** `threadkeeper events topics`, `groups`, `offsets`, `seek` and `lag`: topics, their consumer groups, and the groups' positions. */
 
-import type { Place } from '../../../events/log/groups/place.ts';
-import type { GroupSummary } from '../../../events/log/summaries.ts';
+import type { GroupSummary } from '../../../events/topics/admin/summaries.ts';
+import type { Place } from '../../../events/topics/groups/place.ts';
 import type { TopicReport } from '../../requests/event-requests.ts';
 import { type AskFlags, ask, asking, printAnswer } from '../asking.ts';
 import { ExitCode } from '../exit-code.ts';

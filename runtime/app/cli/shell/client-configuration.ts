@@ -17,9 +17,9 @@
 import { readFileSync } from 'node:fs';
 import { ConfigError, messageOf } from '../../../../core/kit/errors.ts';
 import { decodeText } from '../../../../core/kit/saved-text.ts';
+import type { ClientTls } from '../../../client/connection/socket-transport.ts';
 import type { ClientOptions } from '../../../client/options.ts';
-import type { SaslCredentials } from '../../../client/sasl-login.ts';
-import type { ClientTls } from '../../../client/socket-transport.ts';
+import type { SaslCredentials } from '../../../client/session/sasl-login.ts';
 import { readJaasSection } from '../../../ensemble/security/jaas-file.ts';
 import { hasCertificate, readKeyFile } from '../../../ensemble/security/key-file.ts';
 import { decodeProperties, PropertySyntaxError, parseProperties } from '../../config/zoo-cfg/java-properties.ts';

@@ -1,7 +1,7 @@
 /** Failures of commands, in zkCli's words. */
 
 import { EnsembleError, type OutcomeCode } from '../../../../core/kit/errors.ts';
-import { pathProblem } from '../../../client/path.ts';
+import { pathProblem } from '../../../client/requests/path.ts';
 import type { JsonObject } from '../../requests/json-shapes.ts';
 import { ExitCode } from '../exit-code.ts';
 

@@ -1,8 +1,8 @@
 /** What a command of the shell is, what it may use, and what it returns. */
 
 import type { Client } from '../../../client/client.ts';
-import type { Past } from '../../../client/past.ts';
-import type { WatchListener } from '../../../client/watches.ts';
+import type { Past } from '../../../client/watches/past.ts';
+import type { WatchListener } from '../../../client/watches/watches.ts';
 import type { JsonObject, JsonShapes } from '../../requests/json-shapes.ts';
 import { CommandError } from './command-error.ts';
 

@@ -3,7 +3,7 @@
 import type { Stat } from '../../../../core/ensemble/jute/stat.ts';
 import { formatSessionId } from '../../../../core/kit/ids.ts';
 import { formatZxid } from '../../../../core/kit/zxid.ts';
-import type { WatchedEvent } from '../../../client/watches.ts';
+import type { WatchedEvent } from '../../../client/watches/watches.ts';
 
 /** Where a command writes. As in zkCli, results go to `out`, failures and `Created …` to `err`. */
 export interface Output {

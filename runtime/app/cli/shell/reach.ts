@@ -4,7 +4,7 @@
  */
 
 import type { Client } from '../../../client/client.ts';
-import { parseConnectString } from '../../../client/connect-string.ts';
+import { parseConnectString } from '../../../client/connection/connect-string.ts';
 import { preciseMs } from '../../../kit/clock.ts';
 import { ExitCode } from '../exit-code.ts';
 import { CommandError } from './command-error.ts';

@@ -5,8 +5,8 @@
 
 import { Client } from '../../../client/client.ts';
 import type { ClientOptions } from '../../../client/options.ts';
-import type { SessionState } from '../../../client/session.ts';
-import type { WatchedEvent } from '../../../client/watches.ts';
+import type { SessionState } from '../../../client/session/session.ts';
+import type { WatchedEvent } from '../../../client/watches/watches.ts';
 import { ExitCode } from '../exit-code.ts';
 import type { CommandContext, CommandResult, ShellControl } from './command.ts';
 import { CommandError, describeFailure, errorJson } from './command-error.ts';

@@ -3,8 +3,8 @@
  * Invalid events are reported on stderr, and the generator continues.
  */
 
-import type { CloudEvent } from '../../../../core/events/envelope.ts';
-import { readYielded } from '../../../../core/events/yielded.ts';
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { readYielded } from '../../../../core/events/envelope/yielded.ts';
 import type { Generator } from '../../../../core/hooks/steps.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { ExitCode } from '../exit-code.ts';

@@ -5,7 +5,7 @@
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
-import { keyOf } from '../../../../core/events/envelope.ts';
+import { keyOf } from '../../../../core/events/envelope/envelope.ts';
 import type { Handler } from '../../../../core/hooks/steps.ts';
 import type { Outcome } from '../../../events/pipeline/handler/handle-batch.ts';
 import { InlineRunner } from '../../../events/pipeline/handler/handler-runner.ts';

@@ -4,8 +4,8 @@
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
-import { type CloudEvent, keyOf } from '../../../../core/events/envelope.ts';
-import { Partitioner } from '../../../../core/events/partitioner.ts';
+import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
+import { Partitioner } from '../../../../core/events/envelope/partitioner.ts';
 import type { TopicSettings } from '../../../../core/events/topics/topic-settings.ts';
 import type { EventLogAccess, Propagator, Subscription } from '../../../../core/hooks/steps.ts';
 import type { TopicReader } from '../../../../core/hooks/topic-access.ts';

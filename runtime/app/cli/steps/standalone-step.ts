@@ -14,7 +14,7 @@ import { nearestName } from '../../../../core/kit/nearest-name.ts';
 import { builtInNames } from '../../../events/pipeline/plugins/built-in.ts';
 import { checkOptions } from '../../../events/pipeline/plugins/check-options.ts';
 import { PluginLoader, pluginDeadline } from '../../../events/pipeline/plugins/plugin-loader.ts';
-import { systemClock } from '../../../events/pipeline/seams.ts';
+import { systemClock } from '../../../events/shared/seams.ts';
 import { UsageError } from '../asking.ts';
 import { ExitCode } from '../exit-code.ts';
 

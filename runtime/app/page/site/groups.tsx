@@ -3,7 +3,7 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { LagReport } from '#runtime/app/requests/event-requests.js';
-import type { GroupSummary } from '#runtime/events/log/summaries.js';
+import type { GroupSummary } from '#runtime/events/topics/admin/summaries.js';
 import { ask } from './api.js';
 import type { ViewProps } from './main.js';
 import { linkTo } from './route.js';

@@ -8,9 +8,9 @@
  */
 
 import type { DeadLetter, Delivery, HandlerResult } from '../../../../core/events/contracts.ts';
-import { type Failure, failureOf } from '../../../../core/events/failure.ts';
-import { parseHandlerResult } from '../../../../core/events/handler-result.ts';
-import { withTraceOf } from '../../../../core/events/trace-context.ts';
+import { withTraceOf } from '../../../../core/events/envelope/trace-context.ts';
+import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
+import { parseHandlerResult } from '../../../../core/events/results/handler-result.ts';
 import type { Handler } from '../../../../core/hooks/steps.ts';
 import { clone } from '../../../../core/kit/clone.ts';
 

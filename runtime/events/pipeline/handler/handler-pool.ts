@@ -15,7 +15,7 @@ import type { Piscina } from 'piscina';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import { sharedNs } from '../../../kit/clock.ts';
-import type { HandlerConfig } from '../pipeline-config.ts';
+import type { HandlerConfig } from '../config/pipeline-config.ts';
 import { failAll, type Outcome } from './handle-batch.ts';
 import type { HandlerRunner } from './handler-runner.ts';
 import {

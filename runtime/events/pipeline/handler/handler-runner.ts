@@ -7,8 +7,8 @@
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { Handler } from '../../../../core/hooks/steps.ts';
-import type { HandlerConfig } from '../pipeline-config.ts';
-import { type StartTimer, systemTimer } from '../seams.ts';
+import { type StartTimer, systemTimer } from '../../shared/seams.ts';
+import type { HandlerConfig } from '../config/pipeline-config.ts';
 import { type DoneOutcome, failAll, handleBatch, type Outcome } from './handle-batch.ts';
 
 export interface HandlerRunner {

@@ -11,10 +11,10 @@ import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { Handler, PluginLog } from '../../../../core/hooks/steps.ts';
 import { sharedNs } from '../../../kit/clock.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
-import { logPluginErrors } from '../pipeline-log.ts';
+import { logPluginErrors } from '../../shared/pipeline-log.ts';
+import { systemClock } from '../../shared/seams.ts';
 import { checkOptions } from '../plugins/check-options.ts';
 import { PluginLoader, type PluginSource } from '../plugins/plugin-loader.ts';
-import { systemClock } from '../seams.ts';
 import { type EventStarted, failAll, handleBatch, type Outcome } from './handle-batch.ts';
 
 /** Everything that a thread needs to create its handler. Plain data. */

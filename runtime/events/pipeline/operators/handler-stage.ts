@@ -10,15 +10,15 @@
  */
 
 import type { DeadLetter, Delivery, HandlerResult } from '../../../../core/events/contracts.ts';
-import type { CloudEvent } from '../../../../core/events/envelope.ts';
-import type { Failure } from '../../../../core/events/failure.ts';
-import { partitionOfKey } from '../../../../core/events/partitioner.ts';
-import { decideAfterFailure } from '../../../../core/events/poison.ts';
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
+import type { Failure } from '../../../../core/events/results/failure.ts';
+import { decideAfterFailure } from '../../../../core/events/scheduling/poison.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
+import type { Seams } from '../../shared/seams.ts';
+import type { HandlerConfig } from '../config/pipeline-config.ts';
 import { joined } from '../handler/handle-batch.ts';
 import type { HandlerRunner } from '../handler/handler-runner.ts';
-import type { HandlerConfig } from '../pipeline-config.ts';
-import type { Seams } from '../seams.ts';
 
 interface HandlerStageOptions {
   readonly pipeline: string;

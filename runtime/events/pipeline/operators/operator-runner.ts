@@ -13,10 +13,10 @@
  */
 
 import type { Delivery, EmittedEvent } from '../../../../core/events/contracts.ts';
-import { type CloudEvent, keyOf } from '../../../../core/events/envelope.ts';
-import { type Failure, failureOf } from '../../../../core/events/failure.ts';
-import type { PartitionState } from '../../../../core/events/partition-state.ts';
-import { stateTopicOf } from '../../../../core/events/state-log.ts';
+import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
+import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
+import type { PartitionState } from '../../../../core/events/state/partition-state.ts';
+import { stateTopicOf } from '../../../../core/events/state/state-log.ts';
 import {
   type ChainLink,
   type ChainOutput,
@@ -25,13 +25,13 @@ import {
 } from '../../../../core/hooks/operator-chain.ts';
 import type { StepContext, Subscription } from '../../../../core/hooks/steps.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
-import { type CheckedPipeline, makeStep } from '../check-pipelines.ts';
+import type { Seams } from '../../shared/seams.ts';
+import { type CheckedPipeline, makeStep } from '../config/check-pipelines.ts';
 import type { DoneOutcome, Outcome } from '../handler/handle-batch.ts';
 import type { HandlerRunner } from '../handler/handler-runner.ts';
-import type { Seams } from '../seams.ts';
+import { ChangeLog, OperatorStates } from '../state/operator-states.ts';
 import type { Topics } from '../topics.ts';
 import { HandlerStage, pastOperators, type StageResult } from './handler-stage.ts';
-import { ChangeLog, OperatorStates } from './operator-states.ts';
 
 /** Most outputs and changed keys of one transaction, unless a topic takes fewer events at once. */
 const CHANGES_MAX = 2000;

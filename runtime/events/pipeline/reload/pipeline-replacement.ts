@@ -14,11 +14,11 @@
 import { isReader } from '../../../../core/events/plan/config-shape.ts';
 import { isSame } from '../../../../core/events/plan/differences.ts';
 import { type PipelineChange, type Stage, withoutCode } from '../../../../core/events/plan/plan.ts';
-import type { CheckedPipeline } from '../check-pipelines.ts';
-import type { GroupMembership } from '../group-membership.ts';
+import type { CheckedPipeline } from '../config/check-pipelines.ts';
 import { joinGroup, lettersTopicOf, makeStages, type PipelineServices } from '../make-pipeline.ts';
-import type { OperatorStates } from '../operators/operator-states.ts';
 import type { Pipeline, Stages } from '../pipeline.ts';
+import type { GroupMembership } from '../sink/group-membership.ts';
+import type { OperatorStates } from '../state/operator-states.ts';
 import type { Topic } from '../topic.ts';
 
 interface ReplacementOptions {

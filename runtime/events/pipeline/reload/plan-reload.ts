@@ -6,12 +6,12 @@
  */
 
 import { codeOf, type Plan, plan } from '../../../../core/events/plan/plan.ts';
-import { type CheckedPipeline, checkPipelines } from '../check-pipelines.ts';
-import type { Config } from '../pipeline-config.ts';
+import type { Seams } from '../../shared/seams.ts';
+import type { Znodes } from '../../shared/znodes.ts';
+import { type CheckedPipeline, checkPipelines } from '../config/check-pipelines.ts';
+import type { Config } from '../config/pipeline-config.ts';
 import { type LoadedPlugin, mainThreadLoader, type PluginLoader } from '../plugins/plugin-loader.ts';
 import { openSchemas } from '../schemas/open-schemas.ts';
-import type { Seams } from '../seams.ts';
-import type { Znodes } from '../znodes.ts';
 
 interface PlanReloadOptions {
   readonly running: Config;

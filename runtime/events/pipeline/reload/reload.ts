@@ -11,16 +11,16 @@
  */
 
 import { type Plan, type PlanStep, plan } from '../../../../core/events/plan/plan.ts';
-import { stateTopicOf } from '../../../../core/events/state-log.ts';
+import { stateTopicOf } from '../../../../core/events/state/state-log.ts';
 import { ConfigError, type ConfigProblem } from '../../../../core/kit/errors.ts';
 import { sharedSignal } from '../../../kit/shared-abort.ts';
-import { type CheckedPipeline, checkPipelines, type WrapHandler } from '../check-pipelines.ts';
-import { DeadLetters } from '../dead-letters.ts';
+import { namedLog } from '../../shared/pipeline-log.ts';
+import { type CheckedPipeline, checkPipelines, type WrapHandler } from '../config/check-pipelines.ts';
+import type { Config } from '../config/pipeline-config.ts';
+import { DeadLetters } from '../dead-letters/dead-letters.ts';
 import type { PipelineServices } from '../make-pipeline.ts';
 import { contextOfTopic, needsChangeLog, type OnPublished, openTopics, topicsToOpen } from '../open-topics.ts';
 import { Pipeline } from '../pipeline.ts';
-import type { Config } from '../pipeline-config.ts';
-import { namedLog } from '../pipeline-log.ts';
 import type { PluginLoader } from '../plugins/plugin-loader.ts';
 import { openSchemas } from '../schemas/open-schemas.ts';
 import { PipelineReplacement } from './pipeline-replacement.ts';

@@ -10,8 +10,8 @@ import { isKeywords, type JsonSchema } from '../../../../core/events/schemas/sch
 import { ConfigError, type ConfigProblem } from '../../../../core/kit/errors.ts';
 import { parseJsonConfig } from '../../../../core/kit/json-text.ts';
 import { decodeText } from '../../../../core/kit/saved-text.ts';
-import type { TopicSchemaConfig } from '../pipeline-config.ts';
-import type { Znodes } from '../znodes.ts';
+import type { Znodes } from '../../shared/znodes.ts';
+import type { TopicSchemaConfig } from '../config/pipeline-config.ts';
 import { checkSchema, IncompatibleSchemaError, registerSchema, type SchemaText } from './schema-registry.ts';
 import { jsonSchemaValidator, loadStandardSchema, standardSchemaValidator, type Validator } from './validator.ts';
 

@@ -6,6 +6,7 @@
  * the latest version adds none; one equal to an older version is compared like any other.
  */
 
+import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
 import {
   type Compatibility,
   canonicalJson,
@@ -13,8 +14,7 @@ import {
   type JsonSchema,
   sameJson,
 } from '../../../../core/events/schemas/schema-compatibility.ts';
-import type { ZnodeOp } from '../../../../core/events/znode-op.ts';
-import { parentsOf, type Znodes, type ZnodeValue } from '../znodes.ts';
+import { parentsOf, type Znodes, type ZnodeValue } from '../../shared/znodes.ts';
 
 const ROOT = '/threadkeeper/schemas';
 /** Retries after concurrent registrations; more than this is no coincidence. */

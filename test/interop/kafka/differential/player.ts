@@ -9,7 +9,7 @@ import { KafkaErrorCode } from '../../../../core/events/kafka/error-code.ts';
 import type { Fields, ReadOf, WrittenOf } from '../../../../core/events/kafka/field.ts';
 import { readBatchHeader } from '../../../../core/events/records/batch-header.ts';
 import { RecordBatchWriter } from '../../../../core/events/records/record-batch-writer.ts';
-import { compressBatch } from '../../../../runtime/events/records/batch-compression.ts';
+import { compressBatch } from '../../../../runtime/events/storage/records/batch-compression.ts';
 import { KafkaClient } from '../../../support/kafka-client.ts';
 import {
   type Action,

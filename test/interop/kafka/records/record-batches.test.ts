@@ -8,7 +8,7 @@ import { EventBatchWriter } from '../../../../core/events/records/event-batch-wr
 import { RecordBatchWriter } from '../../../../core/events/records/record-batch-writer.ts';
 import { recordsIn } from '../../../../core/events/records/record-view.ts';
 import { encodeMarker, readMarker } from '../../../../core/events/records/transaction-marker.ts';
-import { compressBatch, decompress } from '../../../../runtime/events/records/batch-compression.ts';
+import { compressBatch, decompress } from '../../../../runtime/events/storage/records/batch-compression.ts';
 import { fetchKafkaJars } from '../../../support/apache-kafka.ts';
 import { SHORT_LIVED } from '../../../support/java-flags.ts';
 import { assert, suite } from '../../../support/suite.ts';

@@ -1,8 +1,8 @@
-import { applyFields, CombineError, mergeFields, parseObject } from '../../../../core/events/combine.ts';
 import type { CombineFields } from '../../../../core/events/contracts.ts';
-import { parseHandlerResult } from '../../../../core/events/handler-result.ts';
-import { Partitioner, partitionOfKey } from '../../../../core/events/partitioner.ts';
-import { readYielded } from '../../../../core/events/yielded.ts';
+import { Partitioner, partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
+import { readYielded } from '../../../../core/events/envelope/yielded.ts';
+import { parseHandlerResult } from '../../../../core/events/results/handler-result.ts';
+import { applyFields, CombineError, mergeFields, parseObject } from '../../../../core/events/state/combine.ts';
 import { assert, suite } from '../../../support/suite.ts';
 
 const rules = suite('core/events/rules');

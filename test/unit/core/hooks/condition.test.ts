@@ -1,4 +1,4 @@
-import type { CloudEvent } from '../../../../core/events/envelope.ts';
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { condition } from '../../../../core/hooks/condition.ts';
 import { fields } from '../../../../core/kit/fields.ts';
 import { assert, suite } from '../../../support/suite.ts';

@@ -1,6 +1,6 @@
 import { appendFileSync, existsSync, readFileSync, renameSync, rmSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
-import type { CloudEvent } from '../../../../core/events/envelope.ts';
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { Handler } from '../../../../core/hooks/steps.ts';
 import sink from '../../../../plugins/handlers/file.ts';
 import { makeBench, makeHandler } from '../../../support/plugin-bench.ts';

@@ -1,11 +1,11 @@
 import type { Delivery, HandlerResult } from '../../../../core/events/contracts.ts';
-import type { CloudEvent } from '../../../../core/events/envelope.ts';
-import { parseHandlerResult } from '../../../../core/events/handler-result.ts';
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { parseHandlerResult } from '../../../../core/events/results/handler-result.ts';
 import type { Handler } from '../../../../core/hooks/steps.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
 import log from '../../../../plugins/handlers/log.ts';
 import aggregate from '../../../../plugins/handlers/znode-aggregate.ts';
-import { foldEffects, planOps } from '../../../../runtime/events/pipeline/effect-plan.ts';
+import { foldEffects, planOps } from '../../../../runtime/events/pipeline/effects/effect-plan.ts';
 import { makeBench, makeHandler } from '../../../support/plugin-bench.ts';
 import { assert, suite } from '../../../support/suite.ts';
 

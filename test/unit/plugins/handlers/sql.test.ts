@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { CloudEvent } from '../../../../core/events/envelope.ts';
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { Handler } from '../../../../core/hooks/steps.ts';
 import sql, { WINDOW } from '../../../../plugins/handlers/sql.ts';
 import { makeBench, makeHandler } from '../../../support/plugin-bench.ts';

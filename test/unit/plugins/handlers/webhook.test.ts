@@ -1,7 +1,7 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import type { CloudEvent } from '../../../../core/events/envelope.ts';
-import { failureOf } from '../../../../core/events/failure.ts';
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { failureOf } from '../../../../core/events/results/failure.ts';
 import type { Handler } from '../../../../core/hooks/steps.ts';
 import webhook from '../../../../plugins/handlers/webhook.ts';
 import { eventually } from '../../../support/eventually.ts';

@@ -1,4 +1,4 @@
-import type { CloudEvent } from '../../../../core/events/envelope.ts';
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import memory from '../../../../plugins/propagators/memory.ts';
 import { makeBench, makePropagator } from '../../../support/plugin-bench.ts';
 import { assert, suite } from '../../../support/suite.ts';

@@ -3,7 +3,7 @@
 import type { Acl } from '../../../../../core/ensemble/jute/acl.ts';
 import { EnsembleError } from '../../../../../core/kit/errors.ts';
 import type { Client } from '../../../../client/client.ts';
-import { listPaths, readSubtree } from '../../../../client/subtree.ts';
+import { listPaths, readSubtree } from '../../../../client/requests/subtree.ts';
 import { formatAcl, parseAcl } from '../acl-text.ts';
 import { type Command, type CommandTable, operand, parseVersion, STAT_OPTION, VERSION_OPTION } from '../command.ts';
 import { CommandError, describeFailure } from '../command-error.ts';

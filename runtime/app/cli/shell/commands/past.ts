@@ -9,7 +9,7 @@ import { messageOf } from '../../../../../core/kit/errors.ts';
 import { formatSessionId } from '../../../../../core/kit/ids.ts';
 import { parseTime } from '../../../../../core/kit/written-time.ts';
 import { formatZxid, toZxid } from '../../../../../core/kit/zxid.ts';
-import type { PastView, When } from '../../../../client/past.ts';
+import type { PastView, When } from '../../../../client/watches/past.ts';
 import { wallMs } from '../../../../kit/clock.ts';
 import {
   BASE64_OPTION,

@@ -10,7 +10,7 @@
 
 import { EnsembleError } from '../../../../../core/kit/errors.ts';
 import type { Client } from '../../../../client/client.ts';
-import { listPaths, readSubtree } from '../../../../client/subtree.ts';
+import { listPaths, readSubtree } from '../../../../client/requests/subtree.ts';
 import type { JsonObject } from '../../../requests/json-shapes.ts';
 import { type Command, type CommandTable, type OptionSpec, operand, type ParsedArguments } from '../command.ts';
 import { CommandError, usageError } from '../command-error.ts';

@@ -1,8 +1,8 @@
 /** Commands that read and watch znodes: get, stat, ls, getAllChildrenNumber, getEphemerals, addWatch, removewatches. */
 
 import type { WatchSelection } from '../../../../client/operations/watching.ts';
-import { listPaths, readSubtree } from '../../../../client/subtree.ts';
-import type { WatchListener } from '../../../../client/watches.ts';
+import { listPaths, readSubtree } from '../../../../client/requests/subtree.ts';
+import type { WatchListener } from '../../../../client/watches/watches.ts';
 import {
   BASE64_OPTION,
   type Command,

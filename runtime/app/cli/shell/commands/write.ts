@@ -1,8 +1,8 @@
 /** Commands that change znodes: create, set, delete, deleteall, sync. */
 
 import { EnsembleError } from '../../../../../core/kit/errors.ts';
-import type { CreateMode } from '../../../../client/create-request.ts';
-import { deleteSubtree } from '../../../../client/subtree.ts';
+import type { CreateMode } from '../../../../client/requests/create-request.ts';
+import { deleteSubtree } from '../../../../client/requests/subtree.ts';
 import { parseAcl } from '../acl-text.ts';
 import {
   type Command,

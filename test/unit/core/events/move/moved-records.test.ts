@@ -1,6 +1,6 @@
 /** What a copy of a topic is judged by. */
 
-import type { KafkaRecord } from '../../../../../core/events/kafka-binding.ts';
+import type { KafkaRecord } from '../../../../../core/events/envelope/kafka-binding.ts';
 import {
   isSameRecord,
   mayDelete,

@@ -1,4 +1,4 @@
-import { readKafkaRecord, writeKafkaRecord } from '../../../../../core/events/kafka-binding.ts';
+import { readKafkaRecord, writeKafkaRecord } from '../../../../../core/events/envelope/kafka-binding.ts';
 import { copyEvents } from '../../../../../core/events/records/event-copy.ts';
 import { Prng } from '../../../../simulation/prng.ts';
 import { seedsToPlay } from '../../../../support/seeds.ts';

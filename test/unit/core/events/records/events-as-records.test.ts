@@ -1,5 +1,5 @@
-import type { CloudEvent } from '../../../../../core/events/envelope.ts';
-import { readKafkaRecord, writeKafkaRecord } from '../../../../../core/events/kafka-binding.ts';
+import type { CloudEvent } from '../../../../../core/events/envelope/envelope.ts';
+import { readKafkaRecord, writeKafkaRecord } from '../../../../../core/events/envelope/kafka-binding.ts';
 import { BATCH_BYTES_MAX, BatchTooLargeError } from '../../../../../core/events/records/batch-buffer.ts';
 import { batchFault, CorruptBatchError, readBatchHeader } from '../../../../../core/events/records/batch-header.ts';
 import { EventBatchWriter } from '../../../../../core/events/records/event-batch-writer.ts';

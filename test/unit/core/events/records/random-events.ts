@@ -1,5 +1,5 @@
 /** Events of many shapes, and headers as other programs may send them. */
-import type { CloudEvent } from '../../../../../core/events/envelope.ts';
+import type { CloudEvent } from '../../../../../core/events/envelope/envelope.ts';
 import type { RecordHeader } from '../../../../../core/events/records/record-view.ts';
 import type { Prng } from '../../../../simulation/prng.ts';
 

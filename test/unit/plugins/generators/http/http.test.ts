@@ -4,7 +4,7 @@ import type { Server } from 'node:http';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { gzipSync } from 'node:zlib';
-import type { EventInit } from '../../../../../core/events/envelope.ts';
+import type { EventInit } from '../../../../../core/events/envelope/envelope.ts';
 import type { AnsweredEvents, HealthReport, StepContext } from '../../../../../core/hooks/steps.ts';
 import http from '../../../../../plugins/generators/http/index.ts';
 import { eventually } from '../../../../support/eventually.ts';

@@ -1,6 +1,6 @@
 import { appendFileSync, chmodSync, mkdirSync, renameSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { UndecodedEvent } from '../../../../../core/events/envelope.ts';
+import { UndecodedEvent } from '../../../../../core/events/envelope/envelope.ts';
 import tail from '../../../../../plugins/generators/lines/file-tail.ts';
 import { eventually } from '../../../../support/eventually.ts';
 import { makeBench, makeGenerator } from '../../../../support/plugin-bench.ts';

@@ -1,6 +1,6 @@
 /** A `file-tail` generator at work in a directory, as in a pipeline. */
 
-import { type EventInit, UndecodedEvent } from '../../../../../core/events/envelope.ts';
+import { type EventInit, UndecodedEvent } from '../../../../../core/events/envelope/envelope.ts';
 import type { Clock, HealthReport } from '../../../../../core/hooks/steps.ts';
 import tail from '../../../../../plugins/generators/lines/file-tail.ts';
 import { eventually } from '../../../../support/eventually.ts';

@@ -12,7 +12,7 @@ import promises, { type FileHandle, open } from 'node:fs/promises';
 import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
-import { UndecodedEvent } from '../../../../../core/events/envelope.ts';
+import { UndecodedEvent } from '../../../../../core/events/envelope/envelope.ts';
 import { Prng } from '../../../../simulation/prng.ts';
 import { eventually } from '../../../../support/eventually.ts';
 import { RotatedLog } from '../../../../support/rotated-log.ts';

@@ -16,8 +16,8 @@ import {
   HISTORY_PATH,
 } from '../../../../../runtime/app/live-config/config-history.ts';
 import { MapZnodes } from '../../../../../runtime/app/testing.ts';
-import { EventZnodes } from '../../../../../runtime/events/log/event-znodes.ts';
-import { SYSTEM_SEAMS } from '../../../../../runtime/events/pipeline/seams.ts';
+import { EventZnodes } from '../../../../../runtime/events/shared/event-znodes.ts';
+import { SYSTEM_SEAMS } from '../../../../../runtime/events/shared/seams.ts';
 import { sharedAbort } from '../../../../../runtime/kit/shared-abort.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 

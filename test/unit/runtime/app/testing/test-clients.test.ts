@@ -1,6 +1,6 @@
 import { ClientCuts, heldClientClock } from '../../../../../runtime/app/testing/test-clients.ts';
 import { VirtualClock } from '../../../../../runtime/app/testing.ts';
-import type { Transport, TransportListener } from '../../../../../runtime/client/transport.ts';
+import type { Transport, TransportListener } from '../../../../../runtime/client/connection/transport.ts';
 import { monotonicMs } from '../../../../../runtime/kit/clock.ts';
 import { eventually } from '../../../../support/eventually.ts';
 import { assert, suite } from '../../../../support/suite.ts';

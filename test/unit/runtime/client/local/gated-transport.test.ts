@@ -1,6 +1,6 @@
 import { JuteWriter } from '../../../../../core/kit/jute-writer.ts';
+import type { TransportListener } from '../../../../../runtime/client/connection/transport.ts';
 import { gatedTransport } from '../../../../../runtime/client/local/gated-transport.ts';
-import type { TransportListener } from '../../../../../runtime/client/transport.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const t = suite('local/gated transport');

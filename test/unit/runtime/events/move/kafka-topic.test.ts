@@ -2,10 +2,10 @@
 
 import { encodeOffset } from '../../../../../core/events/groups/group-state.ts';
 import { MapZnodes } from '../../../../../runtime/app/testing.ts';
-import { EventZnodes } from '../../../../../runtime/events/log/event-znodes.ts';
-import { brokerGroupsPath } from '../../../../../runtime/events/log/groups/broker-member.ts';
 import { placesInZnodes } from '../../../../../runtime/events/move/kafka-topic.ts';
-import { SYSTEM_SEAMS } from '../../../../../runtime/events/pipeline/seams.ts';
+import { EventZnodes } from '../../../../../runtime/events/shared/event-znodes.ts';
+import { SYSTEM_SEAMS } from '../../../../../runtime/events/shared/seams.ts';
+import { brokerGroupsPath } from '../../../../../runtime/events/topics/groups/broker-member.ts';
 import { withChildren } from '../../../../support/map-tree.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 

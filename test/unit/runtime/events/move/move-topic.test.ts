@@ -1,13 +1,13 @@
 /** A topic is copied from one event log to another: the engine of `events move`, without Kafka. */
 
-import type { CloudEvent } from '../../../../../core/events/envelope.ts';
+import type { CloudEvent } from '../../../../../core/events/envelope/envelope.ts';
 import { TOPIC_DEFAULTS, type TopicSettings } from '../../../../../core/events/topics/topic-settings.ts';
-import type { EventLog } from '../../../../../runtime/events/log/event-log.ts';
-import { memoryFileSystem } from '../../../../../runtime/events/log/segments/memory-file-system.ts';
-import type { IntakeSource } from '../../../../../runtime/events/log/topic-intake.ts';
 import { LogTarget, LogTopic } from '../../../../../runtime/events/move/log-topic.ts';
 import type { CopiedRecords } from '../../../../../runtime/events/move/move-sides.ts';
 import { type MoveProgress, type MoveReport, moveTopic } from '../../../../../runtime/events/move/move-topic.ts';
+import { memoryFileSystem } from '../../../../../runtime/events/storage/segments/memory-file-system.ts';
+import type { EventLog } from '../../../../../runtime/events/topics/event-log.ts';
+import type { IntakeSource } from '../../../../../runtime/events/topics/produce/topic-intake.ts';
 import { EventLogWorld } from '../../../../support/event-log-world.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 

@@ -3,7 +3,7 @@
  * process that dies at any commit and restarts. In the end every event has exactly one outcome, and keys kept their order.
  */
 
-import { NonRetryableError } from '../../../../../core/events/failure.ts';
+import { NonRetryableError } from '../../../../../core/events/results/failure.ts';
 import { VirtualClock } from '../../../../../runtime/app/testing.ts';
 import type { Pipelines } from '../../../../../runtime/events/pipeline/pipelines.ts';
 import { startTestPipelines, testPlugin } from '../../../../support/pipelines.ts';

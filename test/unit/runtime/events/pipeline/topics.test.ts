@@ -1,8 +1,8 @@
 /** Publishing what handlers emit to topics without transactions. */
 
-import { systemClock } from '../../../../../runtime/events/pipeline/seams.ts';
 import { Topic } from '../../../../../runtime/events/pipeline/topic.ts';
 import { Topics } from '../../../../../runtime/events/pipeline/topics.ts';
+import { systemClock } from '../../../../../runtime/events/shared/seams.ts';
 import { sharedAbort } from '../../../../../runtime/kit/shared-abort.ts';
 import { bytesLeftBy } from '../../../../support/garbage.ts';
 import { assert, suite } from '../../../../support/suite.ts';

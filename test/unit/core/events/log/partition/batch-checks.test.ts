@@ -1,6 +1,6 @@
 import { type BatchRules, checkClientBatch } from '../../../../../../core/events/log/partition/batch-checks.ts';
 import { encodeMarker } from '../../../../../../core/events/records/transaction-marker.ts';
-import { compressBatch, decompress } from '../../../../../../runtime/events/records/batch-compression.ts';
+import { compressBatch, decompress } from '../../../../../../runtime/events/storage/records/batch-compression.ts';
 import { batch, TIME_MS } from '../../../../../support/partition-records.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
 

@@ -1,4 +1,4 @@
-import { partitionOfKey } from '../../../../../../core/events/partitioner.ts';
+import { partitionOfKey } from '../../../../../../core/events/envelope/partitioner.ts';
 import { TOPIC_DEFAULTS } from '../../../../../../core/events/topics/topic-settings.ts';
 import { placeByModulo } from '../../../../../../core/kit/placement/modulo.ts';
 import { planOwners } from '../../../../../../core/kit/placement/partition-owners.ts';

@@ -1,6 +1,6 @@
 /** Pipelines with operators, with a virtual clock and a durable model topic: exactly once, despite losses, moves and refusals. */
 
-import type { EventInit } from '../../../../../../core/events/envelope.ts';
+import type { EventInit } from '../../../../../../core/events/envelope/envelope.ts';
 import { VirtualClock } from '../../../../../../runtime/app/testing.ts';
 import type { PipelineStatus } from '../../../../../../runtime/events/pipeline/pipeline-status.ts';
 import type { Pipelines } from '../../../../../../runtime/events/pipeline/pipelines.ts';

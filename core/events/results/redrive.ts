@@ -1,0 +1,86 @@
+/**
+ * Selects dead letters to redrive, and restores their events.
+ *
+ * A filter is plain data, the same for the command line and the API; a dead letter has to match all of its fields.
+ * The event is sent as it was, with four changes:
+ * - A new id (`<id>~r1`, the first one is in `redriveof`), or topics with deduplication would drop it.
+ * - `redrives` counts how often it was sent, which shows events that fail again and again.
+ * - It no longer expires, because someone asked for it to be handled.
+ * - In its original topic, `redrivefor` names the pipeline that gave it up, because the other pipelines there have handled
+ * it.
+ */
+
+import { parseTime } from '../../kit/written-time.ts';
+import type { DeadLetter, Delivery } from '../contracts.ts';
+import { type CloudEvent, parseEvent } from '../envelope/envelope.ts';
+
+export interface RedriveFilter {
+  readonly type?: string;
+  /** Null: events without a key. */
+  readonly key?: string | null;
+  readonly id?: string;
+  /** The plugin that failed. */
+  readonly plugin?: string;
+  /** Part of the cause's message. */
+  readonly cause?: string;
+  /** Given up at this time or later, in any form that `parseTime` reads. */
+  readonly since?: string;
+  /** Given up before this time. */
+  readonly until?: string;
+}
+
+export function matches(filter: RedriveFilter, letter: DeadLetter): boolean {
+  const { type, key, id, plugin, cause, since, until } = filter;
+  const event: Readonly<Record<string, unknown>> =
+    typeof letter.event === 'object' && letter.event !== null ? { ...letter.event } : {};
+  const time = Date.parse(letter.time);
+  return (
+    (type === undefined || event.type === type) &&
+    (key === undefined || (event.partitionkey ?? null) === key) &&
+    (id === undefined || event.id === id) &&
+    (plugin === undefined || letter.cause.plugin === plugin) &&
+    (cause === undefined || letter.cause.message.includes(cause)) &&
+    (since === undefined || time >= parseTime(since)) &&
+    (until === undefined || time < parseTime(until))
+  );
+}
+
+/** @throws RangeError for a time that is invalid or ambiguous */
+export function checkFilter({ since, until }: RedriveFilter): void {
+  for (const [name, time] of Object.entries({ since, until })) {
+    try {
+      if (time !== undefined) parseTime(time);
+    } catch (error) {
+      throw new RangeError(`${name}: ${error instanceof Error ? error.message : String(error)}`);
+    }
+  }
+}
+
+/** The event to send to the topic `to`; null if the dead letter does not hold a valid event. */
+export function redrivenEvent({ event, topic, pipeline }: DeadLetter, to: string): CloudEvent | null {
+  try {
+    // An event that could not be nested is stored as text.
+    const whole = parseEvent(typeof event === 'string' ? JSON.parse(event) : event);
+    const { expiresat: _, redrives: before, redriveof, ...rest } = whole;
+    const redrives = (typeof before === 'number' ? before : 0) + 1;
+    const origin = typeof redriveof === 'string' ? redriveof : rest.id;
+    const mark = to === topic ? { redrivefor: readerIn(topic, pipeline) } : {};
+    return { ...rest, id: `${origin}~r${redrives}`, redriveof: origin, redrives, ...mark };
+  } catch {
+    return null;
+  }
+}
+
+/** The delivery as the pipeline should handle it; null if it was redriven for another pipeline of the topic. */
+export function deliveryFor(pipeline: string, delivery: Delivery): Delivery | null {
+  const { topic, event } = delivery;
+  if (event.redrivefor === undefined) return delivery;
+  const { redrivefor, ...rest } = event;
+  // In other topics the mark has no meaning.
+  const isOfThisTopic = String(redrivefor).startsWith(readerIn(topic, ''));
+  return isOfThisTopic && redrivefor !== readerIn(topic, pipeline) ? null : { ...delivery, event: rest };
+}
+
+function readerIn(topic: string, pipeline: string): string {
+  return `${topic}/${pipeline}`;
+}

@@ -1,0 +1,47 @@
+/**
+ * The change log of operators: changes of their state, as events of a topic that is compacted by key.
+ *
+ * An event's key names the partition, the operator and the state's key; its data is the value. An event without data deletes
+ * the key. So the last event of each key, in any order of the keys, is the state.
+ */
+
+import type { CloudEvent, EventInit } from '../envelope/envelope.ts';
+
+export interface LoggedChange {
+  /** A partition of the pipeline's topic. */
+  readonly partition: number;
+  readonly operator: string;
+  readonly key: string;
+  /** JSON. Undefined: the key was deleted. */
+  readonly value: unknown;
+}
+
+const TYPE = 'threadkeeper.state';
+
+/** The topic of a pipeline's change log. */
+export function stateTopicOf(pipeline: string): string {
+  return `${pipeline}.state`;
+}
+
+export function stateEvent({ partition, operator, key, value }: LoggedChange): EventInit {
+  const partitionkey = JSON.stringify([partition, operator, key]);
+  return value === undefined ? { type: TYPE, partitionkey } : { type: TYPE, partitionkey, data: value };
+}
+
+/** Null for an event that does not belong to a change log. */
+export function readStateEvent({ type, partitionkey, data }: CloudEvent): LoggedChange | null {
+  if (type !== TYPE || partitionkey === undefined) return null;
+  const parts = partsOf(partitionkey);
+  if (!Array.isArray(parts) || parts.length !== 3) return null;
+  const [partition, operator, key]: readonly unknown[] = parts;
+  if (typeof partition !== 'number' || typeof operator !== 'string' || typeof key !== 'string') return null;
+  return { partition, operator, key, value: data };
+}
+
+function partsOf(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return null;
+  }
+}

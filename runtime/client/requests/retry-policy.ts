@@ -1,0 +1,87 @@
+/**
+ * Which calls a client repeats by itself, how often and after which pauses. Decisions only; retrier.ts carries them out.
+ *
+ * An error is retried if it is `retryable`, and if repeating it cannot apply a write twice: nothing was applied, or the
+ * call reads, or it names the version that it changes (setData, setAcl, reconfig, a transaction with such a setData), or
+ * its caller says that repeating it does no harm (`idempotent`). A delete by version is not safe: a znode that was created
+ * again starts with version 0, and would be deleted by mistake.
+ */
+
+import { type ConfigProblem, EnsembleError } from '../../../core/kit/errors.ts';
+import type { RetryPolicy as Pauses } from '../../../core/kit/retry.ts';
+
+/** How long to pause: `firstDelayMs`, doubled each time up to `delayMsMax`, each shortened by a random half at most. */
+export interface RetryDelays {
+  /** Milliseconds. Default 100. */
+  readonly firstDelayMs?: number | undefined;
+  /** Milliseconds. Default 10 000. */
+  readonly delayMsMax?: number | undefined;
+}
+
+export type RetryPolicy = RetryDelays &
+  (
+    | {
+        readonly type: 'boundedExponential';
+        /** The first included. Default 5. */
+        readonly attemptsMax?: number | undefined;
+      }
+    | {
+        readonly type: 'untilElapsed';
+        /** No attempt begins later than so many milliseconds after the call. */
+        readonly elapsedMsMax: number;
+      }
+    /** Until it succeeds, is refused for good, is aborted, or the session ends. */
+    | { readonly type: 'forever' }
+  );
+
+/** What another attempt of a call could do: nothing but read, no harm, or the same write a second time. */
+export type Repetition = 'read' | 'repeatable' | 'once';
+
+const DEFAULTS = Object.freeze({ firstDelayMs: 100, delayMsMax: 10_000, attemptsMax: 5 });
+const MS_MAX = 0x7fffffff;
+
+export function mayRetry(error: unknown, repetition: Repetition): error is EnsembleError {
+  if (!(error instanceof EnsembleError) || !error.retryable) return false;
+  return error.applied === 'no' || repetition !== 'once';
+}
+
+/** How many attempts there may be, and the pauses between them. */
+export function pausesOf(policy: RetryPolicy): Pauses {
+  const { firstDelayMs = DEFAULTS.firstDelayMs, delayMsMax = DEFAULTS.delayMsMax } = policy;
+  const isBounded = policy.type === 'boundedExponential';
+  const attempts = isBounded ? (policy.attemptsMax ?? DEFAULTS.attemptsMax) : Number.POSITIVE_INFINITY;
+  return { attempts, delayMs: firstDelayMs, maxDelayMs: delayMsMax, jitter: 0.5 };
+}
+
+/** For how many milliseconds after the call an attempt may begin. */
+export function elapsedMsMax(policy: RetryPolicy): number {
+  return policy.type === 'untilElapsed' ? policy.elapsedMsMax : Number.POSITIVE_INFINITY;
+}
+
+/** What cannot be used in a policy. */
+export function retryProblems(policy: RetryPolicy): readonly ConfigProblem[] {
+  const problems: ConfigProblem[] = [];
+  const check = (key: string, value: number | undefined, least: number, most: number): void => {
+    if (value === undefined || (value >= least && value <= most)) return;
+    const expected = `a number from ${least} to ${most}`;
+    problems.push({ origin: 'client options', key: `retry.${key}`, expected, found: String(value) });
+  };
+  check('firstDelayMs', policy.firstDelayMs, 0, MS_MAX);
+  check('delayMsMax', policy.delayMsMax, 0, MS_MAX);
+  switch (policy.type) {
+    case 'boundedExponential':
+      check('attemptsMax', policy.attemptsMax, 1, MS_MAX);
+      break;
+    case 'untilElapsed':
+      check('elapsedMsMax', policy.elapsedMsMax ?? Number.NaN, 1, MS_MAX);
+      break;
+    case 'forever':
+      break;
+    default: {
+      const { type } = policy as { readonly type: unknown };
+      const expected = 'boundedExponential, untilElapsed or forever';
+      problems.push({ origin: 'client options', key: 'retry.type', expected, found: String(type) });
+    }
+  }
+  return problems;
+}

@@ -1,0 +1,340 @@
+/**
+ * Keeps a session connected to one of the servers: opens one connection after the other, presents the session to each
+ * server, observes all deadlines, and reports what happens. It does not deal with requests.
+ *
+ * There is always one timer, for the next duty, which session-timing.ts determines.
+ */
+
+import { type ConnectResponse, PASSWORD_SIZE } from '../../../core/ensemble/jute/connect.ts';
+import { OpCode, SpecialXid } from '../../../core/ensemble/jute/op-code.ts';
+import { unreachable } from '../../../core/kit/assert.ts';
+import { isNoSession, NO_SESSION, type SessionId } from '../../../core/kit/ids.ts';
+import type { JuteReader } from '../../../core/kit/jute-reader.ts';
+import { JuteWriter } from '../../../core/kit/jute-writer.ts';
+import { formatServer, type ServerAddress } from '../connection/connect-string.ts';
+import { Connection } from '../connection/connection.ts';
+import { writeFrame, writeNothing } from '../connection/frame-writer.ts';
+import { ReadWriteSearch } from '../connection/read-write-search.ts';
+import { type ListOptions, ServerList } from '../connection/server-list.ts';
+import type { OpenTransport } from '../connection/transport.ts';
+import type { SessionClock } from './clock.ts';
+import { SessionProof } from './session-proof.ts';
+import { attemptShareMs, dutyAt, type SessionTimes, uselessPauseMs } from './session-timing.ts';
+
+/** What proves a session to any server of the ensemble. */
+export interface SessionTicket {
+  readonly id: SessionId;
+  readonly password: Uint8Array;
+}
+
+export interface LinkOptions {
+  readonly servers: readonly ServerAddress[];
+  readonly sessionTimeoutMs: number;
+  /** Null: what the session timeout allows for each server (session-timing.ts). */
+  readonly attemptTimeoutMs: number | null;
+  readonly frameBytesMax: number;
+  readonly ticket: SessionTicket | null;
+  /** A server that is cut off from the quorum is accepted while there is no session of the ensemble. */
+  readonly allowsReadOnly: boolean;
+  readonly openTransport: OpenTransport;
+  readonly clock: SessionClock;
+}
+
+interface LinkListener {
+  /** A server holds the session. The first bytes written now are the first that the server reads. */
+  onUp(): void;
+  /** The reader is at a ReplyHeader and is lent for the call. @throws JuteError to give the connection up */
+  onFrame(reader: JuteReader): void;
+  /** A reply longer than this client takes, of which the reader holds the header. @throws JuteError alike */
+  onLongFrame(reader: JuteReader, claimedBytes: number): void;
+  /** A connection ended, or an attempt failed. Another attempt follows, unless the link is closed here. */
+  onDown(cause: Error): void;
+  /** An attempt begins after a pause. */
+  onRetry(nowMs: number): void;
+  /** A server said that the session has ended, or no server has confirmed it for too long. */
+  onExpired(): void;
+  onCloseTimeout(): void;
+}
+
+/** Replies may be longer than the longest request: data of the greatest size comes back with header and Stat. */
+const REPLY_SLACK_BYTES = 1024;
+/** A timer this late was held up by the process itself: what arrived meanwhile is read before anything is judged. */
+const LATE_MS = 50;
+const PING_FRAME = encodePing();
+
+export class SessionLink {
+  /** Highest zxid seen in a reply: no server that is behind it may serve this session. */
+  lastZxidSeen = 0;
+  readonly proof = new SessionProof();
+  readonly #options: LinkOptions;
+  readonly #listener: LinkListener;
+  readonly #servers: ServerList;
+  readonly #failures = new Map<string, string>();
+  /** Connections in a row on which nothing was answered; the present one counts until something is. */
+  #uselessCount = 0;
+  #ticket: SessionTicket | null;
+  /** The ticket is one server's own, made without a quorum: no other server knows it. */
+  #isProvisional = false;
+  #search: ReadWriteSearch | null = null;
+  #timeoutMs: number;
+  #connection: Connection | null = null;
+  #lastHeardMs: number;
+  #attemptEndsMs = 0;
+  #retryAtMs = 0;
+  #closeEndsMs = Number.POSITIVE_INFINITY;
+  #cancelTimer: () => void = () => undefined;
+  #wasLate = false;
+  #isClosed = false;
+
+  constructor(options: LinkOptions, listener: LinkListener) {
+    this.#options = options;
+    this.#listener = listener;
+    this.#servers = new ServerList(options.servers, options.clock);
+    this.#ticket = options.ticket;
+    this.#timeoutMs = options.sessionTimeoutMs;
+    this.#lastHeardMs = options.clock.nowMs();
+  }
+
+  get isUp(): boolean {
+    return this.#connection?.isEstablished === true;
+  }
+
+  /** The server that holds the connection takes no writes, because it has lost the quorum. */
+  get isReadOnly(): boolean {
+    return this.isUp && this.#isProvisional;
+  }
+
+  get ticket(): SessionTicket | null {
+    return this.#ticket;
+  }
+
+  /** Negotiated; before the first connection, what was asked for. */
+  get timeoutMs(): number {
+    return this.#timeoutMs;
+  }
+
+  /** Bits of `Capability` that the server of the present connection has; 0 while there is none. */
+  get capabilities(): number {
+    return this.isUp ? (this.#connection?.capabilities ?? 0) : 0;
+  }
+
+  /** Longest payload that is taken from a server. */
+  get replyBytesMax(): number {
+    return this.#options.frameBytesMax + REPLY_SLACK_BYTES;
+  }
+
+  get server(): ServerAddress | null {
+    return this.#connection?.isEstablished === true ? this.#connection.server : null;
+  }
+
+  get serverCount(): number {
+    return this.#servers.size;
+  }
+
+  /** Why each server could not be used since the link was last up. */
+  get failures(): ReadonlyMap<string, string> {
+    return this.#failures;
+  }
+
+  open(): void {
+    const { sessionTimeoutMs, openTransport, clock } = this.#options;
+    const ticket = this.#isProvisional ? null : this.#ticket;
+    this.#attemptEndsMs = clock.nowMs() + this.#attemptTimeoutMs;
+    const connection: Connection = new Connection({
+      server: this.#servers.current,
+      openTransport,
+      request: {
+        protocolVersion: 0,
+        lastZxidSeen: this.lastZxidSeen,
+        timeoutMs: sessionTimeoutMs,
+        sessionId: ticket?.id ?? NO_SESSION,
+        password: ticket?.password ?? new Uint8Array(PASSWORD_SIZE),
+        // A server without a quorum does not know the ensemble's sessions, so it would report ours as expired.
+        readOnly: this.#options.allowsReadOnly && ticket === null,
+      },
+      frameBytesMax: this.replyBytesMax,
+      clock,
+      listener: {
+        onHandshake: (response) => this.#onHandshake(connection, response),
+        onFrame: (reader) => this.#listener.onFrame(reader),
+        onLongFrame: (reader, claimedBytes) => this.#listener.onLongFrame(reader, claimedBytes),
+        onDown: (cause) => this.#onDown(connection, cause),
+      },
+    });
+    this.#connection = connection;
+    this.#work();
+  }
+
+  /** Why a request of this size is not to be sent, or null: it would end the connection, and all else in flight with it. */
+  sizeProblem(payloadBytes: number): string | null {
+    const { frameBytesMax } = this.#options;
+    const serverBytesMax = this.#connection?.requestBytesMax ?? Number.POSITIVE_INFINITY;
+    if (payloadBytes > frameBytesMax) {
+      return `the request has ${payloadBytes} bytes, the limit is ${frameBytesMax} (option frameBytesMax)`;
+    }
+    if (payloadBytes <= serverBytesMax) return null;
+    return `the request has ${payloadBytes} bytes, the server takes ${serverBytesMax} (its maxFrameBytes)`;
+  }
+
+  /** Takes the bytes over; dropped unless the link is up. */
+  write(bytes: Uint8Array): void {
+    if (this.isUp) this.#connection?.write(bytes);
+  }
+
+  /** Takes an answer as proof that the session lives. @returns false when only a new connection can prove that */
+  isProof(xid: number): boolean {
+    // A replica in this process keeps a session while the connection is open, even if the client is silent.
+    const silenceMs = this.#connection?.tellsEnd === true ? Number.POSITIVE_INFINITY : this.#timeoutMs;
+    return this.proof.onReply(xid, silenceMs);
+  }
+
+  /** The server of the present connection has answered something. */
+  onUseful(): void {
+    this.#uselessCount = 0;
+  }
+
+  /** Ends the present connection; the next attempt follows. */
+  drop(cause: Error): void {
+    this.#connection?.fail(cause);
+  }
+
+  /**
+   * Replaces the list of servers. If the client must leave a server that it is still trying, that attempt ends at once.
+   * @returns whether the client must leave its connection: call `drop` when no request would be lost, and the chosen
+   *   server is tried
+   */
+  updateServers(servers: readonly ServerAddress[], options?: ListOptions): boolean {
+    const moves = this.#servers.update(servers, this.#connection?.server ?? null, options);
+    if (moves && !this.isUp) this.drop(new Error('the list of servers has changed'));
+    if (this.isReadOnly && this.#connection !== null) this.#searchReadWrite(this.#connection.server);
+    return moves && this.isUp;
+  }
+
+  /** Bounds the wait for the answer to a close. */
+  startCloseTimeout(delayMs: number): void {
+    this.#closeEndsMs = this.#options.clock.nowMs() + delayMs;
+    this.#work();
+  }
+
+  /** Ends the connection and the timer. The listener is not called afterwards. Idempotent. */
+  close(): void {
+    this.#isClosed = true;
+    this.#cancelTimer();
+    this.#search?.stop();
+    this.#connection?.close();
+    this.#connection = null;
+  }
+
+  #onHandshake(connection: Connection, response: ConnectResponse): void {
+    if (response.timeoutMs <= 0 || isNoSession(response.sessionId)) {
+      if (this.#ticket !== null && !this.#isProvisional) this.#listener.onExpired();
+      else connection.fail(new Error('the server refused to create a session'));
+      return;
+    }
+    this.#ticket = { id: response.sessionId, password: Uint8Array.from(response.password) };
+    this.#isProvisional = response.readOnly === true;
+    if (this.#isProvisional) this.#searchReadWrite(connection.server);
+    this.#timeoutMs = response.timeoutMs;
+    this.proof.onAttached(connection.lastSentMs);
+    this.#servers.onConnected();
+    this.#failures.clear();
+    this.#uselessCount += 1;
+    this.#listener.onUp();
+    this.#work();
+  }
+
+  #onDown(connection: Connection, cause: Error): void {
+    this.#search?.stop();
+    this.proof.onDown();
+    if (connection.wasEstablished) this.#lastHeardMs = connection.lastHeardMs;
+    this.#connection = null;
+    this.#failures.set(formatServer(connection.server), cause.message);
+    const pauseMs = Math.max(this.#servers.onFailure(), uselessPauseMs(this.#uselessCount));
+    this.#retryAtMs = this.#options.clock.nowMs() + pauseMs;
+    this.#listener.onDown(cause);
+    this.#work();
+  }
+
+  get #attemptTimeoutMs(): number {
+    const { attemptTimeoutMs, sessionTimeoutMs } = this.#options;
+    return attemptTimeoutMs ?? attemptShareMs(sessionTimeoutMs, this.#servers.size);
+  }
+
+  #searchReadWrite(present: ServerAddress): void {
+    this.#search?.stop();
+    const { openTransport, clock } = this.#options;
+    const servers = this.#servers.othersThan(present);
+    const onFound = (server: ServerAddress): void => {
+      this.#servers.tryNext(server);
+      this.drop(new Error(`${formatServer(server)} takes writes`));
+    };
+    this.#search = new ReadWriteSearch({ servers, openTransport, clock, onFound });
+  }
+
+  /** Does what is due, then sets the timer for what comes next. */
+  #work(): void {
+    this.#cancelTimer();
+    while (!this.#isClosed) {
+      const nowMs = this.#options.clock.nowMs();
+      const duty = dutyAt(nowMs, this.#times());
+      switch (duty.type) {
+        case 'ping':
+          this.proof.onSent(SpecialXid.ping, nowMs);
+          this.write(PING_FRAME);
+          continue;
+        case 'wait':
+          this.#startTimer(duty.untilMs, Math.ceil(duty.untilMs - nowMs));
+          return;
+        case 'dropSilent':
+          this.#connection?.fail(new Error(`the server was silent for ${Math.round(duty.silentMs)} ms`));
+          return;
+        case 'abandonAttempt':
+          this.#connection?.fail(new Error(`no answer within ${Math.round(this.#attemptTimeoutMs)} ms`));
+          return;
+        case 'openNext':
+          this.#listener.onRetry(nowMs);
+          if (!this.#isClosed) this.open();
+          return;
+        case 'expire':
+          this.#listener.onExpired();
+          return;
+        case 'endClosing':
+          this.#listener.onCloseTimeout();
+          return;
+        default:
+          unreachable(duty);
+      }
+    }
+  }
+
+  #startTimer(dueMs: number, delayMs: number): void {
+    this.#cancelTimer = this.#options.clock.startTimer(delayMs, () => {
+      const isLate = this.#options.clock.nowMs() - dueMs > LATE_MS && !this.#wasLate;
+      this.#wasLate = isLate;
+      if (isLate) this.#startTimer(dueMs, 1);
+      else this.#work();
+    });
+  }
+
+  #times(): SessionTimes {
+    const connection = this.#connection;
+    const isUp = connection?.isEstablished === true;
+    const { clock } = this.#options;
+    return {
+      phase: connection === null ? 'pausing' : isUp ? 'established' : 'attempting',
+      timeoutMs: this.#timeoutMs,
+      hasSession: this.#ticket !== null && !this.#isProvisional,
+      lastHeardMs: isUp ? connection.lastHeardMs : (clock.heardMs?.(this.#lastHeardMs) ?? this.#lastHeardMs),
+      lastSentMs: connection?.lastSentMs ?? 0,
+      attemptEndsMs: this.#attemptEndsMs,
+      retryAtMs: this.#retryAtMs,
+      closeEndsMs: this.#closeEndsMs,
+    };
+  }
+}
+
+function encodePing(): Uint8Array {
+  const writer = new JuteWriter(16);
+  writeFrame(writer, { xid: SpecialXid.ping, op: OpCode.ping, writeBody: writeNothing, body: null });
+  return writer.copy();
+}

@@ -1,0 +1,87 @@
+/**
+ * The frames between the event log and the owner of partitions on a replica's thread, over a link of the bus. Events and offsets
+ * travel in Kafka's own requests and responses. The other frames are about ownership. Both ends belong to one process and one build.
+ *
+ *     to the owner      byte kind · …
+ *       kafka             a request of Kafka's protocol
+ *       open              int id · int handle · string topic · string topicId · int partition · int epoch · long highWater (-1: none) ·
+ *                         string settings (JSON)
+ *       close             int id · int handle
+ *       forget, remove    int id · string topic        no file of it is open any more; its files are gone, durably
+ *       explain           int id · int handle · long from      why nothing can be read there, which Kafka's protocol cannot say
+ *       replay            int id · string prefix       the journals of ended owners whose names begin with it
+ *     from the owner
+ *       kafka             the response, in no order
+ *       done              int id · for open: long start · long stable · int count · { long producerId · int epoch }
+ *                                  for explain: long next (where to continue) · string problem
+ *       failed            int id · string code · string message
+ *       moved             int handle · long start · long stable · boolean isSpaced      see `ExtentReport`
+ *
+ * A frame that does not decode is a bug of ours, and ends the link.
+ */
+
+import type { JuteReader } from '../../../core/kit/jute-reader.ts';
+import type { JuteWriter } from '../../../core/kit/jute-writer.ts';
+import type { OpenRequest } from './broker.ts';
+import type { VisibleExtent } from './extent-news.ts';
+
+export const LinkFrame = {
+  kafka: 0,
+  open: 1,
+  close: 2,
+  forget: 3,
+  remove: 4,
+  done: 5,
+  failed: 6,
+  moved: 7,
+  explain: 8,
+  replay: 9,
+} as const;
+
+/** A transaction whose marker is missing in a partition. */
+export interface OpenTransaction {
+  readonly producerId: number;
+  readonly producerEpoch: number;
+}
+
+export interface OpenedPartition extends VisibleExtent {
+  readonly open: readonly OpenTransaction[];
+}
+
+export function writeOpenRequest(writer: JuteWriter, request: OpenRequest): void {
+  writer.writeString(request.topic);
+  writer.writeString(request.topicId);
+  writer.writeInt(request.partition);
+  writer.writeInt(request.epoch);
+  writer.writeLong(request.highWater ?? -1);
+  writer.writeString(JSON.stringify(request.settings));
+}
+
+export function readOpenRequest(reader: JuteReader): OpenRequest {
+  const topic = reader.readString() ?? '';
+  const topicId = reader.readString() ?? '';
+  const partition = reader.readInt();
+  const epoch = reader.readInt();
+  const highWater = reader.readLong();
+  const settings = JSON.parse(reader.readString() ?? '');
+  return { topic, topicId, partition, epoch, highWater: highWater < 0 ? null : highWater, settings };
+}
+
+export function writeOpened(writer: JuteWriter, { start, stable, open }: OpenedPartition): void {
+  writer.writeLong(start);
+  writer.writeLong(stable);
+  writer.writeInt(open.length);
+  for (const { producerId, producerEpoch } of open) {
+    writer.writeLong(producerId);
+    writer.writeInt(producerEpoch);
+  }
+}
+
+export function readOpened(reader: JuteReader): OpenedPartition {
+  const start = reader.readLong();
+  const stable = reader.readLong();
+  const open = Array.from({ length: reader.readInt() }, () => {
+    return { producerId: reader.readLong(), producerEpoch: reader.readInt() };
+  });
+  return { start, stable, open };
+}

@@ -1,0 +1,50 @@
+/**
+ * The event log's service on a replica's thread (runtime/ensemble/replica/link-service.ts): the owners of partitions, one for each link
+ * to the event log.
+ */
+
+import { randomUUID } from 'node:crypto';
+import type { LinkService, ServedLink } from '../../ensemble/replica/link-service.ts';
+import { nodeFileSystem } from '../../ensemble/storage/file-system.ts';
+import { openPortLink } from '../../kit/bus/port-link.ts';
+import { wallMs } from '../../kit/clock.ts';
+import type { Log } from '../../kit/logger.ts';
+import type { Broker } from './broker.ts';
+import type { KafkaDoor } from './kafka-door.ts';
+import { openDoor } from './open-door.ts';
+import { OwnerService } from './owner-service.ts';
+
+class PartitionOwners implements LinkService {
+  readonly #log: Log;
+  readonly #replica: number;
+  readonly #services: OwnerService[] = [];
+  #door: Promise<KafkaDoor | null> | null = null;
+
+  constructor(log: Log, replica: number) {
+    this.#replica = replica;
+    this.#log = log;
+  }
+
+  serve({ port, directory, kafka }: ServedLink): void {
+    const log = this.#log;
+    if (kafka !== null) {
+      const owner = (): Broker | null => this.#services.at(-1)?.broker ?? null;
+      this.#door = openDoor(port, { port: kafka, owner, log });
+      return;
+    }
+    const warn = (text: string): void => log('warn', text);
+    const link = openPortLink(port);
+    const journal = `${this.#replica}.${randomUUID()}`;
+    this.#services.push(new OwnerService({ link, directory, files: nodeFileSystem, nowMs: wallMs, warn, journal }));
+  }
+
+  /** Disconnects Kafka clients, and closes all partitions with their files synced. */
+  async close(): Promise<void> {
+    await (await this.#door)?.close();
+    await Promise.all(this.#services.map((service) => service.close()));
+  }
+}
+
+export function openService(log: Log, replica: number): LinkService {
+  return new PartitionOwners(log, replica);
+}

@@ -1,0 +1,105 @@
+/** Consumer groups for Kafka clients: their APIs, what transactions need of them, and the expiry of offsets. */
+
+import { KafkaError, KafkaErrorCode } from '../../../../core/events/kafka/error-code.ts';
+import type { PendingOffset } from '../../../../core/events/kafka/transactions/transactional-producer.ts';
+import type { ApiHandlers } from '../../shared/api-handlers.ts';
+import type { Topics } from '../../topics/admin/cluster-view.ts';
+import type { GroupServices } from '../../topics/event-log.ts';
+import { KnownTopics } from '../../topics/groups/known-topics.ts';
+import type { PlanOffsets } from '../../topics/transactions/transaction-coordinator.ts';
+import type { GroupMember, GroupsOfTransactions } from '../transactions/transaction-apis.ts';
+import { ClientOffsets } from './client-offsets.ts';
+import { groupAdminHandlers } from './group-admin-handlers.ts';
+import { type GroupParts, membershipHandlers } from './membership-handlers.ts';
+import { checkCommit, offsetHandlers } from './offset-handlers.ts';
+
+const LOOKS_EVERY_MS = 3600_000;
+
+interface KafkaGroupsOptions extends Pick<GroupParts, 'pendingOffsets' | 'cluster'> {
+  /** Those of the event log. */
+  readonly services: GroupServices;
+  readonly topics: Pick<Topics, 'topicViews' | 'revision'>;
+}
+
+export class KafkaGroups implements GroupsOfTransactions {
+  readonly apis: ApiHandlers;
+  readonly #services: GroupServices;
+  readonly #offsets: ClientOffsets;
+  readonly #startedMs: number;
+
+  constructor(options: KafkaGroupsOptions) {
+    const { services, topics, cluster, pendingOffsets } = options;
+    const { coordinator, seams, signal } = services;
+    this.#services = services;
+    this.#offsets = new ClientOffsets(services.znodes, services.offsets);
+    this.#startedMs = seams.clock.now();
+    const known = new KnownTopics({ topics, clock: seams.clock, onChange: (sizes) => coordinator.setTopics(sizes) });
+    const parts = { coordinator, topics: known, cluster, seams, pendingOffsets, offsets: this.#offsets };
+    this.apis = { ...membershipHandlers(parts), ...offsetHandlers(parts), ...groupAdminHandlers(parts) };
+    coordinator.onMembers((group, has) => {
+      const emptySinceMs = has ? null : seams.clock.now();
+      this.#offsets.setEmptySince(group, emptySinceMs).catch((error: unknown) => this.#warn(group, error));
+    });
+    this.#expireForEver().catch((error: unknown) => {
+      if (!signal.aborted) seams.log.warn(`offsets of groups do not expire any more: ${String(error)}`);
+    });
+  }
+
+  /** Whether this member may commit these offsets in a transaction. @throws KafkaError if not */
+  checkMember(
+    { groupId, generationIdOrMemberEpoch: generation, memberId, groupInstanceId }: GroupMember,
+    offsets: readonly Pick<PendingOffset, 'topic' | 'partition'>[],
+  ): void {
+    const { coordinator } = this.#services;
+    const committer = { generation, memberId, instanceId: groupInstanceId, isTransactional: true };
+    checkCommit(coordinator, groupId, committer);
+    // The partition has moved to a member of this process, which handles the same events again.
+    const members = coordinator.members(groupId);
+    if (offsets.some(({ topic, partition }) => members?.isReserved(topic, partition) === true))
+      throw new KafkaError(KafkaErrorCode.illegalGeneration);
+  }
+
+  readonly planOffsets: PlanOffsets = async (offsets) => {
+    const timeMs = this.#services.seams.clock.now();
+    const groups = [...new Set(offsets.map(({ groupId }) => groupId))];
+    const plans = await Promise.all(
+      groups.map((group) => {
+        const own = offsets.filter(({ groupId }) => groupId === group);
+        const commits = own.map(({ topic, partition, offset, leaderEpoch, metadata }) => {
+          return {
+            topic,
+            partition,
+            offset,
+            member: 'transaction',
+            generation: 0,
+            client: { leaderEpoch, metadata, timeMs },
+          };
+        });
+        return this.#offsets.plan(group, commits);
+      }),
+    );
+    return {
+      ops: plans.flatMap(({ ops }) => ops),
+      applied: () => {
+        for (const { applied } of plans) applied();
+      },
+    };
+  };
+
+  async #expireForEver(): Promise<void> {
+    const { coordinator, seams, signal } = this.#services;
+    for (;;) {
+      await seams.clock.wait(LOOKS_EVERY_MS, signal);
+      const times = { nowMs: seams.clock.now(), startedMs: this.#startedMs };
+      for (const group of await this.#offsets.groups()) {
+        if (coordinator.members(group) !== null) continue;
+        await this.#offsets.expire(group, times).catch((error: unknown) => this.#warn(group, error));
+      }
+    }
+  }
+
+  #warn(group: string, error: unknown): void {
+    const { seams, signal } = this.#services;
+    if (!signal.aborted) seams.log.warn(`the offsets of group ${group}: ${String(error)}`);
+  }
+}

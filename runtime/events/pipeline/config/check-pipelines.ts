@@ -1,0 +1,206 @@
+/**
+ * Checks the pipelines of a configuration: loads their plugins, and validates their options. Nothing is created yet.
+ *
+ * All problems of all pipelines are reported together. A plugin that cannot be loaded, or whose `create` throws, is a
+ * `PluginError` with its name.
+ */
+
+import type { Operator } from '../../../../core/hooks/operator.ts';
+import type { StepKind, StepTable } from '../../../../core/hooks/plugin-hooks.ts';
+import type { Generator, Handler, Propagator, StepContext, StepRecipe } from '../../../../core/hooks/steps.ts';
+import { ConfigError, type ConfigProblem, PluginError } from '../../../../core/kit/errors.ts';
+import { nearestName } from '../../../../core/kit/nearest-name.ts';
+import { namedLog } from '../../shared/pipeline-log.ts';
+import type { Seams } from '../../shared/seams.ts';
+import { openHandlerPool } from '../handler/handler-pool.ts';
+import { type HandlerRunner, InlineRunner } from '../handler/handler-runner.ts';
+import { builtInNames } from '../plugins/built-in.ts';
+import { checkOptions } from '../plugins/check-options.ts';
+import type { PluginLoader } from '../plugins/plugin-loader.ts';
+import { type Config, type HandlerConfig, NO_STEP, type PipelineConfig, type StepConfig } from './pipeline-config.ts';
+
+/** A step that can be created: its plugin, its recipe, its validated options. */
+export interface CheckedStep<Step> {
+  readonly name: string;
+  readonly plugin: string;
+  readonly recipe: StepRecipe<Step>;
+  readonly options: unknown;
+}
+
+export interface CheckedPipeline {
+  readonly config: PipelineConfig;
+  readonly generator: CheckedStep<Generator> | null;
+  readonly propagator: CheckedStep<Propagator>;
+  readonly operators: readonly CheckedStep<Operator>[];
+  readonly handler: HandlerFactory | null;
+}
+
+interface HandlerFactory {
+  /** The plugin's name for it, even if the configuration has a path. */
+  readonly name: string;
+  readonly plugin: string;
+  readonly config: HandlerConfig;
+  open(context: StepContext): Promise<HandlerRunner>;
+}
+
+interface AssembleOptions {
+  readonly config: Config;
+  readonly loader: PluginLoader;
+  /** What configuration errors call the place: the file, or `the program`. */
+  readonly origin: string;
+  readonly directory: string;
+  readonly seams: Seams;
+  /** Plugins of the `plugins` list that are loaded already, by `use`. Default: none. */
+  readonly loaded?: ReadonlySet<string>;
+  /** Called for plugins that fail, instead of throwing, so that the rest is still checked. */
+  readonly failed?: (error: PluginError) => void;
+  readonly wrapHandler?: WrapHandler | undefined;
+}
+
+/** Wraps a handler that runs on the main thread. */
+export type WrapHandler = (pipeline: string, handler: Handler) => Handler;
+
+/** Loads every plugin, seals the hooks, checks every step. @throws PluginError, ConfigError */
+export async function checkPipelines(options: AssembleOptions): Promise<readonly CheckedPipeline[]> {
+  const { config, loader, loaded } = options;
+  const problems: ConfigProblem[] = [];
+  for (const [index, { use, inline, options: pluginOptions }] of config.plugins.entries()) {
+    if (use === NO_STEP.use || loaded?.has(use)) continue;
+    const place = { origin: options.origin, key: `plugins[${index}].options` };
+    await tolerated(options, () => gather(problems, () => loader.load(inline ?? use, pluginOptions, place)));
+  }
+  const checked: CheckedPipeline[] = [];
+  for (const [index, pipeline] of config.pipelines.entries()) {
+    const key = `pipelines[${index}]`;
+    const { generator: from, propagator: by, handler: to } = pipeline;
+    const { hooks } = loader;
+    const generator =
+      from === null ? null : await checkStep(options, hooks.generator, from, `${key}.generator`, problems);
+    const propagator = await checkStep(options, hooks.propagator, by, `${key}.propagator`, problems);
+    const operators: CheckedStep<Operator>[] = [];
+    for (const [place, operator] of pipeline.operators.entries()) {
+      const step = await checkStep(options, hooks.operator, operator, `${key}.operators[${place}]`, problems);
+      if (step !== null) operators.push(step);
+    }
+    const handler = to === null ? null : await checkHandler(options, to, `${key}.handler`, problems);
+    if (propagator !== null) checked.push({ config: pipeline, generator, propagator, operators, handler });
+  }
+  loader.hooks.seal();
+  if (problems.length > 0) throw new ConfigError(problems);
+  return checked;
+}
+
+/** Creates a step on this thread. @throws PluginError when `create` throws */
+export async function makeStep<Step>(step: CheckedStep<Step>, kind: StepKind, context: StepContext): Promise<Step> {
+  try {
+    const log = namedLog(context.log, `${kind} ${step.name}`);
+    return await step.recipe.create(step.options, { ...context, log });
+  } catch (cause) {
+    throw new PluginError(step.plugin, `${kind} ${step.name}`, cause);
+  }
+}
+
+/** @returns null for a failure that `failed` has received */
+async function tolerated<Result>(
+  { failed }: AssembleOptions,
+  act: () => Promise<Result>,
+): Promise<{ readonly result: Result } | null> {
+  try {
+    return { result: await act() };
+  } catch (error) {
+    if (!(error instanceof PluginError) || failed === undefined) throw error;
+    failed(error);
+    return null;
+  }
+}
+
+async function checkStep<Step>(
+  assemble: AssembleOptions,
+  table: StepTable<Step>,
+  config: StepConfig,
+  key: string,
+  problems: ConfigProblem[],
+): Promise<CheckedStep<Step> | null> {
+  if (config.use === NO_STEP.use) return null;
+  const { loader, origin } = assemble;
+  const found = await tolerated(assemble, async () => {
+    const name = await loader.loadStep(table, config.inline ?? config.use);
+    return { name, recipe: name === null ? null : table.recipeOf(name) };
+  });
+  if (found === null) return null;
+  const { name, recipe } = found.result;
+  if (name === null || recipe === null) {
+    problems.push({ origin, key: `${key}.use`, ...unknownStep(table, config.use) });
+    return null;
+  }
+  const plugin = table.pluginOf(name) ?? name;
+  const options = await gather(problems, () => checkOptions(recipe, config.options, { origin, key: `${key}.options` }));
+  return { name, plugin, recipe, options };
+}
+
+async function checkHandler(
+  assemble: AssembleOptions,
+  config: HandlerConfig,
+  key: string,
+  problems: ConfigProblem[],
+): Promise<HandlerFactory | null> {
+  const { loader, origin, directory, seams, wrapHandler = (_, handler) => handler } = assemble;
+  const step = await checkStep(assemble, loader.hooks.handler, config, key, problems);
+  const source = step === null ? undefined : loader.plugins.get(step.plugin)?.source;
+  if (step === null || source === undefined) return null;
+  const { name, plugin } = step;
+  if (config.threads === 0) {
+    const open = async (context: StepContext): Promise<HandlerRunner> => {
+      const handler = wrapHandler(context.pipeline, await makeStep(step, 'handler', context));
+      return new InlineRunner(handler, config, seams.startTimer);
+    };
+    return { name, plugin, config, open };
+  }
+  if (!isPlain(config.options) || !isPlain(source.options)) {
+    const expected = 'plain data, because the handler runs on pool threads (threads: 0 runs it inline)';
+    problems.push({
+      origin,
+      key: `${key}.options`,
+      expected,
+      found: 'a function or another value that cannot be sent',
+    });
+  }
+  const open = async ({ pipeline, topic, log }: StepContext): Promise<HandlerRunner> => {
+    const { concurrency, memoryMiB } = config;
+    const place = { pipeline, topic, directory, concurrency, memoryMiB };
+    return await openHandlerPool(
+      { source, name, options: config.options, ...place },
+      config,
+      namedLog(log, `handler ${name}`),
+    );
+  };
+  return { name, plugin, config, open };
+}
+
+/** Collects the problems of a ConfigError instead of throwing it. */
+async function gather(problems: ConfigProblem[], check: () => Promise<unknown>): Promise<unknown> {
+  try {
+    return await check();
+  } catch (error) {
+    if (!(error instanceof ConfigError)) throw error;
+    problems.push(...error.problems);
+    return undefined;
+  }
+}
+
+function isPlain(value: unknown): boolean {
+  try {
+    structuredClone(value);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+function unknownStep<Step>({ kind, names }: StepTable<Step>, use: string): Pick<ConfigProblem, 'expected' | 'found'> {
+  const known = [...new Set([...names, ...builtInNames(kind)])].sort();
+  const near = nearestName(use, known);
+  const hint = near === null ? '' : ` (did you mean ${near}?)`;
+  const expected = `a ${kind}: ${known.join(', ')}, or the path of a plugin that defines one${hint}`;
+  return { expected, found: JSON.stringify(use) };
+}

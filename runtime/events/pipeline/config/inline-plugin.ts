@@ -1,0 +1,48 @@
+/**
+ * The `use` of a step: the name or the path of a plugin, or the plugin itself where a program writes it into its configuration: an
+ * object that one of the `define…` functions made or, for a handler, the function that handles an event.
+ */
+
+import type { Plugin } from '../../../../core/hooks/define.ts';
+import type { Handler } from '../../../../core/hooks/steps.ts';
+import { type Field, textLike } from '../../../../core/kit/fields.ts';
+
+/** A handler as one function: it is called for each event. */
+export type HandleFunction = NonNullable<Handler['handle']>;
+
+const name = textLike({ expected: 'the name or the path of a plugin' });
+
+export const stepUse: Field<string | Plugin> = {
+  ...name,
+  read(value, path, issues) {
+    if (isPlugin(value)) return value;
+    if (typeof value === 'string') return name.read(value, path, issues);
+    const expected = 'the name or the path of a plugin, or what defineHandler and the like return';
+    issues.push({ message: `expected ${expected}, found ${JSON.stringify(value) ?? String(value)}`, path });
+    return undefined;
+  },
+};
+
+export const handlerUse: Field<string | Plugin | HandleFunction> = {
+  ...name,
+  // A function has no type at run time; what it returns is checked for each event.
+  read: (value, path, issues) =>
+    typeof value === 'function' ? (value as HandleFunction) : stepUse.read(value, path, issues),
+};
+
+/** Functions and their plugins: the same function is the same plugin in every configuration that is loaded. */
+const wrapped = new WeakMap<HandleFunction, Plugin>();
+
+/** @param name  for a function, whose own name says nothing: `use` */
+export function inlinePlugin(use: Plugin | HandleFunction, name: string): Plugin {
+  if (typeof use !== 'function') return use;
+  const recipe = { create: () => ({ handle: use }) };
+  const plugin = wrapped.get(use) ?? { name, apply: ({ hooks }) => hooks.handler.for(name).tap(() => recipe) };
+  wrapped.set(use, plugin);
+  return plugin;
+}
+
+export function isPlugin(value: unknown): value is Plugin {
+  const isNamed = typeof value === 'object' && value !== null && 'name' in value && typeof value.name === 'string';
+  return isNamed && 'apply' in value && typeof value.apply === 'function';
+}

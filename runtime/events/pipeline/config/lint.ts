@@ -1,0 +1,98 @@
+/**
+ * Checks the pipelines of a configuration without starting anything: finds every error that a start would report, and
+ * warns of settings that are valid but probably unintended.
+ *
+ * In: a configuration, with the problems found while loading it. Out: all findings, errors first. Plugins are loaded and
+ * their `apply` is called, with separate hooks; no step is created and no znode is read. Only a running ensemble knows
+ * whether a schema is compatible with its earlier versions.
+ */
+
+import { flowWarnings, portWarnings } from '../../../../core/events/plan/config-warnings.ts';
+import { type Path, redact } from '../../../../core/events/plan/redaction.ts';
+import { ConfigError, type ConfigProblem, PluginError } from '../../../../core/kit/errors.ts';
+import { allPorts } from '../../../ensemble/replica/ensemble-ports.ts';
+import type { Seams } from '../../shared/seams.ts';
+import { mainThreadLoader } from '../plugins/plugin-loader.ts';
+import { openSchemas } from '../schemas/open-schemas.ts';
+import { checkPipelines } from './check-pipelines.ts';
+import type { Config } from './pipeline-config.ts';
+
+export interface Finding {
+  readonly level: 'error' | 'warning';
+  /** `config`, `plugin`, or the code of a warning. */
+  readonly code: string;
+  /** The file. */
+  readonly origin: string;
+  /** Dotted; null if the plugin itself failed. */
+  readonly key: string | null;
+  readonly message: string;
+}
+
+interface LintOptions {
+  readonly config: Config;
+  /** Problems found while loading; `config` is what remains without the invalid parts. Default: none. */
+  readonly problems?: readonly ConfigProblem[];
+  readonly origin: string;
+  readonly directory: string;
+  readonly seams: Seams;
+}
+
+/** A pipeline without a valid name or topic: warnings about its connections would be guesses. */
+const NAMELESS = /^(pipelines\[\d+\])(?:\.name|\.topic)?$/;
+
+/** Rejects only for bugs of our own. */
+export async function lintPipelines(options: LintOptions): Promise<readonly Finding[]> {
+  const { config, problems = [], origin, directory, seams } = options;
+  const findings = problems.map(problemFinding);
+  const fail = (error: Error): void => {
+    findings.push({ level: 'error', code: 'plugin', origin, key: null, message: error.message });
+  };
+  const loader = mainThreadLoader(directory, seams, fail);
+  const gather = async (act: () => Promise<unknown>): Promise<void> => {
+    try {
+      await act();
+    } catch (error) {
+      if (error instanceof ConfigError) findings.push(...error.problems.map(problemFinding));
+      else if (error instanceof PluginError) fail(error);
+      else throw error;
+    }
+  };
+  await gather(() => checkPipelines({ config, loader, origin, directory, seams, failed: fail }));
+  await gather(() => openSchemas({ schemas: config.schemas, directory, origin, znodes: null }));
+  const nameless = problems.flatMap(({ key }) => NAMELESS.exec(key)?.[1] ?? []);
+  const warnings = warningsOf(config, origin).filter(({ key }) => !nameless.some((place) => key?.startsWith(place)));
+  return [...findings, ...warnings];
+}
+
+export function problemFinding({ origin, key, expected, found }: ConfigProblem): Finding {
+  const message = `expected ${expected}${found === null ? '' : `, found ${found}`}`;
+  return { level: 'error', code: 'config', origin, key, message };
+}
+
+function warningsOf({ ensemble, pipelines, plugins }: Config, origin: string): readonly Finding[] {
+  const warn = (code: string, key: string, message: string): Finding => {
+    return { level: 'warning', code, origin, key, message };
+  };
+  const secrets = redact({ plugins, pipelines: pipelines.map(optionsOnly) }).hidden;
+  return [
+    ...[...flowWarnings(pipelines), ...portWarnings(pipelines, allPorts(ensemble))].map(({ code, key, message }) =>
+      warn(code, key, message),
+    ),
+    ...secrets.map((path) =>
+      warn('left-out', keyOf(path), 'a secret, or not JSON: the history of applied configurations leaves it out'),
+    ),
+  ];
+}
+
+/** The options as the file has them. The other settings have been completed with defaults, and hold no secrets. */
+function optionsOnly({ generator, propagator, operators, handler }: Config['pipelines'][number]) {
+  const [from, by, to] = [generator, propagator, handler].map((step) => ({ options: step?.options }));
+  return { generator: from, propagator: by, operators: operators.map(({ options }) => ({ options })), handler: to };
+}
+
+function keyOf(path: Path): string {
+  return path
+    .map((part) => (/^\d+$/.test(part) ? `[${part}]` : `.${part}`))
+    .join('')
+    .replace(/^\./, '');
+}

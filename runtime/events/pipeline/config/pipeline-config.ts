@@ -1,0 +1,168 @@
+/**
+ * The settings of pipelines, each described once, as those of the ensemble are; and the whole configuration that a reload compares,
+ * complete, checked and frozen.
+ */
+
+import type { HandlingLimits } from '../../../../core/events/scheduling/handling-limits.ts';
+import { OVERFLOW_POLICIES } from '../../../../core/events/scheduling/overflow.ts';
+import { POISON_POLICIES } from '../../../../core/events/scheduling/poison.ts';
+import type { Plugin } from '../../../../core/hooks/define.ts';
+import {
+  checked,
+  derived,
+  type Field,
+  json,
+  list,
+  number,
+  oneOf,
+  optional,
+  textLike,
+  type ValuesOf,
+  written,
+} from '../../../../core/kit/fields.ts';
+import { RETRY_SETTINGS, type RetryPolicy } from '../../../../core/kit/retry.ts';
+import type { EnsembleConfig } from '../../../ensemble/replica/ensemble-config.ts';
+import { handlerUse, stepUse } from './inline-plugin.ts';
+
+/** Each of them may be a gap in what is settled of its partition. All gaps are in one znode, which ends at a MiB. */
+const SET_ASIDE_MAX = 20_000;
+
+const whole = (min: number, max: number, otherwise: number) => number({ min, max, whole: true, otherwise });
+export const plainName = () =>
+  textLike({ expected: 'a name of letters, digits and . _ -', pattern: /^[A-Za-z0-9._-]+$/ });
+
+export const STEP_SETTINGS = {
+  /** Name of a built-in step, a package, or the path of a module. In a program also the plugin itself. */
+  use: stepUse,
+  /** As the step describes them. */
+  options: derived(json()),
+};
+
+export const LIMIT_SETTINGS = {
+  /** Attempts under way at once. `null`: no limit. */
+  concurrent: optional(number({ min: 1, max: 1_000_000, whole: true })),
+  /** Attempts that may start in a second. `null`: no limit. */
+  perSecond: optional(checked(number({ min: 0, max: 1_000_000 }), (rate) => (rate > 0 ? null : 'a number above 0'))),
+  /** Attempts that may start at once after a pause. Default: as many as a second brings. */
+  burst: derived(number({ min: 1, max: 1_000_000, whole: true })),
+};
+
+const DEAD_LETTER_SETTINGS = { topic: plainName() };
+
+export const HANDLING_SETTINGS = {
+  /** Most events in one batch. With operators the default is 500. */
+  batchMax: whole(1, 10_000, 100),
+  /** When a failed event is tried again. */
+  retry: derived(written(RETRY_SETTINGS)),
+  /**
+   * What happens to an event that has failed for good: `dead-letter` and `skip` give it up, `park` makes its key wait and `stop` its
+   * partition, until you release it.
+   */
+  onPoison: oneOf(POISON_POLICIES, 'dead-letter'),
+  /** What happens to an event past its `expiresat`: it is dropped and counted, or also kept as a dead letter. */
+  onExpired: oneOf(['drop', 'dead-letter'], 'drop'),
+  /**
+   * `{ "topic": … }`: where dead letters go, in the transaction that moves the offset where the propagators can. A topic that no
+   * pipeline has is made with this pipeline's propagator. The last 1000 dead letters are also kept in memory.
+   */
+  deadLetter: optional(written(DEAD_LETTER_SETTINGS)),
+  /** Parked or delayed events that do not count as `inFlightMax`. Further ones do, and slow down the rest. */
+  setAsideMax: whole(0, SET_ASIDE_MAX, 1000),
+};
+
+export const HANDLER_SETTINGS = {
+  /** As for every step. In a program also a function, which is called for each event. */
+  use: handlerUse,
+  /** As the handler describes them. */
+  options: derived(json()),
+  /** Pool threads. 0: the handler runs on the main thread. Default: 1; 0 for a handler that a program defines itself. */
+  threads: derived(number({ min: 0, max: 64, whole: true })),
+  /** Events of different keys in a batch that are handled at once, for handlers that wait. */
+  concurrency: whole(1, 10_000, 1),
+  /** A handler that needs longer for an event (`handleBatch`: for a batch) loses its thread, and the batch has failed. */
+  timeoutMs: whole(1, 2 ** 31 - 1, 30_000),
+  /** JavaScript heap of one thread. */
+  memoryMiB: whole(16, 65_536, 256),
+  /** How many attempts may run at once and start in a second, over all keys; the same for each key in `perKey`. */
+  limits: derived(written({ ...LIMIT_SETTINGS, perKey: derived(written(LIMIT_SETTINGS)) })),
+  ...HANDLING_SETTINGS,
+};
+
+export const PIPELINE_SETTINGS = {
+  /** Unique. Also the name of the pipeline's consumer group. */
+  name: plainName(),
+  /** The topic that events go into and are handled from. Pipelines may share one. */
+  topic: plainName(),
+  /** Makes the events. Without one, the topic is fed by another pipeline, by a handler or by your program. */
+  generator: optional(written(STEP_SETTINGS)),
+  /** Carries the events. Default: `memory`, or what another pipeline says of the same topic. */
+  propagator: derived(written(STEP_SETTINGS)),
+  /** What events go through on their way from the topic, in this order. */
+  operators: list(inPlace(written(STEP_SETTINGS), {})),
+  /** The topic for events that pass the last operator, if there is no handler. Created if no pipeline has it. */
+  to: optional(plainName()),
+  /** Handles the events: those of the topic, or those that pass the operators. */
+  handler: optional(written(HANDLER_SETTINGS)),
+  /** For operators without a handler: how batches and failures are dealt with. */
+  handling: derived(written(HANDLING_SETTINGS)),
+  /** Most events under way between propagator and handler. */
+  inFlightMax: whole(1, 1_000_000, 1024),
+  /** What to do with generated events when the topic is full: let the generator wait, drop events and count them, or fail. */
+  overflow: oneOf(OVERFLOW_POLICIES, 'wait'),
+  /** Events that wait for room before `overflow` applies. Has no effect with `wait`. */
+  overflowMax: whole(1, 1_000_000, 1024),
+};
+
+export const TOPIC_SCHEMA_SETTINGS = {
+  /** A JSON Schema, the path of one (`.json`), or of a module whose default export is a Standard Schema. */
+  schema: { expected: 'a value', read: (value: unknown) => value } satisfies Field<unknown>,
+  /** A name for this version. Needed for a Standard Schema, which is code and cannot be compared. */
+  version: optional(textLike({ expected: 'a version, as its author calls it' })),
+  /** What a new version must be to the latest one. */
+  compatibility: oneOf(['none', 'backward', 'forward', 'full'], 'backward'),
+};
+
+export interface Config {
+  readonly ensemble: EnsembleConfig;
+  readonly znodes: Readonly<Record<string, string>>;
+  readonly plugins: readonly PluginConfig[];
+  readonly pipelines: readonly PipelineConfig[];
+  readonly schemas: Readonly<Record<string, TopicSchemaConfig>>;
+}
+
+export interface StepConfig {
+  readonly use: string;
+  /** The plugin itself, where a program wrote it in place of a name or a path; `use` is its name then. */
+  readonly inline?: Plugin;
+  readonly options: unknown;
+}
+export type PluginConfig = StepConfig;
+
+/** Keeps the place of a step or plugin that the configuration does not name: that is a problem of its own, and nothing is loaded. */
+export const NO_STEP: StepConfig = Object.freeze({ use: '', options: undefined });
+
+export interface HandlingConfig extends Omit<ValuesOf<typeof HANDLING_SETTINGS>, 'retry' | 'deadLetter'> {
+  readonly retry: RetryPolicy;
+  readonly deadLetter: { readonly topic: string } | null;
+  readonly limits: HandlingLimits;
+}
+
+type PoolKeys = 'threads' | 'concurrency' | 'timeoutMs' | 'memoryMiB';
+export interface HandlerConfig extends StepConfig, HandlingConfig, Pick<ValuesOf<typeof HANDLER_SETTINGS>, PoolKeys> {}
+
+type FlowKeys = 'name' | 'topic' | 'to' | 'inFlightMax' | 'overflow' | 'overflowMax';
+export interface PipelineConfig extends Pick<ValuesOf<typeof PIPELINE_SETTINGS>, FlowKeys> {
+  readonly generator: StepConfig | null;
+  readonly propagator: StepConfig;
+  readonly operators: readonly StepConfig[];
+  readonly handler: HandlerConfig | null;
+  /** As the handler has it; where operators stand alone, as `handling` in the configuration says. */
+  readonly handling: HandlingConfig;
+}
+
+export interface TopicSchemaConfig extends ValuesOf<typeof TOPIC_SCHEMA_SETTINGS> {}
+
+/** For items of a list: an invalid one keeps its place, so that problems of later ones name the right index. */
+export function inPlace<Value>(inner: Field<Value>, otherwise: Value): Field<Value> {
+  return { ...inner, read: (value, path, issues) => inner.read(value, path, issues) ?? otherwise };
+}

@@ -1,0 +1,239 @@
+/**
+ * Redrives dead letters: selects them by a filter and sends their events back to the topics that they came from, or discards them.
+ *
+ * Letters come from the pipeline's dead letter topic, if its propagator can prepare transactions. The consumer group
+ * `<pipeline>.redrive` reads those that it has not redriven yet. If the target topic can prepare too, one transaction
+ * publishes the event and settles its letter. Letters that do not match stay where they are. Without such a topic, letters
+ * come from memory, and are removed once their events are published.
+ * Bounds: only the letters that existed at the beginning, so that one that fails again waits for the next redrive; `PULL_MAX`
+ * letters at a time; an end when none arrives for `QUIET_MS`; `shownMax` letters in the report. The caller allows only one
+ * redrive of a pipeline at a time.
+ */
+
+import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts';
+import { deadLetterIn } from '../../../../core/events/results/dead-letter.ts';
+import { checkFilter, matches, type RedriveFilter, redrivenEvent } from '../../../../core/events/results/redrive.ts';
+import { TokenBucket } from '../../../../core/events/scheduling/handling-limits.ts';
+import type { Subscription } from '../../../../core/hooks/steps.ts';
+import { withAnySignal } from '../../../kit/shared-abort.ts';
+import type { Seams } from '../../shared/seams.ts';
+import type { EffectWriter } from '../effects/effect-writer.ts';
+import type { Topic } from '../topic.ts';
+import type { Topics } from '../topics.ts';
+import type { DeadLetters } from './dead-letters.ts';
+
+const PULL_MAX = 100;
+const LETTERS_SHOWN = 100;
+export const LETTERS_SHOWN_MAX = 1000;
+const QUIET_MS = 5000;
+
+export interface RedriveOptions {
+  readonly pipeline: string;
+  /** Default: every letter. */
+  readonly filter?: RedriveFilter;
+  /** Only counts and reports matching letters. Default false. */
+  readonly dryRun?: boolean;
+  /** Removes matching letters without sending their events. Default false. */
+  readonly discards?: boolean;
+  /** Events per second. Default: as fast as the topic accepts them. */
+  readonly perSecond?: number;
+  /** Most matching letters. Default: all. */
+  readonly limit?: number;
+  /** Topic to send to. Default: the one that the event came from. */
+  readonly to?: string;
+  /** Most letters in the report, up to `LETTERS_SHOWN_MAX`. Default 100. */
+  readonly shownMax?: number;
+  /** Aborted to stop early: letters not sent by then stay where they are. */
+  readonly signal?: AbortSignal;
+}
+
+export interface RedriveReport {
+  readonly from: 'topic' | 'memory';
+  readonly examined: number;
+  readonly matched: number;
+  readonly redriven: number;
+  /** Matching letters that cannot be sent: they hold no valid event, or no pipeline has their topic any more. */
+  readonly unfit: number;
+  /** The first matching letters. */
+  readonly letters: readonly DeadLetter[];
+}
+
+interface RedriveParts {
+  readonly letters: DeadLetters;
+  readonly topics: Topics;
+  readonly seams: Seams;
+  /** Aborted when the pipelines close. */
+  readonly signal: AbortSignal;
+  /** Creates the writer for transactions that settle the subscription's deliveries. */
+  readonly writer: (subscription: Subscription) => EffectWriter;
+}
+
+/** A matching letter, and where it was found. */
+interface Found {
+  readonly letter: DeadLetter;
+  /** Null: it was found in memory. */
+  readonly delivery: Delivery | null;
+}
+
+/** @throws RangeError for an unknown topic or an invalid time; Error if the topic cannot report how many letters it holds */
+export async function redrive(options: RedriveOptions, parts: RedriveParts): Promise<RedriveReport> {
+  checkFilter(options.filter ?? {});
+  if (options.to !== undefined) parts.topics.named(options.to);
+  const run = new Redrive(options, parts);
+  const { topic } = parts.letters;
+  return topic?.canPrepare === true ? await run.fromTopic(topic) : await run.fromMemory();
+}
+
+class Redrive {
+  readonly #options: RedriveOptions;
+  readonly #parts: RedriveParts;
+  readonly #bucket: TokenBucket | null;
+  readonly #shown: DeadLetter[] = [];
+  readonly #shownMax: number;
+  readonly #counts = { examined: 0, matched: 0, redriven: 0, unfit: 0 };
+
+  constructor(options: RedriveOptions, parts: RedriveParts) {
+    this.#options = options;
+    this.#parts = parts;
+    const { perSecond, shownMax = LETTERS_SHOWN } = options;
+    this.#shownMax = Math.min(shownMax, LETTERS_SHOWN_MAX);
+    // Bursts of a tenth of a second: few waits, and a steady rate.
+    this.#bucket =
+      perSecond === undefined
+        ? null
+        : new TokenBucket({ perSecond, burst: Math.max(1, Math.floor(perSecond / 10)) }, parts.seams.clock.elapsedMs());
+  }
+
+  async fromTopic(topic: Topic): Promise<RedriveReport> {
+    const subscription = topic.propagator.subscribe(`${this.#options.pipeline}.redrive`, 'start');
+    const writer = this.#parts.writer(subscription);
+    try {
+      const total = await subscription.lag?.();
+      if (total === undefined) throw new Error(`topic ${topic.name} cannot report how many dead letters it holds`);
+      while (this.#counts.examined < total && !this.#isFull && (await this.#hasMore(subscription))) {
+        const deliveries = await this.#pull(subscription, Math.min(PULL_MAX, total - this.#counts.examined));
+        if (deliveries === null) break;
+        await this.#send(this.#choose(deliveries.map(foundIn)), { subscription, writer });
+      }
+      return this.#report('topic');
+    } finally {
+      writer.close();
+      await subscription.close();
+    }
+  }
+
+  /** The lag counts ends of transactions as well, until they are passed: without this look, the last pull would wait for letters. */
+  async #hasMore(subscription: Subscription): Promise<boolean> {
+    const unsettled = this.#counts.examined - this.#counts.redriven;
+    return ((await subscription.lag?.()) ?? 0) > unsettled;
+  }
+
+  /** Null if nothing arrives in time. The open pull then ends with the subscription. */
+  async #pull(subscription: Subscription, max: number): Promise<readonly Delivery[] | null> {
+    const { seams, signal } = this.#parts;
+    const quiet = new AbortController();
+    const silence = withAnySignal([quiet.signal, signal], (until) => seams.clock.wait(QUIET_MS, until)).then(
+      () => null,
+      () => null,
+    );
+    try {
+      return await Promise.race([subscription.pull(max), silence]);
+    } finally {
+      quiet.abort();
+    }
+  }
+
+  async fromMemory(): Promise<RedriveReport> {
+    const found = this.#parts.letters.list().map((letter) => ({ letter, delivery: null }));
+    await this.#send(this.#choose(found), null);
+    return this.#report('memory');
+  }
+
+  get #isFull(): boolean {
+    return this.#counts.matched >= (this.#options.limit ?? Infinity);
+  }
+
+  #choose(found: readonly (Found | null)[]): readonly Found[] {
+    const { pipeline, filter = {} } = this.#options;
+    const chosen: Found[] = [];
+    for (const one of found) {
+      if (this.#isFull) break;
+      this.#counts.examined += 1;
+      if (one === null || one.letter.pipeline !== pipeline || !matches(filter, one.letter)) continue;
+      this.#counts.matched += 1;
+      if (this.#shown.length < this.#shownMax) this.#shown.push(one.letter);
+      const target = this.#targetOf(one.letter);
+      const isOpen = this.#parts.topics.get(target) !== undefined;
+      const isFit = isOpen && redrivenEvent(one.letter, target) !== null;
+      if (!isFit) this.#counts.unfit += 1;
+      if (isFit || this.#options.discards === true) chosen.push(one);
+    }
+    return this.#options.dryRun === true ? [] : chosen;
+  }
+
+  async #send(
+    found: readonly Found[],
+    group: { readonly subscription: Subscription; readonly writer: EffectWriter } | null,
+  ): Promise<void> {
+    for (let at = 0; at < found.length; ) {
+      const count = await this.#allowed(found.length - at);
+      const slice = found.slice(at, at + count);
+      if (group === null) await this.#sendFromMemory(slice);
+      else await Promise.all(slice.map((one) => this.#sendFromTopic(one, group)));
+      this.#counts.redriven += slice.length;
+      at += count;
+    }
+  }
+
+  async #sendFromMemory(found: readonly Found[]): Promise<void> {
+    const { letters, signal } = this.#parts;
+    for (const { letter } of found) {
+      const event = this.#options.discards === true ? null : redrivenEvent(letter, this.#targetOf(letter));
+      if (event !== null) await this.#parts.topics.named(this.#targetOf(letter)).publish([event], signal);
+      letters.remove(new Set([letter]));
+    }
+  }
+
+  async #sendFromTopic(
+    { letter, delivery }: Found,
+    { subscription, writer }: { readonly subscription: Subscription; readonly writer: EffectWriter },
+  ): Promise<void> {
+    if (this.#options.discards === true && delivery !== null) return await subscription.settle([delivery]);
+    const event = redrivenEvent(letter, this.#targetOf(letter));
+    if (event === null || delivery === null) return;
+    const topic = this.#parts.topics.named(this.#targetOf(letter));
+    if (topic.canPrepare && subscription.progress !== undefined) {
+      await writer.apply([], { publishes: [{ topic, events: [event] }], settles: [delivery] });
+      return;
+    }
+    // A crash in between sends the event twice, but never loses it.
+    await topic.publish([event], this.#parts.signal);
+    await subscription.settle([delivery]);
+  }
+
+  #targetOf(letter: DeadLetter): string {
+    return this.#options.to ?? letter.topic;
+  }
+
+  /** Waits until the rate allows at least one. @returns how many it allows */
+  async #allowed(wanted: number): Promise<number> {
+    if (this.#bucket === null) return wanted;
+    const { seams, signal } = this.#parts;
+    const { clock } = seams;
+    for (;;) {
+      const elapsedMs = clock.elapsedMs();
+      const taken = this.#bucket.take(wanted, elapsedMs);
+      if (taken > 0) return taken;
+      await clock.wait(this.#bucket.nextMs(elapsedMs) - elapsedMs, signal);
+    }
+  }
+
+  #report(from: 'topic' | 'memory'): RedriveReport {
+    return { from, ...this.#counts, letters: this.#shown };
+  }
+}
+
+function foundIn(delivery: Delivery): Found | null {
+  const letter = deadLetterIn(delivery.event);
+  return letter === null ? null : { letter, delivery };
+}

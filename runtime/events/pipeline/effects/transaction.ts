@@ -1,0 +1,103 @@
+/**
+ * The propagators' part of a transaction: events to publish and offsets to commit, as operations on znodes.
+ *
+ * `openPart` lets every topic prepare its events and the subscription its offsets, once for all batches of a group, and joins
+ * the results. Topics are prepared in the order of their names, so that two pipelines that emit to the same two topics never
+ * wait for each other. If one fails, those prepared before it are aborted.
+ */
+
+import type { Delivery } from '../../../../core/events/contracts.ts';
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { FencedError } from '../../../../core/events/results/failure.ts';
+import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
+import type { Subscription, TransactionPart } from '../../../../core/hooks/steps.ts';
+
+/** A topic whose propagator can prepare. */
+interface PreparingTopic {
+  readonly name: string;
+  /** Most events in one transaction. */
+  readonly batchMax: number;
+  prepare(events: readonly CloudEvent[], signal: AbortSignal): Promise<TransactionPart>;
+}
+
+export interface TopicEvents {
+  readonly topic: PreparingTopic;
+  readonly events: readonly CloudEvent[];
+}
+
+/** What a batch publishes and settles. */
+export interface Marks {
+  readonly publishes: readonly TopicEvents[];
+  /** Deliveries to settle. Empty if the subscription has no `progress`. */
+  readonly settles: readonly Delivery[];
+  /** Partitions that must not have moved, even if none of their deliveries is settled. Default: none. */
+  readonly guards?: readonly number[];
+}
+
+export const NO_MARKS: Marks = Object.freeze({ publishes: [], settles: [] });
+
+interface PartRequest {
+  readonly marks: readonly Marks[];
+  readonly subscription: Subscription | null;
+  /** An op that fails once another process may do the same work; throws a FencedError when that is known. Default: none. */
+  readonly fence?: (() => ZnodeOp) | null;
+  readonly signal: AbortSignal;
+}
+
+/** @throws FencedError for a duplicate delivery, or a lost hold; any error of the propagators. Nothing stays prepared then */
+export async function openPart({ marks, subscription, fence = null, signal }: PartRequest): Promise<TransactionPart> {
+  const parts: TransactionPart[] = fence === null ? [] : [{ ops: [fence()], committed() {}, aborted() {} }];
+  const settles = marks.flatMap(({ settles }) => settles);
+  rejectDuplicates(settles);
+  try {
+    for (const { topic, events } of byTopic(marks)) parts.push(await topic.prepare(events, signal));
+    const guards = marks.flatMap(({ guards = [] }) => guards);
+    if (settles.length + guards.length > 0 && subscription?.progress !== undefined) {
+      parts.push(await subscription.progress(settles, guards));
+    }
+    return joinParts(parts);
+  } catch (error) {
+    joinParts(parts).aborted();
+    throw error;
+  }
+}
+
+/** Both lists, the part's first. Both may create the same missing parents, so duplicates are removed. */
+export function joinOps(part: readonly ZnodeOp[], plan: readonly ZnodeOp[]): readonly ZnodeOp[] {
+  if (part.length === 0) return plan;
+  const created = new Set(part.flatMap(({ type, path }) => (type === 'create' ? [path] : [])));
+  return [...part, ...plan.filter(({ type, path }) => type !== 'create' || !created.has(path))];
+}
+
+/** If a delivery came again while its first copy was in progress, one transaction with both would apply its effects twice. */
+function rejectDuplicates(settles: readonly Delivery[]): void {
+  const seen = new Map<number, Set<number>>();
+  for (const { partition, offset } of settles) {
+    const offsets = seen.get(partition);
+    if (offsets === undefined) seen.set(partition, new Set([offset]));
+    else if (offsets.has(offset)) throw new FencedError(`event ${partition}/${offset} was delivered twice`);
+    else offsets.add(offset);
+  }
+}
+
+function byTopic(marks: readonly Marks[]): readonly TopicEvents[] {
+  const gathered = new Map<string, { readonly topic: PreparingTopic; readonly events: CloudEvent[] }>();
+  for (const { topic, events } of marks.flatMap(({ publishes }) => publishes)) {
+    const known = gathered.get(topic.name);
+    if (known === undefined) gathered.set(topic.name, { topic, events: [...events] });
+    else known.events.push(...events);
+  }
+  return [...gathered.values()].sort((a, b) => (a.topic.name < b.topic.name ? -1 : 1));
+}
+
+function joinParts(parts: readonly TransactionPart[]): TransactionPart {
+  return {
+    ops: parts.flatMap(({ ops }) => ops),
+    committed: () => {
+      for (const part of parts) part.committed();
+    },
+    aborted: () => {
+      for (const part of parts) part.aborted();
+    },
+  };
+}

@@ -1,0 +1,115 @@
+/**
+ * A pipeline's membership in its consumer group. It outlives the sinks that read from it: one sink at a time holds it.
+ *
+ *     subscription ─pull─▶ buffer ─hold─▶ the present sink
+ *                            ▲                  │ release: its open pull resolves with null
+ *                            └─returnDeliveries─┘ unsettled deliveries go first to the next sink
+ *
+ * So replacing a sink neither moves partitions, nor loses events that a bounded queue would drop when its member leaves.
+ * Deliveries that arrive while no sink holds it wait here: one pull at most, which is bounded by the credits of its sink.
+ */
+
+import type { Delivery } from '../../../../core/events/contracts.ts';
+import type { Subscription } from '../../../../core/hooks/steps.ts';
+
+type Deliveries = readonly Delivery[] | null;
+
+interface Waiting {
+  readonly max: number;
+  readonly resolve: (deliveries: Deliveries) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+export class GroupMembership {
+  readonly #subscription: Subscription;
+  #kept: Delivery[] = [];
+  #waiting: Waiting | null = null;
+  /** The current holder; null: no sink holds it. */
+  #holder: symbol | null = null;
+  #isFetching = false;
+  #isEnded = false;
+  #failure: { readonly error: unknown } | null = null;
+
+  constructor(subscription: Subscription) {
+    this.#subscription = subscription;
+  }
+
+  /** How many deliveries wait for a holder. */
+  get size(): number {
+    return this.#kept.length;
+  }
+
+  /** The subscription for its next holder. Its `close` leaves the topic, unless it has been released. */
+  hold(): Subscription {
+    const from = this.#subscription;
+    const { progress, assignments, lag, lags } = from;
+    const holder = Symbol('holder');
+    this.#holder = holder;
+    return {
+      pull: (max) => this.#pull(max),
+      settle: (deliveries) => from.settle(deliveries),
+      ...(progress === undefined ? {} : { progress: progress.bind(from) }),
+      ...(assignments === undefined ? {} : { assignments: assignments.bind(from) }),
+      ...(lag === undefined ? {} : { lag: lag.bind(from) }),
+      ...(lags === undefined ? {} : { lags: lags.bind(from) }),
+      close: () => (this.#holder === holder ? this.close() : Promise.resolve()),
+    };
+  }
+
+  /** Ends the hold: the open pull resolves with null, and its deliveries stay here. */
+  release(): void {
+    this.#holder = null;
+    this.#waiting?.resolve(null);
+    this.#waiting = null;
+  }
+
+  /** Returns deliveries that the last holder did not settle. The next one gets them first. */
+  returnDeliveries(deliveries: readonly Delivery[]): void {
+    this.#kept.unshift(...deliveries);
+  }
+
+  /** Leaves the topic. Idempotent. */
+  async close(): Promise<void> {
+    this.release();
+    await this.#subscription.close();
+  }
+
+  #pull(max: number): Promise<Deliveries> {
+    return new Promise((resolve, reject) => {
+      this.#waiting = { max, resolve, reject };
+      this.#serve();
+      if (this.#waiting !== null) this.#fetch(max);
+    });
+  }
+
+  #fetch(max: number): void {
+    if (this.#isFetching) return;
+    this.#isFetching = true;
+    this.#subscription
+      .pull(max)
+      .then(
+        (deliveries) => {
+          if (deliveries === null) this.#isEnded = true;
+          else this.#kept.push(...deliveries);
+        },
+        (error: unknown) => {
+          this.#failure = { error };
+        },
+      )
+      .finally(() => {
+        this.#isFetching = false;
+        this.#serve();
+      });
+  }
+
+  #serve(): void {
+    const waiting = this.#waiting;
+    if (waiting === null || (this.#kept.length === 0 && !this.#isEnded && this.#failure === null)) return;
+    this.#waiting = null;
+    if (this.#kept.length > 0) return waiting.resolve(this.#kept.splice(0, waiting.max));
+    const failure = this.#failure;
+    this.#failure = null;
+    if (failure !== null) waiting.reject(failure.error);
+    else waiting.resolve(null);
+  }
+}

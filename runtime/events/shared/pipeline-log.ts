@@ -1,0 +1,81 @@
+/**
+ * The log of pipelines: each line names its pipeline and step. `namedLog` adds a name.
+ *
+ * `info` texts of steps go to stdout unchanged, because they are the output of many pipelines and programs read them; only
+ * with JSON logs do they get the log's fields. Warnings go to stderr.
+ */
+
+import type { FailureCause } from '../../../core/events/contracts.ts';
+import { failureOf } from '../../../core/events/results/failure.ts';
+import type { PluginLog } from '../../../core/hooks/steps.ts';
+import type { PluginError } from '../../../core/kit/errors.ts';
+import { type LogLine, logFormat, writeLog } from '../../kit/logger.ts';
+
+type Write = (line: LogLine) => void;
+
+class NamedLog implements PluginLog {
+  readonly write: Write;
+  readonly names: readonly string[];
+
+  constructor(write: Write, names: readonly string[]) {
+    this.write = write;
+    this.names = names;
+  }
+
+  // Arrow functions, so that plugins can destructure the log.
+  readonly info = (text: string): void => this.write({ level: 'info', source: this.#source, text });
+  readonly warn = (text: string, stack?: string): void =>
+    this.write({ level: 'warn', source: this.#source, text, stack });
+
+  get #source(): string {
+    return this.names.join(' ') || 'pipelines';
+  }
+}
+
+export const consoleLog: PluginLog = new NamedLog((line) => {
+  if (line.level === 'info' && logFormat() === 'text') console.log(line.text);
+  else writeLog(line, line.level === 'info' ? 'log' : 'error');
+}, []);
+
+/** Logs the failures of plugins' hooks, with the stack of the original error. */
+export function logPluginErrors(log: PluginLog): (error: PluginError) => void {
+  return (error) => log.warn(error.message, failureOf(error.cause).stack);
+}
+
+/** The same log with one more name. A log of another kind gets the name in front of its warnings. */
+export function namedLog(log: PluginLog, name: string): PluginLog {
+  if (log instanceof NamedLog) return new NamedLog(log.write, [...log.names, name]);
+  const write: Write = ({ level, source, text, stack }) => {
+    if (level === 'info') log.info(text);
+    else log.warn(`${source}: ${text}`, stack);
+  };
+  return new NamedLog(write, [name]);
+}
+
+/** Most causes counted separately; all others count as one. */
+const CAUSES_MAX = 100;
+
+/**
+ * Logs the failures of events: each cause once, with its stack, and then only its count at 10, 100, 1000 …, so that many bad
+ * events do not flood the log.
+ *
+ * Messages often name the event, so words with digits do not make a new cause. Status codes (404) do.
+ */
+export class CauseLog {
+  readonly #log: PluginLog;
+  readonly #counts = new Map<string, number>();
+
+  constructor(log: PluginLog) {
+    this.#log = log;
+  }
+
+  /** @param text  what happened to the event */
+  warn(text: string, { message, stack }: FailureCause): void {
+    const cause = message.replace(/[\w-]*\d[\w-]*/g, (word) => (/^\d{3}$/.test(word) ? word : '#'));
+    const known = this.#counts.has(cause) || this.#counts.size < CAUSES_MAX ? cause : '';
+    const count = (this.#counts.get(known) ?? 0) + 1;
+    this.#counts.set(known, count);
+    if (count === 1) this.#log.warn(`${text}: ${message}`, stack);
+    else if (/^10+$/.test(String(count))) this.#log.warn(`${text}: ${message} (${count} times)`);
+  }
+}

@@ -1,0 +1,50 @@
+/** Clock, randomness and log of the pipelines. Tests replace them with a virtual clock and a seed. */
+
+import type { Moment } from '../../../core/events/envelope/event-times.ts';
+import type { Clock, PluginLog } from '../../../core/hooks/steps.ts';
+import { monotonicMs, wallMs } from '../../kit/clock.ts';
+import { consoleLog } from './pipeline-log.ts';
+
+export interface Seams {
+  readonly clock: Clock;
+  /** 0 ≤ chance < 1. */
+  readonly random: () => number;
+  readonly log: PluginLog;
+  /** Calls back once, after `ms`; returns a function that cancels it. Default: `systemTimer`. */
+  readonly startTimer?: StartTimer;
+}
+
+export type StartTimer = (ms: number, onTime: () => void) => () => void;
+
+export const systemTimer: StartTimer = (ms, onTime) => {
+  const timer = setTimeout(onTime, ms);
+  return () => clearTimeout(timer);
+};
+
+/** The machine's clock. A wait keeps the process alive, as a socket does. */
+export const systemClock: Clock = Object.freeze({
+  now: wallMs,
+  elapsedMs: monotonicMs,
+  wait: (ms: number, signal: AbortSignal) =>
+    new Promise<void>((resolve, reject) => {
+      if (signal.aborted) {
+        reject(signal.reason);
+        return;
+      }
+      const onAbort = (): void => {
+        clearTimeout(timer);
+        reject(signal.reason);
+      };
+      const timer = setTimeout(() => {
+        signal.removeEventListener('abort', onAbort);
+        resolve();
+      }, ms);
+      signal.addEventListener('abort', onAbort, { once: true });
+    }),
+});
+
+export function momentOf(clock: Clock): Moment {
+  return { elapsedMs: clock.elapsedMs(), wallMs: clock.now() };
+}
+
+export const SYSTEM_SEAMS: Seams = Object.freeze({ clock: systemClock, random: Math.random, log: consoleLog });

@@ -1,0 +1,58 @@
+/** The tree as pipelines see it: read one znode, commit several operations together. Backed by a client; in tests by a Map. */
+
+import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';
+import { EnsembleError, isOutcome } from '../../../core/kit/errors.ts';
+import { type Repeat, writeOnce } from '../../client/requests/exactly-once.ts';
+
+export interface Znodes {
+  /** Null if there is no such znode. Sees at least what this process has committed before. */
+  read(path: string): Promise<ZnodeValue | null>;
+  /**
+   * Applies all operations or none, as one ZooKeeper transaction. `conflict`: a znode had another version, or existed or was
+   * missing unexpectedly (BAD_VERSION, NODE_EXISTS, NO_NODE), and nothing happened. Rejects with an error that has
+   * `retryable` and `applied` for anything else.
+   */
+  commit(ops: readonly ZnodeOp[]): Promise<'committed' | 'conflict'>;
+}
+
+export interface ZnodeValue {
+  readonly data: Uint8Array;
+  readonly version: number;
+}
+
+/**
+ * Commits although answers get lost: `committed` if it was applied, once; `conflict` if it was not and never will be. One
+ * of the operations sets a znode, at a version, or creates one: the last of these is the trace of them all. Before it stand
+ * the parents that it needs, which look the same if others create them.
+ */
+export async function commitOnce(
+  znodes: Znodes,
+  ops: readonly ZnodeOp[],
+  repeat: Repeat,
+): Promise<'committed' | 'conflict'> {
+  const trace = ops.findLast((op) => op.type === 'set' || op.type === 'create');
+  if (trace === undefined) throw new RangeError('a transaction that is made once sets or creates a znode');
+  const { path, data } = trace;
+  const version = trace.type === 'set' ? trace.version + 1 : 0;
+  const send = async (): Promise<'committed'> => {
+    if ((await znodes.commit(ops)) === 'conflict') throw new EnsembleError('BAD_VERSION', path);
+    return 'committed';
+  };
+  const find = async (): Promise<'committed' | null> => {
+    const found = await znodes.read(path);
+    return found?.version === version && Buffer.from(found.data).equals(data) ? 'committed' : null;
+  };
+  try {
+    return await writeOnce({ send, find }, repeat);
+  } catch (error) {
+    if (isOutcome(error, 'BAD_VERSION')) return 'conflict';
+    throw error;
+  }
+}
+
+/** The paths above a znode, from the top: `/a/b/c` has `/a` and `/a/b`. */
+export function parentsOf(path: string): readonly string[] {
+  const parents: string[] = [];
+  for (let at = path.indexOf('/', 1); at !== -1; at = path.indexOf('/', at + 1)) parents.push(path.slice(0, at));
+  return parents;
+}

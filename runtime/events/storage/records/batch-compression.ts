@@ -1,0 +1,121 @@
+/**
+ * Packs and unpacks the records of batches, in the forms that Kafka's clients write and read.
+ *
+ *     gzip    RFC 1952
+ *     snappy  "SNAPPY" and 10 more bytes, then blocks, each with its length in 4 bytes in front; librdkafka sends a single block
+ *     lz4     frames, see lz4-frames.ts
+ *     zstd    frames, RFC 8878
+ *
+ * Unpacked records never take more memory than the caller allows, whatever they claim.
+ * Sources: `SnappyOutputStream` of snappy-java, `Lz4BlockOutputStream` of Apache Kafka.
+ */
+
+import zlib, { gunzipSync, gzipSync } from 'node:zlib';
+import {
+  BATCH_HEADER_SIZE,
+  type Codec,
+  CorruptBatchError,
+  readBatchHeader,
+  writeBatchHeader,
+} from '../../../../core/events/records/batch-header.ts';
+import { UNPACKED_BYTES_MAX } from '../../../../core/events/records/record-view.ts';
+import { decodeBlock, encodeBlock } from '../../../ensemble/storage/snappy-block.ts';
+import { packLz4, unpackLz4 } from './lz4-frames.ts';
+import { unpackZstd } from './zstd-frames.ts';
+
+/** Speed before size: a batch waits for this. */
+const GZIP_LEVEL = 1;
+const SNAPPY_BLOCK_BYTES = 32 << 10;
+const SNAPPY_MAGIC = Buffer.from('\x82SNAPPY\0', 'latin1');
+/** Its version, and the oldest that can read it. */
+const SNAPPY_HEADER = Buffer.concat([SNAPPY_MAGIC, Buffer.from([0, 0, 0, 1, 0, 0, 0, 1])]);
+
+/** Node.js has zstd from 22.15 on. */
+const native: Pick<typeof zlib, 'gunzipSync'> & {
+  readonly zstdCompressSync?: (bytes: Uint8Array) => Buffer;
+  readonly zstdDecompressSync?: (bytes: Uint8Array, limits: { readonly maxOutputLength: number }) => Buffer;
+} = zlib;
+const { zstdCompressSync, zstdDecompressSync } = native;
+
+const UNPACK: Readonly<Record<Codec, (bytes: Buffer, bytesMax: number) => Buffer>> = {
+  none: (bytes) => bytes,
+  gzip: (bytes, maxOutputLength) => gunzipSync(bytes, { maxOutputLength }),
+  snappy: unpackSnappy,
+  lz4: unpackLz4,
+  zstd:
+    zstdDecompressSync === undefined
+      ? unpackZstd
+      : (bytes, maxOutputLength) => zstdDecompressSync(bytes, { maxOutputLength }),
+};
+
+const PACK: Readonly<Record<Codec, ((bytes: Buffer) => Buffer) | undefined>> = {
+  none: (bytes) => bytes,
+  gzip: packGzip,
+  snappy: packSnappy,
+  lz4: packLz4,
+  zstd: zstdCompressSync,
+};
+
+/**
+ * What is cut off may come back as far as it goes: `recordsIn` counts.
+ * @throws CorruptBatchError
+ */
+export function decompress(codec: Codec, bytes: Buffer, bytesMax: number): Buffer {
+  try {
+    return UNPACK[codec](bytes, bytesMax);
+  } catch (error) {
+    throw new CorruptBatchError(
+      `its records do not unpack, ${codec}: ${error instanceof Error ? error.message : error}`,
+    );
+  }
+}
+
+/**
+ * The batch with its records in another form; the very batch where they have it already, or would not get smaller.
+ * @throws CorruptBatchError
+ */
+export function compressBatch(batch: Buffer, wanted: Codec): Buffer {
+  // An older Node.js reads zstd and cannot write it. Each batch names its own codec, and clients know both.
+  const codec = PACK[wanted] === undefined ? 'gzip' : wanted;
+  const header = readBatchHeader(batch, 0);
+  if (header.codec === codec) return batch;
+  const records = decompress(header.codec, batch.subarray(BATCH_HEADER_SIZE, header.bytes), UNPACKED_BYTES_MAX);
+  const packed = (PACK[codec] ?? packGzip)(records);
+  if (header.codec === 'none' && packed.length >= records.length) return batch;
+  const bytes = BATCH_HEADER_SIZE + packed.length;
+  const result = Buffer.allocUnsafeSlow(bytes);
+  packed.copy(result, BATCH_HEADER_SIZE);
+  writeBatchHeader(result, 0, { ...header, codec, bytes });
+  return result;
+}
+
+function packGzip(bytes: Buffer): Buffer {
+  return gzipSync(bytes, { level: GZIP_LEVEL });
+}
+
+function packSnappy(bytes: Buffer): Buffer {
+  const parts: Buffer[] = [SNAPPY_HEADER];
+  for (let at = 0; at < bytes.length; at += SNAPPY_BLOCK_BYTES) {
+    const block = encodeBlock(bytes.subarray(at, at + SNAPPY_BLOCK_BYTES));
+    const length = Buffer.alloc(4);
+    length.writeInt32BE(block.length);
+    parts.push(length, block);
+  }
+  return Buffer.concat(parts);
+}
+
+function unpackSnappy(bytes: Buffer, bytesMax: number): Buffer {
+  if (!bytes.subarray(0, SNAPPY_MAGIC.length).equals(SNAPPY_MAGIC)) return decodeBlock(bytes, bytesMax);
+  const parts: Buffer[] = [];
+  let left = bytesMax;
+  for (let at = SNAPPY_HEADER.length; at < bytes.length; ) {
+    const length = bytes.readInt32BE(at);
+    const end = at + 4 + length;
+    if (length < 0 || end > bytes.length) throw new RangeError(`a block of ${length} bytes is cut off`);
+    const part = decodeBlock(bytes.subarray(at + 4, end), left);
+    left -= part.length;
+    parts.push(part);
+    at = end;
+  }
+  return Buffer.concat(parts);
+}

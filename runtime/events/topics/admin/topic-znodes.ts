@@ -1,0 +1,95 @@
+/**
+ * The znodes of a topic: created with it, and updated when it is opened with other settings.
+ *
+ * The partitions come first and the topic's own content last, so a topic whose znode has content is complete. The next creation completes
+ * an interrupted one.
+ */
+
+import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
+import { partitionPath, partitionsPath, TOPICS_PATH, topicPath } from '../../../../core/events/topics/names.ts';
+import { encodeOwner, UNOWNED } from '../../../../core/events/topics/partition-owner.ts';
+import {
+  checkSettings,
+  encodeTopic,
+  isBeingDeleted,
+  parseTopic,
+  type TopicSettings,
+} from '../../../../core/events/topics/topic-settings.ts';
+import { creationsOf, type EventZnodes } from '../../shared/event-znodes.ts';
+import type { ZnodeValue } from '../../shared/znodes.ts';
+import { PARTITIONS_MAX } from '../owners/owner-placement.ts';
+
+export interface KeptTopic {
+  readonly settings: TopicSettings;
+  readonly id: string;
+}
+
+/**
+ * @param settings  undefined: as they are, and the topic must exist
+ * @param newId  for a topic that has none
+ * @returns the settings in force
+ * @throws RangeError for an unknown topic, invalid settings, or another number of partitions than it has
+ */
+export async function keepSettings(
+  znodes: EventZnodes,
+  name: string,
+  settings: TopicSettings | undefined,
+  newId: string,
+): Promise<KeptTopic> {
+  const wanted = settings === undefined ? undefined : checkSettings(name, settings);
+  const path = topicPath(name);
+  const found = await znodes.read(path);
+  if (found === null || found.data.length === 0) {
+    if (wanted === undefined) {
+      throw new RangeError(`there is no topic ${name}: create it first, or publish to it by a pipeline`);
+    }
+    const created = { name, settings: wanted, id: newId };
+    return (await createTopic(znodes, found, created)) ? created : await keepSettings(znodes, name, wanted, newId);
+  }
+  if (isBeingDeleted(path, found.data)) throw new RangeError(`topic ${name} is being deleted: wait until that is done`);
+  const { settings: before, id } = parseTopic(path, found.data);
+  // Configs that Kafka clients have set, and that pipelines cannot name, are kept.
+  const { kafkaConfigs } = before;
+  const kept = { settings: { ...(kafkaConfigs && { kafkaConfigs }), ...(wanted ?? before) }, id: id ?? newId };
+  if (before.partitions !== kept.settings.partitions) {
+    throw new RangeError(
+      `topic ${name} has ${before.partitions} partitions, not ${kept.settings.partitions}: keys would change theirs; ` +
+        (kept.settings.partitions > before.partitions
+          ? 'let it grow once all is read (growTopic)'
+          : 'it cannot shrink'),
+    );
+  }
+  const data = encodeTopic(kept);
+  if (id !== null && (wanted === undefined || Buffer.from(found.data).equals(data))) return kept;
+  const isSet = (await znodes.commit([{ type: 'set', path, data, version: found.version }])) === 'committed';
+  return isSet ? kept : await keepSettings(znodes, name, wanted, newId);
+}
+
+/**
+ * In one transaction unless it has very many partitions.
+ * @param topic  its znode, still empty; null if it does not exist, so nothing is below it
+ * @returns false if another process creates it too
+ */
+async function createTopic(
+  znodes: EventZnodes,
+  topic: ZnodeValue | null,
+  { name, ...content }: KeptTopic & { readonly name: string },
+): Promise<boolean> {
+  if (topic === null) await znodes.ensure(TOPICS_PATH);
+  const path = topicPath(name);
+  const above = [path, partitionsPath(name)];
+  const paths = [
+    ...above,
+    ...Array.from({ length: content.settings.partitions }, (_, index) => partitionPath(name, index)),
+  ];
+  const found = topic === null ? [] : await znodes.readMany(paths);
+  const creations = creationsOf(paths, found, (missing) => {
+    return above.includes(missing) ? new Uint8Array(0) : encodeOwner(UNOWNED);
+  });
+  const data = encodeTopic(content);
+  const ops: readonly ZnodeOp[] = [...creations, { type: 'set', path, data, version: topic?.version ?? 0 }];
+  for (let at = 0; at < ops.length; at += PARTITIONS_MAX) {
+    if ((await znodes.commit(ops.slice(at, at + PARTITIONS_MAX))) === 'conflict') return false;
+  }
+  return true;
+}

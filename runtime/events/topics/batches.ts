@@ -1,0 +1,168 @@
+/** Events to record batches and back: what the event log writes to an owner, and what it reads from it. */
+
+import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
+import type { ProducerStamp } from '../../../core/events/records/batch-buffer.ts';
+import { type BatchHeader, nextOffsetOf, readBatchHeader } from '../../../core/events/records/batch-header.ts';
+import { EventBatchWriter } from '../../../core/events/records/event-batch-writer.ts';
+import { eventIn } from '../../../core/events/records/event-reader.ts';
+import { recordsIn } from '../../../core/events/records/record-view.ts';
+import { readMarker } from '../../../core/events/records/transaction-marker.ts';
+import { decompress } from '../storage/records/batch-compression.ts';
+
+/** An event in the log, decoded on demand. */
+export interface LoggedEvent {
+  readonly offset: number;
+  /** When it was appended, or the time that its producer gave it. */
+  readonly timeMs: number;
+  event(): CloudEvent;
+}
+
+/** Batches one after the other, as an owner serves them to readers of committed events. */
+export interface ReadBatches {
+  readonly bytes: Buffer;
+  /** Aborted transactions. Their events are among the bytes too. */
+  readonly aborted: readonly AbortedTransaction[];
+}
+
+interface AbortedTransaction {
+  readonly producerId: number;
+  readonly firstOffset: number;
+}
+
+/** Largest batch that an owner accepts, like Kafka's `max.message.bytes`. */
+export const BATCH_BYTES_MAX = 16 << 20;
+const writer = new EventBatchWriter();
+/** About what the attributes of an event take. */
+const ATTRIBUTES_BYTES = 200;
+/** Room for attributes in a batch of one large event. */
+const ATTRIBUTES_ROOM = 64 << 10;
+const DEPTH_MAX = 64;
+/** From this size on, the exact size is measured: a character takes up to three bytes. */
+const LARGE_BYTES = BATCH_BYTES_MAX >>> 2;
+
+export interface EncodingOptions {
+  readonly stamp: ProducerStamp;
+  readonly nowMs: number;
+  /** For copied events: when each was appended in the other log. */
+  readonly timesMs?: readonly number[] | undefined;
+}
+
+/** @throws EventFormatError; then nothing was encoded */
+export function encodeEvents(events: readonly CloudEvent[], { stamp, nowMs, timesMs }: EncodingOptions): Buffer {
+  try {
+    let index = 0;
+    for (const event of events) writer.add(event, timesMs?.[index++] ?? nowMs);
+    return writer.finish(stamp);
+  } catch (error) {
+    // The writer is used for the next batch.
+    if (writer.count > 0) writer.finish(null);
+    throw error;
+  }
+}
+
+/** The offset after the batches; null if there are none. */
+export function endOfBatches(bytes: Buffer): number | null {
+  let end: number | null = null;
+  for (const { header } of batchesIn(bytes)) end = nextOffsetOf(header);
+  return end;
+}
+
+/** Null if there are no batches. */
+export function firstOffsetIn(bytes: Buffer): number | null {
+  return bytes.length === 0 ? null : readBatchHeader(bytes, 0).baseOffset;
+}
+
+/** Committed events, ascending, from `from` on. Skips batches that do not decode. */
+export function* readEvents(
+  { bytes, aborted }: ReadBatches,
+  place: {
+    readonly topic: string;
+    readonly partition: number;
+    readonly from: number;
+    readonly onProblem: (text: string) => void;
+  },
+): Iterator<LoggedEvent> {
+  const { from, onProblem } = place;
+  const isVisible = committedOnly(bytes, aborted);
+  for (const { at, header } of batchesIn(bytes)) {
+    if (!isVisible(at, header) || nextOffsetOf(header) <= from) continue;
+    try {
+      for (const record of recordsIn(bytes.subarray(at, at + header.bytes), header, decompress)) {
+        if (record.offset < from) continue;
+        yield { offset: record.offset, timeMs: record.timeMs, event: () => eventIn(record, place) };
+      }
+    } catch (error) {
+      onProblem(`offsets ${header.baseOffset} to ${nextOffsetOf(header) - 1} do not decode: ${String(error)}`);
+    }
+  }
+}
+
+function* batchesIn(bytes: Buffer): Iterable<{ readonly at: number; readonly header: BatchHeader }> {
+  for (let at = 0; at < bytes.length; ) {
+    const header = readBatchHeader(bytes, at);
+    yield { at, header };
+    at += header.bytes;
+  }
+}
+
+/** As Kafka's consumers do (CompletedFetch): skips batches of a producer from the first offset of its aborted transaction to the marker. */
+function committedOnly(
+  bytes: Buffer,
+  aborted: readonly AbortedTransaction[],
+): (at: number, header: BatchHeader) => boolean {
+  if (aborted.length === 0) return (_at, { isControl }) => !isControl;
+  const coming = aborted.toSorted((a, b) => a.firstOffset - b.firstOffset);
+  const open = new Set<number>();
+  return (at, header) => {
+    for (let next = coming[0]; next !== undefined && next.firstOffset < nextOffsetOf(header); next = coming[0]) {
+      open.add(next.producerId);
+      coming.shift();
+    }
+    if (!header.isControl) return !header.isTransactional || !open.has(header.producerId);
+    const marker = readMarker(bytes.subarray(at, at + header.bytes), header);
+    if (marker?.isCommit === false) open.delete(header.producerId);
+    return false;
+  };
+}
+
+/** About what an event takes in memory and in the log. @throws RangeError for data that JSON or a batch cannot hold */
+export function eventBytes({ data, data_base64: base64 }: CloudEvent): number {
+  const bytes = ATTRIBUTES_BYTES + (base64 === undefined ? valueBytes(data, 0) : base64.length);
+  return bytes < LARGE_BYTES ? bytes : exactBytes(base64 ?? JSON.stringify(data));
+}
+
+/** Why no topic of the log can ever take the event; null: nothing prevents it. */
+export function eventFault(event: CloudEvent): string | null {
+  try {
+    eventBytes(event);
+    return null;
+  } catch (error) {
+    return error instanceof Error ? error.message : String(error);
+  }
+}
+
+function exactBytes(text: string): number {
+  const bytes = Buffer.byteLength(text);
+  if (bytes <= BATCH_BYTES_MAX - ATTRIBUTES_ROOM) return bytes;
+  throw new RangeError(`data: ${bytes} bytes are more than the log takes`);
+}
+
+function valueBytes(value: unknown, depth: number): number {
+  if (typeof value === 'string') return value.length + 2;
+  if (typeof value === 'bigint') throw new RangeError('data: expected a JSON value, found a bigint');
+  if (typeof value !== 'object' || value === null) {
+    // JSON leaves them out inside of data. As the data itself they cannot be written.
+    if (depth === 0 && (typeof value === 'function' || typeof value === 'symbol')) {
+      throw new RangeError(`data: expected a JSON value, found a ${typeof value}`);
+    }
+    return 8;
+  }
+  if (depth > DEPTH_MAX)
+    throw new RangeError(`data: expected a JSON value, found one that is deeper than ${DEPTH_MAX}`);
+  let bytes = 2;
+  // Not by Object.entries, which makes a list and a pair for each field: this runs for every event.
+  for (const name in value) {
+    bytes += name.length + 4 + valueBytes((value as Readonly<Record<string, unknown>>)[name], depth + 1);
+  }
+  return bytes;
+}

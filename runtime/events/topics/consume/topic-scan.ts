@@ -1,0 +1,59 @@
+/**
+ * Reads all events that a topic has at one moment, from its start to its high water, a fetch at a time, without a group.
+ *
+ * It serves to rebuild state from events, which must not miss one: an unreadable batch ends the scan with an error. Gaps of compaction are
+ * skipped. Waits for partitions that move meanwhile.
+ */
+
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { type ReadBatches, readEvents } from '../batches.ts';
+import type { Partition } from '../partition.ts';
+
+/** Bytes of one fetch, unless a single batch is larger. */
+const SCAN_BYTES = 256 << 10;
+
+export async function* scanTopic(
+  partitions: readonly Partition[],
+  signal: AbortSignal,
+): AsyncGenerator<readonly CloudEvent[]> {
+  for (const partition of partitions) yield* scanPartition(partition, signal);
+}
+
+async function* scanPartition(partition: Partition, signal: AbortSignal): AsyncGenerator<readonly CloudEvent[]> {
+  const end = await partition.visibleEnd();
+  if (end === null) throw closed(partition);
+  // The first read skips offsets that were removed at the front.
+  for (let from = 0; from < end; ) {
+    const reply = await partition.read(from, SCAN_BYTES);
+    signal.throwIfAborted();
+    if (reply === null) throw closed(partition);
+    if (reply.problem !== null) throw unreadable(partition, reply.problem);
+    if (reply.next <= from) throw unreadable(partition, `nothing follows offset ${from}, and the end is ${end}`);
+    yield eventsOf(partition, reply, { from, end });
+    from = reply.next;
+  }
+}
+
+function eventsOf(
+  partition: Partition,
+  batches: ReadBatches,
+  { from, end }: { readonly from: number; readonly end: number },
+): readonly CloudEvent[] {
+  const onProblem = (text: string): never => {
+    throw unreadable(partition, text);
+  };
+  const logged = readEvents(batches, { topic: partition.topic, partition: partition.index, from, onProblem });
+  const events: CloudEvent[] = [];
+  for (let next = logged.next(); next.done !== true; next = logged.next()) {
+    if (next.value.offset < end) events.push(next.value.event());
+  }
+  return events;
+}
+
+function closed({ topic }: Partition): Error {
+  return new Error(`topic ${topic} was closed while it was read`);
+}
+
+function unreadable({ topic, index }: Partition, text: string): Error {
+  return new Error(`topic ${topic}, partition ${index} does not read: ${text}`);
+}

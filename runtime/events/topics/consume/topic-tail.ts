@@ -1,0 +1,263 @@
+/**
+ * Reads a topic for people who look at it, without a group: from a place on, in the order in which its events were appended, up to the
+ * events that are visible at the beginning, or without an end.
+ *
+ * Unlike a scan, it skips unreadable events, and reports them in their place among the others. Events of several partitions are ordered by
+ * the times of appending; within a partition by their offsets, even if the clock was set back. It reads ahead one fetch of each partition,
+ * `READ_BYTES` for all together, or one batch of each if they are larger. It ends when the signal is aborted; if it waits for an
+ * owner then, when that is there.
+ */
+
+import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
+import { type LoggedEvent, readEvents } from '../batches.ts';
+import { offsetAtPlace, type Place } from '../groups/place.ts';
+import type { Partition } from '../partition.ts';
+import type { TopicLog } from '../topic-log.ts';
+
+/** Bytes of one fetch from each partition, all together. */
+const READ_BYTES = 4 << 20;
+const READ_BYTES_MIN = 16 << 10;
+/** Largest value of `last`. */
+export const TAIL_LAST_MAX = 10_000;
+
+export interface TailOptions {
+  /** A place, or a number of the last events of the topic. */
+  readonly from: Place | { readonly last: number };
+  /** Default: all. */
+  readonly partition?: number | undefined;
+  /** Whether it waits for new events. Default false. */
+  readonly follow?: boolean;
+  readonly signal: AbortSignal;
+}
+
+export interface TailedEvent {
+  readonly type: 'event';
+  readonly partition: number;
+  readonly offset: number;
+  readonly key: string | null;
+  /** When it was appended, ms since 1970. */
+  readonly timeMs: number;
+  readonly event: CloudEvent;
+}
+
+export interface TailProblem {
+  readonly type: 'problem';
+  /** What could not be read, and why. */
+  readonly problem: string;
+}
+
+export type TailPiece = TailedEvent | TailProblem;
+
+/** @throws RangeError for an unknown partition, or too many last events; Error if the topic is closed meanwhile */
+export async function* tailTopic(topic: TopicLog, options: TailOptions): AsyncGenerator<TailPiece> {
+  const { from, partition, follow = false, signal } = options;
+  const partitions = partition === undefined ? topic.partitions : [topic.partition(partition)];
+  const bytes = Math.max(READ_BYTES_MIN, Math.floor(READ_BYTES / partitions.length));
+  const starts = await startsOf(partitions, { from, bytes, signal });
+  await Promise.all(partitions.map((one) => one.visibleEnd()));
+  const cursors = partitions.map((one, index) => {
+    const start = starts[index] ?? one.highWater;
+    return new TailCursor(one, { start, end: follow ? Infinity : one.highWater, bytes });
+  });
+  while (!signal.aborted) {
+    await Promise.all(cursors.filter(({ isDry }) => isDry).map((cursor) => cursor.fill()));
+    const earliest = earliestOf(cursors);
+    if (earliest !== null) yield pieceOf(earliest);
+    else if (!follow) return;
+    else if (partitions.some(({ isClosed }) => isClosed)) throw new Error(`topic ${topic.name} was closed`);
+    else await untilMore(cursors, signal);
+  }
+}
+
+function pieceOf(cursor: TailCursor): TailPiece {
+  const problem = cursor.takeProblem();
+  if (problem !== null) return { type: 'problem', problem };
+  const { index: partition, topic } = cursor.partition;
+  const logged = cursor.take();
+  const { offset, timeMs } = logged;
+  try {
+    const event = logged.event();
+    return { type: 'event', partition, offset, key: keyOf(event), timeMs, event };
+  } catch (error) {
+    return { type: 'problem', problem: `${topic}/${partition}: offset ${offset}: ${String(error)}` };
+  }
+}
+
+interface HeadEvent {
+  readonly logged: LoggedEvent;
+  /** When it was appended, or a time before it if that is later, because the clock was set back. */
+  readonly timeMs: number;
+}
+
+class TailCursor {
+  readonly partition: Partition;
+  readonly #end: number;
+  readonly #bytes: number;
+  readonly #problems: string[] = [];
+  #events: Iterator<LoggedEvent> = [].values();
+  #head: HeadEvent | null = null;
+  #next: number;
+  #timeMs = 0;
+
+  constructor(partition: Partition, place: { readonly start: number; readonly end: number; readonly bytes: number }) {
+    this.partition = partition;
+    this.#next = place.start;
+    this.#end = place.end;
+    this.#bytes = place.bytes;
+  }
+
+  /** Whether more can be fetched. */
+  get isBehind(): boolean {
+    return this.#next < Math.min(this.#end, this.partition.highWater);
+  }
+
+  /** When the next event was appended; null: none is fetched. Problems come first. */
+  get headMs(): number | null {
+    return this.#problems.length > 0 ? 0 : (this.#head?.timeMs ?? null);
+  }
+
+  get head(): HeadEvent | null {
+    return this.#head;
+  }
+
+  /** Whether nothing is fetched, but something can be. */
+  get isDry(): boolean {
+    return this.headMs === null && this.isBehind;
+  }
+
+  /** Fetches until there is something to take, or nothing left. */
+  async fill(): Promise<void> {
+    while (this.isDry) {
+      await this.#fetch();
+      this.#advance();
+    }
+  }
+
+  takeProblem(): string | null {
+    return this.#problems.shift() ?? null;
+  }
+
+  take(): LoggedEvent {
+    const head = this.#head;
+    if (head === null) throw new RangeError('nothing is there to be taken');
+    this.#head = null;
+    this.#advance();
+    return head.logged;
+  }
+
+  #advance(): void {
+    const { done, value } = this.#events.next();
+    if (done === true || value.offset >= this.#end) return;
+    this.#timeMs = Math.max(this.#timeMs, value.timeMs);
+    this.#head = { logged: value, timeMs: this.#timeMs };
+  }
+
+  async #fetch(): Promise<void> {
+    const { partition } = this;
+    const from = this.#next;
+    const reply = await partition.read(from, this.#bytes);
+    if (reply === null) throw new Error(`topic ${partition.topic} was closed while it was read`);
+    if (reply.problem !== null) this.#problems.push(reply.problem);
+    if (reply.next <= from) {
+      throw new Error(`topic ${partition.topic}, partition ${partition.index}: nothing follows offset ${from}`);
+    }
+    this.#next = reply.next;
+    const onProblem = (text: string): void => void this.#problems.push(text);
+    this.#events = readEvents(reply, { topic: partition.topic, partition: partition.index, from, onProblem });
+  }
+}
+
+/** The cursor whose head was appended first; of two at the same time, that of the lower partition. */
+function earliestOf(cursors: readonly TailCursor[]): TailCursor | null {
+  let earliest: TailCursor | null = null;
+  for (const cursor of cursors) {
+    const { headMs } = cursor;
+    if (headMs !== null && (earliest === null || headMs < (earliest.headMs ?? Infinity))) earliest = cursor;
+  }
+  return earliest;
+}
+
+/** Resolves when a partition shows more than was read, is closed, or the signal is aborted. */
+function untilMore(cursors: readonly TailCursor[], signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const look = (): void => {
+      const isNews = cursors.some(({ isBehind, partition }) => isBehind || partition.isClosed);
+      if (!isNews && !signal.aborted) return;
+      for (const stop of stops) stop();
+      signal.removeEventListener('abort', look);
+      resolve();
+    };
+    const stops = cursors.map(({ partition }) => partition.watch(look));
+    signal.addEventListener('abort', look, { once: true });
+    look();
+  });
+}
+
+interface StartsQuestion {
+  readonly from: TailOptions['from'];
+  readonly bytes: number;
+  readonly signal: AbortSignal;
+}
+
+async function startsOf(
+  partitions: readonly Partition[],
+  { from, bytes, signal }: StartsQuestion,
+): Promise<readonly number[]> {
+  if (typeof from === 'string' || !('last' in from)) {
+    return await Promise.all(partitions.map((partition) => offsetAtPlace(partition, from)));
+  }
+  const { last } = from;
+  await Promise.all(partitions.map((partition) => partition.visibleEnd()));
+  if (last > TAIL_LAST_MAX)
+    throw new RangeError(`the last ${last} events are more than ${TAIL_LAST_MAX}: give a place`);
+  const cursors = partitions.map((partition) => {
+    const { highWater } = partition;
+    return new TailCursor(partition, { start: Math.max(0, highWater - last), end: highWater, bytes });
+  });
+  const newest = new NewestPlaces(last);
+  for (let index = 0; index < cursors.length && !signal.aborted; index++) await gather(newest, index, cursors[index]);
+  const starts = newest.firstOffsets();
+  return partitions.map(({ highWater }, index) => starts.get(index) ?? highWater);
+}
+
+/** Adds the places of all events of a cursor. Unreadable ones are reported when they are read again. */
+async function gather(newest: NewestPlaces, index: number, cursor: TailCursor | undefined): Promise<void> {
+  for (await cursor?.fill(); cursor !== undefined && cursor.headMs !== null; await cursor.fill()) {
+    const { head } = cursor;
+    if (cursor.takeProblem() !== null || head === null) continue;
+    newest.add({ index, offset: cursor.take().offset, timeMs: head.timeMs });
+  }
+}
+
+interface EventPlace {
+  readonly index: number;
+  readonly offset: number;
+  readonly timeMs: number;
+}
+
+/** The newest places among those added. Older ones are dropped now and then, many at a time. */
+class NewestPlaces {
+  readonly #count: number;
+  #places: EventPlace[] = [];
+
+  constructor(count: number) {
+    this.#count = count;
+  }
+
+  add(place: EventPlace): void {
+    this.#places.push(place);
+    if (this.#places.length >= 4 * this.#count + 64) this.#trim();
+  }
+
+  firstOffsets(): ReadonlyMap<number, number> {
+    this.#trim();
+    const firsts = new Map<number, number>();
+    for (const { index, offset } of this.#places) firsts.set(index, Math.min(offset, firsts.get(index) ?? Infinity));
+    return firsts;
+  }
+
+  #trim(): void {
+    this.#places.sort((a, b) => b.timeMs - a.timeMs || b.index - a.index || b.offset - a.offset);
+    this.#places.length = Math.min(this.#places.length, this.#count);
+  }
+}

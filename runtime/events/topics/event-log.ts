@@ -1,0 +1,492 @@
+/**
+ * The durable event log of the runtime: topics, their owners, transactions, and consumer groups.
+ *
+ *     producers ─▶ TopicLog ─▶ write queues ─▶ owners on the replicas' threads (segment files)
+ *                                                          (OwnerPlacement assigns partitions to them)
+ *     consumers ◀─ ConsumerGroup ◀─ owners                 znodes: owners, outcomes of transactions, offsets of groups
+ *
+ * The owners' logs and the znodes are the truth; everything here can be lost at any moment and is rebuilt from them. One process at
+ * a time runs it: the lock on the data directory ensures that. Closing rejects waiting calls, and lets the owners close their files.
+ */
+
+import { isDeepStrictEqual } from 'node:util';
+import { completeEvent, type EventInit } from '../../../core/events/envelope/envelope.ts';
+import { checkName, partitionPath, TOPICS_PATH } from '../../../core/events/topics/names.ts';
+import { encodeOwner, parseOwner, UNOWNED } from '../../../core/events/topics/partition-owner.ts';
+import { TOPIC_DEFAULTS, type TopicSettings } from '../../../core/events/topics/topic-settings.ts';
+import type { EventLogAccess, Propagator, TopicReading } from '../../../core/hooks/steps.ts';
+import type { TopicReader } from '../../../core/hooks/topic-access.ts';
+import { CountedIds } from '../../../core/kit/counted-ids.ts';
+import type { EventLogReport } from '../../ensemble/admin/metrics/runtime-report.ts';
+import { sharedAbort } from '../../kit/shared-abort.ts';
+import { EventZnodes, type ZnodesWithChildren } from '../shared/event-znodes.ts';
+import { publishInSlices } from '../shared/publish-refused-error.ts';
+import type { Seams } from '../shared/seams.ts';
+import { type GroupSummary, summariesOfGroups, summaryOfTopic, type TopicSummary } from './admin/summaries.ts';
+import {
+  completeDeletion,
+  type DeletionHouse,
+  isMarkedDeleted,
+  markDeleted,
+  TopicInUseError,
+} from './admin/topic-deletion.ts';
+import { checkGrowth, checkRead, groupsOf, growTopic, publishedMeanwhile } from './admin/topic-growth.ts';
+import { TopicUses } from './admin/topic-uses.ts';
+import { type KeptTopic, keepSettings } from './admin/topic-znodes.ts';
+import { topicReader } from './consume/topic-reader.ts';
+import { scanTopic } from './consume/topic-scan.ts';
+import { ConsumerGroup, type MembershipOptions } from './groups/consumer-group.ts';
+import { GroupCoordinator } from './groups/group-coordinator.ts';
+import { OffsetsOfGroups } from './groups/group-offsets.ts';
+import type { Member } from './groups/member.ts';
+import type { Place } from './groups/place.ts';
+import type { OwnerHosts } from './owners/owner-hosts.ts';
+import { type MoveReport, OwnerPlacement } from './owners/owner-placement.ts';
+import { Partition } from './partition.ts';
+import { ByteBudget } from './produce/byte-budget.ts';
+import { type IntakeSource, TopicIntake } from './produce/topic-intake.ts';
+import { TopicLog } from './topic-log.ts';
+import { ProducerIds } from './transactions/producer-ids.ts';
+import { TransactionCoordinator, type TransactionEnd } from './transactions/transaction-coordinator.ts';
+import { Transactions } from './transactions/transactions.ts';
+
+/** Bytes of events that may be on their way to the owners, for all topics together. */
+export const PRODUCE_BYTES_MAX = 32 << 20;
+export const PREFETCH_BYTES = 1 << 20;
+
+export type { GroupSummary, PartitionSummary, TopicSummary } from './admin/summaries.ts';
+
+export interface EventLogOptions {
+  readonly znodes: ZnodesWithChildren;
+  readonly hosts: OwnerHosts;
+  readonly seams: Seams;
+  /** Unique for each start of the process. */
+  readonly run: string;
+  /** How long an empty group of Kafka clients waits for more of them. Default: as Apache Kafka does. */
+  readonly groupDelayMs?: number | undefined;
+}
+
+/** What members of this process and Kafka clients share, so that they can be in one group. */
+export interface GroupServices {
+  readonly coordinator: GroupCoordinator;
+  readonly offsets: OffsetsOfGroups;
+  readonly znodes: EventZnodes;
+  readonly seams: Seams;
+  readonly signal: AbortSignal;
+}
+
+export class EventLog implements EventLogAccess {
+  readonly groupServices: GroupServices;
+  /** Those of Kafka clients. */
+  readonly clientTransactions: TransactionCoordinator;
+  readonly #options: EventLogOptions;
+  readonly #closing = sharedAbort();
+  readonly #znodes: EventZnodes;
+  readonly #budget = new ByteBudget(PRODUCE_BYTES_MAX);
+  readonly #producerIds: ProducerIds;
+  readonly #transactions: Transactions;
+  readonly #placement: OwnerPlacement;
+  /** By topic, the last opening, or deletion (null). The next one waits for it. */
+  readonly #opening = new Map<string, Promise<TopicLog | null>>();
+  readonly #uses = new TopicUses();
+  readonly #topics = new Map<string, TopicLog>();
+  readonly #groups = new Map<string, ConsumerGroup>();
+  #closed: Promise<void> | null = null;
+  readonly #ids: CountedIds;
+  #members = 0;
+  #topicsRevision = 0;
+
+  constructor(options: EventLogOptions) {
+    this.#options = options;
+    this.#ids = new CountedIds(`${options.run}-`);
+    const { znodes, hosts, seams } = options;
+    const { signal } = this.#closing;
+    this.#znodes = new EventZnodes(znodes, seams, signal);
+    this.groupServices = {
+      coordinator: new GroupCoordinator({ seams, signal, initialDelayMs: options.groupDelayMs }),
+      offsets: new OffsetsOfGroups(this.#znodes),
+      znodes: this.#znodes,
+      seams,
+      signal,
+    };
+    this.#placement = new OwnerPlacement({ hosts, znodes: this.#znodes, seams, signal, topics: this.#topics });
+    this.#producerIds = new ProducerIds(this.#znodes);
+    this.clientTransactions = new TransactionCoordinator({
+      znodes: this.#znodes,
+      newProducerId: () => this.newProducerId(),
+      writeMarkers: (end) => this.#writeMarkers(end),
+      seams,
+      signal,
+    });
+    this.#transactions = new Transactions({
+      znodes: this.#znodes,
+      ids: this.#producerIds,
+      outcomeOfClients: (open) => this.clientTransactions.outcomeOf(open),
+      seams,
+      signal,
+    });
+  }
+
+  /** The tree, for other parts that keep state there. */
+  get znodes(): EventZnodes {
+    return this.#znodes;
+  }
+
+  get hosts(): OwnerHosts {
+    return this.#options.hosts;
+  }
+
+  /** A number that no other producer has or will have. */
+  async newProducerId(): Promise<number> {
+    await this.#producerIds.ready();
+    return this.#producerIds.next();
+  }
+
+  /** For propagators: a topic whose subscriptions read in this manner. */
+  async topic(name: string, settings: TopicSettings, reading: TopicReading): Promise<Propagator> {
+    const release = this.#uses.begin(name);
+    const topic = await this.openTopic(name, settings).catch((error: unknown) => {
+      release();
+      throw error;
+    });
+    return {
+      guarantee: topic.guarantee,
+      batchMax: topic.batchMax,
+      publish: (events, signal) => topic.publish(events, signal),
+      prepare: (events, signal) => topic.prepare(events, signal),
+      faultOf: (event) => topic.faultOf(event),
+      scan: (signal) => scanTopic(topic.partitions, signal),
+      subscribe: (group, from) => this.#groupOf(group, topic).join({ ...reading, from: from ?? reading.from }),
+      // The topic stays open for others in the process.
+      close: async () => release(),
+    };
+  }
+
+  /** For generators: reads an existing topic without a group. */
+  async reader(name: string): Promise<TopicReader> {
+    return topicReader(await this.openTopic(name));
+  }
+
+  /**
+   * Opens a topic. Without settings it must exist. With settings it is created if it does not exist, and changed if it has others:
+   * then its partitions are opened again, and unanswered events are sent again. Only deduplication is not switched on or off before
+   * the next start.
+   * @throws RangeError for an invalid name, an unknown topic, or another number of partitions than it has
+   */
+  openTopic(name: string, settings?: TopicSettings): Promise<TopicLog> {
+    const opening = (this.#opening.get(name) ?? Promise.resolve(null)).then((topic) =>
+      this.#open(name, settings, topic),
+    );
+    this.#opening.set(name, opening);
+    opening.catch(() => {
+      if (this.#opening.get(name) === opening) this.#opening.delete(name);
+    });
+    return opening;
+  }
+
+  /**
+   * Deletes a topic: its events, the offsets of its groups, its znodes. Waiting producers are rejected; a later topic of the same
+   * name begins empty. Resolves once nothing is left. After a crash, the next call completes the deletion, and so does creating the topic
+   * again. Waits for replicas that hang.
+   * @throws TopicInUseError, with nothing changed, while a pipeline uses it or a group has members; RangeError for an unknown topic
+   */
+  async deleteTopic(name: string): Promise<void> {
+    await this.#alone(name, (open) => this.#delete(name, open));
+  }
+
+  /**
+   * Gives a topic more partitions, which moves keys between partitions. Every group must have read all of it, because the order of a key
+   * would be lost otherwise. Configurations have to name the new number from then on. Waiting producers are rejected.
+   * @throws TopicInUseError, with nothing changed, while a pipeline uses it, a group has members or has not read everything, or
+   *   operators keep state by its partitions; RangeError for an unknown topic, a compacted one, or an invalid number
+   */
+  async growTopic(name: string, partitions: number): Promise<void> {
+    await this.#alone(name, (open) => this.#grow(name, open, partitions));
+  }
+
+  /** Changes whenever a topic is created, deleted, or gets more partitions. */
+  get topicsRevision(): number {
+    return this.#topicsRevision;
+  }
+
+  /** All topics, by name. */
+  async topics(): Promise<readonly TopicSummary[]> {
+    const names = [...(await this.#znodes.children(TOPICS_PATH))].sort();
+    const summaries = await Promise.all(
+      names.map(async (name) =>
+        (await isMarkedDeleted(this.#znodes, name)) ? null : summaryOfTopic(await this.openTopic(name)),
+      ),
+    );
+    return summaries.filter((summary) => summary !== null);
+  }
+
+  /**
+   * Publishes to an existing topic, and fills in missing attributes. Resolves once the events are durable and visible.
+   * @throws EventFormatError before anything is published; RangeError for an unknown topic; PublishRefusedError, with the events
+   * to send again, while a disk is full
+   */
+  async publish(topic: string, events: readonly EventInit[]): Promise<void> {
+    const opened = await this.openTopic(topic);
+    const time = new Date(this.#options.seams.clock.now()).toISOString();
+    const complete = events.map((event) => completeEvent(event, { id: this.#ids.next(), source: '/api', time }));
+    await publishInSlices(complete, opened.batchMax, (slice) => opened.publish(slice, this.#closing.signal));
+  }
+
+  /** Joins a group. Close the member to leave. */
+  async join(topic: string, group: string, options: Partial<MembershipOptions> = {}): Promise<Member> {
+    const opened = await this.openTopic(topic);
+    return this.#groupOf(group, opened).join({ from: 'start', prefetchBytes: PREFETCH_BYTES, ...options });
+  }
+
+  /**
+   * Opens a topic for a copy from another log, and creates it if it does not exist. Close it at the end.
+   * @throws TopicInUseError while a pipeline uses it or a group has members, and if it has other events; RangeError for another
+   *   number of partitions than it has
+   */
+  async intake(name: string, from: IntakeSource): Promise<TopicIntake> {
+    this.#checkUnused(name);
+    const close = this.#uses.begin(name);
+    try {
+      const known = (await this.hasTopic(name)) ? (await this.openTopic(name)).settings : TOPIC_DEFAULTS;
+      const topic = await this.openTopic(name, { ...known, partitions: from.partitions });
+      return await TopicIntake.open({ topic, from, close, znodes: this.#znodes, signal: this.#closing.signal });
+    } catch (error) {
+      close();
+      throw error;
+    }
+  }
+
+  /** The groups of a topic, or of all of them, by topic and name, with their offsets and lag. */
+  async groups(topic?: string): Promise<readonly GroupSummary[]> {
+    const all = topic === undefined ? await this.topics() : [{ topic: (await this.openTopic(topic)).name }];
+    return await summariesOfGroups(all, this.#znodes, async (name) => {
+      const opened = await this.openTopic(name);
+      return (group) => this.#groupOf(group, opened);
+    });
+  }
+
+  /** Whether there is a topic of this name, opened or not. */
+  async hasTopic(name: string): Promise<boolean> {
+    return (await this.#znodes.children(TOPICS_PATH)).includes(name) && !(await isMarkedDeleted(this.#znodes, name));
+  }
+
+  /** Sets where a group continues, in all partitions of a topic or in one. Its members continue there at once. */
+  async seek(topic: string, group: string, to: Place, partition?: number): Promise<void> {
+    await this.#groupOf(group, await this.openTopic(topic)).seek(to, partition);
+  }
+
+  /** For metrics: what has happened since the start. */
+  report(): EventLogReport {
+    const { transactions, marks } = this.#transactions.counts;
+    const { moveRounds, movedPartitions, movePauseMs } = this.#placement.totals;
+    return {
+      transactions,
+      marks,
+      moveRounds,
+      movedPartitions,
+      movePauseMs,
+      topics: [...this.#topics.values()].map((topic) => topic.report()),
+      groups: [...this.#groups.values()].map((group) => group.report()),
+    };
+  }
+
+  /** The last moves of partitions, oldest first. */
+  get moves(): readonly MoveReport[] {
+    return this.#placement.reports;
+  }
+
+  /** Numbers of committed handlers' transactions, and of markers written for them. */
+  get commits(): { readonly transactions: number; readonly marks: number } {
+    return this.#transactions.counts;
+  }
+
+  /** Takes a replica's partitions away, even if it is busy or hangs. It gets none until `readmit`. */
+  evacuate(replica: number): Promise<void> {
+    return this.#placement.evacuate(replica);
+  }
+
+  readmit(replica: number): Promise<void> {
+    return this.#placement.readmit(replica);
+  }
+
+  /**
+   * The process is about to end: members get no more events. They do not leave their groups, because that could wait for an ensemble that
+   * can no longer write. Idempotent.
+   */
+  endGroups(): void {
+    for (const group of this.#groups.values()) group.end();
+  }
+
+  /** Idempotent. */
+  close(): Promise<void> {
+    this.#closed ??= this.#close();
+    return this.#closed;
+  }
+
+  async #close(): Promise<void> {
+    this.#closing.abort(new Error('the event log is closing'));
+    this.endGroups();
+    await Promise.all([...this.#topics.values()].map((topic) => topic.end()));
+    await this.#placement.close();
+  }
+
+  /** Ends a Kafka client's transaction in its partitions. If one is opened again meanwhile, the new opening gets the marker. */
+  async #writeMarkers({ partitions, ...marker }: TransactionEnd): Promise<void> {
+    await Promise.all(
+      partitions.map(async ({ topic, partition }) => {
+        for (let isWritten = false; !isWritten && (await this.hasTopic(topic)); ) {
+          const opened = (await this.openTopic(topic)).partitions[partition];
+          if (opened !== undefined) await this.#transactions.writeMarker(opened, marker);
+          isWritten = opened?.isClosed !== true;
+        }
+      }),
+    );
+  }
+
+  /** Runs alone: later openings of the topic wait for it. A topic that it does not close stays open. */
+  async #alone(name: string, act: (open: TopicLog | null) => Promise<void>): Promise<void> {
+    checkName('topic', name);
+    const before = this.#opening.get(name) ?? Promise.resolve(null);
+    const acting = before.catch(() => null).then(act);
+    const after = (): TopicLog | null => this.#topics.get(name) ?? null;
+    this.#opening.set(name, acting.then(after, after));
+    await acting;
+  }
+
+  async #delete(name: string, open: TopicLog | null): Promise<void> {
+    this.#closing.signal.throwIfAborted();
+    this.#checkUnused(name);
+    await markDeleted(this.#znodes, name);
+    await this.#closeTopic(name, open);
+    this.#topicsRevision += 1;
+    await completeDeletion(name, this.#house);
+  }
+
+  async #grow(name: string, opened: TopicLog | null, partitions: number): Promise<void> {
+    const open = opened ?? (await this.#open(name, undefined, null));
+    const { settings, id } = open;
+    checkGrowth({ topic: name, settings, partitions });
+    if (partitions === settings.partitions) return;
+    this.#checkUnused(name);
+    const ends = await Promise.all(open.partitions.map((partition) => partition.visibleEnd()));
+    for (const group of await groupsOf(this.#znodes, name)) await checkRead(this.#groupOf(group, open));
+    await this.#closeTopic(name, open);
+    if (open.partitions.some(({ highWater }, index) => highWater !== ends[index])) throw publishedMeanwhile(name);
+    await growTopic(this.#znodes, { topic: name, settings, id, partitions });
+    this.#topicsRevision += 1;
+  }
+
+  /** @throws TopicInUseError */
+  #checkUnused(topic: string): void {
+    const readers = this.#groupsOn(topic).filter(({ memberCount }) => memberCount > 0);
+    const users = readers.map(({ name }) => `group ${name}`);
+    if (this.#uses.has(topic)) users.unshift('a pipeline');
+    if (users.length > 0) throw new TopicInUseError(topic, `is in use by ${users.join(', ')}: stop them first`);
+  }
+
+  #groupsOn(topic: string): readonly ConsumerGroup[] {
+    return [...this.#groups.values()].filter((group) => group.topic === topic);
+  }
+
+  async #closeTopic(name: string, open: TopicLog | null): Promise<void> {
+    const groups = this.#groupsOn(name);
+    this.#topics.delete(name);
+    for (const group of groups) this.#groups.delete(`${group.name}/${name}`);
+    await Promise.all(groups.map((group) => group.close()));
+    this.groupServices.offsets.forgetTopic(name);
+    await open?.end();
+  }
+
+  get #house(): DeletionHouse {
+    return { znodes: this.#znodes, removeFiles: (topic) => this.#placement.removeFiles(topic) };
+  }
+
+  async #open(name: string, settings: TopicSettings | undefined, open: TopicLog | null): Promise<TopicLog> {
+    this.#closing.signal.throwIfAborted();
+    if (open !== null && settings === undefined) return open;
+    checkName('topic', name);
+    if (settings !== undefined && open === null && (await isMarkedDeleted(this.#znodes, name)))
+      await completeDeletion(name, this.#house);
+    const kept = await keepSettings(this.#znodes, name, settings, this.#newTopicId());
+    if (open !== null) {
+      const isOther = !isDeepStrictEqual(open.settings, kept.settings);
+      open.change(kept.settings);
+      if (isOther) await this.#placement.reopen(open);
+      return open;
+    }
+    await Promise.all([this.#producerIds.ready(), this.#transactions.ready()]);
+    const topic: TopicLog = new TopicLog({
+      name,
+      ...kept,
+      partitions: await this.#partitionsOf(name, kept, () => topic.settings),
+      budget: this.#budget,
+      transactions: this.#transactions,
+      clock: this.#options.seams.clock,
+      subscribe: (group) => this.#groupOf(group, topic).join({ from: 'start', prefetchBytes: PREFETCH_BYTES }),
+    });
+    this.#topics.set(name, topic);
+    this.#topicsRevision += 1;
+    await this.#placement.place([name]);
+    return topic;
+  }
+
+  async #partitionsOf(
+    name: string,
+    { settings: { partitions }, id }: KeptTopic,
+    settings: () => TopicSettings,
+  ): Promise<Partition[]> {
+    const paths = Array.from({ length: partitions }, (_, partition) => partitionPath(name, partition));
+    const found = await this.#znodes.readMany(paths);
+    return await Promise.all(
+      paths.map(async (path, partition) => {
+        const { data, version } = found[partition] ?? (await this.#znodes.ensure(path, encodeOwner(UNOWNED)));
+        return new Partition({
+          topic: name,
+          topicId: id,
+          partition,
+          path,
+          settings,
+          owned: parseOwner(path, data),
+          version,
+          nowMs: () => this.#options.seams.clock.now(),
+          newProducerId: () => this.#producerIds.next(),
+          onOpened: (opened, open) => this.#transactions.onOpened(opened, open),
+          onBroken: (broken, error) => this.#placement.replace(broken, error.message),
+        });
+      }),
+    );
+  }
+
+  /** As in Kafka: a random UUID, in base64url. */
+  #newTopicId(): string {
+    const bytes = Buffer.from(Array.from({ length: 16 }, () => Math.floor(this.#options.seams.random() * 256)));
+    bytes[6] = ((bytes[6] ?? 0) & 0x0f) | 0x40;
+    bytes[8] = ((bytes[8] ?? 0) & 0x3f) | 0x80;
+    return bytes.toString('base64url');
+  }
+
+  #groupOf(name: string, topic: TopicLog): ConsumerGroup {
+    checkName('group', name);
+    const key = `${name}/${topic.name}`;
+    const known = this.#groups.get(key);
+    if (known !== undefined) return known;
+    const { seams, run } = this.#options;
+    const group = new ConsumerGroup({
+      group: name,
+      topic: topic.name,
+      partitions: topic.partitions,
+      znodes: this.#znodes,
+      offsets: this.groupServices.offsets.of(name, topic.name),
+      coordinator: this.groupServices.coordinator,
+      pendingOffsets: (group) => this.clientTransactions.pendingOffsets(group),
+      seams,
+      newMemberName: () => {
+        this.#members += 1;
+        return `${run}-${this.#members}`;
+      },
+      signal: this.#closing.signal,
+    });
+    this.#groups.set(key, group);
+    return group;
+  }
+}

@@ -1,0 +1,267 @@
+/**
+ * A member of a consumer group of a broker elsewhere, which keeps and assigns the partitions (`BrokerGroups`). Offsets are kept
+ * as for groups of the event log: in znodes that name their member, committed alone or as part of a handler's transaction.
+ *
+ *     assign ─▶ take over the offset's znode ─▶ wanted ─▶ offer ─▶ pull ─▶ settle, progress
+ *
+ * Bound: a partition wants no more while `QUEUE_MIN` events wait to be pulled, so it holds those and one read.
+ */
+
+import type { Delivery } from '../../../../core/events/contracts.ts';
+import { keyOf } from '../../../../core/events/envelope/envelope.ts';
+import type { CommittedOffset } from '../../../../core/events/groups/group-state.ts';
+import { OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
+import { checkName } from '../../../../core/events/topics/names.ts';
+import type { BrokerGroups, BrokerMember, BrokerMembership, ReadEvents } from '../../../../core/hooks/steps.ts';
+import { Fifo } from '../../../../core/kit/fifo.ts';
+import { EventZnodes, type ZnodesWithChildren } from '../../shared/event-znodes.ts';
+import type { Seams } from '../../shared/seams.ts';
+import { GroupMember } from './group-member.ts';
+import { GroupOffsets } from './group-offsets.ts';
+import { OffsetCommits } from './offset-commits.ts';
+import type { PulledEvent } from './partition-cursor.ts';
+
+const BROKERS_PATH = '/threadkeeper/brokers';
+/** Events of a partition that wait to be pulled, below which it wants more. */
+const QUEUE_MIN = 512;
+/**
+ * How long the member waits before it takes back a partition that another one has taken. By then a heartbeat has told it whether the
+ * partition is still assigned to it.
+ */
+const TAKE_AGAIN_MS = 5000;
+
+interface BrokerMemberOptions extends BrokerMembership {
+  /** Unique among all members of all processes. */
+  readonly name: string;
+  /** Path of the group's offsets. Called once a partition is assigned. */
+  readonly pathOf: () => string;
+  readonly znodes: EventZnodes;
+  readonly seams: Seams;
+}
+
+/** A partition that this member has, and what was read of it. */
+class Share {
+  readonly tracker: OffsetTracker;
+  readonly #queue = new Fifo<ReadEvents['events'][number]>();
+  /** The offset to read from. */
+  #readAt: number;
+
+  constructor(place: CommittedOffset) {
+    this.tracker = new OffsetTracker(place);
+    this.#readAt = place.offset;
+  }
+
+  /** Null: it has enough. */
+  get wanted(): number | null {
+    return this.#queue.size < QUEUE_MIN ? this.#readAt : null;
+  }
+
+  offer({ from, events, next }: ReadEvents): void {
+    if (from !== this.#readAt) return;
+    for (const one of events) this.#queue.push(one);
+    this.#readAt = Math.max(from, next);
+    this.#passEmpty();
+  }
+
+  next(): PulledEvent | null {
+    for (let read = this.#queue.shift(); read !== undefined; read = this.#queue.shift()) {
+      const { offset, event } = read;
+      // What was settled ahead of an unsettled event before a restart does not come again.
+      const isNew = offset >= this.tracker.position && this.tracker.deliver(offset);
+      this.#passEmpty();
+      if (isNew) return { offset, key: keyOf(event), event };
+    }
+    return null;
+  }
+
+  revoke(): void {}
+
+  #passEmpty(): void {
+    if (this.#queue.size === 0) this.tracker.passTo(this.#readAt);
+  }
+}
+
+/** Below it `<group>/<topic>/<partition>` has an offset. @param broker  see `BrokerMembership` */
+export function brokerGroupsPath(broker: string): string {
+  return `${BROKERS_PATH}/${broker}/groups`;
+}
+
+/** The groups of brokers elsewhere, for propagators. */
+export function openBrokerGroups(store: ZnodesWithChildren, seams: Seams, signal: AbortSignal): BrokerGroups {
+  const znodes = new EventZnodes(store, seams, signal);
+  const run = Math.floor(seams.random() * 2 ** 48).toString(36);
+  let members = 0;
+  return {
+    znodes,
+    join: (membership) => {
+      members += 1;
+      const { broker, group, topic } = membership;
+      const place = `${checkName('group', group)}/${checkName('topic', topic)}`;
+      const pathOf = (): string => `${brokerGroupsPath(broker())}/${place}`;
+      return new GroupBrokerMember({ ...membership, name: `${run}-${members}`, pathOf, znodes, seams });
+    },
+  };
+}
+
+class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
+  readonly #options: BrokerMemberOptions;
+  readonly #offsets: GroupOffsets;
+  readonly #commits: OffsetCommits;
+  readonly #closing = new AbortController();
+  #assigned: ReadonlySet<number> = new Set();
+  #assignments = 0;
+  /** Assignments are carried out one after another. */
+  #assigning: Promise<void> = Promise.resolve();
+  #failure: { readonly error: unknown } | null = null;
+  #closed: Promise<void> | null = null;
+  #waiting: (() => void)[] = [];
+
+  constructor(options: BrokerMemberOptions) {
+    const { name, topic, pathOf, znodes, group, onCommitted } = options;
+    const offsets = new GroupOffsets(
+      znodes,
+      (partition) => `${pathOf()}/${partition}`,
+      (partition, { offset }) => onCommitted(new Map([[partition, offset]])),
+    );
+    const commits: OffsetCommits = new OffsetCommits({
+      group,
+      offsets,
+      znodes,
+      generation: () => this.#assignments,
+      holderOf: (partition) => (this.cursor(partition) === null ? null : this),
+      onTaken: () => this.#takeAgainLater(),
+    });
+    super({ name, topic, commits });
+    this.#options = options;
+    this.#offsets = offsets;
+    this.#commits = commits;
+  }
+
+  assign(partitions: readonly number[]): Promise<void> {
+    this.#assigned = new Set(partitions);
+    for (const partition of this.partitions) if (!this.#assigned.has(partition)) this.revoke(partition);
+    this.#assigning = this.#assigning.then(() => this.#takeOver());
+    return this.#assigning;
+  }
+
+  wanted(): ReadonlyMap<number, number> {
+    const wanted = new Map<number, number>();
+    for (const [partition, { wanted: from }] of this.cursors) if (from !== null) wanted.set(partition, from);
+    return wanted;
+  }
+
+  change(): Promise<void> {
+    if (this.#closing.signal.aborted) return Promise.resolve();
+    return new Promise((resolve) => this.#waiting.push(resolve));
+  }
+
+  offer(read: ReadEvents): void {
+    this.cursor(read.partition)?.offer(read);
+    if (this.serve()) this.#tellChange();
+  }
+
+  override async pull(max: number): Promise<readonly Delivery[] | null> {
+    if (this.#closing.signal.aborted) return null;
+    if (this.#failure !== null) throw this.#failure.error;
+    const pulled = super.pull(max);
+    this.#tellChange();
+    return await pulled;
+  }
+
+  fail(error: unknown): void {
+    this.#failure = { error };
+    this.endPull(this.#failure);
+  }
+
+  /** Counts partitions that it is about to take over too: a drain waits for their events. */
+  async lag(): Promise<number> {
+    const ends = await this.#options.ends([...this.#assigned]);
+    let lag = 0;
+    for (const partition of this.#assigned) {
+      const known = this.#offsets.known(partition)?.committed ?? { offset: 0, ahead: [] };
+      const tracker = this.cursor(partition)?.tracker ?? new OffsetTracker(known);
+      lag += tracker.lagTo(ends.get(partition) ?? 0, 0);
+    }
+    return lag;
+  }
+
+  close(): Promise<void> {
+    this.#closed ??= this.#close();
+    return this.#closed;
+  }
+
+  async #close(): Promise<void> {
+    this.#closing.abort(new Error('the member has left its group'));
+    this.endPull(null);
+    for (const partition of this.partitions) this.revoke(partition);
+    this.#commits.giveUp(this);
+    this.#tellChange();
+    await this.#options.onClose();
+  }
+
+  /** E17: writes this member's name to the offsets' znodes before it reads an event, which fences the member before it. */
+  async #takeOver(): Promise<void> {
+    const { znodes, pathOf } = this.#options;
+    const isNew = (partition: number): boolean =>
+      this.#assigned.has(partition) && this.cursor(partition) === null && !this.#closing.signal.aborted;
+    let missing = [...this.#assigned].filter(isNew);
+    if (missing.length === 0) return;
+    await znodes.ensure(pathOf());
+    while (missing.length > 0) {
+      const end = await this.#offsets.acquire(missing);
+      try {
+        await this.#takeInTurn(missing);
+      } finally {
+        end();
+      }
+      missing = missing.filter(isNew);
+    }
+    this.#tellChange();
+  }
+
+  async #takeInTurn(partitions: readonly number[]): Promise<void> {
+    const { znodes, setElsewhere, confirm, begin } = this.#options;
+    await this.#offsets.readAll(partitions);
+    const elsewhere = await setElsewhere(partitions);
+    const isNew = (partition: number): boolean => !elsewhere.has(partition) && this.#offsets.known(partition) === null;
+    const unknown = partitions.filter(isNew);
+    const first = unknown.length === 0 ? new Map<number, number>() : await begin(unknown);
+    this.#assignments += 1;
+    const taken = { member: this.name, generation: this.#assignments };
+    const places = partitions.map((partition) => {
+      const offset = elsewhere.get(partition) ?? first.get(partition);
+      const known = this.#offsets.known(partition)?.committed;
+      const place = offset === undefined && known !== undefined ? known : { offset: offset ?? 0, ahead: [] };
+      return { partition, place: { offset: place.offset, ahead: place.ahead, ...taken } };
+    });
+    const outcome = await znodes.commit(places.map(({ partition, place }) => this.#offsets.opOf(partition, place)));
+    if (outcome === 'conflict') {
+      for (const partition of partitions) this.#offsets.forget(partition);
+      return;
+    }
+    // Before any event: what is handled from here on would be handled again otherwise.
+    if (elsewhere.size > 0) await confirm(elsewhere);
+    for (const { partition, place } of places) this.#grant(partition, place);
+  }
+
+  #grant(partition: number, place: CommittedOffset): void {
+    this.#offsets.applied(partition, place);
+    if (this.#assigned.has(partition) && !this.#closing.signal.aborted) this.hold(partition, new Share(place));
+  }
+
+  #takeAgainLater(): void {
+    const { seams, group, topic } = this.#options;
+    const { signal } = this.#closing;
+    seams.log.warn(`group ${group}: another member has taken a partition of ${topic}`);
+    seams.clock.wait(TAKE_AGAIN_MS, signal).then(
+      () => this.assign([...this.#assigned]),
+      () => undefined, // closed
+    );
+  }
+
+  #tellChange(): void {
+    const waiting = this.#waiting;
+    this.#waiting = [];
+    for (const resolve of waiting) resolve();
+  }
+}

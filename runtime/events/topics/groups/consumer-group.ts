@@ -1,0 +1,440 @@
+/**
+ * A consumer group of one topic: its members in this process, their partitions, and the offsets that they commit.
+ *
+ *     join, leave ─▶ the coordinator's decision, for Kafka clients too (core/events/kafka/groups/modern-group.ts) ─▶ one transaction: the
+ *     group's znode with the next generation, and the offset of each partition that moves, under its new member ─▶ partitions granted
+ *
+ * Only partitions that move pause. Each is revoked first; then the group waits for open commits and transactions of its offset. It is
+ * granted once the transaction is applied, which also commits what the old member had settled. Unsettled events are delivered again, to
+ * the new member. Later commits of the old one are refused, because the offset's znode has another version and another member.
+ */
+
+import { type Assignment, movedPartitions } from '../../../../core/events/groups/assignment.ts';
+import {
+  assignmentOf,
+  type CommittedOffset,
+  EMPTY_GROUP,
+  encodeGroup,
+  membersOf,
+  parseGroup,
+} from '../../../../core/events/groups/group-state.ts';
+import { combinePlaces, type OffsetPlace, type OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
+import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
+import { GROUPS_PATH, groupPath } from '../../../../core/events/topics/names.ts';
+import { parentOf } from '../../../../core/kit/path.ts';
+import type { EventLogReport } from '../../../ensemble/admin/metrics/runtime-report.ts';
+import { creationsOf, type EventZnodes } from '../../shared/event-znodes.ts';
+import type { Seams } from '../../shared/seams.ts';
+import type { Partition } from '../partition.ts';
+import { exactLag, type PartitionLag } from './exact-lag.ts';
+import type { GroupCoordinator } from './group-coordinator.ts';
+import type { GroupOffsets } from './group-offsets.ts';
+import { Member } from './member.ts';
+import { OffsetCommits } from './offset-commits.ts';
+import { offsetAtPlace, type Place } from './place.ts';
+
+const ASSIGN_AGAIN_MS = 1000;
+
+export interface GroupOptions {
+  readonly group: string;
+  readonly topic: string;
+  readonly partitions: readonly Partition[];
+  readonly znodes: EventZnodes;
+  readonly offsets: GroupOffsets;
+  /** Assigns the partitions. */
+  readonly coordinator: GroupCoordinator;
+  /** Offsets of a group that an open transaction of a Kafka client may still change. */
+  readonly pendingOffsets: (
+    group: string,
+  ) => Promise<readonly { readonly topic: string; readonly partition: number }[]>;
+  readonly seams: Seams;
+  /** A name that no other member has ever had. */
+  readonly newMemberName: () => string;
+  /** Aborted when the event log closes. */
+  readonly signal: AbortSignal;
+}
+
+export interface MembershipOptions {
+  /** Where the group begins if it has never committed anything. */
+  readonly from: Place;
+  readonly prefetchBytes: number;
+}
+
+/** What a change of the assignment was like. */
+export interface Rebalance {
+  readonly generation: number;
+  readonly members: number;
+  /** Partitions that changed hands. */
+  readonly moved: number;
+  /** How long they had no member, in milliseconds. */
+  readonly pauseMs: number;
+}
+
+export class ConsumerGroup {
+  readonly name: string;
+  readonly #options: GroupOptions;
+  readonly #offsets: GroupOffsets;
+  readonly #commits: OffsetCommits;
+  readonly #members = new Map<string, Member>();
+  /** Partitions between two members, with what the old one has settled. */
+  readonly #released = new Map<number, { readonly member: string; readonly tracker: OffsetTracker }>();
+  readonly #unfollow: () => void;
+  /** Where partitions without an offset begin. */
+  #from: readonly Promise<Place>[] = [];
+  #assigning: Promise<void> | null = null;
+  #isStale = false;
+  /** Whether the last change of the assignment failed, which is logged once. */
+  #hasFailed = false;
+  #generation = 0;
+  #lastRebalance: Rebalance | null = null;
+  #rebalances = 0;
+  #movedPartitions = 0;
+  #pauseMs = 0;
+
+  constructor(options: GroupOptions) {
+    this.name = options.group;
+    this.#options = options;
+    const { group, znodes, offsets, coordinator } = options;
+    this.#offsets = offsets;
+    this.#unfollow = coordinator.follow(group, () => {
+      if (this.#isNeeded()) void this.#reassign();
+    });
+    this.#commits = new OffsetCommits({
+      group,
+      offsets: this.#offsets,
+      znodes,
+      generation: () => this.#generation,
+      holderOf: (partition) => {
+        for (const member of this.#members.values()) if (member.cursor(partition) !== null) return member;
+        return null;
+      },
+      onTaken: () => void this.#reassign(),
+    });
+  }
+
+  get topic(): string {
+    return this.#options.topic;
+  }
+
+  get generation(): number {
+    return this.#generation;
+  }
+
+  get lastRebalance(): Rebalance | null {
+    return this.#lastRebalance;
+  }
+
+  get memberCount(): number {
+    return this.#members.size;
+  }
+
+  /** For metrics. */
+  report(): EventLogReport['groups'][number] {
+    return {
+      group: this.name,
+      topic: this.#options.topic,
+      members: this.#members.size,
+      lag: this.lag(),
+      rebalances: this.#rebalances,
+      movedPartitions: this.#movedPartitions,
+      pauseMs: this.#pauseMs,
+    };
+  }
+
+  /** Adds a member, which gets its share of the partitions. */
+  join({ from, prefetchBytes }: MembershipOptions): Member {
+    const { topic, partitions, coordinator, newMemberName, seams, signal } = this.#options;
+    const name = newMemberName();
+    const onProblem = (text: string): void => seams.log.warn(`group ${this.name}: ${text}`);
+    const pause = (ms: number): Promise<void> => seams.clock.wait(ms, signal);
+    const member = new Member({ name, topic, prefetchBytes, commits: this.#commits, group: this, onProblem, pause });
+    // `end` means the end at this moment: the group gets everything that is published from now on.
+    if (this.#members.size === 0)
+      this.#from = this.#options.partitions.map((partition) => beginningOf(partition, from));
+    this.#members.set(name, member);
+    try {
+      coordinator.actModern(this.name, (group) => group.joinProcess({ name, topic, partitions: partitions.length }));
+    } catch (error) {
+      this.#members.delete(name);
+      throw error;
+    }
+    return member;
+  }
+
+  /** Resolves once the other members have its partitions. */
+  async leave(member: Member): Promise<void> {
+    if (!this.#members.delete(member.name)) return;
+    for (const partition of member.partitions) this.#release(partition, member);
+    this.#commits.giveUp(member);
+    const { coordinator, signal } = this.#options;
+    if (signal.aborted) return;
+    coordinator.actModern(this.name, (group) => group.leaveProcess(member.name));
+    await this.#reassign();
+  }
+
+  /** The process ends: members get no more events, and the assignment stays for the next process. */
+  end(): void {
+    for (const member of this.#members.values()) {
+      member.end();
+      this.#commits.giveUp(member);
+    }
+  }
+
+  /** Resolves once the assignment fits the present members. */
+  settled(): Promise<void> {
+    return this.#assigning ?? Promise.resolve();
+  }
+
+  /** For a group without members. Resolves once assignments and commits that had begun are over. */
+  async close(): Promise<void> {
+    this.#unfollow();
+    await this.settled();
+    await this.#inTurn(
+      this.#options.partitions.map(({ index }) => index),
+      async () => undefined,
+    );
+  }
+
+  /** Events that are visible and not settled. */
+  lag(): number {
+    const lags = this.lags();
+    return this.#options.partitions.reduce((sum, { index, committedEnd, start }) => {
+      // Its reader knows which of the offsets that it has passed are events.
+      return sum + (this.#readerOf(index)?.tracker.lagTo(committedEnd, start) ?? lags[index]?.lag ?? 0);
+    }, 0);
+  }
+
+  /** By partition, ascending; as far as the offsets are known here. */
+  lags(): readonly PartitionLag[] {
+    return this.#options.partitions.map(({ index, committedEnd, start }) => {
+      // Its reader knows best: after the committed offset, there may be only ends of transactions.
+      const { offset = start, ahead = [] } =
+        this.#readerOf(index)?.tracker.placeWith() ?? this.#offsets.known(index)?.committed ?? {};
+      const done = ahead.reduce((sum, [first, next]) => sum + next - first, 0);
+      return { partition: index, offset, lag: Math.max(0, committedEnd - Math.max(offset, start) - done) };
+    });
+  }
+
+  #readerOf(partition: number): ReturnType<Member['cursor']> {
+    for (const member of this.#members.values()) {
+      const cursor = member.cursor(partition);
+      if (cursor !== null) return cursor;
+    }
+    return null;
+  }
+
+  /** As `lags`, but counts only events, and works for a group without members too. */
+  async exactLags(): Promise<readonly PartitionLag[]> {
+    await this.load();
+    const { partitions } = this.#options;
+    return await Promise.all(
+      this.lags().map((known) => {
+        const partition = partitions[known.partition];
+        return partition === undefined ? known : exactLag(partition, known);
+      }),
+    );
+  }
+
+  /** Reads the committed offsets, so that `lags` is right without members too. */
+  async load(): Promise<void> {
+    const unknown = this.#options.partitions.filter(({ index }) => this.#offsets.known(index) === null);
+    const partitions = unknown.map(({ index }) => index);
+    await this.#inTurn(partitions, () => this.#offsets.readAll(partitions));
+  }
+
+  /** Continues at another place, in all partitions or in one. Unsettled deliveries are discarded. */
+  async seek(place: Place, partition?: number): Promise<void> {
+    const { coordinator } = this.#options;
+    // They would continue where they are, and commit that.
+    if (coordinator.hasClients(this.name)) throw new Error(`group ${this.name} has Kafka clients: stop them first`);
+    await this.#options.znodes.ensure(groupPath(this.name, this.#options.topic), encodeGroup(EMPTY_GROUP));
+    const chosen = this.#options.partitions.filter(({ index }) => partition === undefined || index === partition);
+    await this.#inTurn(
+      chosen.map(({ index }) => index),
+      async () => {
+        const moves = await Promise.all(chosen.map((one) => this.#moveTo(one, place)));
+        const ops = moves.map(({ index, committed }) => this.#offsets.opOf(index, committed));
+        const outcome = ops.length === 0 ? 'committed' : await this.#options.znodes.commit(ops);
+        for (const { index, committed } of moves) {
+          if (outcome === 'committed') this.#offsets.applied(index, committed);
+          else this.#offsets.forget(index);
+        }
+        if (outcome === 'conflict')
+          throw new Error(`group ${this.name}: another client is moving its offsets; try again`);
+      },
+    ).finally(() => this.#reassign());
+  }
+
+  /** Its member gets the partition again, at the new offset, with the next assignment. */
+  async #moveTo(partition: Partition, place: Place) {
+    const { index } = partition;
+    for (const member of this.#members.values()) member.revoke(index);
+    this.#released.delete(index);
+    const known = await this.#offsets.read(index);
+    const { member = '', generation = this.#generation } = known?.committed ?? {};
+    return { index, committed: { offset: await offsetAtPlace(partition, place), ahead: [], member, generation } };
+  }
+
+  #release(partition: number, member: Member): void {
+    const cursor = member.cursor(partition);
+    if (cursor !== null) this.#released.set(partition, { member: member.name, tracker: cursor.tracker });
+    member.revoke(partition);
+  }
+
+  /** Whether there are members in this process, or partitions of former ones that others wait for. */
+  #isNeeded(): boolean {
+    return this.#members.size > 0 || this.#share().size > 0;
+  }
+
+  #share(): ReadonlyMap<number, string> {
+    const { coordinator, topic } = this.#options;
+    return coordinator.modern(this.name)?.processShare(topic) ?? new Map();
+  }
+
+  #reassign(): Promise<void> {
+    this.#isStale = true;
+    this.#assigning ??= this.#assignUntilFresh().finally(() => {
+      this.#assigning = null;
+    });
+    return this.#assigning;
+  }
+
+  async #assignUntilFresh(): Promise<void> {
+    try {
+      while (this.#isStale) {
+        this.#isStale = false;
+        // Members that come in the same turn share one change.
+        await Promise.resolve();
+        if (!(await this.#assign())) this.#isStale = true;
+      }
+      this.#hasFailed = false;
+    } catch (error) {
+      this.#tryAgainLater(error);
+    }
+  }
+
+  /** Until then, partitions that were revoked for the failed change have no member. */
+  #tryAgainLater(error: unknown): void {
+    const { seams, topic, signal } = this.#options;
+    if (signal.aborted) return;
+    if (!this.#hasFailed) seams.log.warn(`group ${this.name} of ${topic} waits for its partitions: ${String(error)}`);
+    this.#hasFailed = true;
+    this.#assignLater();
+  }
+
+  #assignLater(): void {
+    const { seams, signal } = this.#options;
+    seams.clock.wait(ASSIGN_AGAIN_MS, signal).then(
+      () => (this.#isNeeded() ? this.#reassign() : undefined),
+      () => undefined, // the event log closes
+    );
+  }
+
+  /** @returns false if another process has changed the znodes meanwhile */
+  async #assign(): Promise<boolean> {
+    const { clock } = this.#options.seams;
+    const { topic, znodes, coordinator } = this.#options;
+    const path = groupPath(this.name, topic);
+    const paths = [parentOf(path), path];
+    const found = await znodes.readMany(paths);
+    const znode = found[1] ?? null;
+    if (znode === null) await znodes.ensure(GROUPS_PATH);
+    const state = znode === null ? EMPTY_GROUP : parseGroup(path, znode.data);
+    const names = [...this.#members.keys()];
+    const before = assignmentOf(state);
+    const share = this.#share();
+    // Only now, because clients may commit until they have revoked these partitions.
+    const [pending] = await Promise.all([this.#options.pendingOffsets(this.name), this.#offsets.accepted]);
+    // An open transaction may still change the partition's offset, which says where to continue.
+    const open = new Set(pending.filter((one) => one.topic === topic).map(({ partition }) => partition));
+    const after = new Map([...share].filter(([partition]) => !open.has(partition)));
+    if (after.size < share.size) this.#assignLater();
+    const moved = this.#toGrant(before, after);
+    this.#generation = state.generation;
+    if (moved.length === 0 && Object.keys(state.members).sort().join() === [...names].sort().join()) return true;
+    const startedMs = clock.elapsedMs();
+    for (const index of moved) for (const member of this.#members.values()) this.#release(index, member);
+    return await this.#inTurn(moved, async () => {
+      const generation = state.generation + 1;
+      // Without the group's znode there are no offsets below it.
+      if (znode === null) for (const index of moved) this.#offsets.forget(index);
+      else await this.#offsets.readAll(moved);
+      const granted = await Promise.all(
+        moved.map((index) => this.#newPlace(index, after.get(index) ?? '', generation)),
+      );
+      const next = encodeGroup({ generation, members: membersOf(names, after) });
+      const own: readonly ZnodeOp[] =
+        znode === null
+          ? creationsOf(paths, found, (missing) => (missing === path ? next : new Uint8Array(0)))
+          : [{ type: 'set', path, data: next, version: znode.version }];
+      const ops = granted.map(({ partition, committed }) => this.#offsets.opOf(partition.index, committed));
+      const outcome = await znodes.commit([...own, ...ops]);
+      if (outcome === 'conflict') return false;
+      this.#generation = generation;
+      for (const { partition, committed } of granted) {
+        this.#offsets.applied(partition.index, committed);
+        this.#released.delete(partition.index);
+        this.#members.get(committed.member)?.grant(partition, committed);
+      }
+      coordinator.act(this.name, ({ modern }) => modern?.applyProcessShare(topic, after));
+      const pauseMs = clock.elapsedMs() - startedMs;
+      this.#lastRebalance = { generation, members: names.length, moved: moved.length, pauseMs };
+      this.#rebalances += 1;
+      this.#movedPartitions += moved.length;
+      this.#pauseMs += pauseMs;
+      return true;
+    });
+  }
+
+  /**
+   * Partitions that move, and those that were revoked from their member, after a seek or because another process has changed the offset.
+   * Kafka clients have the others.
+   */
+  #toGrant(before: Assignment, after: Assignment): readonly number[] {
+    const moved = new Set(movedPartitions(before, after).filter((partition) => after.has(partition)));
+    for (const [partition, name] of after)
+      if (this.#members.get(name)?.cursor(partition) === null) moved.add(partition);
+    return [...moved].sort((a, b) => a - b);
+  }
+
+  async #newPlace(index: number, member: string, generation: number) {
+    const partition = this.#options.partitions[index];
+    if (partition === undefined) throw new RangeError(`there is no partition ${index}`);
+    const known = this.#offsets.known(index);
+    const place: OffsetPlace & Pick<CommittedOffset, 'client'> = known?.committed ?? {
+      offset: await offsetAtPlace(partition, (await this.#from[index]) ?? 'start'),
+      ahead: [],
+    };
+    const released = this.#released.get(index);
+    // Not if another member has had it since.
+    const isLast = released !== undefined && released.member === known?.committed.member;
+    const settled = isLast ? combinePlaces(place, released.tracker.placeWith()) : {};
+    const { offset, ahead } = await this.#withinLog(partition, { ...place, ...settled });
+    return { partition, committed: { ...place, offset, ahead, member, generation } };
+  }
+
+  /** Without fsync, a machine that went down may have lost events that were already read. New events get their offsets. */
+  async #withinLog(partition: Partition, place: OffsetPlace): Promise<OffsetPlace> {
+    if (partition.servedBy === null || place.offset <= partition.highWater) return place;
+    const end = await partition.latestEnd();
+    if (end === null || place.offset <= end) return place;
+    const { seams, topic } = this.#options;
+    const lost = `offsets ${end} to ${place.offset - 1} of ${topic}/${partition.index} were read, and are lost`;
+    seams.log.warn(`group ${this.name}: ${lost}; it goes on at offset ${end}`);
+    return { offset: end, ahead: [] };
+  }
+
+  async #inTurn<Result>(partitions: readonly number[], act: () => Promise<Result>): Promise<Result> {
+    const end = await this.#offsets.acquire(partitions);
+    try {
+      return await act();
+    } finally {
+      end();
+    }
+  }
+}
+
+/** Never rejects: a closed partition has no end. */
+async function beginningOf(partition: Partition, from: Place): Promise<Place> {
+  return from === 'end' ? { offset: (await partition.visibleEnd()) ?? 0 } : from;
+}

@@ -1,0 +1,251 @@
+/**
+ * The consumer groups of the process, for clients of all brokers and for members in this process. core/events/kafka/groups decides; here
+ * requests wait for the answers, and timers run.
+ *
+ * A group exists while it has members. After that, its offsets stay, and its generation continues with the next member.
+ */
+
+import { KafkaErrorCode } from '../../../../core/events/kafka/error-code.ts';
+import { Group } from '../../../../core/events/kafka/groups/group.ts';
+import type {
+  Caller,
+  GroupAnswer,
+  JoinRequest,
+  JoinResponse,
+  MemberGroup,
+  SyncRequest,
+  SyncResponse,
+} from '../../../../core/events/kafka/groups/group-members.ts';
+import type { ModernGroup, TopicSizes } from '../../../../core/events/kafka/groups/modern-group.ts';
+import { type Seams, systemTimer } from '../../shared/seams.ts';
+
+const TIMER_MS_MAX = 2 ** 31 - 1;
+/** Apache Kafka's group.initial.rebalance.delay.ms. */
+const INITIAL_DELAY_MS = 3000;
+/** Groups without members whose last generation is known; those that were left first are forgotten first. */
+const GENERATIONS_MAX = 10_000;
+
+interface GroupCoordinatorOptions {
+  readonly seams: Seams;
+  /** How long a group that was empty waits for more members of the classic protocol. Default: `INITIAL_DELAY_MS`. */
+  readonly initialDelayMs?: number | undefined;
+  /** Ends all that waits. */
+  readonly signal: AbortSignal;
+}
+
+interface LiveGroup {
+  readonly name: string;
+  readonly group: Group;
+  hasMembers: boolean;
+  /** That of its `processShare` when the followers were called last. */
+  revision: number;
+  /** When the timer ends; Infinity: there is none. */
+  timerMs: number;
+  stopTimer: () => void;
+}
+
+export class GroupCoordinator {
+  readonly #options: GroupCoordinatorOptions;
+  readonly #groups = new Map<string, LiveGroup>();
+  /** By group that has lost its last member. */
+  readonly #generations = new Map<string, number>();
+  readonly #joins = new Map<number, (response: JoinResponse) => void>();
+  readonly #syncs = new Map<number, (response: SyncResponse) => void>();
+  /** By group, those that have members of this process to assign partitions to. */
+  readonly #followers = new Map<string, Set<() => void>>();
+  #onMembers: (group: string, has: boolean) => void = () => undefined;
+  #topics: TopicSizes = new Map();
+  #calls = 0;
+
+  constructor(options: GroupCoordinatorOptions) {
+    this.#options = options;
+    options.signal.addEventListener('abort', () => this.#end(), { once: true });
+  }
+
+  /** Those with members, by name. */
+  get groups(): ReadonlyMap<string, MemberGroup> {
+    return new Map(Array.from(this.#groups, ([name, { group }]) => [name, group.members]));
+  }
+
+  /** Null for a group without members. */
+  members(group: string): MemberGroup | null {
+    return this.#groups.get(group)?.group.members ?? null;
+  }
+
+  /** Null for a group that has no members, or whose clients assign. */
+  modern(group: string): ModernGroup | null {
+    return this.#groups.get(group)?.group.modern ?? null;
+  }
+
+  /** Whether the group has members outside of this process. */
+  hasClients(group: string): boolean {
+    const live = this.#groups.get(group)?.group;
+    return live !== undefined && (live.modern?.hasClients ?? live.members.size > 0);
+  }
+
+  /** @param listener  is called when a group has its first member, and when it has lost its last one */
+  onMembers(listener: (group: string, has: boolean) => void): void {
+    this.#onMembers = listener;
+  }
+
+  /** Calls back when `ModernGroup.processShare` may have changed. @returns how to end it */
+  follow(group: string, listener: () => void): () => void {
+    const followers = this.#followers.get(group) ?? new Set();
+    this.#followers.set(group, followers.add(listener));
+    return () => {
+      if (followers.delete(listener) && followers.size === 0) this.#followers.delete(group);
+    };
+  }
+
+  /** For the id of a member. */
+  unique(): string {
+    const { random } = this.#options.seams;
+    return [1, 2, 3].map(() => Math.floor(random() * 2 ** 42).toString(36)).join('');
+  }
+
+  setTopics(topics: TopicSizes): void {
+    this.#topics = topics;
+    for (const name of [...this.#groups.keys()]) this.act(name, ({ modern }) => modern?.setTopics(topics));
+  }
+
+  /** Answers when the join phase has ended. @throws KafkaError */
+  join(request: JoinRequest, caller: Caller, signal: AbortSignal): Promise<JoinResponse> {
+    return this.#wait(this.#joins, request.groupId, signal, (call, group, nowMs) =>
+      group.forClassic().join(call, request, caller, nowMs),
+    );
+  }
+
+  /** Answers when the leader has assigned. @throws KafkaError */
+  sync(request: SyncRequest, signal: AbortSignal): Promise<SyncResponse> {
+    return this.#wait(this.#syncs, request.groupId, signal, (call, group, nowMs) =>
+      group.members.sync(call, request, nowMs),
+    );
+  }
+
+  /** Lets a member that clients of the classic protocol cannot assign to do something. */
+  actModern<Result>(name: string, act: (group: ModernGroup, nowMs: number) => Result): Result {
+    return this.act(name, (group, nowMs) => act(group.forModern(this.#topics, nowMs), nowMs));
+  }
+
+  /** A group of this name that comes later is another one. */
+  forget(name: string): void {
+    this.#generations.delete(name);
+  }
+
+  /** Everything that may change a group goes through here. */
+  act<Result>(name: string, act: (group: Group, nowMs: number) => Result): Result {
+    this.#options.signal.throwIfAborted();
+    const live = this.#groups.get(name) ?? this.#begin(name);
+    try {
+      return act(live.group, this.#nowMs());
+    } finally {
+      this.#afterwards(live);
+    }
+  }
+
+  #nowMs(): number {
+    return this.#options.seams.clock.elapsedMs();
+  }
+
+  #wait<Response>(
+    waiting: Map<number, (response: Response) => void>,
+    name: string,
+    signal: AbortSignal,
+    ask: (call: number, group: Group, nowMs: number) => void,
+  ): Promise<Response> {
+    this.#calls += 1;
+    const call = this.#calls;
+    return new Promise((resolve, reject) => {
+      waiting.set(call, resolve);
+      try {
+        this.act(name, (group, nowMs) => ask(call, group, nowMs));
+      } catch (error) {
+        waiting.delete(call);
+        reject(error);
+      }
+      if (!waiting.has(call)) return;
+      const onGone = (): void => {
+        if (waiting.delete(call)) this.act(name, ({ members }, nowMs) => members.onDisconnect(call, nowMs));
+      };
+      if (signal.aborted) onGone();
+      else signal.addEventListener('abort', onGone, { once: true });
+    });
+  }
+
+  #begin(name: string): LiveGroup {
+    const { initialDelayMs = INITIAL_DELAY_MS } = this.#options;
+    const group = new Group({ initialDelayMs, generation: this.#generations.get(name) ?? 0 });
+    const live = {
+      name,
+      group,
+      hasMembers: false,
+      revision: 0,
+      timerMs: Number.POSITIVE_INFINITY,
+      stopTimer: () => undefined,
+    };
+    this.#groups.set(name, live);
+    return live;
+  }
+
+  #afterwards(live: LiveGroup): void {
+    const { name, group } = live;
+    for (const answer of group.takeAnswers()) this.#answer(answer);
+    const revision = group.modern?.processRevision ?? 0;
+    const isOther = revision !== live.revision;
+    live.revision = revision;
+    const hasMembers = group.members.size > 0;
+    if (hasMembers !== live.hasMembers) this.#onMembers(name, hasMembers);
+    live.hasMembers = hasMembers;
+    if (hasMembers) this.#startTimer(live);
+    else {
+      live.stopTimer();
+      this.#groups.delete(name);
+      this.#remember(name, group.members.generation);
+    }
+    if (isOther) for (const follower of this.#followers.get(name) ?? []) follower();
+  }
+
+  #remember(name: string, generation: number): void {
+    if (generation === (this.#generations.get(name) ?? 0)) return;
+    this.#generations.delete(name);
+    this.#generations.set(name, generation);
+    const [oldest = name] = this.#generations.keys();
+    if (this.#generations.size > GENERATIONS_MAX) this.#generations.delete(oldest);
+  }
+
+  #answer(answer: GroupAnswer): void {
+    if (answer.type === 'join') take(this.#joins, answer.call)?.(answer.response);
+    else take(this.#syncs, answer.call)?.(answer.response);
+  }
+
+  /** One that ends too early finds nothing to do, and starts the next: a heartbeat need not move it. */
+  #startTimer(live: LiveGroup): void {
+    const { deadlineMs } = live.group.members;
+    if (live.timerMs <= deadlineMs) return;
+    live.stopTimer();
+    live.timerMs = deadlineMs;
+    const { startTimer = systemTimer } = this.#options.seams;
+    const ms = Math.min(Math.max(0, deadlineMs - this.#nowMs()), TIMER_MS_MAX);
+    live.stopTimer = startTimer(ms, () => {
+      live.timerMs = Number.POSITIVE_INFINITY;
+      this.act(live.name, ({ members }, nowMs) => members.expire(nowMs));
+    });
+  }
+
+  #end(): void {
+    for (const { stopTimer } of this.#groups.values()) stopTimer();
+    this.#groups.clear();
+    const errorCode = KafkaErrorCode.coordinatorNotAvailable;
+    for (const answer of this.#joins.values())
+      answer({ errorCode, memberId: '', protocolName: '', leader: '', members: [] });
+    for (const answer of this.#syncs.values()) answer({ errorCode, assignment: new Uint8Array(0) });
+    this.#joins.clear();
+    this.#syncs.clear();
+  }
+}
+
+function take<Value>(map: Map<number, Value>, key: number): Value | undefined {
+  const value = map.get(key);
+  map.delete(key);
+  return value;
+}

@@ -1,0 +1,148 @@
+/**
+ * The committed offsets of one group and topic, with the versions of their znodes.
+ *
+ *     acquire ─▶ read, if it is not known ─▶ opOf, in a transaction ─▶ applied, or forget ─▶ end of the turn
+ *
+ * Everything in this process that changes an offset takes its turn, in the order of the calls. So a known version is right unless another
+ * process has written. Then the znode is read again: if it names another member, the partition was taken from ours.
+ */
+
+import { type CommittedOffset, encodeOffset, parseOffset } from '../../../../core/events/groups/group-state.ts';
+import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
+import { offsetPath } from '../../../../core/events/topics/names.ts';
+import type { EventZnodes } from '../../shared/event-znodes.ts';
+
+/** One offset's znode. */
+export interface KnownOffset {
+  readonly committed: CommittedOffset;
+  readonly version: number;
+}
+
+export class GroupOffsets {
+  readonly #znodes: EventZnodes;
+  readonly #pathOf: (partition: number) => string;
+  readonly #onApplied: (partition: number, committed: CommittedOffset) => void;
+  readonly #known = new Map<number, KnownOffset>();
+  /** By partition, the end of the last turn. */
+  readonly #turns = new Map<number, Promise<void>>();
+  #accepted: Promise<void> = Promise.resolve();
+
+  /** @param onApplied  called with each offset that was committed; must not throw. Default: does nothing */
+  constructor(
+    znodes: EventZnodes,
+    pathOf: (partition: number) => string,
+    onApplied: (partition: number, committed: CommittedOffset) => void = () => {},
+  ) {
+    this.#znodes = znodes;
+    this.#pathOf = pathOf;
+    this.#onApplied = onApplied;
+  }
+
+  /** As last read or written; null before the first time. */
+  known(partition: number): KnownOffset | null {
+    return this.#known.get(partition) ?? null;
+  }
+
+  /**
+   * Resolves once the accepted commits of Kafka clients are over: they may still wait for their turn. A member that takes a partition over
+   * from them begins after these offsets.
+   */
+  get accepted(): Promise<void> {
+    return this.#accepted;
+  }
+
+  /** @param over  resolves once this commit is over, and all that were accepted before it; never rejects */
+  accept(over: Promise<void>): void {
+    this.#accepted = over;
+  }
+
+  /** Waits for the caller's turn at all of the partitions. Turns come in the order of the calls. @returns how to end the turn */
+  async acquire(partitions: Iterable<number>): Promise<() => void> {
+    let end: () => void = () => {};
+    const turn = new Promise<void>((resolve) => {
+      end = resolve;
+    });
+    const before: Promise<void>[] = [];
+    for (const partition of partitions) {
+      const last = this.#turns.get(partition);
+      if (last !== undefined) before.push(last);
+      this.#turns.set(partition, turn);
+    }
+    await Promise.all(before);
+    return end;
+  }
+
+  /** Call it in your turn. @returns null if there is no such znode */
+  async read(partition: number): Promise<KnownOffset | null> {
+    await this.readAll([partition]);
+    return this.known(partition);
+  }
+
+  /** Call it in your turn. Afterwards, `known` has those that exist. */
+  async readAll(partitions: readonly number[]): Promise<void> {
+    if (partitions.length === 0) return;
+    const found = await this.#znodes.readMany(partitions.map(this.#pathOf));
+    for (const [at, partition] of partitions.entries()) {
+      const znode = found[at] ?? null;
+      if (znode === null) this.#known.delete(partition);
+      else {
+        const committed = parseOffset(this.#pathOf(partition), znode.data);
+        this.#known.set(partition, { committed, version: znode.version });
+      }
+    }
+  }
+
+  /** The operation that writes this offset, if the znode still has the known version. */
+  opOf(partition: number, committed: CommittedOffset): ZnodeOp {
+    const path = this.#pathOf(partition);
+    const data = encodeOffset(committed);
+    const version = this.#known.get(partition)?.version ?? -1;
+    return version < 0 ? { type: 'create', path, data } : { type: 'set', path, data, version };
+  }
+
+  /** The operation was applied. */
+  applied(partition: number, committed: CommittedOffset): void {
+    const version = (this.#known.get(partition)?.version ?? -1) + 1;
+    this.#known.set(partition, { committed, version });
+    this.#onApplied(partition, committed);
+  }
+
+  /** The znode may have changed: the next use reads it again. */
+  forget(partition: number): void {
+    this.#known.delete(partition);
+  }
+
+  forgetAll(): void {
+    this.#known.clear();
+  }
+}
+
+/** The offsets of all groups: pipelines, programs and Kafka clients of this process share the known versions and the turns. */
+export class OffsetsOfGroups {
+  readonly #znodes: EventZnodes;
+  readonly #groups = new Map<string, Map<string, GroupOffsets>>();
+
+  constructor(znodes: EventZnodes) {
+    this.#znodes = znodes;
+  }
+
+  of(group: string, topic: string): GroupOffsets {
+    const topics = this.#groups.get(group) ?? new Map<string, GroupOffsets>();
+    this.#groups.set(group, topics);
+    const known = topics.get(topic);
+    if (known !== undefined) return known;
+    const offsets = new GroupOffsets(this.#znodes, (partition) => offsetPath(group, topic, partition));
+    topics.set(topic, offsets);
+    return offsets;
+  }
+
+  /** Its znodes were removed. */
+  forgetTopic(topic: string): void {
+    for (const topics of this.#groups.values()) topics.get(topic)?.forgetAll();
+  }
+
+  /** Its znodes were removed. */
+  forgetGroup(group: string): void {
+    for (const offsets of this.#groups.get(group)?.values() ?? []) offsets.forgetAll();
+  }
+}

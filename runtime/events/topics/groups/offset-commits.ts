@@ -1,0 +1,229 @@
+/**
+ * Commits what members of a group have consumed: in transactions of its own, for many partitions at once, or as part of a handler's.
+ *
+ *     settle    one transaction for everything that was settled since the last one
+ *     progress  operations for a larger transaction, which holds these offsets until it is over
+ *
+ * A commit names its member, and the version of the offset's znode. If the znode names another member, the partition was taken from this
+ * one: it is revoked, and the commit is refused.
+ */
+
+import type { Delivery } from '../../../../core/events/contracts.ts';
+import type { CommittedOffset } from '../../../../core/events/groups/group-state.ts';
+import type { OffsetPlace, OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
+import { FencedError } from '../../../../core/events/results/failure.ts';
+import type { TransactionPart } from '../../../../core/hooks/steps.ts';
+import type { EventZnodes } from '../../shared/event-znodes.ts';
+import { CommitPace } from './commit-pace.ts';
+import type { GroupOffsets } from './group-offsets.ts';
+
+/** A member as its commits see it. */
+export interface OffsetHolder {
+  readonly name: string;
+  /** Null for a partition that is not this member's. */
+  cursor(partition: number): Cursor | null;
+  revoke(partition: number): void;
+}
+
+interface Cursor {
+  readonly tracker: OffsetTracker;
+}
+
+/** Offsets by partition. */
+export type SettledOffsets = ReadonlyMap<number, readonly number[]>;
+
+export interface OffsetCommitsOptions {
+  readonly group: string;
+  readonly offsets: GroupOffsets;
+  readonly znodes: EventZnodes;
+  readonly generation: () => number;
+  /** The member that reads the partition at the moment. */
+  readonly holderOf: (partition: number) => OffsetHolder | null;
+  /** Another process has taken a partition from its member. */
+  readonly onTaken: () => void;
+}
+
+interface Move {
+  readonly partition: number;
+  readonly committed: CommittedOffset;
+  readonly settled: readonly number[];
+  readonly cursor: Cursor;
+}
+
+export class OffsetCommits {
+  readonly #options: OffsetCommitsOptions;
+  /** Gives up transactions that hold an offset, by member: for when it leaves. */
+  readonly #parts = new Map<OffsetHolder, Set<() => void>>();
+  readonly #unsaved = new Set<number>();
+  readonly #pace = new CommitPace();
+  /** The round that will commit what is settled now; null: none is planned. */
+  #nextRound: Promise<void> | null = null;
+  /** Settled when the next round may begin; never rejects. */
+  #rounds: Promise<void> = Promise.resolve();
+
+  constructor(options: OffsetCommitsOptions) {
+    this.#options = options;
+  }
+
+  /** Gives up the member's open transactions. Their outcome shows when the offsets are read again. */
+  giveUp(member: OffsetHolder): void {
+    for (const giveUp of this.#parts.get(member) ?? []) giveUp();
+    this.#parts.delete(member);
+  }
+
+  settle(member: OffsetHolder, offsets: SettledOffsets): Promise<void> {
+    for (const [partition, settled] of offsets) {
+      const cursor = member.cursor(partition);
+      if (cursor === null) continue;
+      cursor.tracker.settle(settled);
+      this.#unsaved.add(partition);
+      this.#pace.settled(settled.length);
+    }
+    if (this.#unsaved.size === 0) return Promise.resolve();
+    if (this.#nextRound === null) {
+      const round = this.#rounds.then(() => this.#save());
+      this.#nextRound = round;
+      this.#rounds = round.catch(() => undefined).then(() => this.#pace.pause());
+    }
+    return this.#nextRound;
+  }
+
+  /** See `CommitPace`. */
+  hurry(): void {
+    this.#pace.hurry();
+  }
+
+  /** @throws FencedError if one of the deliveries no longer belongs to the member */
+  async progress(member: OffsetHolder, settles: SettledOffsets, isVoid: () => boolean): Promise<TransactionPart> {
+    const { offsets, group } = this.#options;
+    const end = await offsets.acquire(settles.keys());
+    try {
+      if (isVoid())
+        throw new FencedError(`what came before a partition moved is not this member's of group ${group} any more`);
+      const moves = await Promise.all(
+        [...settles].map(([partition, settled]) => this.#moveOf(member, partition, settled)),
+      );
+      return this.#partOf(member, moves, end);
+    } catch (error) {
+      end();
+      throw error;
+    }
+  }
+
+  async #moveOf(member: OffsetHolder, partition: number, settled: readonly number[]): Promise<Move> {
+    await this.#requireHis(member, partition);
+    const cursor = member.cursor(partition);
+    if (cursor === null) throw fenced(this.#options.group, partition);
+    // Settled before, or delivered before a seek: their effects would be applied twice.
+    for (const offset of settled) if (!cursor.tracker.isOut(offset)) throw fenced(this.#options.group, partition);
+    return { partition, committed: this.#committedBy(member, cursor.tracker.placeWith(settled)), settled, cursor };
+  }
+
+  /** @param end  releases the partitions' offsets */
+  #partOf(member: OffsetHolder, moves: readonly Move[], end: () => void): TransactionPart {
+    const { offsets } = this.#options;
+    const parts = this.#parts.get(member) ?? new Set();
+    this.#parts.set(member, parts);
+    const conclude = (wasCommitted: boolean): void => {
+      if (!parts.delete(giveUp)) return;
+      for (const { partition, committed, settled, cursor } of moves) {
+        if (!wasCommitted) offsets.forget(partition);
+        else {
+          offsets.applied(partition, committed);
+          cursor.tracker.settle(settled);
+        }
+      }
+      end();
+    };
+    const giveUp = (): void => conclude(false);
+    parts.add(giveUp);
+    return {
+      ops: moves.map(({ partition, committed }) => offsets.opOf(partition, committed)),
+      committed: () => conclude(true),
+      aborted: giveUp,
+    };
+  }
+
+  /** One round: repeated until everything is committed, or turns out to belong to another member. */
+  async #save(): Promise<void> {
+    this.#nextRound = null;
+    this.#pace.begin();
+    let partitions: readonly number[] = [...this.#unsaved];
+    this.#unsaved.clear();
+    while (partitions.length > 0) {
+      const end = await this.#options.offsets.acquire(partitions);
+      try {
+        partitions = await this.#saveInTurn(partitions);
+      } finally {
+        end();
+      }
+    }
+  }
+
+  /** @returns partitions to try again, because another process has changed their offsets */
+  async #saveInTurn(partitions: readonly number[]): Promise<readonly number[]> {
+    const { offsets, znodes } = this.#options;
+    const moves: { readonly partition: number; readonly committed: CommittedOffset }[] = [];
+    for (const partition of partitions) {
+      const committed = await this.#settledOf(partition);
+      if (committed !== null) moves.push({ partition, committed });
+    }
+    if (moves.length === 0) return [];
+    const outcome = await znodes.commit(moves.map(({ partition, committed }) => offsets.opOf(partition, committed)));
+    for (const { partition, committed } of moves) {
+      if (outcome === 'committed') offsets.applied(partition, committed);
+      // The next turn reads the znode, and sees which member has the partition.
+      else offsets.forget(partition);
+    }
+    return outcome === 'committed' ? [] : moves.map(({ partition }) => partition);
+  }
+
+  /** What the partition's member has settled; null if it has no member any more. */
+  async #settledOf(partition: number): Promise<CommittedOffset | null> {
+    const member = this.#options.holderOf(partition);
+    if (member === null) return null;
+    try {
+      await this.#requireHis(member, partition);
+    } catch (error) {
+      if (error instanceof FencedError) return null;
+      throw error;
+    }
+    const cursor = member.cursor(partition);
+    return cursor === null ? null : this.#committedBy(member, cursor.tracker.placeWith());
+  }
+
+  /** Reads the offset if it is unknown. @throws FencedError if another member has the partition, which is then revoked */
+  async #requireHis(member: OffsetHolder, partition: number): Promise<void> {
+    const known = this.#options.offsets.known(partition) ?? (await this.#options.offsets.read(partition));
+    if (member.cursor(partition) === null) throw fenced(this.#options.group, partition);
+    if (known === null || known.committed.member === member.name) return;
+    member.revoke(partition);
+    this.#options.onTaken();
+    throw fenced(this.#options.group, partition);
+  }
+
+  #committedBy(member: OffsetHolder, { offset, ahead }: OffsetPlace): CommittedOffset {
+    return { offset, ahead, member: member.name, generation: this.#options.generation() };
+  }
+}
+
+/** @param guarded  partitions that must not have moved, even if nothing of them is settled. Default: none */
+export function offsetsOf(deliveries: readonly Delivery[], guarded: readonly number[] = []): SettledOffsets {
+  // Writing an unchanged offset proves that no other process has moved it, or taken the partition.
+  const offsets = new Map<number, number[]>(guarded.map((partition) => [partition, []]));
+  // Deliveries mostly come partition by partition.
+  let [last, ofLast] = [-1, [] as number[]];
+  for (const { partition, offset } of deliveries) {
+    if (partition !== last) {
+      last = partition;
+      ofLast = offsets.get(partition) ?? [];
+      offsets.set(partition, ofLast);
+    }
+    ofLast.push(offset);
+  }
+  return offsets;
+}
+
+function fenced(group: string, partition: number): FencedError {
+  return new FencedError(`partition ${partition} is not this member's of group ${group} any more`);
+}

@@ -1,0 +1,224 @@
+/**
+ * One partition while a member of a group has it: fetched events, unsettled deliveries, and the offset to commit.
+ *
+ * Fetches ahead of the pulls, a batch of bytes at a time, and decodes when pulled. If it has fetched everything and has room, it gets new
+ * batches directly: most readers never ask the owner. A reader that keeps up gets copies of the events themselves; one that lags keeps
+ * their bytes, which need less memory. Once revoked it delivers nothing, and unsettled deliveries belong to the next member.
+ */
+
+import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
+import { type OffsetPlace, OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
+import { firstOffsetIn, type ReadBatches, readEvents } from '../batches.ts';
+import type { CommittedBatch, Partition } from '../partition.ts';
+import { CopiedEvents, DecodedEvents, type EventSequence } from './event-sequence.ts';
+
+/** Bytes of one fetch at most, unless a single batch is larger. With less than producers write meanwhile, a reader never catches up. */
+export const FETCH_BYTES = 512 << 10;
+/** A cursor with more than this lags. */
+const COPIED_BYTES_MAX = 512 << 10;
+const READ_AGAIN_MS = 1000;
+
+export interface CursorEvents {
+  /** Bytes that all cursors of the member together may fetch now. */
+  readonly room: () => number;
+  /** Bytes that one fetch may bring: the cursor's share of the whole room. */
+  readonly share: () => number;
+  /** There may be something to pull, or room for others. */
+  readonly onChange: () => void;
+  /** The change in bytes that are asked for, or fetched but not yet pulled. */
+  readonly onBytes: (more: number) => void;
+  /** A part of the log is unreadable, and is skipped. */
+  readonly onProblem: (text: string) => void;
+  /** Waits before a read that failed is tried again. */
+  readonly pause: (ms: number) => Promise<void>;
+}
+
+export interface PulledEvent {
+  readonly offset: number;
+  readonly key: string | null;
+  readonly event: CloudEvent;
+}
+
+interface Chunk {
+  readonly bytes: number;
+  readonly events: EventSequence;
+  /** The offset after it. */
+  readonly next: number;
+}
+
+export class PartitionCursor {
+  readonly partition: Partition;
+  readonly tracker: OffsetTracker;
+  readonly #events: CursorEvents;
+  readonly #chunks: Chunk[] = [];
+  readonly #stop: readonly (() => void)[];
+  #fetchAt: number;
+  #isFetching = false;
+  /** Batches that were committed since the open request was sent. They mostly follow its answer: without them, a busy partition would always be behind. */
+  #news: CommittedBatch[] = [];
+  #isRevoked = false;
+  #bytes = 0;
+
+  constructor(partition: Partition, place: OffsetPlace, events: CursorEvents) {
+    this.partition = partition;
+    this.tracker = new OffsetTracker(place);
+    this.#events = events;
+    this.#fetchAt = place.offset;
+    this.#stop = [
+      partition.follow(
+        (batch) => this.#onCommitted(batch),
+        () => this.#keepsUp,
+      ),
+      partition.watch(() => this.fetch()),
+    ];
+  }
+
+  /** Bytes fetched and not pulled, and those of the open request. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** Whether the owner is being asked. */
+  get isFetching(): boolean {
+    return this.#isFetching;
+  }
+
+  /** Whether there is anything that a fetch could bring. */
+  get isBehind(): boolean {
+    return !this.#isFetching && !this.#isRevoked && this.#fetchAt < this.partition.highWater;
+  }
+
+  get isRevoked(): boolean {
+    return this.#isRevoked;
+  }
+
+  /** Asks the owner for more, if there is more, and room for it. One request at a time. */
+  fetch(): void {
+    if (!this.isBehind) return;
+    const room = this.#events.room();
+    const share = Math.min(FETCH_BYTES, this.#events.share());
+    if (room <= 0 || (room < share && this.#chunks.length > 0)) return;
+    void this.#fetchOnce(share);
+  }
+
+  /** The next event that is not settled yet; null when none is fetched. */
+  next(): PulledEvent | null {
+    for (let chunk = this.#chunks[0]; chunk !== undefined && !this.#isRevoked; chunk = this.#chunks[0]) {
+      const { events } = chunk;
+      const pulled = this.#deliver(events);
+      events.advance();
+      // Together with the chunk's last event, so that the next commit passes the markers of transactions too.
+      if (events.offset === null) this.#finish(chunk);
+      if (pulled !== null) return pulled;
+    }
+    return null;
+  }
+
+  #finish(chunk: Chunk): void {
+    this.#chunks.shift();
+    this.#count(-chunk.bytes);
+    this.tracker.passTo(chunk.next);
+    this.#events.onChange();
+  }
+
+  #deliver(events: EventSequence): PulledEvent | null {
+    const { offset } = events;
+    if (offset === null || offset < this.tracker.position || !this.tracker.deliver(offset)) return null;
+    try {
+      const event = events.event();
+      return { offset, key: keyOf(event), event };
+    } catch (error) {
+      // Its checksum is right, so no later attempt will read it either.
+      this.#events.onProblem(`${this.partition.topic}/${this.partition.index}: offset ${offset}: ${String(error)}`);
+      this.tracker.settle([offset]);
+      return null;
+    }
+  }
+
+  /** Delivers nothing more. Idempotent. */
+  revoke(): void {
+    this.#isRevoked = true;
+    for (const stop of this.#stop) stop();
+    this.#chunks.length = 0;
+    this.#news.length = 0;
+    this.#events.onBytes(-this.#bytes);
+    this.#bytes = 0;
+  }
+
+  #count(bytes: number): void {
+    if (this.#isRevoked) return;
+    this.#bytes += bytes;
+    this.#events.onBytes(bytes);
+  }
+
+  get #keepsUp(): boolean {
+    return this.#bytes < COPIED_BYTES_MAX && this.#fetchAt >= this.partition.highWater;
+  }
+
+  /** Takes only the very next batch. Others are fetched: transactions leave gaps, and batches without room were skipped. */
+  #onCommitted(batch: CommittedBatch): void {
+    const { first, next, bytes } = batch;
+    if (this.#isRevoked || this.#events.room() < bytes.length) return;
+    if (this.#isFetching) {
+      this.#news.push(batch);
+      this.#count(bytes.length);
+      return;
+    }
+    if (first !== this.#fetchAt) return;
+    this.#fetchAt = next;
+    const copies = this.#bytes < COPIED_BYTES_MAX ? batch.copyEvents() : null;
+    const logged = copies === null ? this.#decode({ bytes, aborted: [] }, first) : new CopiedEvents(copies, first);
+    this.#keep(logged, { bytes: bytes.length, next });
+    this.#events.onChange();
+  }
+
+  #takeNews(): void {
+    for (const { first, next, bytes } of this.#news.splice(0)) {
+      this.#count(-bytes.length);
+      if (this.#isRevoked || first !== this.#fetchAt) continue;
+      this.#fetchAt = next;
+      this.#keep(this.#decode({ bytes, aborted: [] }, first), { bytes: bytes.length, next });
+    }
+  }
+
+  #decode(batches: ReadBatches, from: number): EventSequence {
+    const { topic, index: partition } = this.partition;
+    return new DecodedEvents(readEvents(batches, { topic, partition, from, onProblem: this.#events.onProblem }));
+  }
+
+  #keep(events: EventSequence, { bytes, next }: { readonly bytes: number; readonly next: number }): void {
+    this.#count(bytes);
+    this.#chunks.push({ bytes, events, next });
+  }
+
+  /** Reports events that retention removed before they were read. Other gaps lose nothing: aborted events, and replaced ones. */
+  #tellRemoved(from: number, begin: number): void {
+    const { topic, index, start } = this.partition;
+    const end = Math.min(begin, start);
+    if (end <= from) return;
+    this.#events.onProblem(`${topic}/${index}: offsets ${from} to ${end - 1} were removed before they were read`);
+  }
+
+  async #fetchOnce(bytesMax: number): Promise<void> {
+    this.#isFetching = true;
+    this.#count(bytesMax);
+    try {
+      const from = this.#fetchAt;
+      const reply = await this.partition.read(from, bytesMax);
+      if (reply === null || this.#isRevoked) return;
+      if (reply.problem !== null) this.#events.onProblem(reply.problem);
+      this.#tellRemoved(from, firstOffsetIn(reply.bytes) ?? reply.next);
+      this.#fetchAt = Math.max(from, reply.next);
+      const { bytes } = reply;
+      if (this.#fetchAt > from) this.#keep(this.#decode(reply, from), { bytes: bytes.length, next: this.#fetchAt });
+    } catch (error) {
+      this.#events.onProblem(`${this.partition.topic}/${this.partition.index}: ${String(error)}`);
+      await this.#events.pause(READ_AGAIN_MS).catch(() => this.revoke());
+    } finally {
+      this.#isFetching = false;
+      this.#count(-bytesMax);
+      this.#takeNews();
+    }
+    if (!this.#isRevoked) this.#events.onChange();
+  }
+}

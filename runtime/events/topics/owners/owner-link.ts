@@ -1,0 +1,272 @@
+/**
+ * The event log's end of the link to one owner: a client of Kafka's protocol that also opens and closes partitions.
+ *
+ * When the link goes down, every open request is rejected with `OwnerGoneError`. It may have been carried out; epochs and the sequence
+ * numbers of producers make that harmless.
+ * Bound: the callers limit what they have in flight (write queues, prefetch).
+ */
+
+import { setImmediate } from 'node:timers';
+import type { Api } from '../../../../core/events/kafka/api.ts';
+import { apis } from '../../../../core/events/kafka/apis.ts';
+import type { Fields, ReadOf, WrittenOf } from '../../../../core/events/kafka/field.ts';
+import { decodeResponse, encodeRequestParts } from '../../../../core/events/kafka/frames.ts';
+import { JuteReader } from '../../../../core/kit/jute-reader.ts';
+import type { JuteWriter } from '../../../../core/kit/jute-writer.ts';
+import { TransientMap } from '../../../../core/kit/transient-map.ts';
+import type { Link } from '../../../kit/bus/message-bus.ts';
+import type { OpenRequest } from '../../broker/broker.ts';
+import type { ExtentReport } from '../../broker/extent-news.ts';
+import {
+  LinkFrame,
+  type OpenedPartition,
+  type OpenTransaction,
+  readOpened,
+  writeOpenRequest,
+} from '../../broker/link-frames.ts';
+import { OwnerError, OwnerGoneError } from '../../shared/owner-errors.ts';
+import { JoinedRequests } from './joined-requests.ts';
+
+/** The versions of requests to the owner: the last ones with names of topics in place of ids. */
+const VERSIONS = new Map([
+  [apis.produce.key, 9],
+  [apis.fetch.key, 12],
+  [apis.listOffsets.key, 7],
+  [apis.writeTxnMarkers.key, 1],
+]);
+
+/** The owner's answer for one batch. */
+export interface ProduceAnswer {
+  readonly errorCode: number;
+  readonly baseOffset: number;
+  readonly errorMessage: string | null;
+}
+
+/** Ends a producer's transaction in a partition. */
+export interface Marker extends OpenTransaction {
+  readonly isCommit: boolean;
+}
+
+interface PartitionBatch {
+  readonly index: number;
+  readonly records: Buffer;
+}
+
+interface PartitionMarker {
+  readonly index: number;
+  readonly marker: Marker;
+}
+
+/** About its size in a request. */
+const MARKER_BYTES = 64;
+
+interface Pending {
+  /** @param at  where the answer's content begins */
+  readonly resolve: (bytes: Buffer, at: number, end: number) => void;
+  readonly reject: (error: Error) => void;
+}
+
+export class OwnerLink {
+  readonly replica: number;
+  readonly #link: Link;
+  readonly #pending = new TransientMap<number, Pending>();
+  readonly #onMoved = new Map<number, (report: ExtentReport) => void>();
+  readonly #reader = new JuteReader();
+  readonly #batches = new JoinedRequests(this.#produce.bind(this));
+  readonly #markers = new JoinedRequests(this.#writeMarkers.bind(this));
+  #atTurnEnd = new Set<() => void>();
+  #ids = 0;
+  #handles = 0;
+  #onGone: (() => void) | null = null;
+
+  constructor(replica: number, link: Link) {
+    this.replica = replica;
+    this.#link = link;
+    this.#link.onFrames((bytes, start, end) => this.#onFrame(bytes, start, end));
+    this.#link.onDown(() => this.#onDown());
+  }
+
+  get isUp(): boolean {
+    return this.#link.isUp;
+  }
+
+  /** Called once, after all open requests were rejected. */
+  onGone(listener: () => void): void {
+    this.#onGone = listener;
+  }
+
+  /**
+   * @param onMoved  called whenever readers may see more, or events were removed at the front
+   * @returns the handle of this opening, and the extent of the log
+   */
+  async open(
+    request: OpenRequest,
+    onMoved: (report: ExtentReport) => void,
+  ): Promise<OpenedPartition & { readonly handle: number }> {
+    this.#handles += 1;
+    const handle = this.#handles;
+    this.#onMoved.set(handle, onMoved);
+    const write = (writer: JuteWriter): void => {
+      writer.writeInt(handle);
+      writeOpenRequest(writer, request);
+    };
+    try {
+      return { handle, ...(await this.#tell(LinkFrame.open, write, readOpened)) };
+    } catch (error) {
+      this.#onMoved.delete(handle);
+      throw error;
+    }
+  }
+
+  /** Resolves once everything that was appended before is durable and answered. */
+  async closePartition(handle: number): Promise<void> {
+    await this.#tell(LinkFrame.close, (writer) => writer.writeInt(handle), nothing);
+    this.#onMoved.delete(handle);
+  }
+
+  /** For a fetch that was answered with CORRUPT_MESSAGE. @returns the damage, and where to continue */
+  explain(handle: number, from: number): Promise<{ readonly next: number; readonly problem: string }> {
+    const write = (writer: JuteWriter): void => {
+      writer.writeInt(handle);
+      writer.writeLong(from);
+    };
+    const read = (reader: JuteReader) => ({ next: reader.readLong(), problem: reader.readString() ?? '' });
+    return this.#tell(LinkFrame.explain, write, read);
+  }
+
+  /** Closes all files of a topic, also those of earlier openings. */
+  forget(topic: string): Promise<void> {
+    return this.#tell(LinkFrame.forget, (writer) => writer.writeString(topic), nothing);
+  }
+
+  /** Removes the files of a topic, also those of earlier owners. They must not be open. */
+  remove(topic: string): Promise<void> {
+    return this.#tell(LinkFrame.remove, (writer) => writer.writeString(topic), nothing);
+  }
+
+  /** Replays the journals of a replica's ended owners. @param replica  null: those of all, before any partition is opened */
+  replayJournals(replica: number | null): Promise<void> {
+    const prefix = replica === null ? '' : `${replica}.`;
+    return this.#tell(LinkFrame.replay, (writer) => writer.writeString(prefix), nothing);
+  }
+
+  /** Appends a batch, after those of earlier calls. Resolves once it is durable, or refused. @throws OwnerGoneError */
+  append(topic: string, partition: number, records: Buffer): Promise<ProduceAnswer> {
+    return this.#batches.add(topic, { index: partition, records }, records.length);
+  }
+
+  /** Resolves with the error code once the marker is durable, or refused. @throws OwnerGoneError */
+  writeMarker(topic: string, partition: number, marker: Marker): Promise<number> {
+    return this.#markers.add(topic, { index: partition, marker }, MARKER_BYTES);
+  }
+
+  /** Calls it once, after this turn of the event loop. The batches that all such calls append share a request. */
+  atTurnEnd(write: () => void): void {
+    const writes = this.#atTurnEnd;
+    if (writes.size === 0) {
+      setImmediate(() => {
+        this.#atTurnEnd = new Set();
+        for (const each of writes) each();
+      });
+    }
+    writes.add(write);
+  }
+
+  /** A request of Kafka's protocol. @throws OwnerGoneError */
+  request<Request extends Fields, Response extends Fields>(
+    api: Api<Request, Response>,
+    body: WrittenOf<Request>,
+  ): Promise<ReadOf<Response>> {
+    const version = VERSIONS.get(api.key) ?? api.highest;
+    return this.#ask(
+      (id) => {
+        const parts = encodeRequestParts(api, { version, correlationId: id, clientId: '' }, body);
+        const writer = this.#link.beginFrame();
+        writer.writeByte(LinkFrame.kafka);
+        writer.writeParts(parts);
+        this.#link.endFrame();
+      },
+      (bytes, at, end) => decodeResponse(api, version, bytes, at, end).body,
+    );
+  }
+
+  /** Idempotent. */
+  close(): void {
+    this.#link.close();
+  }
+
+  async #produce(name: string, partitionData: readonly PartitionBatch[]): Promise<readonly ProduceAnswer[]> {
+    const topicData = [{ name, partitionData }];
+    const { responses } = await this.request(apis.produce, { acks: -1, timeoutMs: 0, topicData });
+    return responses[0]?.partitionResponses ?? [];
+  }
+
+  async #writeMarkers(name: string, items: readonly PartitionMarker[]): Promise<readonly number[]> {
+    const markers = items.map(({ index, marker: { producerId, producerEpoch, isCommit } }) => {
+      const topics = [{ name, partitionIndexes: [index] }];
+      return { producerId, producerEpoch, transactionResult: isCommit, topics, coordinatorEpoch: 0 };
+    });
+    const answer = await this.request(apis.writeTxnMarkers, { markers });
+    return answer.markers.map(({ topics }) => topics[0]?.partitions[0]?.errorCode ?? 0);
+  }
+
+  #tell<Result>(
+    kind: number,
+    write: (writer: JuteWriter) => void,
+    read: (reader: JuteReader) => Result,
+  ): Promise<Result> {
+    this.#batches.flush();
+    this.#markers.flush();
+    return this.#ask(
+      (id) => {
+        const writer = this.#link.beginFrame();
+        writer.writeByte(kind);
+        writer.writeInt(id);
+        write(writer);
+        this.#link.endFrame();
+      },
+      (bytes, at, end) => read(this.#reader.reset(bytes, at, end)),
+    );
+  }
+
+  #ask<Result>(send: (id: number) => void, read: (bytes: Buffer, at: number, end: number) => Result): Promise<Result> {
+    if (!this.#link.isUp) return Promise.reject(new OwnerGoneError(this.replica));
+    this.#ids = (this.#ids + 1) & 0x7fffffff;
+    const id = this.#ids;
+    return new Promise((resolve, reject) => {
+      this.#pending.add(id, { resolve: (bytes, at, end) => resolve(read(bytes, at, end)), reject });
+      send(id);
+    });
+  }
+
+  #onFrame(bytes: Buffer, start: number, end: number): void {
+    const kind = bytes[start];
+    const at = start + 1;
+    // The first four bytes are the id of an answer, or a handle.
+    const number = bytes.readInt32BE(at);
+    if (kind === LinkFrame.moved) {
+      const reader = this.#reader.reset(bytes, at + 4, end);
+      const report = { start: reader.readLong(), stable: reader.readLong(), isSpaced: reader.readBoolean() };
+      return this.#onMoved.get(number)?.(report);
+    }
+    const pending = this.#pending.get(number);
+    if (pending === undefined) return;
+    this.#pending.delete(number);
+    // A response of Kafka is decoded from its header on, which is that id.
+    if (kind === LinkFrame.kafka) return pending.resolve(bytes, at, end);
+    if (kind === LinkFrame.done) return pending.resolve(bytes, at + 4, end);
+    const reader = this.#reader.reset(bytes, at + 4, end);
+    pending.reject(new OwnerError(reader.readString() ?? '', reader.readString() ?? ''));
+  }
+
+  #onDown(): void {
+    const pending = this.#pending.values();
+    this.#pending.clear();
+    for (const { reject } of pending) reject(new OwnerGoneError(this.replica));
+    this.#onGone?.();
+  }
+}
+
+function nothing(): void {
+  // The answer has no content.
+}

@@ -1,0 +1,534 @@
+/**
+ * One partition as the event log sees it: the events to write, its present owner, and everything that waits for either.
+ *
+ * In: events of producers, and from the owner its answers and how far readers may see. Out: batches to the owner, answers to
+ * producers, and news to subscriptions. Subscriptions that have read everything get new batches directly (`follow`), without asking the
+ * owner for what was written from here.
+ */
+
+import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
+import { apis } from '../../../core/events/kafka/apis.ts';
+import { KafkaErrorCode } from '../../../core/events/kafka/error-code.ts';
+import { stampPlace } from '../../../core/events/records/batch-header.ts';
+import { copyEvents } from '../../../core/events/records/event-copy.ts';
+import type { PartitionOwner } from '../../../core/events/topics/partition-owner.ts';
+import type { TopicSettings } from '../../../core/events/topics/topic-settings.ts';
+import { type QueueItem, type WriteBatch, WriteQueue } from '../../../core/events/topics/write-queue.ts';
+import type { ExtentReport, VisibleExtent } from '../broker/extent-news.ts';
+import type { OpenTransaction } from '../broker/link-frames.ts';
+import { OwnerGoneError, ownerError } from '../shared/owner-errors.ts';
+import { encodeEvents, endOfBatches, type ReadBatches } from './batches.ts';
+import type { Marker, OwnerLink, ProduceAnswer } from './owners/owner-link.ts';
+
+/** Offsets first … next - 1. */
+export interface LogPlace {
+  readonly first: number;
+  readonly next: number;
+}
+
+/** Events of a producer for this partition. Exactly one of `resolve` and `reject` is called, once. */
+export interface ProduceItem extends QueueItem {
+  readonly events: readonly CloudEvent[];
+  /** When each of them was appended in the log that it is copied from; only for an item with a stamp. Default: now. */
+  readonly timesMs?: readonly number[] | undefined;
+  /** Called once the events are durable. */
+  readonly resolve: (place: LogPlace) => void;
+  readonly reject: (error: Error) => void;
+}
+
+export interface PartitionOptions {
+  readonly topic: string;
+  readonly topicId: string;
+  readonly partition: number;
+  readonly path: string;
+  readonly settings: () => TopicSettings;
+  readonly owned: PartitionOwner;
+  /** Of the znode. */
+  readonly version: number;
+  readonly nowMs: () => number;
+  readonly newProducerId: () => number;
+  /** The opened log has no markers of these transactions. Resolves once those of decided ones are written. */
+  readonly onOpened: (partition: Partition, open: readonly OpenTransaction[]) => Promise<void>;
+  /** The owner can no longer be trusted with this partition, although its link is up. */
+  readonly onBroken: (partition: Partition, error: Error) => void;
+}
+
+/** A batch that has become visible, as the log keeps it. */
+export interface CommittedBatch extends LogPlace {
+  readonly bytes: Buffer;
+  /** Copies of its events that the caller may keep; null if they must be decoded. Call it before the listener returns. */
+  copyEvents(): readonly CloudEvent[] | null;
+}
+
+export interface ReadReply extends ReadBatches {
+  /** Where to continue. */
+  readonly next: number;
+  /** Describes the part of the range that can no longer be read; null if all of it can. */
+  readonly problem: string | null;
+}
+
+interface Opening {
+  readonly link: OwnerLink;
+  readonly handle: number;
+  /** Rejects requests that wait for an answer. If the partition moves to another owner, they ask that one: this one may never answer. */
+  readonly asking: Set<(error: Error) => void>;
+  /** Resolves once the answer to the last batch was handled. */
+  answered: Promise<void>;
+}
+
+const READ_COMMITTED = 1;
+/** Of ListOffsets, instead of a time. */
+const LATEST = -1;
+
+export class Partition {
+  readonly topic: string;
+  readonly index: number;
+  readonly path: string;
+  readonly #options: PartitionOptions;
+  readonly #queue: WriteQueue<ProduceItem>;
+  #owned: PartitionOwner;
+  #version: number;
+  #opening: Opening | null = null;
+  /** The owner may still have it open, but gets no more requests. */
+  #leaving: Opening | null = null;
+  #wasAsked = false;
+  #extent: VisibleExtent = { start: 0, stable: 0 };
+  /** Whether every decided transaction has its marker. */
+  #isComplete = false;
+  #closedFor: Error | null = null;
+  /** Markers on their way to the owner. */
+  readonly #markers = new Set<Promise<unknown>>();
+  #committedEnd = 0;
+  /** Whether readers may see more than the owner has reported: markers were sent since, or its reports are spaced out. */
+  #mayShowMore = false;
+  /** Called after each change: listeners wait for an owner, or for events. */
+  readonly #watchers = new Set<() => void>();
+  readonly #followers = new Map<(batch: CommittedBatch) => void, () => boolean>();
+
+  constructor(options: PartitionOptions) {
+    this.#options = options;
+    this.topic = options.topic;
+    this.index = options.partition;
+    this.path = options.path;
+    this.#owned = options.owned;
+    this.#version = options.version;
+    this.#queue = new WriteQueue(options.newProducerId);
+  }
+
+  /** Readers see the events below: those that are durable, and whose transactions are decided. */
+  get highWater(): number {
+    return this.#extent.stable;
+  }
+
+  /** Committed events end here. Readers see those of a transaction a moment after it is decided. */
+  get committedEnd(): number {
+    return Math.max(this.#extent.stable, this.#committedEnd);
+  }
+
+  /** A transaction whose events end there was committed; its marker is on its way. */
+  committedTo(end: number): void {
+    this.#committedEnd = Math.max(this.#committedEnd, end);
+  }
+
+  /** The first offset that the log has. */
+  get start(): number {
+    return this.#extent.start;
+  }
+
+  /** The content of its znode, as last known. */
+  get owned(): PartitionOwner {
+    return this.#owned;
+  }
+
+  /** Version of the znode. */
+  get version(): number {
+    return this.#version;
+  }
+
+  /** The replica that serves it now; null: none. */
+  get servedBy(): number | null {
+    return this.#opening?.link.replica ?? null;
+  }
+
+  /** Whether an owner of this process has been asked to open it, and may have files of its epoch open. */
+  get wasAsked(): boolean {
+    return this.#wasAsked;
+  }
+
+  /** Whether it no longer reads and writes. */
+  get isClosed(): boolean {
+    return this.#closedFor !== null;
+  }
+
+  enqueue(item: ProduceItem): void {
+    if (this.#closedFor !== null) return item.reject(this.#closedFor);
+    this.#queue.add(item);
+    this.#pumpSoon();
+  }
+
+  /** Takes over the znode's present content. */
+  ownedBy(owned: PartitionOwner, version: number): void {
+    this.#owned = owned;
+    this.#version = version;
+  }
+
+  /** The log has to be opened again. The next `release` closes it at its owner, which serves Kafka clients until then. */
+  suspend(): void {
+    const leaving = this.#opening ?? this.#leaving;
+    this.lose();
+    this.#leaving = leaving;
+  }
+
+  /** The owner is gone, or must not be asked any more. */
+  lose(): void {
+    const opening = this.#opening;
+    this.#leaving = null;
+    this.#opening = null;
+    this.#queue.lost();
+    if (opening !== null) for (const giveUp of [...opening.asking]) giveUp(new OwnerGoneError(opening.link.replica));
+    this.#changed();
+  }
+
+  /** Lets the present owner answer the batches that it has, and close its files. */
+  async release(): Promise<void> {
+    const opening = this.#opening ?? this.#leaving;
+    this.#leaving = opening;
+    this.#queue.paused();
+    if (opening?.link.isUp === true) await opening.link.closePartition(opening.handle).catch(ignoreGone);
+    if (this.#leaving === opening) this.lose();
+  }
+
+  /** Opens the log at a new owner, which the znode names. @throws OwnerError, OwnerGoneError */
+  async openAt(link: OwnerLink): Promise<void> {
+    const { topic, topicId, partition, settings, onOpened } = this.#options;
+    // `close` relies on it: after it, no owner is asked to open the log.
+    if (this.#closedFor !== null) throw new OwnerGoneError(link.replica);
+    const { epoch, highWater } = this.#owned;
+    this.#wasAsked = true;
+    const request = { topic, topicId, partition, epoch, highWater, settings: settings() };
+    // The owner may report a change together with the answer.
+    let news: ExtentReport | null = null;
+    let isOurs = false;
+    const { handle, open, ...extent } = await link.open(request, (moved) => {
+      news = moved;
+      // It was sent after the answers to all markers.
+      this.#mayShowMore = moved.isSpaced || this.#markers.size > 0;
+      if (isOurs && this.#opening === opening) this.#moveTo(moved);
+    });
+    if (this.#closedFor !== null || this.#owned.epoch !== epoch || !link.isUp) {
+      if (link.isUp) await link.closePartition(handle).catch(ignoreGone);
+      throw new OwnerGoneError(link.replica);
+    }
+    // It has the present format from now on.
+    this.#owned = { ...this.#owned, highWater: null };
+    const opening: Opening = { link, handle, asking: new Set(), answered: Promise.resolve() };
+    this.#opening = opening;
+    isOurs = true;
+    this.#queue.opened();
+    this.#moveTo(news ?? extent);
+    this.#pump();
+    // Events that were committed before become visible, also those of a process that crashed before it wrote the markers.
+    this.#isComplete = false;
+    this.#committedEnd = 0;
+    onOpened(this, open).then(
+      () => {
+        this.#isComplete = true;
+        this.#changed();
+      },
+      () => undefined, // the event log closes
+    );
+  }
+
+  /** No owner can open it at the moment: rejects events that were never sent to one, so that their producers may try again. */
+  refuseWaiting(error: Error): void {
+    for (const item of this.#queue.drainWaiting()) item.reject(error);
+  }
+
+  /** Committed events from an offset on. Waits for an owner; null once the partition is closed. */
+  async read(from: number, bytesMax: number): Promise<ReadReply | null> {
+    return await this.#atOwner(async ({ link, handle }) => {
+      // A reader whose next events were removed by retention continues where the log begins.
+      const start = Math.max(from, this.start);
+      const answer = await this.#fetch(link, start, bytesMax);
+      const { errorCode, records, abortedTransactions } = answer;
+      if (errorCode === KafkaErrorCode.corruptMessage) {
+        return { bytes: Buffer.alloc(0), aborted: [], ...(await link.explain(handle, start)) };
+      }
+      // Events that were removed meanwhile are an error here; the next attempt knows the new start.
+      this.#checkLeads(link, errorCode);
+      const bytes = records ?? Buffer.alloc(0);
+      return { bytes, aborted: abortedTransactions ?? [], next: endOfBatches(bytes) ?? start, problem: null };
+    });
+  }
+
+  /** Where visible events end, including all that were committed before the call. Waits for the first owner. Null once closed. */
+  async visibleEnd(): Promise<number | null> {
+    const { highWater } = this;
+    if (this.#isComplete && !this.#mayShowMore) return highWater;
+    await this.until(() => this.#isComplete);
+    await Promise.allSettled(this.#markers);
+    if (this.#mayShowMore) await this.#askEnd();
+    return this.#closedFor === null ? this.highWater : null;
+  }
+
+  /** The same, asked of the owner in any case. Null once closed. */
+  async latestEnd(): Promise<number | null> {
+    await this.#askEnd();
+    return this.#closedFor === null ? this.highWater : null;
+  }
+
+  /** The first offset whose event is of that time or later, or else the high water. Null once closed. */
+  async offsetAt(timeMs: number): Promise<number | null> {
+    return await this.#atOwner(async ({ link }) => {
+      const offset = await this.#listOffset(link, Math.max(0, timeMs));
+      return offset < 0 ? this.highWater : Math.min(offset, this.highWater);
+    });
+  }
+
+  /** Ends a producer's transaction here. Resolves once the marker is durable, even if the owner changes, or the partition is closed. */
+  async writeMarker(marker: Marker): Promise<void> {
+    const writing = this.#sendMarker(marker);
+    this.#markers.add(writing);
+    this.#mayShowMore = true;
+    try {
+      await writing;
+    } finally {
+      this.#markers.delete(writing);
+    }
+  }
+
+  async #sendMarker(marker: Marker): Promise<void> {
+    await this.#atOwner(async ({ link }) => {
+      const errorCode = await link.writeMarker(this.topic, this.index, marker);
+      if (errorCode === KafkaErrorCode.notEnoughReplicas) throw ownerError(errorCode, null);
+      this.#checkLeads(link, errorCode);
+      return null;
+    });
+  }
+
+  /** Called after every change of owner or high water. @returns how to stop that */
+  watch(listener: () => void): () => void {
+    this.#watchers.add(listener);
+    return () => this.#watchers.delete(listener);
+  }
+
+  /**
+   * Called, before `watch`, with each batch that is written here and visible at once. Some may be missing. @returns how to stop that
+   * @param wantsCopies  asked when a batch is sent: its events are copied only if a follower says yes
+   */
+  follow(listener: (batch: CommittedBatch) => void, wantsCopies: () => boolean): () => void {
+    this.#followers.set(listener, wantsCopies);
+    return () => this.#followers.delete(listener);
+  }
+
+  /** Resolves once the condition holds, or the partition is closed. */
+  until(condition: () => boolean): Promise<void> {
+    return new Promise((resolve) => {
+      const look = (): boolean => {
+        const isTrue = this.#closedFor !== null || condition();
+        if (isTrue) resolve();
+        return isTrue;
+      };
+      if (look()) return;
+      const stop = this.watch(() => {
+        if (look()) stop();
+      });
+    });
+  }
+
+  /** Producers that wait are rejected; reads resolve with null. The owner closes its files. Idempotent. */
+  async close(reason: Error): Promise<void> {
+    if (this.#closedFor !== null) return;
+    this.#closedFor = reason;
+    const items = this.#queue.drain();
+    await this.release();
+    for (const item of items) item.reject(reason);
+    this.#changed();
+  }
+
+  /** A small batch waits for the end of the turn: other publishes may join it, and each batch costs a write and a sync. */
+  #pumpSoon(): void {
+    if (this.#queue.isWorthSending) this.#pump();
+    else this.#opening?.link.atTurnEnd(this.#pump);
+  }
+
+  readonly #pump = (): void => {
+    const opening = this.#opening;
+    if (opening === null) return;
+    for (let batch = this.#queue.take(); batch !== null; batch = this.#queue.take()) {
+      opening.answered = this.#write(opening, batch, opening.answered);
+    }
+  };
+
+  /** Never rejects. */
+  async #write(opening: Opening, batch: WriteBatch<ProduceItem>, before: Promise<void>): Promise<void> {
+    try {
+      const events = eventsOf(batch);
+      const bytes = this.#encode(batch, events);
+      // Now, because producers may change their objects before the answer comes.
+      const copies = !batch.stamp.isTransactional && this.#areCopiesWanted ? copyEvents(events) : null;
+      const answer = await opening.link.append(this.topic, this.index, bytes);
+      // An answer for few partitions can overtake one for many. But what readers see grows batch by batch.
+      await before;
+      if (answer.errorCode !== KafkaErrorCode.none) this.#onRefused(opening, batch, answer);
+      else this.#onWritten(batch, new WrittenBatch(bytes, answer.baseOffset, events.length, copies));
+    } catch (error) {
+      // Without an owner it waits for the next one.
+      if (!(error instanceof OwnerGoneError)) this.#tellRefused(batch, error);
+    }
+    this.#pumpSoon();
+  }
+
+  get #areCopiesWanted(): boolean {
+    for (const wantsCopies of this.#followers.values()) if (wantsCopies()) return true;
+    return false;
+  }
+
+  #encode({ items, stamp }: WriteBatch<ProduceItem>, events: readonly CloudEvent[]): Buffer {
+    return encodeEvents(events, { stamp, nowMs: this.#options.nowMs(), timesMs: items[0]?.timesMs });
+  }
+
+  #onWritten(batch: WriteBatch<ProduceItem>, written: CommittedBatch): void {
+    if (!this.#queue.answered(batch)) return;
+    const { bytes, first, next } = written;
+    // Directly after the visible events, and outside of transactions: readers see it at once.
+    const isSeen = !batch.stamp.isTransactional && this.highWater === first;
+    if (isSeen && this.#followers.size > 0) {
+      stampPlace(bytes, 0, { baseOffset: first, leaderEpoch: this.#owned.epoch });
+      for (const listener of [...this.#followers.keys()]) listener(written);
+    }
+    if (isSeen) this.#moveTo({ start: this.#extent.start, stable: next });
+    const place = { first, next };
+    for (const item of batch.items) item.resolve(place);
+  }
+
+  #onRefused(opening: Opening, batch: WriteBatch<ProduceItem>, { errorCode, errorMessage }: ProduceAnswer): void {
+    switch (errorCode) {
+      case KafkaErrorCode.outOfOrderSequenceNumber:
+        if (batch.items[0]?.stamp === null) return this.#queue.outOfOrder(batch);
+        return this.#tellRefused(batch, ownerError(errorCode, errorMessage));
+      case KafkaErrorCode.notLeaderOrFollower:
+      // It may be on the disk. It is sent again to the next owner, which recognises it if it is.
+      case KafkaErrorCode.kafkaStorageError:
+        if (opening === this.#opening) this.#break(ownerError(errorCode, errorMessage));
+        return;
+      default:
+        this.#tellRefused(batch, ownerError(errorCode, errorMessage));
+    }
+  }
+
+  /** Nothing of the batch is in the log. */
+  #tellRefused(batch: WriteBatch<ProduceItem>, error: unknown): void {
+    const failure = error instanceof Error ? error : new Error(String(error));
+    if (this.#queue.refused(batch)) for (const item of batch.items) item.reject(failure);
+  }
+
+  /** The next owner checks what this one may have written. Events that were never sent are rejected. */
+  #break(failure: Error): void {
+    this.#options.onBroken(this, failure);
+    this.refuseWaiting(failure);
+  }
+
+  async #fetch(link: OwnerLink, fetchOffset: number, bytesMax: number) {
+    const partitions = [{ partition: this.index, fetchOffset, partitionMaxBytes: bytesMax }];
+    const topics = [{ topic: this.topic, partitions }];
+    const request = { maxWaitMs: 0, minBytes: 0, maxBytes: bytesMax, isolationLevel: READ_COMMITTED, topics };
+    const response = await link.request(apis.fetch, request);
+    const answer = response.responses[0]?.partitions[0];
+    if (answer === undefined) throw new OwnerGoneError(link.replica);
+    return answer;
+  }
+
+  async #askEnd(): Promise<void> {
+    await this.#atOwner(async ({ link }) => {
+      const end = await this.#listOffset(link, LATEST);
+      if (this.#markers.size === 0) this.#mayShowMore = false;
+      if (end > this.highWater) this.#moveTo({ ...this.#extent, stable: end });
+      return null;
+    });
+  }
+
+  /** Of committed events. @returns -1 if no event matches */
+  async #listOffset(link: OwnerLink, timestamp: number): Promise<number> {
+    const topics = [{ name: this.topic, partitions: [{ partitionIndex: this.index, timestamp }] }];
+    const answer = await link.request(apis.listOffsets, { replicaId: -1, isolationLevel: READ_COMMITTED, topics });
+    const { errorCode = 0, offset = -1 } = answer.topics[0]?.partitions[0] ?? {};
+    this.#checkLeads(link, errorCode);
+    return offset;
+  }
+
+  /** Asks the present owner, and the next one if that one is lost meanwhile. Null once closed. @throws any other error of `ask` */
+  async #atOwner<Result>(ask: (opening: Opening) => Promise<Result>): Promise<Result | null> {
+    for (;;) {
+      await this.until(() => this.#opening !== null && this.#leaving === null);
+      const opening = this.#opening;
+      if (this.#closedFor !== null) return null;
+      if (opening === null) continue;
+      try {
+        return await answerOf(opening, ask(opening));
+      } catch (error) {
+        const isLost = error instanceof OwnerGoneError || opening !== this.#opening;
+        if (!isLost) throw error;
+        // Its end brings the next owner.
+        if (opening === this.#opening && !opening.link.isUp) this.lose();
+      }
+    }
+  }
+
+  /** @throws OwnerGoneError: ask again */
+  #checkLeads({ replica }: OwnerLink, errorCode: number): void {
+    if (errorCode === KafkaErrorCode.none) return;
+    const isOurs = this.servedBy === replica && this.#leaving === null && errorCode !== KafkaErrorCode.offsetOutOfRange;
+    if (isOurs) this.#break(ownerError(errorCode, null));
+    throw new OwnerGoneError(replica);
+  }
+
+  #moveTo(extent: VisibleExtent): void {
+    this.#extent = extent;
+    this.#changed();
+  }
+
+  #changed(): void {
+    for (const watcher of [...this.#watchers]) watcher();
+  }
+}
+
+class WrittenBatch implements CommittedBatch {
+  readonly bytes: Buffer;
+  readonly first: number;
+  readonly next: number;
+  readonly #copies: readonly CloudEvent[] | null;
+  #isTaken = false;
+
+  constructor(bytes: Buffer, first: number, count: number, copies: readonly CloudEvent[] | null) {
+    this.bytes = bytes;
+    this.first = first;
+    this.next = first + count;
+    this.#copies = copies;
+  }
+
+  copyEvents(): readonly CloudEvent[] | null {
+    if (this.#isTaken && this.#copies !== null) return copyEvents(this.#copies);
+    this.#isTaken = true;
+    return this.#copies;
+  }
+}
+
+function eventsOf({ items }: WriteBatch<ProduceItem>): readonly CloudEvent[] {
+  const [first] = items;
+  if (first !== undefined && items.length === 1) return first.events;
+  const all: CloudEvent[] = [];
+  for (const { events } of items) for (const event of events) all.push(event);
+  return all;
+}
+
+function answerOf<Result>({ asking }: Opening, answer: Promise<Result>): Promise<Result> {
+  return new Promise((resolve, reject) => {
+    asking.add(reject);
+    answer.then(resolve, reject).finally(() => asking.delete(reject));
+  });
+}
+
+function ignoreGone(error: unknown): void {
+  if (!(error instanceof OwnerGoneError)) throw error;
+}

@@ -1,0 +1,332 @@
+/**
+ * One topic of the event log, as a propagator.
+ *
+ *     publish  route ─▶ write queues ─▶ owners append and sync ─▶ answered
+ *     prepare  route ─▶ write queues ─▶ owners append and sync ─▶ held until a ZooKeeper transaction decides ─▶ markers
+ *
+ * Guarantees. When `publish` resolves, the events are on the disk of this machine (unless `fsync` is off), in the order of the calls within
+ * each partition. They are visible once every transaction before them is decided. A call that fails may have published some events: each
+ * partition's share as a whole, up to `SHARE_BYTES`. To repeat it safely, use message ids (`dedupeMs`), or send only the events that a
+ * `PublishRefusedError` names. A prepared part becomes visible as a whole together with the znodes of its transaction, or never.
+ */
+
+import { type CloudEvent, keyOf } from '../../../core/events/envelope/envelope.ts';
+import { Partitioner, partitionOfKey } from '../../../core/events/envelope/partitioner.ts';
+import { identityOf } from '../../../core/events/topics/dedupe-window.ts';
+import type { TopicSettings } from '../../../core/events/topics/topic-settings.ts';
+import type { Clock, Propagator, Subscription, TransactionPart } from '../../../core/hooks/steps.ts';
+import type { EventLogReport } from '../../ensemble/admin/metrics/runtime-report.ts';
+import { OwnerError } from '../shared/owner-errors.ts';
+import { PublishRefusedError } from '../shared/publish-refused-error.ts';
+import { eventBytes, eventFault } from './batches.ts';
+import type { Partition, ProduceItem } from './partition.ts';
+import type { ByteBudget } from './produce/byte-budget.ts';
+import { type Admission, Repetitions } from './produce/repetitions.ts';
+import type { PreparedPart } from './transactions/prepared-part.ts';
+import type { Transactions } from './transactions/transactions.ts';
+
+/** Most events of one call, so that no call waits long for another. */
+export const PUBLISH_EVENTS_MAX = 4096;
+/** Most bytes of a call that one partition gets at once, unless a single event is larger: one batch has to hold them. */
+const SHARE_BYTES = 4 << 20;
+
+export interface TopicLogOptions {
+  readonly name: string;
+  /** Unlike the name, it is never used for another topic. */
+  readonly id: string;
+  readonly settings: TopicSettings;
+  readonly partitions: readonly Partition[];
+  readonly budget: ByteBudget;
+  readonly transactions: Transactions;
+  readonly clock: Clock;
+  readonly subscribe: (group: string) => Subscription;
+}
+
+/** The events of one call that go to one partition. */
+interface Share {
+  readonly partition: Partition;
+  readonly events: readonly CloudEvent[];
+  readonly bytes: number;
+  /** Absent without deduplication. */
+  readonly admission?: Admission;
+  readonly timesMs?: readonly number[];
+}
+
+/** Events of another log, with their partition here and the times when they were appended there. */
+export interface CopiedEvents {
+  readonly partition: number;
+  /** At least one. */
+  readonly events: readonly CloudEvent[];
+  readonly timesMs: readonly number[];
+}
+
+export class TopicLog implements Propagator {
+  readonly guarantee = 'at-least-once';
+  readonly batchMax = PUBLISH_EVENTS_MAX;
+  readonly name: string;
+  readonly id: string;
+  readonly partitions: readonly Partition[];
+  readonly #options: TopicLogOptions;
+  #settings: TopicSettings;
+  /** As it was when the topic was opened: a window that begins later does not know earlier events. */
+  readonly #looksForRepetitions: boolean;
+  readonly #partitioner: Partitioner;
+  /** By partition. */
+  readonly #repetitions: readonly Repetitions[];
+  #published = 0;
+  #repeated = 0;
+  #isClosed = false;
+
+  constructor(options: TopicLogOptions) {
+    const { name, id, partitions, settings, clock } = options;
+    this.#options = options;
+    this.name = name;
+    this.id = id;
+    this.partitions = partitions;
+    this.#settings = settings;
+    this.#looksForRepetitions = settings.dedupeMs > 0;
+    this.#partitioner = new Partitioner(partitions.length);
+    this.#repetitions = partitions.map((partition) => new Repetitions(partition, settings, clock));
+  }
+
+  get settings(): TopicSettings {
+    return this.#settings;
+  }
+
+  /** Takes over other settings, for the next opening of each partition. */
+  change(settings: TopicSettings): void {
+    this.#settings = settings;
+  }
+
+  /** Numbers of published events since the start, and of repetitions that were left out. */
+  get counts(): { readonly published: number; readonly repeated: number } {
+    return { published: this.#published, repeated: this.#repeated };
+  }
+
+  /** For metrics. */
+  report(): EventLogReport['topics'][number] {
+    const served = this.partitions.filter(({ servedBy }) => servedBy !== null).length;
+    return { name: this.name, partitions: this.partitions.length, served, ...this.counts };
+  }
+
+  /** @throws RangeError for a partition that the topic does not have */
+  partition(index: number): Partition {
+    const partition = this.partitions[index];
+    if (partition !== undefined) return partition;
+    throw new RangeError(`topic ${this.name} has the partitions 0 to ${this.partitions.length - 1}, not ${index}`);
+  }
+
+  /**
+   * @throws the signal's reason: nothing was published. OwnerError: a partition's owner refused its share, for example because an event is
+   * too large. PublishRefusedError: it refused them for the moment, for example because the disk is full
+   */
+  async publish(events: readonly CloudEvent[], signal: AbortSignal): Promise<void> {
+    const routed = this.#route(events);
+    const bytes = totalBytes(routed);
+    await this.#options.budget.take(bytes, signal);
+    try {
+      if (this.#looksForRepetitions) await this.#windowsReady(routed);
+      const { shares, pending } = this.#admit(routed);
+      const [refused, awaited] = await Promise.all([this.#publishShares(shares), Promise.allSettled(pending)]);
+      const others = awaited.flatMap((outcome) => (outcome.status === 'rejected' ? [outcome.reason] : []));
+      if (refused.size > 0 || others.length > 0) {
+        const missing = shares.filter((share) => refused.has(share));
+        throw this.#failureOf([...missing.map((share) => refused.get(share)), ...others], missing, events);
+      }
+    } finally {
+      this.#options.budget.release(bytes);
+    }
+  }
+
+  /**
+   * Resolves once the events are durable. Neither they nor later events are visible until the part is committed or aborted. If the signal
+   * is aborted before that, the operations of the part can no longer be applied, unless they were before. Its bytes count for the budget
+   * of producers, but it does not wait for room: publishes that have the room may be waiting for its transaction.
+   */
+  async prepare(events: readonly CloudEvent[], signal: AbortSignal): Promise<TransactionPart> {
+    signal.throwIfAborted();
+    const routed = this.#route(events);
+    const bytes = totalBytes(routed);
+    this.#options.budget.claim(bytes);
+    const shares = await this.#admitDecided(routed).catch((error: unknown) => {
+      this.#options.budget.release(bytes);
+      throw error;
+    });
+    return await this.#hold(shares, bytes, signal);
+  }
+
+  /** As `prepare`, for a copy: the caller names the partitions, and there is no deduplication. */
+  async prepareCopy(copied: readonly CopiedEvents[], signal: AbortSignal): Promise<PreparedPart> {
+    const shares = copied.map(({ partition, events, timesMs }): Share => {
+      const bytes = events.reduce((sum, event) => sum + eventBytes(event), 0);
+      return { partition: this.partition(partition), events, bytes, timesMs };
+    });
+    const bytes = totalBytes(shares);
+    this.#options.budget.claim(bytes);
+    return await this.#hold(shares, bytes, signal);
+  }
+
+  faultOf(event: CloudEvent): string | null {
+    return eventFault(event);
+  }
+
+  subscribe(group: string): Subscription {
+    if (this.#isClosed) throw new Error(`topic ${this.name} is closed`);
+    return this.#options.subscribe(group);
+  }
+
+  /** The topic stays open for others in the process; the event log closes its files. Idempotent. */
+  close(): Promise<void> {
+    return Promise.resolve();
+  }
+
+  /** Rejects waiting calls, and lets the owners close their files. Idempotent. */
+  async end(): Promise<void> {
+    this.#isClosed = true;
+    const reason = new Error(`topic ${this.name} was closed`);
+    await Promise.all(this.partitions.map((partition) => partition.close(reason)));
+  }
+
+  async #hold(shares: readonly Share[], bytes: number, signal: AbortSignal): Promise<PreparedPart> {
+    const { transactions, budget } = this.#options;
+    return await transactions.prepare(shares, signal, (failure) => {
+      budget.release(bytes);
+      for (const share of shares) this.#conclude(share, failure);
+    });
+  }
+
+  /** One promise for all: with many partitions, a share has only an event or two. @returns those that were refused, once all are answered */
+  #publishShares(shares: readonly Share[]): Promise<ReadonlyMap<Share, Error>> {
+    return new Promise((done) => {
+      const refused = new Map<Share, Error>();
+      let left = shares.length;
+      if (left === 0) done(refused);
+      const end = (share: Share, failure: Error | null): void => {
+        this.#conclude(share, failure);
+        if (failure !== null) refused.set(share, failure);
+        left -= 1;
+        if (left === 0) done(refused);
+      };
+      for (const share of shares) share.partition.enqueue(new ShareItem(share, end));
+    });
+  }
+
+  /** A temporary failure names the events to send again; a permanent one of any share is thrown as it is. */
+  #failureOf(failed: readonly unknown[], refused: readonly Share[], events: readonly CloudEvent[]): unknown {
+    const lasting = failed.find((reason) => !(reason instanceof OwnerError && reason.retryable));
+    const [first] = failed;
+    if (lasting !== undefined || !(first instanceof OwnerError)) return lasting ?? first;
+    // With deduplication, all of them can safely be sent again.
+    if (this.#looksForRepetitions) return new PublishRefusedError(first, events);
+    return new PublishRefusedError(
+      first,
+      refused.flatMap((share) => share.events),
+    );
+  }
+
+  /** Passes the outcome of a share on to publishes that repeat its events. */
+  #conclude({ partition, events, admission }: Share, failure: Error | null): void {
+    if (failure === null) {
+      this.#published += events.length;
+      admission?.fate.settle();
+    } else if (admission !== undefined) this.#repetitionsOf(partition.index).withdraw(admission, failure);
+  }
+
+  /** Leaves out repetitions. Synchronous with the sending, so that of two equal events at the same time one is the first. */
+  #admit(routed: readonly Share[]): { readonly shares: readonly Share[]; readonly pending: readonly Promise<void>[] } {
+    if (!this.#looksForRepetitions) return { shares: routed, pending: [] };
+    const admitted = routed.map((share) => {
+      const admission = this.#repetitionsOf(share.partition.index).admit(share.events);
+      this.#repeated += share.events.length - admission.fresh.length;
+      return { admission, ...share, events: admission.fresh };
+    });
+    return {
+      shares: admitted.filter(({ events }) => events.length > 0),
+      pending: admitted.flatMap(({ admission }) => admission.pending),
+    };
+  }
+
+  #windowsReady(shares: readonly Share[]): Promise<unknown> {
+    return Promise.all(shares.map(({ partition }) => this.#repetitionsOf(partition.index).windowReady()));
+  }
+
+  /** As `#admit`, but first waits for undecided events that these repeat: if one was aborted, its repetition would be missing. */
+  async #admitDecided(routed: readonly Share[]): Promise<readonly Share[]> {
+    if (!this.#looksForRepetitions) return routed;
+    await this.#windowsReady(routed);
+    for (;;) {
+      const pending = routed.flatMap(({ partition, events }) => this.#repetitionsOf(partition.index).pendingOf(events));
+      // Synchronous with the check, so that no other call can begin with the same event in between.
+      if (pending.length === 0) return this.#admit(routed).shares;
+      await Promise.allSettled(pending);
+    }
+  }
+
+  #repetitionsOf(index: number): Repetitions {
+    const repetitions = this.#repetitions[index];
+    if (repetitions === undefined) throw new RangeError(`topic ${this.name} has no partition ${index}`);
+    return repetitions;
+  }
+
+  #route(events: readonly CloudEvent[]): readonly Share[] {
+    const shares = new Map<number, { partition: Partition; events: CloudEvent[]; bytes: number }>();
+    for (const event of events) {
+      const index = this.#partitionOf(event);
+      let share = shares.get(index);
+      if (share === undefined) {
+        share = { partition: this.partition(index), events: [], bytes: 0 };
+        shares.set(index, share);
+      }
+      share.events.push(event);
+      share.bytes += eventBytes(event);
+    }
+    const all = [...shares.values()];
+    return all.some(({ bytes }) => bytes > SHARE_BYTES) ? all.flatMap(inBatches) : all;
+  }
+
+  /** With deduplication, an event without a key goes by its id, so that a repetition meets the first one. */
+  #partitionOf(event: CloudEvent): number {
+    const key = keyOf(event);
+    if (key !== null || !this.#looksForRepetitions) return this.#partitioner.partitionOf(key);
+    return partitionOfKey(identityOf(event), this.partitions.length);
+  }
+}
+
+class ShareItem implements ProduceItem {
+  readonly stamp = null;
+  readonly events: readonly CloudEvent[];
+  readonly bytes: number;
+  readonly count: number;
+  readonly #share: Share;
+  readonly #end: (share: Share, failure: Error | null) => void;
+
+  constructor(share: Share, end: (share: Share, failure: Error | null) => void) {
+    this.events = share.events;
+    this.bytes = share.bytes;
+    this.count = share.events.length;
+    this.#share = share;
+    this.#end = end;
+  }
+
+  resolve(): void {
+    this.#end(this.#share, null);
+  }
+
+  reject(error: Error): void {
+    this.#end(this.#share, error);
+  }
+}
+
+/** Splits a share into pieces that fit into a batch each, in order. */
+function inBatches(share: Share): readonly Share[] {
+  const { partition, events, bytes } = share;
+  if (bytes <= SHARE_BYTES || events.length === 1) return [share];
+  const half = events.length >>> 1;
+  return [events.slice(0, half), events.slice(half)].flatMap((part) => {
+    return inBatches({ partition, events: part, bytes: part.reduce((sum, event) => sum + eventBytes(event), 0) });
+  });
+}
+
+function totalBytes(shares: readonly Share[]): number {
+  return shares.reduce((sum, { bytes }) => sum + bytes, 0);
+}

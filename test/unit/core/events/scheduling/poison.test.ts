@@ -1,0 +1,80 @@
+import { failureOf, NonRetryableError, RetryLaterError } from '../../../../../core/events/results/failure.ts';
+import { decideAfterFailure, type FailedAttempt } from '../../../../../core/events/scheduling/poison.ts';
+import { assert, suite } from '../../../../support/suite.ts';
+
+const poison = suite('core/events/scheduling/poison');
+
+const retry = { attempts: 3, delayMs: 100, maxDelayMs: 1000, jitter: 0 };
+const failure = failureOf(new Error('no'));
+
+function decision(failed: Partial<FailedAttempt>, attempts = 3): unknown {
+  return decideAfterFailure(
+    { attempt: 1, together: 1, failure, chance: 0, ...failed },
+    { retry: { ...retry, attempts }, onPoison: 'park' },
+  );
+}
+
+poison('a failed event is retried with growing delays until its attempts are used up', () => {
+  assert.equal(decision({ attempt: 1 }), { type: 'retry', delayMs: 100, attempt: 2 });
+  assert.equal(decision({ attempt: 2 }), { type: 'retry', delayMs: 200, attempt: 3 });
+  assert.equal(decision({ attempt: 3 }), { type: 'park' });
+});
+
+poison('a failure may ask for a longer delay, up to an hour', () => {
+  const fateAfter = (ms: number, together = 1) =>
+    decision({ failure: failureOf(new RetryLaterError('busy', ms)), together });
+  assert.equal(fateAfter(5000), { type: 'retry', delayMs: 5000, attempt: 2 });
+  assert.equal(fateAfter(5000, 2), { type: 'retry', delayMs: 5000, attempt: 1 });
+  assert.equal(fateAfter(5), { type: 'retry', delayMs: 100, attempt: 2 });
+  assert.equal(fateAfter(1e12), { type: 'retry', delayMs: 3_600_000, attempt: 2 });
+});
+
+poison('a failure that is not retryable is not retried', () => {
+  assert.equal(decision({ failure: failureOf(new NonRetryableError('never')) }), { type: 'park' });
+  assert.equal(decision({ failure: failureOf({ retryable: false }) }), { type: 'park' });
+});
+
+poison('a failure shared by several events uses up an attempt of none', () => {
+  assert.equal(decision({ together: 5 }), { type: 'retry', delayMs: 100, attempt: 1 });
+  const never = failureOf(new NonRetryableError('one of us'));
+  assert.equal(decision({ together: 5, failure: never }), { type: 'retry', delayMs: 100, attempt: 1 });
+});
+
+poison('with a single attempt allowed no event is handled twice, even after a shared failure', () => {
+  assert.equal(decision({ together: 5 }, 1), { type: 'park' });
+});
+
+poison('a failure keeps the name and message of its error', () => {
+  assert.is(failureOf(new NonRetryableError('bad address')).message, 'NonRetryableError: bad address');
+  assert.is(failureOf(new Error('plain')).message, 'plain');
+  assert.equal(failureOf('text'), { message: 'text', retryable: true });
+  assert.equal(failureOf(Object.assign(new Error('flagged'), { retryable: false })).retryable, false);
+});
+
+poison('a failure includes the stacks of its error and the causes', () => {
+  const disk = new TypeError('no disk');
+  const error = new NonRetryableError('not billed', { cause: new AggregateError([disk, 'no network'], 'no way out') });
+  const { stack = '' } = failureOf(error);
+  const heads = stack.split('\n').filter((line) => !line.startsWith('    at '));
+  assert.equal(heads, [
+    'NonRetryableError: not billed',
+    'Caused by: AggregateError: no way out',
+    'Caused by: TypeError: no disk',
+    'Caused by: no network',
+  ]);
+  assert.is(stack.match(/^ {4}at .*poison\.test\.[jt]s/gm)?.length, 3);
+});
+
+poison('a stack is bounded, however many causes there are and however long they are', () => {
+  const circle = new Error('x'.repeat(100_000));
+  circle.cause = new Error('other', { cause: circle });
+  assert.is(failureOf(circle).stack?.match(/Caused by/g)?.length, 1);
+  let chain = new Error('first');
+  for (let depth = 0; depth < 1000; depth += 1) chain = new Error('y'.repeat(10_000), { cause: chain });
+  const { stack = '' } = failureOf(chain);
+  assert.ok(stack.length < 13_000, `${stack.length} characters`);
+  assert.match(stack, /^Error: yyy/);
+  assert.match(stack, 'poison.test');
+});
+
+poison.run();

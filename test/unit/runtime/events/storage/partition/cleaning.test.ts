@@ -1,0 +1,197 @@
+import type { PartitionLog } from '../../../../../../runtime/events/storage/partition/partition-log.ts';
+import { compressBatch } from '../../../../../../runtime/events/storage/records/batch-compression.ts';
+import { memoryFileSystem } from '../../../../../../runtime/events/storage/segments/memory-file-system.ts';
+import { batch, contentOf, openLog, store, TIME_MS, type Word } from '../../../../../support/partition-records.ts';
+import { assert, suite } from '../../../../../support/suite.ts';
+
+const clean = suite('runtime/events/topics/partition: cleaning');
+
+const COMPACT = {
+  cleanup: 'compact',
+  segmentBytesMax: 400,
+  retentionMs: null,
+  dirtyRatioMin: 0.1,
+  tombstoneMs: 1000,
+} as const;
+
+/** Cleans until nothing is left to do. */
+async function cleanAll(log: PartitionLog): Promise<{ readonly removed: number; readonly compacted: number }> {
+  let removed = 0;
+  let compacted = 0;
+  for (let slices = 0; slices < 10_000; slices++) {
+    const report = log.clean();
+    removed += report.removedSegments;
+    compacted += report.compactedBytes;
+    if (!report.hasMore) return { removed, compacted };
+    await new Promise((resolve) => setImmediate(resolve));
+  }
+  throw new Error('cleaning never ends');
+}
+
+function word(key: string, value: string | null): Word {
+  return { key, value: value === null ? null : `${key}=${value}` };
+}
+
+async function fill(log: PartitionLog): Promise<void> {
+  for (let index = 0; index < 8; index++) await store(log, batch([word('filler', `${index}`)]));
+}
+
+function withoutFiller(log: PartitionLog): string[] {
+  return contentOf(log).filter((line) => !line.includes('filler'));
+}
+
+clean('segments go by age, oldest first, and never the offsets behind them', async () => {
+  let nowMs = TIME_MS;
+  const files = memoryFileSystem();
+  const settings = { segmentBytesMax: 300, retentionMs: 1000 };
+  const log = await openLog({ files, nowMs: () => nowMs, settings });
+  for (let index = 0; index < 10; index++) {
+    await store(log, batch([{ value: `${index}`, timeMs: nowMs }]));
+    nowMs += 100;
+  }
+  assert.is((await cleanAll(log)).removed, 0);
+  nowMs += 600;
+  assert.ok((await cleanAll(log)).removed > 0);
+  const seen = contentOf(log);
+  assert.equal(
+    seen,
+    Array.from({ length: 10 - log.startOffset }, (_, index) => `${log.startOffset + index} ${log.startOffset + index}`),
+  );
+  nowMs += 10 * 24 * 3_600_000;
+  await cleanAll(log);
+  assert.equal([log.startOffset, log.endOffset, log.bytes], [10, 10, 0]);
+  await log.close();
+  const next = await openLog({ files, epoch: 2, settings });
+  assert.is(next.append(batch(['next']), 'client').first, 10);
+  await next.close();
+});
+
+clean('segments go by the size of the partition, and undecided transactions keep theirs', async () => {
+  const log = await openLog({ settings: { segmentBytesMax: 300, retentionMs: null, retentionBytes: 1000 } });
+  log.append(batch(['open'], { producerId: 1, producerEpoch: 0, baseSequence: 0, isTransactional: true }), 'client');
+  for (let index = 0; index < 50; index++) await store(log, batch([`${index}`]));
+  assert.is((await cleanAll(log)).removed, 0);
+  log.appendMarker({ producerId: 1, producerEpoch: 0, isCommit: true, coordinatorEpoch: 0 });
+  await log.sync();
+  await cleanAll(log);
+  assert.ok(log.bytes <= 1000 && log.bytes > 400, `${log.bytes} bytes`);
+  await log.close();
+});
+
+clean(
+  'compaction keeps the last record of each key and all without one, in any compression, over restarts',
+  async () => {
+    for (const codec of ['none', 'gzip', 'snappy'] as const) {
+      const files = memoryFileSystem();
+      // Without a key by a runtime that knows what it does: clients may not.
+      const log = await openLog({ files, settings: COMPACT });
+      for (let round = 0; round < 6; round++) {
+        const words = ['a', 'b', 'c'].map((key) => word(key, `${round}${'x'.repeat(50)}`));
+        log.append(compressBatch(batch([...words, `free=${round}`]), codec), 'runtime');
+      }
+      await store(log, batch([word('a', 'last')]));
+      await fill(log);
+      const before = log.bytes;
+      assert.ok((await cleanAll(log)).compacted > 0);
+      assert.ok(log.bytes < before);
+      const seen = withoutFiller(log).map((line) => line.replace(/x+$/, ''));
+      const free = [3, 7, 11, 15, 19].map((offset, round) => `${offset} free=${round}`);
+      assert.equal(seen, [...free, '21 b=5', '22 c=5', '23 free=5', '24 a=last'], codec);
+      await log.close();
+      const next = await openLog({ files, epoch: 2, settings: COMPACT });
+      assert.equal(
+        withoutFiller(next).map((line) => line.replace(/x+$/, '')),
+        seen,
+      );
+      await next.close();
+    }
+  },
+);
+
+clean('a deleted key is gone only after its tombstone was there for its time, and never comes back', async () => {
+  let nowMs = TIME_MS;
+  const log = await openLog({ nowMs: () => nowMs, settings: COMPACT });
+  // Its producer's clock is a year late.
+  const late = { ...word('a', null), timeMs: TIME_MS - 365 * 24 * 3_600_000 };
+  await store(log, batch([word('a', '1')]), batch([word('b', '1')]), batch([late]));
+  await fill(log);
+  await cleanAll(log);
+  assert.equal(withoutFiller(log), ['1 b=1', '2 null']);
+  await fill(log);
+  await cleanAll(log);
+  assert.equal(withoutFiller(log), ['1 b=1', '2 null']);
+  nowMs += 1001;
+  await fill(log);
+  await cleanAll(log);
+  assert.equal(withoutFiller(log), ['1 b=1']);
+  await log.close();
+});
+
+clean('with more keys than fit in memory, compaction still comes to the same end, pass by pass', async () => {
+  const log = await openLog({ settings: { ...COMPACT, compactionKeysMax: 7, dirtyRatioMin: 0.01 } });
+  for (let round = 0; round < 3; round++) {
+    for (let key = 0; key < 30; key++) await store(log, batch([word(`k${key}`, `${round}`)]));
+  }
+  await fill(log);
+  for (let pass = 0; pass < 40; pass++) await cleanAll(log);
+  assert.equal(
+    withoutFiller(log),
+    Array.from({ length: 30 }, (_, key) => `${60 + key} k${key}=2`),
+  );
+  await log.close();
+});
+
+clean('a slice of cleaning is bounded, and appends, reads and restarts come between any two', async () => {
+  const files = memoryFileSystem();
+  const settings = { ...COMPACT, cleanSliceBytes: 300 };
+  let log = await openLog({ files, settings });
+  const last = new Map<string, string>();
+  for (let index = 0; index < 300; index++) {
+    const key = `k${(index * 7) % 11}`;
+    const { first } = log.append(batch([word(key, `${index}`)]), 'client');
+    await log.sync();
+    last.set(key, `${first} ${key}=${index}`);
+    for (let slice = 0; slice < 12; slice++) {
+      log.clean();
+      await null;
+    }
+    const seen = contentOf(log);
+    for (const line of last.values()) assert.ok(seen.includes(line), `${line} after ${index} words`);
+    // Killed: the old log is never heard of again.
+    if (index % 37 === 36) log = await openLog({ files, epoch: index, settings });
+  }
+  assert.ok(contentOf(log).length < 100, `${contentOf(log).length} records are left`);
+  await log.close();
+});
+
+clean(
+  'of transactions, compaction drops what was aborted and the markers of commits, and readers see the same',
+  async () => {
+    const files = memoryFileSystem();
+    const log = await openLog({ files, settings: { ...COMPACT, dirtyRatioMin: 0 } });
+    const stamp = { producerId: 4, producerEpoch: 0, isTransactional: true };
+    for (let index = 0; index < 20; index++) {
+      log.append(batch([word(`k${index % 3}`, `${index}`)], { ...stamp, baseSequence: index }), 'client');
+      log.appendMarker({ ...stamp, isCommit: index % 4 !== 3, coordinatorEpoch: 0 });
+    }
+    await fill(log);
+    const committed = { isolation: 'committed' } as const;
+    const expected = ['32 k1=16', '34 k2=17', '36 k0=18'];
+    const before = contentOf(log, committed).filter((line) => !line.includes('filler'));
+    for (const line of expected) assert.ok(before.includes(line));
+    await cleanAll(log);
+    const left = (): string[] => contentOf(log, committed).filter((line) => !line.includes('filler'));
+    assert.equal(left(), expected);
+    assert.equal(withoutFiller(log), expected, 'the aborted ones are gone for everybody');
+    assert.is(log.append(batch(['k=next'], { ...stamp, baseSequence: 20 }), 'runtime').type, 'appended');
+    await log.close();
+    const next = await openLog({ files, epoch: 2, settings: COMPACT });
+    assert.equal(
+      contentOf(next, committed).filter((line) => !line.includes('filler')),
+      expected,
+    );
+    await next.close();
+  },
+);
+
+clean.run();

@@ -1,0 +1,21 @@
+import { TailCache } from '../../../../../../runtime/events/storage/partition/tail-cache.ts';
+import { assert, suite } from '../../../../../support/suite.ts';
+
+const t = suite('events/log/tail-cache');
+
+const batchAt = (offset: number): Buffer => Buffer.alloc(100_000, offset);
+
+t('keeps nothing while nobody reads, and the newest batches again once somebody does', () => {
+  const cache = new TailCache();
+  const add = (first: number) => cache.add(batchAt(first), { first, next: first + 1 });
+  const read = (from: number) => cache.read(from, { to: from + 1, bytesMax: 1 });
+  for (let offset = 0; offset < 20; offset++) add(offset);
+  assert.is(read(19), null);
+  for (let offset = 20; offset < 40; offset++) {
+    add(offset);
+    assert.ok(read(offset)?.batches.equals(batchAt(offset)), `offset ${offset}`);
+    assert.is(read(19), null);
+  }
+});
+
+t.run();

@@ -1,0 +1,41 @@
+/** A member of a group whose partitions a broker elsewhere assigns; the broker is played by the test. */
+
+import { MapZnodes } from '../../../../../../runtime/app/testing.ts';
+import { SYSTEM_SEAMS } from '../../../../../../runtime/events/shared/seams.ts';
+import { openBrokerGroups } from '../../../../../../runtime/events/topics/groups/broker-member.ts';
+import { NEVER } from '../../../../../../runtime/kit/shared-abort.ts';
+import { withChildren } from '../../../../../support/map-tree.ts';
+import { assert, suite } from '../../../../../support/suite.ts';
+
+const t = suite('runtime/events/topics/broker member');
+
+const eventAt = (offset: number) => ({
+  offset,
+  event: { specversion: '1.0', source: '/t', type: 't', id: `${offset}` } as const,
+});
+
+t('the lag counts unsettled events, and no ends of transactions once they are passed', async () => {
+  const member = openBrokerGroups(withChildren(new MapZnodes()), SYSTEM_SEAMS, NEVER).join({
+    broker: () => 'elsewhere',
+    topic: 'orders',
+    group: 'billing',
+    setElsewhere: async () => new Map(),
+    confirm: async () => undefined,
+    begin: async () => new Map([[0, 0]]),
+    ends: async () => new Map([[0, 6]]),
+    onCommitted: () => undefined,
+    onClose: async () => undefined,
+  });
+  await member.assign([0]);
+  assert.is(await member.lag?.(), 6, 'before they are read, all offsets count');
+  member.offer({ partition: 0, from: 0, events: [eventAt(0), eventAt(2)], next: 4 });
+  const deliveries = (await member.pull(10)) ?? [];
+  assert.is(await member.lag?.(), 2 + 2);
+  await member.settle(deliveries.slice(1));
+  assert.is(await member.lag?.(), 1 + 2);
+  await member.settle(deliveries);
+  assert.is(await member.lag?.(), 2);
+  await member.close();
+});
+
+t.run();
