@@ -104,7 +104,7 @@ export {
   type PluginHost,
   type PropagatorDefinition,
 } from './define.ts';
-export type { Operator, OperatorOutput, OperatorScope } from './operator.ts';
+export type { Discard, Operator, OperatorOutput, OperatorScope, TickScope } from './operator.ts';
 export type { BatchInfo, LifecycleInfo, PluginHooks, StepTaps, Tap } from './plugin-hooks.ts';
 export type {
   AnsweredEvents,

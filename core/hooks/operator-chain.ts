@@ -13,7 +13,7 @@ import type { CloudEvent, EventInit } from '../events/envelope/envelope.ts';
 import { withTraceOf } from '../events/envelope/trace-context.ts';
 import type { PartitionState } from '../events/state/partition-state.ts';
 import { NO_STATE } from '../events/state/state-table.ts';
-import type { Operator, OperatorOutput, OperatorScope } from './operator.ts';
+import type { Discard, Operator, OperatorOutput, OperatorScope } from './operator.ts';
 
 export const OUTPUTS_MAX = 4096;
 
@@ -29,8 +29,13 @@ export interface ChainLink {
 /** A whole event. */
 export interface ChainOutput {
   readonly event: CloudEvent;
-  /** Null: it passed the last operator. */
+  /** Null: it passed the last operator, or was discarded and goes nowhere. */
   readonly topic: string | null;
+  readonly discard?: ChainDiscard;
+}
+
+export interface ChainDiscard extends Discard {
+  readonly operator: string;
 }
 
 /** An operator failed, or returned what is no event. */
@@ -66,11 +71,16 @@ export class OperatorChain {
     return this.#whole(state, (outputs) => this.#pass({ event, at: 0, state, nowMs, outputs }));
   }
 
-  /** What is due at this time, operator by operator. @throws OperatorError: the state is as before */
-  tick(state: PartitionState, nowMs: number): readonly ChainOutput[] {
+  /**
+   * What is due at this time, operator by operator.
+   * @param runningMs  as in `TickScope`; default: the pipeline never paused
+   * @throws OperatorError: the state is as before
+   */
+  tick(state: PartitionState, nowMs: number, runningMs = Number.POSITIVE_INFINITY): readonly ChainOutput[] {
     return this.#whole(state, (outputs) => {
       for (const [at, link] of this.#links.entries()) {
-        const due = attributed(link, () => link.operator.tick?.(scopeOf(link, { state, at, nowMs })) ?? []);
+        const scope = { ...scopeOf(link, { state, at, nowMs }), runningMs };
+        const due = attributed(link, () => link.operator.tick?.(scope) ?? []);
         this.#goOn(due, { event: null, at, state, nowMs, outputs });
       }
     });
@@ -107,7 +117,8 @@ export class OperatorChain {
       const event = attributed(link, () => this.#wholeEvent(output, step.event));
       if (outputs.length >= OUTPUTS_MAX)
         throw new OperatorError(link, new RangeError(`more than ${OUTPUTS_MAX} events at once`));
-      if (output.topic === null) this.#pass({ event, at: at + 1, state, nowMs, outputs });
+      if (output.discard !== undefined) outputs.push(discarded(event, output.topic, output.discard, link));
+      else if (output.topic === null) this.#pass({ event, at: at + 1, state, nowMs, outputs });
       else outputs.push({ event, topic: output.topic });
     }
   }
@@ -115,6 +126,12 @@ export class OperatorChain {
   #wholeEvent({ event }: OperatorOutput, cause: CloudEvent | null): CloudEvent {
     return this.#complete(cause === null ? event : withTraceOf(cause, event));
   }
+}
+
+function discarded(event: CloudEvent, topic: string | null, discard: Discard, { name }: ChainLink): ChainOutput {
+  // Plugins in JavaScript may return anything.
+  const [cause, detail] = [String(discard.cause), String(discard.detail)];
+  return { event: { ...event, discardcause: cause }, topic, discard: { operator: name, cause, detail } };
 }
 
 interface Step {

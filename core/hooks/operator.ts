@@ -19,13 +19,33 @@ export interface Operator {
    * What is due because time has passed without events. Called about once a second for each partition none of whose events
    * waits, never in the middle of an `apply`; as much as fits into one transaction, the rest with the next call.
    */
-  tick?(scope: OperatorScope): Iterable<OperatorOutput>;
+  tick?(scope: TickScope): Iterable<OperatorOutput>;
 }
 
 /** Where to: the next operator of the pipeline (null), or straight to a topic, past those that follow. */
 export interface OperatorOutput {
   readonly event: EventInit;
   readonly topic: string | null;
+  /**
+   * The operator could not use this event. It is counted under its cause and not as handled, and the first of each cause is logged.
+   * It goes to `topic`, with the cause in the attribute `discardcause`; with `topic: null` it goes nowhere.
+   */
+  readonly discard?: Discard;
+}
+
+export interface Discard {
+  /** One of a few fixed names, such as `late` or `no-key`: it becomes a label of a metric. */
+  readonly cause: string;
+  /** For the log: which event, why, and what to change. */
+  readonly detail: string;
+}
+
+export interface TickScope extends OperatorScope {
+  /**
+   * How long the pipeline has run since it was started or resumed, in milliseconds. Silence before that says nothing: events may have
+   * been held up on their way to the topic.
+   */
+  readonly runningMs: number;
 }
 
 export interface OperatorScope {

@@ -222,9 +222,11 @@ export interface Subscription {
   /** Events published and not settled by this group, those under way included. Absent: nobody can tell. */
   lag?(): number | Promise<number>;
   /** The same for each partition that is known here; those of which nothing is said have none. Absent: nobody can tell. */
-  lags?(): readonly { readonly partition: number; readonly lag: number }[];
+  lags?(): PartitionLags | Promise<PartitionLags>;
   close(): Promise<void>;
 }
+
+type PartitionLags = readonly { readonly partition: number; readonly lag: number }[];
 
 /** How a propagator's subscriptions read a topic of the event log. */
 export interface TopicReading {

@@ -120,6 +120,8 @@ class MemorySubscription implements Subscription {
   readonly #onClose: () => void;
   #queue: Delivery[] = [];
   #unsettled = 0;
+  /** Events that are published but not settled, by partition. */
+  #lags: number[] = [];
   #pending: { readonly max: number; readonly resolve: (deliveries: readonly Delivery[] | null) => void } | null = null;
   #closed = false;
 
@@ -135,6 +137,7 @@ class MemorySubscription implements Subscription {
 
   offer(deliveries: readonly Delivery[]): void {
     this.#queue.push(...deliveries);
+    this.#count(deliveries, 1);
     const pending = this.#pending;
     if (pending === null) return;
     this.#pending = null;
@@ -151,6 +154,7 @@ class MemorySubscription implements Subscription {
 
   settle(deliveries: readonly Delivery[]): Promise<void> {
     this.#unsettled -= deliveries.length;
+    this.#count(deliveries, -1);
     this.#onRoom();
     return Promise.resolve();
   }
@@ -159,17 +163,26 @@ class MemorySubscription implements Subscription {
     return this.held;
   }
 
+  lags(): readonly { readonly partition: number; readonly lag: number }[] {
+    return this.#lags.flatMap((lag, partition) => ({ partition, lag }));
+  }
+
   close(): Promise<void> {
     if (!this.#closed) {
       this.#closed = true;
       this.#queue = [];
       this.#unsettled = 0;
+      this.#lags = [];
       this.#pending?.resolve(null);
       this.#pending = null;
       this.#onClose();
       this.#onRoom();
     }
     return Promise.resolve();
+  }
+
+  #count(deliveries: readonly Delivery[], step: 1 | -1): void {
+    for (const { partition } of deliveries) this.#lags[partition] = (this.#lags[partition] ?? 0) + step;
   }
 
   #takeUpTo(max: number): readonly Delivery[] {

@@ -12,6 +12,8 @@ export interface OperatorBench {
   readonly state: StateTable;
   /** Time of handling; tests move it. */
   nowMs: number;
+  /** How long the pipeline has run without a pause; at first, for ever. */
+  runningMs: number;
   /** What comes of the events, in their order; attributes that are missing are filled in. */
   feed(...events: readonly Partial<EventInit>[]): OperatorOutput[];
   tick(): OperatorOutput[];
@@ -32,13 +34,14 @@ export async function operatorBench(plugin: Plugin, options: unknown): Promise<O
   const made: OperatorBench = {
     state,
     nowMs: 0,
+    runningMs: Number.POSITIVE_INFINITY,
     feed: (...events) =>
       events.flatMap((event) => {
         ids += 1;
         const whole: CloudEvent = { specversion: '1.0', id: `${ids}`, source: '/s', type: 't', ...event };
         return [...operator.apply(whole, { state, partition: 0, nowMs: made.nowMs })];
       }),
-    tick: () => [...(operator.tick?.({ state, partition: 0, nowMs: made.nowMs }) ?? [])],
+    tick: () => [...(operator.tick?.({ state, partition: 0, nowMs: made.nowMs, runningMs: made.runningMs }) ?? [])],
   };
   return made;
 }

@@ -3,7 +3,7 @@
 import { epochOf, toZxid, type Zxid } from '../../../core/kit/zxid.ts';
 import type { PipelineStatus } from '../../events/pipeline/pipeline-status.ts';
 import { describeConnection } from '../connection.ts';
-import { type CombinedFlow, combineFlows } from '../processes/combined-flows.ts';
+import { type CombinedFlow, combineFlows, discardLines } from '../processes/combined-flows.ts';
 import type { ProcessStatus } from '../processes/process-reports.ts';
 import type { RuntimeStatus } from '../runtime.ts';
 import { type AskFlags, printAnswer } from './asking.ts';
@@ -87,7 +87,10 @@ function formatProcesses(processes: readonly ProcessStatus[]): readonly string[]
 function alone({ generatorProblem, ...pipeline }: PipelineStatus): CombinedFlow {
   const { name, generator } = pipeline;
   const problem = `${name}: its generator is ${generator}: ${generatorProblem}`;
-  return { ...pipeline, problems: generatorProblem === null ? [] : [problem] };
+  return {
+    ...pipeline,
+    problems: [...(generatorProblem === null ? [] : [problem]), ...discardLines(name, [pipeline])],
+  };
 }
 
 const FLOW_KEYS = [

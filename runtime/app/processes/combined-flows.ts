@@ -30,11 +30,27 @@ export function combineFlows(processes: readonly ProcessStatus[]): readonly Comb
       state: unique(same.map(({ state }) => state)),
       generator:
         unique(generators.map(({ generator, process }) => `${generator} in ${process}`)) || (same[0]?.generator ?? ''),
-      problems: generators.flatMap(({ generator, generatorProblem, process }) =>
-        generatorProblem === null ? [] : `${name}: its generator in ${process} is ${generator}: ${generatorProblem}`,
-      ),
+      problems: [
+        ...generators.flatMap(({ generator, generatorProblem, process }) =>
+          generatorProblem === null ? [] : `${name}: its generator in ${process} is ${generator}: ${generatorProblem}`,
+        ),
+        ...discardLines(name, same),
+      ],
     };
   });
+}
+
+/** A line such as `clicks: its operators discarded 7 events: 6 late, 1 too-early`; none if they discarded nothing. */
+export function discardLines(name: string, flows: readonly Pick<PipelineStatus, 'discarded'>[]): readonly string[] {
+  const counts = new Map<string, number>();
+  for (const [cause, count] of flows.flatMap(({ discarded = {} }) => Object.entries(discarded))) {
+    counts.set(cause, (counts.get(cause) ?? 0) + count);
+  }
+  const total = [...counts.values()].reduce((sum, count) => sum + count, 0);
+  const causes = [...counts].map(([cause, count]) => `${count} ${cause}`).join(', ');
+  return total === 0
+    ? []
+    : [`${name}: its operators discarded ${total} ${total === 1 ? 'event' : 'events'}: ${causes}`];
 }
 
 /** The number of events that a pipeline still has to handle: each process reports that of its own partitions. Null: unknown. */

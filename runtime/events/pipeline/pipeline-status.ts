@@ -27,6 +27,11 @@ export interface PipelineStatus {
   readonly handled: number;
   readonly retried: number;
   readonly deadLetters: number;
+  /**
+   * Events that operators could not use, by cause: `late`, `too-early`, `no-key`, or a cause of your own operator. They do not count as
+   * handled. Absent without operators.
+   */
+  readonly discarded?: Readonly<Record<string, number>>;
   /** Poison events given up without a dead letter. */
   readonly skipped: number;
   /** Events that expired before they started. */

@@ -34,6 +34,7 @@ import type { Config } from './config/pipeline-config.ts';
 import { type RedriveOptions, type RedriveReport, redrive } from './dead-letters/redrive.ts';
 import { logsFor, makePipeline, makeStages, type PipelineServices, writerOf } from './make-pipeline.ts';
 import { openTopics } from './open-topics.ts';
+import type { DiscardsByPipeline } from './operators/discards.ts';
 import type { Pipeline } from './pipeline.ts';
 import type { ParkedEvent, PipelinesStatus } from './pipeline-status.ts';
 import { mainThreadLoader, type PluginLoader } from './plugins/plugin-loader.ts';
@@ -110,7 +111,7 @@ export async function startPipelines(options: PipelinesOptions): Promise<Pipelin
 export class Pipelines {
   readonly #loader: PluginLoader;
   readonly #observeFeed: ObserveFeed;
-  readonly #services: PipelineServices;
+  readonly #services: PipelineServices & { readonly discards: DiscardsByPipeline };
   readonly #options: PipelinesOptions;
   /** The running configuration; reloads replace it. */
   #config: Config;
@@ -147,6 +148,7 @@ export class Pipelines {
       hooks: loader.hooks,
       seams,
       topics: new Topics({ run, clock: seams.clock }),
+      discards: new Map(),
       run,
       sharing: sharing === null ? null : { ...sharing, leases: this.#leases },
       draining: this.#draining.signal,
@@ -181,7 +183,8 @@ export class Pipelines {
     const elsewhere = new Set(this.#checked.flatMap((one) => (this.#isElsewhere(one) ? one.config.name : [])));
     return {
       pipelines: [...this.#pipelines.values()].map((pipeline) => {
-        const status = pipeline.status();
+        const counted = pipeline.status();
+        const status = this.#services.discards.get(pipeline.name)?.applyTo(counted) ?? counted;
         const isStandby = status.generator === 'no generator' && elsewhere.has(status.name);
         return isStandby ? { ...status, generator: 'standby' } : status;
       }),
@@ -294,6 +297,8 @@ export class Pipelines {
       throw new Error('another reload of the pipelines is under way: try again when it has finished');
     const reloading = this.#inTurn(() => this.#reload(options)).finally(() => {
       this.#reloading = null;
+      const { discards } = this.#services;
+      for (const name of discards.keys()) if (!this.#pipelines.has(name)) discards.delete(name);
     });
     this.#reloading = reloading.catch(() => {}); // the caller gets the error
     return await reloading;

@@ -277,6 +277,13 @@ function* familiesOf<Item>(
 function* runtimeFamilies({ replicas, pipelines, topics }: RuntimeReport): Generator<Family, void, undefined> {
   yield* familiesOf(REPLICAS, replicas, ({ id }) => ({ replica: String(id) }));
   yield* familiesOf(PIPELINES, pipelines, ({ name, topic }) => ({ pipeline: name, topic }));
+  yield counter(
+    'threadkeeper_pipeline_discarded_total',
+    'Events that operators could not use, by cause',
+    pipelines.flatMap(({ name, topic, discarded = {} }) =>
+      Object.entries(discarded).map(([cause, value]) => ({ labels: { pipeline: name, topic, cause }, value })),
+    ),
+  );
   yield* familiesOf(TOPICS, topics, ({ name }) => ({ topic: name }));
 }
 

@@ -29,6 +29,8 @@ export interface RuntimeReport {
     readonly retried: number;
     readonly deadLetters: number;
     readonly dropped: number;
+    /** By cause. */
+    readonly discarded?: Readonly<Record<string, number>>;
     readonly skipped: number;
     readonly expired: number;
     readonly fenced: number;

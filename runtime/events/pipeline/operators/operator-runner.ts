@@ -31,7 +31,9 @@ import type { DoneOutcome, Outcome } from '../handler/handle-batch.ts';
 import type { HandlerRunner } from '../handler/handler-runner.ts';
 import { ChangeLog, OperatorStates } from '../state/operator-states.ts';
 import type { Topics } from '../topics.ts';
+import { type DiscardBatch, Discards, type DiscardsByPipeline } from './discards.ts';
 import { HandlerStage, pastOperators, type StageResult } from './handler-stage.ts';
+import { TickGate } from './tick-gate.ts';
 
 /** Most outputs and changed keys of one transaction, unless a topic takes fewer events at once. */
 const CHANGES_MAX = 2000;
@@ -43,6 +45,7 @@ interface OperatorRunnerOptions {
   readonly subscription: Subscription;
   readonly states: OperatorStates;
   readonly changeLog: ChangeLog | null;
+  readonly discards: Discards;
   /** Handles what passes the last operator; null: it goes to the topic `to`. */
   readonly stage: HandlerStage | null;
   /** Null: output without a topic is an error, unless there is a handler. */
@@ -55,7 +58,7 @@ interface OperatorRunnerOptions {
 }
 
 /** What one batch or tick has produced so far. */
-interface BatchOutput {
+interface BatchOutput extends DiscardBatch {
   readonly states: Map<number, PartitionState>;
   readonly emitted: EmittedEvent[];
   /** Events for the handler. */
@@ -73,9 +76,11 @@ class OperatorRunner implements HandlerRunner {
   readonly lanes = 1;
   readonly order = 'partition';
   readonly #options: OperatorRunnerOptions;
+  readonly #gate: TickGate;
 
   constructor(options: OperatorRunnerOptions) {
     this.#options = options;
+    this.#gate = new TickGate(options.subscription, options.seams.clock);
   }
 
   get restarts(): number {
@@ -91,7 +96,11 @@ class OperatorRunner implements HandlerRunner {
     await this.#options.stage?.ready();
   }
 
-  async run(deliveries: readonly Delivery[]): Promise<readonly Outcome[]> {
+  run(deliveries: readonly Delivery[]): Promise<readonly Outcome[]> {
+    return this.#gate.during(() => this.#run(deliveries));
+  }
+
+  async #run(deliveries: readonly Delivery[]): Promise<readonly Outcome[]> {
     const states = await this.#statesOf(deliveries.map(({ partition }) => partition));
     if (states === null) return [{ status: 'skipped', indexes: [...deliveries.keys()] }];
     const output = emptyOutput();
@@ -105,15 +114,21 @@ class OperatorRunner implements HandlerRunner {
    * time, they have not advanced beyond their last processed event.
    */
   async tick(): Promise<DoneOutcome | null> {
-    const { chain, seams, subscription } = this.#options;
-    const states = chain.ticks ? await this.#statesOf([]) : null;
+    return this.#options.chain.ticks ? await this.#gate.during(() => this.#tick()) : null;
+  }
+
+  async #tick(): Promise<DoneOutcome | null> {
+    const { chain, seams } = this.#options;
+    const states = await this.#statesOf([]);
     const output = emptyOutput();
-    const lags = subscription.lags?.() ?? [];
-    const behind = new Set(lags.filter(({ lag }) => lag > 0).map(({ partition }) => partition));
+    // The time first: a partition without a backlog has then processed all that came before it.
+    const nowMs = seams.clock.now();
+    const hasBacklog = await this.#gate.backlogs();
+    const { runningMs } = this.#gate;
     for (const state of states?.values() ?? []) {
-      if (behind.has(state.partition)) continue;
+      if (hasBacklog(state.partition)) continue;
       const roomMax = sizeOf(output) === 0 ? Number.POSITIVE_INFINITY : this.#options.changesMax;
-      const outcome = this.#apply(() => chain.tick(state, seams.clock.now()), { state, offset: -1, output, roomMax });
+      const outcome = this.#apply(() => chain.tick(state, nowMs, runningMs), { state, offset: -1, output, roomMax });
       // The next tick does the rest.
       if (outcome === 'no room') break;
       if (outcome !== 'applied') this.#reportTick(outcome.failure);
@@ -184,14 +199,18 @@ class OperatorRunner implements HandlerRunner {
   #take(
     outputs: readonly ChainOutput[],
     { state, offset }: { readonly state: PartitionState; readonly offset: number },
-    { states, emitted, passed }: BatchOutput,
+    output: BatchOutput,
   ): void {
+    const { states, emitted, passed, discards } = output;
     const { stage, to } = this.#options;
-    if (stage === null && to === null && outputs.some(({ topic }) => topic === null)) {
+    if (stage === null && to === null && outputs.some(({ topic, discard }) => topic === null && !discard)) {
       throw new RangeError('the output of the last operator has no destination: set a topic (to), or add a handler');
     }
     states.set(state.partition, state);
-    for (const { event, topic } of outputs) {
+    if (offset >= 0 && outputs.some(({ discard }) => discard !== undefined)) output.discardedInputs += 1;
+    for (const { event, topic, discard } of outputs) {
+      if (discard !== undefined) discards.push(discard);
+      if (discard !== undefined && topic === null) continue;
       const target = topic ?? (stage === null ? to : null);
       if (target !== null) emitted.push({ topic: target, event });
       else {
@@ -201,7 +220,8 @@ class OperatorRunner implements HandlerRunner {
     }
   }
 
-  async #outcomeOf(indexes: readonly number[], { states, emitted, passed }: BatchOutput): Promise<DoneOutcome> {
+  async #outcomeOf(indexes: readonly number[], output: BatchOutput): Promise<DoneOutcome> {
+    const { states, emitted, passed } = output;
     const { stage, changeLog } = this.#options;
     const nothing: StageResult = { result: {}, letters: [], skipped: 0 };
     const { result, letters, skipped } = stage === null || passed.length === 0 ? nothing : await stage.run(passed);
@@ -211,18 +231,19 @@ class OperatorRunner implements HandlerRunner {
       status: 'done',
       indexes,
       result: { ...result, events },
-      staged: this.#staged([...states.values()]),
+      staged: this.#staged([...states.values()], output),
       letters,
       skipped,
     };
   }
 
-  #staged(states: readonly PartitionState[]) {
+  #staged(states: readonly PartitionState[], discards: DiscardBatch) {
     const partitions = states.map(({ partition }) => partition);
     return {
       partitions,
       committed: () => {
         for (const state of states) state.commit();
+        this.#options.discards.add(discards, this.#options.seams.log);
       },
       aborted: (why: 'refused' | 'fenced') => {
         for (const state of states) state.rollback();
@@ -248,11 +269,11 @@ class OperatorRunner implements HandlerRunner {
 }
 
 function emptyOutput(): BatchOutput {
-  return { states: new Map(), emitted: [], passed: [] };
+  return { states: new Map(), emitted: [], passed: [], discards: [], discardedInputs: 0 };
 }
 
-function sizeOf({ states, emitted, passed }: BatchOutput): number {
-  let size = emitted.length + passed.length;
+function sizeOf({ states, emitted, passed, discards }: BatchOutput): number {
+  let size = emitted.length + passed.length + discards.length;
   for (const { changedKeys } of states.values()) size += changedKeys;
   return size;
 }
@@ -280,6 +301,8 @@ interface OperatorParts {
 interface OperatorServices {
   readonly seams: Seams;
   readonly topics: Topics;
+  /** Where `status` finds the counts. */
+  readonly discards?: DiscardsByPipeline;
 }
 
 /**
@@ -299,6 +322,8 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
   }
   const log = subscription.progress === undefined ? undefined : topics.get(stateTopicOf(pipeline));
   const changeLog = log === undefined ? null : new ChangeLog({ topic: log, seams, signal: closing.signal });
+  const discards = services.discards?.get(pipeline) ?? new Discards();
+  services.discards?.set(pipeline, discards);
   return new OperatorRunner({
     pipeline,
     topic,
@@ -309,6 +334,7 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
         ? parts.states
         : new OperatorStates({ operators: loggedNames(links), subscription, changeLog }),
     changeLog,
+    discards,
     stage: await makeStage(parts, seams, closing.signal),
     to,
     changesMax: Math.min(CHANGES_MAX, topics.named(topic).batchMax),

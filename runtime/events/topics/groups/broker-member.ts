@@ -175,14 +175,16 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
 
   /** Counts partitions that it is about to take over too: a drain waits for their events. */
   async lag(): Promise<number> {
+    return (await this.lags()).reduce((sum, { lag }) => sum + lag, 0);
+  }
+
+  async lags(): Promise<readonly { readonly partition: number; readonly lag: number }[]> {
     const ends = await this.#options.ends([...this.#assigned]);
-    let lag = 0;
-    for (const partition of this.#assigned) {
+    return [...this.#assigned].map((partition) => {
       const known = this.#offsets.known(partition)?.committed ?? { offset: 0, ahead: [] };
       const tracker = this.cursor(partition)?.tracker ?? new OffsetTracker(known);
-      lag += tracker.lagTo(ends.get(partition) ?? 0, 0);
-    }
-    return lag;
+      return { partition, lag: tracker.lagTo(ends.get(partition) ?? 0, 0) };
+    });
   }
 
   close(): Promise<void> {
