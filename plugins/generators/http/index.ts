@@ -17,7 +17,9 @@
  * | 404, 405 | another path or method |
  * | 408 | the sender was silent for 30 seconds |
  * | 413 | the body is larger than `bodyBytesMax` |
- * | 503 | too many requests wait, the disk is full, or the process is stopping: send again after `retry-after` |
+ * | 503 | requests exceed `waitingMax` or `bufferBytesMax`, the disk is full, or the process is stopping: send again after `retry-after` |
+ *
+ * At most 4,096 connections stay open beside those whose requests wait for the topic: a further one closes the one that was idle longest.
  *
  * A sender that gets no answer sends again, so give events ids of your own and let the topic drop repetitions (`dedupeMs`).
  *
@@ -38,6 +40,7 @@ import {
   type StepContext,
   text,
 } from 'threadkeeper/plugin';
+import { limitConnections } from './connections.ts';
 import { Gate } from './gate.ts';
 import { IngestQueue } from './ingest-queue.ts';
 
@@ -45,6 +48,7 @@ const RETRY_MS_MIN = 100;
 const RETRY_MS_MAX = 5000;
 /** For senders that are refused at the end to receive their answer. */
 const FAREWELL_MS = 1000;
+const HEAD_WITHIN_MS = 60_000;
 
 const options = fields({
   /** Port to listen on; 0: a free one, named in the log. */
@@ -61,6 +65,8 @@ const options = fields({
   bodyBytesMax: number({ min: 1, max: 64 * 1024 * 1024, whole: true, otherwise: 1024 * 1024 }),
   /** Requests that may wait for room in the topic. */
   waitingMax: number({ min: 1, max: 1_000_000, whole: true, otherwise: 1024 }),
+  /** Memory for requests that wait for room in the topic, in unpacked bytes. Bodies that are still arriving may take as much again. */
+  bufferBytesMax: number({ min: 1, max: 2 ** 32, whole: true, otherwise: 32 * 1024 * 1024 }),
   /** How long an idle connection stays open, in milliseconds; 0: one request each. Behind a load balancer, it must exceed the balancer's idle timeout. */
   keepAliveMs: number({ min: 0, max: 3_600_000, whole: true, otherwise: 5000 }),
 });
@@ -89,12 +95,14 @@ class EventServer implements AsyncIterable<AnsweredEvents> {
   constructor(options: Options, context: StepContext) {
     this.#options = options;
     this.#context = context;
-    this.#queue = new IngestQueue(options.waitingMax);
+    this.#queue = new IngestQueue(options);
     const gate = new Gate(options, this.#queue, context.faultsOf);
     const admit = (request: IncomingMessage, response: ServerResponse): void => void gate.admit(request, response);
     const { keepAliveMs } = options;
-    // A slow sender may take its time; `readBody` disconnects silent ones.
-    this.#server = createServer({ requestTimeout: 0, keepAliveTimeout: keepAliveMs }, admit).on('checkContinue', admit);
+    // A slow sender may take its time for the body; `Bodies` disconnects silent ones.
+    const timeouts = { requestTimeout: 0, headersTimeout: HEAD_WITHIN_MS, keepAliveTimeout: keepAliveMs };
+    this.#server = createServer(timeouts, admit).on('checkContinue', admit);
+    limitConnections(this.#server, context.log);
     // A connection that cannot be accepted, for lack of file descriptors for instance, must not end the server.
     this.#server.on('error', () => {});
     if (keepAliveMs === 0) this.#server.maxRequestsPerSocket = 1;

@@ -1,5 +1,5 @@
 /**
- * A bounded queue of requests that wait until their events are in the topic. Each is answered exactly once.
+ * A queue of requests that wait until their events are in the topic, bounded in requests and in bytes. Each is answered exactly once.
  *
  * A batch that is still unconfirmed when the queue closes is refused like the waiting ones: its sender cannot know whether it was
  * published, and sends again.
@@ -10,10 +10,18 @@ import type { EventInit } from 'threadkeeper/plugin';
 /** Events per batch; a single request may hold more. */
 const BATCH_EVENTS = 512;
 
+/** `taken`: the events are in the topic; `refused`: the sender should try again later. */
+export type Outcome = 'taken' | 'refused';
+
+interface QueueLimits {
+  readonly waitingMax: number;
+  readonly bufferBytesMax: number;
+}
+
 interface WaitingRequest {
   readonly events: readonly EventInit[];
-  /** `taken`: its events are in the topic; `refused`: the sender should try again later. Called once. */
-  answer(outcome: 'taken' | 'refused'): void;
+  /** Called once. */
+  answer(outcome: Outcome): void;
 }
 
 interface IngestBatch {
@@ -25,19 +33,33 @@ interface IngestBatch {
 }
 
 export class IngestQueue {
-  readonly #waitingMax: number;
+  readonly #limits: QueueLimits;
+  #count = 0;
+  #bytes = 0;
   #waiting: WaitingRequest[] = [];
   #out: readonly WaitingRequest[] = [];
   #wake: (() => void) | null = null;
   #isClosed = false;
 
-  constructor(waitingMax: number) {
-    this.#waitingMax = waitingMax;
+  constructor(limits: QueueLimits) {
+    this.#limits = limits;
   }
 
   /** Whether another request may enter. */
   get hasRoom(): boolean {
-    return !this.#isClosed && this.#waiting.length + this.#out.length < this.#waitingMax;
+    return !this.#isClosed && this.#count < this.#limits.waitingMax && this.#bytes < this.#limits.bufferBytesMax;
+  }
+
+  /** Counts a request against the limits while `work` checks it, adds it and waits for its outcome. */
+  async within(bytes: number, work: () => Promise<Outcome>): Promise<Outcome> {
+    this.#count += 1;
+    this.#bytes += bytes;
+    try {
+      return await work();
+    } finally {
+      this.#count -= 1;
+      this.#bytes -= bytes;
+    }
   }
 
   add(request: WaitingRequest): void {
@@ -87,7 +109,7 @@ export class IngestQueue {
   }
 
   /** There is one unconfirmed batch at a time: earlier ones have their answer. */
-  #answer(batch: readonly WaitingRequest[], outcome: 'taken' | 'refused'): void {
+  #answer(batch: readonly WaitingRequest[], outcome: Outcome): void {
     if (batch !== this.#out) return;
     this.#out = [];
     for (const request of batch) request.answer(outcome);

@@ -1,11 +1,12 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
-import type { Server } from 'node:http';
+import { createServer as createHttpServer, type Server, type ServerResponse } from 'node:http';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { gzipSync } from 'node:zlib';
 import type { EventInit } from '../../../../../core/events/envelope/envelope.ts';
 import type { AnsweredEvents, HealthReport, StepContext } from '../../../../../core/hooks/steps.ts';
+import { limitConnections } from '../../../../../plugins/generators/http/connections.ts';
 import http from '../../../../../plugins/generators/http/index.ts';
 import { eventually } from '../../../../support/eventually.ts';
 import { makeBench, makeGenerator } from '../../../../support/plugin-bench.ts';
@@ -155,6 +156,64 @@ generator('answers 503 at once while the queue is full, and accepts requests aga
   assert.equal(await server.next(), [{ type: 'http', data: 2 }]);
   assert.is((await second).status, 204);
   await server.stop();
+});
+
+for (const [kind, body, headers] of [
+  ['unpacked bytes', gzipSync(JSON.stringify('a'.repeat(20_000))), { ...JSON_TYPE, 'content-encoding': 'gzip' }],
+  ['many tiny events', JSON.stringify(new Array(100).fill(1)), JSON_TYPE],
+] as const) {
+  generator(`answers 503 while ${kind} fill bufferBytesMax, and accepts requests again afterwards`, async () => {
+    const server = await serve({ bufferBytesMax: 10_000 });
+    const first = server.post(body, headers);
+    await server.peek();
+    assert.is((await server.post('2')).status, 503);
+    await server.next();
+    assert.is((await first).status, 204);
+    const third = server.post('3');
+    assert.equal(await server.next(), [{ type: 'http', data: 3 }]);
+    assert.is((await third).status, 204);
+    await server.stop();
+  });
+}
+
+generator('refuses unfinished bodies beyond bufferBytesMax, and serves the next sender', async () => {
+  const server = await serve({ bufferBytesMax: 10_000 });
+  const responses: string[] = [];
+  const stalled = Array.from({ length: 5 }, () => {
+    const socket = connect(Number(new URL(server.url).port), '127.0.0.1');
+    socket.write(`POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 9000\r\n\r\n${' '.repeat(4000)}`);
+    return socket.once('data', (chunk) => responses.push(String(chunk)));
+  });
+  await eventually(() => responses.length === 3);
+  for (const response of responses) assert.match(response, /^HTTP\/1.1 503.*unfinished requests take more than 10000/s);
+  const data = 'a'.repeat(200_000);
+  const taken = server.post(JSON.stringify(data));
+  assert.equal(await server.next(), [{ type: 'http', data }]);
+  assert.is((await taken).status, 204);
+  for (const socket of stalled) socket.destroy();
+  await server.stop();
+});
+
+generator('closes the idlest connection over the limit, but none whose request waits', async () => {
+  const bench = makeBench();
+  const waiting: ServerResponse[] = [];
+  const server = createHttpServer((request, response) => request.resume().on('end', () => waiting.push(response)));
+  limitConnections(server, bench.context.log, 2);
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const { port } = server.address() as AddressInfo;
+  const answer = fetch(`http://127.0.0.1:${port}`, { method: 'POST', body: '1' });
+  await eventually(() => waiting.length === 1);
+  const idle: Socket[] = [];
+  while (idle.length < 3) {
+    idle.push(connect(port, '127.0.0.1').resume());
+    await once(server, 'connection');
+  }
+  await eventually(() => idle[0]?.destroyed === true);
+  assert.equal([idle[1]?.destroyed, idle[2]?.destroyed], [false, false]);
+  assert.match(bench.lines.join(), /more than 2 connections are open/);
+  waiting[0]?.end();
+  assert.is((await answer).status, 200);
+  server.close().closeAllConnections();
 });
 
 generator('unpacks gzip up to the limit, and names unsupported encodings', async () => {
