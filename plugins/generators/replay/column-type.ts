@@ -2,7 +2,7 @@
  * Decides whether a column holds numbers or text.
  *
  * It holds numbers if each value is one, in one notation: `1234.5`, `1,234.5` or `1.234,5`, also in full-width digits. Among them
- * `(5)` and `5-` are negative. It stays text, as written, if numbers would lose something: codes with leading zeros (`00185`) or an
+ * `(5)` and `5-` are negative, and amounts may have a currency sign if it is the same one. It stays text, as written, if numbers would lose something: codes with leading zeros (`00185`) or an
  * E inside (`1E10`), versions (`1.9`, `1.10`), phone numbers, and more digits than a number can hold. Missing values (`NA`, `-`,
  * `#DIV/0!`) stay as they are and do not count.
  *
@@ -35,6 +35,9 @@ const UNUSUAL = /^\(|[^ -~]|-$/;
 /** Negative numbers of accountants, and of SAP. */
 const NEGATIVE = /^(?:\(([\d.,]+)\)|([\d.,]+)-)$/;
 const MISSING = /^(?:n\/?a|nan|null|none|[-+]?inf(?:inity)?|#(?:div\/0!|value!|ref!|name\?|num!|null!|n\/a)|[-?])?$/i;
+/** Before or after the number: `$`, `€`, `R$`, `US$`. */
+const CURRENCY = /[ \u00a0\u202f]?((?:\b[A-Z]{1,3})?\p{Sc})[ \u00a0\u202f]*/u;
+const AMOUNT = /^[-+\u2212( ]*(?:[A-Z]{1,3})?\p{Sc}[^\p{Sc}]*$|^[^\p{Sc}]*\p{Sc}[) ]*$/u;
 /** Web applications write text this way to keep spreadsheets from converting it. */
 const FORMULA = /^="(.*)"$/s;
 /** A quoted value followed by blanks. */
@@ -44,13 +47,14 @@ export function typedColumns(
   records: readonly (readonly string[])[],
   { names, decimal, separator }: ColumnOptions,
 ): TypedColumns {
+  const warnings: string[] = [];
   const found = names.map((name, at) => {
     const cells = records.map((record) => unpadded(record[at] ?? ''));
-    return { name, cells, marks: marksOf(cells) };
+    const amounts = amountsOf(cells, (reason) => warnings.push(`column ${name} stays text, because ${reason}`));
+    return { name, ...(amounts ?? { cells, marks: marksOf(cells) }) };
   });
   const shown = new Set(found.flatMap(({ marks }) => (marks.length === 1 ? marks : [])));
   const [mark = separator === ',' ? '.' : null] = decimal !== null ? [decimal] : shown.size === 1 ? shown : [];
-  const warnings: string[] = [];
   const columns = found.map(({ name, cells, marks }) => {
     const open = marks.length === 2 ? cells.map(numeral).find((cell) => /[.,]/.test(cell)) : undefined;
     if (open !== undefined && mark === null)
@@ -62,6 +66,27 @@ export function typedColumns(
     return { name, cells: own === undefined ? cells.map(textOf) : cells.map((cell) => numberOf(cell, own)) };
   });
   return { columns, warnings };
+}
+
+/** A column of money without its currency sign; null for any other column. */
+function amountsOf(
+  written: readonly string[],
+  refuse: (reason: string) => void,
+): { readonly cells: readonly string[]; readonly marks: readonly DecimalMark[] } | null {
+  const signs = new Set<string>();
+  const cells = written.map((cell) => {
+    if (!AMOUNT.test(cell)) return cell;
+    signs.add(CURRENCY.exec(cell)?.[1] ?? '');
+    return cell.replace(CURRENCY, '');
+  });
+  if (signs.size === 0) return null;
+  const values = cells.map(numeral).filter((cell) => !MISSING.test(cell));
+  const marks = values.length === 0 || values.some(losesDigits) ? [] : marksThatFit(values);
+  if (marks.length > 0 && signs.size === 1) return { cells, marks };
+  const odd = oddOf(cells);
+  if (marks.length > 0) refuse(`it mixes currencies: ${[...signs].join(', ')}`);
+  else if (odd !== undefined) refuse(`${JSON.stringify(odd)} is not a number`);
+  return null;
 }
 
 function unpadded(cell: string): string {
@@ -101,6 +126,10 @@ function marksOf(cells: readonly string[]): readonly DecimalMark[] {
   if (written.every((cell) => NEGATIVE.test(cell))) return [];
   const values = written.map(numeral);
   if (values.length === 0 || values.some(losesDigits) || areCodes(values) || areVersions(values)) return [];
+  return marksThatFit(values);
+}
+
+function marksThatFit(values: readonly string[]): readonly DecimalMark[] {
   return MARKS.filter((mark) =>
     values.every((value) => NUMBER[mark].test(value) && Number.isFinite(Number(plain(value, mark)))),
   );

@@ -8,8 +8,9 @@
  * | of a file | read as |
  * |---|---|
  * | separator | comma, semicolon, tab or `\|`, whichever shows the column `time`; titles above the header and empty rows are skipped |
- * | columns | numbers if every value is one (`1234.5`, `1,234.5` or `1.234,5`; `(5)` and `5-` are negative; full-width digits too), else text as written: `00185`, `1E10`, versions |
- * | times | ISO 8601, dates with the year first or a month's name, Unix time in seconds to nanoseconds, years, a spreadsheet's days; UTC where there is no offset |
+ * | columns | numbers if every value is one (`1234.5`, `1,234.5` or `1.234,5`, also with one currency sign; `(5)` and `5-` are negative; full-width digits too), else text as written: `00185`, `1E10`, versions |
+ * | a column without a name | `column_1`, by its position; left out if it is empty |
+ * | times | ISO 8601, `5/1/24` and other dates with numbers or a month's name, `202405`, `240501`, Unix time in seconds to nanoseconds, years, a spreadsheet's days; UTC where there is no offset. A time of day is joined with the column `date` |
  * | ids of 64 bits | text with all digits, in JSON too |
  * | encoding | UTF-8 and UTF-16 |
  *
@@ -17,7 +18,7 @@
  *
  * Each event has its row's time, so aggregates by event time come out as they would have. Rows that fall due while the topic has no room
  * follow later; none is skipped. A restart begins with the first row. The file is held in memory: one above 256 MiB is refused,
- * and so is a row without a usable time, with its line. If the file is missing, the generator waits for it: put it there whole, by
+ * and so are an `id` or `key` that names no column, and a row without a usable time, with its line. If the file is missing, the generator waits for it: put it there whole, by
  * renaming.
  */
 
@@ -34,8 +35,10 @@ import {
   type StepContext,
   text,
   textEncoding,
+  textOrList,
 } from 'threadkeeper/plugin';
 import { valueIn } from './table.ts';
+import { DATE_ORDERS } from './time-column.ts';
 import { readTimedRows, type TimedRow } from './timed-rows.ts';
 
 /** Rows that are due together go as one batch. Default if the context has no `batchSize`. */
@@ -47,18 +50,20 @@ const options = fields({
   file: text(),
   /** Type of the events. */
   type: text(),
-  /** Column with the time. */
-  time: text('time'),
-  /** Column with the event's id; without it, the id is made. */
+  /** Column with the time; in JSON also a nested field, such as `source.ts_ms`. A list joins columns: `["day", "clock"]`, or `["year", "month", "day", "hour"]`. */
+  time: { ...textOrList(), otherwise: { value: ['time'] } },
+  /** Column or nested field with the event's id. Rows without a value get a generated id. */
   id: optional(text()),
-  /** Column whose text becomes the key. */
+  /** Column or nested field with the event's key. Rows without a value have no key. */
   key: optional(text()),
   /** 1: as it was; 60: an hour in a minute. */
   speed: number({ min: 1e-6, otherwise: 1 }),
   /** Begin again at the end. */
   loop: flag(false),
-  /** How to read 01.02.2024. */
-  dates: optional(oneOf(['day-first', 'month-first'])),
+  /** How to read 01.02.2024 or 01-02-24. */
+  dates: optional(oneOf(DATE_ORDERS)),
+  /** The first of the hundred years that a two-digit year can mean; without it 1969, with a warning. */
+  yearsFrom: optional(number({ min: 1000, max: 9900, whole: true })),
   /** How to read 1,004 or 1.234. */
   decimal: optional(oneOf(['.', ','])),
   /** For text that is neither UTF-8 nor UTF-16, such as `windows-1252`. */
@@ -74,7 +79,7 @@ export default defineGenerator({
     const { clock, log, signal, directory, batchSize = BATCH_SIZE } = context;
     const path = resolve(directory, file);
     await untilThere(path, context);
-    const rows = await readTimedRows(path, reading, (problem) => log.warn(`replay: ${problem}`));
+    const rows = await readTimedRows(path, { ...reading, id, key }, (problem) => log.warn(`replay: ${problem}`));
     const [first] = rows;
     if (first === undefined) return log.warn(`replay: ${file} has no rows`);
     for (let round = 1; round === 1 || loop; round += 1) {
@@ -107,14 +112,20 @@ async function untilThere(path: string, { clock, signal, report }: StepContext):
 type EventShape = Pick<Options, 'type' | 'id' | 'key'> & { readonly round: number };
 
 function toEvent({ row, timeMs }: TimedRow, { type, id, key, round }: EventShape): EventInit {
-  const rowId = id === null ? undefined : valueIn(row, id);
-  const rowKey = key === null ? undefined : valueIn(row, key);
+  const rowId = stringIn(row, id);
+  const rowKey = stringIn(row, key);
   return {
     type,
     time: new Date(timeMs).toISOString(),
     data: row,
     // Events of later rounds are new events, so they need new ids.
-    ...(rowId === undefined ? {} : { id: round === 1 ? String(rowId) : `${rowId}~${round}` }),
-    ...(rowKey === undefined || rowKey === null || rowKey === '' ? {} : { partitionkey: String(rowKey) }),
+    ...(rowId === '' ? {} : { id: round === 1 ? rowId : `${rowId}~${round}` }),
+    ...(rowKey === '' ? {} : { partitionkey: rowKey }),
   };
+}
+
+/** Empty if the row has no value there. */
+function stringIn(row: TimedRow['row'], column: string | null): string {
+  const value = (column === null ? null : valueIn(row, column)) ?? '';
+  return typeof value === 'object' && !Array.isArray(value) ? JSON.stringify(value) : String(value);
 }

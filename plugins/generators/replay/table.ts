@@ -3,11 +3,12 @@
  * ends, titles above the header, and empty rows.
  *
  * The header is the first record that contains the wanted column, and the separator is the one that makes it appear. A repeated name
- * gets a number (`value`, `value_2`); columns without a name are skipped. A record with more or fewer values than the header is an
+ * gets a number (`value`, `value_2`); a column without a name is `column_1`, or skipped if it is empty. A record with more or fewer values than the header is an
  * error with its line.
  */
 
 import { CsvError, type Options, parse } from 'csv-parse/sync';
+import { partOf } from 'threadkeeper/plugin';
 import { type Cell, type DecimalMark, typedColumns } from './column-type.ts';
 
 const SEPARATORS = [',', ';', '\t', '|'] as const;
@@ -33,7 +34,7 @@ export interface TableOptions {
 
 interface Table {
   readonly rows: readonly Readonly<Record<string, Cell>>[];
-  /** The line in which a row ends, from 1. Parses the table again, so it is for errors only. */
+  /** The line in which a row begins, from 1. Parses the table again, so it is for errors only. */
   readonly lineOf: (index: number) => number;
   readonly warnings: readonly string[];
 }
@@ -54,7 +55,7 @@ export function parseTable(content: string, { column, decimal }: TableOptions): 
       `line ${lineOf(wrong)}: expected ${widthOf(header)} values, as the header has them, found ${found}`,
     );
   }
-  const names = namesOf(header);
+  const names = namesOf(header.map((name, at) => name.trim() || defaultName(records, at)));
   const { columns, warnings } = typedColumns(records, { names, decimal, separator: String(format.delimiter) });
   const named = columns.filter(({ name }) => name !== '');
   const rows = records.map((_, row) => Object.fromEntries(named.map(({ name, cells }) => [name, cells[row] ?? ''])));
@@ -74,11 +75,15 @@ function layoutOf(content: string, column: string): Layout {
   const layouts = (separator === undefined ? SEPARATORS : [separator]).map((delimiter): Layout => {
     const format = { ...FORMAT, delimiter, from_line: separator === undefined ? 1 : 2 };
     const head = headOf(content, format);
-    return { format, head, headerAt: head.findIndex((record) => fieldNamed(record, column) !== undefined) };
+    return { format, head, headerAt: head.findIndex((record) => hasColumn(record, column)) };
   });
   const fitOf = ({ head, headerAt }: Layout): number =>
     headerAt === -1 ? (head[0]?.length ?? 0) / HEAD_CHARS : (head[headerAt]?.length ?? 0);
   return layouts.reduce((best, layout) => (fitOf(layout) > fitOf(best) ? layout : best));
+}
+
+function hasColumn(names: readonly string[], column: string): boolean {
+  return [column, column.replace(/^data\./, '')].some((name) => fieldNamed(names, name) !== undefined);
 }
 
 /** The first records with this separator. The last one may be cut inside a quoted value. */
@@ -104,20 +109,23 @@ function recordsOf(content: string, format: Options, rtrim = true): string[][] {
     // The parser cannot trim the end of text that begins with a quoted word, such as "Bob" Smith.
     if (error.code === 'CSV_NON_TRIMABLE_CHAR_AFTER_CLOSING_QUOTE') return recordsOf(content, format, false);
     if (error.code !== 'CSV_QUOTE_NOT_CLOSED') throw error;
-    const before = Number(error.records);
-    const line = before === 0 ? 1 : lineOfRecord(content, format, before - 1) + 1;
-    throw new Error(`line ${line}: a quote is not closed`, { cause: error });
+    throw new Error(`line ${lineOfRecord(content, format, Number(error.records))}: a quote is not closed`, {
+      cause: error,
+    });
   }
 }
 
+/** Where the record begins. It counts lines itself, because the parser counts a quoted CRLF as two. */
 function lineOfRecord(content: string, format: Options, index: number): number {
-  let line = 1;
-  const follow = (_: string[], { lines }: { readonly lines: number }): null => {
-    line = lines;
+  let end = 0;
+  const follow = (_: string[], { bytes }: { readonly bytes: number }): null => {
+    end = bytes;
     return null;
   };
-  parse(content, { ...format, to: index + 1, on_record: follow });
-  return line;
+  if (index > 0) parse(content, { ...format, to: index, on_record: follow });
+  const before = Buffer.from(content).toString('utf8', 0, end);
+  const emptyRows = /^(?:[ \t,;|]*[\r\n])*/.exec(content.slice(before.length, before.length + HEAD_CHARS))?.[0] ?? '';
+  return (before + emptyRows).split(/\r\n|\r|\n/).length;
 }
 
 /** Values may be missing after the last named column, and extra ones must be empty. */
@@ -127,6 +135,11 @@ function isAsWideAs(header: readonly string[], record: readonly string[]): boole
 
 function widthOf(header: readonly string[]): number {
   return header.findLastIndex((name) => name.trim() !== '') + 1;
+}
+
+/** R and pandas write row names under an empty name. Empty for a column without values. */
+function defaultName(records: readonly (readonly string[])[], at: number): string {
+  return records.some((record) => (record[at] ?? '').trim() !== '') ? `column_${at + 1}` : '';
 }
 
 function namesOf(header: readonly string[]): readonly string[] {
@@ -152,8 +165,10 @@ function fieldNamed(names: readonly string[], wanted: string): string | undefine
   return alike.length === 1 ? alike[0] : undefined;
 }
 
-/** Undefined if the row has no such field. */
+/** A column or a nested field, also with `data.` in front, as other plugins name it. Undefined if the row has none. */
 export function valueIn(row: Readonly<Record<string, unknown>>, wanted: string): unknown {
   const name = Object.hasOwn(row, wanted) ? wanted : fieldNamed(Object.keys(row), wanted);
-  return name === undefined ? undefined : row[name];
+  if (name !== undefined) return row[name];
+  const nested = partOf({ type: 'row', data: row }, `data.${wanted}`);
+  return nested === undefined && wanted.startsWith('data.') ? valueIn(row, wanted.slice('data.'.length)) : nested;
 }

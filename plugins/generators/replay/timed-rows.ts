@@ -2,11 +2,14 @@
 
 import { readFile, stat } from 'node:fs/promises';
 import { extname } from 'node:path';
-import { type DateOrder, decodeText, parseJson, parseTime, UNIX_TIME_MIN, unixTimeMs } from 'threadkeeper/plugin';
-import { type DecimalMark, halfWidth } from './column-type.ts';
+import { decodeText, parseJson } from 'threadkeeper/plugin';
+import type { DecimalMark } from './column-type.ts';
 import { parseTable, type TableOptions, valueIn } from './table.ts';
+import { TimeColumnError, type TimeRules, timesOf, writtenTime } from './time-column.ts';
 
 const FILE_BYTES_MAX = 256 * 1024 * 1024;
+
+const TIME_OF_DAY = /^\d\d?:\d\d(?::\d\d(?:[.,]\d+)?)?(?: ?[ap]\.?m\.?)?(?: ?(?:z|utc|[-+][\d:]+))?$/i;
 
 /** Binary files that people try, by their first bytes, and what to do with them. */
 const PACKED = [
@@ -16,9 +19,10 @@ const PACKED = [
 ] as const;
 
 /** The options that say how to read the file. */
-interface Reading {
-  readonly time: string;
-  readonly dates: DateOrder | null;
+interface Reading extends Omit<TimeRules, 'warn'> {
+  readonly time: readonly string[];
+  readonly id: string | null;
+  readonly key: string | null;
   readonly decimal: DecimalMark | null;
   readonly encoding: string | null;
 }
@@ -56,28 +60,40 @@ function textIn(bytes: Uint8Array, encoding: string | null): string {
 }
 
 /** @throws Error that names the line */
-function timedRows(
-  bytes: Uint8Array,
-  path: string,
-  { time, dates, decimal, encoding, warn }: Reading & { readonly warn: (problem: string) => void },
-): readonly TimedRow[] {
-  const { rows, placeOf, warnings } = parseRows(textIn(bytes, encoding), path, { column: time, decimal });
+function timedRows(bytes: Uint8Array, path: string, reading: Reading & TimeRules): readonly TimedRow[] {
+  const { time, decimal, encoding, warn } = reading;
+  const { rows, placeOf, warnings } = parseRows(textIn(bytes, encoding), path, { column: time[0] ?? '', decimal });
   for (const warning of warnings) warn(warning);
-  const timeless = rows.findIndex((row) => valueIn(row, time) === undefined);
-  if (timeless !== -1) {
-    const found = Object.keys(rows[timeless] ?? {}).join(', ') || 'nothing';
-    throw new Error(`${placeOf(timeless)}: it has no ${time}, but ${found}`);
+  const columns = timeColumnsOf(rows, time);
+  for (const column of columns) {
+    const lacking = rows.findIndex((row) => valueIn(row, column) === undefined);
+    if (lacking !== -1) throw new Error(`${placeOf(lacking)}: it has no ${column}, but ${namesIn(rows[lacking])}`);
   }
+  for (const option of ['id', 'key'] as const) {
+    const column = reading[option];
+    if (column !== null && rows.length > 0 && rows.every((row) => valueIn(row, column) === undefined))
+      throw new Error(`${option}: no column is named ${column}; the first row has ${namesIn(rows[0])}`);
+  }
+  const name = columns.join(' and ');
+  const texts = rows.map((row) => writtenTime(columns.map((column) => valueIn(row, column))));
   try {
-    const times = timesOf(
-      rows.map((row) => valueIn(row, time)),
-      dates,
-    );
+    const times = timesOf(texts, { ...reading, warn: (problem) => warn(`column ${name}: ${problem}`) });
     return rows.map((row, index) => ({ row, timeMs: times[index] ?? 0 })).sort((a, b) => a.timeMs - b.timeMs);
   } catch (error) {
     if (!(error instanceof TimeColumnError)) throw error;
-    throw new Error(`${placeOf(error.index)}: ${time}: ${error.message}`, { cause: error });
+    const hint = TIME_OF_DAY.test(texts[error.index] ?? '') ? `; name the date too: "time": ["date", "${name}"]` : '';
+    throw new Error(`${placeOf(error.index)}: ${name}: ${error.message}${hint}`, { cause: error });
   }
+}
+
+/** A time of day belongs to the column `date`, if there is one. */
+function timeColumnsOf([first = {}]: readonly Row[], named: readonly string[]): readonly string[] {
+  const isTimeOfDay = TIME_OF_DAY.test(writtenTime(named.map((column) => valueIn(first, column))));
+  return isTimeOfDay && valueIn(first, 'date') !== undefined ? ['date', ...named] : named;
+}
+
+function namesIn(row: Row = {}): string {
+  return Object.keys(row).join(', ') || 'nothing';
 }
 
 export type Row = Readonly<Record<string, unknown>>;
@@ -143,86 +159,4 @@ function checked(rows: readonly unknown[], placeOf: Rows['placeOf']): Rows {
 
 function isRow(value: unknown): value is Row {
   return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
-
-const DAY_MS = 86_400_000;
-/** Days as spreadsheets count them, of the years 1954 to 2119. */
-const SERIAL = { from: 20_000, until: 80_000, of1970: 25_569 };
-/** Decimal years, as climate data have them. */
-const YEARS = { from: 1600, until: 2200 };
-/** Years, days and seconds written without marks: 1880, 20240501, 20240501100000. */
-const CALENDAR = /^(?:1[6-9]|2[01])\d\d(?:\d{4}|\d{8}|\d{10})?$/;
-
-/** A value that is not a time, with its index in the column. */
-class TimeColumnError extends Error {
-  readonly index: number;
-
-  constructor(index: number, reason: string) {
-    super(reason);
-    this.index = index;
-  }
-}
-
-/**
- * Parses the times of a column together, because a single one may be ambiguous: 01.02.2024 is in February if the column also has
- * 31.01.2024, and 43131.5 is a spreadsheet's day if all values are such numbers. In milliseconds since 1970.
- * @throws TimeColumnError
- */
-function timesOf(values: readonly unknown[], order: DateOrder | null): readonly number[] {
-  const texts = values.map(textOf);
-  return texts.every((text) => /^-?\d+(\.\d+)?$/.test(text)) ? timesOfNumbers(texts) : timesOfTexts(texts, order);
-}
-
-/** MongoDB exports a time as an object: `{"$date": "2024-05-01T10:00:00Z"}`, or with a `$numberLong` inside. */
-function textOf(value: unknown): string {
-  if (typeof value === 'string') return halfWidth(value.trim());
-  if (typeof value === 'object' && value !== null) {
-    if ('$date' in value) return textOf(value.$date);
-    if ('$numberLong' in value && typeof value.$numberLong === 'string') return value.$numberLong;
-  }
-  return JSON.stringify(value) ?? '';
-}
-
-function timesOfNumbers(texts: readonly string[]): readonly number[] {
-  if (texts.every((text) => CALENDAR.test(text))) return readAll(texts);
-  const numbers = texts.map(Number);
-  if (numbers.every((number) => number >= SERIAL.from && number < SERIAL.until))
-    return numbers.map((days) => Math.round((days - SERIAL.of1970) * DAY_MS));
-  if (numbers.every((number) => number >= YEARS.from && number < YEARS.until)) return numbers.map(timeOfDecimalYear);
-  const largest = numbers.reduce((most, number) => Math.max(most, Math.abs(number)), 0);
-  // Small numbers are milliseconds since the start of a recording.
-  return largest < UNIX_TIME_MIN ? numbers : numbers.map((number) => unixTimeMs(number, largest));
-}
-
-function timeOfDecimalYear(year: number): number {
-  const [start, end] = [Math.floor(year), Math.floor(year) + 1].map((whole) => parseTime(`${whole}-01`));
-  return start === undefined || end === undefined ? Number.NaN : Math.round(start + (year % 1) * (end - start));
-}
-
-function timesOfTexts(texts: readonly string[], order: DateOrder | null): readonly number[] {
-  if (order !== null) return readAll(texts, order);
-  try {
-    return readAll(texts);
-  } catch (unclear) {
-    const readings = (['day-first', 'month-first'] as const).flatMap((candidate) => {
-      try {
-        return [readAll(texts, candidate)];
-      } catch {
-        return [];
-      }
-    });
-    if (readings.length === 1 && readings[0] !== undefined) return readings[0];
-    if (readings.length === 0 || !(unclear instanceof TimeColumnError)) throw unclear;
-    throw new TimeColumnError(unclear.index, `${unclear.message}, or set dates to day-first or month-first`);
-  }
-}
-
-function readAll(texts: readonly string[], order?: DateOrder): readonly number[] {
-  return texts.map((text, index) => {
-    try {
-      return parseTime(text, order);
-    } catch (error) {
-      throw new TimeColumnError(index, error instanceof Error ? error.message : String(error));
-    }
-  });
 }

@@ -15,6 +15,7 @@ files.after(() => directory.remove());
 type Options = Readonly<Record<string, unknown>>;
 interface Event {
   readonly id?: string;
+  readonly partitionkey?: string;
   readonly time: string;
   readonly data: Readonly<Record<string, unknown>>;
 }
@@ -127,7 +128,7 @@ files('blanks around a value are not part of it, unless it is quoted', async () 
 
 files('columns are found in any case, and repeated names are numbered', async () => {
   const { events } = await replayed('names.csv', `Id,TIME,v,v,v_2,\na,${AT},1,2,3,4\n`, { id: 'id', key: 'V_2' });
-  assert.equal(events[0]?.data, { Id: 'a', TIME: AT, v: 1, v_3: 2, v_2: 3 });
+  assert.equal(events[0]?.data, { Id: 'a', TIME: AT, v: 1, v_3: 2, v_2: 3, column_6: 4 });
   assert.is(events[0]?.id, 'a');
   const { data } = await replayed('header.csv', `"Place (town, state)";time\nx;${AT}\n`);
   assert.equal(data, [{ 'Place (town, state)': 'x', time: AT }]);
@@ -297,6 +298,114 @@ files('a column of long ids that were saved with a fraction of zero stays as wri
       ['', 3],
     ],
   );
+});
+
+files('an id or key that names no column is refused with the columns that exist', async () => {
+  const table = `time,shop,total\n${AT},Leeds,5\n`;
+  assert.match(await refusal('k.csv', table, { key: 'store' }), /key: no column is named store; .* time, shop, total/);
+  assert.match(await refusal('k.csv', table, { id: 'nr' }), /id: no column is named nr/);
+  const { events } = await replayed('k.csv', table, { key: 'data.shop', time: 'data.time' });
+  assert.is(events[0]?.partitionkey, 'Leeds');
+});
+
+files('time, id and key may be nested fields, and an absent or null one is no value', async () => {
+  const rows = [
+    { meta: { at: 1704067200000, id: 7 }, user: { name: 'ada' } },
+    { meta: { at: 1704067201000, id: null }, user: null },
+    { meta: { at: 1704067202000, id: '' }, user: { name: { $oid: 'f0' } } },
+  ];
+  const options = { time: 'meta.at', id: 'meta.id', key: 'user.name' };
+  const { events } = await replayed('nested.json', JSON.stringify(rows), options);
+  assert.equal(
+    events.map(({ time, id, partitionkey }) => [time.slice(11, 19), id, partitionkey]),
+    [
+      ['00:00:00', '7', 'ada'],
+      ['00:00:01', undefined, undefined],
+      ['00:00:02', undefined, '{"$oid":"f0"}'],
+    ],
+  );
+});
+
+async function days(written: readonly unknown[], options: Options = {}): Promise<string> {
+  return (await times(written, options)).map((time) => time.replace(/T00:00:00.000Z|:00.000Z/, '')).join(' ');
+}
+
+files('two-digit years are read, with a warning until yearsFrom is set', async () => {
+  for (const [written, expected, options] of [
+    [['12/30/99', '1/2/00 3:04 PM'], '1999-12-30 2000-01-02T15:04'],
+    [['03.02.21', '28.02.21 09:30'], '2021-02-03 2021-02-28T09:30'],
+    [['7-MAR-98', '07 Mar 98 10:00', 'Mar 8, 98', 'Apr-98'], '1998-03-07 1998-03-07T10:00 1998-03-08 1998-04-01'],
+    [['Sat, 07 Mar 98 10:00:00 GMT'], '1998-03-07T10:00'],
+    [['98-03-07'], '1998-03-07'],
+    [['21-03-07'], '2021-03-07', { dates: 'year-first' }],
+    [['6/15/48', '6/15/12'], '1948-06-15 2012-06-15', { yearsFrom: 1920 }],
+    [['Mar-07-1998', 'Sat Mar  7 10:00:00 1998'], '1998-03-07 1998-03-07T10:00'],
+  ] as const)
+    assert.is(await days(written, options), expected);
+  const table = 'time\n6/15/48\n';
+  assert.match((await replayed('y.csv', table)).warnings.join(), /"6\/15\/48" is read as 2048-06-15: .* yearsFrom/);
+  assert.equal((await replayed('y.csv', table, { yearsFrom: 1900 })).warnings, []);
+  assert.match(await refusal('y.csv', 'time\n21-03-07\n'), /2007-03-21 or 2021-03-07: .* day-first or year-first/);
+});
+
+files('dates of digits alone are dates, not milliseconds of 1970', async () => {
+  for (const [written, expected, options] of [
+    [[199912, 200001], '1999-12-01 2000-01-01'],
+    [[991230, 991231], '1999-12-30 1999-12-31'],
+    [[210307], '2021-03-07', { dates: 'year-first' }],
+    [['070321', 80321], '2021-03-07 2021-03-08', { dates: 'day-first' }],
+    [[3072021, 12252021], '2021-03-07 2021-12-25'],
+    [['20122021', '20112021'], '2021-11-20 2021-12-20'],
+    [[2021066], '2021-03-07'],
+  ] as const)
+    assert.is(await days(written, options), expected);
+  assert.match(await refusal('d.csv', 'time\n210307\n'), /line 2: .*set dates/);
+  assert.match((await replayed('d.csv', 'time\n999999\n')).warnings.join(), /read as milliseconds since 1970/);
+  assert.equal((await replayed('d.csv', 'time\n0\n120101\n')).warnings, []);
+});
+
+files('a time may be spread over several columns', async () => {
+  for (const [table, time] of [
+    ['Date;Time\n27.03.2021;18:05:00\n', 'time'],
+    ['day,clock\n3/27/2021,6:05 PM\n', ['day', 'clock']],
+    ['day,clock\n2021-03-27 00:00:00,18:05\n', ['day', 'clock']],
+    ['day,clock\n20210327,1805\n', ['day', 'clock']],
+    ['y,m,d,h,min\n2021,3,27,18,5\n', ['y', 'm', 'd', 'h', 'min']],
+  ] as const)
+    assert.is((await replayed('apart.csv', table, { time })).events[0]?.time, '2021-03-27T18:05:00.000Z', table);
+  assert.match(await refusal('apart.csv', 'day,time\n2021-03-27,18:05\n'), /name the date too: "time": \["date", /);
+  assert.match(await refusal('apart.csv', 'day\n2021-03-27\n', { time: ['day', 'clock'] }), /line 2: it has no clock/);
+});
+
+files('amounts in one currency are numbers, and mixed currencies stay text with a warning', async () => {
+  for (const [separator, written, values] of [
+    [',', ['"£2,000.10"', '(£7.5)', '-£1', '£-2', ' £ (3.00)', '', '4'], [2000.1, -7.5, -1, -2, -3, '', 4]],
+    [';', ['1.234,50\u00a0€', '-3,10 €'], [1234.5, -3.1]],
+    [';', ['R$ 10,90'], [10.9]],
+    [',', ['$HOME', '$', '1$2'], ['$HOME', '$', '1$2']],
+  ] as const)
+    assert.equal(await column(written, { separator }), { values, warnings: [] });
+  const mixed = await column(['$5', '€5']);
+  assert.equal(mixed.values, ['$5', '€5']);
+  assert.match(mixed.warnings.join(), /column v stays text, because it mixes currencies: \$, €$/);
+});
+
+files('a column without a name is kept if it has values', async () => {
+  const { events } = await replayed('index.csv', `,time,,n\nfirst,${AT},,1\n`, { key: 'column_1' });
+  assert.equal(events[0]?.data, { column_1: 'first', time: AT, n: 1 });
+  assert.is(events[0]?.partitionkey, 'first');
+});
+
+files('an error names the line that is wrong, not one that it makes ambiguous', async () => {
+  for (const [content, reason] of [
+    ['time\n01.02.2021\n27.02.2021\nSum\n', /line 4: time: expected a time .* found "Sum"/],
+    ['time\n01.02.2021\n27.02.2021\n31.02.2021\n', /line 4: time: expected a time/],
+    ['time,n\n44000,1\n44001,1\n,2\n', /line 4: time: expected a time .* found ""/],
+    ['time\n01/02/2021\n02/27/2021\n27/02/2021\n28/02/2021\n', /line 3: time: "02\/27\/2021" is not day-first/],
+    [`time,note\r\n${AT},"é\r\nb\r\nc"\r\n\r\nnever,"d\r\ne"\r\n`, /line 6: time: expected a time/],
+    [`time,note\n${AT},a\n\n,\n${AT},"b\n${AT},c\n`, /line 5: a quote is not closed/],
+  ] as const)
+    assert.match(await refusal('blame.csv', content), reason);
 });
 
 files('a file without rows causes a warning', async () => {
