@@ -1,6 +1,6 @@
 /** `threadkeeper start --watch`, as someone who edits a configuration and its plugins meets it. */
 
-import { mkdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connect } from '../../runtime/client/index.ts';
 import { eventually } from '../support/eventually.ts';
@@ -117,6 +117,45 @@ t('a build that removes its directory and writes it anew is applied once it is w
   await hasSaid(run, 'built');
   write('dist/words.mjs', saying('built again'));
   await hasSaid(run, 'built again');
+});
+
+/** As the kubelet updates a ConfigMap: it fills a new directory, swaps the link `..data`, and removes the old directory. */
+function mount(version: number, everyMs: number, text: string): void {
+  mkdirSync(join(directory, `..${version}/dist`), { recursive: true });
+  write(`..${version}/rc.json`, content(everyMs));
+  write(`..${version}/dist/bill.mjs`, BILL);
+  write(`..${version}/dist/text.mjs`, saying(text));
+  symlinkSync(`..${version}`, join(directory, '..data_tmp'));
+  renameSync(join(directory, '..data_tmp'), join(directory, '..data'));
+  rmSync(join(directory, `..${version - 1}`), { recursive: true, force: true });
+}
+
+t('each update of a Kubernetes ConfigMap is applied, to the configuration or only to code', async () => {
+  rmSync(join(directory, 'dist'), { recursive: true });
+  mount(1, 20, 'one');
+  for (const name of ['rc.json', 'dist']) symlinkSync(`..data/${name}`, join(directory, name));
+  running = await startThreadkeeper(['rc.json', '--watch'], { cwd: directory });
+  await hasSaid(running, 'one');
+  mount(2, 30, 'one');
+  await tells(running, /\] rc\.json.* changed, applied .* as configuration 2$/m);
+  mount(3, 30, 'three');
+  await hasSaid(running, 'three');
+  assert.not.match(running.stderr, 'not applied');
+});
+
+t('a configuration behind a link is applied when the link is swapped, and when its target is edited', async () => {
+  const plain = (everyMs: number): string => content(everyMs).replace('./dist/bill.mjs', 'log');
+  for (const name of ['a', 'b']) mkdirSync(join(directory, name));
+  write('a/rc.json', plain(1e6));
+  write('b/rc.json', plain(2e6));
+  symlinkSync('a', join(directory, 'current'));
+  symlinkSync('current/rc.json', join(directory, 'rc.json'));
+  running = await startThreadkeeper(['rc.json', '--watch'], { cwd: directory });
+  write('a/rc.json', plain(3e6));
+  await tells(running, /rc\.json changed, applied .* as configuration 2$/m);
+  symlinkSync('b', join(directory, 'next'));
+  renameSync(join(directory, 'next'), join(directory, 'current'));
+  await tells(running, /rc\.json changed, applied .* as configuration 3$/m);
 });
 
 t('without a configuration file there is nothing to watch, which is told', async () => {

@@ -6,15 +6,17 @@
  *         └── each check renews the watches before it reads the files, so that no change is missed
  *
  * It watches directories, not files, because editors and compilers replace files. For a missing directory it watches the nearest
- * parent that exists.
+ * parent that exists. It also watches each symbolic link on the way to a file: Kubernetes updates a ConfigMap by swapping one.
  */
 
-import { type FSWatcher, statSync, watch } from 'node:fs';
-import { basename, dirname, join } from 'node:path';
+import { type FSWatcher, readlinkSync, statSync, watch } from 'node:fs';
+import { basename, dirname, join, resolve } from 'node:path';
 import { digestOfFile } from '../../events/pipeline/plugins/plugin-code.ts';
 
 /** Longer than an editor or compiler takes between two files. */
 const QUIET_MS = 200;
+/** As in Linux; more mean a loop. */
+const LINKS_MAX = 40;
 
 interface FileWatchOptions {
   /** The current files by path, with the digest of the content in use; null: the content at the start of the process. */
@@ -29,10 +31,12 @@ export class FileWatch {
   readonly #options: FileWatchOptions;
   /** By directory. */
   #watchers = new Map<string, FSWatcher>();
-  /** Paths to react to: the files, and missing directories above them. */
+  /** Paths to react to: the files, the links that lead to them, and missing directories above them. */
   #names = new Set<string>();
   /** The digest of each file at the last check. */
   readonly #digests = new Map<string, string>();
+  /** Where each file's links led at the last check. */
+  readonly #targets = new Map<string, string>();
   #timer: NodeJS.Timeout | null = null;
   #checking: Promise<void>;
   #isClosed = false;
@@ -73,7 +77,11 @@ export class FileWatch {
     const known = this.#digests.get(file) ?? read;
     const digest = digestOfFile(file);
     this.#digests.set(file, digest);
-    return known === null ? isNewerThanProcess(file) : known !== digest;
+    // Even if the content is the same, the files that it refers to may be other ones now.
+    const { target } = follow(file);
+    const hasMoved = (this.#targets.get(file) ?? target) !== target;
+    this.#targets.set(file, target);
+    return hasMoved || (known === null ? isNewerThanProcess(file) : known !== digest);
   }
 
   /** Sets the new watches before it closes the old ones, so that no change is missed. */
@@ -81,7 +89,9 @@ export class FileWatch {
     const old = this.#watchers;
     this.#watchers = new Map();
     this.#names = new Set();
-    for (const file of files) this.#watchName(file);
+    for (const { links, target } of files.map((file) => follow(file))) {
+      for (const path of [...links, target]) this.#watchName(path);
+    }
     for (const watcher of old.values()) watcher.close();
   }
 
@@ -102,6 +112,26 @@ export class FileWatch {
       if (isMissing && directory !== path) this.#watchName(directory);
       else this.#options.failed(error);
     }
+  }
+}
+
+/** Resolves a path, which may be missing. @param links  the symbolic links passed so far; takes new ones */
+function follow(path: string, links: string[] = []): { readonly target: string; readonly links: readonly string[] } {
+  const parent = dirname(path);
+  if (parent === path) return { target: path, links };
+  const directory = follow(parent, links).target;
+  const target = join(directory, basename(path));
+  const linked = links.length < LINKS_MAX ? linkAt(target) : null;
+  if (linked === null) return { target, links };
+  links.push(target);
+  return follow(resolve(directory, linked), links);
+}
+
+function linkAt(path: string): string | null {
+  try {
+    return readlinkSync(path);
+  } catch {
+    return null;
   }
 }
 
