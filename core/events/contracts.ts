@@ -19,6 +19,13 @@ export interface Delivery {
   readonly event: CloudEvent;
   /** The number of the partition's assignment (`Subscription.assignments`) by which it came. Absent: partitions never move. */
   readonly assignment?: number | undefined;
+  /**
+   * Identifies the data that `offset` belongs to. It changes when offsets start over: the topic is created again or moves to Kafka,
+   * or a `memory` topic restarts (its ids begin with `memory-`). Absent: the propagator has none.
+   */
+  readonly topicId?: string | undefined;
+  /** After operators, which may turn one event into several: its index among those of the same offset. Absent: 0. */
+  readonly outputIndex?: number | undefined;
 }
 
 /** A change to the tree that a handler asks for. Missing parents are created. */

@@ -7,6 +7,7 @@
  * nothing. Publishing waits until every group has room for the whole batch; publishers are served in the order in which they came.
  */
 
+import { randomUUID } from 'node:crypto';
 import {
   type CloudEvent,
   type Delivery,
@@ -38,6 +39,7 @@ class MemoryTopic implements Propagator {
   readonly guarantee = 'at-most-once';
   readonly batchMax: number;
   readonly #topic: string;
+  readonly #topicId = `memory-${randomUUID()}`;
   readonly #capacity: number;
   readonly #partitioner: Partitioner;
   readonly #nextOffsets: number[];
@@ -87,7 +89,7 @@ class MemoryTopic implements Propagator {
     const partition = this.#partitioner.partitionOf(key);
     const offset = this.#nextOffsets[partition] ?? 0;
     this.#nextOffsets[partition] = offset + 1;
-    return { topic: this.#topic, partition, offset, key, event };
+    return { topic: this.#topic, partition, offset, key, event, topicId: this.#topicId };
   }
 
   #hasRoom(count: number): boolean {

@@ -82,6 +82,7 @@ const LATEST = -1;
 
 export class Partition {
   readonly topic: string;
+  readonly topicId: string;
   readonly index: number;
   readonly path: string;
   readonly #options: PartitionOptions;
@@ -108,6 +109,7 @@ export class Partition {
   constructor(options: PartitionOptions) {
     this.#options = options;
     this.topic = options.topic;
+    this.topicId = options.topicId;
     this.index = options.partition;
     this.path = options.path;
     this.#owned = options.owned;

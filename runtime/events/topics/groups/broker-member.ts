@@ -131,7 +131,7 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
       holderOf: (partition) => (this.cursor(partition) === null ? null : this),
       onTaken: () => this.#takeAgainLater(),
     });
-    super({ name, topic, commits });
+    super({ name, topic, topicId: options.broker, commits });
     this.#options = options;
     this.#offsets = offsets;
     this.#commits = commits;

@@ -147,7 +147,9 @@ export class ConsumerGroup {
     const name = newMemberName();
     const onProblem = (text: string): void => seams.log.warn(`group ${this.name}: ${text}`);
     const pause = (ms: number): Promise<void> => seams.clock.wait(ms, signal);
-    const member = new Member({ name, topic, prefetchBytes, commits: this.#commits, group: this, onProblem, pause });
+    const topicId = (): string | undefined => partitions[0]?.topicId;
+    const commits = this.#commits;
+    const member = new Member({ name, topic, topicId, prefetchBytes, commits, group: this, onProblem, pause });
     // `end` means the end at this moment: the group gets everything that is published from now on.
     if (this.#members.size === 0)
       this.#from = this.#options.partitions.map((partition) => beginningOf(partition, from));

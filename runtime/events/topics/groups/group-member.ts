@@ -27,12 +27,15 @@ interface Pull {
 interface GroupMemberOptions {
   readonly name: string;
   readonly topic: string;
+  /** See `Delivery`. Called once the member has a partition. */
+  readonly topicId: () => string | undefined;
   readonly commits: Pick<OffsetCommits, 'settle' | 'progress' | 'hurry'>;
 }
 
 export class GroupMember<Held extends Cursor> implements OffsetHolder {
   readonly name: string;
   readonly topic: string;
+  readonly #topicId: GroupMemberOptions['topicId'];
   readonly #commits: GroupMemberOptions['commits'];
   readonly #cursors = new Map<number, Held>();
   /** By partition, the number of the grant with which the member got it. */
@@ -41,9 +44,10 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
   #turn = 0;
   #pending: Pull | null = null;
 
-  constructor({ name, topic, commits }: GroupMemberOptions) {
+  constructor({ name, topic, topicId, commits }: GroupMemberOptions) {
     this.name = name;
     this.topic = topic;
+    this.#topicId = topicId;
     this.#commits = commits;
   }
 
@@ -143,12 +147,13 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
 
   #takeFrom(partition: number, cursor: Held, max: number, deliveries: Delivery[]): void {
     const { topic } = this;
+    const topicId = this.#topicId();
     const assignment = this.#grants.get(partition);
     while (deliveries.length < max) {
       const pulled = cursor.next();
       if (pulled === null) return;
       const { offset, key, event } = pulled;
-      deliveries.push({ topic, partition, offset, key, event, assignment });
+      deliveries.push({ topic, partition, offset, key, event, assignment, topicId });
     }
   }
 }

@@ -31,6 +31,7 @@ const PRODUCER_TURNS = 3;
 interface MemberOptions {
   readonly name: string;
   readonly topic: string;
+  readonly topicId: () => string | undefined;
   readonly prefetchBytes: number;
   readonly commits: OffsetCommits;
   readonly group: MembersGroup;
