@@ -61,8 +61,8 @@ export default defineHandler({
     for (const [name, value] of Object.entries(headers)) own.set(name, value);
     const breaker = new Breaker(breakerFailures === 0 ? Infinity : breakerFailures, breakerMs);
     const write = mode === 'binary' ? writeBinary : writeStructured;
-    // Messages omit the query, which may contain a secret.
-    const place = target.origin + target.pathname;
+    // Messages omit path and query: many services put a token there.
+    const place = target.origin;
     let isGone = false;
     return {
       async handle(event) {

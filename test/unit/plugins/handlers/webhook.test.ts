@@ -84,13 +84,13 @@ handler('retries temporary failures, and never final ones', async () => {
   receiver.close();
 });
 
-handler('messages omit the query, which may contain a secret', async () => {
+handler('messages omit path and query, which may contain a secret', async () => {
   const receiver = await receive();
   receiver.answers = [status(500)];
   const hook = await makeHandler(webhook, { url: receiver.url }, makeBench());
   await assert.rejects(
     send(hook),
-    (error: unknown) => !String(error).includes('secret') && String(error).includes('/hook'),
+    (error: unknown) => !/secret|hook/.test(String(error)) && String(error).includes('127.0.0.1'),
   );
   receiver.close();
 });
