@@ -221,9 +221,29 @@ function checkAccess(path: string): void {
 }
 
 function prepare(path: string, onLost: () => void): DirectoryLock {
-  nodeFileSystem.makeDirectory(path);
+  makePrivateDirectory(path);
   checkAccess(path);
   return lockDirectory(path, { onLost, now: wallMs });
+}
+
+/** A directory that has files keeps its mode: its owner may have opened it on purpose. */
+function makePrivateDirectory(path: string): void {
+  nodeFileSystem.makeDirectory(dirname(path));
+  try {
+    fs.mkdirSync(path, { mode: 0o700 });
+  } catch (error) {
+    if (systemCodeOf(error) !== 'EEXIST') throw error;
+    if (fs.readdirSync(path).every((name) => name === 'lost+found')) closeToOthers(path);
+  }
+}
+
+/** The group keeps its permissions, because volumes of containers are shared through it. */
+function closeToOthers(path: string): void {
+  try {
+    fs.chmodSync(path, fs.statSync(path).mode & 0o7770);
+  } catch {
+    // A volume may belong to another user, or have no modes.
+  }
 }
 
 /** @returns the directories in which something was created */
