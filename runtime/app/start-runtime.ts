@@ -1,10 +1,11 @@
 /**
- * Starts a process: configuration, ensemble, web page, then the runtime with its pipelines. RxJS and the pipelines are loaded after the
+ * Starts a process: configuration, ensemble, control socket, web page, then the runtime with its pipelines. RxJS and the pipelines are loaded after the
  * ensemble, because the replicas need all cores to start.
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { ConfigError } from '../../core/kit/errors.ts';
+import type { ProcessAddress } from '../ensemble/admin/admin-sockets.ts';
 import type { EnsembleConfig } from '../ensemble/replica/ensemble-config.ts';
 import { StandbyThreads } from '../ensemble/replica/standby-threads.ts';
 import type { Config } from '../events/pipeline/config/pipeline-config.ts';
@@ -13,6 +14,7 @@ import { createLog, describeError, type Log, setLogFormat } from '../kit/logger.
 import type { Configuration } from './config/configuration.ts';
 import { type LoadedConfig, loadUsable } from './config/load.ts';
 import { followProblems } from './config/pipelines.ts';
+import { openControlSocket } from './control-socket.ts';
 import { startEnsemble } from './ensemble.ts';
 import { type Connect, type RunningPorts, Runtime } from './runtime.ts';
 
@@ -105,7 +107,8 @@ async function openHere({
 }: Opening & { readonly threads: StandbyThreads }): Promise<OpenedRuntime> {
   const ensemble = await startEnsemble({ config: loaded.config.ensemble, log, threads });
   const { connectString, clientPorts, secureClientPorts, startMs } = ensemble;
-  const page = await startPage(loaded.config.ensemble, log);
+  const address = { port: clientPorts[0] ?? 0, host: loaded.config.ensemble.servers[0]?.host ?? '' };
+  const page = await startRequests(address, loaded.config.ensemble, log);
   try {
     const { znodes, plugins, pipelines } = loaded.config;
     const toMake = [Object.keys(znodes), plugins, start.pipelines === false ? [] : pipelines].flat();
@@ -138,8 +141,8 @@ async function openElsewhere({ loaded, start, log }: Opening): Promise<OpenedRun
     import('./connected-ensemble.ts'),
   ]);
   const ensemble = await connectEnsemble(loaded.config.ensemble, log);
-  const page = await startPage(loaded.config.ensemble, log);
   const { connectString } = ensemble;
+  const page = await startRequests({ connect: connectString }, loaded.config.ensemble, log);
   const connect: Connect = (clientOptions) => ensemble.connect(clientOptions);
   const runtime = new Runtime({ ensemble, connect, connectString, observe, inMemory: false, log, page });
   const whenReached = async (signal: AbortSignal): Promise<void> => {
@@ -167,6 +170,21 @@ interface StartedPage {
 }
 
 const NO_PAGE: StartedPage = { address: null, serve: (opened) => opened, close: async () => undefined };
+
+/** Opens the page and the control socket. Both come before `onReady`, because a reader of the `ready` line may use them immediately. */
+async function startRequests(address: ProcessAddress, ensemble: EnsembleConfig, log: Log): Promise<StartedPage> {
+  const [socket, page] = await Promise.all([openControlSocket(address, log), startPage(ensemble, log)]);
+  return {
+    address: page.address,
+    serve(opened) {
+      socket.serve(opened);
+      return page.serve(opened);
+    },
+    async close() {
+      await Promise.all([socket.close(), page.close()]);
+    },
+  };
+}
 
 /**
  * Opens the web page while the process starts. Its requests are answered once there is a runtime. If the page cannot be opened, the log

@@ -2,7 +2,8 @@
 
 import { once } from 'node:events';
 import net from 'node:net';
-import { ADMIN_LINE_MAX, adminSocketPath } from '../../runtime/ensemble/admin/admin-protocol.ts';
+import { ADMIN_LINE_MAX } from '../../runtime/ensemble/admin/admin-protocol.ts';
+import { listSockets } from '../../runtime/ensemble/admin/admin-sockets.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
 import { startThreadkeeper, type ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
@@ -23,7 +24,7 @@ function port(): number {
 }
 
 async function connect(): Promise<net.Socket> {
-  const socket = net.connect(adminSocketPath(port()));
+  const socket = net.connect(listSockets().find(({ pid }) => pid === running.pid)?.path ?? '');
   socket.on('error', () => {});
   await once(socket, 'connect');
   return socket;

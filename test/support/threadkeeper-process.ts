@@ -4,9 +4,7 @@
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { rmSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { adminSocketPath, connectedName } from '../../runtime/ensemble/admin/admin-protocol.ts';
 import { eventually } from './eventually.ts';
 
 const MAIN = fileURLToPath(new URL('../../runtime/app/cli/main.js', import.meta.url));
@@ -94,7 +92,6 @@ export class ThreadkeeperProcess {
     process.once('exit', killOnExit);
     this.ended = once(child, 'close').then(([exitCode]: readonly unknown[]) => {
       process.removeListener('exit', killOnExit);
-      this.#removeSocket();
       return typeof exitCode === 'number' ? exitCode : null;
     });
   }
@@ -136,14 +133,6 @@ export class ThreadkeeperProcess {
   /** For a process that has preloaded kills/few-descriptors.ts. */
   runOutOfDescriptors(): void {
     this.#child.kill('SIGUSR2');
-  }
-
-  /** A process that was killed leaves its local socket behind; on free ports nobody would ever take it over. */
-  #removeSocket(): void {
-    const [port] = this.clientPorts;
-    const connected = /^ready .*connected=(\S+)/m.exec(this.stdout)?.[1];
-    if (port !== undefined) rmSync(adminSocketPath(port), { force: true });
-    if (connected !== undefined) rmSync(adminSocketPath(connectedName(connected, this.pid)), { force: true });
   }
 
   /** Idempotent. */

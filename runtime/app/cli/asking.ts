@@ -5,6 +5,7 @@
 import { messageOf } from '../../../core/kit/errors.ts';
 import {
   AdminClient,
+  AmbiguousProcessError,
   NotRunningError,
   RefusedError,
   type RequestParameters,
@@ -24,7 +25,7 @@ import { ExitCode } from './exit-code.ts';
 
 /** The flags of most commands that ask a running process. */
 export interface AskFlags {
-  /** The process to ask: the client port of its first replica, or the name of a process without replicas. */
+  /** The process to ask: by `--client-port`, by `--pid`, or the configured one. */
   readonly clientPort: ProcessName;
   readonly json: boolean;
 }
@@ -80,7 +81,7 @@ function exitCodeOf(error: unknown): number {
   if (error instanceof NotRunningError) return ExitCode.cannotConnect;
   if (error instanceof RefusedError && error.code === 'CONFIG') return ExitCode.usage;
   if (error instanceof RefusedError && error.code === 'PLUGIN') return ExitCode.pluginFailed;
-  return error instanceof UsageError ? ExitCode.usage : ExitCode.failure;
+  return error instanceof UsageError || error instanceof AmbiguousProcessError ? ExitCode.usage : ExitCode.failure;
 }
 
 /** @throws as `AdminClient.ask` */

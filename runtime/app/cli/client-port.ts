@@ -4,7 +4,6 @@
  */
 
 import { type Command, Option } from 'commander';
-import { connectedName, type ProcessName } from '../../ensemble/admin/admin-protocol.ts';
 import { wholeNumber } from './start-options.ts';
 
 const PID_MAX = 2 ** 31 - 1;
@@ -31,30 +30,19 @@ export function withProcessOptions(command: Command): Command {
         .argParser(wholeNumber({ min: 1, max: 65_535 })),
     )
     .addOption(
-      new Option('--pid <PID>', 'process id, to choose among processes without replicas (ensemble.connect)').argParser(
+      new Option('--pid <PID>', 'process id, to choose one of several processes').argParser(
         wholeNumber({ min: 1, max: PID_MAX }),
       ),
     );
 }
 
-/** Without `--client-port`, sets it to the name of the process with `--pid`, or of the configured one. */
+/** Sets `clientPort` to the name of the process to ask: the one with `--pid`, else with `--client-port`, else the configured one. */
 export async function completeClientPort(command: Command): Promise<void> {
-  if (command.getOptionValueSource('clientPort') !== 'default') return;
+  const source = command.getOptionValueSource('clientPort');
   const { pid }: { readonly pid?: number } = command.opts();
-  const [first, ...others] = pid === undefined ? await configured() : await withPid(pid);
-  if (others.length > 0) {
-    const pids = [first, ...others].map((name) => String(name).replace(/.*-/, '')).join(', ');
-    command.error(`error: several processes are connected to the configured ensemble: choose one with --pid (${pids})`);
+  if (source !== undefined && pid !== undefined) command.setOptionValue('clientPort', { pid });
+  else if (source === 'default') {
+    const { configuredProcess } = await import('./configured-server.ts');
+    command.setOptionValue('clientPort', await configuredProcess());
   }
-  command.setOptionValue('clientPort', first);
-}
-
-async function configured(): Promise<readonly ProcessName[]> {
-  const { configuredProcesses } = await import('./configured-server.ts');
-  return await configuredProcesses();
-}
-
-async function withPid(pid: number): Promise<readonly ProcessName[]> {
-  const { connectedProcesses } = await import('./connected-processes.ts');
-  return [connectedProcesses().find((one) => one.pid === pid)?.name ?? connectedName('', pid)];
 }

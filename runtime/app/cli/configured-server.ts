@@ -2,10 +2,10 @@
 
 import { ConfigError } from '../../../core/kit/errors.ts';
 import type { ClientOptions } from '../../client/options.ts';
-import { connectedName, type ProcessName } from '../../ensemble/admin/admin-protocol.ts';
+import type { ProcessName } from '../../ensemble/admin/admin-protocol.ts';
 import { ENSEMBLE_DEFAULTS, type EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
 import { clientOptionsOf } from '../config/client-options.ts';
-import { loadConfig } from '../config/load.ts';
+import { inspectConfig } from '../config/load.ts';
 
 /** Servers listen on these, but clients cannot connect to them. */
 const WILDCARDS: readonly string[] = ['0.0.0.0', '::'];
@@ -17,7 +17,7 @@ export interface Server {
   readonly options: ClientOptions;
 }
 
-/** The first replica, or the ensemble in `connect`. Without a valid configuration or a fixed port: localhost and the default port. */
+/** The first replica, or the ensemble in `connect`. Without a readable configuration or a fixed port: localhost and the default port. */
 export async function configuredServer(): Promise<Server> {
   const ensemble = await configuredEnsemble();
   if (ensemble?.connect != null) {
@@ -32,18 +32,18 @@ export async function configuredServer(): Promise<Server> {
   };
 }
 
-/** The process that a start here would be. With `connect` there may be several, or none yet. */
-export async function configuredProcesses(): Promise<readonly ProcessName[]> {
+/** The process that a start here would be. */
+export async function configuredProcess(): Promise<ProcessName> {
   const ensemble = await configuredEnsemble();
-  if (ensemble?.connect == null) return [ensemble?.servers[0]?.clientPort || ENSEMBLE_DEFAULTS.clientPort];
-  const { connectedTo } = await import('./connected-processes.ts');
-  const running = connectedTo(ensemble.connect).map(({ name }) => name);
-  return running.length === 0 ? [connectedName(ensemble.connect, 0)] : running;
+  if (ensemble?.connect != null) return { connect: ensemble.connect };
+  const { host = ENSEMBLE_DEFAULTS.host, clientPort = 0 } = ensemble?.servers[0] ?? {};
+  return { port: clientPort || ENSEMBLE_DEFAULTS.clientPort, host };
 }
 
+/** Other problems of the file, such as a variable that this shell lacks, must not send a command to the default port. */
 async function configuredEnsemble(): Promise<EnsembleConfig | null> {
   try {
-    return (await loadConfig({ cwd: process.cwd(), env: process.env })).config.ensemble;
+    return (await inspectConfig({ cwd: process.cwd(), env: process.env })).loaded.config.ensemble;
   } catch (error) {
     // An ensemble may be running anyway, and `start` and `config lint` report the errors.
     if (error instanceof ConfigError) return null;

@@ -1,10 +1,7 @@
 /** `threadkeeper start`: runs the ensemble and its pipelines until SIGTERM or Ctrl-C, then drains them and exits with 0. */
 
-import { setTimeout as pause } from 'node:timers/promises';
 import { failureOf } from '../../../core/events/results/failure.ts';
 import { ConfigError, PluginError } from '../../../core/kit/errors.ts';
-import { connectedName } from '../../ensemble/admin/admin-protocol.ts';
-import { type AdminServer, openAdminServer } from '../../ensemble/admin/admin-server.ts';
 import { StandbyThreads } from '../../ensemble/replica/standby-threads.ts';
 import { isStorageError } from '../../ensemble/storage/errors.ts';
 import type { Config } from '../../events/pipeline/config/pipeline-config.ts';
@@ -21,8 +18,6 @@ const log = createLog('runtime');
 const STOP_SIGNALS = ['SIGTERM', 'SIGINT'] as const;
 /** After Ctrl-C a second signal may follow from npm, which receives the first one too. */
 const ECHO_MS = 500;
-/** How long `status` waits for the pipelines to start, so that it can include them. */
-const STARTING_MS = 3000;
 
 /** Runs until a signal. @returns the exit code */
 export async function runStart(options: StartOptions, threads: StandbyThreads | null): Promise<number> {
@@ -33,19 +28,14 @@ export async function runStart(options: StartOptions, threads: StandbyThreads | 
   const { files, pipelines, watch: watches, uiPort, ...settings } = options;
   const flags = { ...settings, ...(uiPort === undefined ? {} : { ui: { port: uiPort } }) };
   setFirstLogFormat(flags.logFormat ?? process.env.THREADKEEPER_LOG_FORMAT);
-  let admin: Promise<AdminServer | null> | null = null;
   let unreported: ReadyReport | null = null;
   const opening: Promise<OpenedRuntime> = openOn(threads ?? new StandbyThreads({ count: 0, storage: 'files' }), {
     file: files,
     flags,
     pipelines,
-    // A reader of the `ready` line may ask for the status immediately, so open the socket first.
-    onReady: async (ready) => {
-      const ms = monotonicMs();
-      admin ??= openAdmin(ready, opening);
-      await admin;
+    onReady: (ready) => {
       // Without pipelines everything is ready now. Loading the rest takes as long again.
-      if (ready.isWhole && !process.stdout.isTTY) printReadyLine({ ...ready, kafkaPorts: [], ms });
+      if (ready.isWhole && !process.stdout.isTTY) printReadyLine({ ...ready, kafkaPorts: [], ms: monotonicMs() });
       else unreported = ready;
     },
     onRunning: async (config, ports) => {
@@ -54,13 +44,10 @@ export async function runStart(options: StartOptions, threads: StandbyThreads | 
   });
   try {
     const { runtime, begun } = await opening;
-    // While an ensemble elsewhere cannot be reached, `status` has to work and say so.
-    admin ??= openAdmin(runtime, opening);
     const hasBegun = await Promise.race([begun.then(() => true), stopped.then(() => false)]);
     const { startReloads } = await loadForCommands();
     const reloads = hasBegun ? startReloads(() => runtime.liveConfig, { isDue: hangUp.handOver(), watches }) : null;
     await stopped;
-    await closeAdmin(admin);
     await reloads?.close();
     await runtime.close();
     leaveClosedTerminal();
@@ -69,7 +56,6 @@ export async function runStart(options: StartOptions, threads: StandbyThreads | 
     return ExitCode.ok;
   } catch (error) {
     printFailure(error);
-    await closeAdmin(admin);
     return exitCodeOf(error);
   }
 }
@@ -118,30 +104,6 @@ function printFailure(error: unknown): void {
   const stack = error instanceof PluginError && error.hook !== 'load' ? failureOf(error.cause).stack : undefined;
   if (logFormat() === 'json') log('error', describeFailure(error), stack);
   else console.error(`threadkeeper: ${describeFailure(error)}${stack === undefined ? '' : `\n${stack}`}`);
-}
-
-/** If this fails, the runtime still runs, but commands cannot reach it. */
-async function openAdmin(
-  { clientPorts: [port], connectString }: Pick<ReadyReport, 'clientPorts' | 'connectString'>,
-  opening: Promise<OpenedRuntime>,
-): Promise<AdminServer | null> {
-  try {
-    return await openAdminServer(port ?? connectedName(connectString, process.pid), async (request) => {
-      const { adminRequests, REPLICA_REQUESTS } = await import('../requests/table.ts');
-      const { runtime, begun } = await opening;
-      // `status` also answers while the pipelines wait for space on a full disk.
-      const patience = request in REPLICA_REQUESTS ? [pause(STARTING_MS, null, { ref: false })] : [];
-      await Promise.race([begun, ...patience]);
-      return { requests: adminRequests(), host: runtime };
-    });
-  } catch (error) {
-    log('warn', `status, debug, events and config apply will not work: ${describeError(error)}`);
-    return null;
-  }
-}
-
-async function closeAdmin(admin: Promise<AdminServer | null> | null): Promise<void> {
-  await (await admin)?.close();
 }
 
 /** Remembers a SIGHUP until `handOver`. Without a handler it would end the process. */

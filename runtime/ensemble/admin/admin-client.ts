@@ -4,26 +4,27 @@
  */
 
 import net from 'node:net';
-import {
-  ADMIN_LINE_MAX,
-  type AdminReply,
-  adminSocketPath,
-  type ProcessName,
-  parseAdminReply,
-} from './admin-protocol.ts';
+import { ADMIN_LINE_MAX, type AdminReply, parseAdminReply } from './admin-protocol.ts';
+import { type AdminSocket, isRunning, listensOn, listSockets, mayMean, type ProcessName } from './admin-sockets.ts';
 import { LineSplitter } from './line-splitter.ts';
 
 /** This user runs no threadkeeper of that name. */
 export class NotRunningError extends Error {
   readonly code = 'NOT_RUNNING';
 
-  constructor(name: ProcessName) {
-    super(
-      typeof name === 'number'
-        ? `you have no threadkeeper running with client port ${name} (choose another one with --client-port)`
-        : 'you have no threadkeeper running with this process id, or connected to the configured ensemble',
-    );
+  /** @param others  the processes that do run */
+  constructor(name: ProcessName, others: readonly AdminSocket[]) {
+    const advice = others.length === 0 ? '' : `; choose one that runs: ${choicesOf(others)}`;
+    super(`you have no threadkeeper running ${describeName(name)}${advice}`);
     this.name = 'NotRunningError';
+  }
+}
+
+/** The name fits several processes, so the command goes to none. */
+export class AmbiguousProcessError extends Error {
+  constructor(name: ProcessName, found: readonly AdminSocket[]) {
+    super(`you have several threadkeepers running ${describeName(name)}; choose one: ${choicesOf(found)}`);
+    this.name = 'AmbiguousProcessError';
   }
 }
 
@@ -38,6 +39,9 @@ export class RefusedError extends Error {
   }
 }
 
+/** How many processes an error lists. */
+const CHOICES_MAX = 8;
+
 export type RequestParameters = Readonly<Record<string, unknown>>;
 
 export class AdminClient {
@@ -47,16 +51,17 @@ export class AdminClient {
   #lines: Iterator<string> = [].values();
   #asked = 0;
 
-  /** @throws NotRunningError */
+  /** @throws NotRunningError, AmbiguousProcessError */
   static async connect(name: ProcessName): Promise<AdminClient> {
-    const socket = net.connect(adminSocketPath(name));
-    await new Promise<void>((resolve, reject) => {
-      socket.once('connect', resolve).once('error', (error: NodeJS.ErrnoException) => {
-        const isAbsent = error.code === 'ENOENT' || error.code === 'ECONNREFUSED';
-        reject(isAbsent ? new NotRunningError(name) : error);
-      });
-    });
-    return new AdminClient(socket);
+    const all = listSockets();
+    const live = await connectToLive(all.filter((socket) => mayMean(name, socket)));
+    const exact = live.filter((one) => typeof name === 'object' && 'host' in name && listensOn(name.host, one));
+    const meant = exact.length > 0 ? exact : live;
+    const chosen = meant.length === 1 ? meant[0] : undefined;
+    for (const one of live) if (one !== chosen) one.connection.destroy();
+    if (chosen !== undefined) return new AdminClient(chosen.connection);
+    if (meant.length > 1) throw new AmbiguousProcessError(name, meant);
+    throw new NotRunningError(name, all.filter(isRunning));
   }
 
   /** Use `AdminClient.connect`. */
@@ -130,4 +135,37 @@ export class AdminClient {
       throw error;
     }
   }
+}
+
+interface LiveSocket extends AdminSocket {
+  readonly connection: net.Socket;
+}
+
+/** Skips the sockets that killed processes have left. */
+async function connectToLive(sockets: readonly AdminSocket[]): Promise<readonly LiveSocket[]> {
+  const attempts = sockets.map(
+    (socket) =>
+      new Promise<readonly LiveSocket[]>((resolve, reject) => {
+        const connection = net.connect(socket.path, () => resolve([{ ...socket, connection }]));
+        connection.on('error', (error: NodeJS.ErrnoException) => {
+          if (error.code === 'ENOENT' || error.code === 'ECONNREFUSED') resolve([]);
+          else reject(error);
+        });
+      }),
+  );
+  return (await Promise.all(attempts)).flat();
+}
+
+function describeName(name: ProcessName): string {
+  if (typeof name === 'number') return `with client port ${name}`;
+  if ('pid' in name) return `with process id ${name.pid}`;
+  return 'connect' in name ? `connected to ${name.connect}` : `with client port ${name.port} on ${name.host}`;
+}
+
+function choicesOf(sockets: readonly AdminSocket[]): string {
+  const choices = sockets.slice(0, CHOICES_MAX).map(({ pid, port }) => {
+    if (pid === null) return `--client-port ${port}`;
+    return port === 0 ? `--pid ${pid}` : `--pid ${pid} (client port ${port})`;
+  });
+  return [...choices, ...(sockets.length > CHOICES_MAX ? ['…'] : [])].join(', ');
 }

@@ -12,9 +12,7 @@
  * side cancels its requests.
  */
 
-import { tmpdir } from 'node:os';
-import { join } from 'node:path';
-import { crc32 } from '../../../core/kit/crc32.ts';
+export type { ProcessName } from './admin-sockets.ts';
 
 interface AdminRequest {
   /** Chosen by the client, and repeated in each reply. */
@@ -32,24 +30,6 @@ export type AdminReply =
 export const ADMIN_LINE_MAX = 4 << 20;
 export const ADMIN_REQUESTS_MAX = 16;
 export const ADMIN_CONNECTIONS_MAX = 64;
-
-/**
- * What names a running process: the client port of its first replica, which two cannot share. One without replicas is
- * named by the ensemble that it is connected to, and its process id.
- */
-export type ProcessName = number | `${string}-${number}`;
-
-export function adminSocketPath(name: ProcessName): string {
-  if (process.platform === 'win32') return `\\\\.\\pipe\\threadkeeper-${name}`;
-  return join(tmpdir(), `threadkeeper-${process.getuid?.() ?? 0}-${name}.sock`);
-}
-
-/** The name of a process without replicas. */
-export function connectedName(connectString: string, pid: number): ProcessName {
-  const bytes = Buffer.from(connectString);
-  const ensemble = crc32(bytes, 0, bytes.length, 0) >>> 0;
-  return `${ensemble.toString(16).padStart(8, '0')}-${pid}`;
-}
 
 /** @throws SyntaxError, TypeError for an invalid request */
 export function parseAdminRequest(line: string): AdminRequest {

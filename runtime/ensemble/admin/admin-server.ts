@@ -7,7 +7,11 @@ import { chmodSync, rmSync } from 'node:fs';
 import net from 'node:net';
 import { listen } from '../net/sockets.ts';
 import type { GetBackend } from './admin-connection.ts';
-import { ADMIN_CONNECTIONS_MAX, type AdminReply, adminSocketPath, type ProcessName } from './admin-protocol.ts';
+import { ADMIN_CONNECTIONS_MAX, type AdminReply } from './admin-protocol.ts';
+import { type ProcessAddress, prepareSocketDirectory, socketPathOf } from './admin-sockets.ts';
+
+/** The most sockets with the same address and process id. */
+const SERIAL_MAX = 999;
 
 export interface AdminServer {
   readonly path: string;
@@ -19,8 +23,10 @@ export interface AdminServer {
  * @param getBackend  called with the name of each request
  * @throws the system's error when the socket cannot be created
  */
-export async function openAdminServer<Host>(name: ProcessName, getBackend: GetBackend<Host>): Promise<AdminServer> {
-  const path = adminSocketPath(name);
+export async function openAdminServer<Host>(
+  address: ProcessAddress,
+  getBackend: GetBackend<Host>,
+): Promise<AdminServer> {
   const sockets = new Set<net.Socket>();
   const server = net.createServer((socket) => {
     socket.on('error', () => socket.destroy());
@@ -30,9 +36,7 @@ export async function openAdminServer<Host>(name: ProcessName, getBackend: GetBa
     // Loading can fail, for example without free descriptors.
     serve(socket, getBackend).catch(() => socket.destroy());
   });
-  // Only one process can have the name, so a file left by a killed one may go.
-  if (process.platform !== 'win32') rmSync(path, { force: true });
-  await listen(server, { path });
+  const path = await listenOnFreeName(server, address);
   if (process.platform !== 'win32') chmodSync(path, 0o600);
   return {
     path,
@@ -42,6 +46,32 @@ export async function openAdminServer<Host>(name: ProcessName, getBackend: GetBa
         for (const socket of sockets) socket.destroy();
       }),
   };
+}
+
+/** Never takes a live socket over: it belongs to another runtime of this process. @returns the path */
+async function listenOnFreeName(server: net.Server, address: ProcessAddress): Promise<string> {
+  prepareSocketDirectory();
+  for (let serial = 0; ; serial += 1) {
+    const path = socketPathOf(address, serial);
+    // A restarted container may get the same namespaces and process id again.
+    if (await isAbandoned(path)) rmSync(path, { force: true });
+    try {
+      await listen(server, { path, exclusive: true });
+      return path;
+    } catch (error) {
+      const isTaken = error instanceof Error && 'code' in error && error.code === 'EADDRINUSE';
+      if (!isTaken || serial === SERIAL_MAX) throw error;
+      server.removeAllListeners('error').removeAllListeners('listening');
+    }
+  }
+}
+
+function isAbandoned(path: string): Promise<boolean> {
+  return new Promise((resolve) => {
+    const probe = net.connect(path, () => probe.destroy());
+    probe.on('error', (error: NodeJS.ErrnoException) => resolve(error.code === 'ECONNREFUSED'));
+    probe.on('close', () => resolve(false));
+  });
 }
 
 /** Data that arrives meanwhile waits in the socket. */

@@ -9,10 +9,10 @@ import {
   ADMIN_CONNECTIONS_MAX,
   ADMIN_LINE_MAX,
   ADMIN_REQUESTS_MAX,
-  adminSocketPath,
 } from '../../../../../runtime/ensemble/admin/admin-protocol.ts';
 import { AdminRequests, answered, streamed } from '../../../../../runtime/ensemble/admin/admin-requests.ts';
 import { type AdminServer, openAdminServer } from '../../../../../runtime/ensemble/admin/admin-server.ts';
+import { socketPathOf } from '../../../../../runtime/ensemble/admin/admin-sockets.ts';
 import { askAdmin } from '../../../../support/ask-admin.ts';
 import { eventually } from '../../../../support/eventually.ts';
 import { assert, suite } from '../../../../support/suite.ts';
@@ -72,7 +72,7 @@ const REQUESTS = new AdminRequests<Host>([
 
 admin.before.each(async () => {
   host = new Host();
-  server = await openAdminServer(NAME, async () => ({ requests: REQUESTS, host }));
+  server = await openAdminServer({ port: NAME, host: '127.0.0.1' }, async () => ({ requests: REQUESTS, host }));
 });
 
 admin.after.each(async () => {
@@ -81,7 +81,7 @@ admin.after.each(async () => {
 
 /** A raw connection, to break the protocol. */
 async function connect(): Promise<net.Socket> {
-  const socket = net.connect(adminSocketPath(NAME));
+  const socket = net.connect(server.path);
   socket.on('error', () => {});
   await once(socket, 'connect');
   return socket;
@@ -253,7 +253,7 @@ admin('a request that a connection is reset for fails with the same words', asyn
   const name = NAME + 1;
   // What the client has written is never read, so its end is a reset.
   const deaf = net.createServer({ pauseOnConnect: true }, (socket) => setTimeout(() => socket.destroy(), 50));
-  deaf.listen(adminSocketPath(name));
+  deaf.listen(socketPathOf({ port: name, host: '127.0.0.1' }, 0));
   await once(deaf, 'listening');
   try {
     await assert.rejects(() => askAdmin(name, 'status'), /the runtime ended before it answered/);

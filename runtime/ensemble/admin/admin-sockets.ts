@@ -1,0 +1,135 @@
+/**
+ * Names and finds the control sockets of running processes. Each runtime has its own, in a directory that only its user can open:
+ *
+ *     <temp folder>/threadkeeper-<uid>/<network>-<port>-<address>-<pid space>-<pid>-<serial>
+ *
+ * Containers may share a temp folder, and then the same port or process id means different processes. So the name also has the
+ * namespaces in which these numbers are valid, and a command sees only the sockets of its own network.
+ */
+
+import { lstatSync, mkdirSync, readdirSync, readlinkSync, rmSync } from 'node:fs';
+import { hostname, tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { crc32 } from '../../../core/kit/crc32.ts';
+import { userName } from '../../kit/user-name.ts';
+
+/** What a runtime is known by: the client port and host of its first replica, or without replicas the ensemble that it connects to. */
+export type ProcessAddress = { readonly port: number; readonly host: string } | { readonly connect: string };
+
+/** The process that a command means. A number is a client port on any host. */
+export type ProcessName = number | ProcessAddress | { readonly pid: number };
+
+export interface AdminSocket {
+  readonly path: string;
+  /** 0: the process has no replicas. */
+  readonly port: number;
+  /** A checksum of its host or connect string. */
+  readonly address: string;
+  /** null: the process is in another pid namespace. */
+  readonly pid: number | null;
+}
+
+const IS_WINDOWS = process.platform === 'win32';
+const PIPES = '\\\\.\\pipe\\';
+/** The system cuts the path of a socket after about 104 bytes, which would give different processes the same name. */
+const DIRECTORY_BYTES_MAX = 64;
+const SOCKET_NAME = /^(\w+)-(\d+)-(\w+)-(\w+)-(\d+)-\d+$/;
+const WILDCARDS = ['0.0.0.0', '::'];
+/** Hosts that do not single out a process: the default one may have been overridden by a flag of `start`. */
+const UNSPECIFIC = [...WILDCARDS, '127.0.0.1', 'localhost'];
+
+/** @param serial  tells apart several runtimes of one process */
+export function socketPathOf(address: ProcessAddress, serial: number): string {
+  const [port, text] = 'connect' in address ? [0, address.connect] : [address.port, address.host];
+  return pathOf([network(), port, checksum(text), pidSpace(), process.pid, serial].join('-'));
+}
+
+/** Creates the directory, and removes the sockets that killed processes have left. @throws Error if others can open the directory */
+export function prepareSocketDirectory(): void {
+  if (IS_WINDOWS) return;
+  mkdirSync(directory(), { mode: 0o700, recursive: true });
+  for (const { path, pid } of listSockets()) if (pid !== null && !isAlive(pid)) rmSync(path, { force: true });
+}
+
+/** This user's sockets in this network, including those of killed processes. @throws Error if others can open the directory */
+export function listSockets(): readonly AdminSocket[] {
+  const [ownNetwork, ownPidSpace] = [network(), pidSpace()];
+  return socketNames().flatMap((name) => {
+    const [, itsNetwork, port, address = '', itsPidSpace, pid] = SOCKET_NAME.exec(name) ?? [];
+    if (itsNetwork !== ownNetwork) return [];
+    return { path: pathOf(name), port: Number(port), address, pid: itsPidSpace === ownPidSpace ? Number(pid) : null };
+  });
+}
+
+/** Whether its process is known to exist. */
+export function isRunning({ pid }: AdminSocket): boolean {
+  return pid !== null && isAlive(pid);
+}
+
+/** Whether a command with this name may mean the socket. */
+export function mayMean(name: ProcessName, socket: AdminSocket): boolean {
+  if (typeof name === 'number') return socket.port === name;
+  if ('pid' in name) return socket.pid === name.pid;
+  if ('connect' in name) return socket.port === 0 && socket.pid !== null && socket.address === checksum(name.connect);
+  return socket.port === name.port && (UNSPECIFIC.includes(name.host) || listensOn(name.host, socket));
+}
+
+/** Whether the process serves its client port on this host. */
+export function listensOn(host: string, { address }: AdminSocket): boolean {
+  return [host, ...WILDCARDS].some((one) => checksum(one) === address);
+}
+
+function socketNames(): readonly string[] {
+  if (IS_WINDOWS) {
+    const prefix = pathOf('').slice(PIPES.length);
+    return readdirSync(PIPES).flatMap((pipe) => (pipe.startsWith(prefix) ? pipe.slice(prefix.length) : []));
+  }
+  const path = directory();
+  const stats = lstatSync(path, { throwIfNoEntry: false });
+  if (stats === undefined) return [];
+  if (!stats.isDirectory() || stats.uid !== process.getuid?.() || (stats.mode & 0o077) !== 0) {
+    throw new Error(`${path} must be a directory that only you can open: remove it, or set TMPDIR to another folder`);
+  }
+  return readdirSync(path);
+}
+
+function pathOf(name: string): string {
+  return IS_WINDOWS ? `${PIPES}threadkeeper-${checksum(userName())}-${name}` : join(directory(), name);
+}
+
+function directory(): string {
+  const name = `threadkeeper-${process.getuid?.()}`;
+  const path = join(tmpdir(), name);
+  return Buffer.byteLength(path) <= DIRECTORY_BYTES_MAX ? path : join('/tmp', `${name}-${checksum(path)}`);
+}
+
+function network(): string {
+  return checksum(namespace('net'));
+}
+
+/** Every Linux machine has the same first namespace, and machines can share a folder too. */
+function pidSpace(): string {
+  return checksum(process.platform === 'linux' ? `${hostname()} ${namespace('pid')}` : '');
+}
+
+/** Empty on systems without namespaces. */
+function namespace(kind: 'net' | 'pid'): string {
+  try {
+    return readlinkSync(`/proc/self/ns/${kind}`);
+  } catch {
+    return '';
+  }
+}
+
+function checksum(text: string): string {
+  const bytes = Buffer.from(text);
+  return (crc32(bytes, 0, bytes.length, 0) >>> 0).toString(36);
+}
+
+function isAlive(pid: number): boolean {
+  try {
+    return process.kill(pid, 0);
+  } catch (error) {
+    return !(error instanceof Error && 'code' in error && error.code === 'ESRCH');
+  }
+}
