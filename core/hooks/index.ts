@@ -58,6 +58,7 @@ export {
 export type { StateStore } from '../events/state/state-table.ts';
 export { TOPIC_DEFAULTS, TOPIC_PARTITIONS_MAX, type TopicSettings } from '../events/topics/topic-settings.ts';
 export { CompactedError } from '../kit/errors.ts';
+export { EvictingBudget } from '../kit/evicting-budget.ts';
 export {
   checked,
   type Field,
@@ -80,7 +81,6 @@ export {
 export { parseJson } from '../kit/json-text.ts';
 export { pemText } from '../kit/pem-text.ts';
 // A propagator decides where an event goes; these are the ways to decide it.
-export { EvictingBudget } from '../kit/evicting-budget.ts';
 export { assignBounded, LOAD_SLACK, type LoadQuestion, loadLimit } from '../kit/placement/bounded-load.ts';
 export { HashRing, ringHash, VIRTUAL_NODES } from '../kit/placement/hash-ring.ts';
 export { placeByModulo } from '../kit/placement/modulo.ts';

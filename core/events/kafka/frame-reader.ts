@@ -17,6 +17,8 @@ export const INT64_MAX = 2 ** 63;
 export const STRING_BYTES_MAX = 0x7fff;
 /** Of all arrays of a frame together: an element may take one byte there and a hundred here. */
 const ELEMENTS_MAX = 1_000_000;
+/** The same for what clients send. Serving an element takes about a kilobyte. */
+export const REQUEST_ELEMENTS_MAX = 100_000;
 
 /** How a length or a count is written: `compact` is an unsigned varint of one more, so that 0 stands for null (KIP-482). */
 export type SizePrefix = 'compact' | 'int16' | 'int32';
@@ -25,12 +27,18 @@ export class FrameReader {
   position: number;
   end: number;
   readonly #bytes: Buffer;
-  #elementsLeft = ELEMENTS_MAX;
+  #elementsLeft: number;
 
-  constructor(bytes: Buffer, start: number, end: number) {
+  constructor(bytes: Buffer, start: number, end: number, elementsMax = ELEMENTS_MAX) {
     this.#bytes = bytes;
+    this.#elementsLeft = elementsMax;
     this.position = start;
     this.end = end;
+  }
+
+  /** Elements of arrays that may still be read. */
+  get elementsLeft(): number {
+    return this.#elementsLeft;
   }
 
   int8(): number {

@@ -9,7 +9,7 @@ import type { Api } from './api.ts';
 import { apiNameOf, apis } from './apis.ts';
 import { KafkaErrorCode } from './error-code.ts';
 import type { Fields, ReadOf, WrittenOf } from './field.ts';
-import { FrameReader } from './frame-reader.ts';
+import { FrameReader, REQUEST_ELEMENTS_MAX } from './frame-reader.ts';
 import { FrameWriter, stringSize } from './frame-writer.ts';
 
 const writer = new FrameWriter();
@@ -80,7 +80,14 @@ export function decodeRequest<Request extends Fields>(
   bodyAt: number,
   end: number,
 ): ReadOf<Request> {
-  return request.read(new FrameReader(bytes, bodyAt, end), version);
+  return request.read(new FrameReader(bytes, bodyAt, end, REQUEST_ELEMENTS_MAX), version);
+}
+
+/** The elements of all arrays of a request. @throws as `decodeRequest` */
+export function countElements({ request }: Api, version: number, bytes: Buffer, bodyAt: number, end: number): number {
+  const input = new FrameReader(bytes, bodyAt, end, REQUEST_ELEMENTS_MAX);
+  request.read(input, version);
+  return REQUEST_ELEMENTS_MAX - input.elementsLeft;
 }
 
 export function encodeResponse<Response extends Fields>(

@@ -84,6 +84,9 @@ export class CorruptBatchError extends Error {
   }
 }
 
+/** The records would unpack to more than the caller allows. */
+export class OversizedBatchError extends CorruptBatchError {}
+
 /** Reads a header in which `batchFault` found nothing. */
 export function readBatchHeader(bytes: Buffer, at: number): BatchHeader {
   const attributes = bytes.readInt16BE(at + AT.attributes);

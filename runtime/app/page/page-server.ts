@@ -1,7 +1,7 @@
 /**
  * The HTTP server of the web page: its files, and the API that it uses. Nothing is loaded or computed while nobody uses the page.
  *
- * The number of connections, the size of a request and the time to send it are limited. A stream is produced only as fast as the
+ * The number of connections, the size of a request, the memory of all bodies and the time to send one are limited. A stream is produced only as fast as the
  * client reads it. A wrong password is answered after a pause.
  */
 
@@ -9,6 +9,7 @@ import http from 'node:http';
 import https from 'node:https';
 import { setTimeout as pause } from 'node:timers/promises';
 import { messageOf } from '../../../core/kit/errors.ts';
+import { EvictingBudget } from '../../../core/kit/evicting-budget.ts';
 import { parseJson } from '../../../core/kit/json-text.ts';
 import { decodeText } from '../../../core/kit/saved-text.ts';
 import { listen } from '../../ensemble/net/sockets.ts';
@@ -21,6 +22,10 @@ import { CONTENT_POLICY, pageFile } from './page-files.ts';
 
 const CONNECTIONS_MAX = 128;
 const BODY_BYTES_MAX = 8 << 20;
+/** For all bodies that are arriving. */
+const BODIES_BYTES_MAX = 32 << 20;
+/** What a chunk takes in memory beside its bytes. */
+const CHUNK_BYTES = 256;
 const HEAD_BYTES_MAX = 32 << 10;
 const HEAD_WITHIN_MS = 5000;
 const REQUEST_WITHIN_MS = 30_000;
@@ -84,6 +89,11 @@ async function certificateOf(ensemble: EnsembleConfig) {
 
 class Page {
   readonly #options: PageOptions;
+  readonly #bodies = new EvictingBudget<http.IncomingMessage>(BODIES_BYTES_MAX, (request) => {
+    const reason = `unfinished requests take more than ${BODIES_BYTES_MAX} bytes`;
+    this.#options.log('warn', `page: closing the connection from ${request.socket.remoteAddress}: ${reason}`);
+    request.destroy();
+  });
 
   constructor(options: PageOptions) {
     this.#options = options;
@@ -115,7 +125,8 @@ class Page {
     const { readOnly, password } = this.#options.ui;
     const why = apiRefusal(name, method, { readOnly, hasPassword: password !== null });
     if (why !== null) return refuse(response, { status: 403, text: why });
-    const params = method === 'POST' ? await readBody(request) : parseParams(url.searchParams.get('params') ?? '{}');
+    const params =
+      method === 'POST' ? await readBody(request, this.#bodies) : parseParams(url.searchParams.get('params') ?? '{}');
     if (isChange(name)) this.#tellChange(name, params, { user: admission.user, address: request.socket.remoteAddress });
     const gone = new AbortController();
     response.once('close', () => gone.abort(new Error('the client has gone')));
@@ -179,13 +190,22 @@ function sendFile(request: http.IncomingMessage, response: http.ServerResponse, 
   response.end(request.method === 'HEAD' ? undefined : body);
 }
 
-async function readBody(request: http.IncomingMessage): Promise<Readonly<Record<string, unknown>>> {
+async function readBody(
+  request: http.IncomingMessage,
+  bodies: EvictingBudget<http.IncomingMessage>,
+): Promise<Readonly<Record<string, unknown>>> {
   const chunks: Buffer[] = [];
   let length = 0;
-  for await (const chunk of request) {
-    length += chunk.length;
-    if (length > BODY_BYTES_MAX) throw new RangeError(`the request has more than ${BODY_BYTES_MAX} bytes`);
-    chunks.push(chunk);
+  try {
+    for await (const chunk of request) {
+      length += chunk.length;
+      if (length > BODY_BYTES_MAX) throw new RangeError(`the request has more than ${BODY_BYTES_MAX} bytes`);
+      const bytes = length + chunks.push(chunk) * CHUNK_BYTES;
+      if (bytes > BODIES_BYTES_MAX) throw new RangeError('the request comes in too many pieces');
+      bodies.hold(request, bytes);
+    }
+  } finally {
+    bodies.release(request);
   }
   return parseParams(decodeText(Buffer.concat(chunks)) || '{}');
 }

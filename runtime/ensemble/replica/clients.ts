@@ -6,6 +6,7 @@ import { monotonicMs } from '../../kit/clock.ts';
 import type { Log } from '../../kit/logger.ts';
 import type { ServedConnection } from '../admin/replica-view.ts';
 import type { ClientCarrier, ClientSession } from '../net/client-carrier.ts';
+import { ClientMemory } from './client-memory.ts';
 import type { ReplicaMeters } from './replica-meters.ts';
 import { type AnswerWord, ServedClient, type SharedClientState, type TrafficLimits } from './served-client.ts';
 
@@ -54,7 +55,8 @@ export class Clients {
     this.#log = boundedLog(options.log);
     this.#counter = new ConnectionCounter(options.limits);
     const onEnd = (served: ServedClient): void => this.#onEnd(served);
-    this.#shared = { ...options, log: this.#log, replica, onEnd, largePartialBytes: 0 };
+    const memory = new ClientMemory(options.limits);
+    this.#shared = { ...options, log: this.#log, replica, onEnd, largePartialBytes: 0, memory };
   }
 
   readonly accept = (carrier: ClientCarrier, address: string): ClientSession => {

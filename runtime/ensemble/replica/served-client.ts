@@ -5,6 +5,7 @@
  *     unread replies     above PAUSE_BYTES requests wait; above `maxUnreadBytes` the client is disconnected
  *     queued requests    while the core has enough, nothing is read from the client; frames already read are held
  *     partial requests   the large ones of all clients share one limit, `largeRequestMaxBytes`
+ *     all remote clients share the budgets of `ClientMemory`
  */
 
 import { FrameDecoder } from '../../../core/ensemble/jute/frame.ts';
@@ -15,6 +16,7 @@ import { describeError, type Log } from '../../kit/logger.ts';
 import { WordDetector, type WordRequest } from '../admin/four-letter/word-detector.ts';
 import { PieceSender, type SendingEnd } from '../admin/piece-sender.ts';
 import type { ClientCarrier, ClientSession } from '../net/client-carrier.ts';
+import type { ClientMemory } from './client-memory.ts';
 import type { ReplicaMeters } from './replica-meters.ts';
 
 const PAUSE_BYTES = 1 << 20;
@@ -47,6 +49,7 @@ export interface SharedClientState {
   readonly onEnd: (served: ServedClient) => void;
   /** Total bytes of partially received large requests. */
   largePartialBytes: number;
+  readonly memory: ClientMemory;
 }
 
 /** The payload of one frame. The decoder does not reuse its memory. */
@@ -89,6 +92,19 @@ export class ServedClient implements ClientSession {
   /** Bytes that the client has not read yet. */
   get unreadBytes(): number {
     return this.carrier.queuedBytes + this.connection.output.length;
+  }
+
+  /** Bytes of requests that the core has not got yet. */
+  get arrivingBytes(): number {
+    return (this.#held[0]?.bytes.length ?? 0) + this.#decoder.bufferedBytes;
+  }
+
+  get hasSession(): boolean {
+    return this.connection.phase === 'established';
+  }
+
+  evict(reason: string): void {
+    this.#destroyBecause(reason);
   }
 
   onChunk(chunk: Buffer): void {
@@ -188,6 +204,7 @@ export class ServedClient implements ClientSession {
       return this.#destroyBecause('it does not read its replies');
     }
     this.#serveHeld();
+    if (this.carrier.isRemote && !this.#hasEnded) this.#shared.memory.count(this);
     const mustPause = this.connection.isOpen && (this.#held.length > 0 || this.#isFull);
     if (mustPause === this.#isPaused) return;
     this.#isPaused = mustPause;
@@ -241,6 +258,7 @@ export class ServedClient implements ClientSession {
   #leave(): void {
     this.#hasEnded = true;
     this.#setPartial(0);
+    this.#shared.memory.forget(this);
     this.#shared.onEnd(this);
     this.#shared.replica.onDisconnect(this.connection);
   }

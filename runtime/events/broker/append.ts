@@ -12,6 +12,7 @@ import { RefusedBatchError } from '../storage/segments/errors.ts';
 import { findHome, type Homes } from './homes.ts';
 import type { PartitionHome } from './partition-home.ts';
 import type { SyncRounds } from './sync-rounds.ts';
+import { mayCheckNow } from './unpack-pace.ts';
 
 type ProduceRequest = RequestOf<typeof apis.produce>;
 type ProduceResponse = ResponseOf<typeof apis.produce>;
@@ -48,6 +49,9 @@ function appendTo(
 ): PartitionAnswer | Promise<PartitionAnswer> {
   const { log, partition: index } = home;
   try {
+    if (from === 'client' && records !== null && !mayCheckNow(records)) {
+      return failed(index, KafkaErrorCode.notEnoughReplicas, new Error('too much to unpack at once: send again'));
+    }
     const { first, next, appendTimeMs } = log.append(records ?? Buffer.alloc(0), from);
     return new Promise((resolve) => {
       // A repeated batch waits too: the first one may be on its way to the disk.

@@ -6,6 +6,7 @@
 
 import type { Api, RequestOf, ResponseOf } from '../../../core/events/kafka/api.ts';
 import { type ApiName, apis } from '../../../core/events/kafka/apis.ts';
+import { boundRequest } from '../../../core/events/kafka/door/request-bounds.ts';
 import type { LongAnswer } from '../../../core/events/kafka/door/request-lane.ts';
 import { KafkaErrorCode } from '../../../core/events/kafka/error-code.ts';
 import type { Fields, WrittenOf } from '../../../core/events/kafka/field.ts';
@@ -28,6 +29,8 @@ export interface RequestContext {
   readonly brokerHost: string;
   /** Aborted when the client has disconnected. */
   readonly signal: AbortSignal;
+  /** The room for the batches of a Fetch response at the moment. Default: what the request asks for. */
+  readonly fetchBytesMax?: number;
 }
 
 export interface ApiCall {
@@ -79,7 +82,8 @@ type AnyHandler = (request: unknown, call: ApiCall) => WrittenOf<Fields> | Promi
 function serverOf(api: Api, handler: AnyHandler): ServeRequest {
   return ({ header, bytes, end }, context) => {
     const { version, bodyAt } = header;
-    const request = decodeRequest(api, version, bytes, bodyAt, end);
+    const sent = decodeRequest(api, version, bytes, bodyAt, end);
+    const request = boundRequest(api, sent, context.fetchBytesMax ?? Number.POSITIVE_INFINITY);
     const response = handler(request, { version, context });
     if (api.key === apis.produce.key && request.acks === 0) return afterSilentProduce(response);
     if (response instanceof Promise) return response.then((body) => encodeAnswer(api, header, body));

@@ -10,7 +10,7 @@
 import { Fifo } from '../../../kit/fifo.ts';
 import { JuteWriter } from '../../../kit/jute-writer.ts';
 
-const PRODUCE = 0;
+export const PRODUCE = 0;
 /** Produce requests under way at once. Java sends up to 5 ahead, librdkafka a million. */
 const PRODUCES_MAX = 100;
 /** Bytes of the requests under way from which on no other one starts. */
@@ -32,6 +32,11 @@ export class RequestLane<Answer> {
 
   get isIdle(): boolean {
     return this.#underWay.size === 0;
+  }
+
+  /** Of a request other than Produce that is under way. Such a request may wait for minutes. */
+  get waitingBytes(): number {
+    return this.#isProducing ? 0 : this.#bytes;
   }
 
   mayStart(apiKey: number): boolean {

@@ -7,7 +7,7 @@
 
 import { Message } from '../api.ts';
 import { array, bytes, type Fields, int32, type ReadOf, string, type WrittenOf } from '../field.ts';
-import { FrameReader, KafkaFormatError } from '../frame-reader.ts';
+import { FrameReader, KafkaFormatError, REQUEST_ELEMENTS_MAX } from '../frame-reader.ts';
 import { FrameWriter } from '../frame-writer.ts';
 import { partitionsByTopic, type TopicPartition, topicPartition } from './topic-partition.ts';
 
@@ -75,7 +75,7 @@ function readVersioned<Shape extends Fields>(message: Message<Shape>, data: Uint
 
 function readAs<Shape extends Fields>(message: Message<Shape>, version: number, bytes: Buffer): ReadOf<Shape> | null {
   try {
-    return message.read(new FrameReader(bytes, VERSION_BYTES, bytes.length), version);
+    return message.read(new FrameReader(bytes, VERSION_BYTES, bytes.length, REQUEST_ELEMENTS_MAX), version);
   } catch (error) {
     if (error instanceof KafkaFormatError) return null;
     throw error;

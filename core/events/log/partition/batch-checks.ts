@@ -1,8 +1,7 @@
 /**
  * Checks a client's batch before it is appended. One fault refuses the whole batch.
  *
- * Counts the records of an uncompressed batch, but does not decode them. Unpacks a compressed batch only if every record needs a key. So a
- * client can store an undecodable batch with a valid checksum; it harms only the readers of that batch. Source: `ProduceRequest`,
+ * Every batch is unpacked and its records are walked, because one batch that consumers cannot read stops them for good. Source: `ProduceRequest`,
  * `UnifiedLog.analyzeAndValidateRecords` and `LogValidator` of Apache Kafka.
  */
 
@@ -12,10 +11,15 @@ import {
   type BatchHeader,
   batchFault,
   CorruptBatchError,
+  OversizedBatchError,
   readBatchHeader,
 } from '../../records/batch-header.ts';
-import { type Decompress, recordsIn } from '../../records/record-view.ts';
+import { type Decompress, type RecordView, recordsIn } from '../../records/record-view.ts';
+import { VarintReader } from '../../records/varint-reader.ts';
 import { type Refusal, refusal } from './refusal.ts';
+
+/** What a batch may unpack to, unless the topic allows larger batches than this. */
+const UNPACKED_BYTES = 16 << 20;
 
 export interface BatchRules {
   readonly batchBytesMax: number;
@@ -61,13 +65,18 @@ function checkHeader(header: BatchHeader, { timesMs }: BatchRules): Refusal | nu
 function checkRecords(
   bytes: Buffer,
   header: BatchHeader,
-  { needsKeys }: BatchRules,
+  { needsKeys, batchBytesMax }: BatchRules,
   decompress: Decompress,
 ): Refusal | null {
-  if (header.codec !== 'none' && !needsKeys) return null;
+  let limit = Math.max(UNPACKED_BYTES, batchBytesMax);
+  const unpack: Decompress = (codec, packed, bytesMax) => {
+    limit = Math.min(limit, bytesMax);
+    return decompress(codec, packed, limit);
+  };
   try {
     let index = 0;
-    for (const record of recordsIn(bytes, header, decompress)) {
+    for (const record of recordsIn(bytes, header, unpack)) {
+      checkHeaders(record);
       if (needsKeys && record.keySize < 0) {
         return refusal(KafkaErrorCode.invalidRecord, `record ${index} has no key, and the topic is compacted`, index);
       }
@@ -75,7 +84,21 @@ function checkRecords(
     }
     return null;
   } catch (error) {
+    if (error instanceof OversizedBatchError) {
+      return refusal(KafkaErrorCode.messageTooLarge, `the batch unpacks to more than ${limit} bytes`);
+    }
     if (error instanceof CorruptBatchError) return refusal(KafkaErrorCode.invalidRecord, error.message);
     throw error;
   }
+}
+
+/** Walks the headers without decoding them. @throws CorruptBatchError */
+function checkHeaders({ body, valueEnd, end }: RecordView): void {
+  const reader = new VarintReader(body.bytes, valueEnd, end);
+  let left = reader.readVarint();
+  for (; left > 0; left--) {
+    if (reader.skipBytes() < 0) throw new CorruptBatchError('a header has no name');
+    reader.skipBytes();
+  }
+  if (left < 0 || reader.at !== end) throw new CorruptBatchError('the count of headers of a record is false');
 }

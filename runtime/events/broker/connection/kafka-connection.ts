@@ -3,7 +3,8 @@
  *
  *     requests      as many at once as `RequestLane` allows; others wait, and nothing more is read from the client
  *     unread bytes  above PAUSE_BYTES no request starts
- *     a request     has a size limit, a lower one before authentication; incomplete large requests of all clients share another
+ *     a request     has a size limit, a lower one before authentication
+ *     all clients   share the budgets of `PortMemory`
  *
  * As with Kafka, unknown APIs and versions and invalid requests end the connection without an answer.
  */
@@ -20,6 +21,7 @@ import {
 import {
   AnswerFrames,
   type LongAnswer,
+  PRODUCE,
   RequestLane,
   type Started,
 } from '../../../../core/events/kafka/door/request-lane.ts';
@@ -37,16 +39,17 @@ import {
   type ServeRequest,
 } from '../../shared/api-handlers.ts';
 import { Login, type SaslOptions } from './login.ts';
+import type { MemoryUser, PortMemory } from './port-memory.ts';
 
 /** Kafka's `socket.request.max.bytes`. */
 const REQUEST_BYTES_MAX = 104_857_600;
 /** The same before authentication (BrokerSecurityConfigs, `sasl.server.max.receive.size`). */
 const LOGIN_BYTES_MAX = 524_288;
 const PAUSE_BYTES = 1 << 20;
-/** From this size on, a request that has not arrived completely counts as large. */
-const LARGE_BYTES = 1 << 20;
-/** For the requests that are arriving, over all clients of a listener. */
-const ARRIVING_BYTES_MAX = 512 << 20;
+/** From this size on, responses do not wait for the end of the turn: only then is it known whether the client reads them. */
+const SEND_BYTES = 64 << 10;
+/** A request that waits has been decoded, which takes about this many times its bytes. */
+const DECODED_FACTOR = 8;
 
 /** Shared by all connections of a listener. */
 export interface ConnectionOptions {
@@ -62,8 +65,7 @@ export interface ConnectionOptions {
   /** Has `flush` called at the end of the turn. */
   readonly scheduleFlush: (connection: KafkaConnection) => void;
   readonly onClose: (connection: KafkaConnection) => void;
-  /** Bytes of requests that have not arrived completely. */
-  arrivingBytes: number;
+  readonly memory: PortMemory;
 }
 
 interface HeldFrame {
@@ -74,7 +76,7 @@ interface HeldFrame {
 
 const NOTHING_HELD: HeldFrame[] = [];
 
-export class KafkaConnection implements ClientSession {
+export class KafkaConnection implements ClientSession, MemoryUser {
   readonly #carrier: ClientCarrier;
   readonly #options: ConnectionOptions;
   readonly #decoder: FrameDecoder;
@@ -89,17 +91,22 @@ export class KafkaConnection implements ClientSession {
   #held = NOTHING_HELD;
   #isPaused = false;
   #isEnding = false;
+  #isClosed = false;
   #isFlushScheduled = false;
   #lastActiveMs: number;
-  #arrivingBytes = 0;
 
   constructor(carrier: ClientCarrier, address: string, options: ConnectionOptions) {
     this.#carrier = carrier;
     this.#options = options;
     this.#login = options.sasl === null ? null : new Login(options.sasl);
     this.#decoder = new FrameDecoder(options.sasl === null ? REQUEST_BYTES_MAX : LOGIN_BYTES_MAX);
-    this.#context = new ConnectionContext(carrier, address, options.broker);
+    this.#context = new ConnectionContext(carrier, address, options);
     this.#lastActiveMs = options.nowMs();
+    this.#countRequests();
+  }
+
+  get unreadBytes(): number {
+    return this.#carrier.queuedBytes;
   }
 
   onChunk(chunk: Buffer): void {
@@ -111,14 +118,23 @@ export class KafkaConnection implements ClientSession {
       if (!(error instanceof FrameError)) throw error;
       return this.endBecause(describeGreeting(error.claimedBytes) ?? error.message);
     }
-    this.#countArriving(this.#decoder.bufferedBytes);
     this.#updateFlow();
   }
 
   onDrain(): void {
     this.#lastActiveMs = this.#options.nowMs();
-    if (!this.#isFlushScheduled) this.#giveBack();
+    if (this.#answers.bytes === 0) this.#giveBack();
+    this.#options.memory.holdResponses(this);
     this.#updateFlow();
+  }
+
+  onRoom(): void {
+    this.#updateFlow();
+  }
+
+  evict(reason: string): void {
+    if (!this.#isEnding) this.endBecause(reason);
+    this.#carrier.destroy();
   }
 
   /** Clients that close their sending side are gone. */
@@ -129,7 +145,8 @@ export class KafkaConnection implements ClientSession {
   onClose(): void {
     this.#isEnding = true;
     this.#held = NOTHING_HELD;
-    this.#countArriving(0);
+    this.#isClosed = true;
+    this.#options.memory.forget(this);
     this.#context.close();
     this.#options.onClose(this);
   }
@@ -137,7 +154,7 @@ export class KafkaConnection implements ClientSession {
   /** Sends the answers of this turn. */
   flush(): void {
     this.#isFlushScheduled = false;
-    if (this.#answers.bytes > 0) this.#carrier.send(...this.#answers.take());
+    this.#send();
     this.#giveBack();
     if (this.#isEnding) this.#carrier.end();
     else this.#updateFlow();
@@ -154,6 +171,12 @@ export class KafkaConnection implements ClientSession {
     this.#end();
   }
 
+  #send(): void {
+    if (this.#answers.bytes === 0 || this.#isClosed) return;
+    this.#carrier.send(...this.#answers.take());
+    this.#options.memory.holdResponses(this);
+  }
+
   #onFrame(bytes: Buffer, start: number, end: number): void {
     if (this.#isEnding) return;
     if (this.#held.length === 0 && this.#mayStart(bytes, start, end)) this.#serve(bytes, start, end);
@@ -164,14 +187,24 @@ export class KafkaConnection implements ClientSession {
   #mayStart(bytes: Buffer, start: number, end: number): boolean {
     if (this.#carrier.queuedBytes + this.#answers.bytes > PAUSE_BYTES) return false;
     // Too short for a header: it is served at once, which refuses it.
-    return end - start < 2 || this.#lane.mayStart(bytes.readInt16BE(start));
+    return end - start < 2 || this.#hasRoomFor(bytes.readInt16BE(start));
+  }
+
+  #hasRoomFor(apiKey: number): boolean {
+    const { memory } = this.#options;
+    if (!this.#lane.mayStart(apiKey)) return false;
+    if (apiKey !== PRODUCE || memory.mayProduce) return true;
+    memory.awaitRoom(this);
+    return false;
   }
 
   #serve(bytes: Buffer, start: number, end: number): void {
-    const started = this.#lane.start(end - start < 2 ? -1 : bytes.readInt16BE(start), end - start);
+    const apiKey = end - start < 2 ? -1 : bytes.readInt16BE(start);
+    const started = this.#lane.start(apiKey, end - start);
     try {
       const answer = this.#answer(bytes, start, end);
       if (!(answer instanceof Promise)) return this.#settle(started, answer);
+      if (apiKey === PRODUCE) this.#countProduce(answer, end - start);
       answer.then(
         (later) => {
           this.#settle(started, later);
@@ -219,12 +252,14 @@ export class KafkaConnection implements ClientSession {
   #settle(started: Started<Buffer | LongAnswer>, answer: Answer): void {
     if (this.#isEnding) return;
     this.#lane.settle(started, answer, (next) => this.#addAnswer(next));
+    if (this.#answers.bytes >= SEND_BYTES) this.#send();
     this.#scheduleFlush();
     const login = this.#login;
     if (login === null) return;
     if (login.refusal !== null) return this.endBecause(login.refusal);
     if (login.user === null) return;
     this.#login = null;
+    this.#options.memory.endLogin(this);
     this.#context.principal = login.user;
     this.#decoder.maxBytes = REQUEST_BYTES_MAX;
   }
@@ -263,11 +298,21 @@ export class KafkaConnection implements ClientSession {
     this.#scheduleFlush();
   }
 
-  #countArriving(bytes: number): void {
-    this.#options.arrivingBytes += bytes - this.#arrivingBytes;
-    this.#arrivingBytes = bytes;
-    const isTooMuch = bytes >= LARGE_BYTES && this.#options.arrivingBytes > ARRIVING_BYTES_MAX;
-    if (isTooMuch) this.endBecause('too many large requests are arriving at once');
+  /** Also after the connection has closed: the request is in memory until its batches are on the disk. */
+  #countProduce(answer: Promise<Answer>, bytes: number): void {
+    const { memory } = this.#options;
+    const end = (): void => memory.endProduce(bytes);
+    memory.beginProduce(bytes);
+    answer.then(end, end);
+  }
+
+  #countRequests(): void {
+    if (this.#isEnding) return;
+    const { memory } = this.#options;
+    const heldBytes = (this.#held[0]?.bytes.length ?? 0) + this.#decoder.bufferedBytes;
+    const bytes = heldBytes + this.#lane.waitingBytes * DECODED_FACTOR;
+    if (this.#login === null) memory.holdRequests(this, bytes);
+    else memory.holdLogin(this, bytes);
   }
 
   /** Starts what was held, and stops reading while something has to wait. */
@@ -279,7 +324,10 @@ export class KafkaConnection implements ClientSession {
       this.#serve(frame.bytes, frame.start, frame.end);
     }
     if (count > 0) this.#held = count >= this.#held.length ? NOTHING_HELD : this.#held.slice(count);
-    const mustPause = this.#held.length > 0;
+    this.#countRequests();
+    // The rest of a request that could not start stays with its sender.
+    const isEarly = this.#decoder.bufferedBytes > 0 && !this.#isEnding && !this.#hasRoomFor(PRODUCE);
+    const mustPause = this.#held.length > 0 || isEarly;
     if (mustPause === this.#isPaused) return;
     this.#isPaused = mustPause;
     if (mustPause) this.#carrier.pause();
@@ -297,12 +345,14 @@ class ConnectionContext {
   /** Set it before the first call of `of`. */
   principal: string | null;
   readonly #place: Pick<RequestContext, 'clientHost' | 'brokerHost' | 'broker'>;
+  readonly #memory: PortMemory;
   #latest: RequestContext | null = null;
   /** Created when a handler needs it: most requests are answered at once. */
   #closing: AbortController | null = null;
   #isClosed = false;
 
-  constructor({ localAddress, certificate }: ClientCarrier, clientHost: string, broker: number) {
+  constructor({ localAddress, certificate }: ClientCarrier, clientHost: string, { broker, memory }: ConnectionOptions) {
+    this.#memory = memory;
     this.#place = { clientHost, brokerHost: localAddress, broker };
     this.principal = certificate === null ? null : readableSubjectOf(certificate);
   }
@@ -323,6 +373,9 @@ class ConnectionContext {
       principal: this.principal,
       get signal() {
         return connection.signal;
+      },
+      get fetchBytesMax() {
+        return connection.#memory.fetchBytesMax;
       },
     };
     return this.#latest;

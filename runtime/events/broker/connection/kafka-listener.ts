@@ -10,8 +10,9 @@ import { monotonicMs } from '../../../kit/clock.ts';
 import { describeError } from '../../../kit/logger.ts';
 import type { RelayedState } from '../relay.ts';
 import { type ConnectionOptions, KafkaConnection } from './kafka-connection.ts';
+import { PortMemory } from './port-memory.ts';
 
-interface ListenerOptions extends Omit<ConnectionOptions, 'nowMs' | 'scheduleFlush' | 'onClose' | 'arrivingBytes'> {
+interface ListenerOptions extends Omit<ConnectionOptions, 'nowMs' | 'scheduleFlush' | 'onClose' | 'memory'> {
   readonly host: string;
   /** 0: any free port. */
   readonly port: number;
@@ -45,7 +46,7 @@ export class KafkaListener {
       nowMs: monotonicMs,
       scheduleFlush: (connection) => this.#scheduleFlush(connection),
       onClose: (connection) => this.#connections.delete(connection),
-      arrivingBytes: 0,
+      memory: new PortMemory(),
     };
   }
 

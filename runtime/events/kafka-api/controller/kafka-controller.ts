@@ -15,6 +15,7 @@ import {
 } from '../../shared/api-handlers.ts';
 import type { Broker, Cluster } from '../../topics/admin/cluster-view.ts';
 import type { OwnerHosts } from '../../topics/owners/owner-hosts.ts';
+import { withinBudget } from './request-budget.ts';
 
 interface ControllerOptions {
   readonly clusterId: string;
@@ -59,11 +60,11 @@ export class KafkaController implements Cluster {
     const registry = handlers(this);
     const servers = serversOf(registry);
     this.#relayed = Object.keys(registry);
-    this.#serve = (request, context) => {
+    this.#serve = withinBudget((request, context) => {
       const serve = servers.get(request.header.key);
       if (serve === undefined) throw new RefusedRequestError(`API key ${request.header.key} is not served`);
       return serve(request, context);
-    };
+    });
     this.#stopWatching = hosts.onChange(() => this.#openDoors());
     this.#openDoors();
   }

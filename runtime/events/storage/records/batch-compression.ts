@@ -15,12 +15,14 @@ import {
   BATCH_HEADER_SIZE,
   type Codec,
   CorruptBatchError,
+  OversizedBatchError,
   readBatchHeader,
   writeBatchHeader,
 } from '../../../../core/events/records/batch-header.ts';
 import { UNPACKED_BYTES_MAX } from '../../../../core/events/records/record-view.ts';
 import { decodeBlock, encodeBlock } from '../../../ensemble/storage/snappy-block.ts';
 import { packLz4, unpackLz4 } from './lz4-frames.ts';
+import { TOO_LARGE, tooLarge } from './unpacked-bytes.ts';
 import { unpackZstd } from './zstd-frames.ts';
 
 /** Speed before size: a batch waits for this. */
@@ -56,17 +58,27 @@ const PACK: Readonly<Record<Codec, ((bytes: Buffer) => Buffer) | undefined>> = {
   zstd: zstdCompressSync,
 };
 
+let unpackedBytes = 0;
+
+/** A measure of the work of `decompress` on this thread. A failure counts as the most that it may have cost. */
+export function unpackedBytesSoFar(): number {
+  return unpackedBytes;
+}
+
 /**
  * What is cut off may come back as far as it goes: `recordsIn` counts.
  * @throws CorruptBatchError
  */
 export function decompress(codec: Codec, bytes: Buffer, bytesMax: number): Buffer {
   try {
-    return UNPACK[codec](bytes, bytesMax);
+    const records = UNPACK[codec](bytes, bytesMax);
+    unpackedBytes += records.length;
+    return records;
   } catch (error) {
-    throw new CorruptBatchError(
-      `its records do not unpack, ${codec}: ${error instanceof Error ? error.message : error}`,
-    );
+    unpackedBytes += bytesMax;
+    const isTooLarge = error instanceof Error && 'code' in error && error.code === TOO_LARGE;
+    const reason = `its records do not unpack, ${codec}: ${error instanceof Error ? error.message : error}`;
+    throw isTooLarge ? new OversizedBatchError(reason) : new CorruptBatchError(reason);
   }
 }
 
@@ -104,15 +116,26 @@ function packSnappy(bytes: Buffer): Buffer {
   return Buffer.concat(parts);
 }
 
+/** A block begins with its unpacked length, seven bits in each byte. */
+function unpackSnappyBlock(block: Buffer, bytesMax: number): Buffer {
+  let length = 0;
+  for (const [index, byte] of block.subarray(0, 5).entries()) {
+    length += (byte & 0x7f) * 128 ** index;
+    if (byte < 0x80) break;
+  }
+  if (length > bytesMax) throw tooLarge(bytesMax);
+  return decodeBlock(block, bytesMax);
+}
+
 function unpackSnappy(bytes: Buffer, bytesMax: number): Buffer {
-  if (!bytes.subarray(0, SNAPPY_MAGIC.length).equals(SNAPPY_MAGIC)) return decodeBlock(bytes, bytesMax);
+  if (!bytes.subarray(0, SNAPPY_MAGIC.length).equals(SNAPPY_MAGIC)) return unpackSnappyBlock(bytes, bytesMax);
   const parts: Buffer[] = [];
   let left = bytesMax;
   for (let at = SNAPPY_HEADER.length; at < bytes.length; ) {
     const length = bytes.readInt32BE(at);
     const end = at + 4 + length;
     if (length < 0 || end > bytes.length) throw new RangeError(`a block of ${length} bytes is cut off`);
-    const part = decodeBlock(bytes.subarray(at + 4, end), left);
+    const part = unpackSnappyBlock(bytes.subarray(at + 4, end), left);
     left -= part.length;
     parts.push(part);
     at = end;

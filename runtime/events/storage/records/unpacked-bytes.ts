@@ -1,5 +1,12 @@
 /** What a decompressor puts out: grows with what is really there, up to a limit, and repeats parts of itself. */
 
+/** The code with which zlib reports too much output. */
+export const TOO_LARGE = 'ERR_BUFFER_TOO_LARGE';
+
+export function tooLarge(bytesMax: number): RangeError {
+  return Object.assign(new RangeError(`more than ${bytesMax} bytes`), { code: TOO_LARGE });
+}
+
 export class UnpackedBytes {
   readonly #bytesMax: number;
   #bytes: Buffer;
@@ -37,7 +44,7 @@ export class UnpackedBytes {
   #grow(more: number): number {
     const before = this.#size;
     const size = before + more;
-    if (size > this.#bytesMax) throw new RangeError(`more than ${this.#bytesMax} bytes`);
+    if (size > this.#bytesMax) throw tooLarge(this.#bytesMax);
     if (size > this.#bytes.length) {
       const larger = Buffer.allocUnsafeSlow(Math.min(Math.max(size, 2 * this.#bytes.length), this.#bytesMax));
       this.#bytes.copy(larger, 0, 0, before);

@@ -169,7 +169,7 @@ t('a cut frame, a wrong count or a null is refused with its place, before memory
   }
   const wide = Buffer.alloc(2_000_000, 1);
   wide.writeInt32BE(1_500_000);
-  const refusal = 'DescribeGroupsRequest v0: groups: an array claims 1500000 elements, 1000000 are possible';
+  const refusal = 'DescribeGroupsRequest v0: groups: an array claims 1500000 elements, 100000 are possible';
   assert.is(
     messageOf(() => decodeRequest(apis.describeGroups, 0, wide, 0, wide.length)),
     `KafkaFormatError: ${refusal}`,

@@ -1,4 +1,10 @@
 import { type BatchRules, checkClientBatch } from '../../../../../../core/events/log/partition/batch-checks.ts';
+import {
+  BATCH_HEADER_SIZE,
+  type BatchHeader,
+  readBatchHeader,
+  writeBatchHeader,
+} from '../../../../../../core/events/records/batch-header.ts';
 import { encodeMarker } from '../../../../../../core/events/records/transaction-marker.ts';
 import { compressBatch, decompress } from '../../../../../../runtime/events/storage/records/batch-compression.ts';
 import { batch, TIME_MS } from '../../../../../support/partition-records.ts';
@@ -58,6 +64,39 @@ checks('in a compacted topic each record needs a key, packed or not', () => {
     assert.equal(check(compressBatch(batch(words), codec), { needsKeys: true }), [87, 2], codec);
     assert.is(check(compressBatch(batch(words), codec)), null);
     assert.is(check(compressBatch(batch(words.slice(0, 2)), codec), { needsKeys: true }), null);
+  }
+});
+
+/** The batch with other records or another header, and a right checksum. */
+function forged(sound: Buffer, changes: Partial<BatchHeader>, records = sound.subarray(BATCH_HEADER_SIZE)): Buffer {
+  const bytes = Buffer.concat([sound.subarray(0, BATCH_HEADER_SIZE), records]);
+  writeBatchHeader(bytes, 0, { ...readBatchHeader(sound, 0), ...changes, bytes: bytes.length });
+  return bytes;
+}
+
+for (const codec of ['gzip', 'snappy', 'lz4', 'zstd'] as const) {
+  checks(`refuses a ${codec} batch that does not unpack or whose count is false`, () => {
+    const sound = compressBatch(batch(['a', 'b', 'c'].map((letter) => letter.repeat(100))), codec);
+    assert.is(check(forged(sound, {})), null);
+    assert.equal(check(forged(sound, { codec }, Buffer.from('\x05no batch'))), [87, null]);
+    assert.equal(check(forged(sound, {}, sound.subarray(BATCH_HEADER_SIZE, -9))), [87, null], 'cut off');
+    for (const recordCount of [2, 4, 2 ** 31 - 1]) {
+      assert.equal(check(forged(sound, { recordCount, lastOffsetDelta: recordCount - 1 })), [87, null]);
+    }
+  });
+
+  checks(`refuses a ${codec} batch that unpacks to more than 16 MiB, unless the topic allows that size`, () => {
+    const large = compressBatch(batch(['a'.repeat(16 << 20)]), codec);
+    assert.equal(check(large, { batchBytesMax: 1 << 20 }), [10, null]);
+    assert.is(check(large, { batchBytesMax: 17 << 20 }), null);
+  });
+}
+
+checks('refuses a record whose count of headers is false', () => {
+  const sound = batch(['a']);
+  for (const count of [2, 1]) {
+    const records = Buffer.concat([sound.subarray(BATCH_HEADER_SIZE, -1), Buffer.from([count])]);
+    assert.equal(check(forged(sound, {}, records)), [87, null]);
   }
 });
 

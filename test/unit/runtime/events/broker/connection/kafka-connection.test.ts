@@ -10,6 +10,7 @@ import {
   type ConnectionOptions,
   KafkaConnection,
 } from '../../../../../../runtime/events/broker/connection/kafka-connection.ts';
+import { PortMemory } from '../../../../../../runtime/events/broker/connection/port-memory.ts';
 import { SaslUsers } from '../../../../../../runtime/events/broker/connection/sasl-users.ts';
 import {
   type ApiHandlers,
@@ -97,7 +98,7 @@ function connect(handlers: ApiHandlers, options: Partial<ConnectionOptions> = {}
     nowMs: () => scene.nowMs,
     scheduleFlush: (dirty) => setImmediate(() => dirty.flush()),
     onClose: () => undefined,
-    arrivingBytes: 0,
+    memory: new PortMemory(),
     ...options,
   });
   return Object.assign(scene, { connection });
@@ -402,6 +403,125 @@ t('clients of the first SASL protocol send their tokens without headers', async 
   refused.connection.onChunk(Buffer.concat([frame(apis.saslHandshake, 0, { mechanism: 'PLAIN' }), bare(plain('x'))]));
   await eventually(() => refused.carrier.isEnded);
   assert.is(refused.carrier.frames.length, 1);
+});
+
+/** The start of a request that never ends. */
+function unfinished(bytes: number): Buffer {
+  const begun = Buffer.alloc(bytes);
+  begun.writeInt32BE(bytes);
+  return begun;
+}
+
+const ended = (scenes: readonly Scene[]): readonly boolean[] => scenes.map(({ carrier }) => carrier.isEnded);
+
+for (const [when, options, limits, reason] of [
+  ['before authentication', { sasl }, { loginBytesMax: 25_000 }, /before authentication take more than 25000/],
+  ['of known clients', {}, { requestBytesMax: 25_000 }, /unfinished requests take more than 25000/],
+] as const) {
+  t(`unfinished requests ${when} share a budget, which closes the oldest and spares a quiet neighbour`, async () => {
+    const memory = new PortMemory(limits);
+    const [neighbour, ...stalled] = [0, 1, 2, 3, 4].map(() => connect(groups, { ...options, memory }));
+    const request = frame(apis.apiVersions, 2, {});
+    neighbour?.connection.onChunk(request.subarray(0, 6));
+    for (const { connection } of stalled) connection.onChunk(unfinished(10_000));
+    assert.equal(ended(stalled), [true, true, false, false]);
+    assert.match(stalled[0]?.lines.join() ?? '', reason);
+    neighbour?.connection.onChunk(request.subarray(6));
+    await eventually(() => neighbour?.carrier.frames.length === 1);
+  });
+}
+
+t('only connections that have not authenticated count against the limit of logins', async () => {
+  const memory = new PortMemory({ loginsMax: 2 });
+  const known = connect(groups, { sasl, memory });
+  known.connection.onChunk(frame(apis.saslHandshake, 1, { mechanism: 'PLAIN' }));
+  known.connection.onChunk(frame(apis.saslAuthenticate, 2, { authBytes: plain('secret') }));
+  await eventually(() => known.carrier.frames.length === 2);
+  const silent = [1, 2, 3].map(() => connect(groups, { sasl, memory }));
+  assert.equal(ended([known, ...silent]), [false, true, false, false]);
+});
+
+t('producers wait while the requests of others wait for the disk, and none is disconnected', async () => {
+  const memory = new PortMemory({ producingBytesMax: 1 });
+  const finish: (() => void)[] = [];
+  const produce = async () => {
+    await new Promise<void>((resolve) => finish.push(resolve));
+    return { responses: [] };
+  };
+  const scenes = [1, 2, 3].map(() => connect({ produce }, { memory }));
+  for (const { connection } of scenes) connection.onChunk(frame(apis.produce, 9, produceOf(1)));
+  assert.equal([finish.length, ...scenes.map(({ carrier }) => carrier.isPaused)], [1, false, true, true]);
+  for (const [index, { carrier }] of scenes.entries()) {
+    assert.is(finish.length, index + 1);
+    finish[index]?.();
+    await eventually(() => carrier.frames.length === 1);
+  }
+  assert.equal(ended(scenes), [false, false, false]);
+});
+
+t('unread responses make Fetch responses smaller, and beyond their budget close the oldest connection', async () => {
+  const memory = new PortMemory({ responseBytesMax: 1 << 20 });
+  const allowed: number[] = [];
+  const fetch: ApiHandlers['fetch'] = ({ maxBytes }) => {
+    allowed.push(maxBytes);
+    return {};
+  };
+  const scenes = [1, 2, 3].map(() => connect({ fetch }, { memory }));
+  for (const { connection, carrier } of scenes) {
+    connection.onChunk(frame(apis.fetch, 12, { maxWaitMs: 0, minBytes: 1, maxBytes: 50 << 20, topics: [] }));
+    carrier.queuedBytes = 512 << 10;
+    await eventually(() => carrier.frames.length === 1);
+  }
+  assert.equal(allowed, [512 << 10, 256 << 10, 64 << 10]);
+  assert.equal(ended(scenes), [true, false, false]);
+  assert.match(scenes[0]?.lines.join() ?? '', /unread responses take more than/);
+});
+
+t('what a request names many times is described once', () => {
+  const seen: unknown[] = [];
+  const record = (value: unknown): never => {
+    seen.push(value);
+    throw new RefusedRequestError('seen');
+  };
+  const handlers: ApiHandlers = {
+    metadata: ({ topics }) => record(topics?.map(({ name }) => name)),
+    describeGroups: ({ groups: names }) => record(names),
+    describeTransactions: ({ transactionalIds }) => record(transactionalIds),
+    offsetFetch: ({ topics }) => record(topics?.map(({ partitionIndexes }) => partitionIndexes)),
+  };
+  const names = ['a', 'b', 'a', 'a'];
+  const twice = [
+    [0, 0, 1],
+    [1, 2],
+  ].map((partitionIndexes) => ({ name: 'a', partitionIndexes }));
+  for (const request of [
+    frame(apis.metadata, 9, { topics: names.map((name) => ({ name })) }),
+    frame(apis.describeGroups, 5, { groups: names }),
+    frame(apis.describeTransactions, 0, { transactionalIds: names }),
+    frame(apis.offsetFetch, 7, { groupId: 'g', topics: twice }),
+  ]) {
+    connect(handlers).connection.onChunk(request);
+  }
+  assert.equal(seen, [
+    ['a', 'b'],
+    ['a', 'b'],
+    ['a', 'b'],
+    [[0, 1], [2]],
+  ]);
+});
+
+t('a request with too many topics or partitions is refused before it is served', () => {
+  const served = () => Promise.reject(new Error('it was served'));
+  const handlers: ApiHandlers = { metadata: served, offsetFetch: served };
+  const topics = [{ name: 'a', partitionIndexes: new Array<number>(100_000).fill(0) }];
+  for (const [request, reason] of [
+    [frame(apis.metadata, 9, { topics: new Array(10_001).fill({ name: '' }) }), /10001 topics; the limit is 10000/],
+    [frame(apis.offsetFetch, 7, { groupId: 'g', topics }), /claims 100000 elements/],
+  ] as const) {
+    const { connection, lines } = connect(handlers);
+    connection.onChunk(request);
+    assert.match(lines.join(), reason);
+  }
 });
 
 t.run();
