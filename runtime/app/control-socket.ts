@@ -4,10 +4,15 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { openAdminServer } from '../ensemble/admin/admin-server.ts';
 import type { ProcessAddress } from '../ensemble/admin/admin-sockets.ts';
 import { describeError, type Log } from '../kit/logger.ts';
-import type { OpenedRuntime } from './start-runtime.ts';
+import type { Runtime } from './runtime.ts';
 
 /** How long `status` waits for the pipelines to start, so that it can include them. */
 const STARTING_MS = 3000;
+
+interface OpenedRuntime {
+  readonly runtime: Runtime;
+  readonly begun: Promise<void>;
+}
 
 export interface ControlSocket {
   /** Lets this runtime answer the requests. Earlier requests wait for it. */
