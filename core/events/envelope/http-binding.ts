@@ -1,15 +1,16 @@
 /**
  * Events in HTTP messages, by the CloudEvents HTTP protocol binding: structured (the event is the body), binary (attributes
- * are headers, the body is the data) and batched; also plain JSON and NDJSON, whose values become data.
+ * are headers, the body is the data) and batched; also plain JSON, NDJSON, forms and text, which become data.
  *
  * Reads headers and body into events (whole ones, or `EventInit`s to complete), or throws an `HttpEventError` with the status
  * for the sender. Writes an event as headers and body.
- * Source: CloudEvents specification 1.0.2, "HTTP Protocol Binding"; RFC 3986 for the encoding of header values.
+ * Source: CloudEvents specification 1.0.2, "HTTP Protocol Binding"; RFC 3986 for the encoding of header values; W3C Trace Context.
  */
 
 import { parseJson as readJson } from '../../kit/json-text.ts';
 import { decodeText, isEncoding, utf8In } from '../../kit/saved-text.ts';
 import { type CloudEvent, EventFormatError, isRecord, parseEvent, withoutNulls } from './envelope.ts';
+import { traceOf } from './trace-context.ts';
 
 /** Names in lower case, as node:http provides them. */
 export type HttpHeaders = Readonly<Record<string, string | readonly string[] | undefined>>;
@@ -17,6 +18,11 @@ export type HttpHeaders = Readonly<Record<string, string | readonly string[] | u
 export interface HttpMessage {
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Buffer;
+}
+
+interface PlainEvent {
+  readonly type: string;
+  readonly data: unknown;
 }
 
 /** The message holds no valid events. */
@@ -40,12 +46,13 @@ export interface PlainEvents {
 const STRUCTURED = 'application/cloudevents+json';
 const BATCHED = 'application/cloudevents-batch+json';
 const NDJSON = new Set(['application/x-ndjson', 'application/ndjson', 'application/jsonl', 'application/jsonlines']);
+const FORM = 'application/x-www-form-urlencoded';
 const PREFIX = 'ce-';
 const CHARSET = /;\s*charset\s*=\s*(?:"([^"]*)"|([^;\s]*))/i;
 
 /**
- * The events of a message, in order.
- * @returns complete, checked CloudEvents; for plain JSON and NDJSON `{ type, data }`, one for each element or line
+ * The events of a message, in order. Those without a trace get that of the headers.
+ * @returns complete, checked CloudEvents; for anything else `{ type, data }`, one for each element or line
  * @throws HttpEventError; with the number of the element or line if there are several
  */
 export function readHttpEvents(
@@ -53,6 +60,12 @@ export function readHttpEvents(
   body: Uint8Array,
   plain: PlainEvents,
 ): readonly (CloudEvent | { readonly type: string; readonly data: unknown })[] {
+  const events = readBody(headers, body, plain);
+  const trace = traceOf(headers);
+  return trace === null ? events : events.map((event) => ('traceparent' in event ? event : { ...event, ...trace }));
+}
+
+function readBody(headers: HttpHeaders, body: Uint8Array, plain: PlainEvents): readonly (CloudEvent | PlainEvent)[] {
   const contentType = one(headers['content-type']) ?? '';
   const mediaType = mediaTypeOf(contentType);
   // The content type decides: a structured message may repeat attributes as headers.
@@ -62,25 +75,73 @@ export function readHttpEvents(
   }
   if (headers['ce-specversion'] !== undefined) return [readBinary(headers, contentType, body)];
   if (NDJSON.has(mediaType)) return readLines(textOf(contentType, body), plain);
-  if (isJson(mediaType)) {
-    const value = parseJson(contentType, body);
-    return (Array.isArray(value) ? value : [value]).map((data) => ({ type: plain.type, data }));
+  const value = plainValue(contentType, body);
+  return (Array.isArray(value) ? value : [value]).map((data) => ({ type: plain.type, data }));
+}
+
+function plainValue(contentType: string, body: Uint8Array): unknown {
+  const mediaType = mediaTypeOf(contentType);
+  if (isJson(mediaType)) return parseJson(contentType, body);
+  if (mediaType === 'text/plain' || mediaType === FORM) {
+    const text = textOf(contentType, body);
+    // Amazon SNS sends JSON as text, and `curl -d` as a form.
+    return jsonIn(text) ?? (mediaType === FORM ? readForm(text, contentType) : text);
   }
   throw new HttpEventError(
     415,
-    `content type ${JSON.stringify(contentType)} is not supported: send ${STRUCTURED}, ${BATCHED}, application/json, application/x-ndjson, or the ce- headers`,
+    `content type ${JSON.stringify(contentType)} is not supported: send ${STRUCTURED}, ${BATCHED}, application/json, application/x-ndjson, ${FORM}, text/plain, or the ce- headers`,
   );
+}
+
+/** An object or a list; undefined for other text, such as `[INFO] started`. @throws HttpEventError for a broken object */
+function jsonIn(text: string): unknown {
+  if (/^\s*(?:\[\s*)?\{\s*["}]/.test(text)) return parseText(text, 'the body');
+  try {
+    return /^\s*\[/.test(text) ? readJson(text) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+/** Names to strings; a repeated name has a list. GitHub and Slack wrap JSON in the single field `payload`. */
+function readForm(text: string, contentType: string): unknown {
+  const decode = (part: string): string =>
+    part.replaceAll('+', ' ').replace(/(?:%[0-9a-f]{2})+/gi, (bytes) => percentDecoded(bytes, contentType));
+  const values = new Map<string, string[]>();
+  for (const pair of text.replace(/\r?\n$/, '').split('&')) {
+    if (pair === '') continue;
+    const [written = '', ...value] = pair.split('=');
+    const name = decode(written);
+    const known = values.get(name) ?? [];
+    known.push(decode(value.join('=')));
+    values.set(name, known);
+  }
+  const form = Object.fromEntries([...values].map(([name, all]) => [name, all.length === 1 ? all[0] : all]));
+  return (values.size === 1 && typeof form.payload === 'string' ? jsonIn(form.payload) : undefined) ?? form;
+}
+
+function percentDecoded(encoded: string, contentType: string): string {
+  const bytes = Buffer.from(encoded.replaceAll('%', ''), 'hex');
+  const text = charsetOf(contentType) === undefined ? utf8In(bytes) : textOf(contentType, bytes);
+  if (text === null) throw new HttpEventError(400, 'the form is not in UTF-8: name its charset in the content type');
+  return text;
+}
+
+/** The event's trace as the headers that tracing libraries read. */
+function traceHeaders(event: CloudEvent): Record<string, string> {
+  return Object.fromEntries(Object.entries(traceOf(event) ?? {}).filter(([, value]) => /^[ -~]*$/.test(value)));
 }
 
 /** The event as a structured message. */
 export function writeStructured(event: CloudEvent): HttpMessage {
-  return { headers: { 'content-type': `${STRUCTURED}; charset=utf-8` }, body: Buffer.from(JSON.stringify(event)) };
+  const headers = { 'content-type': `${STRUCTURED}; charset=utf-8`, ...traceHeaders(event) };
+  return { headers, body: Buffer.from(JSON.stringify(event)) };
 }
 
 /** The event as a binary message: receivers that do not know CloudEvents find only the data in the body. */
 export function writeBinary(event: CloudEvent): HttpMessage {
   const { data, data_base64: base64, datacontenttype, ...attributes } = event;
-  const headers: Record<string, string> = {};
+  const headers = traceHeaders(event);
   for (const [name, value] of Object.entries(attributes)) {
     if (value !== undefined) headers[PREFIX + name] = encodeValue(String(value));
   }
@@ -128,7 +189,7 @@ function dataOf(contentType: string, body: Uint8Array): { readonly data: unknown
   return text === null ? { data_base64: asBuffer(body).toString('base64') } : { data: text };
 }
 
-function readLines(text: string, { type }: PlainEvents): readonly { readonly type: string; readonly data: unknown }[] {
+function readLines(text: string, { type }: PlainEvents): readonly PlainEvent[] {
   return text
     .split(/\r\n?|\n/)
     .flatMap((line, index) => (line.trim() === '' ? [] : [{ type, data: parseText(line, `line ${index + 1}`) }]));

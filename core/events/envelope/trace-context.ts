@@ -13,7 +13,9 @@ const TRACE_PARENT = /^(?!ff)[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]
 const TRACE_STATE_LENGTH_MAX = 512;
 
 /** The event's trace attributes; null if there are none, or they are invalid. */
-export function traceOf(event: CloudEvent): { readonly traceparent: string; readonly tracestate?: string } | null {
+export function traceOf(
+  event: Readonly<Record<string, unknown>>,
+): { readonly traceparent: string; readonly tracestate?: string } | null {
   const { traceparent, tracestate } = event;
   if (typeof traceparent !== 'string' || !TRACE_PARENT.test(traceparent)) return null;
   // Without a tracestate that is too long, the trace is still valid.

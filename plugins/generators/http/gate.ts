@@ -1,5 +1,5 @@
 /**
- * Checks each request (sender, size, content, the topic's schema) and puts valid ones into the queue.
+ * Checks each request (sender, signature, size, content, the topic's schema) and puts valid ones into the queue.
  *
  * If the headers already rule out a request, it is refused before its body is read. CloudEvents' validation handshake (OPTIONS), in which a
  * sender asks for permission to deliver, is answered with yes: the token decides later.
@@ -7,19 +7,25 @@
  */
 
 import { createHash, timingSafeEqual } from 'node:crypto';
-import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import { type EventInit, HttpEventError, readHttpEvents, type StepContext } from 'threadkeeper/plugin';
+import { type AttributeRules, Attributes } from './attributes.ts';
 import { Bodies, type BodyLimits } from './bodies.ts';
 import type { IngestQueue, Outcome } from './ingest-queue.ts';
 import { noRoom, Refusal, refuse } from './refusal.ts';
+import { checkSignature, type SignatureRules } from './signature.ts';
 
-interface GateRules extends BodyLimits {
+interface GateRules extends BodyLimits, AttributeRules {
   readonly path: string;
   readonly type: string;
   readonly token: string | null;
+  readonly signature: SignatureRules | null;
 }
 
 const METHODS = 'POST, OPTIONS';
+const NOT_TAKEN = 'the pipeline is paused or stopping, or its topic has no room';
+/** Any web page can make its visitor's browser post these, also to a port that only that machine reaches. */
+const SIMPLE_TYPES = /^\s*(?:text\/plain|application\/x-www-form-urlencoded)/i;
 /** About what an event takes in memory beside its data: a body of many tiny values grows a hundredfold. */
 const EVENT_BYTES = 256;
 
@@ -27,13 +33,15 @@ export class Gate {
   readonly #rules: GateRules;
   readonly #queue: IngestQueue;
   readonly #bodies: Bodies;
+  readonly #attributes: Attributes;
   readonly #faultsOf: StepContext['faultsOf'];
   readonly #secret: Buffer | null;
 
-  constructor(rules: GateRules, queue: IngestQueue, faultsOf: StepContext['faultsOf']) {
+  constructor(rules: GateRules, queue: IngestQueue, { faultsOf, log }: StepContext) {
     this.#rules = rules;
     this.#queue = queue;
     this.#bodies = new Bodies(rules);
+    this.#attributes = new Attributes(rules, log);
     this.#faultsOf = faultsOf;
     this.#secret = rules.token === null ? null : digest(rules.token);
   }
@@ -45,12 +53,14 @@ export class Gate {
       this.#checkHead(request);
       if (request.headers.expect !== undefined) response.writeContinue();
       const sent = await this.#bodies.receive(request);
+      const { signature, type } = this.#rules;
+      if (signature !== null) checkSignature(signature, request.headers, sent);
       // Other requests may have filled the queue while the body arrived.
       if (!this.#queue.hasRoom) throw noRoom();
       const body = this.#bodies.unpack(request, sent);
-      const events = readHttpEvents(request.headers, body, { type: this.#rules.type });
+      const events = this.#attributes.addTo(readHttpEvents(request.headers, body, { type }), request.headers);
       const bytes = body.length + events.length * EVENT_BYTES;
-      if ((await this.#queue.within(bytes, () => this.#publish(events))) === 'refused') throw noRoom();
+      if ((await this.#queue.within(bytes, () => this.#publish(events))) === 'refused') throw noRoom(NOT_TAKEN);
       response.writeHead(204).end();
     } catch (error) {
       refuse(request, response, refusalOf(error));
@@ -74,7 +84,16 @@ export class Gate {
     if (!this.#knows(headers.authorization)) {
       throw new Refusal(401, 'expected the token of this source', { 'www-authenticate': 'Bearer' });
     }
+    if (headers.origin !== undefined && this.#isOpenToPages(headers)) {
+      throw new Refusal(403, 'forms and plain text from web pages are refused: send them without the header origin');
+    }
     if (!this.#queue.hasRoom) throw noRoom();
+  }
+
+  #isOpenToPages(headers: IncomingHttpHeaders): boolean {
+    const { token, signature } = this.#rules;
+    const isSimple = SIMPLE_TYPES.test(headers['content-type'] ?? '') && headers['ce-specversion'] === undefined;
+    return isSimple && token === null && signature === null;
   }
 
   /** Compares digests, so that the time it takes reveals neither the length nor the content of the token. */

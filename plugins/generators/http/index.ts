@@ -5,19 +5,21 @@
  *
  *     curl -d '{"celsius":21.5}' -H 'content-type: application/json' http://127.0.0.1:8080/readings
  *
- * It reads CloudEvents (structured, batched, binary), JSON (an object, or a list of data) and NDJSON. The content type decides: a
+ * It reads CloudEvents (structured, batched, binary), JSON (an object, or a list of data), NDJSON, forms and plain text. The content type decides: a
  * CloudEvent sent as `application/json` becomes the data of another event. JSON is read in the charset of its content type, else
- * in UTF-8 or UTF-16; bodies may be gzipped. CloudEvents' validation handshake (OPTIONS) is answered.
+ * in UTF-8 or UTF-16; bodies may be gzipped. CloudEvents' validation handshake (OPTIONS) is answered. The headers `traceparent` and
+ * `tracestate` become attributes of events that have none. [Receiving webhooks](events.md#receiving-webhooks) has an example.
  *
  * | answer | meaning |
  * |---|---|
  * | 204 | all events of the request are in the topic; if it is durable, on disk |
  * | 400, 415 | not readable, or refused by the topic's schema; the body says why, and none of the events was taken |
- * | 401 | the token is missing or wrong |
+ * | 401 | the token or the signature is missing or wrong |
+ * | 403 | a web page (the header `origin`) sent a form or plain text, and neither `token` nor `signature` is set |
  * | 404, 405 | another path or method |
  * | 408 | the sender was silent for 30 seconds |
  * | 413 | the body is larger than `bodyBytesMax` |
- * | 503 | requests exceed `waitingMax` or `bufferBytesMax`, the disk is full, or the process is stopping: send again after `retry-after` |
+ * | 503 | requests exceed `waitingMax` or `bufferBytesMax`, the pipeline is paused, the disk is full, or the process is stopping: send again after `retry-after` |
  *
  * At most 4,096 connections stay open beside those whose requests wait for the topic: a further one closes the one that was idle longest.
  *
@@ -40,9 +42,11 @@ import {
   type StepContext,
   text,
 } from 'threadkeeper/plugin';
+import { headerNames } from './attributes.ts';
 import { limitConnections } from './connections.ts';
 import { Gate } from './gate.ts';
 import { IngestQueue } from './ingest-queue.ts';
+import { signatureRules } from './signature.ts';
 
 const RETRY_MS_MIN = 100;
 const RETRY_MS_MAX = 5000;
@@ -61,6 +65,14 @@ const options = fields({
   type: text('http'),
   /** Senders must send `authorization: Bearer <token>`; without it, anybody may send. */
   token: optional(text()),
+  /** `{ secret, header, algorithm }`: senders must put an HMAC of the body's bytes into that header, in hex or base64. The algorithm is `sha256` (default), `sha1` or `sha512`. */
+  signature: optional(signatureRules()),
+  /** Request headers to copy to the events. `X-GitHub-Event` becomes the attribute `xgithubevent`. */
+  headers: headerNames(),
+  /** Part of the event that becomes its key, such as `data.customer`. Events with one key go to one partition, in order. */
+  key: optional(text()),
+  /** Part that becomes the id of events without one, such as `data.id` or `xgithubdelivery`. */
+  id: optional(text()),
   /** Largest body in bytes, after unpacking. */
   bodyBytesMax: number({ min: 1, max: 64 * 1024 * 1024, whole: true, otherwise: 1024 * 1024 }),
   /** Requests that may wait for room in the topic. */
@@ -96,7 +108,7 @@ class EventServer implements AsyncIterable<AnsweredEvents> {
     this.#options = options;
     this.#context = context;
     this.#queue = new IngestQueue(options);
-    const gate = new Gate(options, this.#queue, context.faultsOf);
+    const gate = new Gate(options, this.#queue, context);
     const admit = (request: IncomingMessage, response: ServerResponse): void => void gate.admit(request, response);
     const { keepAliveMs } = options;
     // A slow sender may take its time for the body; `Bodies` disconnects silent ones.

@@ -1,3 +1,4 @@
+import { createHmac } from 'node:crypto';
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { createServer as createHttpServer, type Server, type ServerResponse } from 'node:http';
@@ -27,6 +28,7 @@ async function serve(options: Readonly<Record<string, unknown>> = {}, context: P
   const url = /http:\S+$/.exec(bench.lines[0] ?? '')?.[0] ?? '';
   return {
     url,
+    lines: bench.lines,
     post: (body: string | Buffer, headers: Readonly<Record<string, string>> = JSON_TYPE, path = '') =>
       fetch(url + path, { method: 'POST', headers, body }),
     /** The batch that waits; asking for it says that the one before is taken. */
@@ -116,6 +118,111 @@ generator('accepts CloudEvents in binary and structured mode unchanged', async (
   answers.push(server.post(JSON.stringify(data), { ...headers, ...JSON_TYPE }));
   assert.equal(await server.next(), [{ ...event, datacontenttype: 'application/json' }]);
   for (const answer of answers) assert.is((await answer).status, 204);
+  await server.stop();
+});
+
+const FORM_TYPE = { 'content-type': 'application/x-www-form-urlencoded' };
+const TEXT_TYPE = { 'content-type': 'text/plain; charset=UTF-8' };
+
+/** The events that one request becomes. */
+async function eventsOf(
+  server: Awaited<ReturnType<typeof serve>>,
+  body: string | Buffer,
+  headers: Readonly<Record<string, string>>,
+): Promise<readonly EventInit[]> {
+  const response = server.post(body, headers);
+  const refusal = response.then(async (early) => (early.ok ? null : `${early.status} ${await early.text()}`));
+  const events = await Promise.race([server.peek().then(() => server.next()), refusal]);
+  assert.is(await refusal, null);
+  return Array.isArray(events) ? events : [];
+}
+
+generator('takes forms, text, and JSON that is labelled as either', async () => {
+  const server = await serve();
+  const latin = { 'content-type': `${FORM_TYPE['content-type']}; charset=windows-1252` };
+  for (const [body, headers, data] of [
+    ['{"state":"ALARM"}', TEXT_TYPE, [{ state: 'ALARM' }]],
+    [' [1, 2]', TEXT_TYPE, [1, 2]],
+    ['[warn] disk at 90 %', TEXT_TYPE, ['[warn] disk at 90 %']],
+    ['{"q":"a=b&c+d"}', FORM_TYPE, [{ q: 'a=b&c+d' }]],
+    [
+      'to=%2B49+30&who=Zo%C3%AB&n=1&n=2&sum=a=5%&on\n',
+      FORM_TYPE,
+      [{ to: '+49 30', who: 'Zoë', n: ['1', '2'], sum: 'a=5%', on: '' }],
+    ],
+    ['who=Zo%EB', latin, [{ who: 'Zoë' }]],
+    [`payload=${encodeURIComponent('{"ref":"main"}')}`, FORM_TYPE, [{ ref: 'main' }]],
+    ['payload=heavy', FORM_TYPE, [{ payload: 'heavy' }]],
+    ['__proto__=x', FORM_TYPE, [JSON.parse('{"__proto__":"x"}')]],
+  ] as const) {
+    const events = await eventsOf(server, body, headers);
+    assert.is(JSON.stringify(events.map((event) => event.data)), JSON.stringify(data));
+  }
+  assert.is((await server.post('{"state":', TEXT_TYPE)).status, 400);
+  assert.match(await (await server.post('who=Zo%EB', FORM_TYPE)).text(), /not in UTF-8: name its charset/);
+  await server.stop();
+});
+
+generator('refuses forms and text from a web page, which needs no permission to send them', async () => {
+  const server = await serve();
+  const origin = 'https://shop.example';
+  for (const type of [FORM_TYPE, TEXT_TYPE]) assert.is((await server.post('a=1', { ...type, origin })).status, 403);
+  assert.is((await eventsOf(server, '{}', { ...JSON_TYPE, origin })).length, 1);
+  await server.stop();
+});
+
+generator('copies the named headers and no others, and takes key and id from the event', async () => {
+  const server = await serve({ headers: ['X-Kind', 'x-delivery'], key: 'data.user.id', id: 'xdelivery' });
+  const headers = { ...JSON_TYPE, 'x-kind': 'push', 'x-delivery': 'd1', cookie: 'private' };
+  const data = { user: { id: 0 } };
+  assert.equal(await eventsOf(server, JSON.stringify(data), headers), [
+    { type: 'http', data, xkind: 'push', xdelivery: 'd1', partitionkey: '0', id: 'd1' },
+  ]);
+  const several = await eventsOf(server, '[{"user":{"id":"ada"}},{"user":{"id":null}},{}]', headers);
+  assert.equal(
+    several.map(({ id, partitionkey }) => `${id} ${partitionkey}`),
+    ['d1#1 ada', 'd1#2 undefined', 'd1#3 undefined'],
+  );
+  assert.is(server.lines.filter((line) => line.includes('has no data.user.id')).length, 1);
+  assert.equal(await eventsOf(server, '1', JSON_TYPE), [{ type: 'http', data: 1 }]);
+  await server.stop();
+  await assert.rejects(serve({ headers: ['Time'] }), /not named like an attribute/);
+});
+
+generator('takes a request only if its signature matches the bytes that were sent', async () => {
+  const server = await serve({ signature: { secret: 'Jefe', header: 'X-Signature' } });
+  const signed = (signature: string, type: object = TEXT_TYPE) => ({ ...type, 'x-signature': signature });
+  // Test case 2 of RFC 4231.
+  const body = 'what do ya want for nothing?';
+  const hex = '5bdcc146bf60754e6a042426089575c75a003f089d2739839dec58b964ec3843';
+  const base64 = Buffer.from(hex, 'hex').toString('base64');
+  for (const signature of [hex, `sha256=${hex.toUpperCase()}`, base64, `v1=${'0'.repeat(64)},v1=${hex}`])
+    assert.equal(await eventsOf(server, body, signed(signature)), [{ type: 'http', data: body }]);
+  for (const signature of ['', 'sha256=', hex.slice(0, 62), hex.replace('5b', '5c')])
+    assert.is((await server.post(body, signed(signature))).status, 401, signature);
+  assert.is((await server.post(`${body} `, signed(hex))).status, 401);
+  assert.match(await (await server.post(body, TEXT_TYPE)).text(), /expected a signature in the header X-Signature/);
+  const zipped = gzipSync('{ "a" : 1 }');
+  const signature = createHmac('sha256', 'Jefe').update(zipped).digest('hex');
+  const [event] = await eventsOf(server, zipped, signed(signature, { ...JSON_TYPE, 'content-encoding': 'gzip' }));
+  assert.equal(event?.data, { a: 1 });
+  await server.stop();
+});
+
+generator('events join the trace of the request, unless they have their own or it is invalid', async () => {
+  const server = await serve();
+  const trace = { traceparent: `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`, tracestate: 'shop=1' };
+  assert.equal(await eventsOf(server, '1', { ...JSON_TYPE, ...trace }), [{ type: 'http', data: 1, ...trace }]);
+  assert.equal(await eventsOf(server, '1', { ...JSON_TYPE, ...trace, traceparent: 'x' }), [{ type: 'http', data: 1 }]);
+  const own = {
+    specversion: '1.0',
+    id: '1',
+    source: '/s',
+    type: 't',
+    traceparent: trace.traceparent.replace('a', 'c'),
+  };
+  const structured = { 'content-type': 'application/cloudevents+json', ...trace };
+  assert.equal(await eventsOf(server, JSON.stringify(own), structured), [own]);
   await server.stop();
 });
 
