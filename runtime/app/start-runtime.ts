@@ -12,6 +12,7 @@ import type { Config } from '../events/pipeline/config/pipeline-config.ts';
 import { monotonicMs } from '../kit/clock.ts';
 import { createLog, describeError, type Log, setLogFormat } from '../kit/logger.ts';
 import type { Configuration } from './config/configuration.ts';
+import { withoutSettings } from './config/environment.ts';
 import { type LoadedConfig, loadUsable } from './config/load.ts';
 import { followProblems } from './config/pipelines.ts';
 import { openControlSocket } from './control-socket.ts';
@@ -75,7 +76,8 @@ export interface OpenedRuntime {
 
 /** Like `start`, but resolves as soon as the ensemble serves, so that commands work while the pipelines start. */
 export async function openOn(threads: StandbyThreads, options: StartOptions): Promise<OpenedRuntime> {
-  const { env = options.config === undefined ? process.env : {}, cwd = process.cwd() } = options;
+  const { env = options.config === undefined ? process.env : withoutSettings(process.env), cwd = process.cwd() } =
+    options;
   const loaded = await loadUsable({
     file: options.file,
     inline: options.config,

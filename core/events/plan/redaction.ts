@@ -1,85 +1,115 @@
 /**
- * Removes secrets from a configuration, so that it can be stored as JSON where others can read it.
+ * Removes secrets from a configuration, so that it can be stored as JSON, or shown. secrets.ts decides what they are.
  *
- * A secret is a text whose key says so (`password`, `apiKey`, `authorization` …; but not `passwordFile`, the path of one), or
- * a URL that contains a password. Secrets, and values that JSON cannot express, are replaced by a placeholder, and their
- * paths listed. `fillIn` restores such values from a configuration that has them.
+ * Secrets, and values that JSON cannot express, are replaced by a placeholder, and their paths listed. `fillIn` restores such values from
+ * a configuration that has them. Any password will do for that, since passwords are replaced over time. But another URL or header would
+ * send events elsewhere, so these are stored with a checksum, which has only 16 bits so that it cannot confirm a guess.
  * Bounds: values below `DEPTH_MAX` levels, and those after the first `VALUES_MAX`, are removed too.
  */
 
+import { crc32 } from '../../kit/crc32.ts';
 import { isPlain } from './differences.ts';
+import { isHarmless, originOf, type Path, type SecretKind, secretKindOf } from './secrets.ts';
+
+export { isSecret, type Path } from './secrets.ts';
 
 export const HIDDEN = '(hidden)';
 
 const DEPTH_MAX = 64;
 const VALUES_MAX = 100_000;
-const SECRET_NAME =
-  /(?:^|[-_./ ])(?:pass(?:word|wd|phrase)?|secret|token|(?:api|access|private|secret)[-_ ]?key|authorization|cookie|credentials?)$/;
-/** `scheme://user:password@host` */
-const SECRET_ADDRESS = /^[a-z][\w+.-]*:\/\/[^/?#\s:@]*:[^/?#\s@]+@/i;
 
-/** Keys and list indexes from the top. */
-export type Path = readonly string[];
-
-interface Redacted {
+export interface Redacted {
   /** JSON. */
   readonly value: unknown;
   readonly hidden: readonly Path[];
+  /** Of hidden URLs and headers, by `textOf` their paths. */
+  readonly checksums?: Readonly<Record<string, number>>;
 }
 
-export function redact(value: unknown): Redacted {
+/** For storing. */
+export function redact(value: unknown): Required<Redacted> {
   const hidden: Path[] = [];
-  return { value: copy(value, [], { hidden, left: VALUES_MAX }), hidden };
+  const checksums: Record<string, number> = {};
+  const hide: Hide = (path, secret) => {
+    hidden.push(path);
+    if (secret !== undefined && secret.kind !== 'secret') checksums[textOf(path)] = checksumOf(secret.text);
+    return HIDDEN;
+  };
+  return { value: copy(value, [], { hide, left: VALUES_MAX }), hidden, checksums };
 }
 
-/** Whether a value with this key is a secret. */
-export function isSecret(name: string, value: unknown): boolean {
-  if (typeof value !== 'string' || value === '') return false;
-  const words = name.replace(/([a-z0-9])([A-Z])/g, '$1-$2').toLowerCase();
-  return SECRET_NAME.test(words) || SECRET_ADDRESS.test(value);
+/** For showing: like `redact`, but URLs keep their host. @param path  where the value is in a configuration */
+export function shown(value: unknown, path: Path = []): unknown {
+  const hide: Hide = (_, secret) => {
+    const origin = secret?.kind === 'url' ? originOf(secret.text) : null;
+    return origin === null ? HIDDEN : `${origin}/${HIDDEN}`;
+  };
+  return copy(value, path, { hide, left: VALUES_MAX });
 }
 
-/** @returns the value with its placeholders filled from `known`, and the paths that are missing there */
+/** The wrong value in an error message, without secrets. @param key  dotted @param found  JSON, which may be cut off, or words */
+export function shownInProblem(key: string, found: string): string {
+  const path = ['options', ...key.split(/[.[\]]+/).filter((name) => name !== '')];
+  try {
+    return JSON.stringify(shown(JSON.parse(found), path));
+  } catch {
+    if (!/^["[{]/.test(found)) return found;
+    const mayHaveSecret = /:\/\/|"options"/.test(found) || secretKindOf(path, found) !== null;
+    return mayHaveSecret ? HIDDEN : found;
+  }
+}
+
+/**
+ * @param running  provides any hidden value
+ * @param others  provide URLs and headers, which their checksums identify
+ * @returns the value with its placeholders filled, and the paths that could not be
+ */
 export function fillIn(
-  { value, hidden }: Redacted,
-  known: unknown,
+  { value, hidden, checksums = {} }: Redacted,
+  running: unknown,
+  others: readonly unknown[] = [],
 ): { readonly value: unknown; readonly missing: readonly Path[] } {
-  const missing = hidden.filter((path) => at(known, path) === undefined);
-  return { value: replaced(value, known, { path: [], hidden: new Set(hidden.map(textOf)) }), missing };
+  const find = (path: Path): unknown => {
+    const checksum = at(checksums, [textOf(path)]);
+    if (checksum === undefined) return at(running, path);
+    const candidates = [running, ...others].map((known) => at(known, path));
+    return candidates.find((text) => typeof text === 'string' && checksumOf(text) === checksum);
+  };
+  const found = new Map(hidden.map((path) => [textOf(path), find(path)]));
+  return { value: replaced(value, [], found), missing: hidden.filter((path) => found.get(textOf(path)) === undefined) };
 }
 
 export function textOf(path: Path): string {
   return path.join('.');
 }
 
-interface Copying {
-  readonly hidden: Path[];
-  left: number;
-}
+/** @returns the placeholder. Without `secret`, the value is not JSON, or beyond the bounds */
+type Hide = (path: Path, secret?: { readonly kind: SecretKind; readonly text: string }) => string;
 
-function copy(value: unknown, path: Path, copying: Copying): unknown {
-  const hide = (): string => {
-    copying.hidden.push(path);
-    return HIDDEN;
-  };
+function copy(value: unknown, path: Path, copying: { readonly hide: Hide; left: number }): unknown {
+  const { hide } = copying;
   copying.left -= 1;
-  if (copying.left < 0 || path.length > DEPTH_MAX || isSecret(path.at(-1) ?? '', value)) return hide();
-  if (value === null || typeof value === 'string' || typeof value === 'boolean') return value;
-  if (typeof value === 'number') return Number.isFinite(value) ? value : hide();
+  if (copying.left < 0 || path.length > DEPTH_MAX) return hide(path);
+  if (typeof value === 'string') {
+    const kind = secretKindOf(path, value);
+    return kind === null || isHarmless(kind, path, value) ? value : hide(path, { kind, text: value });
+  }
+  if (value === null || typeof value === 'boolean') return value;
+  if (typeof value === 'number') return Number.isFinite(value) ? value : hide(path);
   if (Array.isArray(value)) return value.map((item, index) => copy(item, [...path, String(index)], copying));
-  if (!isPlain(value)) return hide();
+  if (!isPlain(value)) return hide(path);
   const entries = Object.entries(value).filter(([, inner]) => inner !== undefined);
   return Object.fromEntries(entries.map(([name, inner]) => [name, copy(inner, [...path, name], copying)]));
 }
 
-interface Filling {
-  readonly path: Path;
-  readonly hidden: ReadonlySet<string>;
+function checksumOf(text: string): number {
+  const bytes = Buffer.from(text);
+  return crc32(bytes, 0, bytes.length, 0) & 0xffff;
 }
 
-function replaced(value: unknown, known: unknown, { path, hidden }: Filling): unknown {
-  if (hidden.has(textOf(path)) && value === HIDDEN) return at(known, path) ?? value;
-  const inner = (item: unknown, name: string): unknown => replaced(item, known, { path: [...path, name], hidden });
+function replaced(value: unknown, path: Path, found: ReadonlyMap<string, unknown>): unknown {
+  if (value === HIDDEN) return found.get(textOf(path)) ?? value;
+  const inner = (item: unknown, name: string): unknown => replaced(item, [...path, name], found);
   if (Array.isArray(value)) return value.map((item: unknown, index) => inner(item, String(index)));
   if (!isPlain(value)) return value;
   return Object.fromEntries(Object.entries(value).map(([name, item]) => [name, inner(item, name)]));
@@ -92,4 +122,12 @@ function at(value: unknown, path: Path): unknown {
     found = Object.entries(found).find(([key]) => key === name)?.[1];
   }
   return found;
+}
+
+/** `pipelines[0].handler`, as in problems. */
+export function keyOf(path: Path): string {
+  return path
+    .map((part) => (/^\d+$/.test(part) ? `[${part}]` : `.${part}`))
+    .join('')
+    .replace(/^\./, '');
 }

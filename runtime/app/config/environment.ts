@@ -23,6 +23,11 @@ export function variableOf(key: string): string {
   return PREFIX + key.replace(/[A-Z]/g, (letter) => `_${letter}`).toUpperCase();
 }
 
+/** For a configuration that a program passes: it can name variables, but none of them overrides its settings. */
+export function withoutSettings(env: NodeJS.ProcessEnv): Readonly<Record<string, string | undefined>> {
+  return Object.fromEntries(Object.entries(env).filter(([name]) => !name.toUpperCase().startsWith(PREFIX)));
+}
+
 /** The unchecked values from the environment, by ensemble key. */
 export function readEnvironment(
   env: Readonly<Record<string, string | undefined>>,

@@ -8,6 +8,7 @@
 import { existsSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { isPlain } from '../../../core/events/plan/differences.ts';
+import { shownInProblem } from '../../../core/events/plan/redaction.ts';
 import { type Report, readSetting } from '../../../core/kit/config-problems.ts';
 import { ConfigError, type ConfigProblem } from '../../../core/kit/errors.ts';
 import { written } from '../../../core/kit/fields.ts';
@@ -20,6 +21,7 @@ import { CONFIG_FILE_VARIABLE, commentWarnings, readEnvironment, variableOf } fr
 import { type ConfigFile, fileError, findConfigFile, readConfigFile } from './find.ts';
 import { kindOfFile } from './kind-of-file.ts';
 import { completePipelines, completeSchemas, eventLogProblems } from './pipelines.ts';
+import { fillVariables, type Placeholders } from './variables.ts';
 
 export interface LoadOptions {
   /**
@@ -41,8 +43,10 @@ export interface LoadOptions {
 
 export interface LoadedConfig {
   readonly config: Config;
-  /** The sections other than `ensemble`, as written, without defaults. */
+  /** The sections other than `ensemble`, as written: without defaults, and without the values of variables. */
   readonly sections: Omit<Sections, '$schema' | 'ensemble'>;
+  /** The strings of `config` that have values of variables, as they were written. */
+  readonly placeholders: Placeholders;
   /** A flag, a variable, a file or `default`, by key: `ensemble.clientPort` and so on for the ensemble, otherwise the section. */
   readonly origins: Readonly<Record<string, string>>;
   /** Settings that have no effect here, reduce security, or were probably meant differently, one line each. */
@@ -97,10 +101,11 @@ export async function inspectConfig(
     pipelines,
     schemas,
   });
-  const { $schema: _, ensemble: __, ...others } = sections;
+  const { $schema: _, ensemble: __, ...others } = source.written;
   const loaded = Object.freeze({
     config,
     sections: deepFreeze(others),
+    placeholders: source.placeholders,
     origins: Object.freeze(origins),
     warnings: [...source.warnings, ...commentWarnings(typed)],
     file: source.file,
@@ -129,8 +134,10 @@ function flagOf(key: string): string {
 }
 
 /** The checked content of the file, or of `inline`. */
-interface Source extends Pick<LoadedConfig, 'warnings' | 'file' | 'directory'> {
+interface Source extends Pick<LoadedConfig, 'warnings' | 'file' | 'directory' | 'placeholders'> {
   readonly sections: Sections;
+  /** The same without the values of variables. */
+  readonly written: Sections;
   readonly fileOrigin: string;
   /** By ensemble key, if the place is known more exactly than `fileOrigin`. */
   readonly origins: Readonly<Record<string, string>>;
@@ -144,15 +151,37 @@ async function readSource(options: LoadOptions, problems: ConfigProblem[]): Prom
     return readZooSource(named, options, problems);
   const file = inline === undefined ? await sourceFile(named, cwd) : null;
   const fileOrigin = inline === undefined ? (file?.path ?? 'default') : (options.origin ?? 'the program');
-  const report = { problems, originOf: () => fileOrigin };
+  const written = inline ?? file?.content ?? {};
+  const { content, placeholders, problems: unfilled } = fillVariables(written, env);
+  const wrong: ConfigProblem[] = [];
+  const report = { problems: wrong, originOf: () => fileOrigin };
+  const sections = readSetting(CONFIGURATION, content, { key: '', report }) ?? {};
+  problems.push(...unfilled.map((problem) => ({ origin: fileOrigin, ...problem })));
+  for (const { found, ...problem } of wrong.filter(({ key }) => !unfilled.some((one) => one.key === key))) {
+    problems.push({ ...problem, found: found === null ? null : shownInProblem(problem.key, found) });
+  }
   return {
-    sections: readSetting(CONFIGURATION, inline ?? file?.content ?? {}, { key: '', report }) ?? {},
+    sections,
+    written: content === written || wrong.length > 0 ? sections : asWritten(sections, written),
+    placeholders,
     fileOrigin,
     origins: {},
     warnings: [],
     file: file?.path ?? null,
     directory: file === null ? (options.directory ?? cwd) : directoryOf(file.path),
   };
+}
+
+/** @param written  the content that gave these sections without a problem, before its variables were filled */
+function asWritten({ plugins }: Sections, written: unknown): Sections {
+  // The checks change only the form of `plugins`.
+  const { plugins: listed = [], ...others } = written as Omit<Sections, 'plugins'> & { plugins?: readonly unknown[] };
+  const unfilled = plugins?.map((plugin, index) => {
+    const item = listed[index];
+    const [use, options]: readonly unknown[] = Array.isArray(item) ? item : [item];
+    return { ...plugin, use: typeof use === 'string' ? use : plugin.use, options };
+  });
+  return unfilled === undefined ? others : { ...others, plugins: unfilled };
 }
 
 async function readZooSource(
@@ -171,7 +200,8 @@ async function readZooSource(
   const { values, origins, warnings } = readZooCfg(paths, { cwd, env, report: { problems, originOf: () => first } });
   // Each value was checked by its own setting.
   const sections: Sections = { ensemble: values as EnsembleValues };
-  return { sections, fileOrigin: first, origins, warnings, file: first, directory: dirname(first) };
+  const place = { fileOrigin: first, file: first, directory: dirname(first) };
+  return { sections, written: sections, placeholders: new Map(), origins, warnings, ...place };
 }
 
 async function sourceFile(files: readonly string[], cwd: string): Promise<ConfigFile | null> {

@@ -1,16 +1,19 @@
-/** The configuration without its secrets. */
+/** The configuration without its secrets, and without the values of variables. */
 
-import { redact } from '../../../core/events/plan/redaction.ts';
+import { shown } from '../../../core/events/plan/redaction.ts';
 import { type Fields, HIDDEN } from '../../../core/kit/fields.ts';
 import { ENSEMBLE_SETTINGS } from '../../ensemble/replica/ensemble-config.ts';
 import type { Config } from '../../events/pipeline/config/pipeline-config.ts';
+import { type Placeholders, withPlaceholders } from './variables.ts';
 
-export function shownConfig(config: Config) {
+export function shownConfig(filled: Config, placeholders: Placeholders) {
+  const config = withPlaceholders(filled, placeholders);
   return {
     ...config,
     ensemble: withoutSecrets(config.ensemble),
-    plugins: redact(config.plugins).value,
-    pipelines: redact(config.pipelines).value,
+    znodes: shown(config.znodes),
+    plugins: shown(config.plugins),
+    pipelines: shown(config.pipelines),
   };
 }
 
@@ -18,7 +21,7 @@ export function shownConfig(config: Config) {
 function withoutSecrets(config: Config['ensemble']): Readonly<Record<string, unknown>> {
   const settings: Fields = ENSEMBLE_SETTINGS;
   const entries = Object.entries(config).map(([key, value]: [string, unknown]) => {
-    if (value === null || settings[key]?.isSecret !== true) return [key, redact(value).value];
+    if (value === null || settings[key]?.isSecret !== true) return [key, shown(value)];
     const names = typeof value === 'object' ? Object.keys(value) : null;
     return [key, names === null ? HIDDEN : Object.fromEntries(names.map((name) => [name, HIDDEN]))];
   });

@@ -23,32 +23,41 @@ export interface ConfigEntry {
   readonly time: string;
   readonly author: string;
   readonly comment: string;
-  /** SHA-256 of `config`, in hexadecimal. */
+  /** SHA-256 of `config` and `checksums`, in hexadecimal. */
   readonly digest: string;
   readonly config: unknown;
   /** Paths of values that are left out. */
   readonly hidden: readonly Path[];
+  /** Of the URLs and headers among them; missing if there are none. */
+  readonly checksums?: Readonly<Record<string, number>>;
 }
 
-export type EntryHead = Omit<ConfigEntry, 'config' | 'hidden'>;
+export type EntryHead = Omit<ConfigEntry, 'config' | 'hidden' | 'checksums'>;
 
 /** The stored part of a configuration. */
-export function entryOf(sections: ConfigSections): Pick<ConfigEntry, 'config' | 'hidden' | 'digest'> {
-  const { value: config, hidden } = redact(recordable(sections));
-  return { config, hidden, digest: createHash('sha256').update(canonicalJson(config)).digest('hex') };
+export function entryOf(sections: ConfigSections): Pick<ConfigEntry, 'config' | 'hidden' | 'checksums' | 'digest'> {
+  const { value: config, hidden, checksums } = redact(recordable(sections));
+  const hash = createHash('sha256').update(canonicalJson(config));
+  if (Object.keys(checksums).length === 0) return { config, hidden, digest: hash.digest('hex') };
+  return { config, hidden, checksums, digest: hash.update(canonicalJson(checksums)).digest('hex') };
 }
 
 /**
  * The configuration of an entry, in the form of a file.
  * @param running  provides the values that the entry leaves out
+ * @param others  may provide its URLs and headers too
  * @throws Error that names the missing ones
  */
-export function sectionsOf(entry: ConfigEntry, running: ConfigSections): unknown {
-  const { value, missing } = fillIn({ value: entry.config, hidden: entry.hidden }, recordable(running));
+export function sectionsOf(
+  entry: ConfigEntry,
+  running: ConfigSections,
+  others: readonly ConfigSections[] = [],
+): unknown {
+  const { value, missing } = fillIn({ ...entry, value: entry.config }, recordable(running), others.map(recordable));
   if (missing.length > 0) {
     const places = missing.map(textOf).join(', ');
     throw new Error(
-      `configuration ${entry.number} was stored without ${places}, and the running configuration does not have it: apply a file that has it`,
+      `configuration ${entry.number} was stored without ${places}, and the running configuration does not have it: apply a file that has it, or write it as \${NAME}`,
     );
   }
   const { znodes, plugins, pipelines, schemas } = asObject(value);
@@ -70,7 +79,7 @@ export function encodeEntry(entry: ConfigEntry): Uint8Array {
 /** @throws Error for invalid data */
 export function parseEntry(path: string, data: Uint8Array): ConfigEntry {
   const fields = asObject(parseJson(path, data));
-  const { number, time, author, comment, digest, config, hidden } = fields;
+  const { number, time, author, comment, digest, config, hidden, checksums } = fields;
   const isEntry =
     typeof number === 'number' &&
     Number.isSafeInteger(number) &&
@@ -80,7 +89,8 @@ export function parseEntry(path: string, data: Uint8Array): ConfigEntry {
   if (!isEntry)
     throw new Error(`${path} does not contain an applied configuration: delete the znode to start a new history`);
   // The checks above cover every field.
-  return { number, time, author, comment, digest, config, hidden } as ConfigEntry;
+  const entry = { number, time, author, comment, digest, config, hidden };
+  return (checksums === undefined ? entry : { ...entry, checksums: asObject(checksums) }) as ConfigEntry;
 }
 
 function recordable({ znodes = {}, plugins = [], pipelines = [], schemas = {} }: ConfigSections): unknown {

@@ -70,7 +70,7 @@ export class ConfigHistory {
     return read.flatMap((found, index) => {
       // A newer entry may have replaced it meanwhile.
       if (found === null) return [];
-      const { config: _, hidden: __, ...head } = parseEntry(pathOf(numbers[index] ?? 0), found.data);
+      const { config: _, hidden: __, checksums: ___, ...head } = parseEntry(pathOf(numbers[index] ?? 0), found.data);
       return head;
     });
   }

@@ -12,7 +12,7 @@
 
 import { resolve } from 'node:path';
 import type { Plan } from '../../../core/events/plan/plan.ts';
-import { redact } from '../../../core/events/plan/redaction.ts';
+import { redact, shown } from '../../../core/events/plan/redaction.ts';
 import { ConfigError } from '../../../core/kit/errors.ts';
 import type { Config } from '../../events/pipeline/config/pipeline-config.ts';
 import type { Pipelines } from '../../events/pipeline/pipelines.ts';
@@ -35,7 +35,7 @@ import {
   parseEntry,
   sectionsOf,
 } from './config-entry.ts';
-import { APPLIED_PATH, type Applied, ConfigConflictError, ConfigHistory } from './config-history.ts';
+import { APPLIED_PATH, type Applied, ConfigConflictError, ConfigHistory, HISTORY_MAX } from './config-history.ts';
 
 interface LiveConfigOptions {
   readonly pipelines: Pipelines;
@@ -104,6 +104,10 @@ export class LiveConfig {
   readonly #history: ConfigHistory;
   /** The running configuration, with its secrets. */
   #sections: ConfigSections;
+  /** Those that ran before it, for the URLs and headers of a rollback. */
+  #earlier: readonly ConfigSections[] = [];
+  /** Of all that were loaded. */
+  readonly #placeholders: Map<string, string>;
   /** The number of the one being applied; null: none is. */
   #applying: number | null = null;
   /** The number of the next one, as far as this process knows. */
@@ -116,6 +120,7 @@ export class LiveConfig {
     this.#options = options;
     this.#history = new ConfigHistory(options.znodes);
     this.#sections = options.loaded.sections;
+    this.#placeholders = new Map(options.loaded.placeholders);
   }
 
   /** The file that the process was started with; null: none. */
@@ -126,13 +131,16 @@ export class LiveConfig {
   /** What runs, as it may be shown, and where each setting comes from. */
   get inForce() {
     const { loaded, pipelines } = this.#options;
-    const { value, hidden } = redact(this.#sections);
-    return { file: loaded.file, config: shownConfig(pipelines.config), origins: loaded.origins, said: value, hidden };
+    const config = shownConfig(pipelines.config, this.#placeholders);
+    const { hidden } = redact(this.#sections);
+    return { file: loaded.file, config, origins: loaded.origins, said: shown(this.#sections), hidden };
   }
 
   /** One that was applied, without its secrets. @throws RangeError for a number that is not kept */
-  entry(number: number): Promise<ConfigEntry> {
-    return this.#history.entry(number);
+  async entry(number: number): Promise<ConfigEntry> {
+    const entry = await this.#history.entry(number);
+    // Earlier releases stored URLs and headers.
+    return { ...entry, config: shown(entry.config) };
   }
 
   get condition(): ConfigCondition {
@@ -226,7 +234,7 @@ export class LiveConfig {
       const wanted = await this.#followed(entry);
       const plan = await this.#planned(wanted);
       if (plan.steps.length > 0) await this.#reload(wanted, plan);
-      this.#sections = wanted.sections;
+      this.#adopt(wanted.sections);
       this.#next = number + 1;
       this.#condition = { number, problem: null };
       if (plan.steps.length > 0) log('info', `runs configuration ${number}, which ${entry.author} applied elsewhere`);
@@ -243,7 +251,7 @@ export class LiveConfig {
   async #followed(entry: ConfigEntry): Promise<Wanted> {
     const own = this.file === null ? null : await this.#load({}).catch(() => null);
     if (own !== null && entryOf(own.sections).digest === entry.digest) return own;
-    return await this.#wantedBy(entry);
+    return await this.#wantedBy(entry, own === null ? [] : [own.sections]);
   }
 
   async #planOf({ config, origin }: Wanted): Promise<ConfigPlan> {
@@ -257,8 +265,13 @@ export class LiveConfig {
     const plan = await this.#planned(wanted);
     if (plan.steps.length === 0) return { ...plan, number: last.entry?.number ?? 0, origin, changed: false };
     await this.#reload(wanted, plan, () => this.#append(sections, last, applying));
-    this.#sections = sections;
+    this.#adopt(sections);
     return { ...plan, number: last.next, origin, changed: true };
+  }
+
+  #adopt(sections: ConfigSections): void {
+    this.#earlier = [this.#sections, ...this.#earlier].slice(0, HISTORY_MAX);
+    this.#sections = sections;
   }
 
   /** @throws ConfigError for changes that need a restart */
@@ -309,9 +322,10 @@ export class LiveConfig {
     return await this.#wantedBy(await this.#history.entry(number));
   }
 
-  async #wantedBy(entry: ConfigEntry): Promise<Wanted> {
+  async #wantedBy(entry: ConfigEntry, others: readonly ConfigSections[] = []): Promise<Wanted> {
     const origin = `configuration ${entry.number}`;
-    const { sections, config } = await this.#complete(sectionsOf(entry, this.#sections), origin);
+    const content = sectionsOf(entry, this.#sections, [...others, ...this.#earlier]);
+    const { sections, config } = await this.#complete(content, origin);
     // Entries do not contain settings of the ensemble, so those stay as they are.
     return { sections, config: { ...config, ensemble: this.#options.pipelines.config.ensemble }, origin };
   }
@@ -330,7 +344,9 @@ export class LiveConfig {
 
   async #complete(content: unknown, origin: string): Promise<Wanted> {
     const { loaded, start } = this.#options;
-    const { config, sections } = await loadConfig({ ...start, inline: content, origin, directory: loaded.directory });
+    const source = { inline: content, origin, directory: loaded.directory };
+    const { config, sections, placeholders } = await loadConfig({ ...start, ...source });
+    for (const [filled, written] of placeholders) this.#placeholders.set(filled, written);
     return { config, sections, origin };
   }
 }

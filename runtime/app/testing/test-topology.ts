@@ -13,6 +13,7 @@ import type { CloudEvent, EventInit } from '../../../core/events/envelope/envelo
 import type { Config } from '../../events/pipeline/config/pipeline-config.ts';
 import type { PipelinesStatus } from '../../events/pipeline/pipeline-status.ts';
 import { type Pipelines, startPipelines } from '../../events/pipeline/pipelines.ts';
+import { withoutSettings } from '../config/environment.ts';
 import { loadConfig } from '../config/load.ts';
 import { type InjectedFault, InjectedFaults, type TopologyFault } from './injected-faults.ts';
 import { MapZnodes } from './map-znodes.ts';
@@ -304,7 +305,7 @@ async function readConfig(
   directory: string,
 ): Promise<{ readonly config: Config; readonly directory: string }> {
   const cwd = directory.startsWith('file:') ? fileURLToPath(directory) : directory;
-  const loaded = await loadConfig({ inline: { plugins, pipelines, schemas }, env: {}, cwd });
+  const loaded = await loadConfig({ inline: { plugins, pipelines, schemas }, env: withoutSettings(process.env), cwd });
   return { config: withoutThreads(loaded.config), directory: loaded.directory };
 }
 

@@ -11,6 +11,7 @@ import { type Finding, lintPipelines, problemFinding } from '../../../events/pip
 import { systemClock } from '../../../events/shared/seams.ts';
 import { clientOptionsOf } from '../../config/client-options.ts';
 import { inspectConfig, usablePart } from '../../config/load.ts';
+import { withPlaceholders } from '../../config/variables.ts';
 import { ExitCode } from '../exit-code.ts';
 
 /** @param files  empty: search for the configuration, as `start` does */
@@ -53,7 +54,8 @@ async function lint(
   // Plugins log to stderr, because stdout is for the findings.
   const log = { info: (text: string) => console.error(text), warn: (text: string) => console.error(text) };
   const seams = { clock: systemClock, random: Math.random, log };
-  const pipelines = await lintPipelines({ config, problems, origin, directory, seams });
+  const written = withPlaceholders(config, loaded.placeholders);
+  const pipelines = await lintPipelines({ config, written, problems, origin, directory, seams });
   return { file, findings: [...security, ...pipelines, ...fileWarnings] };
 }
 

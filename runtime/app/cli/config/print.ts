@@ -16,6 +16,7 @@ export async function printConfig(
   try {
     const {
       config: loaded,
+      placeholders,
       origins,
       warnings,
       file,
@@ -25,7 +26,7 @@ export async function printConfig(
       cwd: process.cwd(),
     });
     for (const warning of warnings) console.error(`warning: ${warning}`);
-    const config = shownConfig(loaded);
+    const config = shownConfig(loaded, placeholders);
     if (!withOrigins) {
       console.log(JSON.stringify(config, null, 2));
       return ExitCode.ok;

@@ -8,7 +8,7 @@
  */
 
 import { flowWarnings, portWarnings } from '../../../../core/events/plan/config-warnings.ts';
-import { type Path, redact } from '../../../../core/events/plan/redaction.ts';
+import { keyOf, redact } from '../../../../core/events/plan/redaction.ts';
 import { ConfigError, type ConfigProblem, PluginError } from '../../../../core/kit/errors.ts';
 import { allPorts } from '../../../ensemble/replica/ensemble-ports.ts';
 import type { Seams } from '../../shared/seams.ts';
@@ -30,6 +30,8 @@ export interface Finding {
 
 interface LintOptions {
   readonly config: Config;
+  /** The same without the values of variables. Default: `config`. */
+  readonly written?: Config;
   /** Problems found while loading; `config` is what remains without the invalid parts. Default: none. */
   readonly problems?: readonly ConfigProblem[];
   readonly origin: string;
@@ -39,6 +41,8 @@ interface LintOptions {
 
 /** A pipeline without a valid name or topic: warnings about its connections would be guesses. */
 const NAMELESS = /^(pipelines\[\d+\])(?:\.name|\.topic)?$/;
+
+const LEFT_OUT = `may be a secret, or is not JSON: the history of applied configurations leaves it out; write a secret as \${NAME}`;
 
 /** Rejects only for bugs of our own. */
 export async function lintPipelines(options: LintOptions): Promise<readonly Finding[]> {
@@ -60,7 +64,9 @@ export async function lintPipelines(options: LintOptions): Promise<readonly Find
   await gather(() => checkPipelines({ config, loader, origin, directory, seams, failed: fail }));
   await gather(() => openSchemas({ schemas: config.schemas, directory, origin, znodes: null }));
   const nameless = problems.flatMap(({ key }) => NAMELESS.exec(key)?.[1] ?? []);
-  const warnings = warningsOf(config, origin).filter(({ key }) => !nameless.some((place) => key?.startsWith(place)));
+  const warnings = warningsOf(config, options.written ?? config, origin).filter(
+    ({ key }) => !nameless.some((place) => key?.startsWith(place)),
+  );
   return [...findings, ...warnings];
 }
 
@@ -69,18 +75,16 @@ export function problemFinding({ origin, key, expected, found }: ConfigProblem):
   return { level: 'error', code: 'config', origin, key, message };
 }
 
-function warningsOf({ ensemble, pipelines, plugins }: Config, origin: string): readonly Finding[] {
+function warningsOf({ ensemble, pipelines }: Config, written: Config, origin: string): readonly Finding[] {
   const warn = (code: string, key: string, message: string): Finding => {
     return { level: 'warning', code, origin, key, message };
   };
-  const secrets = redact({ plugins, pipelines: pipelines.map(optionsOnly) }).hidden;
+  const secrets = redact({ plugins: written.plugins, pipelines: written.pipelines.map(optionsOnly) }).hidden;
   return [
     ...[...flowWarnings(pipelines), ...portWarnings(pipelines, allPorts(ensemble))].map(({ code, key, message }) =>
       warn(code, key, message),
     ),
-    ...secrets.map((path) =>
-      warn('left-out', keyOf(path), 'a secret, or not JSON: the history of applied configurations leaves it out'),
-    ),
+    ...secrets.map((path) => warn('left-out', keyOf(path), LEFT_OUT)),
   ];
 }
 
@@ -88,11 +92,4 @@ function warningsOf({ ensemble, pipelines, plugins }: Config, origin: string): r
 function optionsOnly({ generator, propagator, operators, handler }: Config['pipelines'][number]) {
   const [from, by, to] = [generator, propagator, handler].map((step) => ({ options: step?.options }));
   return { generator: from, propagator: by, operators: operators.map(({ options }) => ({ options })), handler: to };
-}
-
-function keyOf(path: Path): string {
-  return path
-    .map((part) => (/^\d+$/.test(part) ? `[${part}]` : `.${part}`))
-    .join('')
-    .replace(/^\./, '');
 }

@@ -5,7 +5,7 @@
  * full key, so that they look like those of the file's other settings.
  */
 
-import { redact } from '../../../../core/events/plan/redaction.ts';
+import { shown, shownInProblem } from '../../../../core/events/plan/redaction.ts';
 import type { StepRecipe } from '../../../../core/hooks/steps.ts';
 import { problemOf } from '../../../../core/kit/config-problems.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
@@ -25,7 +25,12 @@ export async function checkOptions<Step>(
   if (recipe.options === undefined) {
     if (options === undefined) return undefined;
     throw new ConfigError([
-      { origin, key, expected: 'no options: this plugin takes none', found: JSON.stringify(options) },
+      {
+        origin,
+        key,
+        expected: 'no options: this plugin takes none',
+        found: JSON.stringify(shown(options, ['options'])),
+      },
     ]);
   }
   // No compiler checks plugins in JavaScript.
@@ -38,18 +43,7 @@ export async function checkOptions<Step>(
   throw new ConfigError(
     result.issues.map((issue) => {
       const { found, ...problem } = problemOf(issue, key);
-      return { origin, ...problem, found: found === null ? null : withoutSecrets(found, problem.key) };
+      return { origin, ...problem, found: found === null ? null : shownInProblem(problem.key, found) };
     }),
   );
-}
-
-/** Hides secrets in the value found, if it is JSON, so that it can be logged. */
-function withoutSecrets(found: string, place: string): string {
-  try {
-    const name = place.slice(place.lastIndexOf('.') + 1);
-    const [shown] = Object.values(Object(redact({ [name]: JSON.parse(found) }).value));
-    return JSON.stringify(shown);
-  } catch {
-    return found;
-  }
 }

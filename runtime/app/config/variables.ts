@@ -1,0 +1,92 @@
+/**
+ * Fills environment variables into a configuration: `${env:NAME}` in any string, and `${NAME}` in secrets, URLs and headers. Elsewhere
+ * `${NAME}` stays as it is, because templates and SQL use it too. `$${` is a literal `${`.
+ *
+ * A placeholder that cannot be filled is a problem: taken literally, it would be a password that everyone knows.
+ */
+
+import { isPlain } from '../../../core/events/plan/differences.ts';
+import { keyOf } from '../../../core/events/plan/redaction.ts';
+import { type Path, secretKindOf } from '../../../core/events/plan/secrets.ts';
+import type { ConfigProblem } from '../../../core/kit/errors.ts';
+import type { Fields } from '../../../core/kit/fields.ts';
+import { ENSEMBLE_SETTINGS } from '../../ensemble/replica/ensemble-config.ts';
+
+/** The strings as they were written, by what they became. */
+export type Placeholders = ReadonlyMap<string, string>;
+
+interface Filled {
+  readonly content: unknown;
+  readonly placeholders: Placeholders;
+  readonly problems: readonly Omit<ConfigProblem, 'origin'>[];
+}
+
+const ANY_PLACEHOLDER = /(\$?)\$\{([^{}]*)\}/g;
+const ENV_PLACEHOLDER = /(\$?)\$\{(env:[^{}]*)\}/g;
+/** Lists of hosts, which are URLs in all but form. */
+const ADDRESS_KEYS = ['connect', 'brokers'];
+
+export function fillVariables(written: unknown, env: Readonly<Record<string, string | undefined>>): Filled {
+  const placeholders = new Map<string, string>();
+  const problems: Omit<ConfigProblem, 'origin'>[] = [];
+  const content = mapStrings(written, (text, path) => {
+    if (!text.includes('${')) return text;
+    const isSensitive = takesShortForm(path, text);
+    const filled = text.replace(isSensitive ? ANY_PLACEHOLDER : ENV_PLACEHOLDER, (whole, escaped, inside: string) => {
+      if (escaped !== '') return whole.slice(1);
+      const name = /^(?:env:)?([A-Za-z_]\w*)$/.exec(inside)?.[1];
+      const value: unknown = name === undefined ? undefined : env[name];
+      if (typeof value === 'string' && (value !== '' || !isSensitive)) return value;
+      problems.push({ key: keyOf(path), ...problemOf(name, value) });
+      return whole;
+    });
+    if (filled !== text && filled !== '') placeholders.set(filled, text);
+    return filled;
+  });
+  return { content, placeholders, problems };
+}
+
+/** Puts the placeholders back, so that the values of variables are not shown. */
+export function withPlaceholders<Value>(value: Value, placeholders: Placeholders): Value {
+  // Strings are replaced by strings, so the type stays.
+  return placeholders.size === 0 ? value : (mapStrings(value, (text) => placeholders.get(text) ?? text) as Value);
+}
+
+function problemOf(name: string | undefined, value: unknown): Pick<ConfigProblem, 'expected' | 'found'> {
+  if (name === undefined) {
+    return { expected: `\${NAME} or \${env:NAME} (write $\${ for a literal \${)`, found: 'another placeholder' };
+  }
+  return {
+    expected: `the environment variable ${name}`,
+    found: value === '' ? 'that it is empty' : 'that it is not set',
+  };
+}
+
+function takesShortForm(path: Path, text: string): boolean {
+  const [section, key = ''] = path;
+  const settings: Fields = ENSEMBLE_SETTINGS;
+  if (section === 'ensemble' && settings[key]?.isSecret === true) return true;
+  if (ADDRESS_KEYS.some((name) => path.slice(-2).includes(name))) return true;
+  // In this list the options have no key: [use, options].
+  return secretKindOf(section === 'plugins' ? ['options', ...path] : path, text) !== null;
+}
+
+/** Keeps the objects in which nothing changes: plugins and options of programs are compared by identity. Cycles are left alone. */
+function mapStrings(root: unknown, map: (text: string, path: Path) => string): unknown {
+  const above = new Set<object>();
+  const unchanged = new Set<object>();
+  const visit = (value: unknown, path: Path): unknown => {
+    if (typeof value === 'string') return map(value, path);
+    if (!(Array.isArray(value) || isPlain(value)) || above.has(value) || unchanged.has(value)) return value;
+    above.add(value);
+    const before = Object.entries(value);
+    const after = before.map(([key, inner]) => [key, visit(inner, [...path, key])] as const);
+    above.delete(value);
+    if (after.some(([, inner], index) => !Object.is(inner, before[index]?.[1]))) {
+      return Array.isArray(value) ? after.map(([, inner]) => inner) : Object.fromEntries(after);
+    }
+    unchanged.add(value);
+    return value;
+  };
+  return visit(root, []);
+}
