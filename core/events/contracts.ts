@@ -8,6 +8,7 @@
  */
 
 import type { CloudEvent, EventInit } from './envelope/envelope.ts';
+import type { RecordJson } from './envelope/record-json.ts';
 
 /** One event as a propagator delivers it. Offsets of a partition ascend; a key belongs to one partition. */
 export interface Delivery {
@@ -17,6 +18,8 @@ export interface Delivery {
   readonly offset: number;
   readonly key: string | null;
   readonly event: CloudEvent;
+  /** The timestamp of its record, milliseconds since 1970. Absent if the topic stores no records. */
+  readonly timeMs?: number | undefined;
   /** The number of the partition's assignment (`Subscription.assignments`) by which it came. Absent: partitions never move. */
   readonly assignment?: number | undefined;
   /**
@@ -69,6 +72,8 @@ export interface DeadLetter {
   readonly offset: number | null;
   /** The event, or what the generator yielded instead of one. */
   readonly event: unknown;
+  /** In a topic of dead letters: the record that the event was read from, if another program wrote it. */
+  readonly record?: RecordJson;
   readonly attempts: number;
   /** When it was given up, RFC 3339. */
   readonly time: string;

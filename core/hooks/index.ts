@@ -18,6 +18,7 @@ export type {
   HandlerResult,
   ZnodeEffect,
 } from '../events/contracts.ts';
+export type { RawRecord, RecordHeader, RecordPlace } from '../events/envelope/carried-record.ts';
 export {
   type CloudEvent,
   EventFormatError,
@@ -44,6 +45,8 @@ export {
   writeKafkaRecord,
 } from '../events/envelope/kafka-binding.ts';
 export { Partitioner, partitionOfKey } from '../events/envelope/partitioner.ts';
+export { eventOfRecord, type OutgoingRecord, recordToWrite } from '../events/envelope/passed-record.ts';
+export { type DeliveredRecord, type PlainRecordInit, plainRecord, recordOf } from '../events/envelope/plain-record.ts';
 export { traceOf, withTraceOf } from '../events/envelope/trace-context.ts';
 export { FencedError, NonRetryableError, RetryLaterError } from '../events/results/failure.ts';
 export type { ZnodeOp } from '../events/results/znode-op.ts';

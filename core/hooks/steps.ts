@@ -306,7 +306,12 @@ export interface ReadEvents {
   /** The offset that was asked for. */
   readonly from: number;
   /** Ascending by offset. */
-  readonly events: readonly { readonly offset: number; readonly event: CloudEvent }[];
+  readonly events: readonly {
+    readonly offset: number;
+    readonly event: CloudEvent;
+    /** The timestamp of its record. */
+    readonly timeMs?: number;
+  }[];
   /** The offset to go on from. */
   readonly next: number;
 }

@@ -7,6 +7,8 @@
  * Source: CloudEvents specification 1.0.2, sections "Context Attributes" and "Naming Conventions".
  */
 
+import { RECORD } from './carried-record.ts';
+
 export interface CloudEvent {
   readonly specversion: '1.0';
   /** Unique within its source. */
@@ -110,6 +112,8 @@ export function withoutNulls<Value extends object>(event: Value): Value {
 export function completeEvent(value: unknown, { id, source, time }: EventDefaults): CloudEvent {
   if (value instanceof UndecodedEvent) throw new EventFormatError([value.reason]);
   if (!isRecord(value)) throw new EventFormatError([`expected an object, found ${describe(value)}`]);
+  // A record that is passed on stays as it came, even if it has no time.
+  if (RECORD in value && value.id !== undefined) return checked({ specversion: '1.0', source, ...value }, value);
   return checked({ specversion: '1.0', id, source, time, ...value }, value);
 }
 

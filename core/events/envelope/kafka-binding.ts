@@ -4,12 +4,13 @@
  * An event is written in binary mode: attributes are headers (`ce_id`), the data is the value as it is. Both modes are read, and
  * every record becomes an event: one without CloudEvents headers, or with faulty ones, gets what is missing from its place in the
  * topic. An event reads back exactly as it was written. Where headers and content type cannot tell, because a binary header has
- * no type, the header `threadkeeper-types` does; other programs may ignore it.
+ * no type, the header `threadkeeper-types` does; other programs may ignore it. An event does not keep all of a record that another
+ * program wrote: `passed-record.ts` does.
  * Source: CloudEvents specification 1.0.2, "Kafka Protocol Binding".
  */
 
 import { parseJson } from '../../kit/json-text.ts';
-import { decodeText, utf8In } from '../../kit/saved-text.ts';
+import { encodingOf, utf8In } from '../../kit/saved-text.ts';
 import { type CloudEvent, parseEvent, withoutNulls } from './envelope.ts';
 
 export interface KafkaRecord {
@@ -30,6 +31,8 @@ export interface KafkaPlace {
 }
 
 export type DataKind = 'json' | 'text' | 'bytes';
+/** What a content type says of a value. We never write UTF-16, so with such a type we always name the kind. */
+export type UsualKind = DataKind | 'utf-16';
 
 /** In front of an attribute's name. */
 export const ATTRIBUTE_PREFIX = 'ce_';
@@ -39,43 +42,80 @@ export const STRUCTURED = /^application\/cloudevents(?:\+json)?\s*(?:;|$)/i;
 /** Space-separated `name=type` pairs, for attributes that are no strings, and for the data. */
 export const TYPES = 'threadkeeper-types';
 
+/** W3C Trace Context, under the names that instrumented Kafka clients read and write. */
+export const TRACE_HEADERS: readonly string[] = ['traceparent', 'tracestate'];
+/** Every event that the runtime has completed begins with these. */
+export const LEADING_ATTRIBUTES: readonly string[] = ['specversion', 'id', 'source', 'time'];
+
 /** The event in binary mode. */
 export function writeKafkaRecord(event: CloudEvent): KafkaRecord {
-  const { data: _, data_base64: __, datacontenttype, ...attributes } = event;
-  const headers = new Map<string, Buffer>();
-  const types: string[] = [];
-  for (const [name, value] of Object.entries(attributes)) {
-    if (value === undefined) continue;
-    headers.set(ATTRIBUTE_PREFIX + name, Buffer.from(String(value)));
-    if (typeof value !== 'string') types.push(`${name}=${typeof value}`);
-  }
-  if (datacontenttype !== undefined) headers.set(CONTENT_TYPE, Buffer.from(datacontenttype));
-  const usual = usualKindOf(datacontenttype);
-  const kind = kindOf(event, usual);
-  const value = recordValue(event, kind);
-  if (value !== null && kind !== usual) types.push(`data=${kind}`);
-  if (types.length > 0) headers.set(TYPES, Buffer.from(types.join(' ')));
+  const value = recordValue(event, kindOf(event, usualKindOf(event.datacontenttype)));
+  const texts = headerTextsOf(event, value === null ? null : dataTypeOf(event));
   return {
     key: event.partitionkey === undefined ? null : Buffer.from(event.partitionkey),
     value: typeof value === 'string' ? Buffer.from(value) : value,
-    headers,
+    headers: new Map(texts.map(([name, text]) => [name, Buffer.from(text)])),
   };
+}
+
+/** The headers of the event, in order. @param dataType  see `dataTypeOf` */
+export function headerTextsOf(event: CloudEvent, dataType: string | null): readonly (readonly [string, string])[] {
+  const texts: (readonly [string, string])[] = [];
+  for (const name in event) if (isHeader(name, event[name])) texts.push([ATTRIBUTE_PREFIX + name, String(event[name])]);
+  for (const name of TRACE_HEADERS) if (event[name] !== undefined) texts.push([name, String(event[name])]);
+  if (event.datacontenttype !== undefined) texts.push([CONTENT_TYPE, event.datacontenttype]);
+  const types = typesOf(event, dataType);
+  if (types !== undefined) texts.push([TYPES, types]);
+  return texts;
+}
+
+/** Whether this member of an event is a header that begins with `ce_`. */
+export function isHeader(name: string, value: unknown): boolean {
+  return value !== undefined && name !== 'data' && name !== 'data_base64' && name !== 'datacontenttype';
+}
+
+/** The header `threadkeeper-types`; undefined if the event needs none. */
+export function typesOf(event: CloudEvent, dataType: string | null): string | undefined {
+  let types = '';
+  for (const name in event) {
+    const value = event[name];
+    if (typeof value !== 'string' && isHeader(name, value)) types += ` ${name}=${typeof value}`;
+  }
+  if (dataType !== null) types += ` data=${dataType}`;
+  return types === '' ? undefined : types.slice(1);
+}
+
+/** The kind of the event's data, if a reader could not tell it by the content type. */
+export function dataTypeOf(event: CloudEvent, usual = usualKindOf(event.datacontenttype)): DataKind | null {
+  const kind = kindOf(event, usual);
+  return kind === usual || (event.data === undefined && event.data_base64 === undefined) ? null : kind;
 }
 
 /** The event of a record, in either mode. Never throws: a record that is no valid CloudEvent becomes one. */
 export function readKafkaRecord(record: KafkaRecord, place: KafkaPlace): CloudEvent {
   const contentType = record.headers.get(CONTENT_TYPE)?.toString();
-  const event =
-    contentType !== undefined && STRUCTURED.test(contentType)
-      ? (readStructured(record.value) ?? readBinary(record, place, undefined))
-      : readBinary(record, place, contentType);
-  const key = event.partitionkey === undefined ? keyText(record.key) : '';
-  // Other programs name the key in the record alone, and its events have to keep their order here too.
-  return key === '' ? event : { ...event, partitionkey: key };
+  const isWhole = contentType !== undefined && STRUCTURED.test(contentType);
+  const event: Record<string, unknown> = isWhole
+    ? (readStructured(record)?.event ?? readBinary(record, place, undefined))
+    : readBinary(record, place, contentType);
+  for (const name of TRACE_HEADERS) {
+    const text = record.headers.get(name)?.toString();
+    if (text !== undefined) event[name] ??= text;
+  }
+  // The record's key chose its partition. An attribute may be stale: programs that change keys do not know of it.
+  const key = keyText(record.key);
+  if (key !== '') event.partitionkey = key;
+  return event as CloudEvent;
+}
+
+/** The JSON of a record in structured mode; null for any other record. */
+export function structuredTextOf(record: KafkaRecord): string | null {
+  const isWhole = STRUCTURED.test(record.headers.get(CONTENT_TYPE)?.toString() ?? '');
+  return isWhole ? (readStructured(record)?.text ?? null) : null;
 }
 
 /** @param usual  what data of the event's content type is */
-export function kindOf({ data, data_base64: base64 }: CloudEvent, usual: DataKind): DataKind {
+export function kindOf({ data, data_base64: base64 }: CloudEvent, usual: UsualKind): DataKind {
   return base64 !== undefined ? 'bytes' : typeof data === 'string' && usual !== 'json' ? 'text' : 'json';
 }
 
@@ -85,9 +125,10 @@ export function recordValue({ data, data_base64: base64 }: CloudEvent, kind: Dat
   return kind === 'text' ? String(data) : (JSON.stringify(data) ?? null);
 }
 
-function readStructured(value: Buffer | null): CloudEvent | null {
+function readStructured({ value, headers }: KafkaRecord): { readonly event: CloudEvent; readonly text: string } | null {
   try {
-    return parseEvent(withoutNulls(Object(parseJson(value === null ? '' : jsonText(value)))));
+    const text = value === null ? '' : (textOfKind(value, 'json', headers.get(CONTENT_TYPE)?.toString()) ?? '');
+    return { event: parseEvent(withoutNulls(Object(parseJson(text)))), text };
   } catch {
     return null;
   }
@@ -102,26 +143,19 @@ function readBinary(record: KafkaRecord, place: KafkaPlace, contentType: string 
     attributes[attribute] = typed(bytes.toString(), types.get(attribute));
   }
   if (contentType !== undefined && contentType !== '') attributes.datacontenttype = contentType;
-  const data = record.value === null ? {} : dataOf(record.value, types.get('data') ?? usualKindOf(contentType));
+  const data =
+    record.value === null ? {} : dataOf(record.value, types.get('data') ?? usualKindOf(contentType), contentType);
   try {
     return parseEvent({ ...attributes, ...data });
   } catch {
     const sound = Object.entries(attributes).filter(([name, value]) => isSound(name, value));
-    const trace = record.headers.get('traceparent')?.toString();
-    return parseEvent({ ...eventAt(place, trace), ...Object.fromEntries(sound), ...data });
+    return parseEvent({ ...eventAt(place), ...Object.fromEntries(sound), ...data });
   }
 }
 
 /** What a record without CloudEvents headers is: its id is its place, the same each time it is read. */
-export function eventAt({ topic, partition, offset, time }: KafkaPlace, trace: string | undefined): CloudEvent {
-  return {
-    specversion: '1.0',
-    id: `${partition}-${offset}`,
-    source: `kafka:${topic}`,
-    type: topic,
-    time,
-    ...(trace === undefined ? {} : { traceparent: trace }),
-  };
+export function eventAt({ topic, partition, offset, time }: KafkaPlace): CloudEvent {
+  return { specversion: '1.0', id: `${partition}-${offset}`, source: `kafka:${topic}`, type: topic, time };
 }
 
 function isSound(name: string, value: unknown): boolean {
@@ -133,30 +167,68 @@ function isSound(name: string, value: unknown): boolean {
   }
 }
 
-/** What cannot be read as its kind is text, or else bytes. */
-export function dataOf(value: Buffer, kind: string): { readonly data: unknown } | { readonly data_base64: string } {
+/** An attempt that fails costs many times what reading a record does. */
+const MAY_BE_JSON = /^\s*(?:[[{"]|-?\d[\d.eE+-]*\s*$|(?:true|false|null)\s*$)/;
+
+/** A value that is not of its kind is text if it looks like text, and otherwise bytes. */
+export function dataOf(
+  value: Buffer,
+  kind: string,
+  contentType: string | undefined,
+): { readonly data: unknown } | { readonly data_base64: string } {
+  const text = textOfKind(value, kind, contentType);
   try {
-    if (kind === 'json') return { data: parseJson(jsonText(value)) };
+    if (text !== null && kind === 'json' && MAY_BE_JSON.test(text)) return { data: parseJson(text) };
   } catch {
     // Not JSON, whatever the headers say.
   }
-  const text = kind === 'bytes' ? null : utf8In(value);
-  return text === null ? { data_base64: value.toString('base64') } : { data: text };
+  const isText = text !== null && (kind !== 'json' || !looksBinary(text));
+  return isText ? { data: text } : { data_base64: value.toString('base64') };
 }
 
-/** @throws TypeError for text that is neither UTF-8 nor UTF-16 */
-function jsonText(value: Buffer): string {
-  const text = value.toString();
-  // Nearly all records are plain UTF-8, and this is the fastest way to read it.
-  return /^\ufeff|[\0\ufffd]/.test(text) ? decodeText(value) : text;
+/** Avro, Protobuf and big-endian numbers are often valid UTF-8. Text has no control characters but tabs, line ends and escapes. */
+export function looksBinary(text: string): boolean {
+  // biome-ignore lint/suspicious/noControlCharactersInRegex: they are what it looks for
+  return /[\0-\x08\x0b\x0c\x0e-\x1a\x1c-\x1f\x7f]/.test(text);
+}
+
+const UTF_16 = /;\s*charset\s*=\s*"?utf-?16(le|be)?/i;
+
+/** We write UTF-8 whatever the content type says. Text then has its kind named, and JSON has no zeros, as it has in UTF-16. */
+function textOfKind(value: Buffer, kind: string, contentType: string | undefined): string | null {
+  if (kind === 'bytes') return null;
+  if (kind === 'text') return utf8In(value) ?? textIn(value);
+  return textIn(value, kind === 'json' && contentType !== undefined && !value.includes(0) ? undefined : contentType);
+}
+
+/** The value as text, without a byte order mark; null if it is none. UTF-16 is never guessed: small binary numbers look like it. */
+function textIn(value: Buffer, contentType?: string): string | null {
+  const encoding = utf16Of(value, contentType);
+  if (encoding === null) return utf8In(value)?.replace(/^\ufeff/, '') ?? null;
+  try {
+    return new TextDecoder(encoding, { fatal: true }).decode(value);
+  } catch {
+    return null;
+  }
+}
+
+function utf16Of(value: Buffer, contentType: string | undefined): string | null {
+  const mark = value.length > 2 ? value.readUInt16BE(0) : 0;
+  if (mark === 0xfffe || mark === 0xfeff) return encodingOf(value);
+  const named = contentType === undefined ? null : UTF_16.exec(contentType);
+  if (named === null) return null;
+  if (named[1] !== undefined) return `utf-16${named[1]}`;
+  // Without a mark it is big-endian (RFC 2781), but .NET writes little-endian under this name.
+  return encodingOf(value) === 'utf-16le' ? 'utf-16le' : 'utf-16be';
 }
 
 /** Data without a content type is JSON, as in the JSON format of CloudEvents. */
-export function usualKindOf(contentType: string | undefined): DataKind {
+export function usualKindOf(contentType: string | undefined): UsualKind {
   if (contentType === undefined || /^[^;]*[/+]json\s*(;|$)/i.test(contentType)) return 'json';
-  const isText = /^\s*text\/|^[^;]*[/+]xml\s*(;|$)/i.test(contentType);
-  // Text in another charset than UTF-8 stays as its bytes.
-  return isText && !/;\s*charset\s*=\s*"?(?!utf-?8)/i.test(contentType) ? 'text' : 'bytes';
+  if (!/^\s*text\/|^[^;]*[/+]xml\s*(;|$)/i.test(contentType)) return 'bytes';
+  if (UTF_16.test(contentType)) return 'utf-16';
+  // Text in any other charset stays as its bytes.
+  return /;\s*charset\s*=(?!\s*"?utf-?8)/i.test(contentType) ? 'bytes' : 'text';
 }
 
 /** What the header `threadkeeper-types` says, by name. */

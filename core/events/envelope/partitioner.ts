@@ -5,12 +5,22 @@
  * is Kafka's default, so keys keep their partitions when a topic moves there.
  */
 
-import { murmur2OfText } from '../../kit/murmur2.ts';
+import { murmur2, murmur2OfText } from '../../kit/murmur2.ts';
+import { carriedBy, placeOf, unpack } from './carried-record.ts';
+import type { CloudEvent } from './envelope.ts';
+import { keyText } from './kafka-binding.ts';
 
 /** @returns 0 … partitions-1 */
 export function partitionOfKey(key: string, partitions: number): number {
   // Like Kafka, removes the sign bit instead of taking the absolute value: they differ for negative hashes.
   return (murmur2OfText(key) & 0x7fffffff) % partitions;
+}
+
+/** The partition that a plain record asks for; null if it asks for none. */
+export function partitionWantedBy(event: CloudEvent): number | null {
+  const carried = carriedBy(event);
+  const place = carried === undefined ? null : placeOf(carried);
+  return place?.topic === '' && place.partition >= 0 ? place.partition : null;
 }
 
 /** Assigns events to partitions: by key, or in turn without one. */
@@ -24,6 +34,29 @@ export class Partitioner {
       throw new RangeError(`${partitions} partitions are outside 1 … 65536`);
     }
     this.partitions = partitions;
+  }
+
+  /**
+   * As `partitionOf` the event's key, but a record's key counts with its bytes, which need not be text.
+   * @throws RangeError if the event asks for a partition that does not exist
+   */
+  partitionOfEvent(event: CloudEvent): number {
+    const carried = carriedBy(event);
+    if (carried === undefined) return this.partitionOf(event.partitionkey ?? null);
+    const fault = this.faultOf(event);
+    if (fault !== null) throw new RangeError(fault);
+    const wanted = partitionWantedBy(event);
+    if (wanted !== null || this.partitions === 1) return wanted ?? 0;
+    const { key } = unpack(carried);
+    const isKept = key !== null && keyText(key) === event.partitionkey;
+    return isKept ? (murmur2(key) & 0x7fffffff) % this.partitions : this.partitionOf(event.partitionkey ?? null);
+  }
+
+  /** Why the event has no partition here; null: it has one. */
+  faultOf(event: CloudEvent): string | null {
+    const wanted = partitionWantedBy(event) ?? 0;
+    if (wanted < this.partitions) return null;
+    return `the record asks for partition ${wanted}, but the topic has only 0 to ${this.partitions - 1}`;
   }
 
   partitionOf(key: string | null): number {

@@ -3,7 +3,7 @@
  * copy once, in its order, as it was, and nothing else is. Excused is only what either side's own settings may have deleted since.
  */
 
-import type { KafkaRecord } from '../envelope/kafka-binding.ts';
+import type { RawRecord } from '../envelope/carried-record.ts';
 import type { TopicSettings } from '../topics/topic-settings.ts';
 
 /** A record where it stands. */
@@ -11,7 +11,8 @@ export interface PlacedRecord {
   readonly offset: number;
   /** When it was appended first, milliseconds since 1970: retention goes by it. */
   readonly timeMs: number;
-  readonly record: KafkaRecord;
+  /** As it is stored. */
+  readonly record: RawRecord;
   /** The offset in the source that the copy was made from; null where a copy does not say it. */
   readonly origin: number | null;
 }
@@ -26,19 +27,18 @@ export function deletesAnything({ retentionMs, retentionBytes, cleanup }: Deleti
 export function isSameRecord(a: PlacedRecord, b: PlacedRecord): boolean {
   const { key, value, headers } = a.record;
   if (a.timeMs !== b.timeMs || !isSameBytes(key, b.record.key) || !isSameBytes(value, b.record.value)) return false;
-  if (headers.size !== b.record.headers.size) return false;
-  for (const [name, text] of headers) if (!isSameBytes(text, b.record.headers.get(name) ?? null)) return false;
-  return true;
+  const others = b.record.headers;
+  if (headers.length !== others.length) return false;
+  return headers.every(([name, text], at) => others[at]?.[0] === name && isSameBytes(text, others[at][1]));
 }
 
 function isSameBytes(a: Buffer | null, b: Buffer | null): boolean {
   return a === null || b === null ? a === b : a.equals(b);
 }
 
-/** For a checksum: the same for the same records, whatever the order of their headers. */
+/** For a checksum: the same for the same records only. */
 export function recordBytes({ timeMs, record: { key, value, headers } }: PlacedRecord): Buffer {
-  const named = [...headers].sort(([a], [b]) => (a < b ? -1 : 1));
-  const size = named.reduce((sum, [name, text]) => sum + 8 + Buffer.byteLength(name) + text.length, 0);
+  const size = headers.reduce((sum, [name, text]) => sum + 8 + Buffer.byteLength(name) + (text?.length ?? 0), 0);
   const bytes = Buffer.allocUnsafe(16 + (key?.length ?? 0) + (value?.length ?? 0) + size);
   let at = bytes.writeDoubleBE(timeMs);
   const put = (part: Buffer | string | null): void => {
@@ -48,7 +48,7 @@ export function recordBytes({ timeMs, record: { key, value, headers } }: PlacedR
   };
   put(key);
   put(value);
-  for (const [name, text] of named) {
+  for (const [name, text] of headers) {
     put(name);
     put(text);
   }

@@ -37,6 +37,12 @@ export interface ProducerStamp {
   readonly isTransactional: boolean;
 }
 
+interface RecordContent {
+  readonly key: Uint8Array | null;
+  readonly value: Uint8Array | null;
+  readonly headers: readonly (readonly [name: string, value: Uint8Array | null])[];
+}
+
 /** What the buffer does not know by itself. */
 export type BatchFacts = Omit<BatchHeader, 'bytes' | 'baseTimeMs' | 'recordCount' | 'codec'>;
 
@@ -144,6 +150,13 @@ export class BatchBuffer {
     if (value === null) return start;
     this.reach(start + value.length).set(value, start);
     return start + value.length;
+  }
+
+  /** Writes what follows the offset of a record. */
+  putContent(begin: number, { key, value, headers }: RecordContent): number {
+    let at = this.putCount(this.putBytes(this.putBytes(begin, key), value), headers.length);
+    for (const [name, bytes] of headers) at = this.putBytes(this.putText(at, name), bytes);
+    return at;
   }
 
   /** Repeats a few bytes that stand in the batch. */

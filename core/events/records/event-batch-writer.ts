@@ -1,10 +1,13 @@
 /**
  * Writes events into record batches by the CloudEvents Kafka protocol binding: the same bytes as `writeKafkaRecord` of
- * kafka-binding.ts, which has the rules, but straight into the batch.
+ * kafka-binding.ts, which has the rules, but straight into the batch. An event that carries a record is written as
+ * passed-record.ts decides.
  */
 
+import { RECORD } from '../envelope/carried-record.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
-import { type DataKind, kindOf, recordValue, usualKindOf } from '../envelope/kafka-binding.ts';
+import { kindOf, recordValue, type UsualKind, usualKindOf } from '../envelope/kafka-binding.ts';
+import { recordToWrite } from '../envelope/passed-record.ts';
 import { BatchBuffer, type ProducerStamp } from './batch-buffer.ts';
 import { HeaderWriter } from './header-writer.ts';
 import { NOT_PLAIN, putJson } from './json-value.ts';
@@ -15,7 +18,7 @@ export class EventBatchWriter {
   readonly #buffer = new BatchBuffer();
   readonly #headers = new HeaderWriter(this.#buffer);
   /** What data of the last content type usually is. */
-  #usual: { readonly contentType: string | undefined; readonly kind: DataKind } = USUAL_WITHOUT_TYPE;
+  #usual: { readonly contentType: string | undefined; readonly kind: UsualKind } = USUAL_WITHOUT_TYPE;
 
   get count(): number {
     return this.#buffer.count;
@@ -28,12 +31,13 @@ export class EventBatchWriter {
 
   /**
    * Adds an event. One that is refused leaves the batch as it was.
-   * @param timeMs  the record's timestamp: when it is written, not when it happened
+   * @param timeMs  the record's timestamp: when it is written, not when it happened. A record that is passed on keeps its own
    * @throws RangeError for a time that is not whole or beyond TIME_MS_MAX
    * @throws BatchTooLargeError
    * @throws TypeError for data that JSON cannot say
    */
   add(event: CloudEvent, timeMs: number): void {
+    if (RECORD in event) return this.#addPassed(event, timeMs);
     const buffer = this.#buffer;
     const { partitionkey, datacontenttype: contentType } = event;
     if (contentType !== this.#usual.contentType) this.#usual = { contentType, kind: usualKindOf(contentType) };
@@ -48,6 +52,14 @@ export class EventBatchWriter {
       if (value === null) dataType = null;
     }
     buffer.endRecord(this.#headers.put(at, event, dataType), timeMs);
+  }
+
+  #addPassed(event: CloudEvent, nowMs: number): void {
+    const buffer = this.#buffer;
+    const record = recordToWrite(event);
+    const timeMs = record.timeMs ?? nowMs;
+    this.#headers.forget();
+    buffer.endRecord(buffer.putContent(buffer.beginRecord(timeMs, buffer.count), record), timeMs);
   }
 
   /** The batch; the writer begins the next one. @throws RangeError when nothing was added */

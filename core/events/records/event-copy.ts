@@ -5,6 +5,7 @@
  * replaced. An event with such a value is not copied here; its bytes tell what it has become.
  */
 
+import { RECORD } from '../envelope/carried-record.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
 
 declare global {
@@ -26,7 +27,7 @@ export function copyEvents(events: readonly CloudEvent[]): readonly CloudEvent[]
 }
 
 function copyEvent(event: CloudEvent): CloudEvent | null {
-  if (event.datacontenttype !== undefined || event.data_base64 !== undefined) return null;
+  if (event.datacontenttype !== undefined || event.data_base64 !== undefined || RECORD in event) return null;
   const { data } = event;
   for (const name in event) {
     const value = event[name];

@@ -1,19 +1,30 @@
 /**
- * Reads records as events by the CloudEvents Kafka protocol binding: the same events as `readKafkaRecord` of
- * kafka-binding.ts, which has the rules. Usual records, ours and those without CloudEvents headers, are read here, fast; all
- * others there.
+ * Reads records as events by the CloudEvents Kafka protocol binding: the same events as `eventOfRecord` of passed-record.ts, by
+ * the rules of kafka-binding.ts. Usual records, ours and those without CloudEvents headers, are read here, fast; all others there.
  */
 
 import { isoTime } from '../../kit/iso-time.ts';
-import { JSON_LEVELS_MAX } from '../../kit/json-text.ts';
+import { JSON_LEVELS_MAX, parseJson } from '../../kit/json-text.ts';
+import { carry, packContent, type RawRecord } from '../envelope/carried-record.ts';
 import { type CloudEvent, EventFormatError, parseEvent } from '../envelope/envelope.ts';
-import { dataOf, eventAt, keyText, readKafkaRecord, typed, typesIn } from '../envelope/kafka-binding.ts';
+import {
+  dataOf,
+  dataTypeOf,
+  eventAt,
+  keyText,
+  LEADING_ATTRIBUTES,
+  typed,
+  typesIn,
+  typesOf,
+} from '../envelope/kafka-binding.ts';
+import { eventOfRecord } from '../envelope/passed-record.ts';
 import { CorruptBatchError } from './batch-header.ts';
 import type { RecordView } from './record-view.ts';
 import { VarintReader } from './varint-reader.ts';
 
 /** As a number, a longer one could lose some. */
 const LONG_DIGITS = 16;
+const OPEN_OBJECT = 0x7b;
 
 export interface PartitionPlace {
   readonly topic: string;
@@ -28,16 +39,16 @@ export function eventIn(record: RecordView, place: PartitionPlace): CloudEvent {
   } catch (error) {
     if (!isFault(error)) throw error;
   }
-  const { key, value } = record;
-  return readKafkaRecord({ key, value, headers: headersOf(record) }, placeOf(record, place));
+  return eventOfRecord(rawRecordIn(record), placeOf(record, place));
 }
 
-/** None where they do not decode: their sender made them wrong, and the value still counts. */
-function headersOf(record: RecordView): ReadonlyMap<string, Buffer> {
+/** Without headers if they do not decode: their sender made them wrong, and the value still counts. */
+export function rawRecordIn(record: RecordView): RawRecord {
+  const { key, value } = record;
   try {
-    return new Map(record.headers.flatMap(([name, text]) => (text === null ? [] : [[name, text] as const])));
+    return { key, value, headers: record.headers };
   } catch (error) {
-    if (isFault(error)) return new Map();
+    if (isFault(error)) return { key, value, headers: [] };
     throw error;
   }
 }
@@ -47,7 +58,7 @@ function isFault(error: unknown): boolean {
 }
 
 function placeOf({ offset, timeMs }: RecordView, { topic, partition }: PartitionPlace) {
-  return { topic, partition, offset, time: isoTime(timeMs) };
+  return { topic, partition, offset, timeMs };
 }
 
 /** An event under construction. */
@@ -61,6 +72,8 @@ interface EventFields {
   subject?: string;
   datacontenttype?: string;
   partitionkey?: string;
+  traceparent?: string;
+  tracestate?: string;
   data?: unknown;
 }
 
@@ -68,7 +81,12 @@ interface EventFields {
 interface Remarks {
   contentType: string | undefined;
   types: string | undefined;
-  trace: string | undefined;
+  traceparent: string | undefined;
+  tracestate: string | undefined;
+  /** Whether the attribute `partitionkey` is the record's key. */
+  hasKey: boolean;
+  /** Whether writing the event gives the same record, as far as it was read. */
+  isExact: boolean;
 }
 
 /**
@@ -77,19 +95,34 @@ interface Remarks {
  */
 function usualEvent(record: RecordView, place: PartitionPlace): CloudEvent | null {
   const attributes: EventFields = {};
-  const remarks: Remarks = { contentType: undefined, types: undefined, trace: undefined };
+  const remarks: Remarks = {
+    contentType: undefined,
+    types: undefined,
+    traceparent: undefined,
+    tracestate: undefined,
+    hasKey: false,
+    isExact: true,
+  };
   const count = readHeaders(record, attributes, remarks);
   if (count < 0) return null;
-  const { contentType, trace } = remarks;
-  const kind = record.body.known.valueKindOf(contentType);
-  if (kind === 'event') return null;
-  const fields: EventFields = count > 0 ? attributes : eventAt(placeOf(record, place), trace);
+  const { contentType } = remarks;
+  const usual = record.body.known.valueKindOf(contentType);
+  if (usual === 'event') return null;
+  const fields: EventFields =
+    count > 0 ? attributes : eventAt({ ...placeOf(record, place), time: isoTime(record.timeMs) });
+  if (count < LEADING_ATTRIBUTES.length || contentType === '') remarks.isExact = false;
   if (contentType !== undefined && contentType !== '') fields.datacontenttype = contentType;
   const types = remarks.types === undefined ? null : typesIn(remarks.types);
-  if (types !== null) setTypes(fields, types);
-  readData(record, fields, types?.get('data') ?? kind);
-  if (fields.partitionkey === undefined && record.keySize > 0) fields.partitionkey = keyText(record.key);
-  return parseEvent(fields);
+  if (types !== null) setTypes(fields, types, remarks);
+  readData(record, fields, types?.get('data') ?? usual, remarks);
+  readKeyAndTrace(record, fields, remarks);
+  const event = parseEvent(fields);
+  if (remarks.isExact) {
+    const dataType = dataTypeOf(event, usual);
+    if (types === null ? dataType === null : remarks.types === typesOf(event, dataType)) return event;
+  }
+  const content = record.body.bytes.toString('latin1', record.keyBegin, record.end);
+  return carry(event, packContent(content, placeOf(record, place)));
 }
 
 /** Returns the number of attributes; -1 if something is unusual. */
@@ -97,24 +130,48 @@ function readHeaders(record: RecordView, attributes: EventFields, remarks: Remar
   const { bytes, known } = record.body;
   const reader = new VarintReader(bytes, record.valueEnd, record.end);
   let count = 0;
+  let rank = 0;
   known.beginRecord();
   for (let left = reader.readVarint(); left > 0; left--) {
     const nameSize = reader.skipBytes();
     const header = known.find(reader.at - nameSize, nameSize);
     const size = reader.skipBytes();
     if (header === null || nameSize < 0 || size < 0) return -1;
-    const { role } = header;
-    if (role === 'other') continue;
+    const { role, name } = header;
+    if (role === 'other') {
+      remarks.isExact = false;
+      continue;
+    }
     const text = known.textOf(header, reader.at - size, size);
+    if (!header.isExact || header.rank < rank) remarks.isExact = false;
+    rank = header.rank;
     if (role === 'attribute') {
-      setAttribute(attributes, header.name, text);
+      setAttribute(attributes, name, text);
+      if (count < LEADING_ATTRIBUTES.length && name !== LEADING_ATTRIBUTES[count]) remarks.isExact = false;
+      if (name === 'partitionkey' && size === record.keySize && header.isExact) {
+        remarks.hasKey = known.isSame(reader.at - size, record.keyEnd - size, size);
+      }
       count += 1;
     } else if (role === 'content type') remarks.contentType = text;
-    else if (role === 'types') remarks.types = text;
-    else if (role === 'trace') remarks.trace = text;
-    else return -1;
+    else if (role === 'unusual') return -1;
+    else remarks[role] = text;
   }
   return reader.at === record.end ? count : -1;
+}
+
+function readKeyAndTrace(record: RecordView, fields: EventFields, remarks: Remarks): void {
+  const { traceparent, tracestate } = remarks;
+  if (traceparent !== fields.traceparent || tracestate !== fields.tracestate) {
+    remarks.isExact = false;
+    if (traceparent !== undefined) fields.traceparent ??= traceparent;
+    if (tracestate !== undefined) fields.tracestate ??= tracestate;
+  }
+  if (remarks.hasKey || (record.keySize < 0 && fields.partitionkey === undefined)) return;
+  remarks.isExact = false;
+  if (record.keySize <= 0) return;
+  // The general rules treat a faulty attribute as such, even if the key replaces it.
+  if (fields.partitionkey !== undefined) parseEvent(fields);
+  fields.partitionkey = keyText(record.key);
 }
 
 // By name, so that events of one shape share it: by computed names they would cost three times as much.
@@ -146,27 +203,36 @@ function setAttribute(fields: EventFields, name: string, text: string): void {
   }
 }
 
-function setTypes(fields: EventFields, types: ReadonlyMap<string, string>): void {
+function setTypes(fields: EventFields, types: ReadonlyMap<string, string>, remarks: Remarks): void {
   for (const [name, type] of types) {
     const text = fields[name];
-    if (typeof text === 'string') fields[name] = typed(text, type);
+    if (typeof text !== 'string') continue;
+    fields[name] = typed(text, type);
+    if (String(fields[name]) !== text) remarks.isExact = false;
   }
 }
 
-function readData(record: RecordView, fields: EventFields, kind: string): void {
+function readData(record: RecordView, fields: EventFields, kind: string, remarks: Remarks): void {
   const { valueEnd, valueSize, body } = record;
   if (valueSize < 0) return;
-  if (kind === 'json' && isPlain(body.bytes, valueEnd - valueSize, valueEnd)) {
+  const from = valueEnd - valueSize;
+  // Most data is an object. An attempt that fails is costly, so the general rules look at all else first.
+  const text = kind === 'json' && body.bytes[from] === OPEN_OBJECT ? body.bytes.toString('utf8', from, valueEnd) : null;
+  if (text !== null && !text.includes('\ufffd')) {
     try {
-      fields.data = JSON.parse(body.bytes.toString('utf8', valueEnd - valueSize, valueEnd));
+      fields.data = isPlain(body.bytes, from, valueEnd) ? JSON.parse(text) : parseJson(text);
+      remarks.isExact &&= JSON.stringify(fields.data) === text;
       return;
     } catch {
       // Not JSON, whatever the headers say.
     }
   }
-  const found = dataOf(body.bytes.subarray(valueEnd - valueSize, valueEnd), kind);
-  if ('data' in found) fields.data = found.data;
-  else fields.data_base64 = found.data_base64;
+  const value = body.bytes.subarray(from, valueEnd);
+  const found = dataOf(value, kind, remarks.contentType);
+  if ('data' in found) {
+    fields.data = found.data;
+    remarks.isExact &&= value.equals(Buffer.from(kind === 'json' ? JSON.stringify(found.data) : String(found.data)));
+  } else fields.data_base64 = found.data_base64;
 }
 
 /**

@@ -6,7 +6,14 @@
  */
 
 import type { CloudEvent } from '../envelope/envelope.ts';
-import { ATTRIBUTE_PREFIX, CONTENT_TYPE, type DataKind, TYPES } from '../envelope/kafka-binding.ts';
+import {
+  ATTRIBUTE_PREFIX,
+  CONTENT_TYPE,
+  type DataKind,
+  isHeader,
+  TRACE_HEADERS,
+  TYPES,
+} from '../envelope/kafka-binding.ts';
 import type { BatchBuffer } from './batch-buffer.ts';
 
 /** An attribute as the last record has it. */
@@ -49,6 +56,11 @@ export class HeaderWriter {
     return end;
   }
 
+  /** Call it before a record is written in another way. */
+  forget(): void {
+    this.#nextRecord = -1;
+  }
+
   #putLikeLast(begin: number, event: CloudEvent): number {
     const buffer = this.#buffer;
     const attributes = this.#attributes;
@@ -65,7 +77,8 @@ export class HeaderWriter {
       const valueAt = to + last.nameBytes;
       to = valueAt + last.valueBytes;
       if (value === last.value) continue;
-      if (typeof value !== last.type) return OTHER_ATTRIBUTES;
+      // The trace is repeated among the headers that are copied as a whole.
+      if (typeof value !== last.type || name === 'traceparent' || name === 'tracestate') return OTHER_ATTRIBUTES;
       const start = buffer.repeat(at, from, valueAt);
       at = buffer.putText(start, textOf(value));
       from = to;
@@ -91,9 +104,11 @@ export class HeaderWriter {
       at = end;
     }
     if (dataType !== null) types += ` data=${dataType}`;
+    const traced = TRACE_HEADERS.filter((name) => event[name] !== undefined);
+    for (const name of traced) at = buffer.putText(buffer.putText(at, name), textOf(event[name]));
     if (contentType !== undefined) at = buffer.putText(buffer.putText(at, CONTENT_TYPE), contentType);
     if (types !== '') at = buffer.putText(buffer.putText(at, TYPES), types.slice(1));
-    const count = attributes.length + Number(contentType !== undefined) + Number(types !== '');
+    const count = attributes.length + traced.length + Number(contentType !== undefined) + Number(types !== '');
     const end = buffer.putBefore(begin, 1, at, count);
     this.#countBytes = 1 + end - at;
     this.#attributes = attributes;
@@ -101,10 +116,6 @@ export class HeaderWriter {
     this.#dataType = dataType;
     return end;
   }
-}
-
-function isHeader(name: string, value: unknown): boolean {
-  return value !== undefined && name !== 'data' && name !== 'data_base64' && name !== 'datacontenttype';
 }
 
 function textOf(value: unknown): string {

@@ -6,22 +6,27 @@
 import {
   ATTRIBUTE_PREFIX,
   CONTENT_TYPE,
-  type DataKind,
   STRUCTURED,
   TYPES,
+  type UsualKind,
   usualKindOf,
 } from '../envelope/kafka-binding.ts';
 
 /** A record with more is read by the general way. */
 const HEADERS_MAX = 64;
-const ATTRIBUTE_NAME = /^[a-z0-9]+$/;
+/** Without names that are numbers: an object moves those to its front. */
+const ATTRIBUTE_NAME = /^(?!\d+$)[a-z0-9]+$/;
 /** Said by the value, not by headers. */
 const NO_ATTRIBUTES = new Set(['data', 'data_base64']);
 
-export type HeaderRole = 'attribute' | 'content type' | 'types' | 'trace' | 'other' | 'invalid';
+/** In the order in which we write them. `unusual`: the record is read by the general rules. */
+const ROLES = ['attribute', 'traceparent', 'tracestate', 'content type', 'types', 'other', 'unusual'] as const;
+export type HeaderRole = (typeof ROLES)[number];
 
 export interface KnownHeader {
   readonly role: HeaderRole;
+  /** The position of its role among the headers that we write. */
+  readonly rank: number;
   /** Of the attribute, or of the header if it is none. */
   readonly name: string;
   readonly nameAt: number;
@@ -32,6 +37,8 @@ export interface KnownHeader {
   textAt: number;
   /** -1: no text yet. */
   textSize: number;
+  /** Whether the text is written as the same bytes again: false for those that are not UTF-8. */
+  isExact: boolean;
 }
 
 export class KnownHeaders {
@@ -41,7 +48,7 @@ export class KnownHeaders {
   #next = 0;
   #record = 0;
   #contentType: string | undefined;
-  #valueKind: DataKind | 'event' = usualKindOf(undefined);
+  #valueKind: UsualKind | 'event' = usualKindOf(undefined);
 
   constructor(bytes: Buffer) {
     this.#bytes = bytes;
@@ -62,15 +69,16 @@ export class KnownHeaders {
   }
 
   textOf(header: KnownHeader, at: number, size: number): string {
-    if (size === header.textSize && this.#isSame(at, header.textAt, size)) return header.text;
+    if (size === header.textSize && this.isSame(at, header.textAt, size)) return header.text;
     header.text = this.#bytes.toString('utf8', at, at + size);
+    header.isExact = !header.text.includes('\ufffd');
     header.textAt = at;
     header.textSize = size;
     return header.text;
   }
 
   /** What a value of this content type is: the whole event, or its data. */
-  valueKindOf(contentType: string | undefined): DataKind | 'event' {
+  valueKindOf(contentType: string | undefined): UsualKind | 'event' {
     if (contentType !== this.#contentType) {
       this.#contentType = contentType;
       const isEvent = contentType !== undefined && STRUCTURED.test(contentType);
@@ -85,7 +93,7 @@ export class KnownHeaders {
     for (let tries = 0; tries < length; tries++) {
       if (this.#next >= length) this.#next = 0;
       const header = this.#headers[this.#next++] as KnownHeader;
-      if (header.nameSize === nameSize && this.#isSame(nameAt, header.nameAt, nameSize)) return header;
+      if (header.nameSize === nameSize && this.isSame(nameAt, header.nameAt, nameSize)) return header;
     }
     return null;
   }
@@ -95,14 +103,15 @@ export class KnownHeaders {
     const fullName = this.#bytes.toString('utf8', nameAt, nameAt + nameSize);
     const role = roleOf(fullName);
     const name = role === 'attribute' ? asKey(fullName.slice(ATTRIBUTE_PREFIX.length)) : fullName;
-    const header = { role, name, nameAt, nameSize, record: 0, text: '', textAt: 0, textSize: -1 };
+    const rank = ROLES.indexOf(role);
+    const header = { role, rank, name, nameAt, nameSize, record: 0, text: '', textAt: 0, textSize: -1, isExact: true };
     this.#headers.push(header);
     this.#next = this.#headers.length;
     return header;
   }
 
   /** Four bytes at a time, and from the end, where texts differ: counters and times. */
-  #isSame(a: number, b: number, size: number): boolean {
+  isSame(a: number, b: number, size: number): boolean {
     const words = this.#words;
     let left = size;
     for (; left >= 4; left -= 4) if (words.getInt32(a + left - 4) !== words.getInt32(b + left - 4)) return false;
@@ -119,9 +128,9 @@ function asKey(text: string): string {
 function roleOf(name: string): HeaderRole {
   if (name === CONTENT_TYPE) return 'content type';
   if (name === TYPES) return 'types';
-  if (name === 'traceparent') return 'trace';
+  if (name === 'traceparent' || name === 'tracestate') return name;
   if (!name.startsWith(ATTRIBUTE_PREFIX)) return 'other';
   const attribute = name.slice(ATTRIBUTE_PREFIX.length);
   if (NO_ATTRIBUTES.has(attribute)) return 'other';
-  return ATTRIBUTE_NAME.test(attribute) ? 'attribute' : 'invalid';
+  return ATTRIBUTE_NAME.test(attribute) && attribute !== 'datacontenttype' ? 'attribute' : 'unusual';
 }

@@ -37,12 +37,7 @@ export class RecordBatchWriter {
    */
   add({ timeMs, key, value, headers = [], offsetDelta = this.#nextDelta }: NewRecord): void {
     const buffer = this.#buffer;
-    const all = [...headers];
-    let at = buffer.beginRecord(timeMs, offsetDelta);
-    at = buffer.putBytes(at, key);
-    at = buffer.putBytes(at, value);
-    at = buffer.putCount(at, all.length);
-    for (const [name, text] of all) at = buffer.putBytes(buffer.putText(at, name), text);
+    const at = buffer.putContent(buffer.beginRecord(timeMs, offsetDelta), { key, value, headers: [...headers] });
     buffer.endRecord(at, timeMs);
     this.#nextDelta = offsetDelta + 1;
   }

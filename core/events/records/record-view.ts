@@ -3,6 +3,7 @@
  * the batch itself. Keep one, and you keep the batch. See batch-buffer.ts for the layout.
  */
 
+import type { RecordHeader } from '../envelope/carried-record.ts';
 import { BATCH_HEADER_SIZE, type BatchHeader, type Codec, CorruptBatchError } from './batch-header.ts';
 import { KnownHeaders } from './known-headers.ts';
 import { VarintReader } from './varint-reader.ts';
@@ -13,8 +14,7 @@ export const UNPACKED_BYTES_MAX = 64 << 20;
 /** @throws CorruptBatchError, also for bytes that would unpack to more than `bytesMax` */
 export type Decompress = (codec: Codec, bytes: Buffer, bytesMax: number) => Buffer;
 
-/** The same name may come twice. */
-export type RecordHeader = readonly [name: string, value: Buffer | null];
+export type { RecordHeader };
 
 interface BatchBody {
   readonly bytes: Buffer;
@@ -29,6 +29,8 @@ export class RecordView {
   /** Where the record begins and ends in the body, its length included. */
   readonly begin: number;
   readonly end: number;
+  /** Where the key begins, its length included. */
+  readonly keyBegin: number;
   readonly keyEnd: number;
   /** -1: null. */
   readonly keySize: number;
@@ -52,6 +54,7 @@ export class RecordView {
     const timeMs = header.baseTimeMs + reader.readVarint();
     this.timeMs = header.isLogAppendTime ? header.maxTimeMs : timeMs;
     this.offset = header.baseOffset + reader.readVarint();
+    this.keyBegin = reader.at;
     this.keySize = reader.skipBytes();
     this.keyEnd = reader.at;
     this.valueSize = reader.skipBytes();

@@ -2,7 +2,7 @@
  * Selects dead letters to redrive, and restores their events.
  *
  * A filter is plain data, the same for the command line and the API; a dead letter has to match all of its fields.
- * The event is sent as it was, with four changes:
+ * The event is sent as it was, and its record too, with four changes:
  * - A new id (`<id>~r1`, the first one is in `redriveof`), or topics with deduplication would drop it.
  * - `redrives` counts how often it was sent, which shows events that fail again and again.
  * - It no longer expires, because someone asked for it to be handled.
@@ -13,6 +13,7 @@
 import { parseTime } from '../../kit/written-time.ts';
 import type { DeadLetter, Delivery } from '../contracts.ts';
 import { type CloudEvent, parseEvent } from '../envelope/envelope.ts';
+import { eventOfRecordJson, withRecordJson } from '../envelope/record-json.ts';
 
 export interface RedriveFilter {
   readonly type?: string;
@@ -57,10 +58,11 @@ export function checkFilter({ since, until }: RedriveFilter): void {
 }
 
 /** The event to send to the topic `to`; null if the dead letter does not hold a valid event. */
-export function redrivenEvent({ event, topic, pipeline }: DeadLetter, to: string): CloudEvent | null {
+export function redrivenEvent({ event, record, topic, pipeline }: DeadLetter, to: string): CloudEvent | null {
   try {
-    // An event that could not be nested is stored as text.
-    const whole = parseEvent(typeof event === 'string' ? JSON.parse(event) : event);
+    // An event that could not be nested is stored as text. One that is too large leaves only its record.
+    const stored = typeof event === 'string' ? JSON.parse(event) : (event ?? eventOfRecordJson(record));
+    const whole = withRecordJson(parseEvent(stored), record);
     const { expiresat: _, redrives: before, redriveof, ...rest } = whole;
     const redrives = (typeof before === 'number' ? before : 0) + 1;
     const origin = typeof redriveof === 'string' ? redriveof : rest.id;

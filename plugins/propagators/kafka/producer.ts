@@ -13,7 +13,7 @@ import {
   NumericMap,
   type produceV11,
 } from '@platformatic/kafka';
-import { type CloudEvent, keyOf, Partitioner, writeKafkaRecord } from 'threadkeeper/plugin';
+import { type CloudEvent, Partitioner, recordToWrite } from 'threadkeeper/plugin';
 import { type KafkaCluster, KafkaRefusal, kafkaCode, leadersOf } from './cluster.ts';
 
 const ALL_REPLICAS = -1;
@@ -21,6 +21,9 @@ const WRITE_TIMEOUT_MS = 30_000;
 const NO_PRODUCER = -1n;
 /** Beside keys and values: lengths and numbers of a record. */
 const RECORD_OVERHEAD = 100;
+
+/** Between the first record of a batch and any other. The client package writes distances of 2^31 ms and more wrongly. */
+const BATCH_SPAN_MS = 2 ** 31 - 1;
 
 /** The broker no longer knows the batch before this one: sequence numbers start again. */
 const LOST_COUNT = new Set([
@@ -83,7 +86,11 @@ export class KafkaWriter {
     const { partitions } = await this.#cluster.layout();
     if (partitions.length !== this.#partitioner.partitions) this.#partitioner = new Partitioner(partitions.length);
     const now = BigInt(this.#cluster.context.clock.now());
-    return events.map((event) => this.#recordOf(event, this.#partitioner.partitionOf(keyOf(event)), now));
+    return events.map((event) => {
+      const fault = this.#partitioner.faultOf(event);
+      if (fault !== null) throw this.#cluster.refusal(`event ${event.id}: ${fault}`);
+      return this.#recordOf(event, this.#partitioner.partitionOfEvent(event), now);
+    });
   }
 
   /**
@@ -131,12 +138,13 @@ export class KafkaWriter {
     return (await Promise.all(answers).catch(rethrow)).flat();
   }
 
-  #recordOf(event: CloudEvent, partition: number, timestamp: bigint): PlacedRecord {
-    const { key, value, headers } = writeKafkaRecord(event);
-    const named = Array.from(headers, ([name, text]) => [Buffer.from(name), text] as const);
+  #recordOf(event: CloudEvent, partition: number, now: bigint): PlacedRecord {
+    const { key, value, headers, timeMs } = recordToWrite(event);
+    // The names are objects, so the map keeps repeated ones.
+    const named = new Map(headers.map(([name, text]) => [Buffer.from(name), text]));
     // The client takes null for no value, although its types do not say so.
-    const content = { key, value } as unknown as Pick<MessageRecord, 'key' | 'value'>;
-    return { topic: this.#cluster.topic, partition, timestamp, headers: new Map(named), ...content };
+    const content = { key, value, headers: named } as unknown as Pick<MessageRecord, 'key' | 'value' | 'headers'>;
+    return { topic: this.#cluster.topic, partition, timestamp: timeMs === null ? now : BigInt(timeMs), ...content };
   }
 }
 
@@ -188,16 +196,18 @@ export class IdempotentProducer {
   }
 }
 
-/** Rounds in which no partition gets more bytes than one batch may have. */
+/** Rounds in which no partition gets more bytes, or times that are further apart, than one batch may have. */
 function roundsOf(records: readonly PlacedRecord[], bytesMax: number): readonly (readonly PlacedRecord[])[] {
   const rounds: PlacedRecord[][] = [];
-  const places = new Map<number, { round: number; bytes: number }>();
+  const places = new Map<number, { round: number; bytes: number; timeMs: number }>();
   for (const record of records) {
     const bytes = bytesOf(record);
-    const place = places.get(record.partition) ?? { round: 0, bytes: 0 };
-    if (place.bytes > 0 && place.bytes + bytes > bytesMax) {
+    const timeMs = Number(record.timestamp);
+    const place = places.get(record.partition) ?? { round: 0, bytes: 0, timeMs };
+    if (place.bytes > 0 && (place.bytes + bytes > bytesMax || Math.abs(timeMs - place.timeMs) > BATCH_SPAN_MS)) {
       place.round += 1;
       place.bytes = 0;
+      place.timeMs = timeMs;
     }
     place.bytes += bytes;
     places.set(record.partition, place);
@@ -210,6 +220,6 @@ function roundsOf(records: readonly PlacedRecord[], bytesMax: number): readonly 
 
 function bytesOf({ key, value, headers }: MessageRecord): number {
   let bytes = RECORD_OVERHEAD + (key?.length ?? 0) + (value?.length ?? 0);
-  for (const [name, text] of headers ?? []) bytes += name.length + text.length + 4;
+  for (const [name, text] of headers ?? []) bytes += name.length + (text?.length ?? 0) + 4;
   return bytes;
 }

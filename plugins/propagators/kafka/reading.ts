@@ -7,9 +7,12 @@
  */
 
 import type { fetchV17, listOffsetsV9, RecordsBatch } from '@platformatic/kafka';
-import { type ReadEvents, readKafkaRecord } from 'threadkeeper/plugin';
+import { eventOfRecord, type ReadEvents } from 'threadkeeper/plugin';
 import { type Call, type KafkaCluster, leadersOf, type TopicLayout } from './cluster.ts';
 
+/** The last header of what `events move` has copied. It belongs to the move, not to the record. */
+const MOVED_FROM = 'threadkeeper-offset';
+const LOG_APPEND_TIME = 1 << 3;
 const TRANSACTIONAL = 1 << 4;
 const CONTROL = 1 << 5;
 const READ_COMMITTED = 1;
@@ -86,12 +89,12 @@ export function eventsIn(topic: string, { partition, from, batches, next }: Read
       const offset = Number(batch.firstOffset) + offsetDelta;
       // A batch begins before the offset that was asked for, where that is within it.
       if (offset < from) return [];
-      const time = new Date(Number(batch.firstTimestamp + timestampDelta)).toISOString();
-      const named = headers.flatMap(([name, text]) =>
-        name === null || text === null ? [] : [[name.toString(), text] as const],
-      );
-      const record = { key, value, headers: new Map(named) };
-      return [{ offset, event: readKafkaRecord(record, { topic, partition, offset, time }) }];
+      const isAppendTime = (batch.attributes & LOG_APPEND_TIME) !== 0;
+      const timeMs = Number(isAppendTime ? batch.maxTimestamp : batch.firstTimestamp + timestampDelta);
+      const named = headers.map(([name, text]) => [String(name ?? ''), text] as const);
+      if (named.at(-1)?.[0] === MOVED_FROM) named.pop();
+      const event = eventOfRecord({ key, value, headers: named }, { topic, partition, offset, timeMs });
+      return [{ offset, event, timeMs }];
     });
   });
   return { partition, from, events, next };

@@ -2,13 +2,12 @@
  * A topic in Apache Kafka as one side of a move, by the optional package @platformatic/kafka.
  *
  * Copies are written in transactions of one transactional id. So a killed move leaves nothing half done, and a new move aborts the
- * transaction of the old one and fences it. Each record has a header with its offset in the source; the last one shows where to continue.
+ * transaction of the old one and fences it. Each record gets one more header, its last, with its offset in the source; the last one shows where to continue.
  * Aborted records are skipped by their markers (core/events/move/committed-batches.ts).
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Admin, Consumer, Producer, RecordsBatch } from '@platformatic/kafka';
-import { writeKafkaRecord } from '../../../core/events/envelope/kafka-binding.ts';
 import { parseOffset } from '../../../core/events/groups/group-state.ts';
 import { CommittedBatches } from '../../../core/events/move/committed-batches.ts';
 import { isSameRecord, type PlacedRecord } from '../../../core/events/move/moved-records.ts';
@@ -16,14 +15,7 @@ import type { EventZnodes } from '../shared/event-znodes.ts';
 import { BATCH_BYTES_MAX } from '../topics/batches.ts';
 import { brokerGroupsPath } from '../topics/groups/broker-member.ts';
 import type { KafkaAddress } from './kafka-address.ts';
-import {
-  type CopiedRecords,
-  eventOf,
-  HAS_MEMBERS,
-  type MovedGroup,
-  type MoveSide,
-  type MoveTarget,
-} from './move-sides.ts';
+import { type CopiedRecords, HAS_MEMBERS, type MovedGroup, type MoveSide, type MoveTarget } from './move-sides.ts';
 
 const ORIGIN = 'threadkeeper-offset';
 const FETCH_BYTES = 1 << 20;
@@ -261,7 +253,7 @@ export class KafkaTopic implements MoveSide {
   }
 }
 
-/** What is copied from a topic of Kafka: each record as the event that it becomes here. */
+/** What is copied from a topic of Kafka: each record without the header that a move has added. */
 export class KafkaSource extends KafkaTopic {
   /** For a topic that came from here: the offset after the record that had the last offset below `highWater` here. */
   async placeBehind(partition: number, highWater: number): Promise<number | null> {
@@ -277,10 +269,7 @@ export class KafkaSource extends KafkaTopic {
 
   override async *scan(partition: number, from: number, end: number): AsyncGenerator<readonly PlacedRecord[]> {
     for await (const records of super.scan(partition, from, end)) {
-      yield records.map((placed) => {
-        const event = eventOf(placed, { topic: this.topic, partition });
-        return { ...placed, origin: null, record: writeKafkaRecord(event) };
-      });
+      yield records.map((placed) => ({ ...placed, origin: null }));
     }
   }
 }
@@ -397,7 +386,8 @@ function messageOf({ offset, timeMs, record: { key, value, headers } }: PlacedRe
   const named = [...headers, [ORIGIN, Buffer.from(String(offset))] as const];
   return {
     timestamp: BigInt(timeMs),
-    headers: new Map(named.map(([name, text]) => [Buffer.from(name), text])),
+    // The names are objects, so the map keeps repeated ones. The client takes null values, although its types do not say so.
+    headers: new Map(named.map(([name, text]) => [Buffer.from(name), text as Buffer])),
     ...(key === null ? {} : { key }),
     ...(value === null ? {} : { value }),
   };
@@ -411,9 +401,8 @@ function recordsOf({
   records,
 }: RecordsBatch): readonly PlacedRecord[] {
   return records.map(({ key, value, headers, offsetDelta, timestampDelta }) => {
-    const named = new Map(headers.map(([name, text]) => [String(name ?? ''), text ?? Buffer.alloc(0)]));
-    const origin = named.get(ORIGIN);
-    named.delete(ORIGIN);
+    const named = headers.map(([name, text]) => [String(name ?? ''), text] as const);
+    const origin = named.at(-1)?.[0] === ORIGIN ? named.pop()?.[1] : undefined;
     const timeMs = Number(attributes & LOG_APPEND_TIME ? maxTimestamp : firstTimestamp + timestampDelta);
     return {
       offset: Number(firstOffset) + offsetDelta,

@@ -1,20 +1,13 @@
 /** A topic of our event log as one side of a move. */
 
-import { writeKafkaRecord } from '../../../core/events/envelope/kafka-binding.ts';
+import { eventOfRecord } from '../../../core/events/envelope/passed-record.ts';
 import type { PlacedRecord } from '../../../core/events/move/moved-records.ts';
 import { checkName } from '../../../core/events/topics/names.ts';
-import { topicReader } from '../topics/consume/topic-reader.ts';
+import { readPiece } from '../topics/consume/topic-reader.ts';
 import type { EventLog } from '../topics/event-log.ts';
 import type { TopicIntake } from '../topics/produce/topic-intake.ts';
 import type { TopicLog } from '../topics/topic-log.ts';
-import {
-  type CopiedRecords,
-  eventOf,
-  HAS_MEMBERS,
-  type MovedGroup,
-  type MoveSide,
-  type MoveTarget,
-} from './move-sides.ts';
+import { type CopiedRecords, HAS_MEMBERS, type MovedGroup, type MoveSide, type MoveTarget } from './move-sides.ts';
 
 const READ_BYTES = 256 << 10;
 
@@ -37,13 +30,14 @@ export class LogTopic implements MoveSide {
 
   /** @throws Error for an event that does not read any more: a copy without it would not be one */
   async *scan(partition: number, from: number, end: number): AsyncGenerator<readonly PlacedRecord[]> {
-    const reader = topicReader(this.#topic);
     for (let at = from; at < end; ) {
-      const { events, next, problems } = await reader.read(partition, at, READ_BYTES);
+      const { events, next, problems } = await readPiece(
+        this.#topic.partition(partition),
+        { from: at, bytesMax: READ_BYTES },
+        (logged) => ({ offset: logged.offset, timeMs: logged.timeMs, record: logged.record(), origin: null }),
+      );
       if (problems.length > 0) throw new Error(`${this.name} cannot be read whole: ${problems.join('; ')}`);
-      yield events
-        .filter(({ offset }) => offset < end)
-        .map(({ offset, timeMs, event }) => ({ offset, timeMs, record: writeKafkaRecord(event), origin: null }));
+      yield events.filter(({ offset }) => offset < end);
       at = next;
     }
   }
@@ -80,7 +74,9 @@ export class LogTarget extends LogTopic implements MoveTarget {
     await this.#intake.append(
       copied.map(({ partition, records }) => ({
         partition,
-        events: records.map((placed) => eventOf(placed, { topic: this.#from, partition })),
+        events: records.map(({ record, offset, timeMs }) =>
+          eventOfRecord(record, { topic: this.#from, partition, offset, timeMs }),
+        ),
         timesMs: records.map(({ timeMs }) => timeMs),
         next: (records.at(-1)?.offset ?? -1) + 1,
       })),

@@ -1,7 +1,5 @@
 /** The two ends of a move, whichever log they are in. Offsets are those of each side itself. */
 
-import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
-import { readKafkaRecord } from '../../../core/events/envelope/kafka-binding.ts';
 import type { Deletion, PlacedRecord } from '../../../core/events/move/moved-records.ts';
 
 export interface MovedGroup {
@@ -37,12 +35,4 @@ export interface MoveTarget extends MoveSide {
   append(copied: readonly CopiedRecords[]): Promise<void>;
   /** @returns why its offsets stay as they are; null: they were set */
   setOffsets(moved: MovedGroup): Promise<string | null>;
-}
-
-/** The event that a record is here. */
-export function eventOf(
-  { offset, timeMs, record }: PlacedRecord,
-  { topic, partition }: { readonly topic: string; readonly partition: number },
-): CloudEvent {
-  return readKafkaRecord(record, { topic, partition, offset, time: new Date(timeMs).toISOString() });
 }

@@ -9,7 +9,7 @@
  */
 
 import { createHash, type Hash } from 'node:crypto';
-import type { KafkaRecord } from '../../../core/events/envelope/kafka-binding.ts';
+import { recordBytesOf } from '../../../core/events/envelope/passed-record.ts';
 import {
   deletesAnything,
   isSameRecord,
@@ -22,6 +22,8 @@ import type { CopiedRecords, MovedGroup, MoveSide, MoveTarget } from './move-sid
 
 /** Of one partition in one transaction, unless a single record is larger: a batch of Kafka holds it. */
 const SLICE_BYTES = 512 << 10;
+/** Between the first record of a slice and any other. The client package writes distances of 2^31 ms and more wrongly. */
+const SLICE_SPAN_MS = 2 ** 31 - 1;
 /** Partitions that are copied at the same time. */
 const PARTITIONS_AT_ONCE = 16;
 /** Records between two reports of the comparison. */
@@ -128,8 +130,12 @@ async function* slicesOf(
   let bytes = 0;
   for await (const piece of pieces) {
     for (const placed of piece) {
-      const size = sizeOf(placed.record);
-      if (records.length > 0 && bytes + size > SLICE_BYTES) {
+      const size = recordBytesOf(placed.record);
+      const [first] = records;
+      if (
+        first !== undefined &&
+        (bytes + size > SLICE_BYTES || Math.abs(placed.timeMs - first.timeMs) > SLICE_SPAN_MS)
+      ) {
         yield { partition, records };
         records = [];
         bytes = 0;
@@ -282,11 +288,4 @@ async function moveGroups(target: MoveTarget, groups: readonly MovedGroup[]): Pr
 
 function sum(numbers: readonly number[]): number {
   return numbers.reduce((total, one) => total + one, 0);
-}
-
-/** About what it takes on the wire. */
-function sizeOf({ key, value, headers }: KafkaRecord): number {
-  let bytes = 32 + (key?.length ?? 0) + (value?.length ?? 0);
-  for (const [name, text] of headers) bytes += name.length + text.length + 4;
-  return bytes;
 }

@@ -1,11 +1,13 @@
 /** Events to record batches and back: what the event log writes to an owner, and what it reads from it. */
 
+import { carriedBy, type RawRecord } from '../../../core/events/envelope/carried-record.ts';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
+import { recordBytesOf, recordToWrite } from '../../../core/events/envelope/passed-record.ts';
 import type { ProducerStamp } from '../../../core/events/records/batch-buffer.ts';
 import { type BatchHeader, nextOffsetOf, readBatchHeader } from '../../../core/events/records/batch-header.ts';
 import { EventBatchWriter } from '../../../core/events/records/event-batch-writer.ts';
-import { eventIn } from '../../../core/events/records/event-reader.ts';
-import { recordsIn } from '../../../core/events/records/record-view.ts';
+import { eventIn, type PartitionPlace, rawRecordIn } from '../../../core/events/records/event-reader.ts';
+import { type RecordView, recordsIn } from '../../../core/events/records/record-view.ts';
 import { readMarker } from '../../../core/events/records/transaction-marker.ts';
 import { decompress } from '../storage/records/batch-compression.ts';
 
@@ -15,6 +17,8 @@ export interface LoggedEvent {
   /** When it was appended, or the time that its producer gave it. */
   readonly timeMs: number;
   event(): CloudEvent;
+  /** As it is stored. Its bytes are part of the fetched batch. */
+  record(): RawRecord;
 }
 
 /** Batches one after the other, as an owner serves them to readers of committed events. */
@@ -89,11 +93,33 @@ export function* readEvents(
     try {
       for (const record of recordsIn(bytes.subarray(at, at + header.bytes), header, decompress)) {
         if (record.offset < from) continue;
-        yield { offset: record.offset, timeMs: record.timeMs, event: () => eventIn(record, place) };
+        yield new LoggedRecord(record, place);
       }
     } catch (error) {
       onProblem(`offsets ${header.baseOffset} to ${nextOffsetOf(header) - 1} do not decode: ${String(error)}`);
     }
+  }
+}
+
+class LoggedRecord implements LoggedEvent {
+  readonly offset: number;
+  readonly timeMs: number;
+  readonly #view: RecordView;
+  readonly #place: PartitionPlace;
+
+  constructor(view: RecordView, place: PartitionPlace) {
+    this.offset = view.offset;
+    this.timeMs = view.timeMs;
+    this.#view = view;
+    this.#place = place;
+  }
+
+  event(): CloudEvent {
+    return eventIn(this.#view, this.#place);
+  }
+
+  record(): RawRecord {
+    return rawRecordIn(this.#view);
   }
 }
 
@@ -126,9 +152,23 @@ function committedOnly(
 }
 
 /** About what an event takes in memory and in the log. @throws RangeError for data that JSON or a batch cannot hold */
-export function eventBytes({ data, data_base64: base64 }: CloudEvent): number {
+export function eventBytes(event: CloudEvent): number {
+  const carried = carriedBy(event);
+  if (carried !== undefined) return passedBytes(event, carried.packed.length);
+  const { data, data_base64: base64 } = event;
   const bytes = ATTRIBUTES_BYTES + (base64 === undefined ? valueBytes(data, 0) : base64.length);
-  return bytes < LARGE_BYTES ? bytes : exactBytes(base64 ?? JSON.stringify(data));
+  return bytes < LARGE_BYTES ? bytes : checkedBytes(Buffer.byteLength(base64 ?? JSON.stringify(data)));
+}
+
+/** Its value is either the record's, or written anew. A record that stays as it came may be as deep as it likes. */
+function passedBytes(event: CloudEvent, recordBytes: number): number {
+  try {
+    const bytes = ATTRIBUTES_BYTES + recordBytes + (event.data_base64?.length ?? valueBytes(event.data, 0));
+    if (bytes < LARGE_BYTES) return bytes;
+  } catch {
+    // The exact measure decides.
+  }
+  return checkedBytes(recordBytesOf(recordToWrite(event)));
 }
 
 /** Why no topic of the log can ever take the event; null: nothing prevents it. */
@@ -141,8 +181,7 @@ export function eventFault(event: CloudEvent): string | null {
   }
 }
 
-function exactBytes(text: string): number {
-  const bytes = Buffer.byteLength(text);
+function checkedBytes(bytes: number): number {
   if (bytes <= BATCH_BYTES_MAX - ATTRIBUTES_ROOM) return bytes;
   throw new RangeError(`data: ${bytes} bytes are more than the log takes`);
 }

@@ -9,7 +9,7 @@
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import { apis } from '../../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../../core/events/kafka/error-code.ts';
-import { stampPlace } from '../../../core/events/records/batch-header.ts';
+import { stampAppendTime, stampPlace } from '../../../core/events/records/batch-header.ts';
 import { copyEvents } from '../../../core/events/records/event-copy.ts';
 import type { PartitionOwner } from '../../../core/events/topics/partition-owner.ts';
 import type { TopicSettings } from '../../../core/events/topics/topic-settings.ts';
@@ -372,6 +372,8 @@ export class Partition {
       const answer = await opening.link.append(this.topic, this.index, bytes);
       // An answer for few partitions can overtake one for many. But what readers see grows batch by batch.
       await before;
+      // Followers read these bytes instead of the owner's.
+      if (answer.logAppendTimeMs >= 0) stampAppendTime(bytes, 0, answer.logAppendTimeMs);
       if (answer.errorCode !== KafkaErrorCode.none) this.#onRefused(opening, batch, answer);
       else this.#onWritten(batch, new WrittenBatch(bytes, answer.baseOffset, events.length, copies));
     } catch (error) {

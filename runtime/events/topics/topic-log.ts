@@ -11,7 +11,7 @@
  */
 
 import { type CloudEvent, keyOf } from '../../../core/events/envelope/envelope.ts';
-import { Partitioner, partitionOfKey } from '../../../core/events/envelope/partitioner.ts';
+import { Partitioner, partitionOfKey, partitionWantedBy } from '../../../core/events/envelope/partitioner.ts';
 import { identityOf } from '../../../core/events/topics/dedupe-window.ts';
 import type { TopicSettings } from '../../../core/events/topics/topic-settings.ts';
 import type { Clock, Propagator, Subscription, TransactionPart } from '../../../core/hooks/steps.ts';
@@ -167,7 +167,7 @@ export class TopicLog implements Propagator {
   }
 
   faultOf(event: CloudEvent): string | null {
-    return eventFault(event);
+    return eventFault(event) ?? this.#partitioner.faultOf(event);
   }
 
   subscribe(group: string): Subscription {
@@ -286,9 +286,9 @@ export class TopicLog implements Propagator {
 
   /** With deduplication, an event without a key goes by its id, so that a repetition meets the first one. */
   #partitionOf(event: CloudEvent): number {
-    const key = keyOf(event);
-    if (key !== null || !this.#looksForRepetitions) return this.#partitioner.partitionOf(key);
-    return partitionOfKey(identityOf(event), this.partitions.length);
+    const goesById = this.#looksForRepetitions && keyOf(event) === null && partitionWantedBy(event) === null;
+    if (goesById) return partitionOfKey(identityOf(event), this.partitions.length);
+    return this.#partitioner.partitionOfEvent(event);
   }
 }
 

@@ -65,11 +65,11 @@ class Share {
 
   next(): PulledEvent | null {
     for (let read = this.#queue.shift(); read !== undefined; read = this.#queue.shift()) {
-      const { offset, event } = read;
+      const { offset, event, timeMs } = read;
       // What was settled ahead of an unsettled event before a restart does not come again.
       const isNew = offset >= this.tracker.position && this.tracker.deliver(offset);
       this.#passEmpty();
-      if (isNew) return { offset, key: keyOf(event), event };
+      if (isNew) return { offset, key: keyOf(event), event, timeMs };
     }
     return null;
   }

@@ -6,17 +6,22 @@ import type { LoggedEvent } from '../batches.ts';
 export interface EventSequence {
   /** Of the current event; null: none is left. */
   readonly offset: number | null;
+  /** The timestamp of its record. Only while one is left. */
+  readonly timeMs: number;
   /** Only while one is left. @throws if it does not decode */
   event(): CloudEvent;
   advance(): void;
 }
 
 export class CopiedEvents implements EventSequence {
+  /** The events of a batch are written at the same time. */
+  readonly timeMs: number;
   readonly #events: readonly CloudEvent[];
   readonly #first: number;
   #index = 0;
 
-  constructor(events: readonly CloudEvent[], first: number) {
+  constructor(events: readonly CloudEvent[], { first, timeMs }: { readonly first: number; readonly timeMs: number }) {
+    this.timeMs = timeMs;
     this.#events = events;
     this.#first = first;
   }
@@ -45,6 +50,10 @@ export class DecodedEvents implements EventSequence {
 
   get offset(): number | null {
     return this.#current?.offset ?? null;
+  }
+
+  get timeMs(): number {
+    return (this.#current as LoggedEvent).timeMs;
   }
 
   event(): CloudEvent {

@@ -152,8 +152,8 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
     while (deliveries.length < max) {
       const pulled = cursor.next();
       if (pulled === null) return;
-      const { offset, key, event } = pulled;
-      deliveries.push({ topic, partition, offset, key, event, assignment, topicId });
+      const { offset, key, event, timeMs } = pulled;
+      deliveries.push({ topic, partition, offset, key, event, timeMs, assignment, topicId });
     }
   }
 }

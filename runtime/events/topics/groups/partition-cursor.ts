@@ -8,6 +8,7 @@
 
 import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { type OffsetPlace, OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
+import { readBatchHeader } from '../../../../core/events/records/batch-header.ts';
 import { firstOffsetIn, type ReadBatches, readEvents } from '../batches.ts';
 import type { CommittedBatch, Partition } from '../partition.ts';
 import { CopiedEvents, DecodedEvents, type EventSequence } from './event-sequence.ts';
@@ -37,6 +38,7 @@ export interface PulledEvent {
   readonly offset: number;
   readonly key: string | null;
   readonly event: CloudEvent;
+  readonly timeMs: number | undefined;
 }
 
 interface Chunk {
@@ -126,7 +128,7 @@ export class PartitionCursor {
     if (offset === null || offset < this.tracker.position || !this.tracker.deliver(offset)) return null;
     try {
       const event = events.event();
-      return { offset, key: keyOf(event), event };
+      return { offset, key: keyOf(event), event, timeMs: events.timeMs };
     } catch (error) {
       // Its checksum is right, so no later attempt will read it either.
       this.#events.onProblem(`${this.partition.topic}/${this.partition.index}: offset ${offset}: ${String(error)}`);
@@ -167,7 +169,10 @@ export class PartitionCursor {
     if (first !== this.#fetchAt) return;
     this.#fetchAt = next;
     const copies = this.#bytes < COPIED_BYTES_MAX ? batch.copyEvents() : null;
-    const logged = copies === null ? this.#decode({ bytes, aborted: [] }, first) : new CopiedEvents(copies, first);
+    const logged =
+      copies === null
+        ? this.#decode({ bytes, aborted: [] }, first)
+        : new CopiedEvents(copies, { first, timeMs: readBatchHeader(bytes, 0).maxTimeMs });
     this.#keep(logged, { bytes: bytes.length, next });
     this.#events.onChange();
   }

@@ -39,6 +39,8 @@ const VERSIONS = new Map([
 export interface ProduceAnswer {
   readonly errorCode: number;
   readonly baseOffset: number;
+  /** The time that the owner gave all records; -1 if they kept their own. */
+  readonly logAppendTimeMs: number;
   readonly errorMessage: string | null;
 }
 

@@ -53,13 +53,19 @@ binding('every event reads back as it was written, whatever its data and attribu
   const digits = Buffer.from('123').toString('base64');
   const contents: readonly Partial<CloudEvent>[] = [
     ...[{ a: [1, null] }, 'text', '', 7, false, null].map((data) => ({ data })),
-    ...['text/plain', 'text/plain; charset=latin1', 'application/xml', 'application/json', 'image/png'].flatMap(
-      (datacontenttype) => [
-        { datacontenttype },
-        ...['grün', '5', 21, { a: 1 }, null].map((data) => ({ datacontenttype, data })),
-        ...[bytes, digits, ''].map((base64) => ({ datacontenttype, data_base64: base64 })),
-      ],
-    ),
+    ...[
+      'text/plain',
+      'text/plain; charset=latin1',
+      'text/csv; charset=utf-16',
+      'application/xml',
+      'application/json',
+      'application/json; charset=utf-16',
+      'image/png',
+    ].flatMap((datacontenttype) => [
+      { datacontenttype },
+      ...['grün', '5', 21, { a: 1 }, null].map((data) => ({ datacontenttype, data })),
+      ...[bytes, digits, ''].map((base64) => ({ datacontenttype, data_base64: base64 })),
+    ]),
     { data_base64: digits },
     { level: 3, urgent: false, text: '3', traceparent: '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01' },
   ];
@@ -92,9 +98,9 @@ binding('binary events of other programs are read by their content type', () => 
   assert.is(read('text/plain', Buffer.from([255])).data_base64, '/w==');
 });
 
-binding('JSON of other programs may be marked or in UTF-16; in another encoding it stays bytes', () => {
+binding('JSON of other programs may have a byte order mark; in another encoding it stays bytes', () => {
   const json = '{"who":"Zoë"}';
-  for (const value of [`\ufeff${json}`, Buffer.from(json, 'utf16le')]) {
+  for (const value of [`\ufeff${json}`, Buffer.from(`\ufeff${json}`, 'utf16le')]) {
     assert.equal(readKafkaRecord(record(value), PLACE).data, { who: 'Zoë' });
     const event = readKafkaRecord(record(value, { 'content-type': 'application/cloudevents+json' }), PLACE);
     assert.equal(event.data, { who: 'Zoë' });
@@ -102,6 +108,49 @@ binding('JSON of other programs may be marked or in UTF-16; in another encoding 
   const latin = Buffer.from(json, 'latin1');
   assert.is(readKafkaRecord(record(latin), PLACE).data_base64, latin.toString('base64'));
   assert.equal(readKafkaRecord(record('"\ufffd"'), PLACE).data, '\ufffd');
+});
+
+binding('UTF-16 is read where the content type or a byte order mark says so', () => {
+  const little = Buffer.from('"Zoë"', 'utf16le');
+  const big = Buffer.from(little).swap16();
+  const read = (type: string, value: Buffer) => readKafkaRecord(record(value, { 'content-type': type }), PLACE).data;
+  assert.is(read('application/json; charset=UTF-16LE', little), 'Zoë');
+  assert.is(read('text/plain; charset="utf-16be"', big), '"Zoë"');
+  for (const value of [little, big]) assert.is(read('text/plain; charset=utf-16', value), '"Zoë"');
+  assert.is(read('text/plain', Buffer.from('\ufeffZoë', 'utf16le').swap16()), 'Zoë');
+  assert.is(readKafkaRecord(record(little), PLACE).data_base64, little.toString('base64'));
+});
+
+binding('binary values are bytes, even if they are valid UTF-8 or look like UTF-16', () => {
+  for (const hex of [
+    '00000000020674656108',
+    '0000000000000005',
+    '0031',
+    '3100',
+    '0a03746561',
+    'fffe',
+    '7b22ff223a317d',
+  ]) {
+    const value = Buffer.from(hex, 'hex');
+    assert.is(readKafkaRecord(record(value), PLACE).data_base64, value.toString('base64'), hex);
+  }
+  assert.is(readKafkaRecord(record('a\tb\r\n\x1b[1mc'), PLACE).data, 'a\tb\r\n\x1b[1mc');
+});
+
+binding('the key of the record wins over a stale attribute', () => {
+  const headers = { ...CE, ce_partitionkey: 'old' };
+  assert.is(readKafkaRecord(record('1', headers, 'new'), PLACE).partitionkey, 'new');
+  assert.is(readKafkaRecord(record('1', headers), PLACE).partitionkey, 'old');
+});
+
+binding('the trace is written under its own names too, and read from them', () => {
+  const { headers } = writeKafkaRecord({ ...EVENT, traceparent: '00-a-b-01', tracestate: 'a=b' });
+  assert.equal(
+    ['ce_traceparent', 'traceparent', 'tracestate'].map((name) => String(headers.get(name))),
+    ['00-a-b-01', '00-a-b-01', 'a=b'],
+  );
+  const { traceparent, tracestate } = readKafkaRecord(record('1', { ...CE, traceparent: 'p', tracestate: 's' }), PLACE);
+  assert.equal([traceparent, tracestate], ['p', 's']);
 });
 
 binding('a record without CloudEvents headers becomes an event that is named by its place', () => {

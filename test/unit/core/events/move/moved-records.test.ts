@@ -1,6 +1,6 @@
 /** What a copy of a topic is judged by. */
 
-import type { KafkaRecord } from '../../../../../core/events/envelope/kafka-binding.ts';
+import type { RawRecord } from '../../../../../core/events/envelope/carried-record.ts';
 import {
   isSameRecord,
   mayDelete,
@@ -12,16 +12,16 @@ import { assert, suite } from '../../../../support/suite.ts';
 
 const t = suite('core/events/move/moved-records');
 
-const record = (value: string | null, more: Partial<KafkaRecord> = {}, timeMs = 5): PlacedRecord => {
+const record = (value: string | null, more: Partial<RawRecord> = {}, timeMs = 5): PlacedRecord => {
   const bytes = value === null ? null : Buffer.from(value);
-  return { offset: 0, origin: null, timeMs, record: { key: null, value: bytes, headers: new Map(), ...more } };
+  return { offset: 0, origin: null, timeMs, record: { key: null, value: bytes, headers: [], ...more } };
 };
 const placed = (offset: number, origin: number | null = null) => ({ ...record('v'), offset, origin });
-const headers = (...names: readonly string[]) => new Map(names.map((name) => [name, Buffer.from(name)]));
+const headers = (...names: readonly string[]) => names.map((name) => [name, Buffer.from(name)] as const);
 
-t('records are the same whatever the order of their headers, and different in every other part', () => {
+t('records differ if any part does, even the order of their headers', () => {
   const one = record('v', { headers: headers('a', 'b') });
-  const same = record('v', { headers: headers('b', 'a') });
+  const same = record('v', { headers: headers('a', 'b') });
   assert.ok(isSameRecord(one, same));
   assert.ok(recordBytes(one).equals(recordBytes(same)));
   const others = [
@@ -29,12 +29,15 @@ t('records are the same whatever the order of their headers, and different in ev
     record(null, { headers: one.record.headers }),
     record('', { headers: one.record.headers }),
     record('v', { headers: headers('a') }),
+    record('v', { headers: headers('b', 'a') }),
+    record('v', { headers: headers('a', 'b', 'b') }),
+    record('v', { headers: [...headers('a'), ['b', null]] }),
     record('v', { headers: headers('a', 'c') }),
     record('v', { headers: one.record.headers }, 6),
     record('v', { headers: one.record.headers, key: Buffer.from('') }),
   ];
   for (const other of others) assert.not.ok(isSameRecord(one, other));
-  assert.is(new Set([one, ...others].map((other) => recordBytes(other).toString('hex'))).size, 8);
+  assert.is(new Set([one, ...others].map((other) => recordBytes(other).toString('hex'))).size, 11);
 });
 
 t('a copy that names its origins is judged by them', () => {

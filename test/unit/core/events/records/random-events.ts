@@ -32,6 +32,8 @@ export function randomEvent(prng: Prng): CloudEvent {
     ...maybe('count', [-5, 0, 2 ** 31 - 1]),
     ...maybe('ext', ['', ...TEXTS]),
     ...maybe('notbefore', TIMES),
+    ...maybe('traceparent', ['00-a-b-01', '00-c-d-01']),
+    ...maybe('tracestate', ['a=b']),
     ...data,
   };
 }

@@ -1,0 +1,136 @@
+/**
+ * The Kafka record that an event was read from travels with the event, so that what is passed on stays as it came.
+ *
+ * It is the event's property `[RECORD]`. JSON and `for … in` do not see a symbol; a spread and `Object.assign` copy it. An event
+ * has none if writing it gives the same record anyway, as with the events that we publish: those cost nothing.
+ *
+ * To pass an event on:
+ * - To a topic: publish the event, or a spread of it. The writers find what differs from the record (`passed-record.ts`). If
+ *   nothing does, they write the record itself. An added attribute makes a plain record a CloudEvent for good, so do not use
+ *   attributes for notes that you want to remove later: nest the event instead.
+ * - Nested in the data of another event, or in any JSON: store `recordJsonOf(event)` beside it, and join the two again with
+ *   `withRecordJson` (`record-json.ts`).
+ * - To another thread: structured clone drops symbols. Send `packRecords(events)` along, and call `unpackRecords` there.
+ * - With data that was decoded from its bytes: use `withDecodedData` (`passed-record.ts`).
+ */
+
+import { BatchBuffer } from '../records/batch-buffer.ts';
+import { VarintReader } from '../records/varint-reader.ts';
+
+/** Registered, because a plugin may bring its own copy of this module. */
+export const RECORD: unique symbol = Symbol.for('threadkeeper.record');
+
+/** A name may be repeated, and a value may be null. */
+export type RecordHeader = readonly [name: string, value: Buffer | null];
+
+/** What a record consists of, byte for byte. */
+export interface RawRecord {
+  readonly key: Buffer | null;
+  /** Null: a tombstone. */
+  readonly value: Buffer | null;
+  readonly headers: readonly RecordHeader[];
+}
+
+/** Where a record was read. A record that a program has built has the topic `''`, and the partition that it asks for, or -1. */
+export interface RecordPlace {
+  readonly topic: string;
+  readonly partition: number;
+  readonly offset: number;
+  /** The record's timestamp; null if it gets one when it is written. */
+  readonly timeMs: number | null;
+}
+
+export interface UnpackedRecord extends RawRecord {
+  readonly place: RecordPlace;
+  /** The JSON of the data that a schema has decoded from the value; null if none has. */
+  readonly decoded: string | null;
+}
+
+/**
+ * One string: `partition offset timeMs topic`, the decoded data, and the record from its key on in Kafka's format as Latin-1,
+ * with a line break between the three. A string holds no fetched batch in memory, is immutable, and crosses threads cheaply.
+ */
+export class CarriedRecord {
+  // Private, so that printing an event does not print its bytes again.
+  readonly #packed: string;
+
+  constructor(packed: string) {
+    this.#packed = packed;
+  }
+
+  get packed(): string {
+    return this.#packed;
+  }
+}
+
+interface Carrier {
+  [RECORD]?: CarriedRecord | undefined;
+}
+
+const scratch = new BatchBuffer();
+
+export function carriedBy(event: object): CarriedRecord | undefined {
+  return (event as Carrier)[RECORD];
+}
+
+/** Changes the event, and returns it. */
+export function carry<Event extends object>(event: Event, record: CarriedRecord | undefined): Event {
+  if (record !== undefined) (event as Carrier)[RECORD] = record;
+  return event;
+}
+
+/** @param content  the record from its key on, as Latin-1 */
+export function packContent(content: string, place: RecordPlace, decoded: string | null = null): CarriedRecord {
+  const { topic, partition, offset, timeMs } = place;
+  return new CarriedRecord(`${partition} ${offset} ${timeMs ?? ''} ${topic}\n${decoded ?? ''}\n${content}`);
+}
+
+export function pack(record: RawRecord, place: RecordPlace, decoded: string | null = null): CarriedRecord {
+  try {
+    const end = scratch.putContent(0, record);
+    return packContent(scratch.reach(end).toString('latin1', 0, end), place, decoded);
+  } finally {
+    scratch.reset();
+  }
+}
+
+/** The bytes are a new copy. */
+export function unpack(carried: CarriedRecord): UnpackedRecord {
+  const { packed } = carried;
+  const decodedAt = packed.indexOf('\n') + 1;
+  const contentAt = packed.indexOf('\n', decodedAt) + 1;
+  const bytes = Buffer.from(packed.slice(contentAt), 'latin1');
+  const reader = new VarintReader(bytes, 0, bytes.length);
+  const next = (): Buffer | null => {
+    const size = reader.skipBytes();
+    return size < 0 ? null : bytes.subarray(reader.at - size, reader.at);
+  };
+  const [key, value] = [next(), next()];
+  const headers: RecordHeader[] = [];
+  for (let left = reader.readVarint(); left > 0; left--) headers.push([String(next()), next()]);
+  const decoded = packed.slice(decodedAt, contentAt - 1) || null;
+  return { key, value, headers, place: placeOf(carried), decoded };
+}
+
+export function placeOf({ packed }: CarriedRecord): RecordPlace {
+  const [partition, offset, time, ...topic] = packed.slice(0, packed.indexOf('\n')).split(' ');
+  const timeMs = time === '' ? null : Number(time);
+  return { topic: topic.join(' '), partition: Number(partition), offset: Number(offset), timeMs };
+}
+
+/** Records on their way to another thread, by the index of their events; null if no event has one. */
+export type PackedRecords = readonly (string | null)[] | null;
+
+export function packRecords(holders: readonly { readonly event: object }[]): PackedRecords {
+  if (!holders.some(({ event }) => RECORD in event)) return null;
+  return holders.map(({ event }) => carriedBy(event)?.packed ?? null);
+}
+
+/** Gives the events that have arrived their records back. */
+export function unpackRecords(holders: readonly { readonly event: object }[], records: PackedRecords): void {
+  if (records === null) return;
+  for (const [index, { event }] of holders.entries()) {
+    const packed = records[index];
+    if (typeof packed === 'string') carry(event, new CarriedRecord(packed));
+  }
+}

@@ -1,0 +1,71 @@
+/** The record that an event carries, as JSON: for dead letters, and for other events that are nested in data. */
+
+import { carriedBy, carry, pack, type RecordPlace, unpack } from './carried-record.ts';
+import { type CloudEvent, isRecord } from './envelope.ts';
+import { viewOf } from './passed-record.ts';
+
+/** Key, value and the values of headers are in base 64. This form is stored. */
+export interface RecordJson extends RecordPlace {
+  readonly key: string | null;
+  readonly value: string | null;
+  readonly headers: readonly (readonly [name: string, value: string | null])[];
+  /** The JSON of the data that a schema has decoded from the value. */
+  readonly decoded?: string;
+}
+
+/** Undefined if the event carries no record: it then needs none. */
+export function recordJsonOf(event: unknown): RecordJson | undefined {
+  const carried = isRecord(event) ? carriedBy(event) : undefined;
+  if (carried === undefined) return undefined;
+  const { key, value, headers, place, decoded } = unpack(carried);
+  return {
+    ...place,
+    key: base64Of(key),
+    value: base64Of(value),
+    headers: headers.map(([name, bytes]) => [name, base64Of(bytes)]),
+    ...(decoded === null ? {} : { decoded }),
+  };
+}
+
+/** The event with its record again; the event itself if `json` is not what `recordJsonOf` returns. */
+export function withRecordJson<Event extends object>(event: Event, json: unknown): Event {
+  return isRecordJson(json) ? carry({ ...event }, pack(recordIn(json), json, json.decoded ?? null)) : event;
+}
+
+/** The event that the record was read as; null if `json` is not what `recordJsonOf` returns. */
+export function eventOfRecordJson(json: unknown): CloudEvent | null {
+  return isRecordJson(json) ? withRecordJson(viewOf(recordIn(json), json), json) : null;
+}
+
+function recordIn({ key, value, headers }: RecordJson) {
+  return {
+    key: bytesIn(key),
+    value: bytesIn(value),
+    headers: headers.map(([name, text]) => [name, bytesIn(text)] as const),
+  };
+}
+
+function base64Of(bytes: Buffer | null): string | null {
+  return bytes?.toString('base64') ?? null;
+}
+
+function bytesIn(base64: string | null): Buffer | null {
+  return base64 === null ? null : Buffer.from(base64, 'base64');
+}
+
+/** Anybody can write to the topic that it was read from. */
+function isRecordJson(json: unknown): json is RecordJson {
+  if (!isRecord(json)) return false;
+  const { topic, partition, offset, timeMs, key, value, headers, decoded = '' } = json;
+  const isBytes = (part: unknown): boolean => part === null || typeof part === 'string';
+  const isLine = (part: unknown): boolean => typeof part === 'string' && !part.includes('\n');
+  return (
+    isLine(topic) &&
+    isLine(decoded) &&
+    [partition, offset, timeMs ?? 0].every(Number.isSafeInteger) &&
+    isBytes(key) &&
+    isBytes(value) &&
+    Array.isArray(headers) &&
+    headers.every((header) => Array.isArray(header) && typeof header[0] === 'string' && isBytes(header[1]))
+  );
+}
