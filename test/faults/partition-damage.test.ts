@@ -1,8 +1,10 @@
 /** Damaged and full disks under partition logs: damage is found, named and stepped over; a full disk loses nothing. */
-import type { FileSystem } from '../../runtime/ensemble/storage/file-system.ts';
+import { decodeCheckpoint, encodeCheckpoint } from '../../core/events/log/partition/segment-checkpoint.ts';
+import { type FileSystem, readSmallFile } from '../../runtime/ensemble/storage/file-system.ts';
 import type { PartitionLog } from '../../runtime/events/storage/partition/partition-log.ts';
 import { DiskFullError, SegmentWriteError, SyncFailedError } from '../../runtime/events/storage/segments/errors.ts';
 import { memoryFileSystem } from '../../runtime/events/storage/segments/memory-file-system.ts';
+import { replaceBytes } from '../support/file-damage.ts';
 import { batch, contentOf, openLog, store } from '../support/partition-records.ts';
 import { faultyDisk, systemError } from '../support/storage.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -48,7 +50,7 @@ damage('a damaged batch is named with file and byte and costs itself alone, what
         for (const bytesMax of [1, 1 << 20]) assert.equal(contentOf(log, { bytesMax }), expected, when);
         const { problem } = log.read(hit, { bytesMax: 1, isolation: 'committed' });
         assert.match(problem ?? '', `${SEGMENT} is damaged at byte ${hit * SIZE}`);
-        assert.is(warnings.length, end === 'closed' ? 0 : 1, when);
+        assert.is(warnings.length, 1, when);
         await store(log, batch(['f']));
         assert.equal(contentOf(log), [...expected, '5 f'], when);
         await log.close();
@@ -71,7 +73,7 @@ damage('sectors that the disk cannot read cost the batches in them, and no other
   for (let index = 100; index < 400; index++) first.append(batch([`n${index}`]), 'client');
   await first.sync();
   await first.close();
-  const log = await openLog({ files, epoch: 2 });
+  const log = await openLog({ files, epoch: 2, warn: () => undefined });
   bad = { from: 4096, to: 8192 };
   const size = batch(['n100']).length;
   const lost = contentOf(log).filter((line) => line.startsWith('lost'));
@@ -90,13 +92,124 @@ damage('a file that lost its end says what is missing, and the next segment is r
   const fd = files.open(SEGMENT, 'update');
   files.truncate(fd, 3 * SIZE + 10);
   files.close(fd);
-  const log = await openLog({ files, settings, epoch: 2 });
+  const log = await openLog({ files, settings, epoch: 2, warn: () => undefined });
   assert.equal(contentOf(log), ['0 a', '1 b', '2 c', 'lost 3-4', '5 f', '6 g']);
   await log.close();
   files.remove(SEGMENT);
-  const last = await openLog({ files, settings, epoch: 3 });
-  assert.equal([last.startOffset, contentOf(last)], [5, ['5 f', '6 g']]);
+  const warnings: string[] = [];
+  const last = await openLog({ files, settings, epoch: 3, warn: (text) => void warnings.push(text) });
+  assert.equal(warnings, [`segment ${SEGMENT} is missing; offsets 0 to 4 are lost`]);
+  assert.equal(contentOf(last), ['lost 0-4', '5 f', '6 g']);
   await last.close();
+});
+
+function zero(files: FileSystem, path: string, position: number): void {
+  const fd = files.open(path, 'update');
+  files.write(fd, Buffer.alloc(512), 0, 512, position);
+  files.close(fd);
+}
+
+/** Twenty batches of 512 bytes each, of which the first ones are synced. */
+async function twentySectors(files: FileSystem, syncedCount: number, forceSync = true): Promise<void> {
+  const log = await openLog({ files, settings: { forceSync } });
+  for (let index = 0; index < 20; index++) {
+    log.append(batch([String(index).padEnd(442)]), 'client');
+    if (index + 1 === syncedCount) await log.sync();
+  }
+  assert.is(log.bytes, 20 * 512);
+}
+
+damage('a sector of zeros costs one batch if it was synced, or if the topic never syncs', async () => {
+  for (const forceSync of [true, false]) {
+    const files = memoryFileSystem();
+    await twentySectors(files, 20, forceSync);
+    zero(files, SEGMENT, 1024);
+    const warnings: string[] = [];
+    const log = await openLog({ files, settings: { forceSync }, warn: (text) => void warnings.push(text) });
+    assert.match(warnings.join('\n'), /^segment .* is damaged at byte 1024: .*; offsets 2 to 2 are lost$/);
+    assert.equal([log.endOffset, contentOf(log).length, contentOf(log)[2]], [20, 20, 'lost 2-2']);
+    await log.close();
+  }
+});
+
+damage('an unfinished write is put aside whole before it is cut off, each time in a file of its own', async () => {
+  const files = memoryFileSystem();
+  await twentySectors(files, 10);
+  zero(files, SEGMENT, 12 * 512);
+  const whole = readSmallFile(files, SEGMENT) ?? Buffer.alloc(0);
+  const tail = whole.subarray(12 * 512, whole.findLastIndex((byte) => byte !== 0) + 1);
+  for (const aside of [`${SEGMENT}.cut-6144`, `${SEGMENT}.cut-6144-2`]) {
+    replaceBytes(files, SEGMENT, whole);
+    const warnings: string[] = [];
+    const log = await openLog({ files, warn: (text) => void warnings.push(text) });
+    const what = `ends with an unfinished write at byte 6144, offset 12: its ${tail.length} bytes are put aside`;
+    assert.equal(warnings, [`segment ${SEGMENT} ${what} as ${aside}`]);
+    assert.equal([log.endOffset, readSmallFile(files, SEGMENT)?.length], [12, 6144]);
+    assert.ok(readSmallFile(files, aside)?.equals(tail));
+    await log.close();
+  }
+});
+
+damage('an unfinished write stays in its file if the disk has no room for a copy', async () => {
+  const inner = memoryFileSystem();
+  await twentySectors(inner, 10);
+  zero(inner, SEGMENT, 12 * 512);
+  const whole = readSmallFile(inner, SEGMENT) ?? Buffer.alloc(0);
+  const full = (): never => {
+    throw systemError('ENOSPC');
+  };
+  const warnings: string[] = [];
+  const log = await openLog({ files: { ...inner, write: full }, warn: (text) => void warnings.push(text) });
+  assert.match(warnings.join(), 'stays in the file');
+  assert.is(contentOf(log).length, 12);
+  assert.ok(readSmallFile(inner, SEGMENT)?.equals(whole));
+  await log.close();
+});
+
+damage('a damaged marker is replaced by its copy; without one, its transaction is hidden and reported', async () => {
+  for (const isCommit of [true, false]) {
+    for (const hasCopy of [true, false]) {
+      const files = memoryFileSystem();
+      const before = await openLog({ files });
+      const stamp = { producerId: 5, producerEpoch: 0, isTransactional: true, coordinatorEpoch: 0 };
+      before.append(batch(['first'], { ...stamp, baseSequence: 0 }), 'client');
+      const markerAt = before.bytes;
+      before.appendMarker({ ...stamp, isCommit });
+      before.append(batch(['second'], { ...stamp, baseSequence: 1 }), 'client');
+      before.appendMarker({ ...stamp, isCommit: true });
+      await before.sync();
+      spoil(files, SEGMENT, markerAt + 65);
+      if (!hasCopy) files.remove('/log/synced-end');
+      const warnings: string[] = [];
+      const log = await openLog({ files, warn: (text) => void warnings.push(text) });
+      const first = isCommit && hasCopy ? ['0 first'] : [];
+      assert.equal(contentOf(log, { isolation: 'committed' }), [...first, 'lost 1-1', '2 second']);
+      assert.is(/producer 5 at offsets 0 to 0 counts as aborted/.test(warnings.join()), !hasCopy);
+      await log.close();
+    }
+  }
+});
+
+damage('segments that retention has removed are not reported, also after a release without checksums', async () => {
+  const files = memoryFileSystem();
+  const settings = { segmentBytesMax: SIZE, retentionBytes: 3 * SIZE, retentionMs: null };
+  const log = await openLog({ files, settings });
+  await store(log, ...NAMES.map((name) => batch([name])));
+  const before = decodeCheckpoint(readSmallFile(files, '/log/segment-checkpoint') ?? Buffer.alloc(0));
+  while (log.clean().hasMore);
+  const kept = contentOf(log);
+  assert.equal(kept, ['2 c', '3 d', '4 e']);
+  await log.close();
+  assert.equal(contentOf(await openLog({ files, settings })), kept);
+  assert.ok(before !== null);
+  const { segments, ...marks } = before;
+  const old = segments.map(({ abortedChecksum: _, indexChecksum: __, ...facts }) => facts);
+  replaceBytes(files, '/log/segment-checkpoint', encodeCheckpoint({ ...marks, segments: old }));
+  files.remove('/log/synced-end');
+  assert.equal(contentOf(await openLog({ files, settings })), kept);
+  // That opening has added the checksums, so a missing first segment is noticed from now on.
+  files.remove('/log/00000000000000000002.log');
+  await assert.rejects(openLog({ files, settings }), /is missing; offsets 2 to 2 are lost/);
 });
 
 damage('a full disk refuses batches whole, whatever room is left, and everything else goes on', async () => {

@@ -50,7 +50,7 @@ export function openLog({ settings, ...options }: LogOptions = {}): Promise<Part
     files: options.files ?? memoryFileSystem(),
     nowMs: () => TIME_MS,
     warn: (text) => {
-      throw new Error(text);
+      if (!text.includes('ends with an unfinished write')) throw new Error(text);
     },
     ...options,
     settings: { ...SEGMENT_DEFAULTS, ...settings },

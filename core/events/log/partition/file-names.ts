@@ -1,6 +1,6 @@
 /**
- * The names of a partition's files. They and the layouts are those of Apache Kafka (`LogFileUtils`), except for the two files in
- * segment-checkpoint.ts.
+ * The names of a partition's files. They and the layouts are those of Apache Kafka (`LogFileUtils`), except for the files in
+ * segment-checkpoint.ts and synced-end.ts.
  */
 
 const NAME = /^(\d{20})\.(log|index|timeindex|txnindex|snapshot)$/;
@@ -12,6 +12,7 @@ export const FILE_NAMES = {
   leaderEpochs: 'leader-epoch-checkpoint',
   segments: 'segment-checkpoint',
   cleanShutdown: 'clean-shutdown',
+  syncedEnd: 'synced-end',
 } as const;
 
 export interface OffsetFile {

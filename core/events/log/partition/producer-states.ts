@@ -131,6 +131,11 @@ export class ProducerStates {
     if (offset !== null) this.transactions.end(producerId, { offset, isCommit });
   }
 
+  /** Batches were lost, so it is not known where each producer stands. */
+  acceptAnySequence(): void {
+    for (const producer of this.#producers.values()) producer.nextSequence = null;
+  }
+
   hasOpenTransaction(producerId: number): boolean {
     return (this.#producers.get(producerId)?.transaction ?? null) !== null;
   }

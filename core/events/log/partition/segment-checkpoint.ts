@@ -8,7 +8,9 @@
  *
  *     file    = "0" start count { segment } checksum           one a line; the checksum is CRC-32C of all before it
  *     start   = startOffset seenTo seenAtMs
- *     segment = baseOffset endOffset bytes maxTimeMs sealedAtMs cleanTo
+ *     segment = baseOffset endOffset bytes maxTimeMs sealedAtMs cleanTo [ abortedChecksum [ indexChecksum ] ]
+ *
+ * Kafka's index files have no checksums, so theirs are here. Earlier releases wrote none.
  */
 
 import { crc32c } from '../../../kit/crc32c.ts';
@@ -28,6 +30,10 @@ export interface SegmentFacts {
   readonly atMs: number;
   /** Everything below this offset was compacted; -1: never. */
   readonly cleanTo: number;
+  /** Of its `.txnindex`, which counts as empty if there is none. Absent: not known. */
+  readonly abortedChecksum?: number;
+  /** Of its `.index` and `.timeindex`. Absent: not known. */
+  readonly indexChecksum?: number;
 }
 
 export interface SegmentCheckpoint {
@@ -40,9 +46,7 @@ export interface SegmentCheckpoint {
 }
 
 export function encodeCheckpoint({ startOffset, seen, segments }: SegmentCheckpoint): Buffer {
-  const lines = segments.map(({ baseOffset, endOffset, bytes, maxTimeMs, atMs, cleanTo }) =>
-    [baseOffset, endOffset, bytes, maxTimeMs, atMs, cleanTo].join(' '),
-  );
+  const lines = segments.map(lineOf);
   const start = [startOffset, seen.offset, seen.sinceMs].join(' ');
   const text = ['0', start, segments.length, ...lines, ''].join('\n');
   return Buffer.from(`${text}${checksumOf(text)}\n`);
@@ -59,9 +63,26 @@ export function decodeCheckpoint(bytes: Buffer): SegmentCheckpoint | null {
   return { startOffset, seen: { offset, sinceMs }, segments: lines.map(segmentIn) };
 }
 
+export function checksumOfFiles(...files: readonly Buffer[]): number {
+  const bytes = Buffer.concat(files);
+  return crc32c(bytes, 0, bytes.length) >>> 0;
+}
+
+function lineOf(facts: SegmentFacts): string {
+  const { baseOffset, endOffset, bytes, maxTimeMs, atMs, cleanTo, abortedChecksum, indexChecksum } = facts;
+  const checksums = abortedChecksum === undefined ? [] : [abortedChecksum, indexChecksum ?? []].flat();
+  return [baseOffset, endOffset, bytes, maxTimeMs, atMs, cleanTo, ...checksums].join(' ');
+}
+
 function segmentIn(line: string): SegmentFacts {
-  const [baseOffset = 0, endOffset = 0, bytes = 0, maxTimeMs = 0, atMs = 0, cleanTo = 0] = line.split(' ').map(Number);
-  return { baseOffset, endOffset, bytes, maxTimeMs, atMs, cleanTo };
+  const numbers = line.split(' ').map(Number);
+  const [baseOffset = 0, endOffset = 0, bytes = 0, maxTimeMs = 0, atMs = 0, cleanTo = 0] = numbers;
+  const [abortedChecksum, indexChecksum] = numbers.slice(6);
+  return {
+    ...{ baseOffset, endOffset, bytes, maxTimeMs, atMs, cleanTo },
+    ...(abortedChecksum === undefined ? {} : { abortedChecksum }),
+    ...(indexChecksum === undefined ? {} : { indexChecksum }),
+  };
 }
 
 function checksumOf(text: string): string {

@@ -49,6 +49,12 @@ export class SegmentIndex {
     return this.#positions[lastAtMost(this.#offsets, offset - this.#baseOffset)] ?? 0;
   }
 
+  /** The offset after the batch at `positionOf(offset)`; undefined at the beginning of the segment, which has no entry. */
+  endAt(offset: number): number | undefined {
+    const last = this.#offsets[lastAtMost(this.#offsets, offset - this.#baseOffset)];
+    return last === undefined ? undefined : this.#baseOffset + last + 1;
+  }
+
   /** No record before this position has a time at or after `timeMs`. */
   positionOfTime(timeMs: number): number {
     const offset = this.#timeOffsets[lastAtMost(this.#timesMs, timeMs - 1)];

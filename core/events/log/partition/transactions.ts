@@ -87,7 +87,8 @@ export class Transactions {
 
   /** Restores the entries of index files, in any order. To be called first. */
   restoreAborted(transactions: readonly AbortedTransaction[]): void {
-    const byMarker = new Map(transactions.map((one) => [one.lastOffset, one]));
+    // Transactions that damage has ended share an offset.
+    const byMarker = new Map(transactions.map((one) => [`${one.lastOffset} ${one.producerId}`, one]));
     this.#aborted = [...byMarker.values()].sort((a, b) => a.lastOffset - b.lastOffset);
   }
 

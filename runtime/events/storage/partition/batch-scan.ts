@@ -6,6 +6,7 @@
  * searched for: bytes that begin like a batch, with the right checksum and an offset that may follow.
  */
 
+import { FILE_MISSING, FILE_SHORT } from '../../../../core/events/log/partition/loss.ts';
 import { BATCH_BYTES_MAX } from '../../../../core/events/records/batch-buffer.ts';
 import {
   BATCH_HEADER_SIZE,
@@ -14,6 +15,7 @@ import {
   nextOffsetOf,
   readBatchHeader,
 } from '../../../../core/events/records/batch-header.ts';
+import { systemCodeOf } from '../../../ensemble/storage/errors.ts';
 import type { FileSystem } from '../../../ensemble/storage/file-system.ts';
 import { ChunkReader } from '../segments/chunk-reader.ts';
 import type { ReadMemory } from '../segments/read-memory.ts';
@@ -51,6 +53,10 @@ export interface ScanOptions {
   readonly baseOffset: number;
   /** and end here; infinite if that is not known. */
   readonly endOffset: number;
+  /** The offset after the first batch, if the index knows it. */
+  readonly firstEnd?: number | undefined;
+  /** Nothing was compacted from this offset on, so there each batch begins where the one before it ended. */
+  readonly gapsTo?: number;
   /** Bytes read at once. */
   readonly chunkBytes: number;
   /** See `ChunkOptions`. */
@@ -67,22 +73,29 @@ const MAGIC = 2;
 
 export class BatchScan {
   readonly #files: FileSystem;
-  readonly #fd: number;
-  readonly #end: number;
+  /** Null: the file is missing. */
+  readonly #fd: number | null;
+  #end: number;
   readonly #chunk: ChunkReader;
   readonly #endOffset: number;
+  readonly #gapsTo: number;
+  /** Until the first batch is read. */
+  #firstEnd: number | undefined;
   #position: number;
   #nextOffset: number;
 
   /** Opens the file. @throws a system error */
-  constructor({ files, path, position, end, baseOffset, endOffset, chunkBytes, memory }: ScanOptions) {
+  constructor(options: ScanOptions) {
+    const { files, path, position, end, baseOffset, endOffset, chunkBytes, memory } = options;
     this.#files = files;
-    this.#fd = files.open(path, 'read');
+    this.#fd = openUnlessMissing(files, path);
     this.#end = end;
-    this.#chunk = new ChunkReader({ files, fd: this.#fd, end, chunkBytes, memory });
+    this.#chunk = new ChunkReader({ files, fd: this.#fd ?? -1, end, chunkBytes, memory });
     this.#position = position;
     this.#nextOffset = baseOffset;
     this.#endOffset = endOffset;
+    this.#gapsTo = options.gapsTo ?? endOffset;
+    this.#firstEnd = options.firstEnd;
   }
 
   /** Bytes that are read at once from now on. */
@@ -110,8 +123,15 @@ export class BatchScan {
   next(): FoundBatch | Damage | null {
     const position = this.#position;
     if (position >= this.#end) return null;
+    if (this.#fd === null) return this.#rest(position, FILE_MISSING);
     const fault = this.#faultAt(position);
-    if (fault !== null) return this.#damage(position, fault);
+    const firstEnd = this.#firstEnd;
+    this.#firstEnd = undefined;
+    if (fault !== null) {
+      // The damaged batch had at least one offset. A batch that claims it has a damaged offset itself.
+      this.#nextOffset = firstEnd ?? this.#nextOffset + 1;
+      return this.#damage(this.#fd, position, fault);
+    }
     const { bytes: chunk, at: chunkAt } = this.#chunk;
     const at = position - chunkAt;
     const header = readBatchHeader(chunk, at);
@@ -121,7 +141,7 @@ export class BatchScan {
   }
 
   close(): void {
-    this.#files.close(this.#fd);
+    if (this.#fd !== null) this.#files.close(this.#fd);
   }
 
   /** Why there is no valid next batch at a position; null if there is one, which is in the chunk then. */
@@ -135,15 +155,20 @@ export class BatchScan {
     if (fault !== null) return fault;
     const header = readBatchHeader(bytes, at);
     const { baseOffset } = header;
+    if (this.#firstEnd !== undefined) {
+      return nextOffsetOf(header) === this.#firstEnd ? null : `offset ${baseOffset} contradicts the index`;
+    }
     if (baseOffset === this.#nextOffset) return null;
     // The checksum does not cover it. Compaction leaves gaps, but none that the next batch or the segment's end contradicts.
     const isTooLow = baseOffset < this.#nextOffset;
-    if (!isTooLow && nextOffsetOf(header) <= Math.min(this.#endOffset, this.#offsetIn(at + header.bytes))) return null;
+    const endMax = position === this.#position ? this.#gapsTo : this.#endOffset;
+    if (!isTooLow && nextOffsetOf(header) <= Math.min(endMax, this.#offsetAfter(position, header.bytes))) return null;
     return `offset ${baseOffset} stands where ${this.#nextOffset}${isTooLow ? ' or more' : ''} was expected`;
   }
 
-  /** The first offset of the batch at a place in the chunk; infinite if no batch there may follow. */
-  #offsetIn(at: number): number {
+  /** The first offset of the batch after this one, which stays in the chunk; infinite if no batch there may follow. */
+  #offsetAfter(position: number, size: number): number {
+    const at = (this.#chunk.load(position, size + BATCH_HEADER_SIZE) ?? this.#chunk.load(position, size) ?? 0) + size;
     const { bytes } = this.#chunk;
     if (at + BATCH_HEADER_SIZE > bytes.length || bytes[at + MAGIC_AT] !== MAGIC) return Number.POSITIVE_INFINITY;
     const { baseOffset } = readBatchHeader(bytes, at);
@@ -158,17 +183,27 @@ export class BatchScan {
     return isWhole ? Math.max(bytes.readInt32BE(at + LENGTH_AT) + LENGTH_AT + 4, BATCH_HEADER_SIZE) : BATCH_HEADER_SIZE;
   }
 
-  #damage(position: number, reason: string): Damage {
+  #damage(fd: number, position: number, reason: string): Damage {
+    // The file may have been cut.
+    const fileSize = this.#files.size(fd);
+    if (position >= fileSize) return this.#rest(position, FILE_SHORT);
+    this.#end = Math.min(this.#end, fileSize);
     const size = this.#chunk.load(position, BATCH_HEADER_SIZE) === null ? 0 : this.#sizeAt(position);
     const claimedEnd = position + size;
     const isEndRight = size > BATCH_HEADER_SIZE && claimedEnd < this.#end && this.#faultAt(claimedEnd) === null;
     const resumeAt = isEndRight ? claimedEnd : this.#search(position + 1);
-    this.#position = resumeAt ?? this.#end;
-    if (resumeAt === null) {
-      return { type: 'damage', position, reason, nextOffset: null, resumeAt: this.#end, isTorn: false };
-    }
+    if (resumeAt === null) return this.#rest(position, reason);
     const nextOffset = readBatchHeader(this.#chunk.bytes, resumeAt - this.#chunk.at).baseOffset;
-    return { type: 'damage', position, reason, nextOffset, resumeAt, isTorn: this.#isTorn(position, resumeAt) };
+    const isTorn = this.#isTorn(position, resumeAt);
+    this.#position = resumeAt;
+    this.#nextOffset = nextOffset;
+    return { type: 'damage', position, reason, nextOffset, resumeAt, isTorn };
+  }
+
+  /** No whole batch follows. */
+  #rest(position: number, reason: string): Damage {
+    this.#position = this.#end;
+    return { type: 'damage', position, reason, nextOffset: null, resumeAt: this.#end, isTorn: false };
   }
 
   /**
@@ -215,5 +250,14 @@ export class BatchScan {
     if (at === null || this.#chunk.bytes.length - at < BATCH_HEADER_SIZE) return false;
     const size = this.#chunk.bytes.readInt32BE(at + LENGTH_AT) + LENGTH_AT + 4;
     return size > BATCH_HEADER_SIZE && position + size <= this.#end && this.#chunk.bytes.readUInt16BE(at) === 0;
+  }
+}
+
+function openUnlessMissing(files: FileSystem, path: string): number | null {
+  try {
+    return files.open(path, 'read');
+  } catch (error) {
+    if (systemCodeOf(error) === 'ENOENT') return null;
+    throw error;
   }
 }

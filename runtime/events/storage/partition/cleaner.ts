@@ -5,6 +5,7 @@
 
 import { cleanToOf, countExpired, isWorthCompacting } from '../../../../core/events/log/partition/compaction.ts';
 import { type CleaningOptions, CompactionPass } from './compaction-pass.ts';
+import { quietly } from './partition-files.ts';
 import type { Segment } from './segment.ts';
 
 /** What a call of `clean` did. */
@@ -77,11 +78,17 @@ export class Cleaner {
 
   #remove(count: number): Segment[] {
     if (count === 0) return [];
-    const { place, segments, producers } = this.#options;
+    const { place, segments, producers, marks, growing } = this.#options;
     place.files.checkFence();
+    marks.startOffset = Math.max(marks.startOffset, segments[count - 1]?.endOffset ?? 0);
+    const sealed = segments.filter((segment) => segment !== growing()).map(({ facts }) => facts);
+    const checkpoint = (): boolean => quietly(() => place.files.writeCheckpoint({ ...marks, segments: sealed }));
+    // Without the new start, the next opening would report these segments as lost. A full disk has room for it only afterwards.
+    const isWritten = checkpoint();
     const removed = segments.splice(0, count);
     // Oldest first, so that a crash in between leaves no gap.
     for (const segment of removed) segment.remove();
+    if (!isWritten) checkpoint();
     producers.transactions.forgetBelow(segments[0]?.baseOffset ?? 0);
     return removed;
   }

@@ -18,6 +18,7 @@ import {
   staysInLog,
 } from '../../../../core/events/log/partition/compaction.ts';
 import { offsetFileName } from '../../../../core/events/log/partition/file-names.ts';
+import { FILE_SHORT } from '../../../../core/events/log/partition/loss.ts';
 import type { ProducerStates } from '../../../../core/events/log/partition/producer-states.ts';
 import type { AbortedTransaction } from '../../../../core/events/log/partition/transactions.ts';
 import { CorruptBatchError } from '../../../../core/events/records/batch-header.ts';
@@ -186,7 +187,7 @@ export class CompactionPass {
         if (this.#isSliceOver(found)) yield;
       }
       if (scan.nextOffset >= segment.endOffset) return null;
-      return { position: scan.position, reason: 'the file ends before its last batch' };
+      return { position: scan.position, reason: FILE_SHORT };
     } finally {
       scan.close();
     }
@@ -223,10 +224,11 @@ export class CompactionPass {
     const at = segments.indexOf(first);
     const before = others.reduce((sum, { bytes }) => sum + bytes, first.bytes);
     const aborted = producers.transactions.encodeAborted(baseOffset, endOffset);
-    if (aborted.length > 0) files.write(offsetFileName(baseOffset, 'txnindex'), aborted);
-    // The checkpoint's facts about the old file are wrong for the new one.
+    // The checkpoint's facts about the old files are wrong for the new ones.
     checkpoint(first);
+    if (aborted.length > 0) files.write(offsetFileName(baseOffset, 'txnindex'), aborted);
     const segment = file.place();
+    segment.markAborted(aborted);
     segments.splice(at, 1 + others.length, segment);
     this.freedBytes += before - segment.bytes;
     yield* this.#onDisk((done) => files.files.syncDirectory(files.directory, done));

@@ -6,7 +6,7 @@
  * Only the growing segment can have unsynced data: a sealed one was synced before. A sync covers everything that was appended before it
  * began. After a failed one, it is unknown what is on the disk, so every later call fails too (the kernel may have dropped the
  * pages, and would report success next time).
- * Batches are also durable once the owner's journal has them (owner/journal.ts). The next sync of the segment covers them again.
+ * Batches are also durable once the owner's journal has them (broker/journal.ts). The next sync of the segment covers them again.
  */
 
 import type { FileSystem, SyncCallback } from '../../../ensemble/storage/file-system.ts';
@@ -21,6 +21,8 @@ export interface GroupSyncOptions {
   readonly growing: () => Segment | null;
   /** A sync has failed, and only the journal has batches that count as durable. Called before anybody gets the error. */
   readonly onJournalNeeded: (error: Error) => void;
+  /** Everything below this offset is on the disk in its segment. Called before anybody learns that. */
+  readonly onSynced: (endOffset: number) => void;
 }
 
 /** The end of a growing segment. */
@@ -119,6 +121,7 @@ export class GroupSync {
     }
     this.#durableNames = this.#names;
     this.#syncedOffset = Math.max(this.#syncedOffset, segment.endOffset);
+    this.#options.onSynced(this.#syncedOffset);
     this.#reach(segment, segment.facts);
   }
 
@@ -154,6 +157,7 @@ export class GroupSync {
     }
     this.#durableNames = Math.max(this.#durableNames, names);
     this.#syncedOffset = Math.max(this.#syncedOffset, end.endOffset);
+    this.#options.onSynced(this.#syncedOffset);
     if (segment !== null) this.#reach(segment, end);
   }
 

@@ -27,6 +27,13 @@ import {
   type SegmentCheckpoint,
   type SegmentFacts,
 } from '../../../../core/events/log/partition/segment-checkpoint.ts';
+import {
+  decodeSyncedEnd,
+  encodeMarkers,
+  encodeSyncedEnd,
+  type SyncedEnd,
+} from '../../../../core/events/log/partition/synced-end.ts';
+import { systemCodeOf } from '../../../ensemble/storage/errors.ts';
 import { type FileSystem, readSmallFile, writeFully } from '../../../ensemble/storage/file-system.ts';
 import { EpochFencedError, ForeignPartitionError } from '../segments/errors.ts';
 
@@ -60,8 +67,39 @@ export class PartitionFiles {
     return `${path}.${this.#epoch}.tmp`;
   }
 
+  /** Null if the file is missing, or the disk cannot read it. */
   read(name: string): Buffer | null {
-    return readSmallFile(this.files, `${this.directory}/${name}`);
+    try {
+      return readSmallFile(this.files, `${this.directory}/${name}`);
+    } catch (error) {
+      if (systemCodeOf(error) === 'EIO') return null;
+      throw error;
+    }
+  }
+
+  /** The size of a segment's file. @throws a system error */
+  sizeOf(baseOffset: number): number {
+    const fd = this.files.open(this.pathOf(baseOffset, 'log'), 'read');
+    try {
+      return this.files.size(fd);
+    } finally {
+      this.files.close(fd);
+    }
+  }
+
+  /** Whether the partition has a segment, or a sign that it had one. */
+  hasHistory(): boolean {
+    const signs: readonly string[] = [FILE_NAMES.segments, FILE_NAMES.cleanShutdown, FILE_NAMES.syncedEnd];
+    return this.files
+      .list(this.directory)
+      .some((name) => signs.includes(name) || parseOffsetFileName(name)?.kind === 'log');
+  }
+
+  /** Removes the index files first: if a crash comes in between, they are rebuilt. */
+  removeSegment(baseOffset: number): void {
+    for (const kind of ['index', 'timeindex', 'txnindex', 'log'] as const) {
+      this.files.remove(this.pathOf(baseOffset, kind));
+    }
   }
 
   /** All files with an offset in their name, ascending. */
@@ -155,6 +193,19 @@ export class PartitionFiles {
     this.files.remove(`${this.directory}/${FILE_NAMES.cleanShutdown}`);
   }
 
+  readSyncedEnd(): SyncedEnd | null {
+    const bytes = this.read(FILE_NAMES.syncedEnd);
+    return bytes === null ? null : decodeSyncedEnd(bytes);
+  }
+
+  /** Takes the file away from a replaced owner that still has it open. */
+  replaceSyncedEnd(synced: SyncedEnd | null): void {
+    this.files.remove(`${this.directory}/${FILE_NAMES.syncedEnd}`);
+    if (synced === null) return;
+    const bytes = Buffer.concat([encodeSyncedEnd(synced), encodeMarkers(synced.markers ?? [])]);
+    quietly(() => this.writeSelfChecked(FILE_NAMES.syncedEnd, bytes));
+  }
+
   /** The latest usable snapshot at or before an offset. */
   readSnapshot(offsetMax: number): { readonly offset: number; readonly producers: ProducerState[] } | null {
     for (const { offset } of this.#snapshots().reverse()) {
@@ -186,6 +237,17 @@ export class PartitionFiles {
 
   #snapshots(): OffsetFile[] {
     return this.list().filter(({ kind }) => kind === 'snapshot');
+  }
+}
+
+/** For writes that a partition can do without, on a full disk for example. @returns false after an error of the system */
+export function quietly(write: () => void): boolean {
+  try {
+    write();
+    return true;
+  } catch (error) {
+    if (systemCodeOf(error) === 'UNKNOWN') throw error;
+    return false;
   }
 }
 

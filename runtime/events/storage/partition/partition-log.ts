@@ -11,6 +11,7 @@
 
 import { type BatchRules, checkClientBatch } from '../../../../core/events/log/partition/batch-checks.ts';
 import type { LeaderEpochs } from '../../../../core/events/log/partition/leader-epochs.ts';
+import { type Loss, Losses } from '../../../../core/events/log/partition/loss.ts';
 import type {
   OpenTransaction,
   ProducerState,
@@ -41,6 +42,7 @@ import { type LogMarks, restSegment, sealSegment } from './sealing.ts';
 import { Segment, type SegmentPlace } from './segment.ts';
 import { type RecordPlace, SegmentReader } from './segment-reader.ts';
 import type { SegmentSettings } from './segment-settings.ts';
+import { SyncedEndWriter } from './synced-end-writer.ts';
 import { TailCache } from './tail-cache.ts';
 
 export interface PartitionLogOptions {
@@ -104,6 +106,8 @@ const SEGMENT_BYTES_MAX = 2 ** 31 - 1;
 const SEGMENT_OFFSETS_MAX = 2 ** 31 - 1;
 
 export class PartitionLog {
+  /** Offsets that were found to be unreadable, when the log was opened or read. `warn` gets each range once. */
+  readonly losses: Losses;
   readonly #options: PartitionLogOptions;
   readonly #place: SegmentPlace;
   readonly #epochs: LeaderEpochs;
@@ -115,6 +119,7 @@ export class PartitionLog {
   readonly #tail = new TailCache();
   readonly #marks: LogMarks;
   readonly #cleaner: Cleaner;
+  readonly #syncedEnd: SyncedEndWriter;
   #growing: Segment | null;
   /** Whether this owner has shown that it writes to the segment that grows. */
   #isWriting = false;
@@ -137,15 +142,24 @@ export class PartitionLog {
       indexIntervalBytes,
       preallocateBytes,
     };
-    const takeover = { place, epoch, topicId, forceSync, nowMs: nowMs(), warn };
+    const losses = new Losses();
+    losses.watch(({ message }) => warn(message));
+    const onLoss = (loss: Loss): void => losses.add(loss);
+    const takeover = { place, epoch, topicId, forceSync, nowMs: nowMs(), warn, onLoss };
     if (version1 !== null) await convertPartition(takeover, version1.highWater);
     const found = await openPartition(takeover);
-    return new PartitionLog(options, place, found);
+    return new PartitionLog(options, place, { ...found, losses });
   }
 
-  private constructor(options: PartitionLogOptions, place: SegmentPlace, found: FoundPartition) {
+  private constructor(
+    options: PartitionLogOptions,
+    place: SegmentPlace,
+    found: FoundPartition & { readonly losses: Losses },
+  ) {
     this.#options = options;
     this.#place = place;
+    this.losses = found.losses;
+    this.#syncedEnd = new SyncedEndWriter(place.files);
     this.#epochs = found.epochs;
     this.#producers = found.producers;
     this.#segments = found.segments;
@@ -154,7 +168,15 @@ export class PartitionLog {
     this.#endOffset = found.endOffset;
     const { files, directory, onJournalNeeded = () => {} } = options;
     const growing = (): Segment | null => this.#growing;
-    this.#sync = new GroupSync({ files, directory, durableOffset: found.endOffset, growing, onJournalNeeded });
+    const onSynced = (endOffset: number): void => this.#syncedEnd.onSynced(endOffset);
+    this.#sync = new GroupSync({
+      files,
+      directory,
+      durableOffset: found.endOffset,
+      growing,
+      onJournalNeeded,
+      onSynced,
+    });
     this.#reader = new SegmentReader(this.#segments, decompress);
     const { settings, warn } = options;
     const { segments, marks, producers } = found;
@@ -239,7 +261,10 @@ export class PartitionLog {
     this.#refuseIf(this.#producers.checkMarker(marker));
     const first = this.#endOffset;
     const isOpen = this.#producers.hasOpenTransaction(marker.producerId);
-    if (isOpen) this.#write(encodeMarker({ timeMs: now, ...marker }), now);
+    if (isOpen) {
+      this.#write(encodeMarker({ timeMs: now, ...marker }), now);
+      this.#syncedEnd.onMarker({ offset: first, ...marker });
+    }
     this.#producers.end(marker, isOpen ? first : null, now);
     return { first, next: this.#endOffset };
   }
@@ -273,7 +298,7 @@ export class PartitionLog {
 
   /**
    * Reads from the batch that contains an offset: whole batches up to `bytesMax`, and at least one if there is any.
-   * @throws OffsetOutOfRangeError
+   * @throws OffsetOutOfRangeError, EpochFencedError, a system error
    */
   read(from: number, { bytesMax, isolation, memory }: ReadLimits): ReadResult {
     this.#checkRange(from);
@@ -283,10 +308,15 @@ export class PartitionLog {
     const found =
       recent === null
         ? this.#reader.read(from, { to, bytesMax, memory })
-        : { problem: null, ...recent, batches: [recent.batches] };
-    const { batches, first, next, problem } = found;
+        : { loss: null, ...recent, batches: [recent.batches] };
+    const { batches, first, next, loss } = found;
+    if (loss !== null) {
+      // A replaced owner misses the files that its successor has compacted or removed.
+      this.#place.files.checkFence();
+      this.losses.add(loss);
+    }
     const aborted = isolation === 'committed' ? this.#producers.transactions.abortedIn(first, next) : [];
-    return { batches, next, aborted, problem };
+    return { batches, next, aborted, problem: loss?.message ?? null };
   }
 
   /** The first record with a time at or after `timeMs`; null when there is none. */
@@ -450,29 +480,30 @@ export class PartitionLog {
     const { files } = this.#place;
     files.removeCleanShutdown();
     segment.open();
+    this.#beginWriting(segment);
+  }
+
+  /** @throws EpochFencedError: the segment is closed again */
+  #beginWriting(segment: Segment): void {
+    if (this.#options.settings.forceSync) this.#syncedEnd.open();
     try {
-      files.checkFence();
+      this.#place.files.checkFence();
     } catch (error) {
       segment.close();
+      this.#syncedEnd.close();
       throw error;
     }
+    this.#syncedEnd.begin(segment);
     this.#isWriting = true;
   }
 
   /** Begins a segment at the end of the log. */
   #begin(nowMs: number): Segment {
-    const { files } = this.#place;
     this.#prepareDirectory();
     const segment = Segment.create(this.#place, this.#endOffset, nowMs);
-    try {
-      files.checkFence();
-    } catch (error) {
-      segment.close();
-      throw error;
-    }
+    this.#beginWriting(segment);
     this.#segments.push(segment);
     this.#growing = segment;
-    this.#isWriting = true;
     this.#sync.touchDirectory();
     return segment;
   }
@@ -487,6 +518,7 @@ export class PartitionLog {
       // The directory was empty when this owner opened it. Files in it now are of an earlier owner, whose batches were never acknowledged.
       const strays = this.#segments.length > 0 ? [] : files.list().filter(({ offset }) => offset !== this.#endOffset);
       for (const { offset, kind } of strays) files.files.remove(files.pathOf(offset, kind));
+      if (this.#segments.length === 0) files.replaceSyncedEnd(null);
     }
     files.writeTopic(topicId);
   }
@@ -499,6 +531,7 @@ export class PartitionLog {
     const sealing = { files, segment, producers: this.#producers };
     sealSegment(sealing, { sealed: this.#segments, marks: this.#marks, nowMs });
     this.#sync.release(segment);
+    this.#syncedEnd.close();
     this.#growing = null;
     this.#isWriting = false;
     this.#reader.adopt(segment);
@@ -515,6 +548,7 @@ export class PartitionLog {
       if (!(error instanceof StorageError) && !(error instanceof Error && 'code' in error)) throw error;
     }
     segment.close();
+    this.#syncedEnd.close();
     this.#isWriting = false;
     this.#tail.clear();
   }

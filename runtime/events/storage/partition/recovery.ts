@@ -2,10 +2,11 @@
  * Takes over a partition's directory for a new owner: checks what is there, makes it durable, and continues at its end.
  *
  * Segments in a checkpoint (core/events/log/partition/segment-checkpoint.ts) are not read. The others, after a crash nearly always
- * only the last one, are read and checked:
- * - Unfinished batches at the end were never acknowledged, and are cut off. So is everything after a batch with a sector that was never
- *   written: a sync would have written it.
- * - Damage elsewhere is reported, and loses only the batches that it hits.
+ * only the last one, are read and checked (survey.ts):
+ * - An unfinished write at the end is put aside and cut off.
+ * - Damage is reported, and loses only the batches that it hits. Their offsets are not used again. A damaged last segment is sealed as
+ *   it is, so that no later opening has to decide about it again.
+ * - A damaged index of aborted transactions is rebuilt from the segments.
  *
  * An earlier owner may still write to the last segment without knowing that it was replaced. So that segment is sealed at its present
  * end: later batches in it are never read, and the new owner begins its own segment. The last segment continues only if its owner has
@@ -14,20 +15,25 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { emptyBatch, type OffsetGap } from '../../../../core/events/log/partition/empty-batch.ts';
-import { type OffsetFile, offsetFileName } from '../../../../core/events/log/partition/file-names.ts';
+import { FILE_NAMES } from '../../../../core/events/log/partition/file-names.ts';
 import { LeaderEpochs, NOWHERE } from '../../../../core/events/log/partition/leader-epochs.ts';
+import { FILE_MISSING, type Loss, lossIn } from '../../../../core/events/log/partition/loss.ts';
 import { ProducerStates } from '../../../../core/events/log/partition/producer-states.ts';
-import { NO_TIME_MS, type SegmentFacts } from '../../../../core/events/log/partition/segment-checkpoint.ts';
+import { NO_TIME_MS } from '../../../../core/events/log/partition/segment-checkpoint.ts';
 import { latestTimeIn, SegmentIndex } from '../../../../core/events/log/partition/segment-index.ts';
-import { decodeAborted } from '../../../../core/events/log/partition/transactions.ts';
+import { markersIn, type PlacedMarker } from '../../../../core/events/log/partition/synced-end.ts';
+import { nextOffsetOf } from '../../../../core/events/records/batch-header.ts';
 import { readMarker } from '../../../../core/events/records/transaction-marker.ts';
-import { systemCodeOf } from '../../../ensemble/storage/errors.ts';
-import { type FileSystem, writeFully } from '../../../ensemble/storage/file-system.ts';
+import { writeFully } from '../../../ensemble/storage/file-system.ts';
 import { EpochFencedError } from '../segments/errors.ts';
-import { BatchScan, type FoundBatch } from './batch-scan.ts';
+import type { FoundBatch } from './batch-scan.ts';
 import { settled } from './group-sync.ts';
-import { type LogMarks, restSegment, sealSegment } from './sealing.ts';
+import { quietly } from './partition-files.ts';
+import { putAside, type Tail, usedBytesOf } from './put-aside.ts';
+import { type LogMarks, restSegment, sealSegment, writeAborted } from './sealing.ts';
 import { Segment, type SegmentPlace } from './segment.ts';
+import { type FoundSegment, partsOf, readAborted, type Survey, surveyPartition } from './survey.ts';
+import { SyncedEndWriter } from './synced-end-writer.ts';
 
 export interface Takeover {
   readonly place: SegmentPlace;
@@ -36,6 +42,7 @@ export interface Takeover {
   readonly forceSync: boolean;
   readonly nowMs: number;
   readonly warn: (text: string) => void;
+  readonly onLoss: (loss: Loss) => void;
 }
 
 export interface FoundPartition {
@@ -50,15 +57,15 @@ export interface FoundPartition {
 }
 
 const NO_MARKS: LogMarks = { startOffset: 0, seen: { offset: 0, sinceMs: 0 } };
-const SCAN_CHUNK_BYTES = 1 << 20;
 /** Bytes that are checked before other work gets a turn on this thread. */
 const BYTES_PER_TURN = 8 << 20;
 
 /** @throws EpochFencedError, ForeignPartitionError: nothing was changed; a system error */
 export async function openPartition(takeover: Takeover): Promise<FoundPartition> {
   const { epoch, topicId, place } = takeover;
+  const { files } = place;
   // With many partitions, most were never written to, and are done here.
-  if (!place.files.list().some(isLog)) {
+  if (!files.hasHistory()) {
     const epochs = new LeaderEpochs([{ epoch, startOffset: 0 }]);
     return {
       segments: [],
@@ -69,179 +76,141 @@ export async function openPartition(takeover: Takeover): Promise<FoundPartition>
       producers: new ProducerStates(),
     };
   }
-  place.files.checkTopic(topicId);
-  const epochs = place.files.readEpochs() ?? new LeaderEpochs();
-  if (epochs.latest > epoch) throw new EpochFencedError(place.files.directory, { epoch, fencedBy: epochs.latest });
-  return new Recovery(takeover, epochs).run();
-}
-
-interface FoundSegment {
-  readonly baseOffset: number;
-  /** Null: it has to be read. */
-  readonly facts: SegmentFacts | null;
-  /** Where the next one begins; null for the last. */
-  readonly limit: number | null;
+  files.checkTopic(topicId);
+  const epochs = files.readEpochs() ?? new LeaderEpochs();
+  if (epochs.latest > epoch) throw new EpochFencedError(files.directory, { epoch, fencedBy: epochs.latest });
+  const isSameOwner = epochs.latest === epoch;
+  // The epoch is written before anything is read: see partition-files.ts. The end is known if the last owner has closed the partition.
+  const expectedEnd = files.readCleanShutdown()?.endOffset ?? NOWHERE;
+  if (!isSameOwner && epochs.begin(epoch, expectedEnd)) quietly(() => files.writeEpochs(epochs));
+  const found = await new Recovery(takeover, surveyPartition(files, files.tidy()), isSameOwner).run();
+  if (epochs.begin(epoch, found.endOffset)) quietly(() => files.writeEpochs(epochs));
+  return { ...found, epochs };
 }
 
 class Recovery {
   readonly #takeover: Takeover;
-  readonly #epochs: LeaderEpochs;
+  readonly #survey: Survey;
+  readonly #isSameOwner: boolean;
   readonly #producers = new ProducerStates();
   readonly #segments: Segment[] = [];
   /** The snapshot of the producers covers everything below. */
   #replayFrom = 0;
+  /** Those of the last segment that was read. */
+  #markers: PlacedMarker[] = [];
+  /** Whether the last segment has bytes that must neither be cut off nor written over. */
+  #mustSeal = false;
 
-  constructor(takeover: Takeover, epochs: LeaderEpochs) {
+  constructor(takeover: Takeover, survey: Survey, isSameOwner: boolean) {
     this.#takeover = takeover;
-    this.#epochs = epochs;
+    this.#survey = survey;
+    this.#isSameOwner = isSameOwner;
   }
 
-  async run(): Promise<FoundPartition> {
-    const { epoch, place } = this.#takeover;
-    const { files } = place;
-    const isSameOwner = this.#epochs.latest === epoch;
-    // The epoch is written before anything is read: see partition-files.ts. The end is known if the last owner has closed the partition.
-    const expectedEnd = files.readCleanShutdown()?.endOffset ?? NOWHERE;
-    if (!isSameOwner && this.#epochs.begin(epoch, expectedEnd)) this.#writeEpochs();
-    const listed = files.tidy();
-    const clean = this.#readCleanShutdown(listed);
-    const checkpoint = files.readCheckpoint();
-    const found = this.#segmentsIn(listed, [...(clean === null ? [] : [clean]), ...(checkpoint?.segments ?? [])]);
-    this.#restoreProducers(listed, found);
+  async run(): Promise<Omit<FoundPartition, 'epochs'>> {
+    const { checkpoint, clean, syncedTo } = this.#survey;
+    this.#tidy();
+    const isRebuilt = !this.#restoreProducers();
+    // The file `clean-shutdown` has the checksum of an index that is written again.
+    const found = this.#survey.segments.map((one) =>
+      isRebuilt && one.facts === clean ? { ...one, facts: null } : one,
+    );
     for (const segment of found) await this.#add(segment);
-    const last = this.#segments.at(-1);
-    const endOffset = last?.endOffset ?? 0;
+    const endOffset = this.#segments.at(-1)?.endOffset ?? syncedTo;
+    // An empty file only keeps the next offset. The next batch begins a new one.
+    if (this.#segments.at(-1)?.baseOffset === endOffset) this.#segments.pop();
+    const last = this.#segments.length === found.length ? this.#segments.at(-1) : undefined;
+    const isClosed = last !== undefined && last.facts === clean;
+    const isUnsettled = last !== undefined && found.at(-1)?.facts === null;
     const { startOffset, seen } = checkpoint ?? NO_MARKS;
     const marks = { startOffset, seen };
-    for (const { offset, kind } of listed) {
-      if (kind === 'snapshot' && offset > endOffset) files.files.remove(files.pathOf(offset, kind));
-    }
-    const isKnown = found.at(-1)?.facts !== null;
-    let growing = clean !== null && last?.facts === clean ? last : null;
-    if (last !== undefined && last.bytes > 0 && !isKnown) growing = await this.#settle(last, { isSameOwner, marks });
-    // An empty file only keeps the next offset. The next batch begins a new one.
-    if (last?.bytes === 0) this.#segments.pop();
-    if (this.#epochs.begin(epoch, endOffset)) this.#writeEpochs();
-    const [segments, epochs, producers] = [this.#segments, this.#epochs, this.#producers];
-    return { segments, growing: last?.bytes === 0 ? null : growing, marks, endOffset, epochs, producers };
+    const sealed = isClosed || isUnsettled ? this.#segments.slice(0, -1) : this.#segments;
+    if (isRebuilt || sealed.some(({ facts }) => facts.abortedChecksum === undefined)) this.#checkpoint(sealed, marks);
+    const growing = isUnsettled ? await this.#settle(last, marks) : isClosed ? last : null;
+    return { segments: this.#segments, growing, marks, endOffset, producers: this.#producers };
   }
 
-  /** The last segment, if its owner has closed the partition and nothing was written since. */
-  #readCleanShutdown(listed: readonly OffsetFile[]): SegmentFacts | null {
-    const { files } = this.#takeover.place;
-    const clean = files.readCleanShutdown();
-    if (clean === null) return null;
-    const isLast = listed.findLast(isLog)?.offset === clean.baseOffset;
-    return isLast && sizeOf(files.files, files.pathOf(clean.baseOffset, 'log')) === clean.bytes ? clean : null;
+  #tidy(): void {
+    const { place, warn } = this.#takeover;
+    const { files } = place;
+    for (const baseOffset of this.#survey.obsolete) files.removeSegment(baseOffset);
+    if (!this.#isSameOwner && this.#survey.clean === null) files.replaceSyncedEnd(this.#survey.synced);
+    if (!this.#survey.isCheckpointLost) return;
+    const effect = 'it is rebuilt from the segments, so records that were deleted from the oldest one may be back';
+    warn(`${files.directory}/${FILE_NAMES.segments} is damaged or missing: ${effect}`);
   }
 
-  /** @param known  of two entries for a segment, the later one counts */
-  #segmentsIn(listed: readonly OffsetFile[], known: readonly SegmentFacts[]): FoundSegment[] {
-    const { files } = this.#takeover.place;
-    const factsOf = new Map(known.map((facts) => [facts.baseOffset, facts]));
-    const found: { baseOffset: number; facts: SegmentFacts | null; limit: number | null }[] = [];
-    for (const { offset: baseOffset } of listed.filter(isLog)) {
-      const before = found.at(-1);
-      // A crash came after a compacted file was placed, and before those that it replaces were removed.
-      const isReplaced = baseOffset < (before?.facts?.endOffset ?? 0);
-      const isLast = baseOffset === listed.findLast(isLog)?.offset;
-      const facts = factsOf.get(baseOffset) ?? null;
-      // Created by a replaced owner, which noticed that before its first write.
-      const isStray = !isLast && facts === null && sizeOf(files.files, files.pathOf(baseOffset, 'log')) === 0;
-      if (isReplaced || isStray) {
-        for (const kind of ['index', 'timeindex', 'txnindex', 'log'] as const) {
-          files.files.remove(files.pathOf(baseOffset, kind));
-        }
-        continue;
-      }
-      if (before !== undefined) before.limit = baseOffset;
-      found.push({ baseOffset, facts, limit: null });
-    }
-    return found;
-  }
-
-  /** Restores the producers from the last snapshot. Later batches are replayed. */
-  #restoreProducers(listed: readonly OffsetFile[], found: readonly FoundSegment[]): void {
-    const { place, nowMs } = this.#takeover;
+  /**
+   * Restores the producers from the last snapshot. Later batches are replayed.
+   * @returns false if the last snapshot or an index of aborted transactions is damaged: then older batches are replayed too
+   */
+  #restoreProducers(): boolean {
+    const { place, nowMs, warn } = this.#takeover;
+    const { segments, checkpoint, syncedTo } = this.#survey;
     // All segments but the last are durable, even without an entry in the checkpoint.
-    const last = found.at(-1);
-    const knownTo = last?.facts?.endOffset ?? last?.baseOffset ?? 0;
-    const aborted = listed
-      .filter(({ kind }) => kind === 'txnindex')
-      .map(({ offset }) => decodeAborted(place.files.read(offsetFileName(offset, 'txnindex')) ?? Buffer.alloc(0)));
-    // Damaged files are replaced by reading the batches, if necessary all of them.
-    const snapshot = aborted.includes(null) ? null : place.files.readSnapshot(knownTo);
+    const last = segments.at(-1);
+    const knownTo = last?.facts?.endOffset ?? last?.baseOffset ?? syncedTo;
+    const snapshot = place.files.readSnapshot(knownTo);
+    const aborted = segments.map((segment) => {
+      const endOffset = segment.facts?.endOffset ?? segment.limit;
+      // The last one is replayed anyway, and retention may have begun to remove the first.
+      if (endOffset === null || endOffset <= (checkpoint?.startOffset ?? 0)) return [];
+      const transactions = readAborted(place.files, segment);
+      const path = place.files.pathOf(segment.baseOffset, 'txnindex');
+      if (transactions === null) warn(`${path} is damaged or missing: it is rebuilt from the segments`);
+      return transactions;
+    });
+    if (aborted.includes(null)) return false;
     this.#replayFrom = snapshot?.offset ?? 0;
     this.#producers.restore(snapshot?.producers ?? [], nowMs);
     const transactions = aborted.flatMap((one) => one ?? []);
     this.#producers.transactions.restoreAborted(transactions.filter(({ lastOffset }) => lastOffset < this.#replayFrom));
+    return this.#replayFrom === knownTo;
   }
 
   async #add(found: FoundSegment): Promise<void> {
-    const { place } = this.#takeover;
+    const { place, onLoss } = this.#takeover;
     const { facts } = found;
-    if (facts !== null && facts.endOffset <= this.#replayFrom) this.#segments.push(new Segment(place, facts));
-    else {
-      const seen = await this.#lookThrough(found);
-      this.#segments.push(facts === null ? new Segment(place, seen.facts, seen.index) : new Segment(place, facts));
-    }
+    const isCovered = facts !== null && facts.endOffset <= this.#replayFrom;
+    const segment = isCovered ? new Segment(place, facts) : await this.#lookThrough(found);
+    this.#segments.push(segment);
+    if (!isCovered || !found.isMissing) return;
+    const range = { first: facts.baseOffset, next: facts.endOffset };
+    onLoss(lossIn(segment.path, { position: 0, reason: FILE_MISSING }, range));
   }
 
   /** Reads a whole segment: finds its valid end, reports damage, and replays its producers. */
-  async #lookThrough({
-    baseOffset,
-    facts,
-    limit,
-  }: FoundSegment): Promise<{ facts: SegmentFacts; index: SegmentIndex }> {
-    const { place, nowMs, warn } = this.#takeover;
-    const { files } = place.files;
+  async #lookThrough(found: FoundSegment): Promise<Segment> {
+    const { place, nowMs, forceSync } = this.#takeover;
+    const { baseOffset, facts, limit } = found;
     const path = place.files.pathOf(baseOffset, 'log');
     const index = new SegmentIndex(baseOffset, place.indexIntervalBytes);
-    const end = facts?.bytes ?? sizeOf(files, path);
-    const scan = new BatchScan({
-      files,
-      path,
-      position: 0,
-      end,
-      baseOffset,
-      endOffset: facts?.endOffset ?? NOWHERE,
-      chunkBytes: SCAN_CHUNK_BYTES,
-    });
-    let seen = { baseOffset, endOffset: baseOffset, bytes: 0, maxTimeMs: NO_TIME_MS, atMs: nowMs, cleanTo: -1 };
-    try {
-      for (let turnAt = BYTES_PER_TURN; seen.endOffset < (limit ?? NOWHERE); ) {
-        const batch = scan.next();
-        if (batch === null) break;
-        if (batch.type === 'damage') {
-          const isUnfinished = facts === null && limit === null && (batch.isTorn || batch.nextOffset === null);
-          if (isUnfinished) break;
-          const endOffset = batch.nextOffset ?? limit ?? facts?.endOffset ?? seen.endOffset;
-          warn(
-            `segment ${path} is damaged at byte ${batch.position}: ${batch.reason}; it goes on at offset ${endOffset}`,
-          );
-          seen = { ...seen, endOffset, bytes: scan.position };
-          continue;
-        }
-        const { header } = batch;
-        if (limit !== null && header.baseOffset >= limit) {
-          const gap = { from: seen.endOffset, to: limit, epoch: header.leaderEpoch };
-          if (gap.from < gap.to) seen = { ...seen, endOffset: limit, bytes: this.#fill(path, seen.bytes, gap) };
-          break;
-        }
-        index.note(header, batch.position);
-        if (header.baseOffset >= this.#replayFrom) this.#replay(batch);
-        const maxTimeMs = Math.max(seen.maxTimeMs, latestTimeIn(header));
-        seen = { ...seen, endOffset: scan.nextOffset, bytes: scan.position, maxTimeMs };
-        if (scan.position < turnAt) continue;
-        turnAt = scan.position + BYTES_PER_TURN;
-        await nextTurn();
+    const seen = { baseOffset, endOffset: baseOffset, bytes: 0, maxTimeMs: NO_TIME_MS, atMs: nowMs, cleanTo: -1 };
+    let turnAt = BYTES_PER_TURN;
+    this.#markers = [];
+    this.#mustSeal = false;
+    for (const part of partsOf(place.files, found, { syncedTo: this.#survey.syncedTo, forceSync })) {
+      if (part.type === 'tail') this.#putAside({ path, position: part.position }, seen.endOffset);
+      else if (part.type === 'loss') {
+        this.#onLoss(part.loss);
+        Object.assign(seen, { endOffset: part.loss.next, bytes: part.resumeAt });
+      } else if (limit !== null && part.header.baseOffset >= limit) {
+        const gap = { from: seen.endOffset, to: limit, epoch: part.header.leaderEpoch };
+        Object.assign(seen, { endOffset: limit, bytes: this.#fill(path, seen.bytes, gap) });
+      } else {
+        const { header, position } = part;
+        index.note(header, position);
+        if (header.baseOffset >= this.#replayFrom) this.#replay(part);
+        seen.maxTimeMs = Math.max(seen.maxTimeMs, latestTimeIn(header));
+        seen.endOffset = nextOffsetOf(header);
+        seen.bytes = position + header.bytes;
       }
-    } finally {
-      scan.close();
+      if (seen.bytes < turnAt) continue;
+      turnAt = seen.bytes + BYTES_PER_TURN;
+      await nextTurn();
     }
-    if (limit === null || facts !== null) return { facts: seen, index };
-    if (seen.endOffset < limit) warn(`segment ${path} ends at offset ${seen.endOffset}, the next begins at ${limit}`);
-    return { facts: { ...seen, endOffset: limit }, index };
+    if (facts !== null) return new Segment(place, facts);
+    return new Segment(place, { ...seen, endOffset: limit ?? seen.endOffset }, index);
   }
 
   /**
@@ -267,58 +236,87 @@ class Recovery {
     if (header.producerId < 0) return;
     if (!header.isControl) return this.#producers.note(header, nowMs);
     const marker = readMarker(chunk.subarray(at, at + header.bytes), header);
-    if (marker !== null) this.#producers.end(marker, header.baseOffset, nowMs);
+    if (marker === null) return;
+    this.#producers.end(marker, header.baseOffset, nowMs);
+    this.#markers.push({ ...marker, offset: header.baseOffset });
+  }
+
+  /** The lost batches may have been markers. Without a copy of them, open transactions count as aborted: they may have been. */
+  #onLoss(loss: Loss): void {
+    const { place, nowMs, onLoss } = this.#takeover;
+    onLoss(loss);
+    this.#mustSeal = true;
+    if (loss.next <= this.#replayFrom) return;
+    const markers = markersIn(this.#survey.synced, loss.first, loss.next);
+    for (const marker of markers ?? []) this.#producers.end(marker, marker.offset, nowMs);
+    for (const { producerId, producerEpoch, firstOffset } of markers === null
+      ? this.#producers.openTransactions()
+      : []) {
+      this.#producers.end({ producerId, producerEpoch, isCommit: false, coordinatorEpoch: -1 }, loss.first, nowMs);
+      const what = `the transaction of producer ${producerId} at offsets ${firstOffset} to ${loss.first - 1}`;
+      const message = `partition ${place.files.directory}: ${what} counts as aborted, because its marker may be lost`;
+      onLoss({ first: firstOffset, next: loss.first, message });
+    }
+    this.#producers.acceptAnySequence();
+  }
+
+  #putAside(tail: Tail, endOffset: number): void {
+    const { place, warn } = this.#takeover;
+    const { files } = place.files;
+    let kept: string | null = 'there is no room for a copy, so it stays in the file';
+    const isDone = quietly(() => {
+      const bytes = usedBytesOf(files, tail);
+      kept = bytes === 0 ? null : `its ${bytes} bytes are put aside as ${putAside(files, tail, bytes)}`;
+    });
+    if (!isDone) this.#mustSeal = true;
+    if (kept === null) return;
+    const what = `ends with an unfinished write at byte ${tail.position}, offset ${endOffset}`;
+    warn(`segment ${tail.path} ${what}: ${kept}`);
+  }
+
+  /** Writes the indexes of sealed segments that lack them or their checksums, and a checkpoint. */
+  #checkpoint(sealed: readonly Segment[], marks: LogMarks): void {
+    const { files } = this.#takeover.place;
+    quietly(() => {
+      for (const segment of sealed) writeAborted({ files, segment, producers: this.#producers });
+      files.writeCheckpoint({ ...marks, segments: sealed.map(({ facts }) => facts) });
+    });
   }
 
   /** Makes the last segment durable, as a crash or a replaced owner has left it. @returns it, if the owner may continue it */
-  async #settle(
-    segment: Segment,
-    { isSameOwner, marks }: { readonly isSameOwner: boolean; readonly marks: LogMarks },
-  ): Promise<Segment | null> {
+  async #settle(segment: Segment, marks: LogMarks): Promise<Segment | null> {
     const { place, forceSync, nowMs } = this.#takeover;
     const { files } = place.files;
     const sealing = { files: place.files, segment, producers: this.#producers };
-    segment.open();
-    try {
-      // Cut batches must never come back after new ones.
-      if (isSameOwner && files.size(segment.fd) > segment.bytes) files.truncate(segment.fd, segment.bytes);
-      if (forceSync) await settled((done) => files.datasync(segment.fd, done, 'pool'));
-    } finally {
-      segment.close();
+    const continues = this.#isSameOwner && !this.#mustSeal;
+    if (files.exists(segment.path)) {
+      segment.open();
+      try {
+        // Cut batches must never come back after new ones.
+        if (continues && files.size(segment.fd) > segment.bytes) files.truncate(segment.fd, segment.bytes);
+        if (forceSync) await settled((done) => files.datasync(segment.fd, done, 'pool'));
+      } finally {
+        segment.close();
+      }
     }
     // On a full disk, a partition can still be read.
-    if (isSameOwner) quietly(() => restSegment(sealing));
+    if (continues) quietly(() => restSegment(sealing));
     else {
       place.files.removeCleanShutdown();
       quietly(() => sealSegment(sealing, { sealed: this.#segments, marks, nowMs }));
     }
     if (forceSync) await settled((done) => files.syncDirectory(place.files.directory, done));
-    return isSameOwner ? segment : null;
+    if (continues && forceSync) this.#writeSyncedEnd(segment);
+    return continues ? segment : null;
   }
 
-  #writeEpochs(): void {
-    quietly(() => this.#takeover.place.files.writeEpochs(this.#epochs));
-  }
-}
-
-function isLog({ kind }: OffsetFile): boolean {
-  return kind === 'log';
-}
-
-function sizeOf(files: FileSystem, path: string): number {
-  const fd = files.open(path, 'read');
-  try {
-    return files.size(fd);
-  } finally {
-    files.close(fd);
-  }
-}
-
-/** For files that only save time later. */
-function quietly(write: () => void): void {
-  try {
-    write();
-  } catch (error) {
-    if (systemCodeOf(error) === 'UNKNOWN') throw error;
+  /** The segment may have batches that the file does not cover: those of the journal, and unacknowledged ones. */
+  #writeSyncedEnd({ baseOffset, endOffset }: Segment): void {
+    const writer = new SyncedEndWriter(this.#takeover.place.files);
+    writer.open();
+    writer.begin({ baseOffset, endOffset: baseOffset });
+    for (const marker of this.#markers) writer.onMarker(marker);
+    writer.onSynced(endOffset);
+    writer.close();
   }
 }

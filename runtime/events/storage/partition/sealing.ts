@@ -40,6 +40,9 @@ export function restSegment({ files, segment, producers }: Sealing): void {
 /** A segment without aborted transactions has no such file. */
 export function writeAborted({ files, segment, producers }: Sealing): void {
   const { baseOffset, endOffset } = segment;
+  const name = offsetFileName(baseOffset, 'txnindex');
   const bytes = producers.transactions.encodeAborted(baseOffset, endOffset);
-  if (bytes.length > 0) files.write(offsetFileName(baseOffset, 'txnindex'), bytes);
+  if (bytes.length === 0) files.files.remove(files.pathOf(baseOffset, 'txnindex'));
+  else if (files.read(name)?.equals(bytes) !== true) files.write(name, bytes);
+  segment.markAborted(bytes);
 }

@@ -5,11 +5,12 @@
  * last used one is kept in memory: most readers are at the end, and need neither.
  */
 
+import { FILE_SHORT, type Loss, lossIn } from '../../../../core/events/log/partition/loss.ts';
 import { NO_TIME_MS } from '../../../../core/events/log/partition/segment-checkpoint.ts';
 import { type BatchHeader, CorruptBatchError, nextOffsetOf } from '../../../../core/events/records/batch-header.ts';
 import { type Decompress, recordsIn } from '../../../../core/events/records/record-view.ts';
 import type { ReadMemory } from '../segments/read-memory.ts';
-import type { BatchScan, FoundBatch } from './batch-scan.ts';
+import type { BatchScan, FoundBatch, ScanOptions } from './batch-scan.ts';
 import type { Segment } from './segment.ts';
 
 const CHUNK_BYTES_MIN = 16 << 10;
@@ -32,7 +33,7 @@ export interface BatchesRead {
   /** Where to continue. */
   readonly next: number;
   /** Damage between the offset asked for and `next`, with file and byte. Then there are no batches. */
-  readonly problem: string | null;
+  readonly loss: Loss | null;
 }
 
 /** A record's place. */
@@ -56,14 +57,12 @@ export class SegmentReader {
     for (let index = this.#indexOf(from); runs.next < to && index < this.#segments.length; index++) {
       const segment = this.#segments[index] as Segment;
       if (segment.baseOffset > runs.next) {
-        const problem = `a segment before ${segment.path} is missing: offsets ${runs.next} to ${segment.baseOffset - 1} are lost`;
-        return runs.isEmpty ? { batches: [], first: from, next: segment.baseOffset, problem } : runs.result();
+        const [first, next] = [runs.next, segment.baseOffset];
+        const message = `a segment before ${segment.path} is missing: offsets ${first} to ${next - 1} are lost`;
+        return runs.stoppedBy({ first, next, message }, to);
       }
-      const problem = this.#readSegment(segment, runs, { to, memory });
-      if (problem !== null) {
-        const next = Math.min(problem.next, to);
-        return runs.isEmpty ? { batches: [], first: from, ...problem, next } : runs.result();
-      }
+      const loss = this.#readSegment(segment, runs, { to, memory });
+      if (loss !== null) return runs.stoppedBy(loss, to);
       if (runs.isFull) break;
     }
     return runs.result();
@@ -107,13 +106,15 @@ export class SegmentReader {
   }
 
   /** Adds batches up to the end of the segment, or to what stops the reading. @returns what is damaged at `runs.next` */
-  #readSegment(
-    segment: Segment,
-    runs: Runs,
-    { to, memory }: Pick<Range, 'to' | 'memory'>,
-  ): { readonly next: number; readonly problem: string } | null {
+  #readSegment(segment: Segment, runs: Runs, { to, memory }: Pick<Range, 'to' | 'memory'>): Loss | null {
     const chunkBytes = (): number => Math.min(Math.max(runs.bytesLeft, CHUNK_BYTES_MIN), CHUNK_BYTES_MAX);
-    const place = { position: segment.index().positionOf(runs.next), chunkBytes: chunkBytes(), memory };
+    const index = segment.index();
+    const place = {
+      position: index.positionOf(runs.next),
+      firstEnd: index.endAt(runs.next),
+      chunkBytes: chunkBytes(),
+      memory,
+    };
     return this.#scan(segment, place, (scan) => {
       for (;;) {
         scan.chunkBytes = chunkBytes();
@@ -130,9 +131,7 @@ export class SegmentReader {
         }
         const next = Math.min(found?.nextOffset ?? segment.endOffset, segment.endOffset);
         if (next > runs.next) {
-          const reason = found?.reason ?? 'the file ends before its last batch';
-          const lost = `offsets ${runs.next} to ${next - 1} are lost`;
-          return { next, problem: `segment ${segment.path} is damaged at byte ${position}: ${reason}; ${lost}` };
+          return lossIn(segment.path, { position, reason: found?.reason ?? FILE_SHORT }, { first: runs.next, next });
         }
         if (found === null) return null;
       }
@@ -168,11 +167,11 @@ export class SegmentReader {
 
   #scan<Result>(
     segment: Segment,
-    place: { readonly position: number; readonly chunkBytes: number; readonly memory?: ReadMemory | undefined },
+    { position, chunkBytes, ...more }: Pick<ScanOptions, 'position' | 'chunkBytes' | 'memory' | 'firstEnd'>,
     use: (scan: BatchScan) => Result,
   ): Result {
     this.adopt(segment);
-    const scan = segment.scan(place.position, place.chunkBytes, place.memory);
+    const scan = segment.scan(position, chunkBytes, more);
     try {
       return use(scan);
     } finally {
@@ -224,7 +223,12 @@ class Runs {
 
   result(): BatchesRead {
     this.#close();
-    return { batches: this.#views, first: this.#first ?? this.#from, next: this.next, problem: null };
+    return { batches: this.#views, first: this.#first ?? this.#from, next: this.next, loss: null };
+  }
+
+  /** The batches before a loss; if there are none, the loss. */
+  stoppedBy(loss: Loss, to: number): BatchesRead {
+    return this.isEmpty ? { batches: [], first: this.#from, next: Math.min(loss.next, to), loss } : this.result();
   }
 
   #close(): void {

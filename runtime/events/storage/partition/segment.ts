@@ -3,14 +3,17 @@
  */
 
 import { type OffsetFileKind, offsetFileName } from '../../../../core/events/log/partition/file-names.ts';
-import { NO_TIME_MS, type SegmentFacts } from '../../../../core/events/log/partition/segment-checkpoint.ts';
+import {
+  checksumOfFiles,
+  NO_TIME_MS,
+  type SegmentFacts,
+} from '../../../../core/events/log/partition/segment-checkpoint.ts';
 import { latestTimeIn, SegmentIndex } from '../../../../core/events/log/partition/segment-index.ts';
 import { type BatchHeader, nextOffsetOf } from '../../../../core/events/records/batch-header.ts';
 import { readFully, writeFully } from '../../../ensemble/storage/file-system.ts';
 import { Preallocation } from '../../../ensemble/storage/preallocation.ts';
-import type { ReadMemory } from '../segments/read-memory.ts';
-import { BatchScan } from './batch-scan.ts';
-import type { PartitionFiles } from './partition-files.ts';
+import { BatchScan, type ScanOptions } from './batch-scan.ts';
+import { type PartitionFiles, quietly } from './partition-files.ts';
 
 export interface SegmentPlace {
   readonly files: PartitionFiles;
@@ -144,13 +147,20 @@ export class Segment {
     const { files } = this.#place;
     const offsets = this.index().encodeOffsets();
     if (offsets.length === 0) return;
+    const times = this.index().encodeTimes();
+    this.#facts = { ...this.#facts, indexChecksum: checksumOfFiles(offsets, times) };
     files.writeSelfChecked(this.#nameOf('index'), offsets);
-    files.writeSelfChecked(this.#nameOf('timeindex'), this.index().encodeTimes());
+    files.writeSelfChecked(this.#nameOf('timeindex'), times);
   }
 
   /** Its age counts from now on. */
   markSealed(nowMs: number): void {
     this.#facts = { ...this.#facts, atMs: nowMs };
+  }
+
+  /** Its `.txnindex` has these bytes. */
+  markAborted(bytes: Buffer): void {
+    this.#facts = { ...this.#facts, abortedChecksum: checksumOfFiles(bytes) };
   }
 
   /** Everything below this offset was compacted. */
@@ -159,14 +169,18 @@ export class Segment {
   }
 
   /** Reads its batches one after the other; close it. @throws a system error */
-  scan(position: number, chunkBytes: number, memory?: ReadMemory): BatchScan {
+  scan(position: number, chunkBytes: number, more: Pick<ScanOptions, 'memory' | 'firstEnd'> = {}): BatchScan {
     const { baseOffset, endOffset, bytes } = this.#facts;
     const { files } = this.#place.files;
-    return new BatchScan({ files, path: this.path, position, end: bytes, baseOffset, endOffset, chunkBytes, memory });
+    return new BatchScan({ files, path: this.path, position, end: bytes, baseOffset, endOffset, chunkBytes, ...more });
   }
 
   index(): SegmentIndex {
-    this.#index ??= this.#readIndex() ?? this.#makeIndex();
+    this.#index ??= this.#readIndex();
+    if (this.#index !== null) return this.#index;
+    this.#index = this.#makeIndex();
+    // Otherwise each reader that comes to the segment would have it read as a whole.
+    quietly(() => this.writeIndex());
     return this.#index;
   }
 
@@ -181,12 +195,9 @@ export class Segment {
     this.#index = null;
   }
 
-  /** Removes the segment, its index files first: if a crash comes in between, they are rebuilt. */
   remove(): void {
     this.close();
-    for (const kind of ['index', 'timeindex', 'txnindex', 'log'] as const) {
-      this.#place.files.files.remove(this.#place.files.pathOf(this.baseOffset, kind));
-    }
+    this.#place.files.removeSegment(this.baseOffset);
   }
 
   #grow(fd: number): void {
@@ -204,6 +215,8 @@ export class Segment {
     const offsets = files.read(this.#nameOf('index'));
     const times = files.read(this.#nameOf('timeindex'));
     if (offsets === null || times === null) return null;
+    const { indexChecksum } = this.#facts;
+    if (indexChecksum !== undefined && indexChecksum !== checksumOfFiles(offsets, times)) return null;
     return SegmentIndex.decode({ offsets, times }, { ...this.#facts, intervalBytes });
   }
 

@@ -137,6 +137,7 @@ log('files have the names and the layout that Kafka gives them', async () => {
     'leader-epoch-checkpoint',
     'partition.metadata',
     'segment-checkpoint',
+    'synced-end',
   ]);
   assert.is(textOf('leader-epoch-checkpoint'), '0\n1\n7 0\n');
   assert.is(textOf('partition.metadata'), 'version: 0\ntopic_id: x4_5hyp7QCmEwYL2vJTRWg\n');
@@ -242,7 +243,9 @@ log('what is beside the segments can be lost: all of it is made anew', async () 
   assert.is(committed.length, 15);
   await first.close();
   for (const name of files.list('/log')) if (!name.endsWith('.log')) files.remove(`/log/${name}`);
-  const second = await openLog({ files, settings, epoch: 2 });
+  const warnings: string[] = [];
+  const second = await openLog({ files, settings, epoch: 2, warn: (text) => void warnings.push(text) });
+  assert.match(warnings.join('\n'), /^\/log\/segment-checkpoint is damaged or missing: .*$/);
   assert.equal(contentOf(second, { isolation: 'committed' }), committed);
   assert.is(contentOf(second).length, 30);
   assert.is(second.append(batch(['event 29'], { ...stamp, baseSequence: 29 }), 'client').type, 'repeated');
