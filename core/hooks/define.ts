@@ -79,6 +79,11 @@ interface StepDefinition<Options> {
 export interface GeneratorDefinition<Options> extends StepDefinition<Options> {
   /** How many run where several processes share the pipeline. Default `one`. */
   readonly instances?: GeneratorInstances;
+  /**
+   * Lets the runtime ask for more while earlier events are still being stored, and store single events in batches. Being asked for more
+   * then no longer means that they are stored, and a yielded event must not be changed. Default false.
+   */
+  readonly readAhead?: boolean;
   /** E = G(t): usually an `async *generate`. A promise is awaited before any event flows. */
   generate(options: Options, context: StepContext): Generator | Promise<Generator>;
 }
@@ -101,11 +106,12 @@ export interface OperatorDefinition<Options> extends StepDefinition<Options> {
 
 /** A plugin that makes one generator, used under the plugin's own name. */
 export function defineGenerator<Options = undefined>(definition: GeneratorDefinition<Options>): Plugin {
-  const { instances = 'one' } = definition;
-  const recipe = {
-    ...recipeOf<Options, Generator>(definition, (options, context) => definition.generate(options, context)),
-    instances,
+  const { instances = 'one', readAhead = false } = definition;
+  const create = (options: Options, context: StepContext) => {
+    const made = definition.generate(options, context);
+    return readAhead ? Promise.resolve(made).then((generator) => Object.assign(generator, { readAhead })) : made;
   };
+  const recipe = { ...recipeOf<Options, Generator>(definition, create), instances };
   return { name: definition.name, apply: (host) => host.hooks.generator.for(definition.name).tap(() => recipe) };
 }
 

@@ -1,7 +1,8 @@
 /**
  * The first stage of a pipeline: runs a generator, completes and checks its events, and publishes them.
  *
- * With the overflow policy `wait` the generator continues only after its last batch was accepted, so a full topic stops it.
+ * With the overflow policy `wait` the generator continues only after its last batch was accepted, so a full topic stops it;
+ * one that allows it is read ahead by a batch.
  * With the other policies it continues, and a bounded buffer holds the events that wait. Events whose sender waits for an
  * answer bypass the buffer, which might drop them. Invalid events, data that violates the topic's schema, and events that the
  * topic can never accept become dead letters; if a `generated` hook throws, the whole batch does. Dead letters are written
@@ -12,7 +13,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import { type CloudEvent, completeEvent, UndecodedEvent } from '../../../../core/events/envelope/envelope.ts';
-import { readYielded } from '../../../../core/events/envelope/yielded.ts';
+import { readYielded, type Yielded } from '../../../../core/events/envelope/yielded.ts';
 import { failureOf } from '../../../../core/events/results/failure.ts';
 import {
   type GeneratedBatch,
@@ -28,9 +29,12 @@ import type { Seams } from '../../shared/seams.ts';
 import type { PipelineStatus } from '../pipeline-status.ts';
 import type { RemoveUnacceptable, Topic } from '../topic.ts';
 import type { Checkpoint } from './checkpoint.ts';
+import { ReadAhead } from './read-ahead.ts';
 
 /** After so many batches the event loop gets a turn, in case the generator never waits. */
 const BATCHES_PER_TURN = 32;
+/** Most events that are read ahead. A durable topic takes each batch with a sync, which costs as much as a thousand events. */
+const READ_AHEAD_MAX = 1024;
 
 type SourceState = 'running' | 'ended' | 'failed';
 
@@ -60,10 +64,12 @@ export class Source {
   readonly #options: SourceOptions;
   readonly #gate = new Gate();
   readonly #buffer: OverflowBuffer | null;
+  readonly #readAhead: ReadAhead | null;
   #state: SourceState = 'running';
   /** The generator's error. */
   #fault: string | null = null;
   #generated = 0;
+  #batches = 0;
   readonly #ids: CountedIds;
   /** Publishes the buffer while it holds events. Never rejects. */
   #pumping: Promise<void> | null = null;
@@ -74,7 +80,9 @@ export class Source {
   constructor(options: SourceOptions) {
     this.#options = options;
     this.#ids = new CountedIds(`${options.run}-`);
-    const { overflow, overflowMax } = options;
+    const { overflow, overflowMax, generator, topic } = options;
+    const aheadMax = Math.min(READ_AHEAD_MAX, topic.batchMax, overflow === 'wait' ? READ_AHEAD_MAX : overflowMax);
+    this.#readAhead = 'readAhead' in generator && generator.readAhead === true ? new ReadAhead(aheadMax) : null;
     this.#buffer = overflow === 'wait' ? null : new OverflowBuffer({ capacity: overflowMax, policy: overflow });
   }
 
@@ -100,7 +108,7 @@ export class Source {
 
   /** Events that wait for room in the topic. */
   get waiting(): number {
-    return this.#buffer?.size ?? 0;
+    return (this.#buffer?.size ?? 0) + (this.#readAhead?.size ?? 0);
   }
 
   /** Stops the generator before its next batch; events already yielded wait. Idempotent. */
@@ -136,19 +144,35 @@ export class Source {
   }
 
   async #generate(): Promise<void> {
-    const { generator, signal, closing } = this.#options;
-    let batches = 0;
+    const { generator, signal } = this.#options;
+    if (this.#readAhead !== null) return await this.#generateAhead(this.#readAhead);
     for await (const yielded of generator) {
       if (signal.aborted) break;
-      await this.#gate.pass(closing);
-      const { values, checkpoint, refused } = readYielded(yielded);
-      const events = await this.#validate(this.#complete(values));
-      await this.#writeDeadLetters();
-      if (refused === null) await this.#send({ events, checkpoint });
-      else await this.#publishForSender(events, refused);
-      batches += 1;
-      if (batches % BATCHES_PER_TURN === 0) await nextTurn();
+      await this.#take(readYielded(yielded));
     }
+  }
+
+  /** A stop still stores what was read: the generator has moved past it. */
+  async #generateAhead(readAhead: ReadAhead): Promise<void> {
+    const { generator, signal, seams } = this.#options;
+    for await (const batch of readAhead.batchesOf(generator, signal)) {
+      try {
+        await this.#take(batch);
+      } catch (error) {
+        seams.log.warn(`up to ${batch.values.length + readAhead.size} events that were read ahead are not stored`);
+        throw error;
+      }
+    }
+  }
+
+  async #take({ values, checkpoint, refused }: Yielded): Promise<void> {
+    await this.#gate.pass(this.#options.closing);
+    const events = await this.#validate(this.#complete(values));
+    await this.#writeDeadLetters();
+    if (refused === null) await this.#send({ events, checkpoint });
+    else await this.#publishForSender(events, refused);
+    this.#batches += 1;
+    if (this.#batches % BATCHES_PER_TURN === 0) await nextTurn();
   }
 
   async #send(batch: GeneratedBatch): Promise<void> {
