@@ -46,7 +46,10 @@ export type Combination =
   | { readonly by: 'min'; readonly value: number }
   | { readonly by: 'max'; readonly value: number }
   | { readonly by: 'last'; readonly value: string | number | boolean | null }
-  /** Computed last, from two fields of the same object, and rounded: for instance a mean. */
+  /**
+   * Computed last, from two fields of the same object, and rounded: for instance a mean. The divisor may be a difference such as
+   * `count - missing`, whose second field counts as 0 while it is absent.
+   */
   | { readonly by: 'ratio'; readonly of: readonly [string, string]; readonly decimals: number };
 
 export type CombineFields = Readonly<Record<string, Combination>>;

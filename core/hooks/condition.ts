@@ -5,7 +5,8 @@
  * absent meets `exists: false`, `isNot` and nothing else.
  */
 
-import { type CloudEvent, partOf } from '../events/envelope/envelope.ts';
+import type { CloudEvent } from '../events/envelope/envelope.ts';
+import { partOf } from '../events/envelope/parts.ts';
 import type { Field } from '../kit/fields.ts';
 import type { StandardIssue } from '../kit/standard-schema.ts';
 

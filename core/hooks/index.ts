@@ -25,7 +25,6 @@ export {
   type EventInit,
   keyOf,
   parseEvent,
-  partOf,
   UndecodedEvent,
   withoutNulls,
 } from '../events/envelope/envelope.ts';
@@ -45,12 +44,14 @@ export {
   writeKafkaRecord,
 } from '../events/envelope/kafka-binding.ts';
 export { Partitioner, partitionOfKey } from '../events/envelope/partitioner.ts';
+export { isMissing, keyAt, numberAt, partOf } from '../events/envelope/parts.ts';
 export { eventOfRecord, type OutgoingRecord, recordToWrite } from '../events/envelope/passed-record.ts';
 export { type DeliveredRecord, type PlainRecordInit, plainRecord, recordOf } from '../events/envelope/plain-record.ts';
 export { traceOf, withTraceOf } from '../events/envelope/trace-context.ts';
 export { FencedError, NonRetryableError, RetryLaterError } from '../events/results/failure.ts';
 export type { ZnodeOp } from '../events/results/znode-op.ts';
 export {
+  EventClock,
   type EventClockRules,
   eventTimeMs,
   observeTime,
@@ -90,6 +91,7 @@ export { placeByModulo } from '../kit/placement/modulo.ts';
 export { type OwnersQuestion, planOwners } from '../kit/placement/partition-owners.ts';
 export { decodeText, encodingFrom, encodingOf, openDecoder, type TextEncoding } from '../kit/saved-text.ts';
 export type { StandardIssue, StandardResult, StandardSchema } from '../kit/standard-schema.ts';
+export { localTimeIn, timeZone } from '../kit/time-zone.ts';
 export { type DateOrder, parseTime, UNIX_TIME_MIN, unixTimeMs } from '../kit/written-time.ts';
 export { type Condition, condition } from './condition.ts';
 export {
@@ -108,6 +110,14 @@ export {
   type PluginHost,
   type PropagatorDefinition,
 } from './define.ts';
+export {
+  DEFAULT_AHEAD_MS,
+  discardLate,
+  discardTooEarly,
+  discardWithoutKey,
+  partitionCheck,
+  warnOnce,
+} from './keyed-operators.ts';
 export type { Discard, Operator, OperatorOutput, OperatorScope, TickScope } from './operator.ts';
 export type { BatchInfo, LifecycleInfo, PluginHooks, StepTaps, Tap } from './plugin-hooks.ts';
 export type {

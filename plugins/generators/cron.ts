@@ -3,8 +3,11 @@
  *
  *     { "use": "cron", "options": { "schedule": "0 3 * * *", "timezone": "Europe/Berlin" } }
  *
- * An event carries the time that was due, even when it comes late. Times that pass while the topic has no room, or while the
- * process is down, are skipped. Where several processes share the pipeline, one of them runs the schedule. If it dies, the next one
+ * An event carries the time that was due, even when it comes late. Times that pass while the process is down, the pipeline is paused or
+ * the topic has no room are skipped, unless you set `catchUp`: `1` fires once for the latest of them, `100` for the latest hundred, oldest
+ * first. It needs an ensemble that stores its data.
+ *
+ * Where several processes share the pipeline, one of them runs the schedule. If it dies, the next one
  * makes the events that fell due meanwhile, and an event's id is its time: an event that comes twice because the process died right
  * after it can be told by its id (`dedupeMs`, `dedupe`).
  *
@@ -14,38 +17,59 @@
  */
 
 import { Cron } from 'croner';
-import { type Clock, checked, defineGenerator, fields, json, number, optional, text } from 'threadkeeper/plugin';
+import {
+  type Clock,
+  checked,
+  defineGenerator,
+  fields,
+  json,
+  number,
+  optional,
+  type PluginLog,
+  text,
+  timeZone,
+} from 'threadkeeper/plugin';
 
 /** The longest single wait, so that a clock that was set is noticed, and because timers of Node.js end at 2^31 ms. */
 const WAIT_MS_MAX = 60_000;
 /** The part of the schedule's pause that must pass before a repeated time fires. Less than 1, because the last event was late. */
 const PAUSE_PART = 0.9;
+/** A checkpoint that is further in the future was written by a wrong clock. Waiting for it could take years. */
+const AHEAD_MS_MAX = 86_400_000;
 
 const options = fields({
   /** Cron pattern: five fields, six with seconds first, or a nickname such as `@hourly`. */
   schedule: checked(text(), scheduleFault),
   /** IANA name of a time zone. */
-  timezone: checked(text('UTC'), timezoneFault),
+  timezone: timeZone(),
   /** Type of the events. */
   type: text('cron'),
   /** Data of each event. */
   data: json(),
-  /** Ends after this many events; without it, never. */
+  /** How many missed times to make up for, at most: the latest ones. */
+  catchUp: number({ min: 0, max: 10_000, whole: true, otherwise: 0 }),
+  /** Ends after this many events, with `catchUp` over all restarts; without it, never. */
   count: optional(number({ min: 1, whole: true })),
 });
 
 export default defineGenerator({
   name: 'cron',
   options,
-  generate({ schedule, timezone, type, data, count }, { clock, log, signal, checkpoint, standbySince }) {
+  generate({ schedule, timezone, type, data, count, catchUp }, { clock, log, signal, checkpoint, standbySince }) {
     const calendar = new Calendar(new Cron(schedule, { timezone, paused: true }), clock);
-    const isShared = standbySince !== undefined;
-    const before = isShared ? reachedBy(checkpoint) : NOTHING;
+    const hasCheckpoints = standbySince !== undefined || catchUp > 0;
+    const before = hasCheckpoints ? reachedBy(checkpoint, clock.now()) : NOTHING;
+    const missed = new MissedTimes({ calendar, catchUp, log });
     return (async function* () {
       // When the due time was computed: comparing both clocks with it shows by how much the clock was set since.
       let from = momentOf(clock);
-      const startMs = from.nowMs;
-      let due = calendar.next(isShared ? Math.max(before.lastMs, Math.min(standbySince, startMs)) : startMs);
+      // Every time up to here that follows the last event fires.
+      let owedMs = from.nowMs;
+      const readyMs = Math.min(standbySince ?? owedMs, owedMs);
+      const isFirstRun = before.lastMs === NOTHING.lastMs;
+      // Without this, a time that is missed before the first event would not be known as missed.
+      if (isFirstRun && catchUp > 0) yield { events: [], checkpoint: { lastMs: readyMs, made: before.made } };
+      let due = calendar.next(isFirstRun ? readyMs : missed.resumeAfter(before.lastMs, readyMs));
       if (due === null) log.warn(`cron: ${schedule} never fires again`);
       for (let { made } = before; due !== null && (count === null || made < count); ) {
         const at = momentOf(clock);
@@ -63,15 +87,17 @@ export default defineGenerator({
         calendar.fired(due);
         const lastMs = due.getTime();
         const event = { type, time: due.toISOString(), ...(data === null ? {} : { data }) };
-        yield isShared ? { events: [{ id: event.time, ...event }], checkpoint: { lastMs, made } } : event;
+        yield hasCheckpoints ? { events: [{ id: event.time, ...event }], checkpoint: { lastMs, made } } : event;
         from = momentOf(clock);
-        due = calendar.next(lastMs < startMs ? lastMs : from.nowMs);
+        const isOwed = (calendar.after(lastMs) ?? Infinity) <= Math.min(owedMs, from.nowMs);
+        if (!isOwed) owedMs = from.nowMs;
+        due = calendar.next(isOwed ? lastMs : missed.resumeAfter(Math.min(lastMs, owedMs), owedMs));
       }
     })();
   },
 });
 
-/** What a schedule that several processes share has reached. */
+/** What a schedule has reached. */
 interface Reached {
   /** The last time that fired, milliseconds since 1970. */
   readonly lastMs: number;
@@ -81,10 +107,34 @@ interface Reached {
 
 const NOTHING: Reached = Object.freeze({ lastMs: -Infinity, made: 0 });
 
-function reachedBy(checkpoint: unknown): Reached {
+function reachedBy(checkpoint: unknown, nowMs: number): Reached {
   if (typeof checkpoint !== 'object' || checkpoint === null) return NOTHING;
   const { lastMs, made } = { ...NOTHING, ...checkpoint };
-  return typeof lastMs === 'number' && typeof made === 'number' ? { lastMs, made } : NOTHING;
+  if (typeof lastMs !== 'number' || typeof made !== 'number') return NOTHING;
+  return { lastMs: lastMs > nowMs + AHEAD_MS_MAX ? NOTHING.lastMs : lastMs, made };
+}
+
+/** Decides which missed times still fire, and logs the first time that some do not. */
+class MissedTimes {
+  readonly #options: { readonly calendar: Calendar; readonly catchUp: number; readonly log: PluginLog };
+  #isLogged = false;
+
+  constructor(options: { readonly calendar: Calendar; readonly catchUp: number; readonly log: PluginLog }) {
+    this.#options = options;
+  }
+
+  /** The time after which the schedule continues, if its last event was at `lastMs` and it could not fire until `nowMs`. */
+  resumeAfter(lastMs: number, nowMs: number): number {
+    const { calendar, catchUp, log } = this.#options;
+    const firstMs = calendar.after(lastMs);
+    if (firstMs === null || firstMs > nowMs) return Math.max(lastMs, nowMs);
+    const skippedMs = catchUp === 0 ? nowMs : calendar.before(nowMs, catchUp);
+    if (skippedMs === null || skippedMs < firstMs) return lastMs;
+    const [first, last] = [firstMs, skippedMs].map((ms) => new Date(ms).toISOString());
+    if (!this.#isLogged) log.warn(`skips the missed times from ${first} to ${last}: catchUp is ${catchUp}`);
+    this.#isLogged = true;
+    return skippedMs;
+  }
 }
 
 function momentOf(clock: Clock): { readonly nowMs: number; readonly elapsedMs: number } {
@@ -113,6 +163,17 @@ class Calendar {
     return next;
   }
 
+  /** The schedule's first time after this one, whether it has fired or not. */
+  after(ms: number): number | null {
+    return this.#cron.nextRun(new Date(ms))?.getTime() ?? null;
+  }
+
+  /** The schedule's time that lies `back` times before its latest one up to `ms`. */
+  before(ms: number, back: number): number | null {
+    const times = this.#cron.previousRuns(back + 1, new Date(Math.floor(ms / 1000) * 1000 + 1));
+    return times[back]?.getTime() ?? null;
+  }
+
   #isRepetition(due: Date): boolean {
     if (this.#last === null || due > this.#last.due) return false;
     const leftMs = due.getTime() - this.#clock.now();
@@ -126,14 +187,5 @@ function scheduleFault(schedule: string): string | null {
     return null;
   } catch {
     return 'a cron pattern: five fields, six with seconds first, or a nickname such as @hourly';
-  }
-}
-
-function timezoneFault(timezone: string): string | null {
-  try {
-    new Intl.DateTimeFormat('en', { timeZone: timezone });
-    return null;
-  } catch {
-    return 'an IANA time zone, Europe/Berlin for instance';
   }
 }

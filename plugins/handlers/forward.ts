@@ -6,7 +6,16 @@
  * From `log` topic to `log` topic exactly once: the event there and the offset here are one transaction.
  */
 
-import { type CloudEvent, defineHandler, type EventInit, fields, optional, partOf, text } from 'threadkeeper/plugin';
+import {
+  type CloudEvent,
+  defineHandler,
+  type EventInit,
+  fields,
+  keyAt,
+  optional,
+  partOf,
+  text,
+} from 'threadkeeper/plugin';
 
 const options = fields({
   /** Where to. */
@@ -31,11 +40,11 @@ export default defineHandler({
 
 /** Id and source stay: it is the same event, elsewhere. */
 function forwarded(event: CloudEvent, { type, key, data }: Omit<Options, 'topic'>): EventInit {
-  const keyValue = key === null ? undefined : partOf(event, key);
+  const keyValue = key === null ? null : keyAt(event, key);
   return {
     ...event,
     ...(type === null ? {} : { type }),
     ...(data === null ? {} : { data: partOf(event, data) }),
-    ...(keyValue === undefined || keyValue === null || keyValue === '' ? {} : { partitionkey: String(keyValue) }),
+    ...(keyValue === null ? {} : { partitionkey: keyValue }),
   };
 }

@@ -19,11 +19,12 @@
  * | `{ "by": "data.place" }` | text of a part |
  * | `{ "by": "data.place", "after": ", " }` | what follows the last occurrence of that text in it |
  * | `{ "by": "data.mag", "floor": 1 }` | number of a part, rounded down to a multiple |
- * | `{ "every": "hour" }`, also `minute`, `day` | its time, in UTC |
+ * | `{ "every": "hour" }`, also `minute`, `day` | its time, in the option `timezone` |
  *
  * `<root>/total` covers all events, `<root>/<folder>/<group>` those of a group:
- * `{"count":3,"sum":6.3,"mean":2.1,"min":1.2,"max":3.1,"last":"…"}`, where `last` is the time of the newest event. An event whose value
- * is not a number fails; one that lacks the part of a group is left out of that group only.
+ * `{"count":3,"sum":6.3,"mean":2.1,"min":1.2,"max":3.1,"last":"…"}`, where `last` is the time of the last event handled. An event whose value
+ * is missing (absent, `null`, an empty string, `NA`) counts in `count` and in `missing`, and is left out of the rest, as in SQL. Any other
+ * value that is not a number fails the event. One that lacks the part of a group is left out of that group only.
  */
 
 import {
@@ -32,13 +33,16 @@ import {
   checked,
   defineHandler,
   fields,
+  localTimeIn,
   number,
+  numberAt,
   object,
   oneOf,
   optional,
   partOf,
   record,
   text,
+  timeZone,
   type ValuesOf,
   znodePath,
 } from 'threadkeeper/plugin';
@@ -61,6 +65,8 @@ const options = fields({
   groups: record(
     checked(object(group), ({ by, every }) => ((by === null) === (every === null) ? 'either "by" or "every"' : null)),
   ),
+  /** IANA name of the time zone for groups by `every`. */
+  timezone: timeZone(),
 });
 
 /** How much of an RFC 3339 time names the unit. */
@@ -69,15 +75,16 @@ const TIME_PREFIX = { minute: 16, hour: 13, day: 10 } as const;
 export default defineHandler({
   name: 'znode-aggregate',
   options,
-  create({ root, value: valuePart, groups }) {
+  create({ root, value: valuePart, groups, timezone }) {
+    const localTime = localTimeIn(timezone);
     return {
       handleBatch(events) {
         const deltas = new Map<string, Delta>();
         for (const event of events) {
-          const value = valuePart === null ? null : numberIn(event, valuePart);
+          const value = valuePart === null ? undefined : numberAt(event, valuePart);
           deltaAt(deltas, `${root}/total`).add(value, event.time);
           for (const [folder, rule] of Object.entries(groups)) {
-            const name = groupOf(event, rule);
+            const name = groupOf(event, rule, localTime);
             if (name !== null) deltaAt(deltas, `${root}/${folder}/${name}`).add(value, event.time);
           }
         }
@@ -90,15 +97,18 @@ export default defineHandler({
 /** The change that one batch makes to one znode. */
 class Delta {
   #count = 0;
+  #missing = 0;
   #sum = 0;
   #min = Infinity;
   #max = -Infinity;
   #last: string | null = null;
 
-  add(value: number | null, time: string | undefined): void {
+  /** @param value  null if it is missing; undefined if events are only counted */
+  add(value: number | null | undefined, time: string | undefined): void {
     this.#count += 1;
     this.#last = time ?? this.#last;
-    if (value === null) return;
+    if (value === null) this.#missing += 1;
+    if (value === null || value === undefined) return;
     this.#sum += value;
     this.#min = Math.min(this.#min, value);
     this.#max = Math.max(this.#max, value);
@@ -107,11 +117,12 @@ class Delta {
   toFields(): Readonly<Record<string, Combination>> {
     return {
       count: { by: 'sum', value: this.#count },
+      ...(this.#missing === 0 ? {} : { missing: { by: 'sum', value: this.#missing } }),
       ...(this.#min === Infinity
         ? {}
         : {
             sum: { by: 'sum', value: this.#sum },
-            mean: { by: 'ratio', of: ['sum', 'count'], decimals: 3 },
+            mean: { by: 'ratio', of: ['sum', 'count - missing'], decimals: 3 },
             min: { by: 'min', value: this.#min },
             max: { by: 'max', value: this.#max },
           }),
@@ -129,16 +140,16 @@ function deltaAt(deltas: Map<string, Delta>, path: string): Delta {
   return delta;
 }
 
-function numberIn(event: CloudEvent, part: string): number {
-  const value = partOf(event, part);
-  if (typeof value === 'number' && Number.isFinite(value)) return value;
-  throw new TypeError(`event ${event.id}: ${part} is ${JSON.stringify(value)}, not a number`);
-}
-
 /** The name of the event's group, as a valid znode name; null if the event has none. */
-function groupOf(event: CloudEvent, { by, after, floor, every }: Group): string | null {
+function groupOf(
+  event: CloudEvent,
+  { by, after, floor, every }: Group,
+  localTime: (ms: number) => number,
+): string | null {
   if (every !== null) {
-    return event.time === undefined ? null : new Date(event.time).toISOString().slice(0, TIME_PREFIX[every]);
+    return event.time === undefined
+      ? null
+      : new Date(localTime(Date.parse(event.time))).toISOString().slice(0, TIME_PREFIX[every]);
   }
   const value = by === null ? undefined : partOf(event, by);
   if (floor !== null) return typeof value === 'number' ? String(floorTo(value, floor)) : null;

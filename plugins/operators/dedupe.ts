@@ -3,21 +3,25 @@
  *
  *     { "use": "dedupe", "options": { "by": ["data.order"], "withinMs": 600000 } }
  *
- * Equal events must have the same key, so that they are in one partition.
+ * Equal events must have the same key, so that they are in one partition. An event in which a part of `by` is absent, `null` or empty is
+ * equal to no other, and passes. An event whose time is far behind or ahead of the others is remembered from when it arrives.
  */
 
 import {
-  type CloudEvent,
+  DEFAULT_AHEAD_MS,
   defineOperator,
+  EventClock,
   eventTimeMs,
   fields,
+  keyAt,
   list,
   number,
-  observeTime,
+  partitionCheck,
   partOf,
   type StateStore,
   text,
   timeKey,
+  warnOnce,
 } from 'threadkeeper/plugin';
 
 const options = fields({
@@ -29,7 +33,11 @@ const options = fields({
   keysMax: number({ min: 1, max: 500_000, whole: true, otherwise: 100_000 }),
 });
 
-/** State: `e/<identity>` holds the time of an event, and `t/<time>/<identity>` orders events by time. */
+/**
+ * State: `e/<identity>` holds the time from which an event is remembered, and `t/<time>/<identity>` orders events by it. Where that is
+ * not the event's own time, the value is a list of both.
+ */
+type Remembered = number | readonly [sinceMs: number, timeMs: number];
 const BY_EVENT = 'e/';
 const BY_TIME = 't/';
 const AFTER_BY_TIME = 't0';
@@ -40,29 +48,59 @@ const FORGET_MAX = 200;
 export default defineOperator({
   name: 'dedupe',
   options,
-  create: ({ by, withinMs, keysMax }) => ({
-    apply(event, { state, nowMs }) {
-      const timeMs = eventTimeMs(event, nowMs);
-      const watermark = observeTime(state, timeMs, nowMs, { outOfOrderMs: withinMs, idleMs: null });
-      forget(state, watermark, keysMax - 1);
-      const identity = identityOf(event, by);
-      const before = state.get(BY_EVENT + identity);
-      if (typeof before === 'number' && before >= watermark) return [];
-      if (typeof before === 'number') forgetOne(state, placeOf(before, identity));
-      state.put(BY_EVENT + identity, timeMs);
-      state.put(placeOf(timeMs, identity), 0);
-      state.put(COUNT, countIn(state) + 1);
-      return [{ event, topic: null }];
-    },
-  }),
+  create({ by, withinMs, keysMax }, { log }) {
+    const parts = by.length === 0 ? ['source', 'id'] : by;
+    const clock = new EventClock({
+      outOfOrderMs: withinMs,
+      idleMs: null,
+      aheadMs: DEFAULT_AHEAD_MS,
+      onRestart: warnOnce(log),
+    });
+    const checkPartition = partitionCheck(log, parts.join(' and '), 'duplicates pass');
+    const [warnAbsent, warnFull] = [warnOnce(log), warnOnce(log)];
+    return {
+      apply(event, { state, partition, nowMs }) {
+        const absent = by.find((part) => keyAt(event, part) === null);
+        if (absent !== undefined) {
+          warnAbsent(`event ${event.id} has no ${absent}: such events pass without a check for duplicates`);
+          return [{ event, topic: null }];
+        }
+        const identity = JSON.stringify(parts.map((part) => partOf(event, part)));
+        checkPartition(identity, partition);
+        const timeMs = eventTimeMs(event, nowMs);
+        const observed = clock.observe(state, timeMs, nowMs);
+        const watermarkMs = observed ?? clock.atTick({ state, nowMs, runningMs: 0 });
+        for (const [place] of state.range(BY_TIME, BY_TIME + timeKey(watermarkMs), FORGET_MAX)) forgetOne(state, place);
+        const before = state.get(BY_EVENT + identity) as Remembered | undefined;
+        if (before !== undefined) {
+          const sinceMs = typeof before === 'number' ? before : before[0];
+          const isNear = typeof before === 'number' || Math.abs(timeMs - before[1]) <= withinMs;
+          if (sinceMs >= watermarkMs && isNear) return [];
+          forgetOne(state, placeOf(sinceMs, identity));
+        }
+        if (makeRoom(state, keysMax)) {
+          warnFull(`more than ${keysMax} events within withinMs: duplicates of the oldest pass. Raise keysMax`);
+        }
+        const isOffTime = observed === null || timeMs < watermarkMs;
+        remember(state, identity, isOffTime ? [watermarkMs + withinMs, timeMs] : timeMs);
+        return [{ event, topic: null }];
+      },
+    };
+  },
 });
 
-/** Forgets events below the watermark, and the oldest ones if there are too many. */
-function forget(state: StateStore, watermark: number, keep: number): void {
-  const over = Math.min(FORGET_MAX, Math.max(0, countIn(state) - keep));
-  const old = state.range(BY_TIME, BY_TIME + timeKey(watermark), FORGET_MAX);
-  const gone = old.length >= over ? old : state.range(BY_TIME, AFTER_BY_TIME, over);
-  for (const [place] of gone) forgetOne(state, place);
+function remember(state: StateStore, identity: string, value: Remembered): void {
+  state.put(BY_EVENT + identity, value);
+  state.put(placeOf(typeof value === 'number' ? value : value[0], identity), 0);
+  state.put(COUNT, countIn(state) + 1);
+}
+
+/** Forgets the oldest events if one more would be too many. @returns whether it did */
+function makeRoom(state: StateStore, keysMax: number): boolean {
+  const over = Math.min(FORGET_MAX, countIn(state) + 1 - keysMax);
+  if (over <= 0) return false;
+  for (const [place] of state.range(BY_TIME, AFTER_BY_TIME, over)) forgetOne(state, place);
+  return true;
 }
 
 function forgetOne(state: StateStore, place: string): void {
@@ -78,9 +116,4 @@ function placeOf(timeMs: number, identity: string): string {
 function countIn(state: StateStore): number {
   const count = state.get(COUNT);
   return typeof count === 'number' ? count : 0;
-}
-
-function identityOf(event: CloudEvent, by: readonly string[]): string {
-  const parts = by.length === 0 ? ['source', 'id'] : by;
-  return JSON.stringify(parts.map((part) => partOf(event, part) ?? null));
 }

@@ -12,25 +12,33 @@
  *
  * The data of a pair is `{ left, right }`, the data of both, or null for a missing one; its time is that of the later event. Both streams
  * must be in one topic, under the key that joins them: `route` or `forward` them there. An event that is neither passes on unchanged.
+ *
+ * As in SQL, an event whose part `by` is absent, `null` or empty pairs with nothing. It is emitted alone if `unmatched` names its side, and
+ * [discarded](pipelines.md#discarded-events) otherwise. Events that are too early, or too late to find a partner, are discarded too.
  */
 
 import {
   type CloudEvent,
   condition,
+  DEFAULT_AHEAD_MS,
   defineOperator,
-  type EventClockRules,
+  discardLate,
+  discardTooEarly,
+  discardWithoutKey,
+  EventClock,
   type EventInit,
   eventTimeMs,
   fields,
+  keyAt,
   number,
-  observeTime,
   oneOf,
   optional,
-  partOf,
+  partitionCheck,
   type StateStore,
   text,
   timeKey,
-  watermark,
+  timeOfKey,
+  warnOnce,
 } from 'threadkeeper/plugin';
 
 const ms = { min: 0, max: 1e12, whole: true };
@@ -52,6 +60,10 @@ const options = fields({
   perKeyMax: number({ min: 1, max: 100_000, whole: true, otherwise: 1000 }),
   /** After this many milliseconds without events, the clock counts as event time; without it, never. */
   idleMs: optional(number({ ...ms, min: 1 })),
+  /** How far an event may be ahead of the machine's clock, in milliseconds. */
+  aheadMs: number({ ...ms, max: 1e15, otherwise: DEFAULT_AHEAD_MS }),
+  /** Topic for discarded events; without it, they are only counted. */
+  discarded: optional(text()),
   /** Type of the pairs. */
   type: text('join'),
 });
@@ -59,29 +71,37 @@ const options = fields({
 export default defineOperator({
   name: 'join',
   options,
-  create({ left, right, by, withinMs, outOfOrderMs, unmatched, perKeyMax, idleMs, type }) {
-    const clock: EventClockRules = { outOfOrderMs, idleMs };
+  create({ left, right, by, withinMs, outOfOrderMs, unmatched, perKeyMax, idleMs, aheadMs, discarded, type }, { log }) {
+    const clock = new EventClock({ outOfOrderMs, idleMs, aheadMs, onRestart: warnOnce(log) });
+    const checkPartition = partitionCheck(log, by, 'they are not joined');
     const buffer = new JoinBuffer({ withinMs, perKeyMax });
     const sideOf = (event: CloudEvent): Side | null => (left(event) ? 'left' : right(event) ? 'right' : null);
-    const alone = (expired: readonly Waiting[]) =>
-      expired
-        .filter(({ side, isMatched }) => !isMatched && (unmatched === 'both' || unmatched === side))
-        .map(({ side, event }) => output(side === 'left' ? pair(event, null, type) : pair(null, event, type)));
+    const paired = (side: Side, event: CloudEvent, other: CloudEvent | null) =>
+      output(side === 'left' ? pair(event, other, type) : pair(other, event, type));
+    const goesAlone = (side: Side): boolean => unmatched === 'both' || unmatched === side;
+    const alone = ({ events }: Expired) =>
+      events.flatMap(({ side, event, isMatched }) => (!isMatched && goesAlone(side) ? paired(side, event, null) : []));
     return {
-      apply(event, { state, nowMs }) {
+      apply(event, { state, partition, nowMs }) {
         const side = sideOf(event);
         if (side === null) return [output(event)];
+        const key = keyAt(event, by);
+        if (key === null)
+          return [goesAlone(side) ? paired(side, event, null) : discardWithoutKey(event, by, discarded)];
         const timeMs = eventTimeMs(event, nowMs);
-        const key = String(partOf(event, by) ?? '');
-        // First, so that expired events take no room; none of them could be a partner of this one.
-        const expired = alone(buffer.expire(state, observeTime(state, timeMs, nowMs, clock)));
-        const partners = buffer.add(state, { side, key, timeMs, event });
-        const pairs = partners.map((other) =>
-          output(side === 'left' ? pair(event, other.event, type) : pair(other.event, event, type)),
-        );
-        return [...expired, ...pairs];
+        const watermarkMs = clock.observe(state, timeMs, nowMs);
+        if (watermarkMs === null) return [discardTooEarly(event, discarded)];
+        checkPartition(key, partition);
+        const expired = alone(buffer.expire(state, watermarkMs));
+        const partners = buffer.add(state, { side, key, timeMs, event }, watermarkMs);
+        if (partners === null) return [...expired, discardLate(event, watermarkMs, discarded)];
+        return [...expired, ...partners.map((other) => paired(side, event, other.event))];
       },
-      tick: ({ state, nowMs }) => alone(buffer.expire(state, watermark(state, nowMs, clock))),
+      tick(scope) {
+        const expired = buffer.expire(scope.state, clock.atTick(scope));
+        clock.keep(scope.state, expired.reachedMs);
+        return alone(expired);
+      },
     };
   },
 });
@@ -121,6 +141,13 @@ export interface Waiting {
   readonly isMatched: boolean;
 }
 
+interface Expired {
+  /** By time. */
+  readonly events: readonly Waiting[];
+  /** The lowest watermark at which they all expire; -Infinity if there are none. */
+  readonly reachedMs: number;
+}
+
 const DUE_MAX = 200;
 const SEPARATOR = '\u0000';
 const AFTER = '\u0001';
@@ -144,36 +171,47 @@ class JoinBuffer {
     this.#perKeyMax = perKeyMax;
   }
 
-  /** Stores an event. @returns its partners so far, by time @throws RangeError at the bound of its key */
-  add(state: StateStore, { side, key, timeMs, event }: Arrival): readonly Waiting[] {
+  /**
+   * Stores an event, unless it has already expired.
+   * @returns its partners so far, by time; null if it has expired without any, which may be because they are gone
+   * @throws RangeError at the bound of its key
+   */
+  add(state: StateStore, { side, key, timeMs, event }: Arrival, watermarkMs: number): readonly Waiting[] | null {
+    // Older events may still be stored because much was due at once. The result must not depend on that.
+    const oldestMs = watermarkMs - this.#withinMs;
     const own = keyPlace(side, key);
-    if (state.range(own, own + AFTER, this.#perKeyMax).length >= this.#perKeyMax) {
+    const waiting = state.range(own + SEPARATOR + timeKey(oldestMs), own + AFTER, this.#perKeyMax);
+    if (timeMs >= oldestMs && waiting.length >= this.#perKeyMax) {
       throw new RangeError(`${this.#perKeyMax} events of ${JSON.stringify(key)} already wait on the ${side}`);
     }
     const others = keyPlace(OTHER[side], key);
-    const from = others + SEPARATOR + timeKey(timeMs - this.#withinMs);
+    const from = others + SEPARATOR + timeKey(Math.max(oldestMs, timeMs - this.#withinMs));
     const below = others + SEPARATOR + timeKey(timeMs + this.#withinMs) + AFTER;
     const partners = state.range(from, below).map(([place, value]) => {
       const partner = value as Waiting;
       if (!partner.isMatched) state.put(place, { ...partner, isMatched: true });
       return partner;
     });
+    if (timeMs < oldestMs) return partners.length === 0 ? null : partners;
     const place = own + SEPARATOR + timeKey(timeMs) + SEPARATOR + event.source + SEPARATOR + event.id;
     state.put(place, { side, event, isMatched: partners.length > 0 });
     state.put(EXPIRY + SEPARATOR + timeKey(timeMs) + SEPARATOR + place, place);
     return partners;
   }
 
-  /** Removes events that can no longer find a partner. @returns them, by time */
-  expire(state: StateStore, watermarkMs: number): readonly Waiting[] {
+  /** Removes events that can no longer find a partner. */
+  expire(state: StateStore, watermarkMs: number): Expired {
     const over = state.range(EXPIRY + SEPARATOR, EXPIRY + SEPARATOR + timeKey(watermarkMs - this.#withinMs), DUE_MAX);
-    return over.flatMap(([place, value]) => {
+    const events = over.flatMap(([place, value]) => {
       const waiting = typeof value === 'string' ? state.get(value) : undefined;
       state.delete(place);
       if (typeof value !== 'string' || waiting === undefined) return [];
       state.delete(value);
       return waiting as Waiting;
     });
+    const lastTime = over.at(-1)?.[0].split(SEPARATOR)[1];
+    const reachedMs = lastTime === undefined ? Number.NEGATIVE_INFINITY : timeOfKey(lastTime) + this.#withinMs + 1;
+    return { events, reachedMs };
   }
 }
 

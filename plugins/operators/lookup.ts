@@ -4,10 +4,22 @@
  *     { "use": "lookup", "options": { "table": { "part": "type", "is": "customer" }, "as": "customer" } }
  *
  * A row's data is the event's data; null data deletes the row. Events of the table end here. Rows and events must be in one topic, under
- * the key that joins them.
+ * the key that joins them. An event whose part `by` is absent, `null` or empty has no row; a row without it is
+ * [discarded](pipelines.md#discarded-events).
  */
 
-import { type CloudEvent, condition, defineOperator, fields, oneOf, partOf, text } from 'threadkeeper/plugin';
+import {
+  type CloudEvent,
+  condition,
+  defineOperator,
+  discardWithoutKey,
+  fields,
+  keyAt,
+  oneOf,
+  optional,
+  partitionCheck,
+  text,
+} from 'threadkeeper/plugin';
 
 const options = fields({
   /** Which events are rows. */
@@ -18,24 +30,31 @@ const options = fields({
   as: text('row'),
   /** An event without a row may `pass`, with null in that field, or `drop`. */
   missing: oneOf(['pass', 'drop'], 'pass'),
+  /** Topic for discarded events; without it, they are only counted. */
+  discarded: optional(text()),
 });
 
 export default defineOperator({
   name: 'lookup',
   options,
-  create: ({ table, by, as, missing }) => ({
-    apply(event, { state }) {
-      const key = String(partOf(event, by) ?? '');
-      if (table(event)) {
-        if (event.data === null || event.data === undefined) state.delete(key);
-        else state.put(key, event.data);
-        return [];
-      }
-      const row = state.get(key);
-      if (row === undefined && missing === 'drop') return [];
-      return [{ event: { ...event, data: { ...fieldsOf(event), [as]: row ?? null } }, topic: null }];
-    },
-  }),
+  create({ table, by, as, missing, discarded }, { log }) {
+    const checkPartition = partitionCheck(log, by, 'events miss their rows');
+    return {
+      apply(event, { state, partition }) {
+        const key = keyAt(event, by);
+        if (key !== null) checkPartition(key, partition);
+        if (table(event)) {
+          if (key === null) return [discardWithoutKey(event, by, discarded)];
+          if (event.data === null || event.data === undefined) state.delete(key);
+          else state.put(key, event.data);
+          return [];
+        }
+        const row = key === null ? undefined : state.get(key);
+        if (row === undefined && missing === 'drop') return [];
+        return [{ event: { ...event, data: { ...fieldsOf(event), [as]: row ?? null } }, topic: null }];
+      },
+    };
+  },
 });
 
 /** Data that are not an object become the field `value`. */

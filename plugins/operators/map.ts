@@ -9,6 +9,7 @@ import {
   defineOperator,
   type Field,
   fields,
+  keyAt,
   optional,
   partOf,
   record,
@@ -47,7 +48,7 @@ export default defineOperator({
       {
         topic: null,
         event: {
-          ...event,
+          ...(data === null ? event : withoutBytes(event)),
           ...(type === null ? {} : { type }),
           ...textAt(event, subject, 'subject'),
           ...textAt(event, key, 'partitionkey'),
@@ -59,8 +60,15 @@ export default defineOperator({
 });
 
 function textAt(event: CloudEvent, part: string | null, attribute: string): Readonly<Record<string, string>> {
-  const value = part === null ? undefined : partOf(event, part);
-  return value === undefined || value === null || value === '' ? {} : { [attribute]: String(value) };
+  const value = part === null ? null : keyAt(event, part);
+  return value === null ? {} : { [attribute]: value };
+}
+
+/** An event cannot have both bytes and data. */
+function withoutBytes(event: CloudEvent): CloudEvent {
+  if (event.data_base64 === undefined) return event;
+  const { data_base64: _bytes, datacontenttype: _type, ...rest } = event;
+  return rest;
 }
 
 function shaped(event: CloudEvent, data: Readonly<Record<string, Origin>>): Readonly<Record<string, unknown>> {

@@ -7,7 +7,7 @@
  * makes no event.
  */
 
-import { defineOperator, type EventInit, fields, optional, partOf, text } from 'threadkeeper/plugin';
+import { defineOperator, type EventInit, fields, keyAt, optional, partOf, text } from 'threadkeeper/plugin';
 
 const options = fields({
   /** Part of the event that is the list, such as `data.items`. */
@@ -28,9 +28,8 @@ export default defineOperator({
       if (!Array.isArray(elements)) return [{ event, topic: null }];
       return elements.map((data: unknown, index) => {
         const one: EventInit = { ...event, id: `${event.id}#${index + 1}`, data, ...(type === null ? {} : { type }) };
-        const found = key === null ? undefined : partOf(one, key);
-        const hasKey = found !== undefined && found !== null && found !== '';
-        return { event: hasKey ? { ...one, partitionkey: String(found) } : one, topic: null };
+        const partitionkey = key === null ? null : keyAt(one, key);
+        return { event: partitionkey === null ? one : { ...one, partitionkey }, topic: null };
       });
     },
   }),

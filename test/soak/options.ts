@@ -60,6 +60,10 @@ export const HELP = `npm run soak -- <name> [options]
                  processor all the time: no replica may end
     --seconds N        how long the load lasts (300)
 
+  accounts       events with wrong clocks, absent keys and bad values go through a handler, a window, a join and a dedupe, while
+                 replicas are killed: in each pipeline, events in = handled + dead letters + discarded + waiting
+    --events N         how many (1000000)
+
   exactly-once   events that are counted into znodes and into a second topic, while replica threads, handler threads and the
                  whole process are killed, by the seed: every count and the order of each key must be exact
     --events N         how many (1000000)

@@ -10,7 +10,10 @@ import { makeBench } from './plugin-bench.ts';
 
 export interface OperatorBench {
   readonly state: StateTable;
-  /** Time of handling; tests move it. */
+  /** What the operator has logged. */
+  readonly lines: readonly string[];
+  partition: number;
+  /** Time of handling; tests move it. At first, a day after `second(0)`. */
   nowMs: number;
   /** How long the pipeline has run without a pause; at first, for ever. */
   runningMs: number;
@@ -33,13 +36,15 @@ export async function operatorBench(plugin: Plugin, options: unknown): Promise<O
   let ids = 0;
   const made: OperatorBench = {
     state,
-    nowMs: 0,
+    lines: bench.lines,
+    partition: 0,
+    nowMs: Date.UTC(2024, 0, 2),
     runningMs: Number.POSITIVE_INFINITY,
     feed: (...events) =>
       events.flatMap((event) => {
         ids += 1;
         const whole: CloudEvent = { specversion: '1.0', id: `${ids}`, source: '/s', type: 't', ...event };
-        return [...operator.apply(whole, { state, partition: 0, nowMs: made.nowMs })];
+        return [...operator.apply(whole, { state, partition: made.partition, nowMs: made.nowMs })];
       }),
     tick: () => [...(operator.tick?.({ state, partition: 0, nowMs: made.nowMs, runningMs: made.runningMs }) ?? [])],
   };

@@ -122,16 +122,6 @@ export function keyOf(event: CloudEvent): string | null {
   return event.partitionkey ?? null;
 }
 
-/** A part of an event by its dotted path, for instance `data.place`; undefined if there is none. */
-export function partOf(event: CloudEvent | EventInit, path: string): unknown {
-  let value: unknown = event;
-  for (const name of path.split('.')) {
-    if (typeof value !== 'object' || value === null || !Object.hasOwn(value, name)) return undefined;
-    value = (value as Readonly<Record<string, unknown>>)[name];
-  }
-  return value;
-}
-
 /** @param given  the attributes that came from outside; the others are known to be valid */
 function checked(event: Readonly<Record<string, unknown>>, given: Readonly<Record<string, unknown>>): CloudEvent {
   if (!isSound(event, given)) {

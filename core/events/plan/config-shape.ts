@@ -57,6 +57,8 @@ export function neededTopics<Pipeline extends PipelineShape>(
   };
   for (const pipeline of sorted) add(pipeline, pipeline.topic);
   for (const pipeline of sorted) add(pipeline, pipeline.to);
+  for (const pipeline of sorted)
+    for (const { topic } of pipeline.operators.flatMap(discardOutputs)) add(pipeline, topic);
   for (const pipeline of sorted) add(pipeline, pipeline.handling.deadLetter?.topic, 'letters');
   return [...topics.values()];
 }
@@ -77,7 +79,7 @@ interface Output {
 /** Operators that pass on at least one event for each that they get. */
 const PASSES_ALL: ReadonlySet<string> = new Set(['map', 'tee', 'lookup']);
 
-/** Without dead letters. */
+/** Without dead letters and side outputs. */
 export function outputsOf({ operators, to, handler }: PipelineShape): readonly Output[] {
   const passesAll = operators.every(({ use, options }) => PASSES_ALL.has(use) && fieldOf(options, 'pass') !== false);
   return [
@@ -104,7 +106,29 @@ export function inFlowOrder<Pipeline extends PipelineShape>(pipelines: readonly 
 }
 
 function feeds(from: PipelineShape, to: PipelineShape): boolean {
-  return from.handling.deadLetter?.topic === to.topic || outputsOf(from).some(({ topic }) => topic === to.topic);
+  return (
+    from.handling.deadLetter?.topic === to.topic ||
+    [...outputsOf(from), ...sideOutputsOf(from)].some(({ topic }) => topic === to.topic)
+  );
+}
+
+const DISCARDING: ReadonlySet<string> = new Set(['window', 'join', 'lookup']);
+
+/** The topics for what a built-in operator discards. */
+function discardOutputs({ use, options }: StepShape, index: number): readonly Output[] {
+  if (!DISCARDING.has(use)) return [];
+  return ['discarded', 'late'].flatMap((name) =>
+    texts(fieldOf(options, name), `operators[${index}].options.${name}`, false),
+  );
+}
+
+/** Where operators send the events that they do not pass on: discarded ones, and those that fail a filter. */
+export function sideOutputsOf({ operators }: PipelineShape): readonly Output[] {
+  return operators.flatMap((step, index) =>
+    step.use === 'filter'
+      ? texts(fieldOf(step.options, 'otherwise'), `operators[${index}].options.otherwise`, false)
+      : discardOutputs(step, index),
+  );
 }
 
 function operatorOutputs({ use, options }: StepShape, key: string): readonly Output[] {
@@ -124,7 +148,7 @@ function texts(value: unknown, key: string, must: boolean): readonly Output[] {
   return all.flatMap((topic) => (typeof topic === 'string' ? { topic, must, key } : []));
 }
 
-function fieldOf(value: unknown, name: string): unknown {
+export function fieldOf(value: unknown, name: string): unknown {
   if (typeof value !== 'object' || value === null) return undefined;
   return Object.entries(value).find(([key]) => key === name)?.[1];
 }

@@ -1,13 +1,21 @@
 /**
  * Warns of valid configurations that are probably unintended: topics that nothing feeds or reads, operators without a
  * destination, events that circulate for ever, dead letters that return to their own pipeline, unknown topics, ports that are
- * used twice.
+ * used twice, state by a field that the topic is not partitioned by.
  *
  * In: the pipelines. Out: warnings, by code and pipeline, each with the setting and what to do. What custom handlers emit and
  * programs publish is unknown here, and the messages say so.
  */
 
-import { isReader, outputsOf, type PipelineShape, type StepShape, topicsOf } from './config-shape.ts';
+import {
+  fieldOf,
+  isReader,
+  outputsOf,
+  type PipelineShape,
+  type StepShape,
+  sideOutputsOf,
+  topicsOf,
+} from './config-shape.ts';
 
 type WarningCode =
   | 'unfed-topic'
@@ -16,6 +24,7 @@ type WarningCode =
   | 'no-output'
   | 'endless-circle'
   | 'dead-letter-circle'
+  | 'not-partitioned'
   | 'taken-port';
 
 interface ConfigWarning {
@@ -33,14 +42,46 @@ export function flowWarnings(pipelines: readonly PipelineShape[]): readonly Conf
     ...withoutOutput(pipelines),
     ...circles(pipelines, 'endless-circle'),
     ...circles(pipelines, 'dead-letter-circle'),
+    ...pipelines.flatMap((pipeline) => notPartitioned(pipeline, pipelines)),
   ];
+}
+
+/** Built-in generators that set no key unless their option `key` names one. */
+const KEYED_BY_OPTION: ReadonlySet<string> = new Set(['http', 'replay', 'file-tail', 'stdin']);
+const KEEPS_STATE_BY: ReadonlySet<string> = new Set(['window', 'join', 'lookup', 'dedupe']);
+
+/**
+ * Each partition has its own state, so events that must meet need the same key. Warns only where the configuration shows that they
+ * may not have it; the operators themselves warn when they see it happen.
+ */
+function notPartitioned(pipeline: PipelineShape, pipelines: readonly PipelineShape[]): readonly ConfigWarning[] {
+  const { topic, operators, propagator } = pipeline;
+  const partitions = fieldOf(propagator.options, 'partitions');
+  if (typeof partitions !== 'number' || partitions < 2) return [];
+  const keys = pipelines.flatMap(({ topic: fed, generator }) =>
+    fed === topic && generator !== null && KEYED_BY_OPTION.has(generator.use)
+      ? [fieldOf(generator.options, 'key')]
+      : [],
+  );
+  return operators.flatMap(({ use, options }, index): ConfigWarning[] => {
+    const by: readonly unknown[] = [fieldOf(options, 'by') ?? []].flat();
+    if (!KEEPS_STATE_BY.has(use) || by.length === 0 || by.includes('partitionkey')) return [];
+    // After these, a part may have another name than it has in the topic.
+    if (operators.slice(0, index).some((before) => before.use === 'map' || before.use === 'split')) return [];
+    // `replay` names its key as a column of the data.
+    if (keys.every((key) => by.includes(key) || by.includes(`data.${key}`))) return [];
+    const message =
+      `topic ${topic} has ${partitions} partitions, and its generator does not key events by ${by.join(' or ')}: ` +
+      `${use} sees only a share of them in each partition. Set the generator's key to that part, or use one partition`;
+    return [{ code: 'not-partitioned', key: `${keyOf(pipelines, pipeline)}.operators[${index}].options.by`, message }];
+  });
 }
 
 function unfed(pipelines: readonly PipelineShape[]): readonly ConfigWarning[] {
   const fed = new Set(
     pipelines.flatMap((pipeline) => [
       ...(pipeline.generator === null ? [] : [pipeline.topic]),
-      ...outputsOf(pipeline).map(({ topic }) => topic),
+      ...[...outputsOf(pipeline), ...sideOutputsOf(pipeline)].map(({ topic }) => topic),
       ...(pipeline.handling.deadLetter === null ? [] : [pipeline.handling.deadLetter.topic]),
     ]),
   );
@@ -75,7 +116,7 @@ function unread(pipelines: readonly PipelineShape[]): readonly ConfigWarning[] {
 function unknown(pipelines: readonly PipelineShape[]): readonly ConfigWarning[] {
   const topics = topicsOf(pipelines);
   return pipelines.flatMap((pipeline) =>
-    outputsOf(pipeline).flatMap(({ topic, key }): ConfigWarning[] => {
+    [...outputsOf(pipeline), ...sideOutputsOf(pipeline)].flatMap(({ topic, key }): ConfigWarning[] => {
       if (topics.has(topic)) return [];
       const message = `no pipeline has topic ${topic}: sending events to it fails until you add one`;
       return [{ code: 'unknown-topic', key: `${keyOf(pipelines, pipeline)}.${key}`, message }];

@@ -91,7 +91,8 @@ function fold(by: 'sum' | 'min' | 'max', a: number, b: number): number {
 }
 
 function ratioOf(fields: JsonObject, [over, under]: readonly [string, string], decimals: number): number | null {
-  const divisor = numberIn(under, fields[under]);
+  const [whole = under, less] = Object.hasOwn(fields, under) ? [under] : under.split(' - ');
+  const divisor = numberIn(whole, fields[whole]) - (less === undefined ? 0 : numberIn(less, fields[less] ?? 0));
   return divisor === 0 ? null : Number((numberIn(over, fields[over]) / divisor).toFixed(decimals));
 }
 

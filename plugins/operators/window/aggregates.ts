@@ -3,13 +3,16 @@
  *
  * `{ "by": "count" }` counts events. `sum`, `min`, `max`, `mean`, `first` and `last` need a part (`{ "by": "sum", "of": "data.amount" }`);
  * `first` and `last` go by event time. `collect` lists the first `max` values (default 100) as they arrive. An event without the part
- * only counts for `count`. If an aggregate needs a number and gets something else, the event fails.
+ * only counts for `count`. As in SQL, aggregates of numbers leave out missing values (null, an empty cell, `NA`), and so does a `count`
+ * with a part. Any other value that is not a number fails the event.
  */
 
 import {
   type CloudEvent,
   checked,
+  isMissing,
   number,
+  numberAt,
   object,
   oneOf,
   optional,
@@ -70,7 +73,11 @@ const AGGREGATES: Readonly<Record<Exclude<AggregateRule['by'], 'count' | 'collec
   last: choosing((candidate, held) => candidate >= held),
 };
 
-const COUNT: Aggregate = { ...folding((a, b) => a + b), add: (before) => ((before as number | null) ?? 0) + 1 };
+const COUNT: Aggregate = {
+  ...folding((a, b) => a + b),
+  add: (before) => ((before as number | null) ?? 0) + 1,
+  result: (state) => state ?? 0,
+};
 
 /** State: sum and count. */
 const MEAN: Aggregate = {
@@ -117,17 +124,18 @@ export function accumulate(
   const after: Record<string, unknown> = {};
   for (const [name, rule] of Object.entries(rules)) {
     const state = before?.[name] ?? null;
-    const value = rule.of === null ? undefined : partOf(event, rule.of);
-    if (rule.by !== 'count' && value === undefined) {
-      after[name] = state;
-      continue;
-    }
-    if (NEED_NUMBERS.has(rule.by) && typeof value !== 'number') {
-      throw new TypeError(`event ${event.id}: ${rule.of} is ${JSON.stringify(value)}, not a number`);
-    }
-    after[name] = aggregateOf(rule).add(state, value, timeMs);
+    const value = valueFor(rule, event);
+    after[name] = value === undefined ? state : aggregateOf(rule).add(state, value, timeMs);
   }
   return after;
+}
+
+/** Undefined: the aggregate leaves this event out. */
+function valueFor({ by, of }: AggregateRule, event: CloudEvent): unknown {
+  if (of === null) return 1;
+  if (NEED_NUMBERS.has(by)) return numberAt(event, of) ?? undefined;
+  const value = partOf(event, of);
+  return by === 'count' && isMissing(value) ? undefined : value;
 }
 
 export function mergeAccumulators(rules: AggregateRules, a: Accumulator, b: Accumulator): Accumulator {

@@ -6,57 +6,74 @@
  *       "options": { "tumbling": { "sizeMs": 60000 }, "aggregates": { "mean": { "by": "mean", "of": "data.celsius" } } }
  *     }
  *
- * Choose one of `tumbling`, `hopping` and `session`. A window emits an event whose data is `{ key, start, end }` and the aggregates, whose
- * time is the window's end and whose key is the group. Windows begin at multiples of their size since 1970 in UTC. A window that is
- * amended by late events is emitted again with `revision` 1, 2 … in its data. Events of one group must be in one partition.
+ * Choose one of `tumbling`, `hopping`, `days` and `session`. A window emits an event whose data is `{ key, start, end }` and the
+ * aggregates, whose time is the window's end and whose key is the group. Tumbling and hopping windows begin at multiples of their size
+ * since 1970 in UTC. A window that is amended by late events is emitted again with `revision` 1, 2 … in its data. Events of one group
+ * must be in one partition. Events without the part `by` form the group with the empty key.
  *
  * | option | example |
  * |---|---|
  * | `tumbling` | `{ "sizeMs": 60000 }` |
  * | `hopping` | `{ "sizeMs": 60000, "everyMs": 10000 }` |
+ * | `days` | `{ "timezone": "Europe/Berlin" }`; with `"count": 7`, weeks from Monday |
  * | `session` | `{ "gapMs": 30000 }` |
  *
  * | rule of `aggregates` | result |
  * |---|---|
- * | `{ "by": "count" }` | how many events |
+ * | `{ "by": "count" }` | how many events; with `of`, how many have a value there |
  * | `{ "by": "sum", "of": "data.total" }`, also `min`, `max`, `mean` | of a part that is a number |
  * | `{ "by": "first", "of": "data.city" }`, also `last` | the value of the first or last event, by event time |
  * | `{ "by": "collect", "of": "id", "max": 100 }` | the values as they came, at most `max` (default 100, at most 10,000) |
  *
- * Without events, time stands still and the last windows stay open, unless you set `idleMs`.
+ * As in SQL, `sum`, `min`, `max` and `mean` leave out missing values (absent, `null`, an empty string, `NA`, `N/A`, `NaN`, `-`), and are
+ * `null` if all are missing. Any other value that is not a number fails the event.
+ *
+ * Without events, time stands still and the last windows stay open, unless you set `idleMs`. Events that are late or too early are
+ * [discarded](pipelines.md#discarded-events).
  */
 
 import {
   type CloudEvent,
   checked,
+  DEFAULT_AHEAD_MS,
   defineOperator,
-  type EventClockRules,
+  discardLate,
+  discardTooEarly,
+  EventClock,
   eventTimeMs,
   fields,
   number,
   object,
-  observeTime,
   optional,
+  partitionCheck,
   partOf,
   record,
   text,
+  timeZone,
   type ValuesOf,
-  watermark,
+  warnOnce,
 } from 'threadkeeper/plugin';
 import { type AggregateRules, aggregateField } from './aggregates.ts';
+import { DayGrid, evenGrid } from './grids.ts';
 import { type ClosedWindow, FixedWindows, SessionWindows, type Windows } from './windows.ts';
 
 const size = number({ min: 1, max: 1e12, whole: true });
+
+/** Most hopping windows that one event may count in: each is an entry of the state. */
+const OVERLAP_MAX = 100_000;
 
 const shape = {
   /** Windows one after another: their length, in milliseconds. */
   tumbling: optional(object({ sizeMs: size })),
   /** Windows that overlap, so that an event counts in each: their length, and the time from one to the next. */
   hopping: optional(
-    checked(object({ sizeMs: size, everyMs: size }), ({ sizeMs, everyMs }) =>
-      everyMs <= sizeMs ? null : 'everyMs of at most sizeMs: events between two windows would count in none',
-    ),
+    checked(object({ sizeMs: size, everyMs: size }), ({ sizeMs, everyMs }) => {
+      if (everyMs > sizeMs) return 'everyMs of at most sizeMs: events between two windows would count in none';
+      return sizeMs / everyMs > OVERLAP_MAX ? `a larger everyMs: an event may count in ${OVERLAP_MAX} windows` : null;
+    }),
   ),
+  /** Windows of calendar days, from midnight to midnight: the IANA time zone (default UTC), and how many days (default 1). */
+  days: optional(object({ timezone: timeZone(), count: number({ min: 1, max: 366, whole: true, otherwise: 1 }) })),
   /** A window lasts as long as events of its key follow each other: the longest gap between two, in milliseconds. */
   session: optional(object({ gapMs: size })),
   /** Part of the event that groups; without it, the event's key. */
@@ -67,7 +84,11 @@ const shape = {
   outOfOrderMs: number({ min: 0, max: 1e12, whole: true, otherwise: 0 }),
   /** How long later events still amend a closed window, in milliseconds; not for sessions. */
   lateMs: number({ min: 0, max: 1e12, whole: true, otherwise: 0 }),
-  /** Topic for events that come even later; without it, they are dropped. */
+  /** How far an event may be ahead of the machine's clock, in milliseconds. */
+  aheadMs: number({ min: 0, max: 1e15, whole: true, otherwise: DEFAULT_AHEAD_MS }),
+  /** Topic for discarded events; without it, they are only counted. */
+  discarded: optional(text()),
+  /** Topic for late events, in place of `discarded`. */
   late: optional(text()),
   /** After this many milliseconds without events, the clock counts as event time; without it, never. */
   idleMs: optional(number({ min: 1, max: 1e12, whole: true })),
@@ -82,38 +103,47 @@ const COUNT_ONLY: AggregateRules = { count: { by: 'count', of: null, max: 1 } };
 export default defineOperator({
   name: 'window',
   options: fields(shape, faultOf),
-  create(options) {
-    const { by, late, type, outOfOrderMs, idleMs } = options;
-    const clock: EventClockRules = { outOfOrderMs, idleMs };
+  create(options, { log }) {
+    const { by, discarded, late, type, outOfOrderMs, idleMs, aheadMs } = options;
+    const clock = new EventClock({ outOfOrderMs, idleMs, aheadMs, onRestart: warnOnce(log) });
+    const checkPartition = partitionCheck(log, by ?? 'key', 'each partition emits its own share of their window');
     const windows = windowsOf(options);
     const emitted = (closed: readonly ClosedWindow[]) =>
       closed.map((window) => ({ event: eventOf(window, type), topic: null }));
     return {
-      apply(event, { state, nowMs }) {
+      apply(event, { state, partition, nowMs }) {
         const timeMs = eventTimeMs(event, nowMs);
+        // An event never moves the watermark past its own windows.
+        const watermarkMs = clock.observe(state, timeMs, nowMs);
+        if (watermarkMs === null) return [discardTooEarly(event, discarded)];
         const key = groupOf(event, by);
-        const closedBefore = watermark(state, nowMs, clock);
-        const { isLate, amended } = windows.add(state, { event, key, timeMs }, closedBefore);
-        const closed = windows.close(state, observeTime(state, timeMs, nowMs, clock));
-        return [...emitted(amended), ...emitted(closed), ...(isLate && late !== null ? [{ event, topic: late }] : [])];
+        checkPartition(key, partition);
+        const { isLate, amended } = windows.add(state, { event, key, timeMs }, watermarkMs);
+        const outputs = emitted([...amended, ...windows.close(state, watermarkMs).closed]);
+        return isLate ? [...outputs, discardLate(event, watermarkMs, late ?? discarded)] : outputs;
       },
-      tick: ({ state, nowMs }) => emitted(windows.close(state, watermark(state, nowMs, clock))),
+      tick(scope) {
+        const { closed, reachedMs } = windows.close(scope.state, clock.atTick(scope));
+        clock.keep(scope.state, reachedMs);
+        return emitted(closed);
+      },
     };
   },
 });
 
-function faultOf({ tumbling, hopping, session, lateMs }: WindowOptions): string | null {
-  if ([tumbling, hopping, session].filter((kind) => kind !== null).length !== 1) {
-    return 'one of tumbling, hopping, session';
+function faultOf({ tumbling, hopping, days, session, lateMs }: WindowOptions): string | null {
+  if ([tumbling, hopping, days, session].filter((kind) => kind !== null).length !== 1) {
+    return 'one of tumbling, hopping, session, days';
   }
   return session === null || lateMs === 0 ? null : 'outOfOrderMs instead of lateMs: closed sessions are not amended';
 }
 
-function windowsOf({ tumbling, hopping, session, aggregates, lateMs }: WindowOptions): Windows {
+function windowsOf({ tumbling, hopping, days, session, aggregates, lateMs }: WindowOptions): Windows {
   const rules = aggregates ?? COUNT_ONLY;
   if (session !== null) return new SessionWindows(session.gapMs, rules);
   const sizeMs = tumbling?.sizeMs ?? hopping?.sizeMs ?? 0;
-  return new FixedWindows({ sizeMs, everyMs: hopping?.everyMs ?? sizeMs, lateMs }, rules);
+  const grid = days === null ? evenGrid({ sizeMs, everyMs: hopping?.everyMs ?? sizeMs }) : new DayGrid(days);
+  return new FixedWindows({ grid, lateMs }, rules);
 }
 
 function groupOf(event: CloudEvent, by: string | null): string {

@@ -2,6 +2,7 @@
 
 import { type CloudEvent, type StateStore, timeKey, timeOfKey } from 'threadkeeper/plugin';
 import { type Accumulator, type AggregateRules, accumulate, mergeAccumulators, resultsOf } from './aggregates.ts';
+import type { Grid } from './grids.ts';
 
 interface TimedEvent {
   readonly event: CloudEvent;
@@ -23,8 +24,14 @@ export interface ClosedWindow {
 interface Added {
   /** It counts in no window: all that contain its time are over. */
   readonly isLate: boolean;
-  /** Windows that had already been closed, in their new state. */
+  /** Windows to emit now: closed ones that it has amended, and overdue sessions that it must not join. */
   readonly amended: readonly ClosedWindow[];
+}
+
+interface Closing {
+  readonly closed: readonly ClosedWindow[];
+  /** The lowest watermark that would have done the same; -Infinity if nothing was due. */
+  readonly reachedMs: number;
 }
 
 export interface Windows {
@@ -34,7 +41,7 @@ export interface Windows {
    * Closes the windows that end at the watermark or earlier, ordered by their ends, and forgets those that can no longer be amended: at
    * most `DUE_MAX` of each. The next event or tick closes the others; until then no late events are added to them.
    */
-  close(state: StateStore, watermarkMs: number): readonly ClosedWindow[];
+  close(state: StateStore, watermarkMs: number): Closing;
 }
 
 /** How many due windows one event or tick handles: they must fit into one transaction. */
@@ -46,8 +53,7 @@ const SEPARATOR = '\u0000';
 const AFTER = '\u0001';
 
 interface FixedWindowRules {
-  readonly sizeMs: number;
-  readonly everyMs: number;
+  readonly grid: Grid;
   /** How long a closed window is amended. */
   readonly lateMs: number;
 }
@@ -61,7 +67,7 @@ const OPEN = 'o';
 const CLOSED = 'c';
 
 /**
- * Windows of one size that begin at fixed times: tumbling, or hopping if they overlap.
+ * Windows that begin at fixed times: tumbling, hopping, or days.
  *
  * State: `o <end> <key>` for an open window, `c <end> <key>` for a closed one that may still be amended. Each holds its accumulator and
  * revision. They are ordered by their ends, so closing only reads windows that are due.
@@ -78,7 +84,7 @@ export class FixedWindows implements Windows {
   add(state: StateStore, timed: TimedEvent, watermarkMs: number): Added {
     const amended: ClosedWindow[] = [];
     let isLate = true;
-    for (const endMs of this.#endsAround(timed.timeMs)) {
+    for (const endMs of this.#rules.grid.endsAround(timed.timeMs)) {
       if (endMs + this.#rules.lateMs <= watermarkMs) continue;
       isLate = false;
       // A window that is due but not closed yet has not been emitted, so there is nothing to amend.
@@ -89,7 +95,7 @@ export class FixedWindows implements Windows {
     return { isLate, amended };
   }
 
-  close(state: StateStore, watermarkMs: number): readonly ClosedWindow[] {
+  close(state: StateStore, watermarkMs: number): Closing {
     const { lateMs } = this.#rules;
     const closed: ClosedWindow[] = [];
     for (const [place, value] of state.range(OPEN + SEPARATOR, beyond(OPEN, watermarkMs), DUE_MAX)) {
@@ -99,11 +105,15 @@ export class FixedWindows implements Windows {
       if (lateMs > 0) state.put(placeOf(CLOSED, endMs, key), held);
       closed.push(this.#closed(key, endMs, held));
     }
+    let reachedMs = closed.at(-1)?.endMs ?? Number.NEGATIVE_INFINITY;
     if (lateMs > 0) {
       const over = state.range(CLOSED + SEPARATOR, beyond(CLOSED, watermarkMs - lateMs), DUE_MAX);
-      for (const [place] of over) state.delete(place);
+      for (const [place] of over) {
+        state.delete(place);
+        reachedMs = Math.max(reachedMs, readPlace(place).endMs + lateMs);
+      }
     }
-    return closed;
+    return { closed, reachedMs };
   }
 
   /** A window whose first event is late was never emitted: its first result has revision 0. */
@@ -117,17 +127,8 @@ export class FixedWindows implements Windows {
     return held;
   }
 
-  /** The ends of all windows that contain a time, ascending. */
-  #endsAround(timeMs: number): readonly number[] {
-    const { sizeMs, everyMs } = this.#rules;
-    const ends: number[] = [];
-    const lastStart = Math.floor(timeMs / everyMs) * everyMs;
-    for (let start = lastStart; start > timeMs - sizeMs; start -= everyMs) ends.unshift(start + sizeMs);
-    return ends;
-  }
-
   #closed(key: string, endMs: number, { sum, revision }: Held): ClosedWindow {
-    const startMs = endMs - this.#rules.sizeMs;
+    const startMs = this.#rules.grid.startOf(endMs);
     return { key, startMs, endMs, revision, results: resultsOf(this.#aggregates, sum) };
   }
 }
@@ -171,29 +172,36 @@ export class SessionWindows implements Windows {
   }
 
   add(state: StateStore, { event, key, timeMs }: TimedEvent, watermarkMs: number): Added {
-    const touched = this.#around(state, key, timeMs);
+    const around = this.#around(state, key, timeMs);
+    const touched = around.filter(({ lastMs }) => lastMs + this.#gapMs > watermarkMs);
     // On its own it would be a session that is already over.
     if (touched.length === 0 && timeMs + this.#gapMs <= watermarkMs) return { isLate: true, amended: [] };
     const own: Session = { startMs: timeMs, lastMs: timeMs, sum: accumulate(this.#aggregates, null, event, timeMs) };
+    // These are only still here because much was due at once. The result must not depend on that.
+    const amended = around.filter((session) => !touched.includes(session)).map((over) => this.#end(state, key, over));
     for (const session of touched) this.#remove(state, key, session);
     this.#put(
       state,
       key,
       touched.reduce((whole, session) => this.#merge(session, whole), own),
     );
-    return { isLate: false, amended: [] };
+    return { isLate: false, amended };
   }
 
-  close(state: StateStore, watermarkMs: number): readonly ClosedWindow[] {
+  close(state: StateStore, watermarkMs: number): Closing {
     const over = state.range(END + SEPARATOR, END + SEPARATOR + timeKey(watermarkMs) + AFTER, DUE_MAX);
-    return over.flatMap(([place, key]) => {
+    const closed = over.flatMap(([place, key]) => {
       const startMs = timeOfKey(place.slice(place.lastIndexOf(SEPARATOR) + 1));
       const session = typeof key === 'string' ? this.#at(state, key, startMs) : null;
-      if (typeof key !== 'string' || session === null) return [];
-      this.#remove(state, key, session);
-      const endMs = session.lastMs + this.#gapMs;
-      return { key, startMs, endMs, revision: 0, results: resultsOf(this.#aggregates, session.sum) };
+      return typeof key !== 'string' || session === null ? [] : this.#end(state, key, session);
     });
+    return { closed, reachedMs: closed.at(-1)?.endMs ?? Number.NEGATIVE_INFINITY };
+  }
+
+  #end(state: StateStore, key: string, session: Session): ClosedWindow {
+    this.#remove(state, key, session);
+    const { startMs, lastMs, sum } = session;
+    return { key, startMs, endMs: lastMs + this.#gapMs, revision: 0, results: resultsOf(this.#aggregates, sum) };
   }
 
   /** The key's sessions that this time belongs to, by their start. */

@@ -109,6 +109,53 @@ generator('a process of a shared schedule leaves out what fell due while there w
   assert.equal(seen, [minute(11, 3)]);
 });
 
+/** Starts at 00:10:30, after the checkpoint, and runs for a minute. */
+async function restarted(options: Readonly<Record<string, unknown>>, checkpoint: unknown) {
+  const bench = makeBench();
+  await bench.clock.advance(10 * MINUTE_MS + 30_000);
+  const context = { ...bench.context, checkpoint };
+  const source = await makeGenerator(cron, { schedule: '* * * * *', ...options }, { ...bench, context });
+  const seen: unknown[] = [];
+  const end = (async () => {
+    for await (const yielded of source) seen.push(yielded);
+  })().catch(() => {});
+  await bench.clock.advance(MINUTE_MS);
+  bench.stop.abort(new Error('the test is over'));
+  await end;
+  return { seen, lines: bench.lines };
+}
+
+generator('catchUp fires the times that were missed while the process was down, oldest first', async () => {
+  const { seen, lines } = await restarted({ catchUp: 3 }, { lastMs: START_MS + 7 * MINUTE_MS, made: 7 });
+  assert.equal([seen, lines], [[minute(8, 8), minute(9, 9), minute(10, 10), minute(11, 11)], []]);
+});
+
+generator('catchUp fires only the latest of many missed times, and logs the others', async () => {
+  const { seen, lines } = await restarted({ catchUp: 1 }, { lastMs: START_MS - 24 * 365 * HOUR_MS, made: 7 });
+  assert.equal(seen, [minute(10, 8), minute(11, 9)]);
+  assert.equal(lines, [
+    'skips the missed times from 2023-01-01T00:01:00.000Z to 2024-01-01T00:09:00.000Z: catchUp is 1',
+  ]);
+});
+
+generator('catchUp records the first start, and ignores a checkpoint from a clock that was years ahead', async () => {
+  for (const checkpoint of [null, { lastMs: START_MS + 3650 * 24 * HOUR_MS, made: 0 }]) {
+    const start = { events: [], checkpoint: { lastMs: START_MS + 10.5 * MINUTE_MS, made: 0 } };
+    assert.equal((await restarted({ catchUp: 5 }, checkpoint)).seen, [start, minute(11, 1)]);
+  }
+});
+
+generator('catchUp also makes up for a pause', async () => {
+  const bench = makeBench();
+  const source = (await makeGenerator(cron, { schedule: '* * * * *', catchUp: 2 }, bench))[Symbol.asyncIterator]();
+  await source.next();
+  const first = source.next();
+  await bench.clock.advance(5 * MINUTE_MS);
+  const seen = [await first, await source.next(), await source.next()].map(({ value }) => value);
+  assert.equal(seen, [minute(1, 1), minute(4, 2), minute(5, 3)]);
+  await source.return?.(undefined);
+});
+
 interface Setting {
   readonly schedule: string;
   /** When the clock is set, and by how much. */

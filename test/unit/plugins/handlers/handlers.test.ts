@@ -79,6 +79,21 @@ handlers('numbers are rounded down without floating-point errors', async () => {
   );
 });
 
+handlers('a missing value counts as an event, and changes neither sum nor mean', async () => {
+  const handler = await makeHandler(aggregate, { root: '/q', value: 'data.mag' }, makeBench());
+  const batches = [[null, 'NA'], [4, ''], [2], [undefined]].map((mags) => mags.map((mag) => quake(mag)));
+  const results = await Promise.all(batches.map((batch) => handle(handler, batch)));
+  assert.equal(tree({ znodes: results.flatMap(({ znodes = [] }) => znodes) }), {
+    '/q/total': { count: 6, missing: 4, sum: 6, mean: 3, min: 2, max: 4, last: '2018-02-01T10:30:00Z' },
+  });
+});
+
+handlers('groups by day follow the time zone', async () => {
+  const options = { root: '/q', groups: { day: { every: 'day' } }, timezone: 'Pacific/Pago_Pago' };
+  const handler = await makeHandler(aggregate, options, makeBench());
+  assert.equal(Object.keys(tree(await handle(handler, [quake(1)]))), ['/q/total', '/q/day/2018-01-31']);
+});
+
 handlers('an event without a number fails with its id', async () => {
   const handler = await makeHandler(aggregate, { root: '/q', value: 'data.mag' }, makeBench());
   await assert.rejects(handle(handler, [quake('big')]), /event 1: data\.mag is "big", not a number/);

@@ -116,4 +116,37 @@ t('options of any shape are read without a throw', () => {
   }
 });
 
+t('state by a field warns if the generator spreads that field over several partitions', () => {
+  const codes = (key: string | undefined, partitions: number, use = 'window', by: unknown = 'data.city') =>
+    flowWarnings([
+      pipeline('a', {
+        generator: { use: 'http', options: { key } },
+        propagator: { use: 'log', options: { partitions } },
+        operators: [{ use, options: { by } }],
+        handler: HANDLER,
+      }),
+    ]).map(({ code, key }) => `${code} ${key}`);
+  const warned = ['not-partitioned pipelines[0].operators[0].options.by'];
+  assert.equal(
+    [codes(undefined, 4), codes('data.user', 4, 'join'), codes('id', 2, 'dedupe', ['type'])],
+    [warned, warned, warned],
+  );
+  assert.equal([codes('data.city', 4), codes(undefined, 1), codes('type', 2, 'dedupe', ['id', 'type'])], [[], [], []]);
+});
+
+t('the topic for discarded events exists and counts as fed; that of a filter must exist', () => {
+  const operators = [
+    { use: 'filter', options: { otherwise: 'rest' } },
+    { use: 'window', options: { discarded: 'bin', late: 'late' } },
+  ];
+  const warnings = flowWarnings([
+    pipeline('a', { generator: GENERATOR, operators, handler: HANDLER }),
+    pipeline('bin', { handler: HANDLER }),
+  ]);
+  assert.equal(
+    warnings.map(({ code, key }) => `${code} ${key}`),
+    ['unknown-topic pipelines[0].operators[0].options.otherwise'],
+  );
+});
+
 t.run();

@@ -107,9 +107,9 @@ windows('expired windows leave nothing in the state', async () => {
 windows('an idle partition closes its last windows after idleMs', async () => {
   const bench = await operatorBench(window, { tumbling: { sizeMs: 10_000 }, idleMs: 5000 });
   bench.feed(at(3));
-  bench.nowMs = 4999;
+  bench.nowMs += 4999;
   assert.equal(bench.tick(), []);
-  bench.nowMs = 7000;
+  bench.nowMs += 2001;
   assert.equal(seen(bench.tick()), [['k', 0, 10, { count: 1 }]]);
   assert.equal(bench.tick(), []);
 });
@@ -130,7 +130,7 @@ windows('each aggregate is correct, also for joined sessions', async () => {
 windows('an event whose value is not a number fails and changes nothing', async () => {
   const bench = await operatorBench(window, { tumbling: { sizeMs: 10_000 }, aggregates: SUM });
   assert.throws(() => bench.feed({ time: second(1), data: 'x' }), /data is "x", not a number/);
-  assert.is(bench.state.size, 0);
+  assert.equal(bench.feed(at(20)), []);
 });
 
 windows('contradictory options are refused with the reason', async () => {

@@ -1,0 +1,61 @@
+/** For operators that keep state by key: outputs that discard an event for the usual causes, and warnings. */
+
+import type { CloudEvent } from '../events/envelope/envelope.ts';
+import type { OperatorOutput } from './operator.ts';
+import type { PluginLog } from './steps.ts';
+
+/** How far ahead of the machine's clock an event may be by default: an hour, as Kafka allows for timestamps. */
+export const DEFAULT_AHEAD_MS = 3_600_000;
+
+/** Where a discarded event goes; null: nowhere. */
+type Topic = string | null;
+
+export function discardWithoutKey(event: CloudEvent, part: string, topic: Topic): OperatorOutput {
+  return { event, topic, discard: { cause: 'no-key', detail: `event ${event.id} has no ${part}` } };
+}
+
+export function discardTooEarly(event: CloudEvent, topic: Topic): OperatorOutput {
+  const detail = `the time of event ${event.id}, ${event.time}, is in the future; check its sender's clock, or raise aheadMs`;
+  return { event, topic, discard: { cause: 'too-early', detail } };
+}
+
+export function discardLate(event: CloudEvent, watermarkMs: number, topic: Topic): OperatorOutput {
+  const behindMs = watermarkMs - Date.parse(event.time ?? '');
+  const detail = `event ${event.id} is from ${event.time}, ${behindMs} ms behind the watermark; raise outOfOrderMs to wait longer`;
+  return { event, topic, discard: { cause: 'late', detail } };
+}
+
+/** A warning that is logged only the first time. */
+export function warnOnce(log: PluginLog): (text: string) => void {
+  let isLogged = false;
+  return (text) => {
+    if (!isLogged) log.warn(text);
+    isLogged = true;
+  };
+}
+
+/** How many recent keys are compared. Where keys are spread over partitions, a few show it. */
+const KEYS_MAX = 4096;
+
+/**
+ * Warns once if events with the same key are in different partitions. Each partition has its own state, so they never meet.
+ * @param by  the part that is the key
+ * @param effect  what goes wrong
+ */
+export function partitionCheck(log: PluginLog, by: string, effect: string): (key: string, partition: number) => void {
+  const partitions = new Map<string, number>();
+  let isLogged = false;
+  return (key, partition) => {
+    if (isLogged) return;
+    const other = partitions.get(key);
+    if (other === partition) return;
+    if (partitions.size >= KEYS_MAX) partitions.clear();
+    partitions.set(key, partition);
+    if (other === undefined) return;
+    isLogged = true;
+    log.warn(
+      `events with the same ${by} are in partitions ${other} and ${partition}, so ${effect}: ` +
+        'give them the same partitionkey before they reach the topic, or use one partition',
+    );
+  };
+}

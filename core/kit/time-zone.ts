@@ -1,0 +1,29 @@
+/** Named time zones: an option that holds one, and their offsets from UTC. */
+
+import { checked, type Field, text } from './fields.ts';
+
+/** An option that holds the IANA name of a time zone. Default `UTC`. */
+export function timeZone(): Field<string> {
+  return checked(text('UTC'), (name) => {
+    try {
+      // Loading the zones takes some 20 ms, which the default need not pay.
+      if (name !== 'UTC') new Intl.DateTimeFormat('en', { timeZone: name });
+      return null;
+    } catch {
+      return 'an IANA time zone, Europe/Berlin for instance';
+    }
+  });
+}
+
+const OFFSET = /GMT([-+−])(\d+):(\d+)(?::(\d+))?/;
+
+/** @returns a function from a time to what the zone's clocks show then, both in milliseconds since 1970 */
+export function localTimeIn(zone: string): (timeMs: number) => number {
+  if (zone === 'UTC') return (timeMs) => timeMs;
+  const format = new Intl.DateTimeFormat('en', { timeZone: zone, timeZoneName: 'longOffset' });
+  return (timeMs) => {
+    const [, sign, hours = 0, minutes = 0, seconds = 0] = OFFSET.exec(format.format(timeMs)) ?? [];
+    const offsetMs = ((Number(hours) * 60 + Number(minutes)) * 60 + Number(seconds)) * 1000;
+    return sign === '+' ? timeMs + offsetMs : timeMs - offsetMs;
+  };
+}
