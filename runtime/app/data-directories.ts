@@ -9,6 +9,10 @@ import type { EnsembleConfig, ServerConfig } from '../ensemble/replica/ensemble-
 import { type DataDirectory, type DataDirectoryPlace, openDataDirectory } from '../ensemble/storage/data-directory.ts';
 import type { ReplicaPlace } from '../ensemble/storage/replica-place.ts';
 import type { Log } from '../kit/logger.ts';
+import { removeLinks, restoreInPlace } from './backup/folder.ts';
+
+/** Folder in the data directory for the topics of the event log. */
+export const EVENTS_FOLDER = 'events';
 
 export interface DataDirectories {
   placeOf(id: PeerId): ReplicaPlace;
@@ -27,11 +31,15 @@ export function openDirectories(config: EnsembleConfig, log: Log): DataDirectori
   };
   try {
     for (const place of placesOf(config)) {
+      const restored = restoreInPlace(place);
+      if (restored !== null) log('info', restored);
       const directory = openDataDirectory({ ...place, onLost: onLost(place.path) });
       for (const id of 'single' in place.layout ? [place.layout.single] : place.layout.replicas) {
         opened.set(id, directory);
       }
     }
+    const ofReplicas = config.servers.flatMap(({ dataDir, dataLogDir }) => [dataDir, dataLogDir ?? dataDir]);
+    removeLinks([config.dataDir, join(config.dataDir, EVENTS_FOLDER), ...ofReplicas]);
   } catch (error) {
     release();
     throw error;

@@ -31,7 +31,7 @@ import {
 import type { ControlLink } from '../kit/bus/control.ts';
 import { monotonicMs, wallMs } from '../kit/clock.ts';
 import type { Log } from '../kit/logger.ts';
-import { type DataDirectories, openDirectories } from './data-directories.ts';
+import { type DataDirectories, EVENTS_FOLDER, openDirectories } from './data-directories.ts';
 import { listenError } from './listen-error.ts';
 
 /** A replica's thread loads it when the event log is first used. */
@@ -41,8 +41,6 @@ const PARTITION_OWNERS = new URL('../events/broker/partition-owners.js', import.
 const STOP_GRACE_MS = 10_000;
 /** How often a slow start logs its progress. */
 const START_NEWS_EVERY_MS = 5000;
-/** Folder in the data directory for the topics of the event log. */
-const EVENTS_FOLDER = 'events';
 
 export interface EnsembleState {
   readonly replicas: readonly SupervisedReplica[];
@@ -134,6 +132,10 @@ export class Ensemble {
     });
     this.supervisor = supervisor;
     this.#ready = ready;
+  }
+
+  get config(): EnsembleConfig {
+    return this.#options.config;
   }
 
   /** Client ports by replica, in order. */

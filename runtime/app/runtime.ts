@@ -25,6 +25,7 @@ import type { ConsumerOptions, EventConsumer } from '../events/topics/consume/co
 import type { EventLog, TopicSummary } from '../events/topics/event-log.ts';
 import type { Log } from '../kit/logger.ts';
 import { sharedAbort } from '../kit/shared-abort.ts';
+import type { MomentKeeper } from './backup/moment.ts';
 import type { LoadedConfig } from './config/load.ts';
 import type { ConnectedEnsemble } from './connected-ensemble.ts';
 import type { Connection } from './connection.ts';
@@ -259,6 +260,13 @@ export class Runtime {
    */
   async processes(): Promise<readonly ProcessStatus[]> {
     return (await this.#processes?.ask().catch(() => null)) ?? [];
+  }
+
+  /** For `threadkeeper backup`. @throws RangeError with an external ensemble; BackupError for one in memory */
+  async momentKeeper(): Promise<MomentKeeper> {
+    const { config, supervisor } = this.#replicas;
+    const [{ MomentKeeper }, eventLog] = await Promise.all([import('./backup/moment.ts'), this.eventLog()]);
+    return new MomentKeeper({ config, supervisor, eventLog, connect: () => this.client() });
   }
 
   /** Fault injection: kills the thread of a replica, like a crash. @returns its number */

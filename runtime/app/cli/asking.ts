@@ -17,6 +17,7 @@ import type { GroupSummary } from '../../events/topics/admin/summaries.ts';
 import type { TailedEvent, TailProblem } from '../../events/topics/consume/topic-tail.ts';
 import type { EntryHead } from '../live-config/config-entry.ts';
 import type { AppliedConfig, ConfigPlan } from '../live-config/live-config.ts';
+import type { BackupPiece } from '../requests/backup-requests.ts';
 import type { LagReport, TopicReport } from '../requests/event-requests.ts';
 import type { LiveEvent } from '../requests/live-events.ts';
 import type { LettersPiece, LettersReport } from '../requests/pipeline-requests.ts';
@@ -57,6 +58,7 @@ interface Answers {
 }
 
 interface StreamedAnswers {
+  'backup.hold': BackupPiece;
   'events.tail': TailedEvent | LiveEvent | TailProblem;
   'events.move': MoveProgress | MoveReport;
   'pipelines.parked': ParkedEvent;

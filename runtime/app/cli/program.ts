@@ -40,6 +40,7 @@ export async function runProgram(argv: readonly string[], threads: StandbyThread
     .description('run zkCli commands against any ZooKeeper-compatible server; without COMMAND, open a shell')
     .usage('[-server HOST:PORT[,…][/chroot]] [COMMAND …]');
   declareConfig(program, run);
+  declareBackup(program, run);
   declareDirectories(program, run);
   declareChecks(program, run);
   declareSteps(program, run);
@@ -54,6 +55,22 @@ export async function runProgram(argv: readonly string[], threads: StandbyThread
     return error.exitCode === 0 ? ExitCode.ok : ExitCode.usage;
   }
   return exitCode;
+}
+
+function declareBackup(program: Command, run: RunCommand): void {
+  askingCommand(program, 'backup', 'copy the data of a running threadkeeper, as of one moment, into a folder')
+    .argument('<DIR>', 'a new or empty folder, or an earlier backup: then only new data is copied')
+    .addHelpText(
+      'after',
+      `
+DIR becomes a data directory. To restore it, copy it and start on the copy.
+
+Examples:
+  threadkeeper backup /mnt/backups/orders
+  cp -a /mnt/backups/orders data && threadkeeper start --data-dir data
+`,
+    )
+    .action(run(async () => (await import('./backup.ts')).runBackup));
 }
 
 /** Commands that work on data directories, without a running process. */

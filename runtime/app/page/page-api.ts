@@ -39,8 +39,8 @@ const READS: ReadonlySet<string> = new Set([
   'znodes.watchers',
 ]);
 
-/** These load code, read files or connect to servers that the request names, so they need a password. */
-const NEEDS_PASSWORD: ReadonlySet<string> = new Set(['config.plan', 'config.apply', 'events.move']);
+/** These load code, read or keep files, or connect to servers that the request names, so they need a password. */
+const NEEDS_PASSWORD: ReadonlySet<string> = new Set(['backup.hold', 'config.plan', 'config.apply', 'events.move']);
 
 interface ApiRules {
   readonly readOnly: boolean;

@@ -2,6 +2,7 @@
 
 import { AdminRequests } from '../../ensemble/admin/admin-requests.ts';
 import type { Runtime } from '../runtime.ts';
+import { BACKUP_REQUESTS } from './backup-requests.ts';
 import { CONFIG_REQUESTS } from './config-requests.ts';
 import { EVENT_REQUESTS } from './event-requests.ts';
 import { PIPELINE_REQUESTS } from './pipeline-requests.ts';
@@ -18,5 +19,6 @@ export function adminRequests(): AdminRequests<Runtime> {
     EVENT_REQUESTS,
     PIPELINE_REQUESTS,
     CONFIG_REQUESTS,
+    BACKUP_REQUESTS,
   ]);
 }

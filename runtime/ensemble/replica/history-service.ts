@@ -60,6 +60,11 @@ export class HistoryService {
     return this.#worker !== null;
   }
 
+  /** The log is on disk up to this txn. */
+  get durableZxid(): Zxid {
+    return this.#durable;
+  }
+
   ask(ticket: HistoryTicket): void {
     if (this.#isClosed) return;
     // The first zxid of an epoch has no txn of its own, and everything before it is on disk by then.

@@ -16,9 +16,30 @@ export interface ServedLink {
   readonly kafka: KafkaPort | null;
 }
 
+/** A file that a backup copies. */
+export interface PinnedFile {
+  readonly name: string;
+  /** The path of a hard link to it. */
+  readonly link: string;
+  /** How much of it counts; null: all. */
+  readonly bytes: number | null;
+}
+
+export interface PinnedPartition {
+  readonly topic: string;
+  readonly partition: number;
+  /** Of its owner. */
+  readonly epoch: number;
+  readonly files: readonly PinnedFile[];
+  /** Why its files could not be pinned. */
+  readonly problem: string | null;
+}
+
 export interface LinkService {
   /** Serves another link. Messages that arrived earlier wait in its port. */
   serve(link: ServedLink): void;
+  /** For a backup: notes the state of its partitions. @returns a function that pins their files; call it in the same turn, or never */
+  notePartitions(): (linkPrefix: string) => Promise<readonly PinnedPartition[]>;
   /** Idempotent. */
   close(): Promise<void>;
 }

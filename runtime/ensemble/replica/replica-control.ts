@@ -1,21 +1,34 @@
-/** The control calls that only need the running replica: its state, and what tests do to it. */
+/** The control calls that only need the running replica: its state, its part in a backup, and what tests do to it. */
 
 import { Connection } from '../../../core/ensemble/server/connections/connection.ts';
 import { formatSessionId } from '../../../core/kit/ids.ts';
 import { formatZxid } from '../../../core/kit/zxid.ts';
 import { snapshotOf } from '../storage/memory-storage.ts';
+import type { LinkService } from './link-service.ts';
+import { attend } from './rendezvous.ts';
 import type { ReplicaHost } from './replica-host.ts';
-import type { ConnectionReport, ReplicaControl } from './thread-messages.ts';
+import type { ConnectionReport, ReplicaControl, ReplicaPosition } from './thread-messages.ts';
 
 type Calls = Pick<
   ReplicaControl,
-  'inspect' | 'connections' | 'watchers' | 'freeze' | 'snapshot' | 'cut' | 'sessions' | 'advance' | 'expire'
+  | 'inspect'
+  | 'connections'
+  | 'watchers'
+  | 'position'
+  | 'pin'
+  | 'freeze'
+  | 'snapshot'
+  | 'cut'
+  | 'sessions'
+  | 'advance'
+  | 'expire'
 >;
 
 /** Ephemeral znodes that are told of each session. */
 const EPHEMERALS_MAX = 20;
 
-export function replicaControl(host: ReplicaHost): Calls {
+/** @param service  the service on this thread; null while it has none */
+export function replicaControl(host: ReplicaHost, service: () => Promise<LinkService> | null): Calls {
   const { replica } = host;
   const committed = (): Promise<void> => {
     return new Promise((resolve) => (replica.leading === null ? resolve() : replica.leading.onceCommitted(resolve)));
@@ -32,6 +45,13 @@ export function replicaControl(host: ReplicaHost): Calls {
     }),
     connections: (max) => connectionsOf(host, max),
     watchers: (path) => watchersOf(host, path),
+    position: () => positionOf(host),
+    pin: async (rendezvous, linkPrefix) => {
+      const owners = await service();
+      const { notes, pauseMs } = attend(rendezvous, () => ({ at: positionOf(host), pin: owners?.notePartitions() }));
+      if (notes === null) return { notes, pauseMs };
+      return { notes: { ...notes.at, partitions: (await notes.pin?.(linkPrefix)) ?? [] }, pauseMs };
+    },
     freeze: (ms) => {
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
     },
@@ -48,6 +68,10 @@ export function replicaControl(host: ReplicaHost): Calls {
       return true;
     },
   };
+}
+
+function positionOf({ replica, durableZxid }: ReplicaHost): ReplicaPosition {
+  return { role: replica.role, appliedZxid: replica.tree.lastProcessedZxid, durableZxid };
 }
 
 function connectionsOf({ clients, replica }: ReplicaHost, max: number): ConnectionReport[] {

@@ -14,7 +14,7 @@ import type { RoleReport } from '../../../core/ensemble/zab/effects.ts';
 import { quorumSize } from '../../../core/ensemble/zab/quorum.ts';
 import { unreachable } from '../../../core/kit/assert.ts';
 import type { PeerId, SessionId } from '../../../core/kit/ids.ts';
-import type { Zxid } from '../../../core/kit/zxid.ts';
+import { ZXID_ZERO, type Zxid } from '../../../core/kit/zxid.ts';
 import type { Link } from '../../kit/bus/message-bus.ts';
 import { preciseMs } from '../../kit/clock.ts';
 import { describeError, type Log } from '../../kit/logger.ts';
@@ -206,6 +206,11 @@ export class ReplicaHost {
 
   links(): Iterable<readonly [peer: PeerId, link: Link]> {
     return this.#links.entries();
+  }
+
+  /** The log is on disk up to this txn. Zero without files. */
+  get durableZxid(): Zxid {
+    return this.#history?.durableZxid ?? ZXID_ZERO;
   }
 
   /** Why writes are refused at the moment; null while they are accepted. */

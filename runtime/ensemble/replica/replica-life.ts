@@ -240,7 +240,7 @@ class ReplicaLife {
     ]);
     const { inbox } = this.#options;
     const calls: ReplicaControl = {
-      ...replicaControl(this.#host),
+      ...replicaControl(this.#host, () => this.#service),
       stop: async () => {
         await this.#close();
         // Not `process.exit`, so that the answer to this call still leaves. Nothing else keeps the thread alive.

@@ -7,6 +7,7 @@ import type { MessagePort } from 'node:worker_threads';
 import type { EnsembleMember } from '../../../core/ensemble/server/ensemble-config.ts';
 import type { RoleReport } from '../../../core/ensemble/zab/effects.ts';
 import type { PeerId, SessionId } from '../../../core/kit/ids.ts';
+import type { Zxid } from '../../../core/kit/zxid.ts';
 import type { PlainError } from '../../kit/bus/plain-error.ts';
 import type { RuntimeReport } from '../admin/metrics/runtime-report.ts';
 import type { AuthSettings } from '../security/auth-policy.ts';
@@ -16,7 +17,8 @@ import type { ReplicaPlace } from '../storage/replica-place.ts';
 import type { SessionSecret } from '../storage/session-secret.ts';
 import type { StorageSettings } from '../storage/storage-settings.ts';
 import type { EnsembleConfig } from './ensemble-config.ts';
-import type { ServedLink } from './link-service.ts';
+import type { PinnedPartition, ServedLink } from './link-service.ts';
+import type { Attendance, Rendezvous } from './rendezvous.ts';
 import type { HeldTime } from './replica-time.ts';
 
 /** The part of the configuration that a replica's thread needs. */
@@ -152,6 +154,20 @@ export interface ConnectionReport {
   readonly ephemerals: readonly string[];
 }
 
+/** How far a replica has come. */
+export interface ReplicaPosition {
+  readonly role: RoleReport;
+  /** The last txn in its tree. */
+  readonly appliedZxid: Zxid;
+  /** The last txn on its disk. */
+  readonly durableZxid: Zxid;
+}
+
+/** A replica at the moment of a backup. */
+export interface PinnedReplica extends ReplicaPosition {
+  readonly partitions: readonly PinnedPartition[];
+}
+
 /** Calls to a replica's thread, by comlink. */
 export interface ReplicaControl extends Record<string, (...parameters: never[]) => unknown> {
   inspect(): ReplicaStatus;
@@ -159,6 +175,9 @@ export interface ReplicaControl extends Record<string, (...parameters: never[]) 
   connections(max: number): ConnectionReport[];
   /** The sessions of clients here that watch a znode or its children. */
   watchers(path: string): string[];
+  position(): ReplicaPosition;
+  /** For a backup: stops together with the other replicas, and then pins the files that its partitions had at that moment. */
+  pin(rendezvous: Rendezvous, linkPrefix: string): Promise<Attendance<PinnedReplica>>;
   /** Shuts the replica down in order. The thread ends afterwards. */
   stop(): Promise<void>;
   /** The same, but the thread stays and waits for another `begin`. In memory only. */

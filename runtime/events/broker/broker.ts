@@ -78,6 +78,11 @@ export class Broker {
     this.#cleaner.unref();
   }
 
+  /** The partitions that are open. */
+  get homes(): readonly PartitionHome[] {
+    return [...this.#homes.values()];
+  }
+
   /**
    * Answers the requests that concern partitions of this owner.
    * @param from  batches of clients are checked; those of the runtime's own writer are valid
@@ -96,7 +101,7 @@ export class Broker {
       rounds: this.#rounds,
       ahead: this.#ahead,
       from,
-      homes: () => [...this.#homes.values()],
+      homes: () => this.homes,
     };
     const produce = (request: RequestOf<typeof apis.produce>) => appendRecords(request, place);
     const isClosed = ({ topic, partition, producerId }: JoiningBatch): boolean =>

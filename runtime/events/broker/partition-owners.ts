@@ -5,7 +5,6 @@
 
 import { randomUUID } from 'node:crypto';
 import type { LinkService, ServedLink } from '../../ensemble/replica/link-service.ts';
-import { nodeFileSystem } from '../../ensemble/storage/file-system.ts';
 import { openPortLink } from '../../kit/bus/port-link.ts';
 import { wallMs } from '../../kit/clock.ts';
 import type { Log } from '../../kit/logger.ts';
@@ -13,11 +12,13 @@ import type { Broker } from './broker.ts';
 import type { KafkaDoor } from './kafka-door.ts';
 import { openDoor } from './open-door.ts';
 import { OwnerService } from './owner-service.ts';
+import { PartitionPins } from './partition-pins.ts';
 
 class PartitionOwners implements LinkService {
   readonly #log: Log;
   readonly #replica: number;
   readonly #services: OwnerService[] = [];
+  readonly #pins = new PartitionPins();
   #door: Promise<KafkaDoor | null> | null = null;
 
   constructor(log: Log, replica: number) {
@@ -35,7 +36,11 @@ class PartitionOwners implements LinkService {
     const warn = (text: string): void => log('warn', text);
     const link = openPortLink(port);
     const journal = `${this.#replica}.${randomUUID()}`;
-    this.#services.push(new OwnerService({ link, directory, files: nodeFileSystem, nowMs: wallMs, warn, journal }));
+    this.#services.push(new OwnerService({ link, directory, files: this.#pins.files, nowMs: wallMs, warn, journal }));
+  }
+
+  notePartitions(): ReturnType<LinkService['notePartitions']> {
+    return this.#pins.note(this.#services.flatMap(({ broker }) => broker.homes));
   }
 
   /** Disconnects Kafka clients, and closes all partitions with their files synced. */

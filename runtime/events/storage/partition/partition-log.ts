@@ -210,6 +210,15 @@ export class PartitionLog {
     return this.#segments.reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
+  get directory(): string {
+    return this.#options.directory;
+  }
+
+  /** The segment that may still grow; null: all are sealed. */
+  get growing(): Segment['facts'] | null {
+    return this.#growing?.facts ?? null;
+  }
+
   get segmentCount(): number {
     return this.#segments.length;
   }

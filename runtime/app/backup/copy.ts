@@ -1,0 +1,246 @@
+/**
+ * The command's part of a backup: copies the files of a moment (moment.ts) into a folder (folder.ts). It runs in the command's process,
+ * so it takes no time from the threads of the running one.
+ *
+ * A file whose source is unchanged since the last backup is not read. A changed one is compared with its copy: if it has only grown,
+ * only its new end is copied. Pieces of an interrupted run are compared in the same way, and continued.
+ */
+
+import fs from 'node:fs';
+import type { FileHandle } from 'node:fs/promises';
+import { dirname, join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { formatZxid, type Zxid } from '../../../core/kit/zxid.ts';
+import { type DirectoryLock, lockDirectory } from '../../ensemble/storage/directory-lock.ts';
+import { nodeFileSystem } from '../../ensemble/storage/file-system.ts';
+import { readLog } from '../../ensemble/storage/log-reader.ts';
+import { wallMs } from '../../kit/clock.ts';
+import {
+  BackupError,
+  type BackupFile,
+  CHUNK_BYTES,
+  commitRun,
+  finishRun,
+  MANIFEST_FILE,
+  PARTIAL_FOLDER,
+  piecePath,
+  readManifest,
+  sizeOf,
+} from './folder.ts';
+import type { Moment, MomentFile } from './moment.ts';
+
+/** Files that are copied at the same time: most are small, and wait for their sync. */
+const FILES_AT_ONCE = 4;
+/** What a folder without a backup may contain. */
+const HARMLESS_NAMES = /^(\..*|lost\+found|threadkeeper\.lock\..*)$/;
+
+export interface CopyProgress {
+  /** The size of the backup. */
+  readonly bytes: number;
+  /** Copied, or found in the folder. */
+  readonly doneBytes: number;
+  readonly copiedBytes: number;
+}
+
+interface Source {
+  readonly path: string;
+  readonly link: string;
+  readonly bytes: number;
+  readonly stamp: string;
+}
+
+/** One run into a folder, which is locked until `close`. */
+export class BackupRun {
+  readonly #folder: string;
+  readonly #lock: DirectoryLock;
+  #progress: CopyProgress = { bytes: 0, doneBytes: 0, copiedBytes: 0 };
+  #failure: { readonly error: unknown } | null = null;
+
+  /** Creates the folder if necessary. @throws BackupError, DirectoryInUseError, a system error */
+  constructor(folder: string) {
+    checkFolder(folder);
+    nodeFileSystem.makeDirectory(dirname(folder));
+    makePrivateFolder(folder);
+    // Before the lock, so that the folder never looks like a new data directory.
+    if (!fs.existsSync(join(folder, MANIFEST_FILE))) makePrivateFolder(join(folder, PARTIAL_FOLDER));
+    nodeFileSystem.syncDirectorySync(dirname(folder));
+    const onLost = (): void => {
+      this.#failure ??= { error: new BackupError(`another process has taken over ${folder}`) };
+    };
+    this.#folder = folder;
+    this.#lock = lockDirectory(folder, { onLost, now: wallMs });
+  }
+
+  get progress(): CopyProgress {
+    return this.#progress;
+  }
+
+  /** Resolves once the folder holds the moment, durably. After a failure it still holds the backup before, or this one. */
+  async copy(moment: Moment): Promise<void> {
+    const folder = this.#folder;
+    // Again: before the lock, a process could start on it.
+    checkFolder(folder);
+    await this.#finish();
+    const before = readManifest(folder);
+    if (before !== null && before.origin !== moment.origin) {
+      const advice = 'choose another folder, or remove this one if you no longer need it';
+      throw new BackupError(`${folder} holds the backup of another data directory, from ${before.time}: ${advice}`);
+    }
+    makePrivateFolder(join(folder, PARTIAL_FOLDER));
+    const sources = sourcesOf(moment);
+    this.#progress = { bytes: sources.reduce((sum, { bytes }) => sum + bytes, 0), doneBytes: 0, copiedBytes: 0 };
+    const files = await this.#copyAll(sources, new Map(before?.files.map((file) => [file.path, file])));
+    const { origin, timeMs, zxid } = moment;
+    commitRun(folder, { origin, time: new Date(timeMs).toISOString(), zxid: formatZxid(zxid), files });
+    await this.#finish();
+  }
+
+  /** Idempotent. */
+  close(): void {
+    this.#lock.release();
+  }
+
+  async #finish(): Promise<void> {
+    // The lock's timer needs turns.
+    for (const _ of finishRun(this.#folder)) {
+      await nextTurn();
+      this.#checkRunning();
+    }
+  }
+
+  async #copyAll(sources: readonly Source[], before: ReadonlyMap<string, BackupFile>): Promise<readonly BackupFile[]> {
+    const files: BackupFile[] = [];
+    const waiting = sources.entries();
+    const work = async (): Promise<void> => {
+      try {
+        for (const [index, source] of waiting) {
+          this.#checkRunning();
+          const { path, bytes, stamp } = source;
+          files[index] = { path, bytes, stamp, keptBytes: await this.#copyFile(source, before.get(path)) };
+        }
+      } catch (error) {
+        this.#failure ??= { error };
+      }
+    };
+    await Promise.all(Array.from({ length: FILES_AT_ONCE }, work));
+    this.#checkRunning();
+    return files;
+  }
+
+  /** @returns `BackupFile.keptBytes` */
+  async #copyFile(source: Source, before: BackupFile | undefined): Promise<number | null> {
+    const target = join(this.#folder, source.path);
+    const isThere = before !== undefined && before.bytes <= source.bytes && sizeOf(target) === before.bytes;
+    if (isThere && before.stamp === source.stamp && before.bytes === source.bytes) {
+      this.#advance({ found: source.bytes });
+      return null;
+    }
+    return await withFile(source.link, 'r', async (from) => {
+      const range = { start: 0, end: before?.bytes ?? 0 };
+      const hasGrown = isThere && (await withFile(target, 'r', (copy) => sameUpTo(from, copy, range))) === range.end;
+      const keptBytes = hasGrown ? range.end : 0;
+      this.#advance({ found: keptBytes });
+      if (hasGrown && keptBytes === source.bytes) return null;
+      const path = piecePath(this.#folder, source.path, keptBytes);
+      await withFile(path, 'a+', (piece) => this.#copyPiece(from, piece, { start: keptBytes, end: source.bytes }));
+      return keptBytes;
+    });
+  }
+
+  async #copyPiece(from: FileHandle, piece: FileHandle, { start, end }: Range): Promise<void> {
+    const same = await sameUpTo(from, piece, { start, end });
+    await piece.truncate(same - start);
+    this.#advance({ found: same - start });
+    for (let at = same; at < end; ) {
+      this.#checkRunning();
+      const chunk = await readChunk(from, at, end);
+      if (chunk.length === 0) throw new BackupError('a file was shortened while it was copied: run the backup again');
+      await piece.appendFile(chunk);
+      at += chunk.length;
+      this.#advance({ copied: chunk.length });
+    }
+    await piece.datasync();
+  }
+
+  #advance({ found = 0, copied = 0 }: { readonly found?: number; readonly copied?: number }): void {
+    const { bytes, doneBytes, copiedBytes } = this.#progress;
+    this.#progress = { bytes, doneBytes: doneBytes + found + copied, copiedBytes: copiedBytes + copied };
+  }
+
+  #checkRunning(): void {
+    if (this.#failure !== null) throw this.#failure.error;
+  }
+}
+
+/** @throws BackupError unless the folder is missing, empty, or a backup */
+function checkFolder(folder: string): void {
+  if (fs.statSync(folder, { throwIfNoEntry: false })?.isDirectory() === false) {
+    throw new BackupError(`${folder} is not a directory`);
+  }
+  const names = nodeFileSystem.list(folder).filter((name) => !HARMLESS_NAMES.test(name));
+  if (names.length === 0 || names.includes(MANIFEST_FILE) || names.includes(PARTIAL_FOLDER)) return;
+  const found = `${folder} holds files (${names.slice(0, 3).join(', ')}) and is not a backup, or a process was started on it`;
+  throw new BackupError(`${found}: choose a new or empty folder`);
+}
+
+function makePrivateFolder(path: string): void {
+  if (!fs.existsSync(path)) fs.mkdirSync(path, { mode: 0o700 });
+}
+
+function sourcesOf({ files, zxid }: Moment): readonly Source[] {
+  // All replicas have the same history.
+  const known = new Map<string, Omit<Source, 'path'>>();
+  return files.map((file) => {
+    const source = known.get(file.link) ?? sourceOf(file, zxid);
+    known.set(file.link, source);
+    return { ...source, path: file.path };
+  });
+}
+
+function sourceOf({ link, end }: MomentFile, zxid: Zxid): Omit<Source, 'path'> {
+  const { ino, mtimeNs, size } = fs.statSync(link, { bigint: true });
+  const bytes = end === 'zxid' ? endOfTxn(link, zxid) : (end ?? Number(size));
+  return { link, bytes, stamp: `${ino}.${mtimeNs}` };
+}
+
+function endOfTxn(path: string, zxid: Zxid): number {
+  const { lastZxid, end } = readLog(nodeFileSystem, path, () => {}, { upTo: zxid });
+  if (lastZxid !== zxid) throw new BackupError(`the transaction log ${path} lacks txn ${formatZxid(zxid)}`);
+  return end;
+}
+
+/** Bytes of a source. */
+interface Range {
+  readonly start: number;
+  readonly end: number;
+}
+
+/** Compares a range with a copy of it, in chunks. @returns a position in the source up to which they are the same */
+async function sameUpTo(source: FileHandle, copy: FileHandle, { start, end }: Range): Promise<number> {
+  for (let at = start; at < end; ) {
+    const copied = await readChunk(copy, at - start, end - start);
+    if (copied.length === 0 || !copied.equals(await readChunk(source, at, at + copied.length))) return at;
+    at += copied.length;
+  }
+  return end;
+}
+
+/** May return less; nothing at the end of the file. */
+async function readChunk(file: FileHandle, position: number, end: number): Promise<Buffer> {
+  const buffer = Buffer.allocUnsafe(Math.min(CHUNK_BYTES, end - position));
+  const { bytesRead } = await file.read(buffer, 0, buffer.length, position);
+  return buffer.subarray(0, bytesRead);
+}
+
+async function withFile<Result>(
+  path: string,
+  flags: 'r' | 'a+',
+  use: (file: FileHandle) => Promise<Result>,
+): Promise<Result> {
+  const file = await fs.promises.open(path, flags, 0o600);
+  try {
+    return await use(file);
+  } finally {
+    await file.close();
+  }
+}

@@ -1,0 +1,36 @@
+/** The request of `threadkeeper backup`: takes a moment, lists its files, and keeps them until the client disconnects. */
+
+import { type AdminRequestGroup, streamed } from '../../ensemble/admin/admin-requests.ts';
+import { untilAborted } from '../../kit/race-abort.ts';
+import type { Moment, MomentFile } from '../backup/moment.ts';
+import type { Runtime } from '../runtime.ts';
+
+/** Keeps a line far below its limit, even with the longest paths. */
+const FILES_PER_PIECE = 500;
+
+/** Any number of `waiting`, any number of `files`, and then one `moment`. */
+export type BackupPiece =
+  | { readonly type: 'waiting'; readonly reason: string }
+  | { readonly type: 'files'; readonly files: readonly MomentFile[] }
+  | { readonly type: 'moment'; readonly moment: Omit<Moment, 'files'> };
+
+export const BACKUP_REQUESTS: AdminRequestGroup<Runtime> = {
+  'backup.hold': streamed({}, async function* (_, { host, signal }): AsyncGenerator<BackupPiece> {
+    const keeper = await host.momentKeeper();
+    try {
+      for await (const taken of keeper.take(signal)) {
+        yield* typeof taken === 'string' ? [{ type: 'waiting', reason: taken } as const] : piecesOf(taken);
+      }
+      await untilAborted(signal);
+    } finally {
+      await keeper.release();
+    }
+  }),
+};
+
+function* piecesOf({ files, ...moment }: Moment): Generator<BackupPiece> {
+  for (let at = 0; at < files.length; at += FILES_PER_PIECE) {
+    yield { type: 'files', files: files.slice(at, at + FILES_PER_PIECE) };
+  }
+  yield { type: 'moment', moment };
+}
