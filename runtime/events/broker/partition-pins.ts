@@ -9,7 +9,7 @@
 import fs from 'node:fs';
 import { dirname } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { offsetFileName } from '../../../core/events/log/partition/file-names.ts';
+import { FILE_NAMES, offsetFileName } from '../../../core/events/log/partition/file-names.ts';
 import type { SegmentFacts } from '../../../core/events/log/partition/segment-checkpoint.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
 import type { PinnedFile, PinnedPartition } from '../../ensemble/replica/link-service.ts';
@@ -19,9 +19,6 @@ import type { PartitionHome } from './partition-home.ts';
 
 /** How long it makes links before writers get a turn. */
 const SLICE_MS = 2;
-
-/** Unfinished files, and the one small file that is changed in place: it would be ahead of the segments, and a start does without it. */
-const LEFT_OUT = /\.tmp$|^synced-end$/;
 
 interface NotedPartition {
   readonly home: PartitionHome;
@@ -108,7 +105,7 @@ class Pinning {
 
   #link(directory: string, growing: SegmentFacts | null): readonly PinnedFile[] {
     const entries = nodeFileSystem.exists(directory) ? fs.readdirSync(directory, { withFileTypes: true }) : [];
-    const names = entries.filter((entry) => entry.isFile() && !LEFT_OUT.test(entry.name)).map(({ name }) => name);
+    const names = entries.filter((entry) => entry.isFile() && isKept(entry.name)).map(({ name }) => name);
     const growingName = growing === null ? null : offsetFileName(growing.baseOffset, 'log');
     return names.map((name) => {
       this.#links += 1;
@@ -117,4 +114,9 @@ class Pinning {
       return { name, link, bytes: growing !== null && name === growingName ? growing.bytes : null };
     });
   }
+}
+
+/** `synced-end` is changed in place, so it would be ahead of the segments. A start does without it. */
+function isKept(name: string): boolean {
+  return !name.endsWith('.tmp') && name !== FILE_NAMES.syncedEnd;
 }
