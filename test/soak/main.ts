@@ -4,6 +4,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { JUMPING_CLOCK } from '../kills/hardships.ts';
 import { accountsSoak } from './accounts-soak.ts';
+import { backupSoak } from './backup-soak.ts';
 import { busySoak } from './busy-soak.ts';
 import { differentialSoak } from './differential-soak.ts';
 import { exactlyOnceSoak } from './exactly-once-soak.ts';
@@ -24,6 +25,7 @@ const SOAKS: Readonly<Record<string, (options: SoakOptions) => Promise<string | 
   pressure: pressureSoak,
   gaps: gapsSoak,
   busy: busySoak,
+  backup: backupSoak,
   accounts: accountsSoak,
   'exactly-once': exactlyOnceSoak,
   'shared-partitions': sharedPartitionsSoak,

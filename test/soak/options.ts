@@ -64,6 +64,10 @@ export const HELP = `npm run soak -- <name> [options]
                  replicas are killed: in each pipeline, events in = handled + dead letters + discarded + waiting
     --events N         how many (1000000)
 
+  backup         backups into one folder under transactions and compaction, while replicas and backups are killed: each is restored
+                 and must be exact, and the longest pause of writers is printed
+    --seconds N        how long in all (300)
+
   exactly-once   events that are counted into znodes and into a second topic, while replica threads, handler threads and the
                  whole process are killed, by the seed: every count and the order of each key must be exact
     --events N         how many (1000000)
@@ -94,7 +98,7 @@ export function parseOptions(args: readonly string[]): SoakOptions {
     only: values.only?.split(',').map((text) => count('only', text, 0)),
     classPath: values['class-path'],
     cases: count('cases', values.cases, 1_000_000),
-    seconds: count('seconds', values.seconds, name === 'busy' ? 300 : 60),
+    seconds: count('seconds', values.seconds, name === 'busy' || name === 'backup' ? 300 : 60),
     commits: count('commits', values.commits, 100_000),
     events: count('events', values.events, 1_000_000),
     clockJumps: values['clock-jumps'] ?? false,
