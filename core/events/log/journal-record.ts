@@ -31,6 +31,8 @@ export interface JournalContent {
 
 /** In the folder of the topics, none of which can have this name. */
 export const JOURNAL_FOLDER = '@journal';
+/** In the folder of the journals: `<topic>/<partition>`, with journals that could not be replayed into that partition. */
+export const HELD_FOLDER = 'held';
 export const JOURNAL_EXTENSION = '.journal';
 const HEADER_BYTES = 8;
 

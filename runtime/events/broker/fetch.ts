@@ -9,7 +9,11 @@
 import type { RequestOf, ResponseOf } from '../../../core/events/kafka/api.ts';
 import type { apis } from '../../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../../core/events/kafka/error-code.ts';
+import { stampPlace } from '../../../core/events/records/batch-header.ts';
+import { encodeMarker } from '../../../core/events/records/transaction-marker.ts';
 import type { MaybeBorrowing } from '../shared/api-handlers.ts';
+import type { ReadResult } from '../storage/partition/partition-log.ts';
+import { EpochFencedError } from '../storage/segments/errors.ts';
 import { ReadMemory } from '../storage/segments/read-memory.ts';
 import { type AskedTopic, findHome, type Homes } from './homes.ts';
 import type { PartitionHome } from './partition-home.ts';
@@ -129,16 +133,38 @@ function readFrom(home: PartitionHome, offset: number, limits: ReadLimits): Part
   const bytesMax = Math.max(1, room);
   const ready = place.ahead.take({ home, offset, bytesMax, isolation });
   if (ready !== null) memory.takeOver(ready.memory);
-  const { batches, next, aborted, problem } = ready?.result ?? log.read(offset, { bytesMax, isolation, memory });
+  const result = ready?.result ?? unlessUnreadable(() => log.read(offset, { bytesMax, isolation, memory }));
+  // The event log asks for the cause, and reports it.
+  const unreadable = place.from === 'runtime' ? KafkaErrorCode.corruptMessage : KafkaErrorCode.kafkaStorageError;
+  if (result === null) return failed(partition, unreadable);
+  const { batches, next, aborted, problem } = result;
   if (batches.length === 0 && problem !== null) {
-    // The event log asks for the damage, and reports it. Kafka clients would ask for the same offset forever, so they get the next batches.
-    if (place.from === 'runtime') return failed(partition, KafkaErrorCode.corruptMessage);
+    if (place.from === 'runtime') return failed(partition, unreadable);
+    // Kafka clients would ask for the same offset forever, so they get the next batches. The log has reported the loss.
+    if (next >= end) return { ...answer, records: [fillerAt(end - 1, home.epoch)] };
     return next > offset ? readFrom(home, next, limits) : answer;
   }
   if (batches.length === 0) return answer;
   if (!isFirst && sizeOf(batches) > room) return answer;
   nextPlaces.push({ home, offset: next, bytesMax, isolation });
   return { ...answer, records: batches, abortedTransactions: isolation === 'committed' ? aborted : null };
+}
+
+/** Null if the system refuses a file, or the partition has another owner. That concerns no other partition of this owner. */
+function unlessUnreadable(read: () => ReadResult): ReadResult | null {
+  try {
+    return read();
+  } catch (error) {
+    if (error instanceof EpochFencedError || (error instanceof Error && 'syscall' in error)) return null;
+    throw error;
+  }
+}
+
+/** Leads a client past lost offsets at the end of a log. Not every client moves past an empty batch, but all move past a marker. */
+function fillerAt(baseOffset: number, leaderEpoch: number): Buffer {
+  const marker = encodeMarker({ producerId: 0, producerEpoch: 0, coordinatorEpoch: 0, isCommit: true, timeMs: 0 });
+  stampPlace(marker, 0, { baseOffset, leaderEpoch });
+  return marker;
 }
 
 function failed(partitionIndex: number, errorCode: number): PartitionAnswer {

@@ -16,6 +16,7 @@
  *                                  for explain: long next (where to continue) · string problem
  *       failed            int id · string code · string message
  *       moved             int handle · long start · long stable · boolean isSpaced      see `ExtentReport`
+ *       lost              int handle · long first · long next · string message         see `Loss`
  *
  * A frame that does not decode is a bug of ours, and ends the link.
  */
@@ -36,6 +37,7 @@ export const LinkFrame = {
   moved: 7,
   explain: 8,
   replay: 9,
+  lost: 10,
 } as const;
 
 /** A transaction whose marker is missing in a partition. */

@@ -3,6 +3,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { apis } from '../../../core/events/kafka/apis.ts';
 import { decodeRequestHeader } from '../../../core/events/kafka/frames.ts';
+import type { Loss } from '../../../core/events/log/partition/loss.ts';
 import { Fifo } from '../../../core/kit/fifo.ts';
 import { JuteReader } from '../../../core/kit/jute-reader.ts';
 import type { JuteWriter } from '../../../core/kit/jute-writer.ts';
@@ -10,7 +11,7 @@ import type { Link } from '../../kit/bus/message-bus.ts';
 import { type Answer, type RequestContext, type ServeRequest, serversOf } from '../shared/api-handlers.ts';
 import { Broker, type BrokerOptions, type OpenRequest } from './broker.ts';
 import type { ExtentReport } from './extent-news.ts';
-import { replayJournals } from './journal-replay.ts';
+import { removeHeld, replayHeld, replayJournals } from './journal-replay.ts';
 import { LinkFrame, readOpenRequest, writeOpened } from './link-frames.ts';
 import type { PartitionHome } from './partition-home.ts';
 
@@ -93,7 +94,7 @@ export class OwnerService {
       case LinkFrame.forget:
         return this.#answerAfter(id, this.#forget(reader.readString() ?? ''));
       case LinkFrame.remove:
-        return this.#answerAfter(id, this.broker.remove(reader.readString() ?? ''));
+        return this.#answerAfter(id, this.#remove(reader.readString() ?? ''));
       case LinkFrame.replay:
         return this.#answerAfter(id, replayJournals(reader.readString() ?? '', this.#options));
       default:
@@ -152,8 +153,11 @@ export class OwnerService {
       if (opening === undefined) break;
       const { id, handle, request } = opening;
       try {
+        await replayHeld(request, this.#options);
         const home = await this.broker.open(request, (report) => this.#tellMoved(handle, report));
         this.#homes.set(handle, home);
+        for (const loss of home.log.losses.all) this.#tellLost(handle, loss);
+        home.log.losses.watch((loss) => this.#tellLost(handle, loss));
         const { startOffset: start, stableOffset: stable } = home.log;
         this.#answer(id, (writer) => writeOpened(writer, { start, stable, open: home.log.openTransactions() }));
       } catch (error) {
@@ -172,11 +176,20 @@ export class OwnerService {
   #explain(id: number, handle: number, from: number): void {
     const log = this.#homes.get(handle)?.log;
     if (log === undefined) return this.#refuse(id, new Error('the partition was closed meanwhile'));
-    const { next, problem } = log.read(from, { bytesMax: 1, isolation: 'committed' });
-    this.#answer(id, (writer) => {
-      writer.writeLong(next);
-      writer.writeString(problem ?? '');
-    });
+    try {
+      const { next, problem } = log.read(from, { bytesMax: 1, isolation: 'committed' });
+      this.#answer(id, (writer) => {
+        writer.writeLong(next);
+        writer.writeString(problem ?? '');
+      });
+    } catch (error) {
+      this.#refuse(id, error);
+    }
+  }
+
+  async #remove(topic: string): Promise<void> {
+    await removeHeld(topic, this.#options);
+    await this.broker.remove(topic);
   }
 
   async #forget(topic: string): Promise<void> {
@@ -193,6 +206,17 @@ export class OwnerService {
     writer.writeLong(start);
     writer.writeLong(stable);
     writer.writeBoolean(isSpaced);
+    this.#link.endFrame();
+  }
+
+  #tellLost(handle: number, { first, next, message }: Loss): void {
+    if (this.#isClosed || !this.#link.isUp) return;
+    const writer = this.#link.beginFrame();
+    writer.writeByte(LinkFrame.lost);
+    writer.writeInt(handle);
+    writer.writeLong(first);
+    writer.writeLong(next);
+    writer.writeString(message);
     this.#link.endFrame();
   }
 

@@ -18,7 +18,7 @@ export class OwnerGoneError extends Error {
  * Temporary failures that no event has caused. They end when there is room on the disk, when the process has file descriptors again, or
  * when the next owner opens the partition.
  */
-const PASSING: readonly string[] = ['DISK_FULL', 'SEGMENT_WRITE', 'OWNER_FAILED', 'OWNER_SYSTEM'];
+const PASSING: readonly string[] = ['DISK_FULL', 'SEGMENT_WRITE', 'OWNER_FAILED', 'OWNER_SYSTEM', 'PARTITION_STOPPED'];
 
 /** The owner refused the request, and did nothing of it. */
 export class OwnerError extends Error {

@@ -9,14 +9,16 @@
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import { apis } from '../../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../../core/events/kafka/error-code.ts';
+import { type Loss, Losses } from '../../../core/events/log/partition/loss.ts';
 import { stampAppendTime, stampPlace } from '../../../core/events/records/batch-header.ts';
 import { copyEvents } from '../../../core/events/records/event-copy.ts';
 import type { PartitionOwner } from '../../../core/events/topics/partition-owner.ts';
 import type { TopicSettings } from '../../../core/events/topics/topic-settings.ts';
 import { type QueueItem, type WriteBatch, WriteQueue } from '../../../core/events/topics/write-queue.ts';
+import { isRetryable } from '../../kit/retry.ts';
 import type { ExtentReport, VisibleExtent } from '../broker/extent-news.ts';
 import type { OpenTransaction } from '../broker/link-frames.ts';
-import { OwnerGoneError, ownerError } from '../shared/owner-errors.ts';
+import { OwnerError, OwnerGoneError, ownerError } from '../shared/owner-errors.ts';
 import { encodeEvents, endOfBatches, type ReadBatches } from './batches.ts';
 import type { Marker, OwnerLink, ProduceAnswer } from './owners/owner-link.ts';
 
@@ -97,6 +99,8 @@ export class Partition {
   /** Whether every decided transaction has its marker. */
   #isComplete = false;
   #closedFor: Error | null = null;
+  #stoppedFor: string | null = null;
+  readonly #losses = new Losses();
   /** Markers on their way to the owner. */
   readonly #markers = new Set<Promise<unknown>>();
   #committedEnd = 0;
@@ -162,6 +166,16 @@ export class Partition {
     return this.#closedFor !== null;
   }
 
+  /** Why its log cannot be opened; null if the last attempt has succeeded, or is the first. */
+  get stoppedFor(): string | null {
+    return this.#stoppedFor;
+  }
+
+  /** The damage that was found since the start of the process, and that retention has not removed. */
+  get losses(): readonly Loss[] {
+    return this.#losses.all.filter(({ next }) => next > this.start);
+  }
+
   enqueue(item: ProduceItem): void {
     if (this.#closedFor !== null) return item.reject(this.#closedFor);
     this.#queue.add(item);
@@ -211,12 +225,13 @@ export class Partition {
     // The owner may report a change together with the answer.
     let news: ExtentReport | null = null;
     let isOurs = false;
-    const { handle, open, ...extent } = await link.open(request, (moved) => {
+    const onMoved = (moved: ExtentReport): void => {
       news = moved;
       // It was sent after the answers to all markers.
       this.#mayShowMore = moved.isSpaced || this.#markers.size > 0;
       if (isOurs && this.#opening === opening) this.#moveTo(moved);
-    });
+    };
+    const { handle, open, ...extent } = await link.open(request, { onMoved, onLost: (loss) => this.#losses.add(loss) });
     if (this.#closedFor !== null || this.#owned.epoch !== epoch || !link.isUp) {
       if (link.isUp) await link.closePartition(handle).catch(ignoreGone);
       throw new OwnerGoneError(link.replica);
@@ -225,6 +240,7 @@ export class Partition {
     this.#owned = { ...this.#owned, highWater: null };
     const opening: Opening = { link, handle, asking: new Set(), answered: Promise.resolve() };
     this.#opening = opening;
+    this.#stoppedFor = null;
     isOurs = true;
     this.#queue.opened();
     this.#moveTo(news ?? extent);
@@ -241,8 +257,16 @@ export class Partition {
     );
   }
 
-  /** No owner can open it at the moment: rejects events that were never sent to one, so that their producers may try again. */
-  refuseWaiting(error: Error): void {
+  /** No owner can open it at the moment. That is no event's fault, so their producers may try again. */
+  stop(failure: Error): void {
+    this.#stoppedFor = failure.message;
+    const message = `${this.topic}/${this.index} is stopped: ${failure.message}`;
+    this.#refuseWaiting(isRetryable(failure) ? failure : new OwnerError('PARTITION_STOPPED', message));
+    this.#changed();
+  }
+
+  /** Rejects events that were never sent to an owner. */
+  #refuseWaiting(error: Error): void {
     for (const item of this.#queue.drainWaiting()) item.reject(error);
   }
 
@@ -430,7 +454,7 @@ export class Partition {
   /** The next owner checks what this one may have written. Events that were never sent are rejected. */
   #break(failure: Error): void {
     this.#options.onBroken(this, failure);
-    this.refuseWaiting(failure);
+    this.#refuseWaiting(failure);
   }
 
   async #fetch(link: OwnerLink, fetchOffset: number, bytesMax: number) {

@@ -349,6 +349,8 @@ export class ConsumerGroup {
     const [pending] = await Promise.all([this.#options.pendingOffsets(this.name), this.#offsets.accepted]);
     // An open transaction may still change the partition's offset, which says where to continue.
     const open = new Set(pending.filter((one) => one.topic === topic).map(({ partition }) => partition));
+    // Where a stopped partition begins and ends is not known, and the others must not wait for it.
+    for (const { index, stoppedFor } of this.#options.partitions) if (stoppedFor !== null) open.add(index);
     const after = new Map([...share].filter(([partition]) => !open.has(partition)));
     if (after.size < share.size) this.#assignLater();
     const moved = this.#toGrant(before, after);

@@ -11,6 +11,7 @@ import type { Api } from '../../../../core/events/kafka/api.ts';
 import { apis } from '../../../../core/events/kafka/apis.ts';
 import type { Fields, ReadOf, WrittenOf } from '../../../../core/events/kafka/field.ts';
 import { decodeResponse, encodeRequestParts } from '../../../../core/events/kafka/frames.ts';
+import type { Loss } from '../../../../core/events/log/partition/loss.ts';
 import { JuteReader } from '../../../../core/kit/jute-reader.ts';
 import type { JuteWriter } from '../../../../core/kit/jute-writer.ts';
 import { TransientMap } from '../../../../core/kit/transient-map.ts';
@@ -49,6 +50,12 @@ export interface Marker extends OpenTransaction {
   readonly isCommit: boolean;
 }
 
+export interface PartitionListener {
+  /** Readers may see more, or events were removed at the front. */
+  readonly onMoved: (report: ExtentReport) => void;
+  readonly onLost: (loss: Loss) => void;
+}
+
 interface PartitionBatch {
   readonly index: number;
   readonly records: Buffer;
@@ -72,7 +79,7 @@ export class OwnerLink {
   readonly replica: number;
   readonly #link: Link;
   readonly #pending = new TransientMap<number, Pending>();
-  readonly #onMoved = new Map<number, (report: ExtentReport) => void>();
+  readonly #listeners = new Map<number, PartitionListener>();
   readonly #reader = new JuteReader();
   readonly #batches = new JoinedRequests(this.#produce.bind(this));
   readonly #markers = new JoinedRequests(this.#writeMarkers.bind(this));
@@ -97,17 +104,14 @@ export class OwnerLink {
     this.#onGone = listener;
   }
 
-  /**
-   * @param onMoved  called whenever readers may see more, or events were removed at the front
-   * @returns the handle of this opening, and the extent of the log
-   */
+  /** @returns the handle of this opening, and the extent of the log */
   async open(
     request: OpenRequest,
-    onMoved: (report: ExtentReport) => void,
+    listener: PartitionListener,
   ): Promise<OpenedPartition & { readonly handle: number }> {
     this.#handles += 1;
     const handle = this.#handles;
-    this.#onMoved.set(handle, onMoved);
+    this.#listeners.set(handle, listener);
     const write = (writer: JuteWriter): void => {
       writer.writeInt(handle);
       writeOpenRequest(writer, request);
@@ -115,7 +119,7 @@ export class OwnerLink {
     try {
       return { handle, ...(await this.#tell(LinkFrame.open, write, readOpened)) };
     } catch (error) {
-      this.#onMoved.delete(handle);
+      this.#listeners.delete(handle);
       throw error;
     }
   }
@@ -123,7 +127,7 @@ export class OwnerLink {
   /** Resolves once everything that was appended before is durable and answered. */
   async closePartition(handle: number): Promise<void> {
     await this.#tell(LinkFrame.close, (writer) => writer.writeInt(handle), nothing);
-    this.#onMoved.delete(handle);
+    this.#listeners.delete(handle);
   }
 
   /** For a fetch that was answered with CORRUPT_MESSAGE. @returns the damage, and where to continue */
@@ -249,7 +253,12 @@ export class OwnerLink {
     if (kind === LinkFrame.moved) {
       const reader = this.#reader.reset(bytes, at + 4, end);
       const report = { start: reader.readLong(), stable: reader.readLong(), isSpaced: reader.readBoolean() };
-      return this.#onMoved.get(number)?.(report);
+      return this.#listeners.get(number)?.onMoved(report);
+    }
+    if (kind === LinkFrame.lost) {
+      const reader = this.#reader.reset(bytes, at + 4, end);
+      const loss = { first: reader.readLong(), next: reader.readLong(), message: reader.readString() ?? '' };
+      return this.#listeners.get(number)?.onLost(loss);
     }
     const pending = this.#pending.get(number);
     if (pending === undefined) return;

@@ -9,8 +9,8 @@
  *       ─▶ new owners open the logs, and get unanswered batches again
  *
  * One round at a time; changes meanwhile cause another. An owner that is lost, or hangs and was given up, may still write: but
- * after the end of its segment, which is never read, and its answers are ignored. A log that cannot be opened is tried again with growing
- * delays, and waiting producers get the error each time.
+ * after the end of its segment, which is never read, and its answers are ignored. A log that cannot be opened stops only its partition.
+ * It is tried again with growing delays, and waiting producers get the error each time.
  */
 
 import { encodeOwner, type PartitionOwner, parseOwner } from '../../../../core/events/topics/partition-owner.ts';
@@ -68,6 +68,8 @@ export class OwnerPlacement {
   readonly #unplaced = new Set<string>();
   /** Replicas whose last owner may have left a journal; null: all of an earlier process. */
   readonly #unreplayed = new Set<number | null>([null]);
+  /** By topic with stopped partitions: how often it was tried again, and whether the next attempt is scheduled. */
+  readonly #retries = new WeakMap<TopicLog, { count: number; isScheduled: boolean }>();
   readonly #reports: MoveReport[] = [];
   #totals = { moveRounds: 0, movedPartitions: 0, movePauseMs: 0 };
   readonly #stopWatching: () => void;
@@ -225,7 +227,10 @@ export class OwnerPlacement {
       }
       return true;
     } finally {
-      this.#report(moved, newsMs);
+      this.#report(
+        moved.filter(({ partition }) => partition.stoppedFor === null),
+        newsMs,
+      );
     }
   }
 
@@ -265,8 +270,9 @@ export class OwnerPlacement {
     await Promise.all(moves.map(({ partition }) => partition.release()));
     for (const move of moves) move.partition.ownedBy(nextOwnerOf(move), move.partition.version + 1);
     const replayed = this.#replayJournals(moves);
-    const opened = await Promise.all(moves.map((move) => this.#open(move, replayed)));
-    return opened.every(Boolean);
+    await Promise.all(moves.map((move) => this.#open(move, replayed)));
+    for (const topic of new Set(moves.map(({ partition }) => partition.topic))) this.#retryStopped(topic);
+    return true;
   }
 
   /** A replica's next owner has no partition before this has succeeded, so no journal that is in use is removed. */
@@ -282,19 +288,41 @@ export class OwnerPlacement {
     }
   }
 
-  async #open({ partition, to }: Move, replayed: Promise<void>): Promise<boolean> {
+  async #open({ partition, to }: Move, replayed: Promise<void>): Promise<void> {
+    const { log } = this.#options.seams;
+    const { topic, index, stoppedFor } = partition;
     try {
       await replayed;
       await partition.openAt(to);
-      return true;
+      if (stoppedFor !== null) log.info(`${topic}/${index} is open again`);
     } catch (error) {
       const failure = error instanceof Error ? error : new Error(String(error));
       // The link's end brings the next round by itself.
-      if (failure instanceof OwnerGoneError) return true;
-      this.#options.seams.log.warn(`${partition.topic}/${partition.index} cannot be opened: ${failure.message}`);
-      partition.refuseWaiting(failure);
-      return false;
+      if (failure instanceof OwnerGoneError) return;
+      const what = `${topic}/${index} cannot be opened: ${failure.message}`;
+      if (failure.message !== stoppedFor) log.warn(`${what}; this partition is stopped, and is tried again`);
+      partition.stop(failure);
     }
+  }
+
+  /** Waits outside of the rounds, so that no other partition waits too. */
+  #retryStopped(name: string): void {
+    const { seams, signal, topics } = this.#options;
+    const topic = topics.get(name);
+    if (topic === undefined) return;
+    if (topic.partitions.every(({ stoppedFor }) => stoppedFor === null)) return void this.#retries.delete(topic);
+    const retry = this.#retries.get(topic) ?? { count: 0, isScheduled: false };
+    if (retry.isScheduled) return;
+    this.#retries.set(topic, retry);
+    retry.count += 1;
+    retry.isScheduled = true;
+    pauseAfter(retry.count, seams, signal).then(
+      () => {
+        retry.isScheduled = false;
+        return this.place([name]);
+      },
+      () => undefined, // the event log closes
+    );
   }
 
   async #readAgain(moves: readonly Move[]): Promise<void> {

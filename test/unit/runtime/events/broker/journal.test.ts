@@ -143,7 +143,50 @@ t('so does one whose sync fails when its owner opens it again, with other settin
   await assertWhole(topic);
 });
 
-t('nothing is opened while a replay fails', async () => {
+t('a segment that does not take its journal stops only its partition, which loses nothing', async () => {
+  const disk = new CrashDisk({ below: (count) => count - 1, chance: () => false });
+  const before = await journaled(disk.files());
+  disk.restart();
+  await before.world.log.close();
+  const inner = disk.files();
+  let isRefused = true;
+  const files: FileSystem = {
+    ...inner,
+    open: (path, mode) => {
+      if (isRefused && mode === 'update' && path.startsWith('/events/t/3/')) throw systemError('EACCES');
+      return inner.open(path, mode);
+    },
+  };
+  const { world, topic } = await open({ files, znodes: before.world.znodes });
+  const stopped = topic.partitions.filter(({ servedBy }) => servedBy === null);
+  assert.equal(
+    stopped.map(({ index }) => index),
+    [3],
+  );
+  assert.match(stopped[0]?.stoppedFor ?? '', /cannot be replayed into t\/3\/0+\.log: .*EACCES/);
+  // What is held back survives another power failure.
+  disk.restart();
+  await world.log.close();
+  isRefused = false;
+  const last = disk.files();
+  await assertWhole((await open({ files: last, znodes: world.znodes })).topic);
+  assert.equal(last.list(`${JOURNALS}/held/t/3`), []);
+});
+
+t('a journal that is damaged is put aside', async () => {
+  const disk = new CrashDisk({ below: (count) => count - 1, chance: () => false });
+  const before = await journaled(disk.files());
+  disk.restart();
+  await before.world.log.close();
+  const files = disk.files();
+  const [name] = files.list(JOURNALS);
+  writeFully(files, files.open(`${JOURNALS}/${name}`, 'update'), Buffer.from('damage'), 100);
+  const { world } = await open({ files, znodes: before.world.znodes });
+  assert.equal(files.list(JOURNALS), [`${name}.damaged`]);
+  assert.match(world.lines.join('\n'), `${name} cannot be read at byte 0`);
+});
+
+t('a partition is not opened while its replay fails', async () => {
   const { files, failing } = new WatchedDisk();
   const { world, topic } = await journaled(files);
   failing.logSync = Number.POSITIVE_INFINITY;

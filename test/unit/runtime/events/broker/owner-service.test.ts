@@ -17,6 +17,7 @@ import { eventually } from '../../../../support/eventually.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const t = suite('runtime/event-log/owner/owner-service');
+const DEAF = { onMoved: () => undefined, onLost: () => undefined };
 const REQUEST = { topicId: 'AAAAAAAAAAAAAAAAAAAAAQ', partition: 0, epoch: 1, highWater: null };
 let close: () => Promise<void> = async () => undefined;
 
@@ -59,7 +60,7 @@ function begin(faults: Partial<FileSystem> = {}): World {
     batches: () => batches,
     async open(partition, settings = {}) {
       const all = { ...TOPIC_DEFAULTS, ...settings };
-      await link.open({ ...REQUEST, topic: 't', partition, settings: all }, () => undefined);
+      await link.open({ ...REQUEST, topic: 't', partition, settings: all }, DEAF);
       return partition;
     },
   };
@@ -152,13 +153,13 @@ t('a topic that is forgotten takes nothing more; others go on', async () => {
   const { link, open } = begin();
   const settings = { ...TOPIC_DEFAULTS, fsync: false };
   const forgotten = await open(0, { fsync: false });
-  await link.open({ ...REQUEST, topic: 'tt', settings }, () => undefined);
+  await link.open({ ...REQUEST, topic: 'tt', settings }, DEAF);
   await append(link, forgotten, 'a');
   await link.forget('t');
   await link.remove('t');
   await assert.rejects(append(link, forgotten, 'late'), /error 6 of Kafka/);
   assert.is(await append(link, 0, 'b', { name: 'tt' }), 0);
-  const anew = await link.open({ ...REQUEST, topic: 't', settings }, () => undefined);
+  const anew = await link.open({ ...REQUEST, topic: 't', settings }, DEAF);
   assert.equal([anew.start, anew.stable], [0, 0], 'nothing is left of it');
   // Closing twice does no harm.
   for (let times = 0; times < 2; times += 1) await link.closePartition(anew.handle);
