@@ -25,6 +25,7 @@ import type { Generator, HealthReport, PluginLog } from '../../../../core/hooks/
 import { CountedIds } from '../../../../core/kit/counted-ids.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { isRetryable } from '../../../kit/retry.ts';
+import { withAnySignal } from '../../../kit/shared-abort.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { PipelineStatus } from '../pipeline-status.ts';
 import type { RemoveUnacceptable, Topic } from '../topic.ts';
@@ -63,6 +64,9 @@ interface SourceOptions {
 export class Source {
   readonly #options: SourceOptions;
   readonly #gate = new Gate();
+  /** Aborted during a pause. */
+  #pause = new AbortController();
+  #hasRefusedInPause = false;
   readonly #buffer: OverflowBuffer | null;
   readonly #readAhead: ReadAhead | null;
   #state: SourceState = 'running';
@@ -111,13 +115,16 @@ export class Source {
     return (this.#buffer?.size ?? 0) + (this.#readAhead?.size ?? 0);
   }
 
-  /** Stops the generator before its next batch; events already yielded wait. Idempotent. */
+  /** Stops the generator before its next batch; events already yielded wait, unless their sender does: it is refused. Idempotent. */
   pause(): void {
     this.#gate.close();
+    this.#pause.abort();
   }
 
   resume(): void {
     this.#gate.open();
+    if (this.#pause.signal.aborted) this.#pause = new AbortController();
+    this.#hasRefusedInPause = false;
   }
 
   /** Resolves when the generator has ended, for any reason, and its events are published. Never rejects. */
@@ -166,11 +173,14 @@ export class Source {
   }
 
   async #take({ values, checkpoint, refused }: Yielded): Promise<void> {
-    await this.#gate.pass(this.#options.closing);
-    const events = await this.#validate(this.#complete(values));
-    await this.#writeDeadLetters();
-    if (refused === null) await this.#send({ events, checkpoint });
-    else await this.#publishForSender(events, refused);
+    if (refused !== null && this.#pause.signal.aborted) this.#refuseInPause(refused);
+    else {
+      await this.#gate.pass(this.#options.closing);
+      const events = await this.#validate(this.#complete(values));
+      await this.#writeDeadLetters();
+      if (refused === null) await this.#send({ events, checkpoint });
+      else await this.#publishForSender(events, refused);
+    }
     this.#batches += 1;
     if (this.#batches % BATCHES_PER_TURN === 0) await nextTurn();
   }
@@ -205,10 +215,13 @@ export class Source {
     // Earlier events go first.
     while (this.#pumping !== null) await this.#pumping;
     if (this.#failure !== null) throw this.#failure.cause;
+    const pause = this.#pause.signal;
     try {
-      await topic.publish(events, closing);
+      // A paused pipeline makes no room in its topic.
+      await withAnySignal([closing, pause], (signal) => topic.publish(events, signal));
       this.#generated += events.length;
     } catch (error) {
+      if (pause.aborted) return this.#refuseInPause(refused);
       if (!isRetryable(error)) {
         const acceptable = await this.#removeUnacceptable(events);
         if (acceptable.length === events.length) throw error;
@@ -218,6 +231,12 @@ export class Source {
       seams.log.warn(`${events.length} events were refused: ${reason}`);
       refused(reason);
     }
+  }
+
+  #refuseInPause(refused: (reason: string) => void): void {
+    if (!this.#hasRefusedInPause) this.#options.seams.log.warn('it is paused, so it refuses senders until it resumes');
+    this.#hasRefusedInPause = true;
+    refused('the pipeline is paused');
   }
 
   async #publish(batch: GeneratedBatch): Promise<void> {

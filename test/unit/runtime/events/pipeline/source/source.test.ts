@@ -286,4 +286,28 @@ source('a sender that waits for an answer learns of a refusal at once, whatever 
   }
 });
 
+source('a paused pipeline refuses senders, also one that waits for room, and takes them after it resumes', async () => {
+  const propagator = { use: 'memory', options: { capacity: 1 } };
+  let release = (): void => {};
+  const released = new Promise<undefined>((resolve) => {
+    release = () => resolve(undefined);
+  });
+  script.act = () => released;
+  const run = await start({ propagator, handler: HANDLER }, new MapZnodes());
+  const told: string[] = [];
+  const send = (id: string): void => feed.push({ events: events(id), refused: (why) => told.push(`${id}: ${why}`) });
+  send('1');
+  send('2');
+  await eventually(() => statusOf(run).generated === 1 && feed.asked === 2);
+  await run.pipelines.pause('p');
+  send('3');
+  await eventually(() => told.length === 2);
+  assert.equal(told, ['2: the pipeline is paused', '3: the pipeline is paused']);
+  await run.pipelines.resume('p');
+  release();
+  send('4');
+  await eventually(() => statusOf(run).handled === 2);
+  assert.equal([statusOf(run).generated, told.length], [2, 2]);
+});
+
 source.run();
