@@ -4,7 +4,7 @@
  *     { "use": "interval", "options": { "everyMs": 1000 } }
  *
  * An event's data is `{ "tick": n }`, counted from 1. Ticks that pass while the topic has no room are skipped; the gap shows in
- * `tick`. Setting the machine's clock changes the events' times and not their pace.
+ * `tick`, and the first one in the log. Setting the machine's clock changes the events' times and not their pace.
  */
 
 import { defineGenerator, fields, number, optional, text } from 'threadkeeper/plugin';
@@ -21,11 +21,18 @@ const options = fields({
 export default defineGenerator({
   name: 'interval',
   options,
-  async *generate({ everyMs, type, count }, { clock, signal }) {
+  async *generate({ everyMs, type, count }, { clock, signal, log }) {
     const startMs = clock.elapsedMs();
     let made = 0;
+    let hasSkipped = false;
     for (let tick = 1; count === null || made < count; tick += 1) {
-      tick = Math.max(tick, Math.floor((clock.elapsedMs() - startMs) / everyMs));
+      const skipped = Math.max(0, Math.floor((clock.elapsedMs() - startMs) / everyMs) - tick);
+      if (skipped > 0 && !hasSkipped)
+        log.info(
+          `interval: skipped ${skipped} ticks while the pipeline was paused, full or busy; later gaps are not logged`,
+        );
+      hasSkipped ||= skipped > 0;
+      tick += skipped;
       const dueMs = startMs + tick * everyMs;
       await clock.wait(Math.max(0, dueMs - clock.elapsedMs()), signal);
       made += 1;

@@ -1,7 +1,7 @@
 /** Gives the events of a request the attributes that the options ask for: headers, a key and an id. */
 
 import type { IncomingHttpHeaders } from 'node:http';
-import { checked, type EventInit, type Field, list, type PluginLog, partOf } from 'threadkeeper/plugin';
+import { checked, type EventInit, type Field, keyAt, list, type PluginLog } from 'threadkeeper/plugin';
 import { headerName } from './signature.ts';
 
 export interface AttributeRules {
@@ -58,11 +58,11 @@ export class Attributes {
   #valueOf(event: EventInit, option: 'key' | 'id'): string {
     const part = this.#rules[option];
     if (part === null) return '';
-    const value = partOf(event, part) ?? '';
+    const value = keyAt(event, part) ?? '';
     if (value === '' && !this.#warned.has(option)) {
       this.#warned.add(option);
       this.#log.warn(`http: an event has no ${part} to take its ${option} from; such events are published without it`);
     }
-    return typeof value === 'object' ? JSON.stringify(value) : String(value);
+    return value;
   }
 }

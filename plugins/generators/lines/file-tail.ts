@@ -35,7 +35,7 @@ import {
   text,
 } from 'threadkeeper/plugin';
 import { type FollowedNames, isCompressed } from './found-files.ts';
-import { LINE_FIELDS, type LineOptions, lineEvents } from './line-event.ts';
+import { LINE_FIELDS, type LineOptions, lineReader, type ReadLines } from './line-event.ts';
 import type { Place } from './tailed-file.ts';
 import { type Places, QUIET_MS, type Reached, TailedFiles } from './tailed-files.ts';
 
@@ -87,6 +87,7 @@ async function* follow(
   const warn = (message: string): void => log.warn(message);
   const { lineBytesMax, encoding } = line;
   const files = new TailedFiles({ ...names, from, lineBytesMax, encoding, warn }, reached);
+  const readLines = lineReader(line, log);
   const bell = await DirectoryBell.at(names.directory);
   try {
     while (!signal.aborted && (names.directory === place || !(await isDirectory(place)))) {
@@ -96,7 +97,7 @@ async function* follow(
       const nextScanMs = clock.elapsedMs() + pollMs;
       let hasRead = true;
       while (hasRead && !signal.aborted && clock.elapsedMs() <= nextScanMs)
-        hasRead = yield* readOnce(files, line, { clock, batchSize });
+        hasRead = yield* readOnce(files, readLines, { clock, batchSize });
       if (hasRead || files.hasRewritten) continue;
       if (files.hasNews) yield { events: [], checkpoint: checkpointOf(files.takePlaces()) };
       const waitMs = files.awaitsSilence ? Math.min(pollMs, QUIET_MS) : pollMs;
@@ -118,7 +119,7 @@ function reportOn({ problem, files }: TailedFiles, report: StepContext['report']
 /** Reads at most one chunk of each file. @returns whether there was anything new */
 async function* readOnce(
   files: TailedFiles,
-  options: LineOptions,
+  readLines: ReadLines,
   { clock, batchSize }: { readonly clock: Clock; readonly batchSize: number },
 ): AsyncGenerator<CheckpointedEvents, boolean> {
   let hasRead = false;
@@ -128,7 +129,7 @@ async function* readOnce(
     for (let at = 0; lines !== null && at < lines.length; at += batchSize) {
       const batch = lines.slice(at, at + batchSize);
       files.advance(file, batch);
-      yield { events: lineEvents(batch, options, file.name), checkpoint: checkpointOf(files.takePlaces()) };
+      yield { events: readLines(batch, file.name), checkpoint: checkpointOf(files.takePlaces()) };
     }
   }
   return hasRead;

@@ -6,11 +6,12 @@
 
 import {
   type EventInit,
+  keyAt,
   number,
   oneOf,
   optional,
+  type PluginLog,
   parseJson,
-  partOf,
   text,
   textEncoding,
   UndecodedEvent,
@@ -35,14 +36,26 @@ export const LINE_FIELDS = {
 export type LineOptions = ValuesOf<typeof LINE_FIELDS>;
 
 /** @param source  where the lines come from, in the words of a message */
-export function lineEvents(
-  lines: readonly Line[],
-  options: LineOptions,
-  source: string,
-): (EventInit | UndecodedEvent)[] {
-  return lines.flatMap(
-    (line) => ('text' in line ? lineEvent(line.text, options) : undecoded(line, options, source)) ?? [],
-  );
+export type ReadLines = (lines: readonly Line[], source: string) => (EventInit | UndecodedEvent)[];
+
+export function lineReader(options: LineOptions, log: PluginLog): ReadLines {
+  const { key } = options;
+  let hasWarned = false;
+  const withKey = (event: EventInit | UndecodedEvent, source: string): EventInit | UndecodedEvent => {
+    if (key === null || event instanceof UndecodedEvent) return event;
+    const partitionkey = keyAt(event, key);
+    // With a spread, V8 would make a new shape for each event.
+    if (partitionkey !== null) return Object.assign(event, { partitionkey });
+    if (!hasWarned)
+      log.warn(`${source}: a line has no ${key} to take its key from; such lines are published without it`);
+    hasWarned = true;
+    return event;
+  };
+  return (lines, source) =>
+    lines.flatMap((line) => {
+      const event = 'text' in line ? lineEvent(line.text, options) : undecoded(line, options, source);
+      return event === null ? [] : withKey(event, source);
+    });
 }
 
 /** The dead letter holds the original bytes, in CloudEvents' form. */
@@ -57,7 +70,7 @@ function undecoded({ bytes, start }: UndecodedLine, { encoding }: LineOptions, s
 }
 
 /** Null for an empty line. */
-function lineEvent(line: string, { format, type, key }: LineOptions): EventInit | UndecodedEvent | null {
+function lineEvent(line: string, { format, type }: LineOptions): EventInit | UndecodedEvent | null {
   if (line.trim() === '') return null;
   if (format === 'text') return { type, data: line };
   let value: unknown;
@@ -67,11 +80,7 @@ function lineEvent(line: string, { format, type, key }: LineOptions): EventInit 
     return new UndecodedEvent(line, `the line is not JSON: ${error instanceof Error ? error.message : String(error)}`);
   }
   const event = format === 'json' ? { type, data: value } : isEvent(value) ? withoutNulls(value) : null;
-  if (event === null) return new UndecodedEvent(line, 'the line is JSON, but not a CloudEvent: it has no type');
-  const found = key === null ? undefined : partOf(event, key);
-  if (found === undefined || found === null || found === '') return event;
-  // With a spread, V8 would make a new shape for each event.
-  return Object.assign(event, { partitionkey: String(found) });
+  return event ?? new UndecodedEvent(line, 'the line is JSON, but not a CloudEvent: it has no type');
 }
 
 function isEvent(value: unknown): value is EventInit {

@@ -14,7 +14,7 @@
 
 import { stdin } from 'node:process';
 import { defineGenerator, encodingFrom, fields, type PluginLog } from 'threadkeeper/plugin';
-import { LINE_FIELDS, type LineOptions, lineEvents } from './line-event.ts';
+import { LINE_FIELDS, type LineOptions, lineReader } from './line-event.ts';
 import { type Line, LineSplitter } from './line-splitter.ts';
 
 export default defineGenerator({
@@ -23,9 +23,10 @@ export default defineGenerator({
   options: fields(LINE_FIELDS),
   async *generate(options, { signal, log }) {
     const stop = (): void => void stdin.destroy();
+    const readLines = lineReader(options, log);
     signal.addEventListener('abort', stop, { once: true });
     try {
-      for await (const lines of linesOf(stdin, options, log)) yield lineEvents(lines, options, 'stdin');
+      for await (const lines of linesOf(stdin, options, log)) yield readLines(lines, 'stdin');
     } catch (error) {
       if (!signal.aborted) throw error;
     } finally {
@@ -34,7 +35,7 @@ export default defineGenerator({
   },
 });
 
-async function* linesOf(
+export async function* linesOf(
   chunks: AsyncIterable<Buffer>,
   { lineBytesMax, encoding }: LineOptions,
   log: PluginLog,
@@ -42,22 +43,26 @@ async function* linesOf(
   let splitter: LineSplitter | null = null;
   let rest: Buffer = Buffer.alloc(0);
   const begin = () => new LineSplitter({ lineBytesMax, encoding: encodingFrom(rest, encoding ?? undefined) });
-  try {
-    for await (const chunk of chunks) {
-      rest = Buffer.concat([rest, chunk]);
-      if (splitter === null && !showsEncoding(rest)) continue;
-      splitter ??= begin();
-      const whole = rest.length - (rest.length % splitter.unitBytes);
-      yield splitter.push(rest.subarray(0, whole));
-      rest = rest.subarray(whole);
-    }
+  let reported = 0;
+  // At once, because the input may never end.
+  const reportSkipped = ({ leftOut }: LineSplitter): void => {
+    if (leftOut > reported) log.warn(`stdin: skipped ${leftOut - reported} lines longer than ${lineBytesMax} bytes`);
+    reported = leftOut;
+  };
+  for await (const chunk of chunks) {
+    rest = Buffer.concat([rest, chunk]);
+    if (splitter === null && !showsEncoding(rest)) continue;
     splitter ??= begin();
-    const last = [...splitter.push(rest), splitter.end()];
-    yield last.filter((line) => line !== null);
-  } finally {
-    const leftOut = splitter?.leftOut ?? 0;
-    if (leftOut > 0) log.warn(`stdin: skipped ${leftOut} lines longer than ${lineBytesMax} bytes`);
+    const whole = rest.length - (rest.length % splitter.unitBytes);
+    const lines = splitter.push(rest.subarray(0, whole));
+    rest = rest.subarray(whole);
+    reportSkipped(splitter);
+    yield lines;
   }
+  splitter ??= begin();
+  const last = [...splitter.push(rest), splitter.end()];
+  reportSkipped(splitter);
+  yield last.filter((line) => line !== null);
 }
 
 /** As early as possible: after one typed character and Enter there are two bytes, and somebody waits for an answer. */

@@ -44,6 +44,8 @@ import { readTimedRows, type TimedRow } from './timed-rows.ts';
 /** Rows that are due together go as one batch. Default if the context has no `batchSize`. */
 const BATCH_SIZE = 256;
 const LOOK_EVERY_MS = 1000;
+/** A longer pause is logged: one wrong time would look like a replay that hangs. */
+const LONG_WAIT_MS = 600_000;
 
 const options = fields({
   /** Path from the configuration's directory. */
@@ -87,7 +89,14 @@ export default defineGenerator({
       let at = 0;
       while (at < rows.length) {
         const dueMs = start + ((rows[at]?.timeMs ?? 0) - first.timeMs) / speed;
-        await clock.wait(Math.max(0, dueMs - clock.elapsedMs()), signal);
+        const waitMs = Math.max(0, dueMs - clock.elapsedMs());
+        if (waitMs > LONG_WAIT_MS) {
+          const time = new Date(rows[at]?.timeMs ?? 0).toISOString();
+          log.info(
+            `replay: the next row, of ${time}, is due in ${Math.round(waitMs / 60_000)} minutes; raise speed to wait less`,
+          );
+        }
+        await clock.wait(waitMs, signal);
         const until = first.timeMs + (clock.elapsedMs() - start) * speed;
         const from = at;
         at += 1;

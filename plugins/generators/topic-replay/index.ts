@@ -81,6 +81,8 @@ const READ_BYTES = 16 << 20;
 const TAPE_BYTES_MAX = 256 << 10;
 const TAPE_BYTES_MIN = 16 << 10;
 const LOOK_EVERY_MS = 1000;
+/** A longer pause is logged: one wrong time would look like a replay that hangs. */
+const LONG_WAIT_MS = 600_000;
 
 interface ReplayParts {
   readonly selection: Selection;
@@ -145,8 +147,12 @@ async function* play(
     if (events.length >= batchMax || (dueMs > clock.elapsedMs() && events.length > 0)) yield batch();
     // Computed again, because the batch may have waited for room.
     const waitMs = dueMs - clock.elapsedMs();
-    if (waitMs > 0) await clock.wait(waitMs, signal);
     const { partition } = tape.stretch;
+    if (waitMs > LONG_WAIT_MS) {
+      const due = `${topic}/${partition}/${tape.head.offset} is due in ${Math.round(waitMs / 60_000)} minutes`;
+      context.log.info(`topic-replay: the next event ${due}; set gapMsMax to shorten such pauses`);
+    }
+    if (waitMs > 0) await clock.wait(waitMs, signal);
     events.push(replayedEvent(tape.head, { topic, partition, ids: how.ids, run }));
     tape.take();
   }

@@ -149,4 +149,29 @@ generators('interval ticks without drift and skips missed ticks', async () => {
   );
 });
 
+generators('interval logs the first ticks that it skips', async () => {
+  const bench = makeBench();
+  const ticks = (await makeGenerator(interval, { everyMs: 100 }, bench))[Symbol.asyncIterator]();
+  const numbers: unknown[] = [];
+  for (let round = 0; round < 3; round += 1) {
+    const next = ticks.next();
+    await bench.clock.advance(500);
+    numbers.push((await next).value.data.tick);
+  }
+  assert.equal(numbers, [1, 5, 10]);
+  assert.is(bench.lines.length, 1);
+  assert.match(bench.lines.join(), /skipped 3 ticks/);
+});
+
+generators('replay logs a long pause with the time that causes it', async () => {
+  const bench = makeBench(directory.path);
+  const file = put('ahead.csv', 'time\n2020-01-01\n2020-01-02\n');
+  const { end } = collect(await makeGenerator(replay, { file, type: 't' }, bench), bench);
+  await bench.clock.untilWaiting();
+  await bench.clock.advance(1);
+  bench.stop.abort(new Error('stop'));
+  assert.is(await end, 'stopped');
+  assert.match(bench.lines.join(), /the next row, of 2020-01-02T00:00:00.000Z, is due in 1440 minutes/);
+});
+
 generators.run();

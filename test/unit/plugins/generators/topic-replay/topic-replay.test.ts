@@ -160,6 +160,16 @@ t('long pauses are cut to gapMsMax', async () => {
   assert.equal(played.seconds, [0, 5, 6]);
 });
 
+t('a pause that one wrong clock causes is logged with its event', async () => {
+  const bench = makeBench();
+  const rows: readonly Recorded[] = [
+    [0, 0],
+    [1, 1, 86_400],
+  ];
+  await play(bench, await open(bench, readerOf({ partitions: [rows] }), { times: 'event' }), 1);
+  assert.match(bench.lines.join(), /orders\/0\/1 is due in 1440 minutes; set gapMsMax/);
+});
+
 t('events of a partition keep the order of their offsets, whatever their times are', async () => {
   const bench = makeBench();
   const rows: readonly Recorded[] = [
