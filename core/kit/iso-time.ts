@@ -13,9 +13,10 @@ export function isoTime(timeMs: number): string {
   const ms = Math.min(Math.max(Math.floor(timeMs), OLDEST_MS), NEWEST_MS);
   const days = Math.floor(ms / DAY_MS);
   const rest = ms - days * DAY_MS;
-  const clock = [Math.floor(rest / 3_600_000), Math.floor(rest / 60_000) % 60, Math.floor(rest / 1000) % 60];
-  const fraction = String(rest % 1000).padStart(3, '0');
-  return `${dateOf(days)}T${clock.map(twoDigits).join(':')}.${fraction}Z`;
+  const hours = twoDigits(Math.floor(rest / 3_600_000));
+  const minutes = twoDigits(Math.floor(rest / 60_000) % 60);
+  const seconds = twoDigits(Math.floor(rest / 1000) % 60);
+  return `${dateOf(days)}T${hours}:${minutes}:${seconds}.${String(rest % 1000).padStart(3, '0')}Z`;
 }
 
 /** Years begin in March here, so that the leap day is the last. Source: Howard Hinnant, "chrono-Compatible Low-Level Date Algorithms". */

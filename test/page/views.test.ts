@@ -1,6 +1,7 @@
 /** Every view in light and dark mode and on a phone, with hostile text, large values, many znodes and many topics. */
 
 import type { Page } from 'playwright-core';
+import { plainRecord } from '../../core/hooks/index.ts';
 import { assert } from '../support/suite.ts';
 import { assertAccessible, browserSuite, type Served, servePage } from './browser.ts';
 import { Looking } from './looking.ts';
@@ -78,6 +79,23 @@ views('text of users stays text, whatever it looks like', async () => {
   await page.getByRole('link', { name: '=1+1' }).click();
   await page.getByRole('region', { name: 'Data' }).getByText(HOSTILE).waitFor();
   assert.is(await page.locator('img').count(), 0);
+  await page.context().close();
+});
+
+views('a record shows whether it is text, bytes or a tombstone, and its headers', async () => {
+  const values = ['tea', Buffer.from([0, 49]), null];
+  await served.runtime.publish(
+    'orders',
+    values.map((value) => plainRecord({ key: 'shown', value, headers: { tenant: HOSTILE } })),
+  );
+  const page = await open('topics?topic=orders');
+  const events = page.getByRole('list', { name: 'Events of orders' });
+  for (const kind of ['text', 'bytes, base64']) await events.getByText(kind, { exact: true }).waitFor();
+  await events.getByText('tombstone', { exact: true }).click();
+  await events
+    .getByRole('region', { name: 'Headers' })
+    .getByText(`tenant: ${JSON.stringify(HOSTILE)}`)
+    .waitFor();
   await page.context().close();
 });
 

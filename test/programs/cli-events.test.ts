@@ -2,7 +2,9 @@
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import kafkajs from 'kafkajs';
 import { eventually } from '../support/eventually.ts';
+import { findFreePorts } from '../support/free-ports.ts';
 import { testPlugin } from '../support/pipelines.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
@@ -14,10 +16,12 @@ import {
 } from '../support/threadkeeper-process.ts';
 import { typeCommand } from '../support/typed-commands.ts';
 
+const { Kafka, Partitioners, logLevel } = kafkajs;
 const typed = suite('programs/cli events');
 
 const directory = makeTemporaryDirectory('cli-events');
 let running: ThreadkeeperProcess;
+let kafkaPort: number | undefined;
 
 typed.before(async () => {
   const file = join(directory.path, 'events.json');
@@ -29,7 +33,11 @@ typed.before(async () => {
     { name: 'kept', topic: 'kept', propagator: log },
     { name: 'strict', topic: 'strict', handler: { ...handler, onPoison: 'park' } },
   ];
-  writeFileSync(file, JSON.stringify({ ensemble: { inMemory: true, clientPort: 0, replicas: 1 }, pipelines }));
+  [kafkaPort] = await findFreePorts(1);
+  writeFileSync(
+    file,
+    JSON.stringify({ ensemble: { inMemory: true, clientPort: 0, replicas: 1, kafkaPort }, pipelines }),
+  );
   running = await startThreadkeeper([file]);
 });
 
@@ -293,6 +301,33 @@ typed('what somebody put into an event does not reach the terminal as a command'
   const line = await printed(['tail', 'kept', '-n', '1']);
   assert.not.match(line.trimEnd(), /\p{Cc}/u);
   assert.match(line, 'a\\u001b[31mb  k\\u009b  "\\u001b[2J\\u0085"');
+});
+
+typed('tail tells JSON, text, bytes and tombstones apart, and shows headers', async () => {
+  const kafka = new Kafka({ brokers: [`127.0.0.1:${kafkaPort}`], logLevel: logLevel.NOTHING });
+  const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner });
+  await producer.connect();
+  const headers = { tries: ['1', '2'], count: Buffer.from([0, 7]) };
+  const messages = [
+    { key: 'k', value: '"tea"' },
+    { key: 'k', value: 'tea' },
+    { key: Buffer.from([0, 5]), value: Buffer.from([0, 49]), headers },
+    { key: 'k', value: null },
+  ];
+  await producer.send({ topic: 'foreign', messages: messages.map((message) => ({ ...message, partition: 0 })) });
+  await producer.disconnect();
+  const lines = (await printed(['tail', 'foreign'])).trimEnd().split('\n');
+  assert.equal(
+    lines.map((line) => line.split('  foreign  ')[1]),
+    ['k  "tea"', 'k  text:"tea"', 'base64:AAU=  base64:ADE=  tries="1"  tries="2"  count=base64:AAc=', 'k  tombstone'],
+  );
+  const { record } = JSON.parse(await printed(['tail', 'foreign', '--from', '2', '-n', '1', '--json']));
+  const shown = [
+    ['tries', '1'],
+    ['tries', '2'],
+    ['count', { base64: 'AAc=' }],
+  ];
+  assert.equal(record, { key: { base64: 'AAU=' }, value: 'bytes', headers: shown });
 });
 
 typed.run();

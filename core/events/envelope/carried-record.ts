@@ -47,7 +47,7 @@ export interface UnpackedRecord extends RawRecord {
 }
 
 /**
- * One string: `partition offset timeMs topic`, the decoded data, and the record from its key on in Kafka's format as Latin-1,
+ * One string: `topic partition offset timeMs`, the decoded data, and the record from its key on in Kafka's format as Latin-1,
  * with a line break between the three. A string holds no fetched batch in memory, is immutable, and crosses threads cheaply.
  */
 export class CarriedRecord {
@@ -82,7 +82,7 @@ export function carry<Event extends object>(event: Event, record: CarriedRecord 
 /** @param content  the record from its key on, as Latin-1 */
 export function packContent(content: string, place: RecordPlace, decoded: string | null = null): CarriedRecord {
   const { topic, partition, offset, timeMs } = place;
-  return new CarriedRecord(`${partition} ${offset} ${timeMs ?? ''} ${topic}\n${decoded ?? ''}\n${content}`);
+  return new CarriedRecord(`${topic} ${partition} ${offset} ${timeMs ?? ''}\n${decoded ?? ''}\n${content}`);
 }
 
 export function pack(record: RawRecord, place: RecordPlace, decoded: string | null = null): CarriedRecord {
@@ -113,9 +113,13 @@ export function unpack(carried: CarriedRecord): UnpackedRecord {
 }
 
 export function placeOf({ packed }: CarriedRecord): RecordPlace {
-  const [partition, offset, time, ...topic] = packed.slice(0, packed.indexOf('\n')).split(' ');
-  const timeMs = time === '' ? null : Number(time);
-  return { topic: topic.join(' '), partition: Number(partition), offset: Number(offset), timeMs };
+  const [topic = '', partition, offset, time] = packed.slice(0, packed.indexOf('\n')).split(' ');
+  return { topic, partition: Number(partition), offset: Number(offset), timeMs: time === '' ? null : Number(time) };
+}
+
+/** Whether a program has built the record, so that it was not read from a topic. */
+export function isBuilt({ packed }: CarriedRecord): boolean {
+  return packed[0] === ' ';
 }
 
 /** Records on their way to another thread, by the index of their events; null if no event has one. */

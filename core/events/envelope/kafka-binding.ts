@@ -146,11 +146,14 @@ function readBinary(record: KafkaRecord, place: KafkaPlace, contentType: string 
   const data =
     record.value === null ? {} : dataOf(record.value, types.get('data') ?? usualKindOf(contentType), contentType);
   try {
-    return parseEvent({ ...attributes, ...data });
+    // Plain records are common, and an attempt that fails costs many times what reading them does.
+    if (attributes.specversion !== undefined) return parseEvent(Object.assign({}, attributes, data));
   } catch {
-    const sound = Object.entries(attributes).filter(([name, value]) => isSound(name, value));
-    return parseEvent({ ...eventAt(place), ...Object.fromEntries(sound), ...data });
+    // The valid attributes stay.
   }
+  const event: Record<string, unknown> = eventAt(place);
+  for (const name in attributes) if (isSound(name, attributes[name])) event[name] = attributes[name];
+  return Object.assign(event, data) as CloudEvent;
 }
 
 /** What a record without CloudEvents headers is: its id is its place, the same each time it is read. */

@@ -6,7 +6,7 @@
  */
 
 import { murmur2, murmur2OfText } from '../../kit/murmur2.ts';
-import { carriedBy, placeOf, unpack } from './carried-record.ts';
+import { carriedBy, isBuilt, placeOf, unpack } from './carried-record.ts';
 import type { CloudEvent } from './envelope.ts';
 import { keyText } from './kafka-binding.ts';
 
@@ -19,8 +19,8 @@ export function partitionOfKey(key: string, partitions: number): number {
 /** The partition that a plain record asks for; null if it asks for none. */
 export function partitionWantedBy(event: CloudEvent): number | null {
   const carried = carriedBy(event);
-  const place = carried === undefined ? null : placeOf(carried);
-  return place?.topic === '' && place.partition >= 0 ? place.partition : null;
+  const partition = carried !== undefined && isBuilt(carried) ? placeOf(carried).partition : -1;
+  return partition < 0 ? null : partition;
 }
 
 /** Assigns events to partitions: by key, or in turn without one. */
@@ -47,9 +47,11 @@ export class Partitioner {
     if (fault !== null) throw new RangeError(fault);
     const wanted = partitionWantedBy(event);
     if (wanted !== null || this.partitions === 1) return wanted ?? 0;
-    const { key } = unpack(carried);
-    const isKept = key !== null && keyText(key) === event.partitionkey;
-    return isKept ? (murmur2(key) & 0x7fffffff) % this.partitions : this.partitionOf(event.partitionkey ?? null);
+    const { partitionkey = null } = event;
+    // A key that is not text is in base 64, whose length is a multiple of four.
+    const key = partitionkey !== null && partitionkey.length % 4 === 0 ? unpack(carried).key : null;
+    const isKept = key !== null && keyText(key) === partitionkey;
+    return isKept ? (murmur2(key) & 0x7fffffff) % this.partitions : this.partitionOf(partitionkey);
   }
 
   /** Why the event has no partition here; null: it has one. */

@@ -140,15 +140,35 @@ function passedRecord(event: CloudEvent, carried: CarriedRecord): OutgoingRecord
 function changesOf(event: CloudEvent, record: UnpackedRecord): ReadonlySet<string> {
   const view = viewOf(record, record.place);
   const changed = new Set<string>();
-  for (const name in view) if (view[name] !== event[name]) changed.add(name);
-  for (const name in event) if (event[name] !== undefined && !Object.hasOwn(view, name)) changed.add(name);
+  for (const name in view) if (view[name] !== event[name] && !isData(name)) changed.add(name);
+  for (const name in event)
+    if (!Object.hasOwn(view, name) && event[name] !== undefined && !isData(name)) changed.add(name);
   // The runtime gives these to every event. A record that a program has built does not want them.
   if (record.place.topic === '') for (const name of ['id', 'source', 'time']) changed.delete(name);
-  changed.delete('data_base64');
-  changed.delete(DATA);
+  if (event.data_base64 === view.data_base64 && isSameJson(event.data, view.data)) return changed;
+  // What was nested in JSON has lost its -0 and its infinities.
   const json = JSON.stringify(event.data);
   const isAsRead = event.data_base64 === view.data_base64 && json === JSON.stringify(view.data);
   return isAsRead || json === record.decoded ? changed : changed.add(DATA);
+}
+
+function isData(name: string): boolean {
+  return name === DATA || name === 'data_base64';
+}
+
+/** Several times as fast as comparing their JSON. @param parsed  from `JSON.parse` */
+function isSameJson(value: unknown, parsed: unknown): boolean {
+  if (typeof parsed !== 'object' || parsed === null || typeof value !== 'object' || value === null) {
+    return value === parsed;
+  }
+  if (Object.getPrototypeOf(value) !== Object.getPrototypeOf(parsed)) return false;
+  if (Array.isArray(parsed)) {
+    const list = value as readonly unknown[];
+    return list.length === parsed.length && parsed.every((one, at) => isSameJson(list[at], one));
+  }
+  const [fields, others] = [value as Readonly<Record<string, unknown>>, parsed as Readonly<Record<string, unknown>>];
+  for (const name in others) if (!isSameJson(fields[name], others[name])) return false;
+  return Object.keys(fields).length === Object.keys(others).length;
 }
 
 /** In binary mode, or without CloudEvents headers. */

@@ -58,10 +58,11 @@ function isRecordJson(json: unknown): json is RecordJson {
   if (!isRecord(json)) return false;
   const { topic, partition, offset, timeMs, key, value, headers, decoded = '' } = json;
   const isBytes = (part: unknown): boolean => part === null || typeof part === 'string';
-  const isLine = (part: unknown): boolean => typeof part === 'string' && !part.includes('\n');
   return (
-    isLine(topic) &&
-    isLine(decoded) &&
+    typeof topic === 'string' &&
+    !/\s/.test(topic) &&
+    typeof decoded === 'string' &&
+    !decoded.includes('\n') &&
     [partition, offset, timeMs ?? 0].every(Number.isSafeInteger) &&
     isBytes(key) &&
     isBytes(value) &&

@@ -19,6 +19,7 @@ import {
 } from '../envelope/kafka-binding.ts';
 import { eventOfRecord } from '../envelope/passed-record.ts';
 import { CorruptBatchError } from './batch-header.ts';
+import { isStringified } from './json-spelling.ts';
 import type { RecordView } from './record-view.ts';
 import { VarintReader } from './varint-reader.ts';
 
@@ -108,8 +109,7 @@ function usualEvent(record: RecordView, place: PartitionPlace): CloudEvent | nul
   const { contentType } = remarks;
   const usual = record.body.known.valueKindOf(contentType);
   if (usual === 'event') return null;
-  const fields: EventFields =
-    count > 0 ? attributes : eventAt({ ...placeOf(record, place), time: isoTime(record.timeMs) });
+  const fields: EventFields = count > 0 ? attributes : plainEvent(record, place);
   if (count < LEADING_ATTRIBUTES.length || contentType === '') remarks.isExact = false;
   if (contentType !== undefined && contentType !== '') fields.datacontenttype = contentType;
   const types = remarks.types === undefined ? null : typesIn(remarks.types);
@@ -123,6 +123,10 @@ function usualEvent(record: RecordView, place: PartitionPlace): CloudEvent | nul
   }
   const content = record.body.bytes.toString('latin1', record.keyBegin, record.end);
   return carry(event, packContent(content, placeOf(record, place)));
+}
+
+function plainEvent({ offset, timeMs }: RecordView, { topic, partition }: PartitionPlace): CloudEvent {
+  return eventAt({ topic, partition, offset, time: isoTime(timeMs) });
 }
 
 /** Returns the number of attributes; -1 if something is unusual. */
@@ -216,12 +220,15 @@ function readData(record: RecordView, fields: EventFields, kind: string, remarks
   const { valueEnd, valueSize, body } = record;
   if (valueSize < 0) return;
   const from = valueEnd - valueSize;
-  // Most data is an object. An attempt that fails is costly, so the general rules look at all else first.
-  const text = kind === 'json' && body.bytes[from] === OPEN_OBJECT ? body.bytes.toString('utf8', from, valueEnd) : null;
+  // An attempt that fails is costly, so only what we wrote or what begins like an object gets one here.
+  const text =
+    kind === 'json' && (remarks.isExact || body.bytes[from] === OPEN_OBJECT)
+      ? body.bytes.toString('utf8', from, valueEnd)
+      : null;
   if (text !== null && !text.includes('\ufffd')) {
     try {
       fields.data = isPlain(body.bytes, from, valueEnd) ? JSON.parse(text) : parseJson(text);
-      remarks.isExact &&= JSON.stringify(fields.data) === text;
+      remarks.isExact &&= isStringified(text, fields.data);
       return;
     } catch {
       // Not JSON, whatever the headers say.

@@ -1,6 +1,7 @@
 /** `threadkeeper events tail`: prints the events of a topic, one per line, without moving any consumer group. */
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import type { ShownBytes, ShownRecord } from '../../../../core/events/envelope/shown-record.ts';
 import type { TailedEvent } from '../../../events/topics/consume/topic-tail.ts';
 import type { Place } from '../../../events/topics/groups/place.ts';
 import type { LiveEvent } from '../../requests/live-events.ts';
@@ -47,19 +48,31 @@ type ShownEvent = TailedEvent | LiveEvent;
 function jsonOf(topic: string, piece: ShownEvent): Readonly<Record<string, unknown>> {
   const { event } = piece;
   if (!('offset' in piece)) return { topic, partition: null, offset: null, key: event.partitionkey ?? null, event };
-  const { partition, offset, key, timeMs } = piece;
-  return { topic, partition, offset, key, appended: new Date(timeMs).toISOString(), event };
+  const { partition, offset, key, timeMs, record } = piece;
+  return { topic, partition, offset, key, appended: new Date(timeMs).toISOString(), event, record };
 }
 
-/** Place, time, type, key, data. */
+/** Place, time, type, key, data, and the headers that are not attributes of the event. */
 function textOf(piece: ShownEvent): string {
   const { event } = piece;
   const place = 'offset' in piece ? `${piece.partition}:${piece.offset}` : '-';
   const time = event.time ?? ('timeMs' in piece ? new Date(piece.timeMs).toISOString() : '-');
-  return [place, time, event.type, event.partitionkey ?? '-', dataOf(event)].map(printable).join('  ');
+  // A process of an earlier release sends no record.
+  const record = 'record' in piece ? piece.record : undefined;
+  const key = record?.key ?? event.partitionkey ?? '-';
+  const headers = (record?.headers ?? [])
+    .filter(([name]) => !name.startsWith('ce_') && name !== 'threadkeeper-types')
+    .map(([name, value]) => `${name}=${bytesText(value)}`);
+  const parts = [place, time, event.type, typeof key === 'string' ? key : bytesText(key), dataOf(event, record)];
+  return [...parts, ...headers].map(printable).join('  ');
 }
 
-function dataOf({ data, data_base64: base64 }: CloudEvent): string {
+function dataOf({ data, data_base64: base64 }: CloudEvent, record: ShownRecord | undefined): string {
   if (base64 !== undefined) return `base64:${base64}`;
-  return data === undefined ? '-' : JSON.stringify(data);
+  if (data === undefined) return record?.value === 'tombstone' ? 'tombstone' : '-';
+  return (record?.value === 'text' ? 'text:' : '') + JSON.stringify(data);
+}
+
+function bytesText(bytes: ShownBytes): string {
+  return bytes === null || typeof bytes === 'string' ? JSON.stringify(bytes) : `base64:${bytes.base64}`;
 }

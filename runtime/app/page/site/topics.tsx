@@ -2,6 +2,7 @@
 
 import type { JSX } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
+import type { ShownBytes, ShownRecord } from '#core/events/envelope/shown-record.js';
 import type { TopicReport } from '#runtime/app/requests/event-requests.js';
 import { stream, wordsOf } from './api.js';
 import type { ViewProps } from './main.js';
@@ -80,6 +81,7 @@ interface TailedEvent {
   readonly key?: string | null;
   readonly timeMs?: number;
   readonly event: Readonly<Record<string, unknown>>;
+  readonly record?: ShownRecord;
 }
 
 type Piece = TailedEvent | { readonly type: 'problem'; readonly problem: string };
@@ -187,8 +189,9 @@ function keyOf({ key, event }: TailedEvent): unknown {
 }
 
 function Event({ piece }: { readonly piece: TailedEvent }): JSX.Element {
-  const { partition, offset, timeMs, event } = piece;
+  const { partition, offset, timeMs, event, record } = piece;
   const key = keyOf(piece);
+  const data = event.data_base64 ?? event.data;
   return (
     <details>
       <summary>
@@ -199,11 +202,23 @@ function Event({ piece }: { readonly piece: TailedEvent }): JSX.Element {
         )}
         <b>{String(event.type)}</b> {key !== null && <span>{String(key)} </span>}
         {timeMs !== undefined && <When ms={timeMs} />}{' '}
-        <span class="excerpt">{JSON.stringify(event.data ?? event.data_base64 ?? null).slice(0, 120)}</span>
+        {record !== undefined && record.value !== 'json' && <Badge tone="quiet">{VALUE_KINDS[record.value]}</Badge>}{' '}
+        {data !== undefined && <span class="excerpt">{JSON.stringify(data).slice(0, 120)}</span>}
       </summary>
       <Text label="Event" text={pretty(JSON.stringify(event))} />
+      {record !== undefined && <Text label={`Headers of ${partition}/${offset}`} text={headersText(record)} />}
     </details>
   );
+}
+
+const VALUE_KINDS = { text: 'text', bytes: 'bytes, base64', tombstone: 'tombstone', none: 'no value' } as const;
+
+function headersText({ headers }: ShownRecord): string {
+  return headers.map(([name, value]) => `${name}: ${bytesText(value)}`).join('\n') || 'no headers';
+}
+
+function bytesText(bytes: ShownBytes): string {
+  return bytes === null || typeof bytes === 'string' ? JSON.stringify(bytes) : `base64:${bytes.base64}`;
 }
 
 function downloadOf(pieces: readonly Piece[]): string {

@@ -9,6 +9,7 @@
  */
 
 import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
+import { type ShownRecord, shownRecord } from '../../../../core/events/envelope/shown-record.ts';
 import { type LoggedEvent, readEvents } from '../batches.ts';
 import { offsetAtPlace, type Place } from '../groups/place.ts';
 import type { Partition } from '../partition.ts';
@@ -38,6 +39,7 @@ export interface TailedEvent {
   /** When it was appended, ms since 1970. */
   readonly timeMs: number;
   readonly event: CloudEvent;
+  readonly record: ShownRecord;
 }
 
 export interface TailProblem {
@@ -77,7 +79,15 @@ function pieceOf(cursor: TailCursor): TailPiece {
   const { offset, timeMs } = logged;
   try {
     const event = logged.event();
-    return { type: 'event', partition, offset, key: keyOf(event), timeMs, event };
+    return {
+      type: 'event',
+      partition,
+      offset,
+      key: keyOf(event),
+      timeMs,
+      event,
+      record: shownRecord(logged.record(), event),
+    };
   } catch (error) {
     return { type: 'problem', problem: `${topic}/${partition}: offset ${offset}: ${String(error)}` };
   }
