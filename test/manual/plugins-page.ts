@@ -42,7 +42,8 @@ Every built-in generator, propagator, operator and handler with all its options.
 
 const CONDITIONS = `## Parts and conditions
 
-A **part** of an event is named by its path: \`type\`, \`partitionkey\`, \`data.place\`, \`data.items.0\`.
+A **part** of an event is named by its path: \`type\`, \`partitionkey\`, \`data.place\`, \`data.items.0\`. Names may contain dots:
+\`data.log.level\` finds \`{ "log": { "level": … } }\` and, if that is absent, \`{ "log.level": … }\`.
 
 A **condition** tests a part: \`{ "part": "data.mag", "atLeast": 3 }\`. A condition holds if all its tests do.
 
