@@ -6,7 +6,12 @@
 import { join } from 'node:path';
 import { type PeerId, toPeerId } from '../../core/kit/ids.ts';
 import type { EnsembleConfig, ServerConfig } from '../ensemble/replica/ensemble-config.ts';
-import { type DataDirectory, type DataDirectoryPlace, openDataDirectory } from '../ensemble/storage/data-directory.ts';
+import {
+  checkDataDirectory,
+  type DataDirectory,
+  type DataDirectoryPlace,
+  openDataDirectory,
+} from '../ensemble/storage/data-directory.ts';
 import type { ReplicaPlace } from '../ensemble/storage/replica-place.ts';
 import type { Log } from '../kit/logger.ts';
 import { removeLinks, restoreInPlace } from './backup/folder.ts';
@@ -31,7 +36,7 @@ export function openDirectories(config: EnsembleConfig, log: Log): DataDirectori
   };
   try {
     for (const place of placesOf(config)) {
-      const restored = restoreInPlace(place);
+      const restored = restoreInPlace(place, () => checkDataDirectory(place));
       if (restored !== null) log('info', restored);
       const directory = openDataDirectory({ ...place, onLost: onLost(place.path) });
       for (const id of 'single' in place.layout ? [place.layout.single] : place.layout.replicas) {

@@ -66,6 +66,8 @@ t('a repeated backup copies what is new, also has topics that nothing has opened
   await publish(runtime, 'idle', 5);
   assert.is(statSync(at('nightly')).mode & 0o777, 0o700);
   assert.equal(readdirSync(at('nightly/events')), ['idle']);
+  await assert.rejects(() => startOn('nightly', { replicas: 3 }), /it holds a single server/);
+  assert.ok(existsSync(at('nightly/threadkeeper.backup')), 'a refused start leaves it a backup');
   const restored = await startOn('nightly');
   assert.is(await visibleIn(restored, 'idle'), 1010);
   assert.is(String(Buffer.from((await restored.client().getData('/greeting')).data ?? [])), 'hello');

@@ -142,10 +142,11 @@ interface StartPlace {
 
 /**
  * If the data directory is a backup, completes and checks it, and makes it an ordinary data directory.
+ * @param checkUsable  throws if the start would refuse the directory, which then stays a backup
  * @returns a line for the log; null if it is not a backup
  * @throws DataDirectoryError, DirectoryInUseError
  */
-export function restoreInPlace({ path, logPath = path }: StartPlace): string | null {
+export function restoreInPlace({ path, logPath = path }: StartPlace, checkUsable = (): void => {}): string | null {
   const partial = join(path, PARTIAL_FOLDER);
   if (!fs.existsSync(partial) && !fs.existsSync(join(path, MANIFEST_FILE))) return null;
   try {
@@ -154,6 +155,7 @@ export function restoreInPlace({ path, logPath = path }: StartPlace): string | n
       for (const _ of finishRun(path));
       const problem = backupProblem({ path, logPath });
       if (problem !== null) throw new DataDirectoryError(path, problem);
+      checkUsable();
       const later = fs.existsSync(partial) ? '; a later backup into it was interrupted' : '';
       const line = `${path} is the backup of ${readManifest(path)?.time}${later}; it becomes the data directory`;
       // The pieces first: without the manifest they would make the next start refuse.

@@ -107,6 +107,8 @@ class Pinning {
     const entries = nodeFileSystem.exists(directory) ? fs.readdirSync(directory, { withFileTypes: true }) : [];
     const names = entries.filter((entry) => entry.isFile() && isKept(entry.name)).map(({ name }) => name);
     const growingName = growing === null ? null : offsetFileName(growing.baseOffset, 'log');
+    // Nothing else in the backup would show that it had this segment.
+    if (growingName !== null && !names.includes(growingName)) throw new Error(`${directory}/${growingName} is missing`);
     return names.map((name) => {
       this.#links += 1;
       const link = `${this.#prefix}${this.#links}`;

@@ -59,4 +59,14 @@ t('a link that cannot be made fails the backup, not the write', async () => {
   await log.close();
 });
 
+t('a growing segment that was removed under its owner fails the backup', async () => {
+  const pins = new PartitionPins();
+  const log = await openLog({ directory: join(directory.path, 'removed'), files: pins.files });
+  await store(log, sameKey(0));
+  fs.rmSync(log.directory, { recursive: true });
+  const [pinned] = await pins.note([homeOf(log)])(join(directory.path, 'link'));
+  assert.match(pinned?.problem ?? '', /0\.log is missing/);
+  await log.close();
+});
+
 t.run();
