@@ -39,7 +39,6 @@ import {
   type SyncRequest,
 } from './group-members.ts';
 import { splitPartition, type TopicPartition, topicPartition } from './topic-partition.ts';
-import { type TopicPattern, topicPattern } from './topic-pattern.ts';
 
 /** Of members that do not name one themselves. */
 const SESSION_TIMEOUT_MS = 45_000;
@@ -77,11 +76,16 @@ interface Member extends Identity {
   actByMs: number;
 }
 
+/** Whether a subscription by regular expression includes a topic. */
+export type TopicPattern = (topic: string) => boolean;
+
 /** ConsumerGroupHeartbeat, with names in place of topic ids. */
 export interface ConsumerHeartbeat
   extends Omit<RequestOf<typeof consumerGroupHeartbeat>, 'groupId' | 'topicPartitions'> {
   /** What it has; null: the same as before. */
   readonly owned: ReadonlySet<TopicPartition> | null;
+  /** `subscribedTopicRegex`, compiled; missing if that is null or empty. */
+  readonly matches?: TopicPattern;
 }
 
 interface ConsumerAnswer {
@@ -586,7 +590,7 @@ function subscriptionOf(request: ConsumerHeartbeat): Subscription {
   const { subscribedTopicNames: topics, subscribedTopicRegex: pattern, serverAssignor } = request;
   return {
     ...(topics === null ? {} : { topics }),
-    ...(pattern === null ? {} : { pattern, matches: pattern === '' ? null : topicPattern(pattern) }),
+    ...(pattern === null ? {} : { pattern, matches: request.matches ?? null }),
     ...(serverAssignor === null ? {} : { assignor: assignorOf(serverAssignor) }),
   };
 }

@@ -124,7 +124,10 @@ async function beatAsConsumer(
     const name = topics.nameOf(topicId);
     return name === null ? [] : partitions.map((partition) => topicPartition(name, partition));
   });
-  const heartbeat = { ...request, owned: owned === undefined ? null : new Set(owned) };
+  const { subscribedTopicRegex: pattern } = request;
+  // RE2 takes a while to load, and few clients subscribe by a pattern.
+  const matches = pattern ? { matches: (await import('./topic-pattern.ts')).topicPattern(pattern) } : {};
+  const heartbeat = { ...request, ...matches, owned: owned === undefined ? null : new Set(owned) };
   const { memberId, memberEpoch, assigned } = coordinator.actModern(request.groupId, (group, nowMs) =>
     group.consumerHeartbeat(heartbeat, callerOf(call, coordinator), nowMs),
   );

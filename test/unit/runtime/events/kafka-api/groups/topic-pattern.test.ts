@@ -1,9 +1,9 @@
 /** Regular expressions of clients mean what JavaScript's mean, and never take long. */
 import { KafkaError } from '../../../../../../core/events/kafka/error-code.ts';
-import { topicPattern } from '../../../../../../core/events/kafka/groups/topic-pattern.ts';
+import { topicPattern } from '../../../../../../runtime/events/kafka-api/groups/topic-pattern.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
 
-const t = suite('core/events/kafka/groups/topic-pattern');
+const t = suite('events/kafka-api/groups/topic-pattern');
 const TOPICS = [
   'a',
   'ab',
@@ -58,6 +58,11 @@ t('a name matches as a whole, as the same expression does in JavaScript', () => 
   assert.not.ok(topicPattern('\\Qa.b\\E')('aab'));
 });
 
+t('flags, POSIX classes and word boundaries work as in RE2', () => {
+  for (const text of ['(?i)ORDERS.*', '[[:alpha:]]+-eu', 'orders\\b.*'])
+    assert.ok(topicPattern(text)('orders-eu'), text);
+});
+
 t('an expression that stalls others is matched at once', () => {
   assert.not.ok(topicPattern('(a*)*(a|aa)+b')(`${'a'.repeat(240)}c`));
 });
@@ -71,9 +76,10 @@ t('what is no expression, too large, or not supported is refused, and says where
     'a{2,1}',
     '[b-a]',
     '\\',
-    '(?i)a',
-    '[[:alpha:]]',
-    '\\bx',
+    '(?=a)a',
+    '(a|b){1000}'.repeat(90),
+    '\\pL{1000}'.repeat(100),
+    '(?i)[ -\\x{1e942}]',
     '((((a{99}){99}){99}){99})',
     '(){999}{999}{999}',
     '('.repeat(9999),
