@@ -4,7 +4,7 @@
  */
 
 import { readFileSync, writeFileSync } from 'node:fs';
-import { dirname, relative, resolve } from 'node:path';
+import { dirname, relative, resolve, sep } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { type BuildOptions, build, type Plugin } from 'esbuild';
 
@@ -40,11 +40,16 @@ const BUNDLES: readonly Bundle[] = [
   { entry: '../cli/start.js', file: '../cli/start.bundle.cjs', isWhole: false },
 ];
 
+/** With forward slashes on every system, as in imports and in esbuild's reports. */
+function relativePath(from: string, to: string): string {
+  return relative(from, to).replaceAll(sep, '/');
+}
+
 /** Every module still sees its own place, and what is left out is found from the bundle's. */
 function placesOf({ file, isWhole }: Bundle): Plugin {
   const folder = dirname(resolve(HERE, file));
   const fromBundle = (path: string): string => {
-    const way = relative(folder, path);
+    const way = relativePath(folder, path);
     return way.startsWith('.') ? way : `./${way}`;
   };
   return {
@@ -57,7 +62,7 @@ function placesOf({ file, isWhole }: Bundle): Plugin {
       if (isWhole) return;
       onResolve({ filter: /^\./ }, ({ path, resolveDir, kind }) => {
         const target = resolve(resolveDir, path);
-        const isLeftOut = kind === 'dynamic-import' || SHARED.includes(relative(DIST, target));
+        const isLeftOut = kind === 'dynamic-import' || SHARED.includes(relativePath(DIST, target));
         return isLeftOut ? { path: fromBundle(target), external: true } : undefined;
       });
     },
@@ -72,7 +77,7 @@ function placesOf({ file, isWhole }: Bundle): Plugin {
 async function startFirst(options: BuildOptions, entry: string): Promise<BuildOptions> {
   const { inputs } = (await build({ ...options, entryPoints: [entry], metafile: true })).metafile;
   const importsOf = (path: string): readonly string[] =>
-    (inputs[relative(DIST, path)]?.imports ?? [])
+    (inputs[relativePath(DIST, path)]?.imports ?? [])
       .filter(({ kind, external }) => kind === 'import-statement' && external !== true)
       .map((imported) => resolve(DIST, imported.path));
   const first = new Set([entry]);

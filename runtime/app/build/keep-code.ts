@@ -30,6 +30,8 @@ async function startOnce(dataDir: string): Promise<void> {
   const { runStart } = await loadStart();
   let started = 0;
   const start: typeof startThread = (data) => startThread({ ...data, keepsCode: ++started === 1 });
+  // A terminal would get a summary instead of the `ready` line.
+  process.stdout.isTTY = false;
   const ready = new Promise<string>((resolve) => {
     console.log = resolve;
   });
@@ -41,13 +43,18 @@ async function startOnce(dataDir: string): Promise<void> {
   const client = connect(ports.replace(/^|,/g, '$&127.0.0.1:'));
   await client.create('/built');
   await client.close();
-  process.kill(process.pid, 'SIGTERM');
+  // On Windows a real signal would end the process at once.
+  process.emit('SIGTERM', 'SIGTERM');
   await ended;
 }
 
 const directory = mkdtempSync(join(tmpdir(), 'threadkeeper-build-'));
 process.chdir(directory);
-process.once('exit', () => rmSync(directory, { recursive: true, force: true }));
+process.once('exit', () => {
+  // Windows does not remove the working directory.
+  process.chdir(tmpdir());
+  rmSync(directory, { recursive: true, force: true, maxRetries: 3 });
+});
 // This start ignores the settings in your environment.
 for (const name of Object.keys(process.env)) if (name.startsWith('THREADKEEPER_')) delete process.env[name];
 try {

@@ -80,6 +80,9 @@ const syncMode = new SyncMode();
 
 const FLAGS = { read: 'r', update: 'r+', create: 'wx+' } as const;
 
+/** Windows refuses to sync a directory. */
+const SYNCS_DIRECTORIES = process.platform !== 'win32';
+
 export const nodeFileSystem: FileSystem = {
   open: (path, mode) => fs.openSync(path, FLAGS[mode], 0o644),
   close: (fd) => fs.closeSync(fd),
@@ -93,6 +96,7 @@ export const nodeFileSystem: FileSystem = {
   },
   datasyncSync: (fd) => fs.fdatasyncSync(fd),
   syncDirectory(path, callback) {
+    if (!SYNCS_DIRECTORIES) return queueMicrotask(() => callback(null));
     fs.open(path, 'r', (openError, fd) => {
       if (openError !== null) {
         callback(openError);
@@ -102,6 +106,7 @@ export const nodeFileSystem: FileSystem = {
     });
   },
   syncDirectorySync(path) {
+    if (!SYNCS_DIRECTORIES) return;
     const fd = fs.openSync(path, 'r');
     try {
       fs.fsyncSync(fd);
