@@ -1,30 +1,36 @@
 /**
  * Finds and reads the configuration file.
  *
- * The places and their order are those of cosmiconfig, with `cosmiconfig.json` last; a test compares both. JSON and modules are read
- * directly. Only for YAML is cosmiconfig loaded, because its import and first search take 90 to 150 ms, a third of an ensemble's start.
+ * cosmiconfig searches and resolves `$import`, with our loader for every file, because its own know neither comments in JSON, nor UTF-16,
+ * nor reloads. Its import and first search take about a third of an ensemble's start, so plain JSON is read without it.
  */
 
-import { existsSync, statSync } from 'node:fs';
+import { accessSync, constants, existsSync, realpathSync, statSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
-import { basename, extname, join, resolve } from 'node:path';
+import { createRequire } from 'node:module';
+import { basename, dirname, extname, join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
+import type { PublicExplorer } from 'cosmiconfig';
+import { isPlain } from '../../../core/events/plan/differences.ts';
 import { ConfigError, messageOf } from '../../../core/kit/errors.ts';
 import { parseJsonConfig } from '../../../core/kit/json-text.ts';
 import { decodeText } from '../../../core/kit/saved-text.ts';
 import { kindOfFile } from './kind-of-file.ts';
 
 const NAME = 'threadkeeper';
-const RC = ['', '.json', '.yaml', '.yml', '.js', '.mjs', '.ts'];
+const MODULES = ['.js', '.mjs', '.ts', '.cjs'];
+const RC = ['', '.json', '.yaml', '.yml', ...MODULES];
+/** cosmiconfig's own configuration, which may name more places, or hold ours under its name. It may also be in package.json. */
+const META_PLACES = ['package.yaml', ...RC.slice(1).map((extension) => `.config/config${extension}`)];
 /** Bytes of the largest file that a running process reads. */
 const CONFIG_BYTES_MAX = 4 << 20;
 
-/** Relative to the working directory. The first existing file is read. */
+/** Relative to the working directory. The first existing file is read. These are all of cosmiconfig's, and `cosmiconfig.json`. */
 export const SEARCH_PLACES: readonly string[] = Object.freeze([
   'package.json',
   ...RC.map((extension) => `.${NAME}rc${extension}`),
   ...RC.map((extension) => `.config/${NAME}rc${extension}`),
-  ...['.js', '.mjs', '.ts'].map((extension) => `${NAME}.config${extension}`),
+  ...MODULES.map((extension) => `${NAME}.config${extension}`),
   'cosmiconfig.json',
 ]);
 
@@ -33,42 +39,108 @@ export interface ConfigFile {
   readonly content: unknown;
 }
 
+interface Reading {
+  /** Read a module again that this process may have imported before; its own imports stay cached. */
+  readonly isAgain?: boolean;
+}
+
 /** The first configuration file in this directory; null: none. @throws ConfigError if it cannot be read */
 export async function findConfigFile(directory: string): Promise<ConfigFile | null> {
-  for (const place of SEARCH_PLACES) {
-    const path = join(directory, place);
-    if (!existsSync(path)) continue;
-    const file = await readConfigFile(path);
-    // As in cosmiconfig, a package.json without our property is skipped.
-    if (file !== null) return file;
-  }
-  return null;
+  const [manifestPath, ...others] = SEARCH_PLACES.map((place) => join(directory, place));
+  const manifest = manifestPath !== undefined && existsSync(manifestPath) ? await contentOf(manifestPath, {}) : {};
+  const first = has(manifest, NAME) ? manifestPath : others.find((path) => existsSync(path));
+  const hasMeta = has(manifest, 'cosmiconfig') || META_PLACES.some((place) => existsSync(join(directory, place)));
+  const readFirst = async () => (first === undefined ? null : await readConfigFile(first));
+  if (!hasMeta && (first === undefined || kindOfFile(first) === 'json')) return await readFirst();
+  // cosmiconfig would skip a file that may not be read, and it refuses to start beside a package.json that only we can read.
+  const explorer = first === undefined || isReadable(first) ? await openExplorer({}).catch(() => null) : null;
+  if (explorer === null) return await readFirst();
+  const found = await blaming(first ?? directory, () => explorer.search(directory));
+  return found === null ? null : { path: found.filepath, content: found.config ?? {} };
 }
 
 /**
- * @param isAgain  read a module again that this process may have imported before; its own imports, and a `.cjs`, stay cached
  * @returns null for a package.json without our property
- * @throws ConfigError if the file is missing, of an unknown kind, or unreadable
+ * @throws ConfigError if the file, or one that it imports, is missing, of an unknown kind, or unreadable
  */
-export async function readConfigFile(
-  file: string,
-  { isAgain = false }: { readonly isAgain?: boolean } = {},
-): Promise<ConfigFile | null> {
+export async function readConfigFile(file: string, reading: Reading = {}): Promise<ConfigFile | null> {
   const path = resolve(file);
-  if (!existsSync(path)) throw fileError(path, { expected: 'a configuration file', found: 'no such file' });
-  if (isAgain) checkSize(path);
-  const content = await contentOf(path, { isAgain });
-  if (basename(path) !== 'package.json') return { path, content };
-  const own = typeof content === 'object' && content !== null && NAME in content ? content[NAME] : undefined;
-  return own === undefined ? null : { path, content: own };
+  checkFile(path, reading);
+  // cosmiconfig would read it a second time, which a pipe does not allow.
+  const whole = await contentOf(path, reading);
+  const isShared = basename(path) === 'package.json' || (has(whole, NAME) && META_PLACES.some(isAt(path)));
+  const content = isShared ? (has(whole, NAME) ? whole[NAME] : undefined) : whole;
+  if (content === undefined) return null;
+  if (!has(content, '$import')) return { path, content };
+  const found = await blaming(path, async () => await (await openExplorer(reading)).load(path));
+  return { path, content: found?.config };
 }
 
-async function contentOf(path: string, { isAgain }: { readonly isAgain: boolean }): Promise<unknown> {
+async function openExplorer(reading: Reading): Promise<PublicExplorer> {
+  const { cosmiconfig, defaultLoaders } = await import('cosmiconfig');
+  const load = async (path: string): Promise<unknown> => {
+    const content = (await contentOf(path, reading)) ?? {};
+    const own = basename(path) === 'package.json' && has(content, NAME) ? content[NAME] : content;
+    // cosmiconfig takes a missing import for a missing configuration, and searches on.
+    for (const imported of has(own, '$import') ? [own.$import].flat() : []) {
+      if (typeof imported === 'string') checkImport(resolve(dirname(path), imported));
+    }
+    return mergeable(content);
+  };
+  const loaders = Object.fromEntries([...Object.keys(defaultLoaders), 'default'].map((kind) => [kind, load]));
+  return cosmiconfig(NAME, { searchPlaces: [...SEARCH_PLACES], loaders, cache: false, ignoreEmptySearchPlaces: false });
+}
+
+/** A copy, because cosmiconfig merges into the objects and lists of imported files, and a module's may be frozen or read again. */
+function mergeable(value: unknown): unknown {
+  if (Array.isArray(value)) return [...value];
+  if (!isPlain(value)) return value;
+  return Object.fromEntries(Object.entries(value).map(([key, inner]) => [key, mergeable(inner)]));
+}
+
+async function blaming<Result>(path: string, read: () => Promise<Result>): Promise<Result> {
+  try {
+    return await read();
+  } catch (error) {
+    if (error instanceof ConfigError) throw error;
+    throw fileError(path, { expected: 'a file that can be read', found: `an error: ${messageOf(error)}` });
+  }
+}
+
+function checkFile(path: string, { isAgain = false }: Reading): void {
+  if (!existsSync(path)) throw fileError(path, { expected: 'a configuration file', found: 'no such file' });
+  if (isAgain) checkSize(path);
+}
+
+function checkImport(path: string): void {
+  checkFile(path, { isAgain: true });
+  if (!isReadable(path)) throw fileError(path, { expected: 'a file that can be read', found: 'no permission' });
+}
+
+function isReadable(path: string): boolean {
+  try {
+    accessSync(path, constants.R_OK);
+    return statSync(path).isFile();
+  } catch {
+    return false;
+  }
+}
+
+function isAt(path: string): (place: string) => boolean {
+  return (place) => path.replaceAll('\\', '/').endsWith(`/${place}`);
+}
+
+function has<Key extends string>(value: unknown, key: Key): value is Readonly<Record<Key, unknown>> {
+  return typeof value === 'object' && value !== null && Object.hasOwn(value, key);
+}
+
+async function contentOf(path: string, { isAgain = false }: Reading): Promise<unknown> {
   try {
     if (kindOfFile(path) === 'json') return parseJsonConfig(decodeText(await readFile(path)));
     if (kindOfFile(path) === 'yaml') return await yamlIn(decodeText(await readFile(path)), path);
     const { importDefault } = await import('../../kit/default-export.ts');
     const url = pathToFileURL(path).href;
+    if (isAgain) delete createRequire(url).cache[realpathSync(path)];
     // Node.js imports each URL only once, so the time of the last change is added to it.
     return (await importDefault(isAgain ? `${url}?changed=${statSync(path).mtimeMs}` : url)) ?? {};
   } catch (error) {

@@ -1,7 +1,7 @@
 import { mkdir, mkdtemp, rm, utimes, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, extname, join } from 'node:path';
-import { cosmiconfig } from 'cosmiconfig';
+import { getDefaultSearchPlaces } from 'cosmiconfig';
 import { ConfigError } from '../../../../../core/kit/errors.ts';
 import { findConfigFile, readConfigFile, SEARCH_PLACES } from '../../../../../runtime/app/config/find.ts';
 import { assert, suite } from '../../../../support/suite.ts';
@@ -26,10 +26,12 @@ async function put(name: string, content: string | Buffer): Promise<string> {
 function contentFor(place: string): string {
   const value = JSON.stringify({ from: place });
   if (place === 'package.json') return JSON.stringify({ name: 'x', threadkeeper: { from: place } });
+  if (extname(place) === '.cjs') return `module.exports = ${value};\n`;
   return ['.js', '.mjs', '.ts'].includes(extname(place)) ? `export default ${value};\n` : value;
 }
 
-find('every place is found and read, in the order of cosmiconfig', async () => {
+find('every place of cosmiconfig is found and read, each before the later ones', async () => {
+  assert.equal([...SEARCH_PLACES].sort(), [...getDefaultSearchPlaces('threadkeeper'), 'cosmiconfig.json'].sort());
   await put('package.json', JSON.stringify({ name: 'x', type: 'module' }));
   // Placed from the last to the first: each one must win over all those that are there already.
   for (const place of [...SEARCH_PLACES].reverse()) {
@@ -38,10 +40,6 @@ find('every place is found and read, in the order of cosmiconfig', async () => {
     const path = await put(place, contentFor(place));
     const ours = await findConfigFile(directory);
     assert.equal(ours, { path, content: { from: place } }, place);
-    const searchPlaces = SEARCH_PLACES.filter((other) => extname(other) !== '.ts');
-    const theirs = await cosmiconfig('threadkeeper', { searchPlaces, cache: false }).search(directory);
-    assert.is(theirs?.filepath, path, place);
-    assert.equal(theirs?.config, { from: place }, place);
   }
 });
 
@@ -50,6 +48,50 @@ find('a package.json without our property is skipped', async () => {
   assert.is(await findConfigFile(directory), null);
   const path = await put('cosmiconfig.json', '{}');
   assert.is((await findConfigFile(directory))?.path, path);
+});
+
+find('$import merges files of any kind, also when they are read again', async () => {
+  await put('base/a.json', Buffer.from('\ufeff// base\n{ "ensemble": { "replicas": 5, "host": "h" } }', 'utf16le'));
+  await put('base/b.mjs', 'export default { $import: "./a.json", plugins: Object.freeze(["b"]) };');
+  const content = { ensemble: { replicas: 1, host: 'h' }, plugins: ['b', 'own'] };
+  const own = { $import: './base/b.mjs', ensemble: { replicas: 1 }, plugins: ['own'] };
+  for (const place of ['cosmiconfig.json', '.threadkeeperrc.yaml', 'package.json']) {
+    const path = await put(place, JSON.stringify(place === 'package.json' ? { threadkeeper: own } : own));
+    assert.equal(await findConfigFile(directory), { path, content }, place);
+    assert.equal(await readConfigFile(path, { isAgain: true }), { path, content }, place);
+  }
+});
+
+find('a missing, broken or circular import is an error, not a reason to search on', async () => {
+  await put('cosmiconfig.json', '{}');
+  await put('.threadkeeperrc.yaml', '$import: ./other.json');
+  await assert.rejects(findConfigFile(directory), /other\.json.*no such file/);
+  await put('other.json', '{"a" 1}');
+  await assert.rejects(findConfigFile(directory), /other\.json.*line 1/);
+  await put('other.json', '{"$import": ".threadkeeperrc.yaml"}');
+  await assert.rejects(findConfigFile(directory), /Circular import/);
+});
+
+find("cosmiconfig's own configuration may name a place, or hold ours", async () => {
+  const cwd = process.cwd();
+  process.chdir(directory);
+  try {
+    await put('.config/config.json', '{"cosmiconfig": {"searchPlaces": ["etc/{name}.json"]}}');
+    await put('etc/threadkeeper.json', '{"a": 1}');
+    assert.equal((await findConfigFile(directory))?.content, { a: 1 });
+    const path = await put('.config/config.json', '{"threadkeeper": {"a": 2}}');
+    assert.equal((await findConfigFile(directory))?.content, { a: 2 });
+    assert.equal((await readConfigFile(path, { isAgain: true }))?.content, { a: 2 });
+  } finally {
+    process.chdir(cwd);
+  }
+});
+
+find('a changed CommonJS file is read again too', async () => {
+  const path = await put('.threadkeeperrc.cjs', 'module.exports = { a: 1 };');
+  assert.equal((await findConfigFile(directory))?.content, { a: 1 });
+  await put('.threadkeeperrc.cjs', 'module.exports = { a: 2 };');
+  assert.equal((await readConfigFile(path, { isAgain: true }))?.content, { a: 2 });
 });
 
 find('YAML is read', async () => {
