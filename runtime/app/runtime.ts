@@ -25,6 +25,8 @@ import type { ConsumerOptions, EventConsumer } from '../events/topics/consume/co
 import type { EventLog, TopicSummary } from '../events/topics/event-log.ts';
 import type { Log } from '../kit/logger.ts';
 import { sharedAbort } from '../kit/shared-abort.ts';
+import type { Owners } from './access/exposure.ts';
+import { OwnZnodes } from './access/own-znodes.ts';
 import type { MomentKeeper } from './backup/moment.ts';
 import type { LoadedConfig } from './config/load.ts';
 import type { ConnectedEnsemble } from './connected-ensemble.ts';
@@ -67,7 +69,9 @@ interface RuntimeParts {
   readonly observe: typeof import('./observe-runtime.ts');
   readonly inMemory: boolean;
   readonly log: Log;
-  /** The web page, closed before everything else. */
+  /** Who may use the runtime's own znodes; null: every client. */
+  readonly owners: Owners | null;
+  /** The web page and the control socket, closed before everything else. */
   readonly page: { close(): Promise<void> };
 }
 
@@ -102,6 +106,7 @@ export class Runtime {
   readonly #connect: Connect;
   /** The client for the runtime's own requests. */
   readonly #ownClient: () => ObservableClient;
+  readonly #own: OwnZnodes;
   readonly #openEventLog: (ensemble: Ensemble) => Promise<EventLog>;
   #eventLog: Promise<EventLog> | null = null;
   #openLog: EventLog | null = null;
@@ -119,14 +124,16 @@ export class Runtime {
   readonly #endState: () => void;
 
   /** Use `start`. */
-  constructor({ ensemble, connect, connectString, observe, inMemory, log, page }: RuntimeParts) {
+  constructor({ ensemble, connect, connectString, observe, inMemory, log, page, owners }: RuntimeParts) {
     this.#ensemble = ensemble;
     this.#log = log;
     this.#page = page;
+    this.#own = new OwnZnodes({ owners, client: () => this.#ownClient(), signal: this.#ending.signal, log });
     this.#openEventLog = async (replicas) => {
       const [{ openEventLog }, { clientZnodes }] = await Promise.all([
         import('../events/topics/open-event-log.ts'),
         import('../events/shared/client-znodes.ts'),
+        this.#own.claim(),
       ]);
       return openEventLog({ ensemble: replicas, inMemory, log, znodes: clientZnodes(() => this.client()) });
     };
@@ -153,7 +160,8 @@ export class Runtime {
    */
   client(options: RuntimeClientOptions & { readonly reads: 'local' }): Promise<LocalClient>;
   client(options?: RuntimeClientOptions & { readonly reads?: 'replica' | undefined }): ObservableClient;
-  client({ reads, ...options }: RuntimeClientOptions = {}): ObservableClient | Promise<LocalClient> {
+  client({ reads, ...given }: RuntimeClientOptions = {}): ObservableClient | Promise<LocalClient> {
+    const options = { ...given, aclProvider: (path: string) => this.#own.aclOf(path) ?? given.aclProvider?.(path) };
     if (reads === 'local') return this.#connectLocally(options);
     return this.#closedAtEnd(this.#connect(options));
   }
@@ -304,6 +312,8 @@ export class Runtime {
     const { clientZnodes, seedZnodes } = await import('../events/shared/client-znodes.ts');
     const seed = (znodes: Readonly<Record<string, string>>): Promise<void> =>
       seedZnodes(this.#ownClient, znodes, this.#ending.signal);
+    const isPlain = isHere(this.#ensemble) && loaded.config.pipelines.length + loaded.config.plugins.length === 0;
+    await (isPlain || begin.pipelines === false ? this.#own.claimExisting() : this.#own.claim());
     await seed(loaded.config.znodes);
     const znodes = clientZnodes(() => this.client());
     const pipelines = await this.#startPipelines(loaded, begin, znodes);
@@ -314,6 +324,7 @@ export class Runtime {
     const liveConfig = await openLiveConfig({
       pipelines,
       znodes,
+      own: this.#own,
       loaded,
       start: { flags, env, cwd },
       seed,
@@ -434,7 +445,7 @@ export class Runtime {
     // Other processes take over the generators while this one still handles its events.
     await this.#processes?.leave();
     await this.#pipelines?.drain();
-    const eventLog = hasBegun ? await this.#eventLog : this.#openLog;
+    const eventLog = hasBegun ? await this.#eventLog?.catch(() => null) : this.#openLog;
     eventLog?.endGroups();
     await this.#pipelines?.close();
     await eventLog?.close();

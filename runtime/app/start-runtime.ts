@@ -11,6 +11,7 @@ import { StandbyThreads } from '../ensemble/replica/standby-threads.ts';
 import type { Config } from '../events/pipeline/config/pipeline-config.ts';
 import { monotonicMs } from '../kit/clock.ts';
 import { createLog, describeError, type Log, setLogFormat } from '../kit/logger.ts';
+import { exposuresOf, ownersOf } from './access/exposure.ts';
 import type { Configuration } from './config/configuration.ts';
 import { withoutSettings } from './config/environment.ts';
 import { type LoadedConfig, loadUsable } from './config/load.ts';
@@ -88,6 +89,7 @@ export async function openOn(threads: StandbyThreads, options: StartOptions): Pr
   setLogFormat(loaded.config.ensemble.logFormat);
   const log = options.log ?? createLog('runtime');
   for (const warning of loaded.warnings) log('warn', warning);
+  for (const { message } of exposuresOf(loaded.config.ensemble)) log('warn', message);
   const start = { ...options, env, cwd };
   if (loaded.config.ensemble.connect === null) return await openHere({ loaded, start, log, threads });
   await threads.close();
@@ -126,7 +128,8 @@ async function openHere({
       return connectByBus({ ensemble, make: ObservableClient, options: clientOptions });
     };
     const { inMemory } = loaded.config.ensemble;
-    const runtime = new Runtime({ ensemble, connect, connectString, observe, inMemory, log, page });
+    const owners = ownersOf(loaded.config.ensemble);
+    const runtime = new Runtime({ ensemble, connect, connectString, observe, inMemory, log, page, owners });
     return page.serve({ runtime, begun: runtime.begin(loaded, start) });
   } catch (error) {
     await page.close();
@@ -146,7 +149,8 @@ async function openElsewhere({ loaded, start, log }: Opening): Promise<OpenedRun
   const { connectString } = ensemble;
   const page = await startRequests({ connect: connectString }, loaded.config.ensemble, log);
   const connect: Connect = (clientOptions) => ensemble.connect(clientOptions);
-  const runtime = new Runtime({ ensemble, connect, connectString, observe, inMemory: false, log, page });
+  const owners = ownersOf(loaded.config.ensemble);
+  const runtime = new Runtime({ ensemble, connect, connectString, observe, inMemory: false, log, page, owners });
   const whenReached = async (signal: AbortSignal): Promise<void> => {
     const { reportsCommits } = await ensemble.reached(signal);
     const { config, origins } = loaded;

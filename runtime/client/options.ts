@@ -1,5 +1,6 @@
 /** The options of `connect`: their defaults in one table, and the checks before anything is opened. */
 
+import type { Acl } from '../../core/ensemble/jute/acl.ts';
 import { JUTE_MAX_BUFFER } from '../../core/ensemble/jute/frame.ts';
 import { ConfigError, type ConfigProblem } from '../../core/kit/errors.ts';
 import { parseConnectString } from './connection/connect-string.ts';
@@ -36,6 +37,11 @@ export interface ClientOptions {
   readonly credentials?: readonly Credential[] | undefined;
   /** A user for SASL DIGEST-MD5, on every connection. If refused, the session ends, and calls fail with AUTH_FAILED. */
   readonly sasl?: SaslCredentials | undefined;
+  /**
+   * Returns the ACL for a znode that is created without one, also by a recipe, as Curator's `ACLProvider` does. Default, and for
+   * undefined: every client may do everything.
+   */
+  readonly aclProvider?: ((path: string) => readonly Acl[] | undefined) | undefined;
   /** A session to take over, instead of a new one. The client that holds it now loses its connection. */
   readonly session?: SessionTicket | undefined;
   /**

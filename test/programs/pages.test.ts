@@ -52,7 +52,9 @@ for (const { path, page } of pages) {
   );
   if (configurations.length > 0) {
     t(`${path}: its configurations are accepted`, async () => {
-      const files = configurations.map(({ code }, index) => [`block-${index}.json`, code] as const);
+      // The reader sets the variables.
+      const filled = configurations.map(({ code }) => code.replaceAll(/\$\{(?:env:)?\w+\}/g, 'value'));
+      const files = filled.map((code, index) => [`block-${index}.json`, code] as const);
       const project = makePageProject({ ...page, files: new Map([...page.files, ...files]) });
       try {
         const lint = ([name]: readonly [string, string]) =>

@@ -70,10 +70,10 @@ t('three servers and an observer: four replicas, each in its folder, with the lo
     ['1', '2', '3', '7'],
   );
   assert.ok(readdirSync(join(root.path, 'logs/7/version-2')).every((name) => name.startsWith('log.')));
-  // A slow disk is nobody's setting.
+  // A slow disk is nobody's setting, and a zoo.cfg opens its ports to all by default.
   const warnings = running.stderr
     .split('\n')
-    .filter((line) => / WARN /.test(line) && !/a sync of the log took/.test(line));
+    .filter((line) => / WARN /.test(line) && !/a sync of the log took|no authentication is configured/.test(line));
   assert.equal(warnings, []);
 
   running = await startThreadkeeper([file]);

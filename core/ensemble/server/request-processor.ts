@@ -21,6 +21,7 @@ import { OpCode } from '../jute/op-code.ts';
 import type { TxnHeader } from '../jute/txn.ts';
 import type { DataTree, TxnResult } from '../tree/data-tree.ts';
 import type { AuthPolicy } from './access/auth-policy.ts';
+import { RUNTIME_IDENTITY } from './access/auth-policy.ts';
 import { Authentication } from './access/authentication.ts';
 import { Admission, RequestThrottle } from './connections/admission.ts';
 import { Connection, type ConnectionParts } from './connections/connection.ts';
@@ -143,9 +144,10 @@ export class RequestProcessor implements SessionCallbacks {
     for (const connection of this.#connections) if (connection.pending.timeOut(beforeMs)) this.#drain(connection);
   }
 
-  /** For clients in this process: keeps their session alive while the connection is open. */
+  /** For clients in this process: keeps their session alive while the connection is open, and gives them the runtime's identity. */
   keepAlive(connection: Connection): void {
     connection.isTrusted = true;
+    connection.identities = [...connection.identities, RUNTIME_IDENTITY];
     this.#sessions.keepAlive(connection);
   }
 

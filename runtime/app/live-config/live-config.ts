@@ -7,7 +7,8 @@
  * start where they do for the process's own file, whatever file is applied. Changes that need a restart are reported, not made.
  *
  * If several processes share the configuration, the others follow the one that applies a change (`follow`). One that cannot, for example
- * because a plugin is missing on its machine, keeps its configuration and logs the reason.
+ * because a plugin is missing on its machine, keeps its configuration and logs the reason. Where authentication is configured, a stored
+ * configuration is loaded only if nobody else could have written it.
  */
 
 import { resolve } from 'node:path';
@@ -21,6 +22,7 @@ import { SYSTEM_SEAMS } from '../../events/shared/seams.ts';
 import { wallMs } from '../../kit/clock.ts';
 import type { Log } from '../../kit/logger.ts';
 import { userName } from '../../kit/user-name.ts';
+import type { OwnZnodes } from '../access/own-znodes.ts';
 import { fileError, readConfigFile } from '../config/find.ts';
 import { kindOfFile } from '../config/kind-of-file.ts';
 import { type LoadedConfig, type LoadOptions, loadConfig } from '../config/load.ts';
@@ -35,11 +37,19 @@ import {
   parseEntry,
   sectionsOf,
 } from './config-entry.ts';
-import { APPLIED_PATH, type Applied, ConfigConflictError, ConfigHistory, HISTORY_MAX } from './config-history.ts';
+import {
+  APPLIED_PATH,
+  type Applied,
+  ConfigConflictError,
+  ConfigHistory,
+  HISTORY_MAX,
+  HISTORY_PATH,
+} from './config-history.ts';
 
 interface LiveConfigOptions {
   readonly pipelines: Pipelines;
   readonly znodes: EventZnodes;
+  readonly own: Pick<OwnZnodes, 'claim' | 'readTrusted'>;
   /** The configuration at the start of the process. */
   readonly loaded: LoadedConfig;
   /** Flags, environment and directory of the start, which apply to every file. */
@@ -196,12 +206,18 @@ export class LiveConfig {
    * was never applied before: a machine that returns with an old file must not undo later changes. Never rejects.
    */
   async recordStart(): Promise<void> {
-    const { log, loaded, isShared } = this.#options;
+    const { log, loaded, isShared, own } = this.#options;
     const origin = loaded.file ?? 'the configuration of the program';
     try {
       const last = await this.#history.applied();
       this.#next = last.next;
       const { digest } = entryOf(this.#sections);
+      if (last.entry !== null && (await own.readTrusted(APPLIED_PATH)) === null) {
+        await own.claim();
+        await this.#append(this.#sections, last, { comment: 'start' });
+        log('warn', `${untrusted(last.entry.number)}; ${origin} runs as number ${last.next}`);
+        return;
+      }
       if (last.entry?.digest === digest) this.#condition = { number: last.entry.number, problem: null };
       if (last.entry?.digest === digest || (last.entry === null && isBare(loaded.config))) return;
       const earlier = isShared ? (await this.#history.list()).find((entry) => entry.digest === digest) : undefined;
@@ -227,10 +243,11 @@ export class LiveConfig {
     const { log } = this.#options;
     let number = 0;
     try {
-      const entry = parseEntry(APPLIED_PATH, data);
-      number = entry.number;
+      number = parseEntry(APPLIED_PATH, data).number;
       if (number <= this.#condition.number) return;
       this.#applying = number;
+      const entry = await this.#trusted(APPLIED_PATH, number);
+      number = entry.number;
       const wanted = await this.#followed(entry);
       const plan = await this.#planned(wanted);
       if (plan.steps.length > 0) await this.#reload(wanted, plan);
@@ -303,6 +320,7 @@ export class LiveConfig {
     if (this.#applying !== null) throw new ConfigConflictError(this.#applying, 'is being applied');
     this.#applying = this.#next;
     const check = async (): Promise<AppliedConfig> => {
+      await this.#options.own.claim();
       const last = await this.#history.applied();
       this.#applying = last.next;
       const number = last.entry?.number ?? 0;
@@ -319,7 +337,15 @@ export class LiveConfig {
   }
 
   async #entry(number: number): Promise<Wanted> {
-    return await this.#wantedBy(await this.#history.entry(number));
+    // It says which numbers are kept, if this one is not.
+    await this.#history.entry(number);
+    return await this.#wantedBy(await this.#trusted(`${HISTORY_PATH}/${number}`, number));
+  }
+
+  async #trusted(path: string, number: number): Promise<ConfigEntry> {
+    const data = await this.#options.own.readTrusted(path);
+    if (data === null) throw new Error(`${untrusted(number)}: apply a file instead`);
+    return parseEntry(path, data);
   }
 
   async #wantedBy(entry: ConfigEntry, others: readonly ConfigSections[] = []): Promise<Wanted> {
@@ -349,6 +375,10 @@ export class LiveConfig {
     for (const [filled, written] of placeholders) this.#placeholders.set(filled, written);
     return { config, sections, origin };
   }
+}
+
+function untrusted(number: number): string {
+  return `others could have written configuration ${number}, because its znode was open to them`;
 }
 
 /** Whether there is nothing to change at runtime. A plain ensemble then writes no znodes of its own. */

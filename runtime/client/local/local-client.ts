@@ -16,6 +16,7 @@ import { digestId } from '../../../core/ensemble/auth/hash.ts';
 import { OPEN_ACL, Permission } from '../../../core/ensemble/jute/acl.ts';
 import type { Identity } from '../../../core/ensemble/jute/quorum.ts';
 import type { Stat } from '../../../core/ensemble/jute/stat.ts';
+import { RUNTIME_IDENTITY } from '../../../core/ensemble/server/access/auth-policy.ts';
 import { isAllowed } from '../../../core/ensemble/server/access/authorize.ts';
 import { type DataTree, NO_ROW, type Row } from '../../../core/ensemble/tree/data-tree.ts';
 import { EnsembleError } from '../../../core/kit/errors.ts';
@@ -37,7 +38,7 @@ export class LocalClient extends ObservableClient {
   readonly #chroot: Chroot;
   readonly #hasChroot: boolean;
   readonly #rows = new HotRows();
-  #identities: readonly Identity[] = [OF_THIS_PROCESS];
+  #identities: readonly Identity[] = [OF_THIS_PROCESS, RUNTIME_IDENTITY];
 
   constructor(connectString: string, options: ClientOptions, observer: LocalObserver) {
     const { openTransport } = options;

@@ -27,7 +27,7 @@ export async function multi(
   options: CallOptions,
 ): Promise<readonly TransactionResult[]> {
   const { chroot } = requester;
-  const body = ops.map((op) => toMultiOp(op, chroot));
+  const body = ops.map((op) => toMultiOp(op.type === 'create' ? requester.withAcl(op.path, op) : op, chroot));
   const results = await requester.ask(OpCode.multi, { writeBody: writeMultiOps, body }, MULTI_REPLY, options);
   // The error is not in the reply's header, but in the result of the operation that failed.
   if (results.some((result) => result.type === 'error' && isSessionEnd(result.error))) requester.session.onExpired();

@@ -37,7 +37,13 @@ interface CreateCall<Value> {
 export function create<Value>(requester: Requester, call: CreateCall<Value>): Promise<Value> {
   const { path, data, options, plainOp, shape } = call;
   return new Promise((resolve, reject) => {
-    const body = makeCreate({ path, data, options, chroot: requester.chroot, plainOp });
+    const body = makeCreate({
+      path,
+      data,
+      options: requester.withAcl(path, options),
+      chroot: requester.chroot,
+      plainOp,
+    });
     const spec = { op: body.type, writeBody: writeCreate, body, path, shape };
     requester.session.submit(spec, { resolve, reject }, options.signal);
   });

@@ -3,20 +3,32 @@
  * session. The operations themselves stand in `operations/`, by kind.
  */
 
+import type { Acl } from '../../../core/ensemble/jute/acl.ts';
 import type { JuteWriter } from '../../../core/kit/jute-writer.ts';
 import type { WriteBody } from '../connection/frame-writer.ts';
 import type { ReplyShape } from '../session/pending-request.ts';
 import type { RequestSpec, Session } from '../session/session.ts';
 import type { CallOptions } from './call-options.ts';
+import type { CreateOptions } from './create-request.ts';
 import { type Chroot, checkPath } from './path.ts';
+
+type AclProvider = (path: string) => readonly Acl[] | undefined;
 
 export class Requester {
   readonly session: Session;
   readonly chroot: Chroot;
+  readonly #aclProvider: AclProvider | undefined;
 
-  constructor(session: Session, chroot: Chroot) {
+  constructor(session: Session, chroot: Chroot, aclProvider?: AclProvider) {
     this.session = session;
     this.chroot = chroot;
+    this.#aclProvider = aclProvider;
+  }
+
+  /** Adds the ACL of the client's provider, if the options have none. */
+  withAcl<Options extends CreateOptions>(path: string, options: Options): Options {
+    const acl = options.acl === undefined ? this.#aclProvider?.(path) : undefined;
+    return acl === undefined ? options : { ...options, acl };
   }
 
   /** Sends a request; a path that no server would accept is refused here (BAD_ARGUMENTS). */

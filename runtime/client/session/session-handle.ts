@@ -44,7 +44,7 @@ export class SessionHandle {
     const session = new Session(resolved);
     this.#session = session;
     this.clock = clock;
-    this.requester = new Requester(session, resolved.chroot);
+    this.requester = new Requester(session, resolved.chroot, options.aclProvider);
     const onEnd = (listener: () => void): (() => void) => session.onEnd(listener);
     const callsMax = bounds.requestsMax;
     this.#retrier = policy === null ? null : new Retrier({ policy, clock, callsMax, onEnd });

@@ -79,6 +79,11 @@ export const CONNECT_SETTINGS = {
     ),
   ),
   /**
+   * Other identities that may use the runtime's znodes there, as in an ACL: `sasl:shop-2`, `x509:CN=shop-2`,
+   * `digest:anna:<hash>`. For processes that share a configuration but not a login, and for changing a password.
+   */
+  connectTrusted: list(textLike({ expected: 'an identity, as in sasl:shop-2', pattern: /^(?!(world|auth):)\w+:.+$/ })),
+  /**
    * Connect by TLS. `tlsCaFile` then lists the authorities of the servers (default: those that Node.js knows); the key
    * and its certificate are those of this process, for servers that ask for one.
    */

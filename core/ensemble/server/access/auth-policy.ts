@@ -2,6 +2,12 @@
 
 import type { Hash, HashAlgorithm } from '../../auth/hash.ts';
 
+/**
+ * The identity of clients in the ensemble's own process, for the ACL of the runtime's znodes. No request can claim it, and only these
+ * clients may name it in an ACL.
+ */
+export const RUNTIME_IDENTITY = Object.freeze({ scheme: 'runtime', id: 'threadkeeper' });
+
 export interface AuthPolicy {
   readonly hash: Hash;
   /** Must be unpredictable. */

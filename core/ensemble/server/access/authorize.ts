@@ -9,6 +9,7 @@ import { type Acl, OPEN_ACL } from '../../jute/acl.ts';
 import type { Identity } from '../../jute/quorum.ts';
 import { RequestRefused } from '../writes/refusal.ts';
 import { isValidAddressMask, matchesAddress } from './address-mask.ts';
+import { RUNTIME_IDENTITY } from './auth-policy.ts';
 
 /** The SASL user that matches every ACL entry of that scheme, superuser or not. */
 const SASL_SUPER = 'super';
@@ -48,6 +49,8 @@ export function fixUpAcl(
     if (entry.scheme === 'auth') fixed.push(...expandAuth(entry, identities));
     else if (entry.id === null) throw new RequestRefused('MARSHALLING_ERROR');
     else if (isWorld(entry) || (aclSchemes.has(entry.scheme) && isValidId(entry.scheme, entry.id))) fixed.push(entry);
+    else if (entry.scheme === RUNTIME_IDENTITY.scheme && identities.some((one) => matches(entry, one)))
+      fixed.push(entry);
     else throw new RequestRefused('INVALID_ACL');
   }
   if (fixed.length === 0) throw new RequestRefused('INVALID_ACL');

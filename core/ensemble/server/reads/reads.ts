@@ -12,6 +12,7 @@ import { type MultiReadOp, readMultiReadOps, writeMultiEnd, writeMultiHeader } f
 import { OpCode, SpecialXid } from '../../jute/op-code.ts';
 import type { Identity } from '../../jute/quorum.ts';
 import { type DataTree, NO_ROW, type Row } from '../../tree/data-tree.ts';
+import { RUNTIME_IDENTITY } from '../access/auth-policy.ts';
 import type { Connection } from '../connections/connection.ts';
 import { answerFollow, answerUnfollow } from './follow-requests.ts';
 import { beginReply, mayRead, readPath, refuse } from './read-replies.ts';
@@ -170,7 +171,9 @@ export function answerGetAcl(tree: DataTree, connection: Connection, xid: number
 
 function answerWhoAmI(tree: DataTree, connection: Connection, xid: number): void {
   const start = beginReply(tree, connection, xid);
-  writeClientInfos(connection.output, connection.identities.map(infoOf));
+  // A client gets the same answer in this process as over TCP.
+  const identities = connection.identities.filter((identity) => identity !== RUNTIME_IDENTITY);
+  writeClientInfos(connection.output, identities.map(infoOf));
   connection.endFrame(start);
 }
 

@@ -9,6 +9,7 @@ import { ConfigError } from '../../../../core/kit/errors.ts';
 import { readSecurity } from '../../../ensemble/security/read-security.ts';
 import { type Finding, lintPipelines, problemFinding } from '../../../events/pipeline/config/lint.ts';
 import { systemClock } from '../../../events/shared/seams.ts';
+import { exposuresOf } from '../../access/exposure.ts';
 import { clientOptionsOf } from '../../config/client-options.ts';
 import { inspectConfig, usablePart } from '../../config/load.ts';
 import { withPlaceholders } from '../../config/variables.ts';
@@ -47,6 +48,9 @@ async function lint(
     return { level: 'warning', code: 'zoo-cfg', origin, key: null, message };
   });
   const { ensemble } = config;
+  const exposures = exposuresOf(ensemble).map((found): Finding => {
+    return { level: 'warning', code: 'open-access', origin, ...found };
+  });
   const reading = ensemble.connect === null ? readSecurity(ensemble) : clientOptionsOf(ensemble);
   const unreadable = await reading.then(() => [], findingsOf);
   // A setting with a problem already has one finding.
@@ -56,7 +60,7 @@ async function lint(
   const seams = { clock: systemClock, random: Math.random, log };
   const written = withPlaceholders(config, loaded.placeholders);
   const pipelines = await lintPipelines({ config, written, problems, origin, directory, seams });
-  return { file, findings: [...security, ...pipelines, ...fileWarnings] };
+  return { file, findings: [...security, ...pipelines, ...exposures, ...fileWarnings] };
 }
 
 function findingsOf(error: unknown): readonly Finding[] {
