@@ -1,6 +1,16 @@
 /** `threadkeeper backup` as users run it. The load is in faults/backup-under-load, and the interruptions are in unit/…/backup/copy. */
 
-import { cpSync, existsSync, mkdirSync, readdirSync, renameSync, statSync, writeFileSync } from 'node:fs';
+import {
+  cpSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  statSync,
+  truncateSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
 import { TOPIC_DEFAULTS } from '../../core/events/topics/topic-settings.ts';
 import type { BackupReport } from '../../runtime/app/cli/backup.ts';
@@ -9,7 +19,7 @@ import { AdminClient } from '../../runtime/ensemble/admin/admin-client.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
-import { type Ended, runThreadkeeper } from '../support/threadkeeper-process.ts';
+import { type Ended, runThreadkeeper, ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
 import { visibleIn } from '../support/topic-progress.ts';
 
 const t = suite('programs/cli backup');
@@ -99,6 +109,22 @@ t('a start removes the links of a backup during which the process was killed', a
   assert.ok(linksIn('killed').length > 0);
   await startOn('killed');
   assert.equal(linksIn('killed'), []);
+});
+
+t('a backup waits for a stopped partition, and warns of damage that the process has found', async () => {
+  const earlier = await startOn('hurt');
+  await publish(earlier, 'orders', 20);
+  await earlier.close();
+  const metadata = at('hurt/events/orders/0/partition.metadata');
+  const sound = readFileSync(metadata);
+  writeFileSync(metadata, 'version: 0\ntopic_id: AAAAAAAAAAAAAAAAAAAAAQ\n');
+  truncateSync(at(`hurt/events/orders/1/${'0'.repeat(20)}.log`), 100);
+  const [port] = (await startOn('hurt')).clientPorts;
+  const run = new ThreadkeeperProcess(['backup', at('of-hurt'), '--client-port', String(port)], {});
+  await eventually(() => run.stderr.includes('waiting: partition orders/0 is stopped: '), { withinMs: 60_000 });
+  writeFileSync(metadata, sound);
+  assert.is(await run.ended, 0, run.stderr);
+  assert.match(run.stderr, /warning: the backup gets the damage in orders\/1: /);
 });
 
 t('an ensemble in memory has no backup, and a start on the folder of the failed run refuses', async () => {

@@ -40,6 +40,7 @@ const RENDEZVOUS_MS_MAX = 250;
 const ATTEMPTS_FOR_MS = 60_000;
 const BETWEEN_ATTEMPTS_MS = 500;
 const POLL_MS = 5;
+const DAMAGED_MAX = 100;
 
 export interface MomentFile {
   /** In the backup. */
@@ -60,6 +61,8 @@ export interface Moment {
   readonly partitions: number;
   /** The longest that a replica stood still, including failed attempts. */
   readonly pauseMs: number;
+  /** The first partitions in which the process has found damage, as `topic/number`. The backup has that damage too. */
+  readonly damaged: readonly string[];
   readonly files: readonly MomentFile[];
 }
 
@@ -122,6 +125,10 @@ export class MomentKeeper {
   async #attempt(signal: AbortSignal): Promise<Moment> {
     const { config, eventLog } = this.#source;
     const { topics, revision } = await openTopics(eventLog, signal);
+    const wanted = topics.flatMap(({ partitions }) => partitions);
+    for (const { topic, index, stoppedFor } of wanted) {
+      if (stoppedFor !== null) throw new TryAgain(`partition ${topic}/${index} is stopped: ${stoppedFor}`);
+    }
     const serving = await this.#serving();
     // Always the same replica if possible: another one has other files, which a repeated backup would have to copy.
     const [keeper] = serving;
@@ -134,13 +141,14 @@ export class MomentKeeper {
     const timeMs = wallMs();
     const replicas = await this.#meet(serving, links);
     if (eventLog.topicsRevision !== revision) throw new TryAgain('topics are being created or deleted');
-    const wanted = topics.flatMap(({ partitions }) => partitions);
     const events = partitionFiles(wanted, replicas);
     const zxid = await this.#zxidOf(replicas, serving);
     const history = await this.#pinHistory(keeper, { snapshots, zxid, signal });
     const { origin, files } = this.#pinOwnFiles();
-    const counts = { topics: topics.length, partitions: wanted.length, pauseMs: this.#pauseMs };
-    return { origin, dataDir: config.dataDir, timeMs, zxid, ...counts, files: [...files, ...history, ...events] };
+    const lossy = wanted.filter(({ losses }) => losses.length > 0).slice(0, DAMAGED_MAX);
+    const damaged = lossy.map(({ topic, index }) => `${topic}/${index}`);
+    const facts = { topics: topics.length, partitions: wanted.length, pauseMs: this.#pauseMs, damaged };
+    return { origin, dataDir: config.dataDir, timeMs, zxid, ...facts, files: [...files, ...history, ...events] };
   }
 
   /** Asks them first, so that no writer waits for a replica that hangs. */
@@ -315,7 +323,7 @@ function partitionFiles(wanted: readonly WantedPartition[], replicas: readonly P
   }
   return wanted.flatMap(({ topic, index, owned }) => {
     const found = pinned.get(`${topic}/${index}/${owned.epoch}`);
-    if (found === undefined) throw new TryAgain(`partition ${topic}/${index} is moving or stopped`);
+    if (found === undefined) throw new TryAgain(`partition ${topic}/${index} is moving to another replica`);
     if (found.problem !== null) throw new TryAgain(`partition ${topic}/${index}: ${found.problem}`);
     const folder = `${EVENTS_FOLDER}/${topic}/${index}`;
     return found.files.map(({ name, link, bytes }) => ({ path: `${folder}/${name}`, link, end: bytes }));

@@ -38,6 +38,9 @@ export async function runBackup(given: string, { clientPort, json }: AskFlags): 
     const run = new BackupRun(directory);
     try {
       const moment = await takeMoment(client);
+      if (moment.damaged.length > 0) {
+        console.error(`warning: the backup gets the damage in ${moment.damaged.join(', ')}: see threadkeeper status`);
+      }
       await copyWithProgress(run, moment);
       const report = reportOf(directory, moment, run.progress);
       console.log(json ? JSON.stringify(report, null, 2) : reportText(report));

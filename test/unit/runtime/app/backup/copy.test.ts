@@ -27,7 +27,17 @@ function momentOf(content: Content, origin = 'ours'): Moment {
     fs.writeFileSync(join(links, String(index)), `${text} and later`);
     return { path, link: join(links, String(index)), end: text.length };
   });
-  return { origin, dataDir: links, timeMs: 0, zxid: toZxid(1), topics: 0, partitions: 0, pauseMs: 0, files };
+  return {
+    origin,
+    dataDir: links,
+    timeMs: 0,
+    zxid: toZxid(1),
+    topics: 0,
+    partitions: 0,
+    pauseMs: 0,
+    damaged: [],
+    files,
+  };
 }
 
 /** @returns the bytes that it has copied */
