@@ -5,6 +5,8 @@ import { join } from 'node:path';
 import { EventFormatError } from '../../core/events/envelope/envelope.ts';
 import { ConfigError } from '../../core/kit/errors.ts';
 import { MapZnodes } from '../../runtime/app/testing.ts';
+import { apiOf } from '../../runtime/events/registry/registry-api.ts';
+import { registryIn } from '../../runtime/events/registry/schema-registry.ts';
 import { eventually } from '../support/eventually.ts';
 import { startTestPipelines, testPlugin } from '../support/pipelines.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -101,7 +103,7 @@ schemas(
       problems.map(({ key }) => key),
       ['schemas.t.schema'],
     );
-    assert.equal(znodes.json('/threadkeeper/schemas/t'), { latest: 2, compatibility: 'backward' });
+    assert.equal(await apiOf(registryIn(znodes))('GET', '/subjects/t-value/versions'), [1, 2]);
   },
 );
 

@@ -70,7 +70,8 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   { from: 'runtime/app/cli/', areas: ['core/', 'runtime/'], packages: 'dependencies', node: true },
   ...EVENT_FOLDERS.map((folder, index) => events(folder, EVENT_FOLDERS.slice(0, index))),
   // Pipelines run over any propagator, so they know nothing of the log.
-  events('pipeline', ['shared']),
+  events('pipeline', ['shared', 'registry']),
+  events('registry', ['shared']),
   ...ROOMS.filter((room) => room !== 'events').map(runtime),
   { from: 'plugins/', areas: ['core/hooks/index.ts'], packages: 'dependencies', node: true },
   { from: 'examples/', areas: [], packages: 'dependencies', node: true },

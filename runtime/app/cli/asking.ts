@@ -13,6 +13,7 @@ import {
 import type { ProcessName } from '../../ensemble/admin/admin-protocol.ts';
 import type { MoveProgress, MoveReport } from '../../events/move/move-topic.ts';
 import type { ParkedEvent, PipelineStatus } from '../../events/pipeline/pipeline-status.ts';
+import type { CopyReport } from '../../events/registry/copy-registry.ts';
 import type { GroupSummary } from '../../events/topics/admin/summaries.ts';
 import type { TailedEvent, TailProblem } from '../../events/topics/consume/topic-tail.ts';
 import type { EntryHead } from '../live-config/config-entry.ts';
@@ -43,6 +44,7 @@ interface Answers {
   kill: number;
   freeze: null;
   'events.topics': readonly TopicReport[];
+  'events.schemas': readonly Readonly<Record<string, unknown>>[];
   'events.produce': null;
   'events.groups': readonly GroupSummary[];
   'events.seek': GroupSummary;
@@ -61,6 +63,7 @@ interface StreamedAnswers {
   'backup.hold': BackupPiece;
   'events.tail': TailedEvent | LiveEvent | TailProblem;
   'events.move': MoveProgress | MoveReport;
+  'events.moveSchemas': CopyReport;
   'pipelines.parked': ParkedEvent;
   'letters.list': LettersPiece;
 }

@@ -23,6 +23,7 @@ export function declareEvents(program: Command, run: RunCommand): void {
   declareReading(events, run);
   declareProduce(events, run);
   declareMove(events, run);
+  declareSchemas(events, run);
   declareGroups(events, run);
   declareFlow(events, run);
   declareParked(events, run);
@@ -52,6 +53,17 @@ function declareReading(events: Command, run: RunCommand): void {
   askingCommand(events, 'topics', 'list topics with their partitions and owners').action(
     run(async () => (await import('./events/topics.ts')).printTopics),
   );
+}
+
+function declareSchemas(events: Command, run: RunCommand): void {
+  askingCommand(events, 'schemas', 'list the versions in the schema registry').action(
+    run(async () => (await import('./events/schemas.ts')).printSchemas),
+  );
+  askingCommand(events, 'move-schemas', 'copy all schemas, with their ids, to an external schema registry or from one')
+    .addOption(new Option('--to <URL>', 'copy them there').conflicts('from'))
+    .option('--from <URL>', 'copy them from there')
+    .addHelpText('after', examples('threadkeeper events move-schemas --to https://user:password@registry.example.com'))
+    .action(run(async () => (await import('./events/schemas.ts')).moveSchemas));
 }
 
 function declareProduce(events: Command, run: RunCommand): void {

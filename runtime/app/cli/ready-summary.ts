@@ -9,6 +9,7 @@ import { printable } from './printing.ts';
 export interface Ready
   extends Pick<ReadyReport, 'clientPorts' | 'secureClientPorts' | 'connectString' | 'startMs' | 'page'>,
     RunningPorts {
+  readonly registryUrl?: string;
   /** Since the process started. */
   readonly ms: number;
 }
@@ -50,7 +51,7 @@ export function readySummary(ready: Ready, { config, hasColors }: SummaryOptions
 }
 
 function replicaRows(
-  { clientPorts, secureClientPorts, kafkaPorts }: Ready,
+  { clientPorts, secureClientPorts, kafkaPorts, registryUrl }: Ready,
   ensemble: Config['ensemble'],
 ): readonly Row[] {
   const count = clientPorts.length;
@@ -59,6 +60,7 @@ function replicaRows(
     ['ZooKeeper', `${replicas} on ${ensemble.host}, port${count === 1 ? '' : 's'} ${clientPorts.join(', ')}`],
     ...(secureClientPorts.length === 0 ? [] : [['TLS', `ports ${secureClientPorts.join(', ')}`] as const]),
     ...(kafkaPorts.length === 0 ? [] : [['Kafka', `ports ${kafkaPorts.join(', ')}`] as const]),
+    ...(registryUrl === undefined ? [] : [['schemas', registryUrl] as const]),
     ['data', ensemble.inMemory ? 'in memory, lost on exit' : ensemble.dataDir],
   ];
 }

@@ -20,6 +20,8 @@ export interface StartOptions {
   readonly adminPort: number | undefined;
   /** For Kafka clients; numbered like `clientPort`. */
   readonly kafkaPort: number | undefined;
+  /** Of the schema registry. */
+  readonly registryPort: number | undefined;
   /** Of the web page. */
   readonly uiPort: number | undefined;
   readonly logFormat: LogFormat | undefined;
@@ -37,6 +39,7 @@ export const NOT_GIVEN: Omit<StartOptions, 'files'> = Object.freeze({
   inMemory: undefined,
   adminPort: undefined,
   kafkaPort: undefined,
+  registryPort: undefined,
   uiPort: undefined,
   logFormat: undefined,
   pipelines: true,
@@ -51,6 +54,7 @@ export const NUMBER_FLAGS = Object.freeze({
   '--client-port': { key: 'clientPort', min: 0, max: PORT_MAX },
   '--admin-port': { key: 'adminPort', min: 0, max: PORT_MAX },
   '--kafka-port': { key: 'kafkaPort', min: 0, max: PORT_MAX },
+  '--registry-port': { key: 'registryPort', min: 0, max: PORT_MAX },
   '--ui-port': { key: 'uiPort', min: 0, max: PORT_MAX },
 } as const);
 

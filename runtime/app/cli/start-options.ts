@@ -33,6 +33,11 @@ export function declareStart(program: Command, onStart: (options: StartOptions) 
       wholeNumber(NUMBER_FLAGS['--kafka-port']),
     )
     .option(
+      '--registry-port <P>',
+      "port of the schema registry, for Confluent's clients (0: a free port)",
+      wholeNumber(NUMBER_FLAGS['--registry-port']),
+    )
+    .option(
       '--ui-port <P>',
       'port of the web page for operators (0: a free port)',
       wholeNumber(NUMBER_FLAGS['--ui-port']),

@@ -84,13 +84,14 @@ async function printReady(ready: Ready, config: Config): Promise<void> {
 
 /** Programs parse this line: add new fields only at the end. */
 export function readyLine(ready: Ready): string {
-  const { clientPorts, secureClientPorts, kafkaPorts, connectString, startMs, ms, page } = ready;
+  const { clientPorts, secureClientPorts, kafkaPorts, connectString, startMs, ms, page, registryUrl } = ready;
   const secure = secureClientPorts.length === 0 ? '' : ` securePorts=${secureClientPorts.join(',')}`;
   const connected = clientPorts.length === 0 ? ` connected=${connectString}` : '';
   const ui = page === null ? '' : ` page=${page}`;
   const kafka = kafkaPorts.length === 0 ? '' : ` kafkaPorts=${kafkaPorts.join(',')}`;
+  const registry = registryUrl === undefined ? '' : ` registry=${registryUrl}`;
   const parts = `ready ports=${clientPorts.join(',')} ms=${ms} replicas=${clientPorts.length} startMs=${startMs}`;
-  return `${parts}${secure}${connected}${ui}${kafka}`;
+  return `${parts}${secure}${connected}${ui}${kafka}${registry}`;
 }
 
 /** With a JSON log, the line is the message of an entry. */

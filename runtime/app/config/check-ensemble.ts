@@ -111,6 +111,8 @@ function* portConflicts(ensemble: EnsembleConfig): Iterable<Conflict> {
     // TLS may have its own address.
     if (key !== 'secureClientPort') for (const port of ports) taken.set(port, key);
   }
+  const user = ensemble.registryPort ? taken.get(ensemble.registryPort) : undefined;
+  if (user !== undefined) yield { key: 'registryPort', expected: `a free port: this one is taken by ${user}` };
 }
 
 function* tlsConflicts(ensemble: EnsembleConfig): Iterable<Conflict> {

@@ -22,6 +22,7 @@ const READS: ReadonlySet<string> = new Set([
   'config.show',
   'events.groups',
   'events.lag',
+  'events.schemas',
   'events.tail',
   'events.topics',
   'letters.list',
@@ -40,7 +41,13 @@ const READS: ReadonlySet<string> = new Set([
 ]);
 
 /** These load code, read or keep files, or connect to servers that the request names, so they need a password. */
-const NEEDS_PASSWORD: ReadonlySet<string> = new Set(['backup.hold', 'config.plan', 'config.apply', 'events.move']);
+const NEEDS_PASSWORD: ReadonlySet<string> = new Set([
+  'backup.hold',
+  'config.plan',
+  'config.apply',
+  'events.move',
+  'events.moveSchemas',
+]);
 
 interface ApiRules {
   readonly readOnly: boolean;

@@ -1,5 +1,7 @@
 /** The requests of `threadkeeper events` about topics and consumer groups. */
 
+import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
+import { fieldsOf } from '../../../core/events/registry/registry-input.ts';
 import { derived, flag, number, oneOf, optional, text } from '../../../core/kit/fields.ts';
 import { parseTime } from '../../../core/kit/written-time.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
@@ -7,7 +9,7 @@ import type { TopicStatus } from '../../events/pipeline/pipeline-status.ts';
 import type { GroupSummary, TopicSummary } from '../../events/topics/admin/summaries.ts';
 import { TAIL_LAST_MAX, type TailOptions, tailTopic } from '../../events/topics/consume/topic-tail.ts';
 import type { TopicLog } from '../../events/topics/topic-log.ts';
-import { wallMs } from '../../kit/clock.ts';
+import { monotonicMs, wallMs } from '../../kit/clock.ts';
 import { combineLags } from '../processes/combined-flows.ts';
 import type { Runtime } from '../runtime.ts';
 import { watchLive } from './live-events.ts';
@@ -72,13 +74,43 @@ export const EVENT_REQUESTS: AdminRequestGroup<Runtime> = {
       yield* moveByAddress(move, { log, connect: () => host.client(), nowMs: wallMs(), signal });
     },
   ),
+  'events.schemas': answered({}, async (_, { host }) => {
+    const versions = await (await host.pipelines.registry())('GET', '/schemas');
+    return (Array.isArray(versions) ? versions : []).map(fieldsOf);
+  }),
+  'events.moveSchemas': streamed(
+    { direction: oneOf(['to', 'from']), address: text() },
+    async function* ({ direction, address }, { host, signal }) {
+      const [own, { copyRegistry }, { externalApi }] = await Promise.all([
+        host.pipelines.registry(),
+        import('../../events/registry/copy-registry.ts'),
+        import('../../events/registry/external-registry.ts'),
+      ]);
+      const other = externalApi(address, signal);
+      yield await copyRegistry(direction === 'to' ? { from: own, to: other } : { from: other, to: own });
+    },
+  ),
 };
 
 async function* tailOf(host: Runtime, { topic, ...options }: TailOptions & { readonly topic: string }) {
   const opened = await loggedTopic(host, topic);
   if (opened === null) return yield* watchLive(host, { topic, ...options });
   if (typeof options.from === 'object' && 'offset' in options.from) checkTypedOffset(opened, options.from.offset);
-  yield* tailTopic(opened, options);
+  const decode = await decoderOf(host, topic);
+  for await (const piece of tailTopic(opened, options)) {
+    yield piece.type === 'event' ? { ...piece, event: await decode(piece.event) } : piece;
+  }
+}
+
+/** Decodes values by the topic's registry, or else by the ensemble's. */
+async function decoderOf({ pipelines }: Runtime, topic: string): Promise<(event: CloudEvent) => Promise<CloudEvent>> {
+  const [{ decodedIfPossible }, { SchemaCache }] = await Promise.all([
+    import('../../events/pipeline/schemas/topic-schema.ts'),
+    import('../../events/registry/schema-cache.ts'),
+  ]);
+  const schemas =
+    pipelines.schemaOf(topic)?.registry.schemas ?? new SchemaCache(await pipelines.registry(), monotonicMs);
+  return (event) => decodedIfPossible(event, schemas);
 }
 
 /** Null if the topic is not in the event log. */

@@ -17,6 +17,8 @@ export interface TestEnsembleOptions extends Partial<EnsembleConfig> {
   readonly clientPort?: number;
   /** Whether the replicas are Kafka brokers too, each on a free port or as `kafkaPort` says: see `TestEnsemble.kafka`. Default false. */
   readonly kafka?: boolean;
+  /** Whether it has a schema registry too, on a free port or on `registryPort`: see `TestEnsemble.registry`. Implies `kafka`. Default false. */
+  readonly registry?: boolean;
   /** The initial tree, from another ensemble. Its sessions and their ephemerals exist until they expire. */
   readonly from?: TestSnapshot;
   /**

@@ -36,7 +36,8 @@ const IDLE_MS = 10_000;
  * await ensemble.close();
  */
 export async function startTestEnsemble(options: TestEnsembleOptions = {}): Promise<TestEnsemble> {
-  const { log = () => undefined, from = null, clock = null, kafka: hasKafka = false, ...keys } = options;
+  const { log = () => undefined, from = null, clock = null, kafka = false, registry = false, ...keys } = options;
+  const hasKafka = kafka || registry;
   const { inMemory = true } = keys;
   if (from !== null && !inMemory) {
     const found = 'an ensemble on disk';
@@ -52,7 +53,8 @@ export async function startTestEnsemble(options: TestEnsembleOptions = {}): Prom
   const threads = spareThreads.take(count, inMemory ? 'memory' : 'files');
   const heldAtMs = clock === null ? null : Math.floor(clock.now());
   try {
-    const config = await testConfig({ ...(hasKafka ? { kafkaPort: 0 } : {}), ...keys, inMemory, dataDir });
+    const ports = { ...(hasKafka ? { kafkaPort: 0 } : {}), ...(registry ? { registryPort: 0 } : {}) };
+    const config = await testConfig({ ...ports, ...keys, inMemory, dataDir });
     const ensemble = await startEnsemble({
       config,
       log,

@@ -80,6 +80,19 @@ export class TestEnsemble {
   }
 
   /**
+   * Its schema registry, for Confluent's clients: start it with `registry: true`. The schemas are znodes, so snapshots have them.
+   * @throws Error without that option
+   *
+   * @example
+   * await (await fetch(`${ensemble.registry.url}/subjects`)).json(); // → []
+   */
+  get registry(): { readonly url: string } {
+    const url = this.#startedWith.brokers?.registryUrl ?? null;
+    if (url === null) throw new Error('this test ensemble has no schema registry: start it with registry: true');
+    return { url };
+  }
+
+  /**
    * The replicas and their roles at this moment, as plain data that does not change.
    *
    * @example

@@ -5,6 +5,7 @@ import { ObservableClient } from '../../client/index.ts';
 import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
 import type { KafkaController } from '../../events/kafka-api/controller/kafka-controller.ts';
 import { openKafka } from '../../events/kafka-api/open-kafka.ts';
+import type { RegistryServer } from '../../events/registry/registry-server.ts';
 import { clientZnodes } from '../../events/shared/client-znodes.ts';
 import type { EventLog } from '../../events/topics/event-log.ts';
 import { openEventLog } from '../../events/topics/open-event-log.ts';
@@ -30,6 +31,7 @@ export class TestBrokers {
   #ports: readonly number[] = [];
   #eventLog: EventLog | null = null;
   #controller: KafkaController | null = null;
+  #registry: RegistryServer | null = null;
   readonly #clients: ObservableClient[] = [];
 
   constructor(options: TestBrokersOptions) {
@@ -40,6 +42,11 @@ export class TestBrokers {
     const { servers } = this.#options.config;
     const brokers = this.#ports.map((port, index) => `${servers[index]?.host}:${port}`);
     return { brokers, bootstrapServers: brokers.join(',') };
+  }
+
+  /** Null: there is no schema registry. */
+  get registryUrl(): string | null {
+    return this.#registry?.url ?? null;
   }
 
   /** Opens the ports: the first time as configured, later the same again. */
@@ -58,11 +65,16 @@ export class TestBrokers {
     });
     this.#controller = await openKafka({ eventLog, endpoints, config });
     this.#ports = this.#controller.ports;
+    const port = this.#registry?.port ?? config.registryPort;
+    if (port === null) return;
+    const { openRegistryServer } = await import('../../events/registry/registry-server.ts');
+    this.#registry = await openRegistryServer({ znodes: clientZnodes(connect), config, port, log });
   }
 
   /** Disconnects the Kafka clients. Idempotent. */
   async close(): Promise<void> {
     this.#controller?.close();
+    await this.#registry?.close();
     await this.#eventLog?.close();
     await Promise.all(this.#clients.splice(0).map((client) => client.close()));
   }

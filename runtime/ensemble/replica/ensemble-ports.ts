@@ -7,7 +7,7 @@ import type { EnsembleConfig } from './ensemble-config.ts';
 
 interface EnsemblePort {
   /** The setting that it comes from. */
-  readonly key: 'clientPort' | 'secureClientPort' | 'adminPort' | 'metricsPort' | 'kafkaPort' | 'ui';
+  readonly key: 'clientPort' | 'secureClientPort' | 'adminPort' | 'metricsPort' | 'kafkaPort' | 'registryPort' | 'ui';
   /** For messages: `client port of replica 1`. */
   readonly use: string;
   readonly host: string;
@@ -47,7 +47,7 @@ export function ensemblePorts(ensemble: EnsembleConfig): readonly EnsemblePort[]
       return port === null ? [] : [{ key, use: USES[key], host, port }];
     });
   }
-  return servers.flatMap(({ id, host, clientPort }, index) => {
+  const ofReplicas = servers.flatMap(({ id, host, clientPort }, index) => {
     const portFor = (key: EnsemblePort['key'], port: number | null, address: string | null): EnsemblePort[] =>
       port === null ? [] : [{ key, use: `${USES[key]} of replica ${id}`, host: address ?? host, port }];
     return [
@@ -58,6 +58,8 @@ export function ensemblePorts(ensemble: EnsembleConfig): readonly EnsemblePort[]
       ...portFor('kafkaPort', portAt(kafkaPort, index), null),
     ];
   });
+  const { host, registryPort: port } = ensemble;
+  return port === null ? ofReplicas : [...ofReplicas, { key: 'registryPort', use: USES.registryPort, host, port }];
 }
 
 const USES = {
@@ -66,6 +68,7 @@ const USES = {
   adminPort: 'admin port',
   metricsPort: 'metrics port',
   kafkaPort: 'Kafka port',
+  registryPort: 'schema registry',
   ui: 'web page',
 } as const;
 

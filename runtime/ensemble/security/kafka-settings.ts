@@ -27,6 +27,11 @@ export const KAFKA_SETTINGS = {
   kafkaSasl: list(oneOf(KAFKA_MECHANISMS)),
   /** Create a topic when a Kafka client writes to one that does not exist, or reads it. */
   kafkaAutoCreate: flag(true),
+  /**
+   * HTTP port of the schema registry, for Confluent's clients. It uses `kafkaTls`, and asks for a password if `kafkaSasl` is
+   * set. 0: any free port. `null`: off.
+   */
+  registryPort: optional(number({ min: 0, max: 65_535, whole: true })),
 };
 
 export interface KafkaConfig extends ValuesOf<typeof KAFKA_SETTINGS> {}

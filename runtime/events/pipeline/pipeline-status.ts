@@ -56,6 +56,8 @@ export interface TopicStatus {
   readonly published: number;
   /** Events that slow observers missed. */
   readonly dropped: number;
+  /** Why its events wait for the schema registry. Absent: they do not. */
+  readonly registryProblem?: string;
 }
 
 export interface PipelinesStatus {

@@ -19,7 +19,7 @@
  */
 
 import type { Observable } from 'rxjs';
-import type { DeadLetter } from '../../../core/events/contracts.ts';
+import type { DeadLetter, Delivery } from '../../../core/events/contracts.ts';
 import { type CloudEvent, EventFormatError, type EventInit } from '../../../core/events/envelope/envelope.ts';
 import type { Plan } from '../../../core/events/plan/plan.ts';
 import type { ParkedSelection } from '../../../core/events/scheduling/parked-lines.ts';
@@ -27,6 +27,7 @@ import type { PluginHealth } from '../../../core/hooks/plugin-hooks.ts';
 import type { BrokerGroups, EventLogAccess, GeneratorInstances } from '../../../core/hooks/steps.ts';
 import type { TreeAccess } from '../../../core/hooks/tree-access.ts';
 import { sharedAbort, sharedSignal } from '../../kit/shared-abort.ts';
+import type { RegistryApi } from '../registry/registry-api.ts';
 import { type Seams, SYSTEM_SEAMS } from '../shared/seams.ts';
 import type { Znodes } from '../shared/znodes.ts';
 import { type CheckedPipeline, checkPipelines, type WrapHandler } from './config/check-pipelines.ts';
@@ -39,7 +40,8 @@ import type { Pipeline } from './pipeline.ts';
 import type { ParkedEvent, PipelinesStatus } from './pipeline-status.ts';
 import { mainThreadLoader, type PluginLoader } from './plugins/plugin-loader.ts';
 import type { ReloadOptions, ReloadOutcome } from './reload/reload.ts';
-import { openSchemas } from './schemas/open-schemas.ts';
+import { schemasOf } from './schemas/schemas.ts';
+import type { TopicSchema } from './schemas/topic-schema.ts';
 import { type GeneratorLease, runsHere, type SharingNames } from './sharing.ts';
 import type { ReleaseMode } from './sink/sink.ts';
 import { Topics } from './topics.ts';
@@ -179,6 +181,25 @@ export class Pipelines {
     return this.#services.topics.get(topic) !== undefined;
   }
 
+  /** Null: the configuration gives the topic none. */
+  schemaOf(topic: string): TopicSchema | null {
+    return this.#services.topics.get(topic)?.schema ?? null;
+  }
+
+  /** The deliveries of a topic, with the data that its schema decodes. */
+  decode(topic: string, deliveries: readonly Delivery[]): readonly Delivery[] | Promise<readonly Delivery[]> {
+    return this.#services.topics.get(topic)?.decode(deliveries) ?? deliveries;
+  }
+
+  /** The ensemble's schema registry, with the requests of its REST API. */
+  async registry(): Promise<RegistryApi> {
+    const [{ apiOf }, { registryIn }] = await Promise.all([
+      import('../registry/registry-api.ts'),
+      import('../registry/schema-registry.ts'),
+    ]);
+    return apiOf(registryIn(this.#services.znodes));
+  }
+
   status(): PipelinesStatus {
     const elsewhere = new Set(this.#checked.flatMap((one) => (this.#isElsewhere(one) ? one.config.name : [])));
     return {
@@ -188,12 +209,13 @@ export class Pipelines {
         const isStandby = status.generator === 'no generator' && elsewhere.has(status.name);
         return isStandby ? { ...status, generator: 'standby' } : status;
       }),
-      topics: this.#services.topics.all().map(({ name, propagator, canPrepare, published, feed }) => ({
+      topics: this.#services.topics.all().map(({ name, propagator, canPrepare, published, feed, schema }) => ({
         name,
         guarantee: propagator.guarantee,
         transactional: canPrepare,
         published,
         dropped: feed.dropped,
+        ...(schema?.registry.problem == null ? {} : { registryProblem: schema.registry.problem }),
       })),
     };
   }
@@ -352,13 +374,13 @@ export class Pipelines {
   async open(checked: readonly CheckedPipeline[]): Promise<void> {
     const { hooks } = this.#loader;
     const info = { pipelines: checked.map(({ config }) => config.name) };
-    const { schemas } = this.#config;
-    const { directory, znodes } = this.#services;
-    const validators = await openSchemas({ schemas, directory, origin: this.#origin, znodes });
+    const services = this.#services;
+    const { directory } = services;
+    const schemas = await schemasOf({ schemas: this.#config.schemas, directory, origin: this.#origin, services });
     await hooks.run('init', info);
     this.#checked = checked;
     await openTopics(checked, this.#services, this.#options.onPublished);
-    for (const topic of this.#services.topics.all()) topic.setValidator(validators.get(topic.name) ?? null);
+    for (const topic of this.#services.topics.all()) topic.setSchema(schemas.get(topic.name) ?? null);
     for (const pipeline of checked) {
       const made = await makePipeline(pipeline, this.#services);
       this.#pipelines.set(made.name, made);

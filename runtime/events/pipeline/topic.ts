@@ -1,23 +1,26 @@
 /**
- * One topic in this process: its propagator, and the feed for its observers.
+ * One topic in this process: its propagator, its schema, and the feed for its observers.
  *
  * Events are published in slices of at most `batchMax`. Waiting for room is the back-pressure that reaches the generator.
  * Observers see a slice once the propagator has accepted it, and prepared events once they are committed.
  */
 
+import type { Delivery } from '../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import type { Propagator, TransactionPart } from '../../../core/hooks/steps.ts';
 import { isRetryable, pauseAfter } from '../../kit/retry.ts';
 import { publishInSlices } from '../shared/publish-refused-error.ts';
 import type { Seams } from '../shared/seams.ts';
 import { EventFeed } from './event-feed.ts';
-import type { Validator } from './schemas/validator.ts';
+import type { TopicSchema } from './schemas/topic-schema.ts';
 
 export class Topic {
   readonly name: string;
   readonly propagator: Propagator;
   readonly feed = new EventFeed();
-  #validate: Validator | null = null;
+  #schema: TopicSchema | null = null;
+  /** What `faultsOf` has encoded, by the event that was given. */
+  readonly #encoded = new WeakMap<CloudEvent, CloudEvent>();
   readonly #onPublished: (events: readonly CloudEvent[]) => void;
   #published = 0;
 
@@ -32,9 +35,14 @@ export class Topic {
     return this.#published;
   }
 
-  /** Sets the validator for the data of all later events; null: any data is valid. */
-  setValidator(validate: Validator | null): void {
-    this.#validate = validate;
+  /** Null: any data is valid. */
+  get schema(): TopicSchema | null {
+    return this.#schema;
+  }
+
+  /** Sets the schema for all later events. */
+  setSchema(schema: TopicSchema | null): void {
+    this.#schema = schema;
   }
 
   /** Most events in one slice or one transaction. */
@@ -48,22 +56,38 @@ export class Topic {
   }
 
   /** For each event, how its data violates the topic's schema, or null. Null if all are valid, or there is no schema. */
-  async faultsOf(events: readonly { readonly data?: unknown }[]): Promise<readonly (string | null)[] | null> {
-    const validate = this.#validate;
-    if (validate === null || events.length === 0) return null;
+  async faultsOf(events: readonly CloudEvent[]): Promise<readonly (string | null)[] | null> {
+    const schema = this.#schema;
+    if (schema === null || events.length === 0) return null;
     const faults: (string | null)[] = [];
-    for (const { data } of events) faults.push(await validate(data));
+    for (const event of events) {
+      const written = await schema.write(event);
+      faults.push(typeof written === 'string' ? written : null);
+      if (typeof written !== 'string' && written !== event) this.#encoded.set(event, written);
+    }
     return faults.some((fault) => fault !== null) ? faults : null;
+  }
+
+  /** For consumers without dead letters: an event that the schema refuses stays as it came. */
+  async decode(deliveries: readonly Delivery[]): Promise<readonly Delivery[]> {
+    const schema = this.#schema;
+    if (schema?.encodes !== true) return deliveries;
+    const decoded: Delivery[] = [];
+    for (const delivery of deliveries) {
+      const event = await schema.read(delivery.event, delivery.timeMs);
+      decoded.push(typeof event === 'string' ? delivery : { ...delivery, event });
+    }
+    return decoded;
   }
 
   /** Why the propagator can never accept the event; null: it can. */
   faultOf(event: CloudEvent): string | null {
-    return this.propagator.faultOf?.(event) ?? null;
+    return this.propagator.faultOf?.(this.#encoded.get(event) ?? event) ?? null;
   }
 
   /** @throws Error if the propagator cannot prepare; any error of the propagator */
   async prepare(events: readonly CloudEvent[], signal: AbortSignal): Promise<TransactionPart> {
-    const part = await this.propagator.prepare?.(events, signal);
+    const part = await this.propagator.prepare?.(this.#schema === null ? events : await this.#encode(events), signal);
     if (part === undefined) throw new Error(`the propagator of topic ${this.name} does not support transactions`);
     return {
       ops: part.ops,
@@ -81,14 +105,26 @@ export class Topic {
   }
 
   async #publishSlice(slice: readonly CloudEvent[], signal: AbortSignal): Promise<void> {
+    const stored = this.#schema === null ? slice : await this.#encode(slice);
     try {
-      await this.propagator.publish(slice, signal);
+      await this.propagator.publish(stored, signal);
     } catch (error) {
       const refused = refusedIn(error);
-      if (refused !== null) this.#show(slice.filter((event) => !refused.includes(event)));
-      throw error;
+      if (refused === null) throw error;
+      const isRefused = stored.map((event) => refused.includes(event));
+      this.#show(slice.filter((_, at) => !isRefused[at]));
+      // Callers look for their own events there.
+      throw stored === slice
+        ? error
+        : Object.assign(Object(error), { refused: slice.filter((_, at) => isRefused[at]) });
     }
     this.#show(slice);
+  }
+
+  /** A redrive has not asked for faults. What it sends stays as it is if the schema refuses it, and is refused again when it is read. */
+  async #encode(events: readonly CloudEvent[]): Promise<readonly CloudEvent[]> {
+    if (this.#schema?.encodes === true) await this.faultsOf(events.filter((event) => !this.#encoded.has(event)));
+    return events.map((event) => this.#encoded.get(event) ?? event);
   }
 
   #show(events: readonly CloudEvent[]): void {

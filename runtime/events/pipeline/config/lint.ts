@@ -13,7 +13,7 @@ import { ConfigError, type ConfigProblem, PluginError } from '../../../../core/k
 import { allPorts } from '../../../ensemble/replica/ensemble-ports.ts';
 import type { Seams } from '../../shared/seams.ts';
 import { mainThreadLoader } from '../plugins/plugin-loader.ts';
-import { openSchemas } from '../schemas/open-schemas.ts';
+import { schemasOf } from '../schemas/schemas.ts';
 import { checkPipelines } from './check-pipelines.ts';
 import type { Config } from './pipeline-config.ts';
 
@@ -62,7 +62,7 @@ export async function lintPipelines(options: LintOptions): Promise<readonly Find
     }
   };
   await gather(() => checkPipelines({ config, loader, origin, directory, seams, failed: fail }));
-  await gather(() => openSchemas({ schemas: config.schemas, directory, origin, znodes: null }));
+  await gather(() => schemasOf({ schemas: config.schemas, directory, origin, services: null }));
   const nameless = problems.flatMap(({ key }) => NAMELESS.exec(key)?.[1] ?? []);
   const warnings = warningsOf(config, options.written ?? config, origin).filter(
     ({ key }) => !nameless.some((place) => key?.startsWith(place)),

@@ -11,6 +11,7 @@ import {
   checked,
   derived,
   type Field,
+  flag,
   json,
   list,
   number,
@@ -113,9 +114,29 @@ export const PIPELINE_SETTINGS = {
   overflowMax: whole(1, 1_000_000, 1024),
 };
 
+const REGISTRY = '"registry", or the http or https URL of a schema registry';
+
 export const TOPIC_SCHEMA_SETTINGS = {
-  /** A JSON Schema, the path of one (`.json`), or of a module whose default export is a Standard Schema. */
-  schema: { expected: 'a value', read: (value: unknown) => value } satisfies Field<unknown>,
+  /**
+   * A JSON Schema, or a path: of a JSON Schema (`.json`), an Avro schema (`.avsc`), a Protobuf schema (`.proto`), or a module whose
+   * default export is a Standard Schema. It is registered at the start. Default: the latest version in the registry.
+   */
+  schema: derived({ expected: 'a value', read: (value: unknown) => value } satisfies Field<unknown>),
+  /**
+   * `registry` for the ensemble's schema registry, or the URL of an external one. Values are then stored in the registry's wire
+   * format, and decoded for handlers. Default: `registry` for Avro and Protobuf; otherwise values are plain JSON.
+   */
+  from: derived(
+    checked(textLike({ expected: REGISTRY }), (from) =>
+      from === 'registry' || (/^https?:\/\//i.test(from) && URL.canParse(from)) ? null : REGISTRY,
+    ),
+  ),
+  /** The subject in the registry. Default: the topic's name and `-value`. */
+  subject: derived(textLike({ expected: 'the name of a subject', pattern: /^\P{Cc}{1,1000}$/u })),
+  /** Also accept records with schemas of other subjects, for topics with several record types. Default false. */
+  anySubject: derived(flag(false)),
+  /** The Protobuf message that published data is encoded as. Default: the first one in the schema. */
+  message: derived(textLike({ expected: 'the name of a Protobuf message' })),
   /** A name for this version. Needed for a Standard Schema, which is code and cannot be compared. */
   version: optional(textLike({ expected: 'a version, as its author calls it' })),
   /** What a new version must be to the latest one. */
@@ -160,7 +181,8 @@ export interface PipelineConfig extends Pick<ValuesOf<typeof PIPELINE_SETTINGS>,
   readonly handling: HandlingConfig;
 }
 
-export interface TopicSchemaConfig extends ValuesOf<typeof TOPIC_SCHEMA_SETTINGS> {}
+type SchemaValues = ValuesOf<typeof TOPIC_SCHEMA_SETTINGS>;
+export type TopicSchemaConfig = Partial<SchemaValues> & Pick<SchemaValues, 'version' | 'compatibility'>;
 
 /** For items of a list: an invalid one keeps its place, so that problems of later ones name the right index. */
 export function inPlace<Value>(inner: Field<Value>, otherwise: Value): Field<Value> {

@@ -6,12 +6,13 @@
  */
 
 import { codeOf, type Plan, plan } from '../../../../core/events/plan/plan.ts';
+import { NEVER } from '../../../kit/shared-abort.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { Znodes } from '../../shared/znodes.ts';
 import { type CheckedPipeline, checkPipelines } from '../config/check-pipelines.ts';
 import type { Config } from '../config/pipeline-config.ts';
 import { type LoadedPlugin, mainThreadLoader, type PluginLoader } from '../plugins/plugin-loader.ts';
-import { openSchemas } from '../schemas/open-schemas.ts';
+import { schemasOf } from '../schemas/schemas.ts';
 
 interface PlanReloadOptions {
   readonly running: Config;
@@ -29,7 +30,8 @@ export async function planReload({ running, wanted, ...place }: PlanReloadOption
   const { origin, directory, seams, znodes, loaded } = place;
   const loader = mainThreadLoader(directory, seams);
   const checked = await checkPipelines({ config: wanted, loader, origin, directory, seams });
-  await openSchemas({ schemas: wanted.schemas, directory, origin, znodes, registers: false });
+  const services = znodes === null ? null : { znodes, seams, closing: NEVER };
+  await schemasOf({ schemas: wanted.schemas, directory, origin, services, registers: false });
   const edited = editedPlugins(loaded.plugins, loader.plugins);
   const restarted = usesOf(
     edited.filter((plugin) => !loaded.isLasting(plugin)),

@@ -22,7 +22,7 @@ import type { PipelineServices } from '../make-pipeline.ts';
 import { contextOfTopic, needsChangeLog, type OnPublished, openTopics, topicsToOpen } from '../open-topics.ts';
 import { Pipeline } from '../pipeline.ts';
 import type { PluginLoader } from '../plugins/plugin-loader.ts';
-import { openSchemas } from '../schemas/open-schemas.ts';
+import { schemasOf } from '../schemas/schemas.ts';
 import { PipelineReplacement } from './pipeline-replacement.ts';
 import { changeableOf, editedPlugins, usesOf } from './plan-reload.ts';
 
@@ -106,9 +106,9 @@ export class Reload {
       replacements.push(...this.#replacementsOfNew(todo.steps, checked));
       for (const replacement of replacements) await replacement.createNew(services);
       await loader.hooks.run('start', info);
-      const validators = await this.#openSchemas(true);
+      const schemas = await this.#openSchemas(true);
       await commit();
-      for (const topic of services.topics.all()) topic.setValidator(validators.get(topic.name) ?? null);
+      for (const topic of services.topics.all()) topic.setSchema(schemas.get(topic.name) ?? null);
     } catch (error) {
       await this.#restore(replacements, old);
       throw error;
@@ -222,7 +222,7 @@ export class Reload {
   #openSchemas(registers: boolean) {
     const { schemas } = this.#options.wanted;
     const { services, origin } = this.#context;
-    return openSchemas({ schemas, directory: services.directory, origin, znodes: services.znodes, registers });
+    return schemasOf({ schemas, directory: services.directory, origin, services, registers });
   }
 
   /** The configuration in force from now on: settings that need a restart keep their old values. */

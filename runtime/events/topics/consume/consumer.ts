@@ -23,13 +23,21 @@ export interface ConsumerOptions extends Partial<MembershipOptions> {
   readonly group: string;
 }
 
-export async function openConsumer(log: EventLog, topic: string, options: ConsumerOptions): Promise<EventConsumer> {
+/** Gives pulled events the data that their schema decodes. */
+type Decode = (deliveries: readonly Delivery[]) => readonly Delivery[] | Promise<readonly Delivery[]>;
+
+export async function openConsumer(
+  log: EventLog,
+  topic: string,
+  options: ConsumerOptions,
+  decode: Decode = (same) => same,
+): Promise<EventConsumer> {
   const { group, ...membership } = options;
   const [member, { observeDeliveries }] = await Promise.all([
     log.join(topic, group, membership),
     import('./observe-deliveries.ts'),
   ]);
-  return new EventConsumer({ log, member, topic, group, observe: observeDeliveries });
+  return new EventConsumer({ log, member, topic, group, decode, observe: observeDeliveries });
 }
 
 interface ConsumerParts {
@@ -37,6 +45,7 @@ interface ConsumerParts {
   readonly member: Member;
   readonly topic: string;
   readonly group: string;
+  readonly decode: Decode;
   readonly observe: (deliveries: AsyncIterable<Delivery>) => Observable<Delivery>;
 }
 
@@ -45,17 +54,19 @@ export class EventConsumer implements AsyncIterable<Delivery> {
   readonly group: string;
   readonly #log: EventLog;
   readonly #member: Member;
+  readonly #decode: Decode;
   /** Events that a loop has pulled, and was left before it reached them. */
   #left: readonly Delivery[] = [];
   /** The same as the iterable: cold, for one subscriber. An event is settled when the subscriber takes the next one. */
   readonly deliveries$: Observable<Delivery>;
 
   /** Use `runtime.consumer`. */
-  constructor({ log, member, topic, group, observe }: ConsumerParts) {
+  constructor({ log, member, topic, group, decode, observe }: ConsumerParts) {
     this.topic = topic;
     this.group = group;
     this.#log = log;
     this.#member = member;
+    this.#decode = decode;
     this.deliveries$ = observe(this);
   }
 
@@ -70,10 +81,12 @@ export class EventConsumer implements AsyncIterable<Delivery> {
   }
 
   /** The next events, at least one and at most `max`; null once closed. Settle them yourself. */
-  pull(max: number = PULL_MAX): Promise<readonly Delivery[] | null> {
+  async pull(max: number = PULL_MAX): Promise<readonly Delivery[] | null> {
     const left = this.#left.filter((delivery) => this.#member.isOut(delivery));
     this.#left = left.slice(max);
-    return left.length > 0 ? Promise.resolve(left.slice(0, max)) : this.#member.pull(max);
+    if (left.length > 0) return left.slice(0, max);
+    const pulled = await this.#member.pull(max);
+    return pulled === null ? null : await this.#decode(pulled);
   }
 
   /** Resolves once these are committed as consumed. */

@@ -1,7 +1,7 @@
 /** Checks that schemas called compatible are compatible: with difficult cases, and with random ones judged by ajv. */
 
 import { type JsonSchema, refusals } from '../../../../../core/events/schemas/schema-compatibility.ts';
-import { jsonSchemaValidator } from '../../../../../runtime/events/pipeline/schemas/validator.ts';
+import { compileJsonSchema } from '../../../../../runtime/events/registry/formats/json-validation.ts';
 import { Prng } from '../../../../simulation/prng.ts';
 import { seedsToPlay } from '../../../../support/seeds.ts';
 import { assert, suite } from '../../../../support/suite.ts';
@@ -98,8 +98,8 @@ const SHAPES: readonly (readonly [string, JsonSchema, JsonSchema, unknown])[] = 
 
 for (const [change, reader, writer, data] of SHAPES) {
   soundness(`not compatible: ${change}`, async () => {
-    assert.is((await jsonSchemaValidator(writer))(data), null, 'the writer accepts it');
-    assert.ok((await jsonSchemaValidator(reader))(data) !== null, 'the reader refuses it');
+    assert.is((await compileJsonSchema(writer)).faultOf(data), null, 'the writer accepts it');
+    assert.ok((await compileJsonSchema(reader)).faultOf(data) !== null, 'the reader refuses it');
     assert.ok(refusals({ reader, writer }).length > 0, 'it is not called compatible');
   });
 }
@@ -217,7 +217,7 @@ soundness('for random schemas: if they are called compatible, all data of one is
     const writer = maker.root();
     const reader = prng.chance(0.8) ? maker.changed(writer) : new SchemaMaker(prng, prng.pick(DRAFTS)).root();
     if (refusals({ reader, writer }).length > 0) continue;
-    const [writes, reads] = [await jsonSchemaValidator(writer), await jsonSchemaValidator(reader)];
+    const [writes, reads] = [(await compileJsonSchema(writer)).faultOf, (await compileJsonSchema(reader)).faultOf];
     compatible += 1;
     for (let count = 0; count < 60; count += 1) {
       const data = anyData(prng, 2);

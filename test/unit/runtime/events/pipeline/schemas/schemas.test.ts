@@ -1,18 +1,26 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { RegistryError } from '../../../../../../core/events/registry/registry-error.ts';
 import type { JsonSchema } from '../../../../../../core/events/schemas/schema-compatibility.ts';
 import { ConfigError } from '../../../../../../core/kit/errors.ts';
 import { MapZnodes } from '../../../../../../runtime/app/testing.ts';
+import {
+  codeSource,
+  jsonSource,
+  type Registration,
+  registerConfigured,
+} from '../../../../../../runtime/events/pipeline/schemas/configured-schemas.ts';
 import { openSchemas } from '../../../../../../runtime/events/pipeline/schemas/open-schemas.ts';
 import {
-  IncompatibleSchemaError,
-  registerSchema,
-} from '../../../../../../runtime/events/pipeline/schemas/schema-registry.ts';
-import {
-  jsonSchemaValidator,
   loadStandardSchema,
   standardSchemaValidator,
+  withDatesRevived,
 } from '../../../../../../runtime/events/pipeline/schemas/validator.ts';
+import { compileJsonSchema } from '../../../../../../runtime/events/registry/formats/json-validation.ts';
+import { apiOf } from '../../../../../../runtime/events/registry/registry-api.ts';
+import { RegistryStore } from '../../../../../../runtime/events/registry/registry-store.ts';
+import { SYSTEM_SEAMS } from '../../../../../../runtime/events/shared/seams.ts';
+import { NEVER } from '../../../../../../runtime/kit/shared-abort.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
 import { makeTemporaryDirectory } from '../../../../../support/temporary-directory.ts';
 
@@ -23,48 +31,97 @@ schemas.after(() => directory.remove());
 
 const ORDER: JsonSchema = { type: 'object', properties: { total: { type: 'number' } }, required: ['total'] };
 
-function registration(schema: JsonSchema, compatibility: 'none' | 'backward' = 'backward') {
-  return { topic: 'orders', compatibility, text: { kind: 'json-schema', schema } } as const;
+const jsonSchemaValidator = async (schema: JsonSchema) => (await compileJsonSchema(schema)).faultOf;
+
+/** As another process would ask. */
+const ask = (znodes: MapZnodes, path: string, body?: unknown) =>
+  apiOf(new RegistryStore(znodes))(body === undefined ? 'GET' : 'POST', path, body);
+
+/** @returns the versions of the topic's subject afterwards */
+async function configure(znodes: MapZnodes, schema: JsonSchema, more: Partial<Registration> = {}): Promise<unknown> {
+  const usual = {
+    topic: 'orders',
+    subject: 'orders-value',
+    compatibility: 'backward',
+    nowMs: 0,
+    registers: true,
+  } as const;
+  await registerConfigured(znodes, { ...usual, source: jsonSource(schema), ...more });
+  return await ask(znodes, '/subjects/orders-value/versions');
 }
 
 schemas(
-  'versions are counted in znodes; the same schema is the same version, whatever the order of its keys',
+  'configured schemas are versions in the registry; the same schema is the same version, whatever the order of its keys',
   async () => {
     const znodes = new MapZnodes();
-    assert.is(await registerSchema(znodes, registration(ORDER)), 1);
-    const turned: JsonSchema = { required: ['total'], properties: { total: { type: 'number' } }, type: 'object' };
-    assert.is(await registerSchema(znodes, registration(turned)), 1);
-    assert.is(await registerSchema(znodes, registration({ ...ORDER, required: [] })), 2);
-    assert.equal(znodes.json('/threadkeeper/schemas/orders'), { latest: 2, compatibility: 'backward' });
-    assert.equal(znodes.json('/threadkeeper/schemas/orders/1'), { kind: 'json-schema', schema: ORDER });
+    assert.equal(await configure(znodes, ORDER), [1]);
+    assert.equal(
+      await configure(znodes, { required: ['total'], properties: { total: { type: 'number' } }, type: 'object' }),
+      [1],
+    );
+    assert.equal(await configure(znodes, { ...ORDER, required: [] }), [1, 2]);
+    assert.equal(JSON.parse(Object(await ask(znodes, '/subjects/orders-value/versions/1')).schema), ORDER);
   },
 );
 
 schemas('an incompatible change is refused with its reasons, and changes nothing', async () => {
   const znodes = new MapZnodes();
-  await registerSchema(znodes, registration(ORDER));
+  await configure(znodes, ORDER);
   const after: JsonSchema = { ...ORDER, required: ['total', 'currency'] };
-  const error = await assert.rejects(registerSchema(znodes, registration(after)), IncompatibleSchemaError);
+  const error = await assert.rejects(configure(znodes, after), RegistryError);
   assert.match(error.message, /topic orders is not compatible with version 1: .*data\.currency is required/);
-  assert.equal(znodes.json('/threadkeeper/schemas/orders'), { latest: 1, compatibility: 'backward' });
-  assert.is(await registerSchema(znodes, registration(after, 'none')), 2);
+  assert.equal(await ask(znodes, '/subjects/orders-value/versions'), [1]);
+  assert.equal(await configure(znodes, after, { compatibility: 'none' }), [1, 2]);
+  assert.equal(await ask(znodes, '/config/orders-value'), { compatibilityLevel: 'NONE' });
 });
 
 schemas('of two concurrent registrations, the second is compared with the first', async () => {
   const znodes = new MapZnodes();
-  await registerSchema(znodes, registration(ORDER));
-  let raced = false;
+  await configure(znodes, ORDER);
   znodes.beforeCommit = async () => {
-    if (raced) return;
-    raced = true;
-    await registerSchema(znodes, registration({ ...ORDER, required: [] }));
+    znodes.beforeCommit = () => {};
+    await ask(znodes, '/subjects/orders-value/versions', jsonSource({ ...ORDER, required: [] }));
   };
-  const error = await assert.rejects(
-    registerSchema(znodes, registration({ ...ORDER, title: 'v2' })),
-    IncompatibleSchemaError,
-  );
-  assert.match(error.message, /is not compatible with version 2/);
+  await assert.rejects(configure(znodes, { ...ORDER, title: 'v2' }), /is not compatible with version 2/);
 });
+
+schemas('a restart adds no version and is not refused after a client has evolved the subject', async () => {
+  const znodes = new MapZnodes();
+  await configure(znodes, ORDER);
+  await ask(znodes, '/subjects/orders-value/versions', jsonSource({ ...ORDER, required: [] }));
+  assert.equal(await configure(znodes, ORDER), [1, 2]);
+});
+
+schemas(
+  'the versions that earlier releases stored move to the registry with their numbers, even if that is interrupted',
+  async () => {
+    const znodes = new MapZnodes();
+    const loose = { ...ORDER, required: [] };
+    const texts = [
+      { kind: 'standard-schema', vendor: 'zod', version: 'a' },
+      ...[loose, ORDER, loose].map((schema) => ({ kind: 'json-schema', schema })),
+    ];
+    znodes.put('/threadkeeper/schemas/orders', '{"latest":4,"compatibility":"none"}');
+    for (const [at, text] of texts.entries())
+      znodes.put(`/threadkeeper/schemas/orders/${at + 1}`, JSON.stringify(text));
+    await assert.rejects(configure(znodes, ORDER, { registers: false }), /not compatible with version 4/);
+    assert.is(znodes.commits, 0);
+    znodes.faultOf = (commit) => (commit === 2 ? 'reply lost' : 'none');
+    await assert.rejects(configure(znodes, loose), /connection was lost/);
+    assert.equal(await configure(znodes, loose), [1, 2, 3, 4]);
+    const stored = Object(await ask(znodes, '/schemas')).map(({ id, schema }: { id: number; schema: string }) => [
+      id,
+      JSON.parse(schema),
+    ]);
+    assert.equal(stored, [
+      [1, { 'x-standard-schema': { vendor: 'zod', version: 'a' } }],
+      [2, loose],
+      [3, ORDER],
+      [2, loose],
+    ]);
+    assert.is(znodes.text('/threadkeeper/schemas/orders'), null);
+  },
+);
 
 schemas(
   'an error in a schema file names file, line and column, and excessive nesting has a clear message',
@@ -73,7 +130,7 @@ schemas(
     const open = (text: string) => {
       writeFileSync(file, text);
       const config = { schema: file, version: null, compatibility: 'backward' } as const;
-      return openSchemas({ schemas: { t: config }, directory: directory.path, origin: 'rc.json', znodes: null });
+      return openSchemas({ schemas: { t: config }, directory: directory.path, origin: 'rc.json', services: null });
     };
     const broken = await assert.rejects(open('{\n  "type": object\n}'), ConfigError);
     assert.match(broken.message, `${file}: line 2, column 11: expected a value, found object`);
@@ -85,12 +142,18 @@ schemas(
 
 schemas('a schema that is code has the version that its author sets, and is not compared', async () => {
   const znodes = new MapZnodes();
-  const text = (version: string) => ({ kind: 'standard-schema', vendor: 'zod', version }) as const;
-  const at = (version: string, compatibility: 'none' | 'full') => ({ topic: 't', compatibility, text: text(version) });
-  assert.is(await registerSchema(znodes, at('1', 'full')), 1);
-  assert.is(await registerSchema(znodes, at('1', 'full')), 1);
-  await assert.rejects(registerSchema(znodes, at('2', 'full')), /schemas that are code cannot be compared/);
-  assert.is(await registerSchema(znodes, at('2', 'none')), 2);
+  const at = (version: string, compatibility: 'none' | 'full') =>
+    configure(znodes, true, { source: codeSource({ vendor: 'zod', version }), compatibility });
+  assert.equal(await at('1', 'full'), [1]);
+  assert.equal(await at('1', 'full'), [1]);
+  await assert.rejects(at('2', 'full'), /schemas that are code cannot be compared/);
+  assert.equal(await at('2', 'none'), [1, 2]);
+});
+
+schemas('a Date that a schema took when it was published still passes when it is read back as a string', async () => {
+  const validate = withDatesRevived((data) => (Object(data).at instanceof Date ? null : 'expected a Date'));
+  assert.is(await validate({ at: new Date(0).toJSON() }), null);
+  assert.is(await validate({ at: 'soon' }), 'expected a Date');
 });
 
 schemas('a JSON Schema reports what is wrong with the data, and where', async () => {
@@ -151,9 +214,11 @@ schemas('a file is JSON whatever the case of its extension, also in UTF-16 and w
   const text = `\ufeff// what a shop sells\r\n${JSON.stringify(ORDER)}`;
   writeFileSync(join(directory.path, 'ORDER.JSON'), Buffer.from(text, 'utf16le'));
   const config = { schema: './ORDER.JSON', version: null, compatibility: 'backward' } as const;
-  const options = { schemas: { orders: config }, directory: directory.path, origin: 'test', znodes: null };
-  const validate = (await openSchemas(options)).get('orders');
-  assert.match(String(await validate?.({})), /required property 'total'/);
+  const options = { schemas: { orders: config }, directory: directory.path, origin: 'test' };
+  const services = { znodes: new MapZnodes(), seams: SYSTEM_SEAMS, closing: NEVER };
+  const schema = (await openSchemas({ ...options, services })).get('orders');
+  const event = { specversion: '1.0', id: '1', source: '/', type: 't', data: {} } as const;
+  assert.match(String(await schema?.write(event)), /required property 'total'/);
 });
 
 schemas('a Standard Schema of any library works too, even an asynchronous one', async () => {

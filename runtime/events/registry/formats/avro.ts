@@ -1,0 +1,111 @@
+/**
+ * Avro schemas, by avsc, and whether one can read what another wrote.
+ * Source: Apache Avro 1.12 specification, "Schema Resolution".
+ */
+
+import { canonicalJson } from '../../../../core/events/schemas/schema-facts.ts';
+import { parseJson } from '../../../../core/kit/json-text.ts';
+import { type AvroType, avroTypeOf, defaultOf, kindOf, readAvro, types, writtenAs } from './avro-types.ts';
+import { fromAvro, toAvro } from './avro-values.ts';
+import { OTHER_TYPE, type ParsedSchema, type ParseSchema } from './parsed-schema.ts';
+
+/** What a reader of each kind accepts besides its own. */
+const PROMOTIONS: Readonly<Record<string, readonly string[]>> = {
+  long: ['int'],
+  float: ['int', 'long'],
+  double: ['int', 'long', 'float'],
+  string: ['bytes'],
+  bytes: ['string'],
+};
+
+export const parseAvro: ParseSchema = ({ schema }, dependencies) => {
+  const json = parseJson(schema);
+  const others = new Set(dependencies.map((one) => one.schema));
+  return new AvroSchema(schema, json, avroTypeOf([...[...others].map((text) => parseJson(text)), json]));
+};
+
+class AvroSchema implements ParsedSchema {
+  readonly text: string;
+  readonly canonical: string;
+  readonly #type: AvroType;
+
+  constructor(text: string, json: unknown, type: AvroType) {
+    this.text = text;
+    this.canonical = canonicalJson(json).replace(
+      /\{"type":("(?:null|boolean|int|long|float|double|bytes|string)")\}/g,
+      '$1',
+    );
+    this.#type = type;
+  }
+
+  problemsReading(writer: ParsedSchema): readonly string[] {
+    return writer instanceof AvroSchema ? problemsOf(this.#type, writer.#type, 'data', new Map()) : OTHER_TYPE;
+  }
+
+  decode(payload: Buffer): unknown {
+    return fromAvro(this.#type, readAvro(this.#type, payload));
+  }
+
+  encode(value: unknown): Uint8Array {
+    return this.#type.toBuffer(toAvro(this.#type, value));
+  }
+}
+
+/** The problems of each pair of records, by reader and writer. A pair that is still being compared has none. */
+type Compared = Map<AvroType, Map<AvroType, readonly string[]>>;
+const PROBLEMS_MAX = 20;
+
+function problemsOf(reader: AvroType, writer: AvroType, at: string, compared: Compared): readonly string[] {
+  if (writer instanceof types.WrappedUnionType) {
+    return writer.types.flatMap((branch) => problemsOf(reader, branch, at, compared));
+  }
+  const candidates = reader instanceof types.WrappedUnionType ? reader.types : [reader];
+  const outcomes = candidates
+    .filter((one) => matches(one, writer))
+    .map((one) => innerProblems(one, writer, at, compared));
+  if (outcomes.some((problems) => problems.length === 0)) return [];
+  return outcomes[0] ?? [`${at}: ${nameOf(writer)} cannot be read as ${candidates.map(nameOf).join(' or ')}`];
+}
+
+function matches(reader: AvroType, writer: AvroType): boolean {
+  if (kindOf(reader) !== kindOf(writer)) return PROMOTIONS[kindOf(reader)]?.includes(kindOf(writer)) === true;
+  const unqualified = ({ name }: AvroType) => name?.split('.').at(-1);
+  return unqualified(reader) === unqualified(writer) || reader.aliases?.includes(writer.name ?? '') === true;
+}
+
+function innerProblems(reader: AvroType, writer: AvroType, at: string, compared: Compared): readonly string[] {
+  const [read, wrote] = [writtenAs(reader), writtenAs(writer)];
+  if (read.logicalType === 'decimal' && wrote.logicalType === 'decimal' && (read.scale ?? 0) !== (wrote.scale ?? 0)) {
+    return [`${at}: a decimal with scale ${wrote.scale ?? 0} cannot be read with scale ${read.scale ?? 0}`];
+  }
+  if (reader instanceof types.ArrayType && writer instanceof types.ArrayType) {
+    return problemsOf(reader.itemsType, writer.itemsType, `${at}[]`, compared);
+  }
+  if (reader instanceof types.MapType && writer instanceof types.MapType) {
+    return problemsOf(reader.valuesType, writer.valuesType, `${at}.*`, compared);
+  }
+  if (reader instanceof types.FixedType && writer instanceof types.FixedType && reader.size !== writer.size) {
+    return [`${at}: ${writer.size} bytes cannot be read as ${reader.size}`];
+  }
+  if (reader instanceof types.EnumType && writer instanceof types.EnumType && read.default === undefined) {
+    const known = new Set(reader.symbols);
+    return writer.symbols.flatMap((symbol) => (known.has(symbol) ? [] : `${at}: the symbol ${symbol} is unknown`));
+  }
+  if (!(reader instanceof types.RecordType && writer instanceof types.RecordType)) return [];
+  const byWriter = compared.get(reader) ?? new Map<AvroType, readonly string[]>();
+  const earlier = byWriter.get(writer);
+  if (earlier !== undefined) return earlier;
+  compared.set(reader, byWriter.set(writer, []));
+  const fields = new Map(writer.fields.map(({ name, type }) => [name, type]));
+  const problems = reader.fields.flatMap(({ name, aliases, type }, index) => {
+    const source = [name, ...aliases].map((one) => fields.get(one)).find((one) => one !== undefined);
+    if (source !== undefined) return problemsOf(type, source, `${at}.${name}`, compared);
+    return defaultOf(reader, index) === undefined ? [`${at}.${name} is missing, and has no default`] : [];
+  });
+  byWriter.set(writer, problems.slice(0, PROBLEMS_MAX));
+  return problems.slice(0, PROBLEMS_MAX);
+}
+
+function nameOf(type: AvroType): string {
+  return type.name ?? kindOf(type);
+}

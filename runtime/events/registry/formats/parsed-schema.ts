@@ -1,0 +1,32 @@
+/** What the registry needs from each schema format. Values are plain JSON, so that they can cross threads and be stored. */
+
+import type { SchemaSource } from '../../../../core/events/registry/registry-state.ts';
+
+export interface ParsedSchema {
+  /** What the API returns as the schema. */
+  readonly text: string;
+  /** The same for schemas that differ only in layout. */
+  readonly canonical: string;
+  /** Protobuf only: the FileDescriptorProto, in base 64. */
+  readonly serialized?: string;
+  /** Why this schema may not read what `writer` wrote, or why that cannot be decided. Empty: it can. */
+  problemsReading(writer: ParsedSchema): readonly string[];
+  /** @throws Error for bytes that do not match the schema */
+  decode(payload: Buffer): unknown;
+  /** @param message  Protobuf only: the message's name. Default: the first @throws Error that names what does not match */
+  encode(value: unknown, message?: string | null): Uint8Array;
+}
+
+/** A schema that another one refers to, directly or not. */
+export interface Dependency {
+  readonly name: string;
+  readonly schema: string;
+}
+
+/** @param dependencies  each comes after those that it needs @throws Error for an invalid schema */
+export type ParseSchema = (
+  source: SchemaSource,
+  dependencies: readonly Dependency[],
+) => ParsedSchema | Promise<ParsedSchema>;
+
+export const OTHER_TYPE = ['the schemas are of different types'];

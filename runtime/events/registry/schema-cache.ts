@@ -1,0 +1,109 @@
+/**
+ * Reads schemas from a registry, ours or an external one, and remembers them. A schema never changes, so records whose schema
+ * is known decode while the registry is away. Answers that can change are remembered for a second.
+ */
+
+import { REGISTRY_CODES, RegistryError } from '../../../core/events/registry/registry-error.ts';
+import { fieldsOf, sourceIn } from '../../../core/events/registry/registry-input.ts';
+import type { ParsedSchema } from './formats/parsed-schema.ts';
+import { parseSchema } from './parse-schema.ts';
+import type { RegistryApi } from './registry-api.ts';
+
+const FRESH_MS = 1000;
+/** Of each kind of answer. The oldest is forgotten first. */
+const REMEMBERED_MAX = 1000;
+
+const { subjectNotFound, versionNotFound, schemaNotFound, invalidSchema, invalidRuleSet } = REGISTRY_CODES;
+const FINAL: readonly number[] = [subjectNotFound, versionNotFound, schemaNotFound, invalidSchema, invalidRuleSet];
+
+/** Whether the registry has answered, and asking again would not help. */
+export function isFinal(error: unknown): error is RegistryError {
+  return error instanceof RegistryError && FINAL.includes(error.errorCode);
+}
+
+export function subjectPath(subject: string): string {
+  return `/subjects/${encodeURIComponent(subject)}`;
+}
+
+export class SchemaCache {
+  readonly #api: RegistryApi;
+  readonly #schemas: Answers<ParsedSchema>;
+  readonly #members: Answers<void>;
+  readonly #latest: Answers<number>;
+  readonly #lastKnown = new Map<string, number>();
+
+  constructor(api: RegistryApi, elapsedMs: () => number) {
+    this.#api = api;
+    this.#schemas = new Answers(Infinity, elapsedMs);
+    this.#members = new Answers(Infinity, elapsedMs);
+    this.#latest = new Answers(FRESH_MS, elapsedMs);
+  }
+
+  schema(id: number): Promise<ParsedSchema> {
+    return this.#schemas.get(String(id), async () => {
+      const source = sourceIn(await this.#api('GET', `/schemas/ids/${id}`));
+      return await parseSchema(source, async ({ subject, version }) =>
+        sourceIn(await this.#api('GET', `${subjectPath(subject)}/versions/${version}?deleted=true`)),
+      );
+    });
+  }
+
+  /** @throws RegistryError unless the schema is a version of the subject, if only a soft-deleted one */
+  checkVersion(id: number, subject: string): Promise<void> {
+    return this.#members.get(`${id} ${subject}`, async () => {
+      const uses = await this.#api('GET', `/schemas/ids/${id}/versions?deleted=true`);
+      if (Array.isArray(uses) && uses.some((use) => fieldsOf(use).subject === subject)) return;
+      throw new RegistryError('schemaNotFound', `schema ${id} is not a version of the subject ${subject}`);
+    });
+  }
+
+  /** The id of the subject's latest version. While the registry is away: of the latest that is known. */
+  latest(subject: string): Promise<number> {
+    return this.#latest.get(subject, async () => {
+      try {
+        const id = Number(fieldsOf(await this.#api('GET', `${subjectPath(subject)}/versions/latest`)).id);
+        this.#lastKnown.set(subject, id);
+        return id;
+      } catch (error) {
+        const known = this.#lastKnown.get(subject);
+        if (known === undefined || isFinal(error)) throw error;
+        return known;
+      }
+    });
+  }
+
+  /** The next `latest` asks the registry. */
+  forgetLatest(subject: string): void {
+    this.#latest.forget(subject);
+  }
+}
+
+/** Failures are remembered too, briefly: a flood of bad records must not become a flood of requests. */
+class Answers<Value> {
+  readonly #keptMs: number;
+  readonly #elapsedMs: () => number;
+  readonly #known = new Map<string, { readonly answer: Promise<Value>; untilMs: number }>();
+
+  constructor(keptMs: number, elapsedMs: () => number) {
+    this.#keptMs = keptMs;
+    this.#elapsedMs = elapsedMs;
+  }
+
+  get(key: string, ask: () => Promise<Value>): Promise<Value> {
+    const known = this.#known.get(key);
+    if (known !== undefined && (known.untilMs === Infinity || known.untilMs > this.#elapsedMs())) return known.answer;
+    const entry = { answer: ask(), untilMs: Infinity };
+    const keep = (ms: number) => (): void => {
+      entry.untilMs = this.#elapsedMs() + ms;
+    };
+    entry.answer.then(keep(this.#keptMs), keep(FRESH_MS));
+    this.#known.set(key, entry);
+    const [oldest] = this.#known.keys();
+    if (oldest !== undefined && this.#known.size > REMEMBERED_MAX) this.#known.delete(oldest);
+    return entry.answer;
+  }
+
+  forget(key: string): void {
+    this.#known.delete(key);
+  }
+}
