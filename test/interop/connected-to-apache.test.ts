@@ -3,9 +3,10 @@
  * server is killed while events flow.
  */
 
+import { isOutcome } from '../../core/kit/errors.ts';
 import type { Configuration } from '../../runtime/app/index.ts';
 import { type PipelineStatus, type Runtime, start } from '../../runtime/app/index.ts';
-import type { Client } from '../../runtime/client/index.ts';
+import { type Client, connect } from '../../runtime/client/index.ts';
 import { apache39ClassPath } from '../support/apache-39.ts';
 import { type ApacheEnsemble, sharedApacheZooKeeper, startApacheZooKeeper } from '../support/apache-zookeeper.ts';
 import { eventually } from '../support/eventually.ts';
@@ -123,5 +124,22 @@ async function eventuallyMore(runtime: Runtime): Promise<void> {
   const before = statusOf(runtime)?.handled ?? 0;
   await eventually(() => (statusOf(runtime)?.handled ?? 0) > before);
 }
+
+t('with a login, the znodes that a process left open are closed to other clients, and it goes on', async () => {
+  const servers = `${(await sharedApacheZooKeeper()).connectString}/closed-${process.pid}`;
+  const before = await run({ connect: servers }, relaying(10));
+  await relayed(before, 10);
+  await before.close();
+  const after = await run({ connect: servers, connectAuth: { digest: 'shop:pw' } }, relaying(20));
+  await relayed(after, 20);
+  assert.equal(after.liveConfig.condition, { number: 2, problem: null });
+  await after.liveConfig.planRollback(2);
+  await assert.rejects(after.liveConfig.rollback(1), /others could have written/);
+  const other = connect(servers);
+  ended.push(() => other.close());
+  for (const path of ['config/applied', 'config/history/1', 'pipelines/relay/checkpoint']) {
+    await assert.rejects(other.setData(`/threadkeeper/${path}`, ''), (error: unknown) => isOutcome(error, 'NO_AUTH'));
+  }
+});
 
 t.run();

@@ -43,7 +43,8 @@ t('start logs the same warning before it opens a port', async () => {
     lines.push(`${level} ${text}`);
     throw new Error('enough');
   };
-  const ensemble = { replicas: 1, inMemory: true, host: '0.0.0.0', clientPort: 0 };
+  // An address reserved for examples: no machine can listen on it.
+  const ensemble = { replicas: 1, inMemory: true, host: '192.0.2.1', clientPort: 0 };
   await assert.rejects(
     start({ config: { ensemble }, log }).then((runtime) => runtime.close()),
     /enough/,

@@ -8,6 +8,7 @@ import type { Configuration, Runtime } from '../../runtime/app/index.ts';
 import { startTestEnsemble } from '../../runtime/app/testing.ts';
 import { type Client, type ClientOptions, connect } from '../../runtime/client/index.ts';
 import { listPaths, readSubtree } from '../../runtime/client/requests/subtree.ts';
+import { makeAuthority } from '../support/certificates.ts';
 import { eventually } from '../support/eventually.ts';
 import { testPlugin } from '../support/pipelines.ts';
 import { start } from '../support/start-runtime.ts';
@@ -165,6 +166,56 @@ t('a configuration that was there before is not followed, even with the ACL of t
   await eventually(() => runtime.liveConfig.condition.problem !== null);
   assert.match(String(runtime.liveConfig.condition.problem), 'others could have written configuration 9');
   assert.not.ok(other.wasLoaded());
+});
+
+t('processes with different logins work together if they trust each other, and are told so otherwise', async () => {
+  const servers = await external();
+  const as = (sasl: string, connectTrusted: string[]) => ({ connect: servers, connectAuth: { sasl }, connectTrusted });
+  const ensemble = as('shop:pw', ['sasl:other']);
+  const first = await begin({ ensemble, pipelines: idle(1) });
+  const second = await begin({ ensemble: as('other:pw2', ['sasl:shop']), pipelines: idle(1) });
+  await first.liveConfig.apply({ content: { ensemble, pipelines: idle(2) } });
+  await eventually(() => second.liveConfig.condition.number === 2);
+  const third = { connect: servers, connectAuth: { digest: 'third:pw' } };
+  await assert.rejects(begin({ ensemble: third, pipelines: idle(1) }), /list each other in connectTrusted/);
+});
+
+t('a certificate is the identity of a process without a login, and does not divide processes with one', async () => {
+  const authority = makeAuthority();
+  const file = (name: string, text: string): string => {
+    writeFileSync(join(directory.path, name), text);
+    return join(directory.path, name);
+  };
+  const tlsOf = (name: string) => {
+    const { key, cert } = authority.issue(name);
+    const tlsCaFile = file('ca.crt', authority.cert);
+    return { tlsCaFile, tlsKeyFile: file(`${name}.key`, key), tlsCertFile: file(`${name}.crt`, cert) };
+  };
+  const servers = await startTestEnsemble({ replicas: 1, secureClientPort: 0, ...tlsOf('server') });
+  ended.push(() => servers.close());
+  const aclOf = async (name: string, chroot: string, more: object = {}) => {
+    const ensemble = { connect: servers.secureServers.join(',') + chroot, connectTls: true, ...tlsOf(name), ...more };
+    const { acl } = await (await begin({ ensemble, pipelines: idle(1) })).client().getAcl(APPLIED);
+    return acl.map(({ scheme, id }) => `${scheme}:${id?.split(':')[0]}`);
+  };
+  assert.equal(await aclOf('one', '/a'), ['x509:CN=one']);
+  const login = { connectAuth: { digest: 'shop:pw' } };
+  for (const name of ['one', 'two']) assert.equal(await aclOf(name, '/b', login), ['digest:shop']);
+  assert.not.match(lines.join('\n'), /others could have written/);
+});
+
+t('a rollback restores the path of a URL that no znode holds', async () => {
+  const ensemble = { replicas: 1, clientPort: 0, inMemory: true };
+  const to = (url: string) => ({
+    ensemble,
+    pipelines: idle(1, { handler: { use: 'webhook', threads: 0, options: { url } } }),
+  });
+  const runtime = await begin(to('http://localhost/SECRET-1'));
+  await runtime.liveConfig.apply({ content: to('http://localhost/SECRET-2') });
+  await runtime.liveConfig.rollback(1);
+  assert.equal(runtime.pipelines.config.pipelines[0]?.handler?.options, { url: 'http://localhost/SECRET-1' });
+  const { data } = await runtime.client().getData(APPLIED);
+  assert.not.match(`${data} ${JSON.stringify(runtime.liveConfig.inForce)}`, /SECRET/);
 });
 
 t.run();

@@ -152,7 +152,7 @@ async function readSource(options: LoadOptions, problems: ConfigProblem[]): Prom
   const file = inline === undefined ? await sourceFile(named, cwd) : null;
   const fileOrigin = inline === undefined ? (file?.path ?? 'default') : (options.origin ?? 'the program');
   const written = inline ?? file?.content ?? {};
-  const { content, placeholders, problems: unfilled } = fillVariables(written, env);
+  const { content, placeholders, problems: unfilled, warnings } = fillVariables(written, env);
   const wrong: ConfigProblem[] = [];
   const report = { problems: wrong, originOf: () => fileOrigin };
   const sections = readSetting(CONFIGURATION, content, { key: '', report }) ?? {};
@@ -166,7 +166,7 @@ async function readSource(options: LoadOptions, problems: ConfigProblem[]): Prom
     placeholders,
     fileOrigin,
     origins: {},
-    warnings: [],
+    warnings,
     file: file?.path ?? null,
     directory: file === null ? (options.directory ?? cwd) : directoryOf(file.path),
   };

@@ -19,17 +19,24 @@ interface Filled {
   readonly content: unknown;
   readonly placeholders: Placeholders;
   readonly problems: readonly Omit<ConfigProblem, 'origin'>[];
+  readonly warnings: readonly string[];
 }
 
 const ANY_PLACEHOLDER = /(\$?)\$\{([^{}]*)\}/g;
 const ENV_PLACEHOLDER = /(\$?)\$\{(env:[^{}]*)\}/g;
+/** As a shell or cmd.exe writes a variable. It may also be a real password, so it is only warned of. */
+const OTHER_SYNTAX = /^(?:Bearer )?(?:\$[A-Z_][A-Z\d_]*|%[A-Z_][A-Z\d_]*%)$/;
 /** Lists of hosts, which are URLs in all but form. */
 const ADDRESS_KEYS = ['connect', 'brokers'];
 
 export function fillVariables(written: unknown, env: Readonly<Record<string, string | undefined>>): Filled {
   const placeholders = new Map<string, string>();
   const problems: Omit<ConfigProblem, 'origin'>[] = [];
+  const warnings: string[] = [];
   const content = mapStrings(written, (text, path) => {
+    if (OTHER_SYNTAX.test(text) && takesShortForm(path, text)) {
+      warnings.push(`${keyOf(path)} looks like a variable, but is taken literally: write \${NAME}`);
+    }
     if (!text.includes('${')) return text;
     const isSensitive = takesShortForm(path, text);
     const filled = text.replace(isSensitive ? ANY_PLACEHOLDER : ENV_PLACEHOLDER, (whole, escaped, inside: string) => {
@@ -43,7 +50,7 @@ export function fillVariables(written: unknown, env: Readonly<Record<string, str
     if (filled !== text && filled !== '') placeholders.set(filled, text);
     return filled;
   });
-  return { content, placeholders, problems };
+  return { content, placeholders, problems, warnings };
 }
 
 /** Puts the placeholders back, so that the values of variables are not shown. */

@@ -66,6 +66,11 @@ t('a variable that is unset, empty in a secret, or miswritten is an error that n
   await assert.rejects(filled({ token: '${TOKEN:-x}' }), /options\.token.*another placeholder/);
 });
 
+t("a secret in a shell's syntax stays as it is, with a warning", async () => {
+  const { warnings } = await load(withOptions({ token: '$TOKEN', note: '$TOKEN' }));
+  assert.match(warnings.join('\n'), /^pipelines\[0\]\.handler\.options\.token looks like a variable[^\n]*$/);
+});
+
 t('values of variables are neither stored nor shown, and an entry with placeholders needs nothing else', async () => {
   const options = { url: 'https://me:${TOKEN}@h/${PLACE}?t=${TOKEN}', token: '${TOKEN}', note: 'in ${env:PLACE}' };
   const inline = { ...withOptions(options), znodes: { '/a': '${env:PLACE}' } };
