@@ -219,6 +219,8 @@ export interface Subscription {
    * anew: what he knew of it before is void then. Absent: they never move.
    */
   assignments?(): ReadonlyMap<number, number>;
+  /** From now on, `pull` waits while unsettled deliveries take this many unpacked bytes. Absent: only their number is limited. */
+  limitUnsettled?(bytesMax: number): void;
   /** Events published and not settled by this group, those under way included. Absent: nobody can tell. */
   lag?(): number | Promise<number>;
   /** The same for each partition that is known here; those of which nothing is said have none. Absent: nobody can tell. */
@@ -311,6 +313,8 @@ export interface ReadEvents {
     readonly event: CloudEvent;
     /** The timestamp of its record. */
     readonly timeMs?: number;
+    /** About what it takes in memory. Without it, only the number of events is limited. */
+    readonly bytes?: number;
   }[];
   /** The offset to go on from. */
   readonly next: number;

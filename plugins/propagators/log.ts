@@ -50,6 +50,8 @@ const options = fields({
   from: oneOf(['start', 'end'], 'start'),
   /** Bytes to read ahead for each member of a group. */
   prefetchBytes: number({ ...count, min: 64 << 10, max: 64 << 20, otherwise: 1 << 20 }),
+  /** Unpacked bytes of the events that a pipeline has read and not finished, at which it stops reading. */
+  unsettledBytesMax: number({ ...count, min: 64 << 10, otherwise: 16 << 20 }),
 });
 
 /**
@@ -71,20 +73,28 @@ const KEPT = { events: {}, letters: LETTERS, state: CHANGE_LOG };
 
 type Options = NonNullable<(typeof options)['~standard']['types']>['output'];
 
-function open(
-  { from, prefetchBytes, ...settings }: Options,
+async function open(
+  { from, prefetchBytes, unsettledBytesMax, ...settings }: Options,
   { topic, eventLog, purpose = 'events' }: StepContext,
 ): Promise<Propagator> {
   if (eventLog === undefined)
     throw new Error('the log propagator needs the runtime with its ensemble: use memory here');
-  return eventLog.topic(topic, { ...settings, ...KEPT[purpose] }, { from, prefetchBytes });
+  const opened = await eventLog.topic(topic, { ...settings, ...KEPT[purpose] }, { from, prefetchBytes });
+  return {
+    ...opened,
+    subscribe(...member) {
+      const subscription = opened.subscribe(...member);
+      subscription.limitUnsettled?.(unsettledBytesMax);
+      return subscription;
+    },
+  };
 }
 
 export default definePropagator({
   name: 'log',
   options,
   create: open,
-  // Settings hold from each partition's next opening on, `from` and `prefetchBytes` for the groups that join later.
+  // Settings hold from each partition's next opening on, those for reading for the groups that join later.
   change: async (changed, context) => {
     const again = await open(changed, context);
     await again.close();

@@ -20,17 +20,25 @@ import {
   type Subscription,
 } from 'threadkeeper/plugin';
 
+const COUNTED_BYTES_MIN = 4096;
+const PARTITIONS_MAX = 65_536;
+/** Data may have cycles, so measuring it stops at this depth and after this many values. */
+const DEPTH_MAX = 16;
+const VALUES_MAX = 100_000;
+
 const options = fields({
   /** Events that a consumer group may hold, from publishing until they are handled. */
   capacity: number({ min: 1, max: 1_000_000, whole: true, otherwise: 1024 }),
+  /** About the bytes of events that a consumer group may hold. Events below 4 KiB count only against `capacity`. */
+  capacityBytes: number({ min: 1, whole: true, otherwise: 64 << 20 }),
   /** Events of one key go to one partition. */
-  partitions: number({ min: 1, max: 65_536, whole: true, otherwise: 1 }),
+  partitions: number({ min: 1, max: PARTITIONS_MAX, whole: true, otherwise: 1 }),
 });
 
 export default definePropagator({
   name: 'memory',
   options,
-  create: ({ capacity, partitions }, { topic }) => new MemoryTopic({ topic, capacity, partitions }),
+  create: (settings, { topic }) => new MemoryTopic({ ...settings, topic }),
 });
 
 type MemoryOptions = NonNullable<(typeof options)['~standard']['types']>['output'] & { readonly topic: string };
@@ -41,6 +49,7 @@ class MemoryTopic implements Propagator {
   readonly #topic: string;
   readonly #topicId = `memory-${randomUUID()}`;
   readonly #capacity: number;
+  readonly #capacityBytes: number;
   readonly #partitioner: Partitioner;
   readonly #nextOffsets: number[];
   readonly #groups = new Map<string, MemorySubscription>();
@@ -48,7 +57,8 @@ class MemoryTopic implements Propagator {
   #line: Promise<void> = Promise.resolve();
   #roomMade: (() => void) | null = null;
 
-  constructor({ topic, capacity, partitions }: MemoryOptions) {
+  constructor({ topic, capacity, capacityBytes, partitions }: MemoryOptions) {
+    this.#capacityBytes = capacityBytes;
     this.#topic = topic;
     this.#capacity = capacity;
     this.batchMax = Math.max(1, capacity >>> 1);
@@ -93,7 +103,9 @@ class MemoryTopic implements Propagator {
   }
 
   #hasRoom(count: number): boolean {
-    for (const { held } of this.#groups.values()) if (held + count > this.#capacity) return false;
+    for (const { held, heldBytes } of this.#groups.values()) {
+      if (held + count > this.#capacity || heldBytes >= this.#capacityBytes) return false;
+    }
     return true;
   }
 
@@ -117,11 +129,32 @@ class MemoryTopic implements Propagator {
   }
 }
 
+function placeOf({ partition, offset }: Delivery): number {
+  return offset * PARTITIONS_MAX + partition;
+}
+
+/** About what a value takes in memory. */
+function bytesOf(value: unknown, left: { values: number }, depth = 0): number {
+  left.values -= 1;
+  if (typeof value === 'string') return 16 + value.length;
+  if (typeof value !== 'object' || value === null || depth === DEPTH_MAX) return 8;
+  if (ArrayBuffer.isView(value)) return value.byteLength;
+  let bytes = 32;
+  for (const inner of Array.isArray(value) ? value : Object.values(value)) {
+    if (left.values <= 0) break;
+    bytes += bytesOf(inner, left, depth + 1);
+  }
+  return bytes;
+}
+
 class MemorySubscription implements Subscription {
   readonly #onRoom: () => void;
   readonly #onClose: () => void;
   #queue: Delivery[] = [];
   #unsettled = 0;
+  /** Of the large events that are published but not settled, by `placeOf`. */
+  readonly #sizes = new Map<number, number>();
+  heldBytes = 0;
   /** Events that are published but not settled, by partition. */
   #lags: number[] = [];
   #pending: { readonly max: number; readonly resolve: (deliveries: readonly Delivery[] | null) => void } | null = null;
@@ -140,6 +173,12 @@ class MemorySubscription implements Subscription {
   offer(deliveries: readonly Delivery[]): void {
     this.#queue.push(...deliveries);
     this.#count(deliveries, 1);
+    for (const delivery of deliveries) {
+      const bytes = bytesOf(delivery.event.data_base64 ?? delivery.event.data, { values: VALUES_MAX });
+      if (bytes < COUNTED_BYTES_MIN) continue;
+      this.#sizes.set(placeOf(delivery), bytes);
+      this.heldBytes += bytes;
+    }
     const pending = this.#pending;
     if (pending === null) return;
     this.#pending = null;
@@ -157,6 +196,10 @@ class MemorySubscription implements Subscription {
   settle(deliveries: readonly Delivery[]): Promise<void> {
     this.#unsettled -= deliveries.length;
     this.#count(deliveries, -1);
+    for (const place of this.#sizes.size === 0 ? [] : deliveries.map(placeOf)) {
+      this.heldBytes -= this.#sizes.get(place) ?? 0;
+      this.#sizes.delete(place);
+    }
     this.#onRoom();
     return Promise.resolve();
   }

@@ -8,6 +8,7 @@
 
 import { Admin, type API, type BaseOptions, type Connection, kGetApi, kGetConnection } from '@platformatic/kafka';
 import type { StepContext } from 'threadkeeper/plugin';
+import { readFetchResponse } from './fetch-response.ts';
 import { type KafkaOptions, saslOptions, tlsOptions } from './options.ts';
 
 const CONNECT_TIMEOUT_MS = 5000;
@@ -225,7 +226,14 @@ export async function callBroker<Request extends unknown[], Response>(
   const api = await new Promise<API<Request, Response>>((resolve, reject) => {
     client[kGetApi]<Request, Response>(name, (error, found) => (found === undefined ? reject(error) : resolve(found)));
   });
-  return await api.async(connection, ...request);
+  return await api.async(name === 'Fetch' ? forFetching(connection) : connection, ...request);
+}
+
+/** The client writes the request in the version that it has chosen, and the response is read within a budget. */
+function forFetching(connection: Connection): Connection {
+  const send = (...[key, version, write, , ...rest]: Parameters<Connection['send']>): void =>
+    connection.send(key, version, write, readFetchResponse, ...rest);
+  return { send } as Connection;
 }
 
 /** Kafka's name of the error, which the client may have wrapped; null for other errors. */

@@ -19,7 +19,7 @@ const OURS = 'threadkeeper';
 /** Pause between two commits for Kafka's tools. */
 const TELL_MS = 500;
 
-export interface GroupOptions extends Pick<KafkaOptions, 'prefetchBytes' | 'sessionTimeoutMs'> {
+export interface GroupOptions extends Pick<KafkaOptions, 'prefetchBytes' | 'unsettledBytesMax' | 'sessionTimeoutMs'> {
   readonly group: string;
   readonly from: 'start' | 'end';
   /** Resolves once the topic is there. */
@@ -78,6 +78,7 @@ class GroupSupply {
       },
       onClose: () => this.#close(),
     });
+    this.member.limitUnsettled?.(options.unsettledBytesMax);
     whenOpen.then((layout) => this.#run(layout)).catch((error: unknown) => this.#onFailure(error));
   }
 

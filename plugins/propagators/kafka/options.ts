@@ -59,6 +59,8 @@ export const options = fields({
   from: oneOf(['start', 'end'], 'start'),
   /** Bytes to read at once for each member of a group. */
   prefetchBytes: number({ ...count, min: 64 << 10, max: 64 << 20, otherwise: 1 << 20 }),
+  /** Unpacked bytes of the events that a pipeline has read and not finished, at which it stops reading. */
+  unsettledBytesMax: number({ ...count, min: 64 << 10, otherwise: 16 << 20 }),
   /** Milliseconds after which the partitions of a process that is gone go to others. */
   sessionTimeoutMs: number({ ...count, min: 6000, max: 1_800_000, otherwise: 15_000 }),
 });

@@ -9,6 +9,7 @@
 import type { fetchV17, listOffsetsV9, RecordsBatch } from '@platformatic/kafka';
 import { eventOfRecord, type ReadEvents } from 'threadkeeper/plugin';
 import { type Call, type KafkaCluster, leadersOf, type TopicLayout } from './cluster.ts';
+import { recordBytes } from './fetch-response.ts';
 
 /** The last header of what `events move` has copied. It belongs to the move, not to the record. */
 const MOVED_FROM = 'threadkeeper-offset';
@@ -85,7 +86,8 @@ type ReadablePartition = Pick<fetchV17.FetchResponsePartition, 'partitionIndex' 
 export function eventsIn(topic: string, { partition, from, batches, next }: ReadBatches): ReadEvents {
   const events = batches.flatMap(({ batch, isAborted }) => {
     if (isAborted) return [];
-    return batch.records.flatMap(({ offsetDelta, timestampDelta, key, value, headers }) => {
+    return batch.records.flatMap((record) => {
+      const { offsetDelta, timestampDelta, key, value, headers } = record;
       const offset = Number(batch.firstOffset) + offsetDelta;
       // A batch begins before the offset that was asked for, where that is within it.
       if (offset < from) return [];
@@ -94,7 +96,7 @@ export function eventsIn(topic: string, { partition, from, batches, next }: Read
       const named = headers.map(([name, text]) => [String(name ?? ''), text] as const);
       if (named.at(-1)?.[0] === MOVED_FROM) named.pop();
       const event = eventOfRecord({ key, value, headers: named }, { topic, partition, offset, timeMs });
-      return [{ offset, event, timeMs }];
+      return [{ offset, event, timeMs, bytes: recordBytes(record) }];
     });
   });
   return { partition, from, events, next };

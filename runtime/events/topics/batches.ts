@@ -16,6 +16,10 @@ export interface LoggedEvent {
   readonly offset: number;
   /** When it was appended, or the time that its producer gave it. */
   readonly timeMs: number;
+  /** Of its record, unpacked. */
+  readonly bytes: number;
+  /** Of all records of its batch, unpacked. They stay in memory as long as this object does. */
+  readonly batchBytes: number;
   event(): CloudEvent;
   /** As it is stored. Its bytes are part of the fetched batch. */
   record(): RawRecord;
@@ -76,29 +80,48 @@ export function firstOffsetIn(bytes: Buffer): number | null {
   return bytes.length === 0 ? null : readBatchHeader(bytes, 0).baseOffset;
 }
 
+interface ReadPlace extends PartitionPlace {
+  readonly from: number;
+  readonly onProblem: (text: string) => void;
+}
+
+/** A batch of committed events. */
+export interface LoggedBatch {
+  readonly isPacked: boolean;
+  /** The first step unpacks the batch. */
+  readonly events: IterableIterator<LoggedEvent>;
+}
+
 /** Committed events, ascending, from `from` on. Skips batches that do not decode. */
-export function* readEvents(
-  { bytes, aborted }: ReadBatches,
-  place: {
-    readonly topic: string;
-    readonly partition: number;
-    readonly from: number;
-    readonly onProblem: (text: string) => void;
-  },
-): Iterator<LoggedEvent> {
-  const { from, onProblem } = place;
+export function* readEvents(batches: ReadBatches, place: ReadPlace): Iterator<LoggedEvent> {
+  for (const { events } of readBatches(batches, place)) yield* events;
+}
+
+/** As `readEvents`, batch by batch, for a reader that decides when to unpack the next one. */
+export function* readBatches({ bytes, aborted }: ReadBatches, place: ReadPlace): Generator<LoggedBatch, void> {
   const isVisible = committedOnly(bytes, aborted);
   for (const { at, header } of batchesIn(bytes)) {
-    if (!isVisible(at, header) || nextOffsetOf(header) <= from) continue;
-    try {
-      for (const record of recordsIn(bytes.subarray(at, at + header.bytes), header, decompress)) {
-        if (record.offset < from) continue;
-        yield new LoggedRecord(record, place);
-      }
-    } catch (error) {
-      onProblem(`offsets ${header.baseOffset} to ${nextOffsetOf(header) - 1} do not decode: ${String(error)}`);
-    }
+    if (!isVisible(at, header) || nextOffsetOf(header) <= place.from) continue;
+    yield { isPacked: header.codec !== 'none', events: eventsOf(bytes.subarray(at, at + header.bytes), header, place) };
   }
+}
+
+function* eventsOf(batch: Buffer, header: BatchHeader, place: ReadPlace): Generator<LoggedEvent, void> {
+  try {
+    for (const record of recordsIn(batch, header, decompress)) {
+      if (record.offset >= place.from) yield new LoggedRecord(record, place);
+    }
+  } catch (error) {
+    place.onProblem(`offsets ${header.baseOffset} to ${nextOffsetOf(header) - 1} do not decode: ${String(error)}`);
+  }
+}
+
+/** For readers that decode many events at once: they stop after this many bytes, counted by `decodedBytes`. */
+export const PIECE_BYTES_MAX = 16 << 20;
+
+/** About what an event takes in memory once it is decoded. */
+export function decodedBytes({ bytes }: LoggedEvent): number {
+  return ATTRIBUTES_BYTES + bytes;
 }
 
 class LoggedRecord implements LoggedEvent {
@@ -112,6 +135,14 @@ class LoggedRecord implements LoggedEvent {
     this.timeMs = view.timeMs;
     this.#view = view;
     this.#place = place;
+  }
+
+  get bytes(): number {
+    return this.#view.end - this.#view.begin;
+  }
+
+  get batchBytes(): number {
+    return this.#view.body.bytes.length;
   }
 
   event(): CloudEvent {

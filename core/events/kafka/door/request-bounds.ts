@@ -26,6 +26,10 @@ const BOUNDS = new Map([
     ...rest,
     topics: topics && distinct(topics, ({ name, topicId }) => (topicId === NO_ID ? `name ${name}` : topicId)),
   })),
+  bound(apis.describeConfigs, ({ resources, ...rest }) => ({
+    ...rest,
+    resources: distinct(resources, JSON.stringify),
+  })),
   bound(apis.describeGroups, (request) => ({ ...request, groups: [...new Set(request.groups)] })),
   bound(apis.consumerGroupDescribe, (request) => ({ ...request, groupIds: [...new Set(request.groupIds)] })),
   bound(apis.describeTransactions, ({ transactionalIds }) => ({ transactionalIds: [...new Set(transactionalIds)] })),

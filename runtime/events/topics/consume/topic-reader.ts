@@ -1,7 +1,7 @@
 /** Reads a topic's partitions without a group, a piece at a time. Its guarantees are in core/hooks/topic-access.ts. */
 
 import type { TopicReader } from '../../../../core/hooks/topic-access.ts';
-import { type LoggedEvent, readEvents } from '../batches.ts';
+import { decodedBytes, type LoggedEvent, PIECE_BYTES_MAX, readEvents } from '../batches.ts';
 import { offsetAtPlace } from '../groups/place.ts';
 import type { Partition } from '../partition.ts';
 import type { TopicLog } from '../topic-log.ts';
@@ -33,9 +33,13 @@ export async function readPiece<Decoded>(
   const onProblem = (text: string): void => void problems.push(`${nameOf(partition)}: ${text}`);
   const logged = readEvents(reply, { topic: partition.topic, partition: partition.index, from, onProblem });
   const events: Decoded[] = [];
+  let room = Math.max(bytesMax, PIECE_BYTES_MAX);
   for (let next = logged.next(); next.done !== true; next = logged.next()) {
     const { offset } = next.value;
     if (offset >= end) break;
+    // `bytesMax` counts stored bytes, which may be compressed.
+    if (room <= 0) return { events, next: offset, problems };
+    room -= decodedBytes(next.value);
     try {
       events.push(decode(next.value));
     } catch (error) {

@@ -6,7 +6,7 @@
  */
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
-import { type ReadBatches, readEvents } from '../batches.ts';
+import { decodedBytes, PIECE_BYTES_MAX, type ReadBatches, readEvents } from '../batches.ts';
 import type { Partition } from '../partition.ts';
 
 /** Bytes of one fetch, unless a single batch is larger. */
@@ -29,25 +29,33 @@ async function* scanPartition(partition: Partition, signal: AbortSignal): AsyncG
     if (reply === null) throw closed(partition);
     if (reply.problem !== null) throw unreadable(partition, reply.problem);
     if (reply.next <= from) throw unreadable(partition, `nothing follows offset ${from}, and the end is ${end}`);
-    yield eventsOf(partition, reply, { from, end });
+    yield* piecesOf(partition, reply, { from, end });
     from = reply.next;
   }
 }
 
-function eventsOf(
+/** Compressed batches give several pieces. */
+function* piecesOf(
   partition: Partition,
   batches: ReadBatches,
   { from, end }: { readonly from: number; readonly end: number },
-): readonly CloudEvent[] {
+): Generator<readonly CloudEvent[]> {
   const onProblem = (text: string): never => {
     throw unreadable(partition, text);
   };
   const logged = readEvents(batches, { topic: partition.topic, partition: partition.index, from, onProblem });
-  const events: CloudEvent[] = [];
-  for (let next = logged.next(); next.done !== true; next = logged.next()) {
-    if (next.value.offset < end) events.push(next.value.event());
+  let events: CloudEvent[] = [];
+  let bytes = 0;
+  for (let next = logged.next(); next.done !== true && next.value.offset < end; next = logged.next()) {
+    if (bytes >= PIECE_BYTES_MAX) {
+      yield events;
+      events = [];
+      bytes = 0;
+    }
+    events.push(next.value.event());
+    bytes += decodedBytes(next.value);
   }
-  return events;
+  yield events;
 }
 
 function closed({ topic }: Partition): Error {

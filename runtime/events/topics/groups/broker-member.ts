@@ -4,7 +4,8 @@
  *
  *     assign ─▶ take over the offset's znode ─▶ wanted ─▶ offer ─▶ pull ─▶ settle, progress
  *
- * Bound: a partition wants no more while `QUEUE_MIN` events wait to be pulled, so it holds those and one read.
+ * Bound: a partition wants no more while `QUEUE_MIN` events wait to be pulled, and no partition does while all have
+ * `QUEUED_BYTES_MAX`. So the member holds that much and one read.
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
@@ -24,6 +25,7 @@ import type { PulledEvent } from './partition-cursor.ts';
 const BROKERS_PATH = '/threadkeeper/brokers';
 /** Events of a partition that wait to be pulled, below which it wants more. */
 const QUEUE_MIN = 512;
+const QUEUED_BYTES_MAX = 8 << 20;
 /**
  * How long the member waits before it takes back a partition that another one has taken. By then a heartbeat has told it whether the
  * partition is still assigned to it.
@@ -42,6 +44,10 @@ interface BrokerMemberOptions extends BrokerMembership {
 /** A partition that this member has, and what was read of it. */
 class Share {
   readonly tracker: OffsetTracker;
+  /** Of the events that wait to be pulled. */
+  bytes = 0;
+  /** The number of the last read that brought it something. */
+  lastRead = 0;
   readonly #queue = new Fifo<ReadEvents['events'][number]>();
   /** The offset to read from. */
   #readAt: number;
@@ -58,18 +64,22 @@ class Share {
 
   offer({ from, events, next }: ReadEvents): void {
     if (from !== this.#readAt) return;
-    for (const one of events) this.#queue.push(one);
+    for (const one of events) {
+      this.#queue.push(one);
+      this.bytes += one.bytes ?? 0;
+    }
     this.#readAt = Math.max(from, next);
     this.#passEmpty();
   }
 
   next(): PulledEvent | null {
     for (let read = this.#queue.shift(); read !== undefined; read = this.#queue.shift()) {
-      const { offset, event, timeMs } = read;
+      const { offset, event, timeMs, bytes = 0 } = read;
+      this.bytes -= bytes;
       // What was settled ahead of an unsettled event before a restart does not come again.
       const isNew = offset >= this.tracker.position && this.tracker.deliver(offset);
       this.#passEmpty();
-      if (isNew) return { offset, key: keyOf(event), event, timeMs };
+      if (isNew) return { offset, key: keyOf(event), event, timeMs, bytes };
     }
     return null;
   }
@@ -110,6 +120,7 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
   readonly #closing = new AbortController();
   #assigned: ReadonlySet<number> = new Set();
   #assignments = 0;
+  #reads = 0;
   /** Assignments are carried out one after another. */
   #assigning: Promise<void> = Promise.resolve();
   #failure: { readonly error: unknown } | null = null;
@@ -131,7 +142,8 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
       holderOf: (partition) => (this.cursor(partition) === null ? null : this),
       onTaken: () => this.#takeAgainLater(),
     });
-    super({ name, topic, topicId: options.broker, commits });
+    const onProblem = (text: string): void => options.seams.log.warn(`group ${group}: ${text}`);
+    super({ name, topic, topicId: options.broker, commits, onProblem });
     this.#options = options;
     this.#offsets = offsets;
     this.#commits = commits;
@@ -146,7 +158,11 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
 
   wanted(): ReadonlyMap<number, number> {
     const wanted = new Map<number, number>();
-    for (const [partition, { wanted: from }] of this.cursors) if (from !== null) wanted.set(partition, from);
+    const shares = [...this.cursors];
+    if (shares.reduce((sum, [, { bytes }]) => sum + bytes, 0) >= QUEUED_BYTES_MAX) return wanted;
+    // The first partitions of a read may use up its budget, so those that have waited longest come first.
+    shares.sort(([, one], [, other]) => one.lastRead - other.lastRead);
+    for (const [partition, { wanted: from }] of shares) if (from !== null) wanted.set(partition, from);
     return wanted;
   }
 
@@ -156,8 +172,17 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
   }
 
   offer(read: ReadEvents): void {
-    this.cursor(read.partition)?.offer(read);
-    if (this.serve()) this.#tellChange();
+    const share = this.cursor(read.partition);
+    share?.offer(read);
+    this.#reads += 1;
+    if (share !== null && read.next > read.from) share.lastRead = this.#reads;
+    this.serve();
+  }
+
+  override serve(): boolean {
+    const isServed = super.serve();
+    if (isServed) this.#tellChange();
+    return isServed;
   }
 
   override async pull(max: number): Promise<readonly Delivery[] | null> {

@@ -1,26 +1,46 @@
 /** The events that a cursor has fetched, one after the other: copies of those that this process wrote, or decoded from their batches. */
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
-import type { LoggedEvent } from '../batches.ts';
+import type { LoggedBatch, LoggedEvent } from '../batches.ts';
 
 export interface EventSequence {
-  /** Of the current event; null: none is left. */
+  /** Of the current event; null: there is none, because no batch is open. */
   readonly offset: number | null;
-  /** The timestamp of its record. Only while one is left. */
+  readonly isDone: boolean;
+  /** Whether `open` would unpack a batch. */
+  readonly mustUnpack: boolean;
+  /** What the open batch takes, if it had to be unpacked. */
+  readonly unpackedBytes: number;
+  /** About the size of the current event's record. */
+  readonly bytes: number;
+  /** The timestamp of its record. Only while there is a current event. */
   readonly timeMs: number;
-  /** Only while one is left. @throws if it does not decode */
+  /** Only while there is a current event. @throws if it does not decode */
   event(): CloudEvent;
+  /** Opens the next batch, unless one is open. */
+  open(): void;
+  /** Moves on within the open batch. */
   advance(): void;
+}
+
+interface CopiedBatch {
+  readonly first: number;
+  readonly timeMs: number;
+  readonly batchBytes: number;
 }
 
 export class CopiedEvents implements EventSequence {
   /** The events of a batch are written at the same time. */
   readonly timeMs: number;
+  readonly bytes: number;
+  readonly mustUnpack = false;
+  readonly unpackedBytes = 0;
   readonly #events: readonly CloudEvent[];
   readonly #first: number;
   #index = 0;
 
-  constructor(events: readonly CloudEvent[], { first, timeMs }: { readonly first: number; readonly timeMs: number }) {
+  constructor(events: readonly CloudEvent[], { first, timeMs, batchBytes }: CopiedBatch) {
+    this.bytes = Math.ceil(batchBytes / events.length);
     this.timeMs = timeMs;
     this.#events = events;
     this.#first = first;
@@ -29,6 +49,12 @@ export class CopiedEvents implements EventSequence {
   get offset(): number | null {
     return this.#index < this.#events.length ? this.#first + this.#index : null;
   }
+
+  get isDone(): boolean {
+    return this.#index >= this.#events.length;
+  }
+
+  open(): void {}
 
   event(): CloudEvent {
     return this.#events[this.#index] as CloudEvent;
@@ -40,12 +66,30 @@ export class CopiedEvents implements EventSequence {
 }
 
 export class DecodedEvents implements EventSequence {
-  readonly #events: Iterator<LoggedEvent>;
+  readonly #batches: Iterator<LoggedBatch, void>;
+  #nextBatch: LoggedBatch | null;
+  #open: LoggedBatch | null = null;
   #current: LoggedEvent | null = null;
 
-  constructor(events: Iterator<LoggedEvent>) {
-    this.#events = events;
-    this.advance();
+  constructor(batches: Iterator<LoggedBatch, void>) {
+    this.#batches = batches;
+    this.#nextBatch = batches.next().value ?? null;
+  }
+
+  get isDone(): boolean {
+    return this.#open === null && this.#nextBatch === null;
+  }
+
+  get mustUnpack(): boolean {
+    return this.#open === null && this.#nextBatch?.isPacked === true;
+  }
+
+  get unpackedBytes(): number {
+    return this.#open?.isPacked === true ? (this.#current?.batchBytes ?? 0) : 0;
+  }
+
+  get bytes(): number {
+    return (this.#current as LoggedEvent).bytes;
   }
 
   get offset(): number | null {
@@ -60,8 +104,15 @@ export class DecodedEvents implements EventSequence {
     return (this.#current as LoggedEvent).event();
   }
 
+  open(): void {
+    if (this.#open !== null) return;
+    this.#open = this.#nextBatch;
+    this.#nextBatch = this.#batches.next().value ?? null;
+    this.advance();
+  }
+
   advance(): void {
-    const { done, value } = this.#events.next();
-    this.#current = done === true ? null : value;
+    this.#current = this.#open?.events.next().value ?? null;
+    if (this.#current === null) this.#open = null;
   }
 }

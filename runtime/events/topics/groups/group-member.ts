@@ -1,13 +1,18 @@
 /**
  * One member of a consumer group as its subscriber sees it, for every source of events: it delivers the events of its present partitions,
  * and settles them. Partitions take turns, so that a full one does not starve the others.
+ *
+ * A pull ends after `PULL_BYTES_MAX`. With `limitUnsettled`, pulls also wait while too many bytes are delivered and not settled.
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
 import type { TransactionPart } from '../../../../core/hooks/steps.ts';
-import { type OffsetCommits, type OffsetHolder, offsetsOf } from './offset-commits.ts';
+import { type OffsetCommits, type OffsetHolder, offsetsOf, type SettledOffsets } from './offset-commits.ts';
 import type { PulledEvent } from './partition-cursor.ts';
+import { UnsettledBytes } from './unsettled-bytes.ts';
+
+const PULL_BYTES_MAX = 16 << 20;
 
 /** One partition while the member has it. */
 interface Cursor {
@@ -24,12 +29,20 @@ interface Pull {
   readonly reject: (error: unknown) => void;
 }
 
+/** What a pull has got so far. */
+interface Taken {
+  readonly deliveries: Delivery[];
+  readonly max: number;
+  bytes: number;
+}
+
 interface GroupMemberOptions {
   readonly name: string;
   readonly topic: string;
   /** See `Delivery`. Called once the member has a partition. */
   readonly topicId: () => string | undefined;
   readonly commits: Pick<OffsetCommits, 'settle' | 'progress' | 'hurry'>;
+  readonly onProblem: (text: string) => void;
 }
 
 export class GroupMember<Held extends Cursor> implements OffsetHolder {
@@ -40,11 +53,14 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
   readonly #cursors = new Map<number, Held>();
   /** By partition, the number of the grant with which the member got it. */
   readonly #grants = new Map<number, number>();
+  readonly #onProblem: (text: string) => void;
+  #unsettled: UnsettledBytes | null = null;
   #granted = 0;
   #turn = 0;
   #pending: Pull | null = null;
 
-  constructor({ name, topic, topicId, commits }: GroupMemberOptions) {
+  constructor({ name, topic, topicId, commits, onProblem }: GroupMemberOptions) {
+    this.#onProblem = onProblem;
     this.name = name;
     this.topic = topic;
     this.#topicId = topicId;
@@ -64,6 +80,11 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
     return this.#cursors.get(partition) ?? null;
   }
 
+  /** For pipelines. A program that pulls by itself may want any number of events before it settles one. */
+  limitUnsettled(bytesMax: number): void {
+    this.#unsettled = new UnsettledBytes(bytesMax, (text) => this.#onProblem(`${this.topic}: ${text}`));
+  }
+
   hold(partition: number, cursor: Held): void {
     this.revoke(partition);
     this.#cursors.set(partition, cursor);
@@ -75,6 +96,7 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
     this.#cursors.get(partition)?.revoke();
     this.#cursors.delete(partition);
     this.#grants.delete(partition);
+    this.#makeRoom((unsettled) => unsettled.revoke(partition));
   }
 
   assignments(): ReadonlyMap<number, number> {
@@ -114,7 +136,9 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
 
   /** Resolves once the offsets are committed. Skips partitions that have moved to another member meanwhile. */
   settle(deliveries: readonly Delivery[]): Promise<void> {
-    return this.#commits.settle(this, offsetsOf(deliveries.filter((delivery) => !this.#isVoid(delivery))));
+    const offsets = offsetsOf(deliveries.filter((delivery) => !this.#isVoid(delivery)));
+    this.#onSettled(offsets);
+    return this.#commits.settle(this, offsets);
   }
 
   /** For a caller that waits for `settle` before it goes on: see `CommitPace`. */
@@ -122,9 +146,29 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
     this.#commits.hurry();
   }
 
-  progress(deliveries: readonly Delivery[], guarded: readonly number[] = []): Promise<TransactionPart> {
+  async progress(deliveries: readonly Delivery[], guarded: readonly number[] = []): Promise<TransactionPart> {
     const isVoid = (): boolean => deliveries.some((delivery) => this.#isVoid(delivery));
-    return this.#commits.progress(this, offsetsOf(deliveries, guarded), isVoid);
+    const offsets = offsetsOf(deliveries, guarded);
+    const part = await this.#commits.progress(this, offsets, isVoid);
+    const committed = (): void => {
+      part.committed();
+      this.#onSettled(offsets);
+    };
+    return { ...part, committed };
+  }
+
+  #onSettled(offsets: SettledOffsets): void {
+    this.#makeRoom((unsettled) => {
+      for (const [partition, settled] of offsets) unsettled.settle(partition, settled);
+    });
+  }
+
+  #makeRoom(release: (unsettled: UnsettledBytes) => void): void {
+    if (this.#unsettled === null) return;
+    const wasFull = this.#unsettled.isFull;
+    release(this.#unsettled);
+    // Later, because the caller may be in the middle of revoking partitions.
+    if (wasFull) queueMicrotask(() => this.serve());
   }
 
   /** Whether its partition was granted again since, after another member had it or after a seek: the event is then delivered again. */
@@ -133,27 +177,34 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
   }
 
   #take(max: number): readonly Delivery[] {
-    const deliveries: Delivery[] = [];
+    const taken: Taken = { deliveries: [], max, bytes: 0 };
     const cursors = [...this.#cursors];
     // One partition after the other. Each time, the next one is first.
-    for (let index = 0; index < cursors.length && deliveries.length < max; index += 1) {
+    for (let index = 0; index < cursors.length && this.#hasRoom(taken); index += 1) {
       const [partition, cursor] = cursors[(this.#turn + index) % cursors.length] ?? [];
-      if (partition !== undefined && cursor !== undefined) this.#takeFrom(partition, cursor, max, deliveries);
+      if (partition !== undefined && cursor !== undefined) this.#takeFrom(partition, cursor, taken);
     }
-    this.#turn += 1;
-    if (deliveries.length === max) this.#commits.hurry();
-    return deliveries;
+    // A pull that found no room must not cost a partition its turn.
+    if (taken.deliveries.length > 0) this.#turn += 1;
+    if (!this.#hasRoom(taken)) this.#commits.hurry();
+    return taken.deliveries;
   }
 
-  #takeFrom(partition: number, cursor: Held, max: number, deliveries: Delivery[]): void {
+  #hasRoom({ deliveries, max, bytes }: Taken): boolean {
+    return deliveries.length < max && bytes < PULL_BYTES_MAX && this.#unsettled?.isFull !== true;
+  }
+
+  #takeFrom(partition: number, cursor: Held, taken: Taken): void {
     const { topic } = this;
     const topicId = this.#topicId();
     const assignment = this.#grants.get(partition);
-    while (deliveries.length < max) {
+    while (this.#hasRoom(taken)) {
       const pulled = cursor.next();
       if (pulled === null) return;
-      const { offset, key, event, timeMs } = pulled;
-      deliveries.push({ topic, partition, offset, key, event, timeMs, assignment, topicId });
+      const { offset, key, event, timeMs, bytes } = pulled;
+      taken.deliveries.push({ topic, partition, offset, key, event, timeMs, assignment, topicId });
+      taken.bytes += bytes;
+      this.#unsettled?.add(partition, offset, bytes);
     }
   }
 }

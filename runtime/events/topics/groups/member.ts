@@ -1,6 +1,6 @@
 /**
  * A member of a consumer group in this process, which reads from the partitions' owners. `prefetchBytes` bounds what is fetched and not
- * pulled; the caller bounds what is pulled and not settled.
+ * pulled. Compressed batches are unpacked as their events are pulled, a few at a time.
  */
 
 import { clearImmediate, setImmediate } from 'node:timers';
@@ -27,6 +27,8 @@ const SHARE_MIN_BYTES = 16 << 10;
  */
 const BULK_BYTES = 32 << 10;
 const PRODUCER_TURNS = 3;
+/** With this many bytes in batches that are unpacked and partly pulled, those are finished before another is unpacked. */
+const UNPACKED_BYTES_MAX = 8 << 20;
 
 interface MemberOptions {
   readonly name: string;
@@ -47,6 +49,7 @@ export class Member extends GroupMember<PartitionCursor> implements Subscription
   #waiting: NodeJS.Immediate | null = null;
   /** Of all cursors. */
   #bytes = 0;
+  #unpackedBytes = 0;
 
   constructor(options: MemberOptions) {
     super(options);
@@ -61,6 +64,12 @@ export class Member extends GroupMember<PartitionCursor> implements Subscription
       onChange: () => this.#onChange(),
       onBytes: (more) => {
         this.#bytes += more;
+      },
+      mayUnpack: () => this.#unpackedBytes < UNPACKED_BYTES_MAX,
+      onUnpacked: (more) => {
+        const wasFull = this.#unpackedBytes >= UNPACKED_BYTES_MAX;
+        this.#unpackedBytes += more;
+        if (wasFull) this.#onChange();
       },
       onProblem: this.#options.onProblem,
       pause: this.#options.pause,

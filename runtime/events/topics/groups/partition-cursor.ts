@@ -1,7 +1,7 @@
 /**
  * One partition while a member of a group has it: fetched events, unsettled deliveries, and the offset to commit.
  *
- * Fetches ahead of the pulls, a batch of bytes at a time, and decodes when pulled. If it has fetched everything and has room, it gets new
+ * Fetches ahead of the pulls, a batch of bytes at a time, and unpacks and decodes when pulled. If it has fetched everything and has room, it gets new
  * batches directly: most readers never ask the owner. A reader that keeps up gets copies of the events themselves; one that lags keeps
  * their bytes, which need less memory. Once revoked it delivers nothing, and unsettled deliveries belong to the next member.
  */
@@ -9,7 +9,7 @@
 import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { type OffsetPlace, OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
 import { readBatchHeader } from '../../../../core/events/records/batch-header.ts';
-import { firstOffsetIn, type ReadBatches, readEvents } from '../batches.ts';
+import { firstOffsetIn, type ReadBatches, readBatches } from '../batches.ts';
 import type { CommittedBatch, Partition } from '../partition.ts';
 import { CopiedEvents, DecodedEvents, type EventSequence } from './event-sequence.ts';
 
@@ -28,6 +28,10 @@ export interface CursorEvents {
   readonly onChange: () => void;
   /** The change in bytes that are asked for, or fetched but not yet pulled. */
   readonly onBytes: (more: number) => void;
+  /** Whether the batches that the member's cursors hold unpacked leave room for another. */
+  readonly mayUnpack: () => boolean;
+  /** The change in the bytes of those. */
+  readonly onUnpacked: (more: number) => void;
   /** A part of the log is unreadable, and is skipped. */
   readonly onProblem: (text: string) => void;
   /** Waits before a read that failed is tried again. */
@@ -39,6 +43,8 @@ export interface PulledEvent {
   readonly key: string | null;
   readonly event: CloudEvent;
   readonly timeMs: number | undefined;
+  /** About the size of its record, unpacked. */
+  readonly bytes: number;
 }
 
 interface Chunk {
@@ -60,6 +66,7 @@ export class PartitionCursor {
   #news: CommittedBatch[] = [];
   #isRevoked = false;
   #bytes = 0;
+  #unpackedBytes = 0;
 
   constructor(partition: Partition, place: OffsetPlace, events: CursorEvents) {
     this.partition = partition;
@@ -107,13 +114,23 @@ export class PartitionCursor {
   next(): PulledEvent | null {
     for (let chunk = this.#chunks[0]; chunk !== undefined && !this.#isRevoked; chunk = this.#chunks[0]) {
       const { events } = chunk;
+      if (events.mustUnpack && !this.#events.mayUnpack()) return null;
+      events.open();
       const pulled = this.#deliver(events);
       events.advance();
+      this.#countUnpacked(events.unpackedBytes);
       // Together with the chunk's last event, so that the next commit passes the markers of transactions too.
-      if (events.offset === null) this.#finish(chunk);
+      if (events.isDone) this.#finish(chunk);
       if (pulled !== null) return pulled;
     }
     return null;
+  }
+
+  #countUnpacked(bytes: number): void {
+    const more = bytes - this.#unpackedBytes;
+    if (more === 0) return;
+    this.#unpackedBytes = bytes;
+    this.#events.onUnpacked(more);
   }
 
   #finish(chunk: Chunk): void {
@@ -128,7 +145,7 @@ export class PartitionCursor {
     if (offset === null || offset < this.tracker.position || !this.tracker.deliver(offset)) return null;
     try {
       const event = events.event();
-      return { offset, key: keyOf(event), event, timeMs: events.timeMs };
+      return { offset, key: keyOf(event), event, timeMs: events.timeMs, bytes: events.bytes };
     } catch (error) {
       // Its checksum is right, so no later attempt will read it either.
       this.#events.onProblem(`${this.partition.topic}/${this.partition.index}: offset ${offset}: ${String(error)}`);
@@ -145,6 +162,7 @@ export class PartitionCursor {
     this.#news.length = 0;
     this.#events.onBytes(-this.#bytes);
     this.#bytes = 0;
+    this.#countUnpacked(0);
   }
 
   #count(bytes: number): void {
@@ -172,7 +190,7 @@ export class PartitionCursor {
     const logged =
       copies === null
         ? this.#decode({ bytes, aborted: [] }, first)
-        : new CopiedEvents(copies, { first, timeMs: readBatchHeader(bytes, 0).maxTimeMs });
+        : new CopiedEvents(copies, { first, timeMs: readBatchHeader(bytes, 0).maxTimeMs, batchBytes: bytes.length });
     this.#keep(logged, { bytes: bytes.length, next });
     this.#events.onChange();
   }
@@ -188,7 +206,7 @@ export class PartitionCursor {
 
   #decode(batches: ReadBatches, from: number): EventSequence {
     const { topic, index: partition } = this.partition;
-    return new DecodedEvents(readEvents(batches, { topic, partition, from, onProblem: this.#events.onProblem }));
+    return new DecodedEvents(readBatches(batches, { topic, partition, from, onProblem: this.#events.onProblem }));
   }
 
   #keep(events: EventSequence, { bytes, next }: { readonly bytes: number; readonly next: number }): void {

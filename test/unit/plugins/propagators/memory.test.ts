@@ -121,4 +121,16 @@ propagator('events of a key share a partition', async () => {
   for (const used of partitions.values()) assert.is(used.size, 1);
 });
 
+propagator('a publisher waits while large events fill capacityBytes, until they are settled', async () => {
+  const topic = await makePropagator(memory, { capacityBytes: 15_000 }, makeBench());
+  const group = topic.subscribe('g');
+  const large = events(2).map((event) => ({ ...event, data: { lines: ['a'.repeat(10_000)] } }));
+  await topic.publish(large, NEVER);
+  const next = topic.publish(events(1), NEVER);
+  const pulled = (await group.pull(1)) ?? [];
+  assert.ok(await isPending(next));
+  await group.settle(pulled);
+  await next;
+});
+
 propagator.run();

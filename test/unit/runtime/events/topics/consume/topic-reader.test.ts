@@ -6,6 +6,7 @@ import { TOPIC_DEFAULTS } from '../../../../../../core/events/topics/topic-setti
 import type { TopicReader } from '../../../../../../core/hooks/topic-access.ts';
 import { nodeFileSystem } from '../../../../../../runtime/ensemble/storage/file-system.ts';
 import { memoryFileSystem } from '../../../../../../runtime/events/storage/segments/memory-file-system.ts';
+import { topicReader } from '../../../../../../runtime/events/topics/consume/topic-reader.ts';
 import { damageLog } from '../../../../../support/damaged-log.ts';
 import { EventLogWorld } from '../../../../../support/event-log-world.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
@@ -109,6 +110,29 @@ t('a batch that does not read is left out with its place, and the rest is read',
   assert.equal(ids, ['first', 'third']);
   assert.is(problems.length, 1);
   assert.match(problems[0] ?? '', /^t\/0: .* is damaged at byte .*offsets 1 to 1 are lost$/);
+});
+
+t('compressed batches are read and scanned in pieces of bounded size, without a hole', async () => {
+  const { log } = begin();
+  const topic = await log.topic(
+    't',
+    { ...TOPIC_DEFAULTS, compression: 'gzip' },
+    { from: 'start', prefetchBytes: 1 << 20 },
+  );
+  const ids = Array.from({ length: 20 }, (_, index) => String(index));
+  for (const id of ids) await topic.publish([{ ...event(id), data: 'x'.repeat(1 << 20) }], signal);
+  const expected = [ids.slice(0, 16), ids.slice(16)];
+  const pieces = await readAll(
+    topicReader(await log.openTopic('t', { ...TOPIC_DEFAULTS, compression: 'gzip' })),
+    1 << 20,
+  );
+  assert.equal(
+    pieces.map((piece) => piece.ids),
+    expected,
+  );
+  const scanned: string[][] = [];
+  for await (const events of topic.scan?.(signal) ?? []) scanned.push(events.map(({ id }) => id));
+  assert.equal(scanned, expected);
 });
 
 t.run();

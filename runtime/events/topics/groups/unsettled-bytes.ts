@@ -1,0 +1,63 @@
+/**
+ * The bytes of the events that a member has delivered and that are not settled. Its subscriber holds them in memory.
+ *
+ * Small events are not counted: the subscriber's limit on their number bounds them, and most events are small.
+ */
+
+import { clearTimeout, setTimeout } from 'node:timers';
+
+const COUNTED_BYTES_MIN = 512;
+/** A slow handler fills the budget too, so only a standstill is reported. */
+const REPORT_AFTER_MS = 10_000;
+
+export class UnsettledBytes {
+  readonly #max: number;
+  readonly #warn: (text: string) => void;
+  /** By partition and offset. */
+  readonly #sizes = new Map<number, Map<number, number>>();
+  #total = 0;
+  #report: NodeJS.Timeout | null = null;
+  #reportAfterMs = REPORT_AFTER_MS;
+
+  constructor(max: number, warn: (text: string) => void) {
+    this.#max = max;
+    this.#warn = warn;
+  }
+
+  /** The last event may have exceeded the budget. */
+  get isFull(): boolean {
+    return this.#total >= this.#max;
+  }
+
+  add(partition: number, offset: number, bytes: number): void {
+    if (bytes < COUNTED_BYTES_MIN) return;
+    const sizes = this.#sizes.get(partition) ?? new Map<number, number>();
+    this.#sizes.set(partition, sizes.set(offset, bytes));
+    this.#total += bytes;
+    if (this.isFull) this.#report ??= setTimeout(() => this.#reportStandstill(), this.#reportAfterMs).unref();
+  }
+
+  settle(partition: number, offsets: Iterable<number>): void {
+    const sizes = this.#sizes.get(partition);
+    if (sizes === undefined || sizes.size === 0) return;
+    for (const offset of offsets) {
+      this.#total -= sizes.get(offset) ?? 0;
+      sizes.delete(offset);
+    }
+    if (this.isFull || this.#report === null) return;
+    clearTimeout(this.#report);
+    this.#report = null;
+  }
+
+  revoke(partition: number): void {
+    this.settle(partition, this.#sizes.get(partition)?.keys() ?? []);
+    this.#sizes.delete(partition);
+  }
+
+  #reportStandstill(): void {
+    const held = `events that are running, waiting or parked take ${this.#total} bytes, and unsettledBytesMax is ${this.#max}`;
+    this.#warn(`no further events were read for ${this.#reportAfterMs / 1000} seconds: ${held}`);
+    // Handlers that always take this long must not fill the log.
+    this.#reportAfterMs = Math.min(2 * this.#reportAfterMs, 3_600_000);
+  }
+}
