@@ -20,6 +20,7 @@ import type { KafkaController } from '../events/kafka-api/controller/kafka-contr
 import type { Config } from '../events/pipeline/config/pipeline-config.ts';
 import type { PipelinesStatus } from '../events/pipeline/pipeline-status.ts';
 import type { Pipelines } from '../events/pipeline/pipelines.ts';
+import type { RegistryServer } from '../events/registry/registry-server.ts';
 import type { ZnodesWithChildren } from '../events/shared/event-znodes.ts';
 import type { ConsumerOptions, EventConsumer } from '../events/topics/consume/consumer.ts';
 import type { EventLog, TopicSummary } from '../events/topics/event-log.ts';
@@ -79,6 +80,8 @@ interface RuntimeParts {
 export interface RunningPorts {
   /** Of the replicas that listen for Kafka clients, in order. */
   readonly kafkaPorts: readonly number[];
+  /** Of the schema registry. Absent: it has no port. */
+  readonly registryUrl?: string;
 }
 
 /** How long `close` waits for pipelines that are still starting. */
@@ -111,6 +114,7 @@ export class Runtime {
   #eventLog: Promise<EventLog> | null = null;
   #openLog: EventLog | null = null;
   #kafka: KafkaController | null = null;
+  #registry: RegistryServer | null = null;
   readonly #clients = new Set<ObservableClient>();
   #pipelines: Pipelines | null = null;
   #liveConfig: LiveConfig | null = null;
@@ -147,6 +151,11 @@ export class Runtime {
 
   get clientPorts(): readonly number[] {
     return this.#ensemble.clientPorts;
+  }
+
+  /** The URL of the schema registry, for Confluent's clients; null without `ensemble.registryPort`. */
+  get registryUrl(): string | null {
+    return this.#registry?.url ?? null;
   }
 
   get state(): EnsembleState {
@@ -235,7 +244,7 @@ export class Runtime {
       this.eventLog(),
       import('../events/topics/consume/consumer.ts'),
     ]);
-    return await openConsumer(log, topic, options);
+    return await openConsumer(log, topic, options, (pulled) => this.#pipelines?.decode(topic, pulled) ?? pulled);
   }
 
   async status(): Promise<RuntimeStatus> {
@@ -371,8 +380,10 @@ export class Runtime {
         // Before `ready` is reported, because `status` and `/readyz` may be requested immediately after it.
         this.#showPipelines(pipelines);
         await processes?.pause(pipelines);
+        await this.#openRegistry(config.ensemble, znodes);
         await this.#openKafka(config.ensemble);
-        await onRunning?.(config, { kafkaPorts: this.#kafka?.ports ?? [] });
+        const registry = this.#registry === null ? {} : { registryUrl: this.#registry.url };
+        await onRunning?.(config, { kafkaPorts: this.#kafka?.ports ?? [], ...registry });
       },
     });
   }
@@ -401,6 +412,17 @@ export class Runtime {
     const [{ openKafka }, eventLog] = await Promise.all([import('../events/kafka-api/open-kafka.ts'), this.eventLog()]);
     this.#kafka = await openKafka({ eventLog, endpoints: this.#ensemble.kafkaEndpoints, config });
     if (this.#ending.signal.aborted) this.#kafka.close();
+  }
+
+  async #openRegistry(config: Config['ensemble'], znodes: ZnodesWithChildren): Promise<void> {
+    const { registryPort: port } = config;
+    if (port === null) return;
+    const [{ openRegistryServer }] = await Promise.all([
+      import('../events/registry/registry-server.ts'),
+      this.#own.claim(),
+    ]);
+    this.#registry = await openRegistryServer({ znodes, config, port, log: this.#log });
+    if (this.#ending.signal.aborted) await this.#registry.close();
   }
 
   #portsOf(id: PeerId): ReplicaPorts {
@@ -441,6 +463,7 @@ export class Runtime {
     this.#ending.abort(new Error('the runtime closes'));
     await this.#page.close();
     this.#kafka?.close();
+    await this.#registry?.close();
     const hasBegun = await Promise.race([this.#beginning, pause(BEGIN_GRACE_MS, false, { ref: false })]);
     // Other processes take over the generators while this one still handles its events.
     await this.#processes?.leave();

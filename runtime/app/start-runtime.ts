@@ -116,7 +116,8 @@ async function openHere({
   try {
     const { znodes, plugins, pipelines } = loaded.config;
     const toMake = [Object.keys(znodes), plugins, start.pipelines === false ? [] : pipelines].flat();
-    const isWhole = toMake.length === 0 && loaded.config.ensemble.kafkaPort === null;
+    const { kafkaPort, registryPort } = loaded.config.ensemble;
+    const isWhole = toMake.length === 0 && kafkaPort === null && registryPort === null;
     const addresses = { clientPorts, secureClientPorts, connectString, page: page.address };
     await start.onReady?.({ ...addresses, startMs, file: loaded.file, isWhole });
     const [observe, { ObservableClient }, { connectByBus }] = await Promise.all([

@@ -63,9 +63,15 @@ export function exposuresOf(config: EnsembleConfig): readonly Exposure[] {
     });
   }
   const kafka = reachable.find(({ key }) => key === 'kafkaPort');
-  if (kafka !== undefined && config.kafkaSasl.length === 0 && !(config.kafkaTls && config.tlsClientAuth === 'need')) {
+  const isKafkaOpen = config.kafkaSasl.length === 0 && !(config.kafkaTls && config.tlsClientAuth === 'need');
+  if (kafka !== undefined && isKafkaOpen) {
     const allowed = 'read, write and delete every topic: set kafkaSasl, or listen on 127.0.0.1';
     found.push({ key: 'ensemble.kafkaSasl', message: `any Kafka client that reaches ${kafka.host} can ${allowed}` });
+  }
+  const registry = reachable.find(({ key }) => key === 'registryPort');
+  if (registry !== undefined && isKafkaOpen) {
+    const allowed = 'change and delete every schema: set kafkaSasl, or listen on 127.0.0.1';
+    found.push({ key: 'ensemble.kafkaSasl', message: `any HTTP client that reaches ${registry.host} can ${allowed}` });
   }
   return found;
 }

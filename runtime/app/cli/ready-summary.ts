@@ -9,7 +9,6 @@ import { printable } from './printing.ts';
 export interface Ready
   extends Pick<ReadyReport, 'clientPorts' | 'secureClientPorts' | 'connectString' | 'startMs' | 'page'>,
     RunningPorts {
-  readonly registryUrl?: string;
   /** Since the process started. */
   readonly ms: number;
 }
