@@ -1,6 +1,6 @@
 /**
  * No event goes missing from the counts. Seeded events, some with a wrong clock, no key or a bad value, go through several pipelines
- * of one durable topic while replicas are killed. Each round stops the pipelines in the middle of their backlog, and then checks
+ * of one durable topic while replicas are killed. Each round pauses the pipelines while they have a backlog, and then checks
  * for each: events in = handled + dead letters + discarded + waiting.
  */
 
