@@ -3,7 +3,8 @@
  *
  *     { "use": "forward", "options": { "topic": "shipments", "type": "shipped" } }
  *
- * From `log` topic to `log` topic exactly once: the event there and the offset here are one transaction.
+ * From `log` topic to `log` topic exactly once: the event there and the offset here are one transaction. A
+ * [record](records.md#what-is-passed-on-stays-as-it-came) keeps its key, value and headers, except for what the options change.
  */
 
 import {
@@ -38,12 +39,13 @@ export default defineHandler({
   }),
 });
 
-/** Id and source stay: it is the same event, elsewhere. */
+/** The spread also takes along the record that the event was read from. */
 function forwarded(event: CloudEvent, { type, key, data }: Omit<Options, 'topic'>): EventInit {
   const keyValue = key === null ? null : keyAt(event, key);
   return {
     ...event,
     ...(type === null ? {} : { type }),
+    ...(data === null || event.data_base64 === undefined ? {} : { data_base64: undefined, datacontenttype: undefined }),
     ...(data === null ? {} : { data: partOf(event, data) }),
     ...(keyValue === null ? {} : { partitionkey: keyValue }),
   };

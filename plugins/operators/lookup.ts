@@ -3,7 +3,8 @@
  *
  *     { "use": "lookup", "options": { "table": { "part": "type", "is": "customer" }, "as": "customer" } }
  *
- * A row's data is the event's data; null data deletes the row. Events of the table end here. Rows and events must be in one topic, under
+ * A row's data is the event's data; null data deletes the row, and bytes are `{ "data_base64": … }`.
+ * Events of the table end here. Rows and events must be in one topic, under
  * the key that joins them. An event whose part `by` is absent, `null` or empty has no row; a row without it is
  * [discarded](pipelines.md#discarded-events).
  */
@@ -45,19 +46,27 @@ export default defineOperator({
         if (key !== null) checkPartition(key, partition);
         if (table(event)) {
           if (key === null) return [discardWithoutKey(event, by, discarded)];
-          if (event.data === null || event.data === undefined) state.delete(key);
-          else state.put(key, event.data);
+          const data = dataOf(event);
+          if (data === null) state.delete(key);
+          else state.put(key, data);
           return [];
         }
         const row = key === null ? undefined : state.get(key);
         if (row === undefined && missing === 'drop') return [];
-        return [{ event: { ...event, data: { ...fieldsOf(event), [as]: row ?? null } }, topic: null }];
+        const data = { ...fieldsOf(dataOf(event)), [as]: row ?? null };
+        const bytesGone = event.data_base64 === undefined ? {} : { data_base64: undefined, datacontenttype: undefined };
+        return [{ event: { ...event, ...bytesGone, data }, topic: null }];
       },
     };
   },
 });
 
+/** Null for an event without data. */
+function dataOf({ data = null, data_base64 }: CloudEvent): unknown {
+  return data_base64 === undefined ? data : { data_base64 };
+}
+
 /** Data that are not an object become the field `value`. */
-function fieldsOf({ data }: CloudEvent): Readonly<Record<string, unknown>> {
-  return typeof data === 'object' && data !== null && !Array.isArray(data) ? { ...data } : { value: data ?? null };
+function fieldsOf(data: unknown): Readonly<Record<string, unknown>> {
+  return typeof data === 'object' && data !== null && !Array.isArray(data) ? { ...data } : { value: data };
 }

@@ -68,6 +68,15 @@ operators('lookup joins events with the newest row of their key', async () => {
   assert.equal(bench.feed({ data: { user: 9 } })[0]?.event.data, { user: 9, profile: null });
 });
 
+operators('lookup takes bytes as a row, and joins events whose data is bytes', async () => {
+  const bench = await operatorBench(lookup, { table: { part: 'type', is: 'user' } });
+  const [joined] = bench.feed(
+    { type: 'user', partitionkey: '7', data_base64: 'AAE=' },
+    { partitionkey: '7', data_base64: 'AAI=' },
+  );
+  assert.equal(joined?.event.data, { data_base64: 'AAI=', row: { data_base64: 'AAE=' } });
+});
+
 operators('lookup drops events without a row if asked to', async () => {
   const bench = await operatorBench(lookup, { table: { part: 'type', is: 'user' }, missing: 'drop' });
   assert.equal(bench.feed({ partitionkey: 'x', data: {} }), []);
