@@ -31,7 +31,7 @@
  * 100,000 places of its partition. Without it, at least once.
  */
 
-import { resolve } from 'node:path';
+import { isAbsolute, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import {
   type CloudEvent,
@@ -112,7 +112,7 @@ interface SqlDatabase {
 
 /** @param driver  a path (beginning with a dot or a slash) or a package @throws Error that names what the module lacks */
 async function openDatabase(driver: string, connection: unknown, directory: string): Promise<SqlDatabase> {
-  const isPath = /^[./]/.test(driver);
+  const isPath = driver.startsWith('.') || isAbsolute(driver);
   const module: unknown = await import(isPath ? pathToFileURL(resolve(directory, driver)).href : driver);
   const open = typeof module === 'object' && module !== null && 'default' in module ? module.default : undefined;
   if (typeof open !== 'function') throw new Error(`driver ${driver}: expected a function as its default export`);
