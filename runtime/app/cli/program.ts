@@ -83,6 +83,14 @@ function declareDirectories(program: Command, run: RunCommand): void {
     .action(run(async () => (await import('./purge.ts')).runPurge));
 
   program
+    .command('verify')
+    .description('check every file of a data directory, and say what is damaged and what to do')
+    .argument('<DIR>', 'a data directory that no process uses, or a backup; opened read-only')
+    .option('--log-dir <DIR>', 'directory of the transaction logs, if it is a separate one')
+    .option('--json', 'as JSON', false)
+    .action(run(async () => (await import('./verify.ts')).runVerify));
+
+  program
     .command('history')
     .description("show past states of a data directory without a server, with the shell's at, diff and blame")
     .argument('<DIR>', 'a data directory, opened read-only')

@@ -32,12 +32,14 @@ const PORT_COLUMNS = [
   { key: 'metricsPort', head: 'metrics' },
 ] as const;
 
-export function formatStatus({ connection, replicas, pipelines, processes = [], plugins }: RuntimeStatus): string {
+export function formatStatus(status: RuntimeStatus): string {
+  const { connection, replicas, pipelines, processes = [], plugins, damaged = [] } = status;
   const parts = [
     connection === undefined ? formatReplicas(replicas) : describeConnection(connection),
     ...(processes.length === 0
       ? formatFlows(pipelines.pipelines.map(alone))
       : [...formatProcesses(processes), ...formatFlows(combineFlows(processes))]),
+    ...formatDamage(damaged),
     ...(plugins.length === 0
       ? []
       : [
@@ -69,6 +71,14 @@ function formatReplicas(replicas: RuntimeStatus['replicas']): string {
   });
   const heads = ['replica', 'role', 'port', ...portColumns.map(({ head }) => head), 'zxid', 'lag'];
   return formatTable([...heads, 'znodes', 'sessions', 'connections', 'watches'], rows);
+}
+
+function formatDamage(damaged: NonNullable<RuntimeStatus['damaged']>): readonly string[] {
+  const lines = damaged.flatMap(({ topic, partition, stoppedFor, losses }) => [
+    ...(stoppedFor === null ? [] : [`${topic}/${partition} is stopped: ${stoppedFor}`]),
+    ...losses.map(({ message }) => `${topic}/${partition} is damaged: ${message}`),
+  ]);
+  return lines.length === 0 ? [] : ['', ...lines];
 }
 
 function formatProcesses(processes: readonly ProcessStatus[]): readonly string[] {

@@ -17,11 +17,12 @@ import { TOPIC_DEFAULTS, type TopicSettings } from '../../../core/events/topics/
 import type { EventLogAccess, Propagator, TopicReading } from '../../../core/hooks/steps.ts';
 import type { TopicReader } from '../../../core/hooks/topic-access.ts';
 import { CountedIds } from '../../../core/kit/counted-ids.ts';
-import type { EventLogReport } from '../../ensemble/admin/metrics/runtime-report.ts';
+import type { DamagedPartition, EventLogReport } from '../../ensemble/admin/metrics/runtime-report.ts';
 import { sharedAbort } from '../../kit/shared-abort.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../shared/event-znodes.ts';
 import { publishInSlices } from '../shared/publish-refused-error.ts';
 import type { Seams } from '../shared/seams.ts';
+import { damageIn } from './admin/damage.ts';
 import { type GroupSummary, summariesOfGroups, summaryOfTopic, type TopicSummary } from './admin/summaries.ts';
 import {
   completeDeletion,
@@ -280,6 +281,7 @@ export class EventLog implements EventLogAccess {
     const { transactions, marks } = this.#transactions.counts;
     const { moveRounds, movedPartitions, movePauseMs } = this.#placement.totals;
     return {
+      damaged: this.damaged(),
       transactions,
       marks,
       moveRounds,
@@ -288,6 +290,11 @@ export class EventLog implements EventLogAccess {
       topics: [...this.#topics.values()].map((topic) => topic.report()),
       groups: [...this.#groups.values()].map((group) => group.report()),
     };
+  }
+
+  /** Partitions of open topics that are stopped, or in which damage was found. */
+  damaged(): readonly DamagedPartition[] {
+    return damageIn(this.#topics.values());
   }
 
   /** The last moves of partitions, oldest first. */

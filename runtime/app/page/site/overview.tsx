@@ -16,6 +16,7 @@ export function OverviewView({ live }: ViewProps): JSX.Element {
   return (
     <>
       <Replicas now={now} />
+      <Damage now={now} />
       <h2>Pipelines</h2>
       {pipelines.length === 0 ? <p class="quiet">No pipelines are configured.</p> : <Pipelines now={now} past={past} />}
       <h2>Lately</h2>
@@ -54,6 +55,31 @@ function Replicas({ now }: { readonly now: Overview }): JSX.Element {
           replica.watchCount.toLocaleString(),
         ])}
       />
+    </>
+  );
+}
+
+function Damage({ now: { damaged = [] } }: { readonly now: Overview }): JSX.Element | null {
+  if (damaged.length === 0) return null;
+  const rows = damaged.flatMap(({ topic, partition, stoppedFor, losses }) => {
+    const row = (state: string, cause: string) => [
+      <a key="topic" href={linkTo('topics', { topic })}>
+        {topic}/{partition}
+      </a>,
+      <Badge key="state" tone="bad">
+        {state}
+      </Badge>,
+      cause,
+    ];
+    return [
+      ...(stoppedFor === null ? [] : [row('stopped', stoppedFor)]),
+      ...losses.map(({ message }) => row('damaged', message)),
+    ];
+  });
+  return (
+    <>
+      <h2>Damaged partitions</h2>
+      <Table caption="Damaged partitions" heads={['Partition', 'State', 'Cause']} rows={rows} />
     </>
   );
 }

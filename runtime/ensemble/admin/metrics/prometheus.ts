@@ -232,6 +232,12 @@ const TOPICS: Table<RuntimeReport['topics'][number]> = [
 
 const EVENT_LOG: Table<EventLogReport> = [
   ['counter', 'event_log_transactions_total', 'Transactions that made events visible', (log) => log.transactions],
+  [
+    'gauge',
+    'event_log_partitions_damaged',
+    'Partitions that are stopped or have lost offsets',
+    (log) => log.damaged.length,
+  ],
   ['counter', 'event_log_marks_total', 'High watermarks moved by these transactions', ({ marks }) => marks],
   ['counter', 'event_log_move_rounds_total', 'Rounds in which partitions changed owners', (log) => log.moveRounds],
   ['counter', 'event_log_moved_partitions_total', 'Partitions that changed owners', (log) => log.movedPartitions],
@@ -248,6 +254,21 @@ const LOG_TOPICS: Table<EventLogReport['topics'][number]> = [
   ['gauge', 'event_log_partitions_served', 'Partitions that have an owner', ({ served }) => served],
   ['counter', 'event_log_published_total', 'Events that became visible', ({ published }) => published],
   ['counter', 'event_log_repeated_total', 'Duplicate events left out, by id', ({ repeated }) => repeated],
+];
+
+const DAMAGED: Table<EventLogReport['damaged'][number]> = [
+  [
+    'gauge',
+    'event_log_partition_stopped',
+    '1 while the partition cannot be opened',
+    ({ stoppedFor }) => Number(stoppedFor !== null),
+  ],
+  [
+    'gauge',
+    'event_log_partition_lost_offsets',
+    'Offsets that damage has made unreadable',
+    ({ losses }) => losses.reduce((sum, { first, next }) => sum + next - first, 0),
+  ],
 ];
 
 const GROUPS: Table<EventLogReport['groups'][number]> = [
@@ -290,5 +311,6 @@ function* runtimeFamilies({ replicas, pipelines, topics }: RuntimeReport): Gener
 export function* eventLogFamilies(report: EventLogReport): Generator<Family, void, undefined> {
   yield* familiesOf(EVENT_LOG, [report], () => ({}));
   yield* familiesOf(LOG_TOPICS, report.topics, ({ name }) => ({ topic: name }));
+  yield* familiesOf(DAMAGED, report.damaged, ({ topic, partition }) => ({ topic, partition: String(partition) }));
   yield* familiesOf(GROUPS, report.groups, ({ group, topic }) => ({ group, topic }));
 }

@@ -52,8 +52,18 @@ export type PipelinesReport = Pick<RuntimeReport, 'pipelines' | 'topics' | 'even
 
 export const NO_PIPELINES: PipelinesReport = Object.freeze({ pipelines: [], topics: [] });
 
+export interface DamagedPartition {
+  readonly topic: string;
+  readonly partition: number;
+  /** Why it cannot be opened; null if it is open. */
+  readonly stoppedFor: string | null;
+  /** The offsets `first` to `next - 1` cannot be read. */
+  readonly losses: readonly { readonly first: number; readonly next: number; readonly message: string }[];
+}
+
 /** Counts since the start of the process. */
 export interface EventLogReport {
+  readonly damaged: readonly DamagedPartition[];
   readonly transactions: number;
   readonly marks: number;
   readonly moveRounds: number;

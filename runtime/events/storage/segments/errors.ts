@@ -50,7 +50,10 @@ export class EpochFencedError extends StorageError {
 export class ForeignPartitionError extends StorageError {
   static override readonly code = 'PARTITION_FOREIGN';
   constructor(path: string, { topicId, found }: { readonly topicId: string; readonly found: string }) {
-    super(`partition ${path} belongs to the topic ${found}, expected ${topicId}: move it away`, path);
+    super(
+      `partition ${path} belongs to the topic ${found}, expected ${topicId}: move it away, or remove its partition.metadata if only that is damaged`,
+      path,
+    );
   }
 }
 

@@ -43,6 +43,7 @@ formatting('a summary has quantiles, sum and count; without measurements the qua
 
 formatting('metrics of the event log have times in seconds, and labels for topic and group', () => {
   const report = {
+    damaged: [{ topic: 'orders', partition: 2, stoppedFor: null, losses: [{ first: 4, next: 9, message: '' }] }],
     transactions: 3,
     marks: 9,
     moveRounds: 2,
@@ -58,6 +59,7 @@ formatting('metrics of the event log have times in seconds, and labels for topic
   const value = (name: string, labels = ''): number | undefined => families.get(name)?.samples.get(name + labels);
   assert.is(value('threadkeeper_event_log_move_pause_seconds_total'), 1.5);
   assert.is(value('threadkeeper_event_log_partitions_served', '{topic="orders"}'), 7);
+  assert.is(value('threadkeeper_event_log_partition_lost_offsets', '{topic="orders",partition="2"}'), 5);
   assert.is(value('threadkeeper_group_lag', '{group="billing",topic="orders"}'), 12);
   assert.is(value('threadkeeper_group_pause_seconds_total', '{group="billing",topic="orders"}'), 0.25);
 });
