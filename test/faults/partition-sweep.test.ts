@@ -1,7 +1,8 @@
 /**
  * Every file of a partition is damaged in every way, after a clean stop and after a kill. Readers then get all committed records but
- * those in the batches that were hit, the log reports exactly those, and no offset is used twice.
+ * those in the batches that were hit, the log reports exactly those, and no offset is used twice. Even seeds compact the log first.
  */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Loss } from '../../core/events/log/partition/loss.ts';
 import { nextOffsetOf } from '../../core/events/records/batch-header.ts';
 import { type FileSystem, readSmallFile } from '../../runtime/ensemble/storage/file-system.ts';
@@ -17,6 +18,7 @@ import { assert, suite } from '../support/suite.ts';
 const sweep = suite('faults/partitions: every file damaged in every way');
 
 const SETTINGS = { segmentBytesMax: 3000, indexIntervalBytes: 400, preallocateBytes: 2048 };
+const COMPACTED = { ...SETTINGS, segmentBytesMax: 2000, cleanup: 'compact', dirtyRatioMin: 0.1 } as const;
 const PRODUCERS = [1, 2, 3];
 const KINDS =
   'clean-shutdown index leader-epoch-checkpoint log metadata segment-checkpoint snapshot synced-end timeindex txnindex';
@@ -26,14 +28,16 @@ interface Stored {
   /** What a reader of committed records must get, as `offset value`. */
   readonly committed: readonly string[];
   readonly endOffset: number;
+  /** The offsets of all batches: compaction leaves gaps. */
+  readonly present: readonly number[];
   /** The producers whose transactions are open. */
   readonly open: readonly number[];
 }
 
 /** Plain batches between transactions of three producers, with one restart. */
-async function write(prng: Prng, end: 'stop' | 'kill'): Promise<Stored> {
+async function write(prng: Prng, end: 'stop' | 'kill', settings: typeof SETTINGS): Promise<Stored> {
   const files = memoryFileSystem();
-  let log = await openLog({ files, settings: SETTINGS });
+  let log = await openLog({ files, settings });
   const committed: string[] = [];
   const pending = new Map<number, string[]>();
   const sequences = new Map<number, number>();
@@ -52,7 +56,7 @@ async function write(prng: Prng, end: 'stop' | 'kill'): Promise<Stored> {
       const baseSequence = sequences.get(producerId) ?? 0;
       sequences.set(producerId, baseSequence + words.length);
       const stamp = producerId < 0 ? {} : { producerId, producerEpoch: 0, baseSequence, isTransactional: true };
-      const { first } = log.append(batch(words, stamp), 'client');
+      const { first } = log.append(batch(words.map((value) => ({ value, key: `k${prng.below(40)}` })), stamp), 'client');
       const added = words.map((word, index) => `${first + index} ${word}`);
       if (producerId < 0) committed.push(...added);
       else pending.set(producerId, [...(lines ?? []), ...added]);
@@ -60,12 +64,16 @@ async function write(prng: Prng, end: 'stop' | 'kill'): Promise<Stored> {
     if (prng.chance(0.5)) await log.sync();
     if (step !== restartAt) continue;
     await log.close();
-    log = await openLog({ files, settings: SETTINGS });
+    log = await openLog({ files, settings });
   }
   await log.sync();
+  while (log.clean().hasMore) await nextTurn();
+  const kept = new Set(contentOf(log));
+  const all = batchesOf(log.read(0, { bytesMax: 1 << 20, isolation: 'uncommitted' }).batches);
+  const present = offsetsIn(Array.from(all, ({ header }) => ({ first: header.baseOffset, next: nextOffsetOf(header) })));
   if (end === 'stop') await log.close();
   committed.sort((a, b) => offsetOf(a) - offsetOf(b));
-  return { files, committed, endOffset: log.endOffset, open: [...pending.keys()] };
+  return { files, committed: committed.filter((line) => kept.has(line)), present, endOffset: log.endOffset, open: [...pending.keys()] };
 }
 
 function copyOf(files: FileSystem): FileSystem {
@@ -91,7 +99,7 @@ function offsetsIn(ranges: readonly Pick<Loss, 'first' | 'next'>[]): number[] {
 function offsetsHit(before: Buffer, after: Buffer, { from, to }: Hit): number[] {
   const ranges = [];
   let at = 0;
-  for (const { header, bytes } of batchesOf([before])) {
+  for (const { header, bytes } of batchesOf([Buffer.concat([before, Buffer.alloc(64)])])) {
     if (header.bytes <= 12) break;
     const now = after.subarray(at, at + header.bytes);
     const isSame = now.subarray(0, 12).equals(bytes.subarray(0, 12)) && now.subarray(16).equals(bytes.subarray(16));
@@ -100,6 +108,18 @@ function offsetsHit(before: Buffer, after: Buffer, { from, to }: Hit): number[] 
     at += header.bytes;
   }
   return offsetsIn(ranges);
+}
+
+/** Whether only the offset of a batch has changed. No checksum covers it, and in a compacted segment it may still fit. */
+function hasOtherOffset(before: Buffer, after: Buffer): boolean {
+  let at = 0;
+  for (const { bytes } of batchesOf([Buffer.concat([before, Buffer.alloc(64)])])) {
+    if (bytes.length <= 12) break;
+    const now = after.subarray(at, at + bytes.length);
+    if (now.subarray(8).equals(bytes.subarray(8)) && !now.equals(bytes)) return true;
+    at += bytes.length;
+  }
+  return false;
 }
 
 /** Tries later epochs as the event log does: a flipped digit may look like a later owner. */
@@ -137,7 +157,7 @@ async function check(stored: Stored, files: FileSystem, { hit, prng }: { hit: re
   const read = (from: PartitionLog, bytesMax: number): string[] =>
     contentOf(from, { isolation: 'committed', bytesMax }).filter((line) => !line.startsWith('lost'));
   for (const bytesMax of [1, 1 << 20]) assert.equal(read(log, bytesMax), expected);
-  assert.equal(offsetsIn(log.losses.all), hit);
+  assert.equal(offsetsIn(log.losses.all).filter((offset) => stored.present.includes(offset)), hit);
   if (prng.chance(0.5)) await log.close();
   const again = await reopen(copyOf(files), epoch + prng.below(2));
   assert.equal(read(again.log, 700), expected);
@@ -148,7 +168,8 @@ for (const end of ['stop', 'kill'] as const) {
     const kinds = new Set<string>();
     for (const seed of seedsToPlay(2)) {
       const prng = new Prng(seed);
-      const stored = await write(prng, end);
+      const isCompacted = seed % 2 === 0;
+      const stored = await write(prng, end, isCompacted ? COMPACTED : SETTINGS);
       for (const name of stored.files.list('/log')) {
         const kind = kindOf(name);
         kinds.add(kind);
@@ -156,6 +177,7 @@ for (const end of ['stop', 'kill'] as const) {
           const files = copyOf(stored.files);
           const place = harmFile(files, `/log/${name}`, { harm, prng });
           const hit = kind === 'log' ? offsetsHit(bytesOf(stored.files, name), bytesOf(files, name), place) : [];
+          if (isCompacted && kind === 'log' && hasOtherOffset(bytesOf(stored.files, name), bytesOf(files, name))) continue;
           await check(stored, files, { hit, prng }).catch((error: unknown) => {
             if (kind === 'metadata' && error instanceof ForeignPartitionError) return;
             if (error instanceof Error)
