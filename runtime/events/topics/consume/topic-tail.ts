@@ -53,7 +53,13 @@ export type TailPiece = TailedEvent | TailProblem;
 /** @throws RangeError for an unknown partition, or too many last events; Error if the topic is closed meanwhile */
 export async function* tailTopic(topic: TopicLog, options: TailOptions): AsyncGenerator<TailPiece> {
   const { from, partition, follow = false, signal } = options;
-  const partitions = partition === undefined ? topic.partitions : [topic.partition(partition)];
+  const chosen = partition === undefined ? topic.partitions : [topic.partition(partition)];
+  const partitions = chosen.filter(({ stoppedFor }) => stoppedFor === null);
+  const problems = chosen.flatMap(({ index, stoppedFor }) =>
+    stoppedFor === null ? [] : `${topic.name}/${index} is stopped, and is left out: ${stoppedFor}`,
+  );
+  for (const problem of problems) yield { type: 'problem', problem };
+  if (partitions.length === 0) return;
   const bytes = Math.max(READ_BYTES_MIN, Math.floor(READ_BYTES / partitions.length));
   const starts = await startsOf(partitions, { from, bytes, signal });
   await Promise.all(partitions.map((one) => one.visibleEnd()));
