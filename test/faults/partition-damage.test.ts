@@ -1,4 +1,5 @@
 /** Damaged and full disks under partition logs: damage is found, named and stepped over; a full disk loses nothing. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { decodeCheckpoint, encodeCheckpoint } from '../../core/events/log/partition/segment-checkpoint.ts';
 import { type FileSystem, readSmallFile } from '../../runtime/ensemble/storage/file-system.ts';
 import type { PartitionLog } from '../../runtime/events/storage/partition/partition-log.ts';
@@ -117,6 +118,7 @@ async function twentySectors(files: FileSystem, syncedCount: number, forceSync =
     if (index + 1 === syncedCount) await log.sync();
   }
   assert.is(log.bytes, 20 * 512);
+  await nextTurn();
 }
 
 damage('a sector of zeros costs one batch if it was synced, or if the topic never syncs', async () => {
@@ -178,6 +180,7 @@ damage('a damaged marker is replaced by its copy; without one, its transaction i
       before.append(batch(['second'], { ...stamp, baseSequence: 1 }), 'client');
       before.appendMarker({ ...stamp, isCommit: true });
       await before.sync();
+      await nextTurn();
       spoil(files, SEGMENT, markerAt + 65);
       if (!hasCopy) files.remove('/log/synced-end');
       const warnings: string[] = [];

@@ -67,7 +67,8 @@ async function write(prng: Prng, end: 'stop' | 'kill', settings: typeof SETTINGS
     log = await openLog({ files, settings });
   }
   await log.sync();
-  while (log.clean().hasMore) await nextTurn();
+  do await nextTurn();
+  while (log.clean().hasMore);
   const kept = new Set(contentOf(log));
   const all = batchesOf(log.read(0, { bytesMax: 1 << 20, isolation: 'uncommitted' }).batches);
   const present = offsetsIn(Array.from(all, ({ header }) => ({ first: header.baseOffset, next: nextOffsetOf(header) })));
@@ -142,6 +143,7 @@ async function continueWriting(log: PartitionLog): Promise<string[]> {
     return `${first} new`;
   });
   await log.sync();
+  await nextTurn();
   return lines;
 }
 

@@ -21,7 +21,7 @@ export interface GroupSyncOptions {
   readonly growing: () => Segment | null;
   /** A sync has failed, and only the journal has batches that count as durable. Called before anybody gets the error. */
   readonly onJournalNeeded: (error: Error) => void;
-  /** Everything below this offset is on the disk in its segment. Called before anybody learns that. */
+  /** Everything below this offset is on the disk in its segment. */
   readonly onSynced: (endOffset: number) => void;
 }
 

@@ -23,6 +23,8 @@ export class SyncedEndWriter {
   /** Null: nothing is written. */
   #header: SyncedEndHeader | null = null;
   #unsynced: PlacedMarker[] = [];
+  #syncedTo = 0;
+  #immediate: NodeJS.Immediate | undefined;
 
   constructor(files: PartitionFiles) {
     this.#files = files;
@@ -59,21 +61,30 @@ export class SyncedEndWriter {
     if (this.#header !== null) this.#unsynced.push(marker);
   }
 
+  /** Writes at the end of the turn, so that no acknowledgement waits for it. */
   onSynced(endOffset: number): void {
-    const [fd, header] = [this.#fd, this.#header];
+    this.#syncedTo = endOffset;
+    if (this.#header !== null) this.#immediate ??= setImmediate(() => this.#flush());
+  }
+
+  close(): void {
+    this.#flush();
+    const fd = this.#fd;
+    this.#fd = null;
+    this.#header = null;
+    if (fd !== null) quietly(() => this.#files.files.close(fd));
+  }
+
+  #flush(): void {
+    clearImmediate(this.#immediate);
+    this.#immediate = undefined;
+    const [fd, header, endOffset] = [this.#fd, this.#header, this.#syncedTo];
     if (fd === null || header === null || endOffset <= header.endOffset) return;
     const later = this.#unsynced.findIndex(({ offset }) => offset >= endOffset);
     const markers = this.#unsynced.splice(0, later < 0 ? this.#unsynced.length : later);
     // After a failure the file lacks these markers, so it must not move on.
     this.#header = null;
     quietly(() => this.#write(fd, { ...this.#append(fd, header, markers), endOffset }));
-  }
-
-  close(): void {
-    const fd = this.#fd;
-    this.#fd = null;
-    this.#header = null;
-    if (fd !== null) quietly(() => this.#files.files.close(fd));
   }
 
   #append(fd: number, header: SyncedEndHeader, markers: readonly PlacedMarker[]): SyncedEndHeader {
