@@ -14,6 +14,7 @@ import { type PeerId, toPeerId } from '../../core/kit/ids.ts';
 import type { ClientOptions, ObservableClient, ZnodeState } from '../client/index.ts';
 import { lastingClient } from '../client/lasting-client.ts';
 import type { LocalClient } from '../client/local/local-client.ts';
+import type { DamagedPartition } from '../ensemble/admin/metrics/runtime-report.ts';
 import type { SupervisedReplica } from '../ensemble/replica/supervised-replica.ts';
 import type { ReplicaStatus } from '../ensemble/replica/thread-messages.ts';
 import type { KafkaController } from '../events/kafka-api/controller/kafka-controller.ts';
@@ -56,6 +57,8 @@ export interface RuntimeStatus {
   readonly pipelines: PipelinesStatus;
   /** With an ensemble elsewhere: all processes with the same configuration, including this one. Empty while it cannot be reached. */
   readonly processes?: readonly ProcessStatus[];
+  /** Partitions that are stopped or have lost offsets; missing if there are none. */
+  readonly damaged?: readonly DamagedPartition[];
   /** The health of plugins that report it. */
   readonly plugins: readonly PluginHealth[];
 }
@@ -249,6 +252,7 @@ export class Runtime {
 
   async status(): Promise<RuntimeStatus> {
     const ensemble = this.#ensemble;
+    const damaged = this.#openLog?.damaged() ?? [];
     return {
       ...(isHere(ensemble) ? {} : { connection: ensemble.connection }),
       replicas: (isHere(ensemble) ? await ensemble.inspect() : []).map((status) => ({
@@ -257,6 +261,7 @@ export class Runtime {
       })),
       pipelines: this.#pipelines?.status() ?? { pipelines: [], topics: [] },
       ...(isHere(ensemble) ? {} : { processes: await this.processes() }),
+      ...(damaged.length === 0 ? {} : { damaged }),
       plugins: (await this.#pipelines?.health()) ?? [],
     };
   }

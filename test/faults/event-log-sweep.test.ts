@@ -10,7 +10,6 @@ import { type Runtime, start } from '../../runtime/app/index.ts';
 import { verifyDirectory } from '../../runtime/app/verify-directory.ts';
 import { nodeFileSystem } from '../../runtime/ensemble/storage/file-system.ts';
 import { Prng } from '../simulation/prng.ts';
-import { eventually } from '../support/eventually.ts';
 import { HARMS, type Harm, harmFile, kindOf } from '../support/file-damage.ts';
 import { seedsToPlay } from '../support/seeds.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -76,17 +75,13 @@ async function read(runtime: Runtime, partition: number): Promise<{ lines: strin
   return { lines, end };
 }
 
-async function onCopy<Result>(
-  damage: () => void,
-  use: (runtime: Runtime, log: string[]) => Promise<Result>,
-): Promise<Result> {
+async function onCopy<Result>(damage: () => void, use: (runtime: Runtime) => Promise<Result>): Promise<Result> {
   rmSync(DAMAGED, { recursive: true, force: true });
   cpSync(WRITTEN, DAMAGED, { recursive: true });
   damage();
-  const log: string[] = [];
-  const runtime = await start({ config: configOf(DAMAGED), log: (_, text) => void log.push(text) });
+  const runtime = await start({ config: configOf(DAMAGED), log: () => undefined });
   try {
-    return await use(runtime, log);
+    return await use(runtime);
   } finally {
     await runtime.close();
   }
@@ -130,7 +125,7 @@ async function play(whole: readonly Content[], path: string, how: { harm: Harm; 
     for (const found of findings) assert.match(found.path, /events\/(t\/1|@journal)\//);
     verified = findings.map(({ problem }) => problem);
   };
-  return await onCopy(damage, async (runtime, log) => {
+  return await onCopy(damage, async (runtime) => {
     const damaged = async () => (await runtime.status()).damaged ?? [];
     for (const other of PARTITIONS) if (other !== HIT) assert.equal(await read(runtime, other), whole[other]);
     if (verified.some((problem) => problem.includes('does not open'))) {
@@ -149,7 +144,6 @@ async function play(whole: readonly Content[], path: string, how: { harm: Harm; 
       whole[HIT]?.lines.filter((line) => !lost.includes(Number.parseInt(line, 10))),
     );
     assert.is(end, whole[HIT]?.end);
-    await eventually(() => lostIn(log).join() === lost.join());
     // The journal brings back what `verify` finds damaged, or shows that a missing segment reached further.
     if (readdirSync(join(WRITTEN, 'events/@journal')).length === 0) assert.equal(lostIn(verified), lost);
     if (!path.endsWith('.log')) assert.equal(lost, []);

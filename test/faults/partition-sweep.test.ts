@@ -56,7 +56,13 @@ async function write(prng: Prng, end: 'stop' | 'kill', settings: typeof SETTINGS
       const baseSequence = sequences.get(producerId) ?? 0;
       sequences.set(producerId, baseSequence + words.length);
       const stamp = producerId < 0 ? {} : { producerId, producerEpoch: 0, baseSequence, isTransactional: true };
-      const { first } = log.append(batch(words.map((value) => ({ value, key: `k${prng.below(40)}` })), stamp), 'client');
+      const { first } = log.append(
+        batch(
+          words.map((value) => ({ value, key: `k${prng.below(40)}` })),
+          stamp,
+        ),
+        'client',
+      );
       const added = words.map((word, index) => `${first + index} ${word}`);
       if (producerId < 0) committed.push(...added);
       else pending.set(producerId, [...(lines ?? []), ...added]);
@@ -71,10 +77,18 @@ async function write(prng: Prng, end: 'stop' | 'kill', settings: typeof SETTINGS
   while (log.clean().hasMore);
   const kept = new Set(contentOf(log));
   const all = batchesOf(log.read(0, { bytesMax: 1 << 20, isolation: 'uncommitted' }).batches);
-  const present = offsetsIn(Array.from(all, ({ header }) => ({ first: header.baseOffset, next: nextOffsetOf(header) })));
+  const present = offsetsIn(
+    Array.from(all, ({ header }) => ({ first: header.baseOffset, next: nextOffsetOf(header) })),
+  );
   if (end === 'stop') await log.close();
   committed.sort((a, b) => offsetOf(a) - offsetOf(b));
-  return { files, committed: committed.filter((line) => kept.has(line)), present, endOffset: log.endOffset, open: [...pending.keys()] };
+  return {
+    files,
+    committed: committed.filter((line) => kept.has(line)),
+    present,
+    endOffset: log.endOffset,
+    open: [...pending.keys()],
+  };
 }
 
 function copyOf(files: FileSystem): FileSystem {
@@ -159,7 +173,10 @@ async function check(stored: Stored, files: FileSystem, { hit, prng }: { hit: re
   const read = (from: PartitionLog, bytesMax: number): string[] =>
     contentOf(from, { isolation: 'committed', bytesMax }).filter((line) => !line.startsWith('lost'));
   for (const bytesMax of [1, 1 << 20]) assert.equal(read(log, bytesMax), expected);
-  assert.equal(offsetsIn(log.losses.all).filter((offset) => stored.present.includes(offset)), hit);
+  assert.equal(
+    offsetsIn(log.losses.all).filter((offset) => stored.present.includes(offset)),
+    hit,
+  );
   if (prng.chance(0.5)) await log.close();
   const again = await reopen(copyOf(files), epoch + prng.below(2));
   assert.equal(read(again.log, 700), expected);
@@ -179,7 +196,8 @@ for (const end of ['stop', 'kill'] as const) {
           const files = copyOf(stored.files);
           const place = harmFile(files, `/log/${name}`, { harm, prng });
           const hit = kind === 'log' ? offsetsHit(bytesOf(stored.files, name), bytesOf(files, name), place) : [];
-          if (isCompacted && kind === 'log' && hasOtherOffset(bytesOf(stored.files, name), bytesOf(files, name))) continue;
+          if (isCompacted && kind === 'log' && hasOtherOffset(bytesOf(stored.files, name), bytesOf(files, name)))
+            continue;
           await check(stored, files, { hit, prng }).catch((error: unknown) => {
             if (kind === 'metadata' && error instanceof ForeignPartitionError) return;
             if (error instanceof Error)
