@@ -1,5 +1,7 @@
 /** Soaks that are test files: those of this folder, and those of CI with larger numbers, which they read from the environment. */
 
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { findTestFiles, SOAK, type TestFile } from '../support/test-files.ts';
@@ -20,6 +22,14 @@ export function seedsSoak({ seeds }: SoakOptions): Promise<string | null> {
 export function idleSoak({ connections }: SoakOptions): Promise<string | null> {
   process.env.CONNECTIONS = String(connections);
   return run(findTestFiles(root, ['faults/idle-connections']));
+}
+
+/** `npm run soak -- memory`: ten times the floods of CI. Run directly, because the test runner hides the figures that it prints. */
+export async function memorySoak(): Promise<string | null> {
+  const file = `${root}/dist/test/faults/memory-bounds.test.js`;
+  const test = spawn(process.execPath, [file], { stdio: 'inherit', env: { ...process.env, LONG_RUN: '1' } });
+  const [exitCode] = await once(test, 'close');
+  return exitCode === 0 ? null : 'a flood took too much memory, or an ordinary client was not served';
 }
 
 /** `npm run soak -- interop`: the tests of this folder, and the whole of those that CI runs in part. */

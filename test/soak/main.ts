@@ -10,7 +10,7 @@ import { differentialSoak } from './differential-soak.ts';
 import { exactlyOnceSoak } from './exactly-once-soak.ts';
 import { framesSoak } from './frames-soak.ts';
 import { gapsSoak } from './gaps-soak.ts';
-import { idleSoak, interopSoak, seedsSoak } from './longer-tests.ts';
+import { idleSoak, interopSoak, memorySoak, seedsSoak } from './longer-tests.ts';
 import { HELP, parseOptions, type SoakOptions, UsageError } from './options.ts';
 import { pressureSoak } from './pressure-soak.ts';
 import { sharedPartitionsSoak } from './shared-partitions-soak.ts';
@@ -19,6 +19,7 @@ import { sharedPartitionsSoak } from './shared-partitions-soak.ts';
 const SOAKS: Readonly<Record<string, (options: SoakOptions) => Promise<string | null>>> = {
   seeds: seedsSoak,
   idle: idleSoak,
+  memory: memorySoak,
   differential: differentialSoak,
   interop: interopSoak,
   frames: framesSoak,

@@ -32,6 +32,8 @@ export const HELP = `npm run soak -- <name> [options]
   idle           idle clients of one process, which live on by their pings, cost little memory and disturb nobody
     --connections N    how many (10000)
 
+  memory         floods of each port and backlogs of compressed batches: prints the peak memory of the process for each
+
   differential   random sequences of operations against us and against Apache ZooKeeper (Debian's package): every reply
                  and event must agree; the first sequence that does not is made small and printed
     --sequences N      how many (1000)

@@ -174,6 +174,7 @@ export class KafkaConnection implements ClientSession, MemoryUser {
   #send(): void {
     if (this.#answers.bytes === 0 || this.#isClosed) return;
     this.#carrier.send(...this.#answers.take());
+    this.#giveBack();
     this.#options.memory.holdResponses(this);
   }
 
@@ -193,6 +194,7 @@ export class KafkaConnection implements ClientSession, MemoryUser {
   #hasRoomFor(apiKey: number): boolean {
     const { memory } = this.#options;
     if (!this.#lane.mayStart(apiKey)) return false;
+    if (apiKey === apis.fetch.key) return memory.admitFetch(this);
     if (apiKey !== PRODUCE || memory.mayProduce) return true;
     memory.awaitRoom(this);
     return false;

@@ -37,7 +37,7 @@ export interface MemoryUser {
   evict(reason: string): void;
   /** Bytes that the client has not read yet. */
   readonly unreadBytes: number;
-  /** Producers may continue. */
+  /** Requests that had to wait may start. */
   onRoom(): void;
 }
 
@@ -48,6 +48,8 @@ export class PortMemory {
   readonly #requests: EvictingBudget<MemoryUser>;
   readonly #responses: EvictingBudget<MemoryUser>;
   readonly #waiting = new Set<MemoryUser>();
+  /** Null: Fetch requests may start. */
+  #waitingToFetch: Set<MemoryUser> | null = null;
   #producingBytes = 0;
 
   constructor(limits: Partial<PortLimits> = {}) {
@@ -59,7 +61,9 @@ export class PortMemory {
     this.#requests = budget(requestBytesMax, `unfinished requests take more than ${requestBytesMax} bytes`);
     this.#responses = new EvictingBudget(responseBytesMax, (user) => {
       // A socket does not report that a short rest was sent.
-      if (user.unreadBytes > 0) user.evict(`unread responses take more than ${responseBytesMax} bytes`);
+      if (user.unreadBytes === 0) return;
+      user.evict(`unread responses take more than ${responseBytesMax} bytes`);
+      this.#pauseFetches();
     });
   }
 
@@ -106,6 +110,23 @@ export class PortMemory {
   /** Calls `onRoom` once producers may continue. */
   awaitRoom(user: MemoryUser): void {
     this.#waiting.add(user);
+  }
+
+  /** @returns whether a Fetch request may start; if not, `onRoom` is called later */
+  admitFetch(user: MemoryUser): boolean {
+    this.#waitingToFetch?.add(user);
+    return this.#waitingToFetch === null;
+  }
+
+  /** A closed socket keeps what it had to send until the turn of the event loop ends. */
+  #pauseFetches(): void {
+    if (this.#waitingToFetch !== null) return;
+    const waiting = new Set<MemoryUser>();
+    this.#waitingToFetch = waiting;
+    setTimeout(() => {
+      this.#waitingToFetch = null;
+      for (const user of waiting) user.onRoom();
+    }, 1);
   }
 
   forget(user: MemoryUser): void {
