@@ -168,6 +168,7 @@ function Sink({ outline, now, rate }: { outline: PipelineOutline; now: Overview;
         {Math.round(rate).toLocaleString()} a second, {lag === null ? 'lag unknown' : `${lag.toLocaleString()} waiting`}
         {count(found?.retried, 'retried')}
         {count(found?.parked, 'parked')}
+        {Object.entries<number>(found?.discarded ?? {}).map(([cause, events]) => count(events, `discarded (${cause})`))}
         {found !== undefined && found.deadLetters > 0 && (
           <>
             , <a href={linkTo('letters', { pipeline: name })}>{found.deadLetters.toLocaleString()} dead letters</a>
