@@ -4,8 +4,8 @@
  *     generator ─▶ counted ─▶ handler ─▶ znodes, tallied ─▶ operator with state ─▶ counts (compacted)
  *     Kafka clients (backup-writers.ts) ─▶ ledger, chain
  *
- * All backups go into one folder. A copy of it is started without new input, and must end with exactly the events that its generator's
- * checkpoint names, in all topics, znodes and states.
+ * All backups go into one folder, which must pass `verify`. A copy of it is started without new input, and must end with exactly the
+ * events that its generator's checkpoint names, in all topics, znodes and states.
  */
 
 import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -14,6 +14,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { readBatchHeader } from '../../core/events/records/batch-header.ts';
 import type { BackupReport } from '../../runtime/app/cli/backup.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
+import { verifyDirectory } from '../../runtime/app/verify-directory.ts';
 import type { ObservableClient } from '../../runtime/client/index.ts';
 import { checkpointPath } from '../../runtime/events/pipeline/source/checkpoint.ts';
 import { Prng } from '../simulation/prng.ts';
@@ -196,7 +197,9 @@ async function restore(directory: string, { seed, least }: { readonly seed: numb
   cpSync(join(directory, 'backup'), join(cwd, 'data'), { recursive: true });
   writeFileSync(join(cwd, 'allowed'), '0');
   const kafkaPort = await findFreePortRun(REPLICAS);
-  const complaints: string[] = [];
+  const backup = join(directory, 'backup');
+  const { findings } = verifyDirectory({ directory: backup, logDirectory: backup, onProgress: () => {} });
+  const complaints = findings.filter(({ level }) => level === 'damage').map((one) => `${one.path}: ${one.problem}`);
   const log = (level: string, text: string): void => {
     if (level === 'error' || (level === 'warn' && /damage|lost|missing/.test(text))) complaints.push(text);
   };
