@@ -39,6 +39,9 @@ export function formatStatus(status: RuntimeStatus): string {
     ...(processes.length === 0
       ? formatFlows(pipelines.pipelines.map(alone))
       : [...formatProcesses(processes), ...formatFlows(combineFlows(processes))]),
+    ...pipelines.topics.flatMap(({ name, registryProblem }) =>
+      registryProblem === undefined ? [] : `topic ${name} waits for its schema registry: ${registryProblem}`,
+    ),
     ...formatDamage(damaged),
     ...(plugins.length === 0
       ? []

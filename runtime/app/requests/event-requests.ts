@@ -1,13 +1,17 @@
 /** The requests of `threadkeeper events` about topics and consumer groups. */
 
-import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import { fieldsOf } from '../../../core/events/registry/registry-input.ts';
 import { derived, flag, number, oneOf, optional, text } from '../../../core/kit/fields.ts';
 import { parseTime } from '../../../core/kit/written-time.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
 import type { TopicStatus } from '../../events/pipeline/pipeline-status.ts';
 import type { GroupSummary, TopicSummary } from '../../events/topics/admin/summaries.ts';
-import { TAIL_LAST_MAX, type TailOptions, tailTopic } from '../../events/topics/consume/topic-tail.ts';
+import {
+  TAIL_LAST_MAX,
+  type TailedEvent,
+  type TailOptions,
+  tailTopic,
+} from '../../events/topics/consume/topic-tail.ts';
 import type { TopicLog } from '../../events/topics/topic-log.ts';
 import { monotonicMs, wallMs } from '../../kit/clock.ts';
 import { combineLags } from '../processes/combined-flows.ts';
@@ -98,19 +102,29 @@ async function* tailOf(host: Runtime, { topic, ...options }: TailOptions & { rea
   if (typeof options.from === 'object' && 'offset' in options.from) checkTypedOffset(opened, options.from.offset);
   const decode = await decoderOf(host, topic);
   for await (const piece of tailTopic(opened, options)) {
-    yield piece.type === 'event' ? { ...piece, event: await decode(piece.event) } : piece;
+    yield piece.type === 'event' ? await decode(piece) : piece;
   }
 }
 
-/** Decodes values by the topic's registry, or else by the ensemble's. */
-async function decoderOf({ pipelines }: Runtime, topic: string): Promise<(event: CloudEvent) => Promise<CloudEvent>> {
+/** Decodes keys and values by the topic's registry, or else by the ensemble's. */
+async function decoderOf({ pipelines }: Runtime, topic: string): Promise<(piece: TailedEvent) => Promise<TailedEvent>> {
   const [{ decodedIfPossible }, { SchemaCache }] = await Promise.all([
     import('../../events/pipeline/schemas/topic-schema.ts'),
     import('../../events/registry/schema-cache.ts'),
   ]);
   const schemas =
     pipelines.schemaOf(topic)?.registry.schemas ?? new SchemaCache(await pipelines.registry(), monotonicMs);
-  return (event) => decodedIfPossible(event, schemas);
+  return async (piece) => {
+    const { event, record } = piece;
+    const shown = { ...piece, event: await decodedIfPossible(event, schemas) };
+    if (record.key === null || typeof record.key === 'string') return shown;
+    const { specversion, id, source, type } = event;
+    const { data } = await decodedIfPossible(
+      { specversion, id, source, type, data_base64: record.key.base64 },
+      schemas,
+    );
+    return data === undefined ? shown : { ...shown, record: { ...record, key: JSON.stringify(data) } };
+  };
 }
 
 /** Null if the topic is not in the event log. */

@@ -104,10 +104,10 @@ async function openSchema(opening: Opening, { znodes, seams, closing: signal }: 
 async function registerExternally(api: RegistryApi, subject: string, { given, registers }: Opening) {
   if (given !== null && registers)
     return Number(fieldsOf(await api('POST', `${subjectPath(subject)}/versions`, given.source)).id);
-  // A wrong password stops the start. A registry that is away is waited for, once an event needs it.
+  // A wrong password or path stops the start. A registry that is away is waited for, once an event needs it.
   await api('GET', `${subjectPath(subject)}/versions`).catch((error: unknown) => {
-    if (error instanceof RegistryError && error.errorCode < 500) throw error;
-    if (error instanceof RegistryError && [401, 403].includes(error.status)) throw error;
+    if (!(error instanceof RegistryError)) return;
+    if ([401, 403].includes(error.status) || error.errorCode === 404) throw error;
   });
   return null;
 }
@@ -118,7 +118,7 @@ function isExternal(config: TopicSchemaConfig): config is TopicSchemaConfig & { 
 
 /** Null: the configuration leaves the schema to the registry. */
 async function readSchema(
-  { schema, version, from }: TopicSchemaConfig,
+  { schema, version, from, message }: TopicSchemaConfig,
   directory: string,
 ): Promise<GivenSchema | null> {
   if (schema === undefined && from !== undefined) return null;
@@ -128,7 +128,7 @@ async function readSchema(
   const schemaType = BINARY_FORMATS[extension];
   if (file !== null && schemaType !== undefined) {
     const source = { schemaType, schema: await readText(file, (text) => text), references: [] };
-    await candidateOf(EMPTY_REGISTRY, source);
+    (await candidateOf(EMPTY_REGISTRY, source)).parsed.messageNamed?.(message ?? null);
     return { source, plain: null };
   }
   if (file !== null && extension !== '.json') {

@@ -4,7 +4,7 @@
  */
 
 import { canonicalJson } from '../../../../core/events/schemas/schema-facts.ts';
-import { parseJson } from '../../../../core/kit/json-text.ts';
+import { parseJsonConfig } from '../../../../core/kit/json-text.ts';
 import { type AvroType, avroTypeOf, defaultOf, kindOf, readAvro, types, writtenAs } from './avro-types.ts';
 import { fromAvro, toAvro } from './avro-values.ts';
 import { OTHER_TYPE, type ParsedSchema, type ParseSchema } from './parsed-schema.ts';
@@ -19,10 +19,24 @@ const PROMOTIONS: Readonly<Record<string, readonly string[]>> = {
 };
 
 export const parseAvro: ParseSchema = ({ schema }, dependencies) => {
-  const json = parseJson(schema);
+  // Java's parser allows comments, so files have them. Other clients need plain JSON.
+  const json = parseJsonConfig(schema);
   const others = new Set(dependencies.map((one) => one.schema));
-  return new AvroSchema(schema, json, avroTypeOf([...[...others].map((text) => parseJson(text)), json]));
+  return new AvroSchema(
+    isJson(schema) ? schema : JSON.stringify(json),
+    json,
+    avroTypeOf([...[...others].map((text) => parseJsonConfig(text)), json]),
+  );
 };
+
+function isJson(text: string): boolean {
+  try {
+    JSON.parse(text);
+    return true;
+  } catch {
+    return false;
+  }
+}
 
 class AvroSchema implements ParsedSchema {
   readonly text: string;

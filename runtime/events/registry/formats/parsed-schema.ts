@@ -9,6 +9,8 @@ export interface ParsedSchema {
   readonly canonical: string;
   /** Protobuf only: the FileDescriptorProto, in base 64. */
   readonly serialized?: string;
+  /** Protobuf only. @param name  null: the first @throws Error if the schema has no such message */
+  messageNamed?(name: string | null): unknown;
   /** Why this schema may not read what `writer` wrote, or why that cannot be decided. Empty: it can. */
   problemsReading(writer: ParsedSchema): readonly string[];
   /** @throws Error for bytes that do not match the schema */

@@ -45,15 +45,20 @@ class ProtobufSchema implements ParsedSchema {
   }
 
   encode(value: unknown, name: string | null = null): Uint8Array {
-    const all = this.#messages.flatMap(withNested);
-    const type =
-      all.find((one) => name === null || one.fullName === `.${name}`) ?? all.find((one) => one.name === name);
-    if (type === undefined) throw new TypeError(`the schema has no message ${name ?? 'at all'}`);
+    const type = this.messageNamed(name);
     // Through JSON, as every event's data goes: a Date becomes the string that a Timestamp takes.
     const message = protojson.fromJson(type, JSON.parse(JSON.stringify(value, exactly)));
     const fault = type.verify(message);
     if (fault !== null) throw new TypeError(fault);
     return Buffer.concat([writeMessagePath(this.#pathOf(type)), type.encode(message).finish()]);
+  }
+
+  messageNamed(name: string | null): protobuf.Type {
+    const all = this.#messages.flatMap(withNested);
+    const type =
+      all.find((one) => name === null || one.fullName === `.${name}`) ?? all.find((one) => one.name === name);
+    if (type === undefined) throw new TypeError(`the schema has no message ${name ?? 'at all'}`);
+    return type;
   }
 
   #messageAt(path: readonly number[]): protobuf.Type | undefined {
@@ -78,7 +83,7 @@ function isSerialized(schema: string): boolean {
 }
 
 function textOf(schema: string): string {
-  return isSerialized(schema) ? printFile(deserializeFile(schema)) : schema;
+  return isSerialized(schema) ? printFile(deserializeFile(schema)) : schema.replace(/\r\n?/g, '\n');
 }
 
 function messagesIn(objects: readonly protobuf.ReflectionObject[]): readonly protobuf.Type[] {

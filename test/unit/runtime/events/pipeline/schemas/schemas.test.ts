@@ -221,6 +221,16 @@ schemas('a file is JSON whatever the case of its extension, also in UTF-16 and w
   assert.match(String(await schema?.write(event)), /required property 'total'/);
 });
 
+schemas('a .proto file may end its lines in any way, and must have the message that is to be published', async () => {
+  writeFileSync(join(directory.path, 'order.proto'), 'syntax = "proto3";\r// an order\rmessage Order {}\r');
+  const open = (message: string) => {
+    const config = { schema: './order.proto', message, version: null, compatibility: 'backward' } as const;
+    return openSchemas({ schemas: { orders: config }, directory: directory.path, origin: 'test', services: null });
+  };
+  await open('Order');
+  await assert.rejects(open('Refund'), /the schema has no message Refund/);
+});
+
 schemas('a Standard Schema of any library works too, even an asynchronous one', async () => {
   const file = join(directory.path, 'schema.mjs');
   writeFileSync(

@@ -65,6 +65,10 @@ t('Avro fills in defaults, also those that do not match the first branch of thei
   });
 });
 
+t('an Avro schema may have comments, and clients get it without them', async () => {
+  assert.is((await parse('AVRO', '// what a shop sells\r\n["null", /* or */ "string"]')).text, '["null","string"]');
+});
+
 t('data that Avro would change is refused, with its place', async () => {
   const price = { type: 'bytes', logicalType: 'decimal', precision: 4, scale: 2 };
   const schema = await parse(
