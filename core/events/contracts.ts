@@ -66,6 +66,19 @@ export interface HandlerResult {
   readonly events?: readonly EmittedEvent[];
 }
 
+/** When a timer fires: after so many milliseconds, or at a time. `onTimer` gets its `data`, which is JSON. */
+export type TimerSetting =
+  | { readonly afterMs: number; readonly data?: unknown }
+  | { readonly at: Date | string | number; readonly data?: unknown };
+
+/** The result of a handler whose plugin declares `state`. State and timers are committed with everything else. */
+export interface StatefulResult<State = unknown> extends HandlerResult {
+  /** The key's new state, as JSON. Absent keeps it, and `null` deletes it. */
+  readonly state?: State | null | undefined;
+  /** The key's timers by name. Setting one replaces it, and `null` cancels it. Others stay as they are. */
+  readonly timers?: Readonly<Record<string, TimerSetting | null | undefined>> | undefined;
+}
+
 /** An event that could not be generated or handled, with the cause and the number of attempts. */
 export interface DeadLetter {
   readonly pipeline: string;

@@ -94,8 +94,12 @@ export interface PropagatorDefinition<Options> extends StepDefinition<Options> {
   change?(options: Options, context: StepContext): void | Promise<void>;
 }
 
-export interface HandlerDefinition<Options> extends StepDefinition<Options> {
-  create(options: Options, context: StepContext): Handler | Promise<Handler>;
+export interface HandlerDefinition<Options, State = unknown> extends StepDefinition<Options> {
+  /** How many events of different keys run at once on each thread, unless the configuration says otherwise. Default 1. */
+  readonly concurrency?: number;
+  /** Gives each key a state and timers: a Standard Schema of the state, or `true` for any JSON. Default: none. */
+  readonly state?: StandardSchema<unknown, State> | true;
+  create(options: Options, context: StepContext): Handler<State> | Promise<Handler<State>>;
 }
 
 export interface OperatorDefinition<Options> extends StepDefinition<Options> {
@@ -129,8 +133,17 @@ export function definePropagator<Options = undefined>(definition: PropagatorDefi
 }
 
 /** A plugin that makes one handler, used under the plugin's own name. */
-export function defineHandler<Options = undefined>(definition: HandlerDefinition<Options>): Plugin {
-  const recipe = recipeOf<Options, Handler>(definition, (options, context) => definition.create(options, context));
+export function defineHandler<Options = undefined, State = unknown>(
+  definition: HandlerDefinition<Options, State>,
+): Plugin {
+  const { name, concurrency, state } = definition;
+  if (concurrency !== undefined && !(Number.isInteger(concurrency) && concurrency >= 1 && concurrency <= 10_000))
+    throw new RangeError(`handler ${name}: expected a concurrency from 1 to 10000, found ${concurrency}`);
+  const recipe = {
+    ...recipeOf<Options, Handler>(definition, (options, context) => definition.create(options, context)),
+    concurrency,
+    state,
+  };
   return { name: definition.name, apply: (host) => host.hooks.handler.for(definition.name).tap(() => recipe) };
 }
 

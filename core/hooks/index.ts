@@ -16,6 +16,8 @@ export type {
   EmittedEvent,
   FailureCause,
   HandlerResult,
+  StatefulResult,
+  TimerSetting,
   ZnodeEffect,
 } from '../events/contracts.ts';
 export type { RawRecord, RecordHeader, RecordPlace } from '../events/envelope/carried-record.ts';
@@ -48,7 +50,7 @@ export { isMissing, keyAt, numberAt, partOf } from '../events/envelope/parts.ts'
 export { eventOfRecord, type OutgoingRecord, recordToWrite } from '../events/envelope/passed-record.ts';
 export { type DeliveredRecord, type PlainRecordInit, plainRecord, recordOf } from '../events/envelope/plain-record.ts';
 export { traceOf, withTraceOf } from '../events/envelope/trace-context.ts';
-export { FencedError, NonRetryableError, RetryLaterError } from '../events/results/failure.ts';
+export { FencedError, NonRetryableError, RetryLaterError, UnavailableError } from '../events/results/failure.ts';
 export type { ZnodeOp } from '../events/results/znode-op.ts';
 export {
   EventClock,
@@ -131,6 +133,7 @@ export type {
   Generator,
   GeneratorInstances,
   Handler,
+  Handling,
   HealthReport,
   Neighbours,
   PluginLog,
@@ -139,6 +142,7 @@ export type {
   StepContext,
   StepRecipe,
   Subscription,
+  Timer,
   TopicReading,
   TransactionPart,
   ZnodeAccess,

@@ -6,7 +6,7 @@
  * room for it, and a propagator's `publish` resolves only when it has taken the events.
  */
 
-import type { Delivery, HandlerResult } from '../events/contracts.ts';
+import type { Delivery, HandlerResult, StatefulResult } from '../events/contracts.ts';
 import type { CloudEvent, EventInit, UndecodedEvent } from '../events/envelope/envelope.ts';
 import type { ZnodeOp } from '../events/results/znode-op.ts';
 import type { TopicSettings } from '../events/topics/topic-settings.ts';
@@ -221,6 +221,17 @@ export interface Subscription {
   assignments?(): ReadonlyMap<number, number>;
   /** From now on, `pull` waits while unsettled deliveries take this many unpacked bytes. Absent: only their number is limited. */
   limitUnsettled?(bytesMax: number): void;
+  /** Calls back whenever `assignments` has changed. @returns how to stop that. Absent: the next pull shows a change. */
+  onAssigned?(listener: () => void): () => void;
+  /**
+   * Identifies the last time that somebody set the offset of one of this member's partitions; 0: nobody has. Delayed events that
+   * were stored before that are cleared. Absent: 0.
+   */
+  seekOf?(partition: number): number;
+  /** Whether pulls wait because too many bytes are not settled. Absent: they never do. */
+  isFull?(): boolean;
+  /** Why nothing can be read at the moment, although `pull` keeps trying; null: it can. `status` shows it. */
+  problem?(): string | null;
   /** Events published and not settled by this group, those under way included. Absent: nobody can tell. */
   lag?(): number | Promise<number>;
   /** The same for each partition that is known here; those of which nothing is said have none. Absent: nobody can tell. */
@@ -333,15 +344,37 @@ export interface BrokerMember extends Subscription {
   fail(error: unknown): void;
 }
 
-/** H = P(E). One of the two methods; `close` when the thread lets go of it. */
-export interface Handler {
-  /** One event after another; a throw fails this event alone. */
-  handle?(event: CloudEvent, delivery: Delivery): HandlerResult | undefined | Promise<HandlerResult | undefined>;
-  /** A batch at once; a throw fails the batch, and its events come again one by one. Events of one key are in order. */
-  handleBatch?(
-    events: readonly CloudEvent[],
-    deliveries: readonly Delivery[],
-  ): HandlerResult | undefined | Promise<HandlerResult | undefined>;
+/** The second argument of `handle`: where the event comes from, and which attempt this is. */
+export interface Handling<State = unknown> extends Delivery {
+  /** From 1. */
+  readonly attempt: number;
+  /** Aborted at the event's timeout, when the time of a stop is over, and when its partition moves. Pass it to `fetch`. */
+  readonly signal: AbortSignal;
+  /** The state that the key's previous event returned, if the plugin declares `state`. Undefined: the key has none. */
+  readonly state?: State | undefined;
+}
+
+/** A timer that is due. */
+export interface Timer {
+  readonly name: string;
+  readonly key: string;
+  /** When it was due, in milliseconds since 1970. */
+  readonly atMs: number;
+  /** As it was set. */
+  readonly data: unknown;
+}
+
+// biome-ignore lint/suspicious/noConfusingVoidType: a function without a return statement returns void, not undefined
+type Returned<Result> = Result | undefined | void | Promise<Result | undefined | void>;
+
+/** H = P(E). It has `handle` or `handleBatch`. */
+export interface Handler<State = unknown> {
+  /** Handles one event. Events of one key come one after another. A throw fails this event alone. */
+  handle?(event: CloudEvent, handling: Handling<State>): Returned<StatefulResult<State>>;
+  /** Handles a batch. A throw fails the batch, and its events come again one by one. Events of one key are in order. */
+  handleBatch?(events: readonly CloudEvent[], handlings: readonly Handling[]): Returned<HandlerResult>;
+  /** Handles a timer of a key, in turn with the key's events and with the same retries. */
+  onTimer?(timer: Timer, handling: Handling<State>): Returned<StatefulResult<State>>;
   close?(): void | Promise<void>;
 }
 
@@ -350,6 +383,10 @@ export interface StepRecipe<Step> {
   readonly options?: StandardSchema | undefined;
   /** Of an operator: whether it keeps nothing in its state. A pipeline of such operators needs no change log. Default false. */
   readonly stateless?: boolean;
+  /** Of a handler: its default for `concurrency`. Default 1. */
+  readonly concurrency?: number | undefined;
+  /** Of a handler: it has state and timers for each key. A schema checks the state. Default: it has none. */
+  readonly state?: StandardSchema | true | undefined;
   /** Of a generator. Default `one`. */
   readonly instances?: GeneratorInstances;
   create(options: unknown, context: StepContext): Step | Promise<Step>;

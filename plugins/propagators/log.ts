@@ -80,14 +80,14 @@ async function open(
   if (eventLog === undefined)
     throw new Error('the log propagator needs the runtime with its ensemble: use memory here');
   const opened = await eventLog.topic(topic, { ...settings, ...KEPT[purpose] }, { from, prefetchBytes });
-  return {
-    ...opened,
-    subscribe(...member) {
-      const subscription = opened.subscribe(...member);
-      subscription.limitUnsettled?.(unsettledBytesMax);
-      return subscription;
-    },
+  const subscribe = opened.subscribe.bind(opened);
+  // In place, because a copy would lose the methods of a class.
+  opened.subscribe = (...member) => {
+    const subscription = subscribe(...member);
+    subscription.limitUnsettled?.(unsettledBytesMax);
+    return subscription;
   };
+  return opened;
 }
 
 export default definePropagator({

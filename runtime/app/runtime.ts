@@ -127,7 +127,8 @@ export class Runtime {
   #beginning: Promise<boolean> = Promise.resolve(true);
   readonly #log: Log;
   readonly #page: RuntimeParts['page'];
-  #closing: Promise<void> | null = null;
+  readonly #keepsBacklog: boolean;
+  #closing: Promise<boolean> | null = null;
   readonly #endState: () => void;
 
   /** Use `start`. */
@@ -135,6 +136,7 @@ export class Runtime {
     this.#ensemble = ensemble;
     this.#log = log;
     this.#page = page;
+    this.#keepsBacklog = !inMemory;
     this.#own = new OwnZnodes({ owners, client: () => this.#ownClient(), signal: this.#ending.signal, log });
     this.#openEventLog = async (replicas) => {
       const [{ openEventLog }, { clientZnodes }] = await Promise.all([
@@ -303,9 +305,18 @@ export class Runtime {
     await this.#replicas.freeze(this.#replicaOf(which), ms);
   }
 
-  /** Drains the pipelines, ends the clients' sessions, stops the replicas. Idempotent. */
-  close(): Promise<void> {
-    this.#closing ??= this.#close();
+  /** Handles the backlog for up to `stopTimeoutMs`, lets running events finish, and closes everything. Idempotent. */
+  async close(): Promise<void> {
+    this.#closing ??= this.#close('drain');
+    await this.#closing;
+  }
+
+  /**
+   * Closes everything like `close`, but starts nothing new: durable topics keep their backlog for the next start. Use it on SIGTERM.
+   * @returns false if an event or a generator did not finish within `stopTimeoutMs`
+   */
+  stop(): Promise<boolean> {
+    this.#closing ??= this.#close(this.#keepsBacklog ? 'stop' : 'drain');
     return this.#closing;
   }
 
@@ -464,15 +475,17 @@ export class Runtime {
     return leader;
   }
 
-  async #close(): Promise<void> {
+  async #close(how: 'drain' | 'stop'): Promise<boolean> {
     this.#ending.abort(new Error('the runtime closes'));
+    // At once, so that nothing new starts while the ports close.
+    const ending = how === 'stop' ? this.#pipelines?.stop() : undefined;
     await this.#page.close();
     this.#kafka?.close();
     await this.#registry?.close();
     const hasBegun = await Promise.race([this.#beginning, pause(BEGIN_GRACE_MS, false, { ref: false })]);
     // Other processes take over the generators while this one still handles its events.
     await this.#processes?.leave();
-    await this.#pipelines?.drain();
+    const isInTime = (await (ending ?? this.#pipelines?.drain())) ?? true;
     const eventLog = hasBegun ? await this.#eventLog?.catch(() => null) : this.#openLog;
     eventLog?.endGroups();
     await this.#pipelines?.close();
@@ -480,6 +493,7 @@ export class Runtime {
     await Promise.all([...this.#clients].map((client) => client.close()));
     await this.#ensemble.close();
     this.#endState();
+    return isInTime;
   }
 }
 

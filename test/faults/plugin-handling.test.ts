@@ -121,7 +121,7 @@ handling('a handler that leaks outside its heap: its thread is replaced, named, 
   assert.equal([status?.deadLetters, status?.retried], [0, 0]);
   assert.ok((status?.threadRestarts ?? 0) > 0);
   assert.ok(
-    lines.some((line) => /faulty handler \S+: a handler thread used more than 32 MiB outside its heap/.test(line)),
+    lines.some((line) => /faulty handler \S+: a handler thread .* used more than 32 MiB outside its heap/.test(line)),
   );
   assert.equal(znodes.json('/handled/faulty'), { k: 20 });
 });
@@ -160,25 +160,69 @@ handling('an answer that comes after the timeout changes nothing', async () => {
   const { pipelines, znodes } = await start({ threads: 0, timeoutMs: 50 });
   await pipelines.publish('faulty', [order('late', 'k')]);
   await eventually(() => pipelines.status().pipelines[0]?.deadLetters === 1);
-  assert.match(pipelines.deadLetters('faulty')[0]?.cause.message ?? '', /took longer than 50 ms; it runs inline/);
+  assert.match(pipelines.deadLetters('faulty')[0]?.cause.message ?? '', /took longer than 50 ms/);
   await eventually(() => lateAnswers.length === 2);
   await pipelines.publish('faulty', [order('ok', 'k')]);
   await eventually(() => pipelines.status().pipelines[0]?.handled === 1);
   assert.equal(znodes.json('/handled/faulty'), { k: 1 });
 });
 
-handling('a thread that was ended for being late has no effect, and the next event is handled on another', async () => {
-  const { pipelines, znodes } = await start({ threads: 1, timeoutMs: 100 });
-  await pipelines.publish('faulty', [order('late', 'k')]);
-  await eventually(() => pipelines.status().pipelines[0]?.deadLetters === 1);
-  assert.match(
-    pipelines.deadLetters('faulty')[0]?.cause.message ?? '',
-    /took longer than 100 ms; its thread was ended/,
+handling(
+  'a call that outlasts its timeout twice loses its thread, has no effect, and the next event runs on another',
+  async () => {
+    const { pipelines, znodes } = await start({ threads: 1, timeoutMs: 100 });
+    await pipelines.publish('faulty', [order('deaf', 'k')]);
+    await eventually(() => pipelines.status().pipelines[0]?.deadLetters === 1);
+    assert.match(pipelines.deadLetters('faulty')[0]?.cause.message ?? '', /took longer than 100 ms/);
+    await pipelines.publish('faulty', [order('ok', 'k')]);
+    await eventually(() => pipelines.status().pipelines[0]?.handled === 1);
+    assert.equal(znodes.json('/handled/faulty'), { k: 1 });
+    assert.ok((pipelines.status().pipelines[0]?.threadRestarts ?? 0) >= 2);
+  },
+);
+
+handling('a call that ends at its signal keeps its thread, and its neighbors run once', async () => {
+  const { pipelines, znodes } = await start({ timeoutMs: 2000, concurrency: 4, retry: { attempts: 1 } });
+  await pipelines.publish('faulty', [order('wait', 'slow'), order('ok', 'a'), order('ok', 'b')]);
+  await eventually(() => pipelines.status().pipelines[0]?.handled === 2);
+  await eventually(
+    () => pipelines.status().pipelines[0]?.deadLetters === 1 && pipelines.status().pipelines[0]?.running === 0,
   );
-  await pipelines.publish('faulty', [order('ok', 'k')]);
-  await eventually(() => pipelines.status().pipelines[0]?.handled === 1);
-  assert.equal(znodes.json('/handled/faulty'), { k: 1 });
-  assert.ok((pipelines.status().pipelines[0]?.threadRestarts ?? 0) >= 2);
+  const [status] = pipelines.status().pipelines;
+  assert.equal([status?.calls, status?.threadRestarts, znodes.json('/handled/faulty')], [3, 0, { a: 1, b: 1 }]);
+});
+
+for (const what of ['hang', 'exit']) {
+  handling(`an event that ends its thread (${what}) costs its running neighbors no attempt`, async () => {
+    const { pipelines, znodes } = await start({ timeoutMs: 1500, concurrency: 4, retry: { attempts: 1 } });
+    await pipelines.publish('faulty', [order('late', 'a'), order('late', 'b'), order(what, 'bad')]);
+    await eventually(() => pipelines.status().pipelines[0]?.handled === 2);
+    const [status] = pipelines.status().pipelines;
+    assert.equal([status?.retried, status?.deadLetters, znodes.json('/handled/faulty')], [0, 1, { a: 1, b: 1 }]);
+  });
+}
+
+handling('a few slow events spread over all threads, even after many instant ones', async () => {
+  const { pipelines, znodes } = await start({ threads: 3 });
+  await pipelines.publish(
+    'faulty',
+    Array.from({ length: 300 }, (_, key) => order('nothing', `k${key}`)),
+  );
+  await eventually(() => pipelines.status().pipelines[0]?.handled === 300);
+  await pipelines.publish(
+    'faulty',
+    Array.from({ length: 6 }, (_, key) => order('late', `k${key}`)),
+  );
+  await eventually(() => pipelines.status().pipelines[0]?.handled === 306);
+  assert.is(znodes.paths.filter((path) => path.startsWith('/threads/faulty/')).length, 3);
+});
+
+handling('a rejection that nothing awaits is logged, and the thread continues', async () => {
+  const { pipelines, lines } = await start();
+  await pipelines.publish('faulty', [order('stray', 'a'), order('late', 'b')]);
+  await eventually(() => pipelines.status().pipelines[0]?.handled === 2);
+  assert.ok(lines.some((line) => /nothing awaited it: forgotten/.test(line)));
+  assert.is(pipelines.status().pipelines[0]?.threadRestarts, 0);
 });
 
 handling('events of a key keep their order through a retry', async () => {

@@ -31,6 +31,8 @@ export interface CommittedOffset extends OffsetPlace {
   /** The member that committed it; empty before the first commit. */
   readonly member: string;
   readonly client?: ClientNote;
+  /** The version that this znode got when somebody last set the offset. Absent: nobody has. */
+  readonly seek?: number | undefined;
 }
 
 export const EMPTY_GROUP: GroupState = Object.freeze({ generation: 0, members: Object.freeze({}) });
@@ -64,9 +66,9 @@ export function membersOf(names: readonly string[], assignment: Assignment): Gro
   return members;
 }
 
-/** `{"offset":7,"generation":2,"member":"a","ahead":[[9,12]],"client":{…}}`; without `ahead` and `client` where there is none. */
-export function encodeOffset({ offset, generation, member, ahead, client }: CommittedOffset): Uint8Array {
-  return jsonBytes({ offset, generation, member, ...(ahead.length === 0 ? {} : { ahead }), client });
+/** `{"offset":7,"generation":2,"member":"a","ahead":[[9,12]],"client":{…},"seek":4}`; without the last three where there is none. */
+export function encodeOffset({ offset, generation, member, ahead, client, seek }: CommittedOffset): Uint8Array {
+  return jsonBytes({ offset, generation, member, ...(ahead.length === 0 ? {} : { ahead }), client, seek });
 }
 
 /** @throws EventZnodeError */
@@ -77,6 +79,7 @@ export function parseOffset(path: string, data: Uint8Array): CommittedOffset {
     generation: wholeNumber(path, fields, 'generation'),
     member: typeof fields.member === 'string' ? fields.member : '',
     ahead: ranges(path, fields.ahead ?? []),
+    ...(fields.seek === undefined ? {} : { seek: wholeNumber(path, fields, 'seek') }),
     ...(fields.client === undefined ? {} : { client: clientNote(path, Object(fields.client)) }),
   };
 }

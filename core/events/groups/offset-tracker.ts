@@ -3,8 +3,8 @@
  *
  * Events are delivered in the order of their offsets, and may be settled in any order. What is settled beyond the first
  * unsettled event is committed too, as ranges: after a crash it is not delivered again, so no effect is applied twice.
- * Offsets have gaps (aborted batches, compaction). Holds a bit for each delivery that is unsettled or waits behind one; the
- * consumer's credits bound them.
+ * Offsets have gaps (aborted batches, compaction), which count as settled. Holds a bit for each unsettled delivery, so the cost
+ * does not grow with the millions that pass while one event runs; the consumer's credits bound them.
  */
 
 import { invariant } from '../../kit/assert.ts';
@@ -30,10 +30,14 @@ interface Run {
 
 /** With more bits, V8 would box the number on the heap. */
 const RUN_MAX = 30;
+/** Settled runs behind an unsettled one are removed when there are so many, and they are half of all. */
+const SWEEP_FROM = 64;
 
 export class OffsetTracker {
   /** The first one has an unsettled delivery. */
   readonly #runs = new Fifo<Run>();
+  /** Runs that were settled since the last sweep. */
+  #emptied = 0;
   #unsettledCount = 0;
   /** Ranges settled before a restart, and not passed yet. */
   #ahead: readonly OffsetRange[];
@@ -59,14 +63,13 @@ export class OffsetTracker {
     const isSettled = this.#ahead.length > 0 && this.#wasSettled(offset);
     this.#position = offset + 1;
     const { size } = this.#runs;
-    if (isSettled && size === 0) return false;
+    if (isSettled) return false;
     let run = size === 0 ? undefined : this.#runs.peek(size - 1);
     if (run === undefined || run.count === RUN_MAX || run.first + run.count !== offset) {
       run = { first: offset, count: 0, unsettled: 0 };
       this.#runs.push(run);
     }
     run.count += 1;
-    if (isSettled) return false;
     run.unsettled |= bitOf(run, offset);
     this.#unsettledCount += 1;
     return true;
@@ -91,15 +94,18 @@ export class OffsetTracker {
       if (run !== undefined) coming.set(run, (coming.get(run) ?? 0) | bitOf(run, offset));
     }
     let first: number | null = null;
+    /** The offset after the last unsettled one. */
+    let next = 0;
     const ahead: [number, number][] = [];
     for (const run of this.#runs.items()) {
-      const unsettled = run.unsettled & ~(coming.get(run) ?? 0);
-      if (first !== null && unsettled === (1 << run.count) - 1) continue;
-      for (let offset = run.first; offset < run.first + run.count; offset++) {
-        if ((unsettled & bitOf(run, offset)) !== 0) first ??= offset;
-        else if (first !== null) join(ahead, offset, offset + 1);
+      for (let bits = run.unsettled & ~(coming.get(run) ?? 0); bits !== 0; bits &= bits - 1) {
+        const offset = run.first + 31 - Math.clz32(bits & -bits);
+        if (first === null) first = offset;
+        else if (offset > next) ahead.push([next, offset]);
+        next = offset + 1;
       }
     }
+    if (first !== null && next < this.#position) ahead.push([next, this.#position]);
     for (const [begin, end] of this.#ahead) join(ahead, Math.max(begin, this.#position), end);
     return { offset: first ?? this.#position, ahead };
   }
@@ -119,8 +125,12 @@ export class OffsetTracker {
       if (run === undefined || (run.unsettled & bitOf(run, offset)) === 0) continue;
       run.unsettled ^= bitOf(run, offset);
       this.#unsettledCount -= 1;
+      if (run.unsettled === 0) this.#emptied += 1;
     }
     while (this.#runs.peek()?.unsettled === 0) this.#runs.shift();
+    if (this.#emptied < SWEEP_FROM || 2 * this.#emptied < this.#runs.size) return;
+    this.#emptied = 0;
+    for (const kept of this.#runs.drain()) if (kept.unsettled !== 0) this.#runs.push(kept);
   }
 
   #find(offset: number): Run | undefined {

@@ -21,7 +21,7 @@ export interface PipelineShape {
   readonly to: string | null;
   readonly handler: StepShape | null;
   readonly handling: { readonly deadLetter: { readonly topic: string } | null };
-  readonly inFlightMax: number;
+  readonly inFlightMax: number | null;
   readonly overflow: string;
   readonly overflowMax: number;
 }
@@ -87,6 +87,11 @@ export function outputsOf({ operators, to, handler }: PipelineShape): readonly O
     ...(to === null ? [] : [{ topic: to, must: passesAll, key: 'to' }]),
     ...(handler?.use === 'forward' ? texts(fieldOf(handler.options, 'topic'), 'handler.options.topic', passesAll) : []),
   ];
+}
+
+/** The pipeline, and the topic, of a handler that follows operators in the order of its keys. */
+export function handlerPipelineOf(pipeline: string): string {
+  return `${pipeline}.handler`;
 }
 
 /** Whether the pipeline reads its topic. */

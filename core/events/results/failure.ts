@@ -27,6 +27,22 @@ export class RetryLaterError extends Error {
 }
 
 /**
+ * Thrown by a handler whose target is away, such as a database that restarts. It is not the event's fault, so it uses no attempt:
+ * the event is retried with growing pauses for up to `retry.unavailableMs`, and `status` says that the target is away.
+ */
+export class UnavailableError extends Error {
+  readonly unavailable = true;
+  /** The least pause before the next call. */
+  readonly retryAfterMs: number;
+
+  constructor(message: string, options?: ErrorOptions & { readonly retryAfterMs?: number | undefined }) {
+    super(message, options);
+    this.name = 'UnavailableError';
+    this.retryAfterMs = options?.retryAfterMs ?? 0;
+  }
+}
+
+/**
  * Thrown by a propagator if another member has the deliveries now. Their effects must not be applied, because they are
  * delivered there again.
  */
@@ -48,17 +64,54 @@ export interface Failure {
   readonly retryAfterMs?: number;
   /** Stack of the error and its causes: see `stackOf`. Absent: no error was thrown. */
   readonly stack?: string | undefined;
+  /** The handler's target is away. */
+  readonly isUnavailable?: true;
 }
 
 /** Longest delay that a handler can ask for. */
 const RETRY_AFTER_MS_MAX = 3_600_000;
 
 export function failureOf(error: unknown): Failure {
-  if (!(error instanceof Error)) return { message: String(error), retryable: !isFinal(error) };
-  const name = error.name === 'Error' ? '' : `${error.name}: `;
-  const failure = { message: `${name}${error.message}`, retryable: !isFinal(error), stack: stackOf(error) };
-  if (!('retryAfterMs' in error) || typeof error.retryAfterMs !== 'number') return failure;
-  return { ...failure, retryAfterMs: Math.min(Math.max(0, error.retryAfterMs), RETRY_AFTER_MS_MAX) };
+  const facts: Readonly<Record<string, unknown>> = Object(error);
+  const { retryAfterMs } = facts;
+  return {
+    message: messageOf(error),
+    retryable: facts.retryable !== false,
+    ...(error instanceof Error ? { stack: stackOf(error) } : {}),
+    ...(typeof retryAfterMs === 'number' && !Number.isNaN(retryAfterMs)
+      ? { retryAfterMs: Math.min(Math.max(0, retryAfterMs), RETRY_AFTER_MS_MAX) }
+      : {}),
+    ...(facts.unavailable === true ? { isUnavailable: true } : {}),
+  };
+}
+
+/** Characters kept of a thrown object that is not an Error. */
+const CONTENT_MAX = 1000;
+
+/** Several database and API clients throw plain objects, whose `toString` says nothing. */
+function messageOf(error: unknown): string {
+  if (error instanceof Error) return error.name === 'Error' ? error.message : `${error.name}: ${error.message}`;
+  if (typeof error !== 'object' || error === null) return String(error);
+  const content = contentOf(error);
+  return content.length > CONTENT_MAX ? `${content.slice(0, CONTENT_MAX)} …` : content;
+}
+
+function contentOf(object: object): string {
+  const seen = new Set<unknown>();
+  const plain = (_: string, value: unknown): unknown => {
+    if (typeof value === 'bigint') return String(value);
+    if (typeof value !== 'object' || value === null) return value;
+    if (seen.has(value)) return '…';
+    seen.add(value);
+    // An error of another realm, such as Jest's, has no enumerable message.
+    return 'message' in value ? { ...value, message: value.message } : value;
+  };
+  try {
+    const own = typeof object.toString === 'function' && !Array.isArray(object) ? String(object) : '[object';
+    return own.startsWith('[object') ? (JSON.stringify(object, plain) ?? own) : own;
+  } catch {
+    return 'an object that cannot be shown';
+  }
 }
 
 /** Most errors in one stack: the one thrown, and its causes. */
@@ -83,7 +136,7 @@ function causesOf(error: unknown): readonly unknown[] {
 }
 
 function textOf(error: unknown): string {
-  const text = error instanceof Error ? ownStack(error) : String(error);
+  const text = error instanceof Error ? ownStack(error) : messageOf(error);
   if (text.length <= HEAD_MAX + FRAMES_MAX) return text;
   return `${text.slice(0, HEAD_MAX)} … ${text.slice(-FRAMES_MAX)}`;
 }
@@ -92,8 +145,4 @@ function textOf(error: unknown): string {
 function ownStack({ name, message, stack }: Error): string {
   if (typeof stack !== 'string' || stack === '') return `${name}: ${message}`;
   return stack.startsWith(name) ? stack : stack.replace(/^[\w$]*/, () => name);
-}
-
-function isFinal(error: unknown): boolean {
-  return typeof error === 'object' && error !== null && 'retryable' in error && error.retryable === false;
 }

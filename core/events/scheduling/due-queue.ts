@@ -1,81 +1,99 @@
 /**
  * A queue by due time: the earliest item first, and items with the same time in the order in which they were added.
  *
- * A binary heap, because thousands may wait, and each is added and removed once. The caller provides the time, and bounds the
- * size.
+ * A binary heap whose items carry their own position. So a million of them need no wrappers, and an item can be moved or
+ * removed, as a timer is. The caller provides the time, and bounds the size.
  */
 
-interface Entry<Item> {
-  readonly dueMs: number;
-  readonly turn: number;
-  readonly item: Item;
+/** The queue writes these fields. An item is in one queue at most. */
+export interface DueItem {
+  dueMs: number;
+  turn: number;
+  /** -1 while it is in no queue. */
+  heapIndex: number;
 }
 
-export class DueQueue<Item> {
-  readonly #heap: Entry<Item>[] = [];
+export class DueQueue<Item extends DueItem> {
+  #heap: Item[] = [];
   #turn = 0;
 
   get size(): number {
     return this.#heap.length;
   }
 
-  /** When the next item is due; null if the queue is empty. */
-  get nextMs(): number | null {
-    return this.#heap[0]?.dueMs ?? null;
+  /** The item that is due first. */
+  get first(): Item | undefined {
+    return this.#heap[0];
   }
 
+  /** Adds the item, or moves it if it is in the queue. */
   add(dueMs: number, item: Item): void {
+    this.remove(item);
     this.#turn += 1;
-    this.#heap.push({ dueMs, turn: this.#turn, item });
-    this.#rise(this.#heap.length - 1);
+    item.dueMs = dueMs;
+    item.turn = this.#turn;
+    this.#heap.push(item);
+    this.#rise(item, this.#heap.length - 1);
   }
 
-  /** Removes all items that are due by then, in order. */
-  takeDue(nowMs: number): readonly Item[] {
-    const due: Item[] = [];
-    for (let first = this.#heap[0]; first !== undefined && first.dueMs <= nowMs; first = this.#heap[0]) {
-      due.push(first.item);
-      const last = this.#heap.pop();
-      if (last === undefined || last === first) continue;
-      this.#heap[0] = last;
-      this.#sink(0);
-    }
-    return due;
+  /** Does nothing if the item is not in the queue. */
+  remove(item: Item): void {
+    const at = item.heapIndex;
+    if (at < 0) return;
+    item.heapIndex = -1;
+    const last = this.#heap.pop();
+    if (last === undefined || last === item) return;
+    this.#rise(last, at);
+    this.#sink(last, last.heapIndex);
   }
 
-  #rise(from: number): void {
+  /** Removes the first item if it is due by then. */
+  takeDue(nowMs: number): Item | undefined {
+    const { first } = this;
+    if (first === undefined || first.dueMs > nowMs) return undefined;
+    this.remove(first);
+    return first;
+  }
+
+  /** Removes the items that match. @returns them, in no particular order */
+  takeWhere(matches: (item: Item) => boolean): Item[] {
+    const taken = this.#heap.filter(matches);
+    for (const item of taken) this.remove(item);
+    return taken;
+  }
+
+  #rise(item: Item, from: number): void {
     let at = from;
     while (at > 0) {
-      const parent = (at - 1) >>> 1;
-      if (!this.#isBefore(at, parent)) return;
-      this.#swap(at, parent);
-      at = parent;
+      const parent = this.#heap[(at - 1) >>> 1];
+      if (parent === undefined || !isBefore(item, parent)) break;
+      const free = parent.heapIndex;
+      this.#put(parent, at);
+      at = free;
     }
+    this.#put(item, at);
   }
 
-  #sink(from: number): void {
+  #sink(item: Item, from: number): void {
     let at = from;
     for (;;) {
-      let least = at;
-      for (const child of [2 * at + 1, 2 * at + 2]) if (this.#isBefore(child, least)) least = child;
-      if (least === at) return;
-      this.#swap(at, least);
-      at = least;
+      const left = this.#heap[2 * at + 1];
+      const right = this.#heap[2 * at + 2];
+      const child = left !== undefined && right !== undefined && isBefore(right, left) ? right : left;
+      if (child === undefined || !isBefore(child, item)) break;
+      const free = child.heapIndex;
+      this.#put(child, at);
+      at = free;
     }
+    this.#put(item, at);
   }
 
-  #isBefore(a: number, b: number): boolean {
-    const first = this.#heap[a];
-    const second = this.#heap[b];
-    if (first === undefined || second === undefined) return false;
-    return first.dueMs < second.dueMs || (first.dueMs === second.dueMs && first.turn < second.turn);
+  #put(item: Item, at: number): void {
+    this.#heap[at] = item;
+    item.heapIndex = at;
   }
+}
 
-  #swap(a: number, b: number): void {
-    const first = this.#heap[a];
-    const second = this.#heap[b];
-    if (first === undefined || second === undefined) return;
-    this.#heap[a] = second;
-    this.#heap[b] = first;
-  }
+function isBefore(a: DueItem, b: DueItem): boolean {
+  return a.dueMs < b.dueMs || (a.dueMs === b.dueMs && a.turn < b.turn);
 }

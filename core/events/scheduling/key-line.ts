@@ -1,116 +1,116 @@
 /**
- * The line of one key: its waiting events in order, and how many are running. Owned by `KeyedOrder`.
+ * The line of one key: its unfinished events in order. An event without a key has a line of its own. Owned by `KeyedOrder`.
  *
- * An event without a key has a line of its own.
+ *     first ─▶ ended … ─▶ running … ─▶ cursor ─▶ waiting … ─▶ last
+ *
+ * A linked list, because most lines hold one event and some hold a million.
  */
 
-import type { Delivery } from '../contracts.ts';
-import { isExpired, timesOf } from '../envelope/event-times.ts';
+import type { DeadLetter } from '../contracts.ts';
+import type { Attempt } from './attempt.ts';
+import type { DueItem } from './due-queue.ts';
+import type { Outage } from './poison.ts';
 
-/** A delivery on its way through a handler, with the number of the attempt. */
-export interface Attempt {
-  readonly delivery: Delivery;
-  readonly attempt: number;
-  /** Its place in the line of its key: by offset, or for delayed events by when they fell due. */
-  readonly turn: number;
-  /** It failed before, and runs in a batch of its own. */
-  readonly alone: boolean;
+/** The event at a line's cursor, which has failed for good and blocks its key or its partition. */
+export interface Poison {
+  readonly scope: 'key' | 'partition';
+  readonly letter: DeadLetter;
 }
 
-/** Never changed. Not frozen, because V8 would take it for another kind of list, and loop over both more slowly. */
-const NONE: Attempt[] = [];
+export const NO_PAUSE = -1;
 
-export class KeyLine {
+export class KeyLine implements DueItem {
   readonly key: string | null;
-  /** All events of a key are in one partition. */
-  readonly partition: number;
-  /** Running attempts. */
-  out = 0;
-  /** Whether it waits behind a poison event. */
-  isParked = false;
-  #waiting = NONE;
-  /** Attempts were put back at the end. Sorting them once is linear; inserting each would be quadratic. */
-  #isUnsorted = false;
-  #waitsUntilMs: number | null = null;
+  first: Attempt | null = null;
+  /** The next event to start. */
+  cursor: Attempt | null = null;
+  last: Attempt | null = null;
+  /** It and all events before it are stored as events of this line. */
+  lastStored: Attempt | null = null;
+  length = 0;
+  /** Events that hold a credit. */
+  credits = 0;
+  running = 0;
+  /** Reasons not to start the next event: void results to come back, a dead letter to commit, a late call to end. */
+  holds = 0;
+  /** Where it is filed. */
+  place: 'none' | 'ready' | 'paused' | 'parked' = 'none';
+  /** Elapsed time before which it may not start. */
+  pausedUntilMs = NO_PAUSE;
+  /** Whether it pauses after a failure, and not for its rate. */
+  isRetrying = false;
+  /** It is to be stored once its first event is finished. */
+  isStoreDeferred = false;
+  poison: Poison | null = null;
+  outage: Outage | null = null;
+  /** When one of its events last started, or else the line began; elapsed time. */
+  movedMs: number;
+  dueMs = 0;
+  turn = 0;
+  heapIndex = -1;
+  /** Its neighbors in the list of all lines. */
+  older: KeyLine | null = null;
+  newer: KeyLine | null = null;
 
-  constructor(key: string | null, partition: number) {
+  constructor(key: string | null, elapsedMs: number) {
     this.key = key;
-    this.partition = partition;
-  }
-
-  get length(): number {
-    return this.#waiting.length;
-  }
-
-  get isEmpty(): boolean {
-    return this.#waiting.length === 0;
-  }
-
-  /** Whether nothing waits and nothing runs. */
-  get isIdle(): boolean {
-    return this.isEmpty && this.out === 0;
-  }
-
-  /** Whether its next attempt needs a batch of its own. */
-  get isAlone(): boolean {
-    return this.#inOrder()[0]?.alone === true;
-  }
-
-  /** Elapsed time before which it may not start; null: it may start now. */
-  get waitsUntilMs(): number | null {
-    return this.#waitsUntilMs;
-  }
-
-  /** Null ends the wait. Otherwise the later of two times counts. */
-  waitUntil(atMs: number | null): void {
-    this.#waitsUntilMs = atMs === null ? null : Math.max(this.#waitsUntilMs ?? 0, atMs);
+    this.movedMs = elapsedMs;
   }
 
   add(attempt: Attempt): void {
-    // Most lines hold one attempt, and an array literal uses less memory than a pushed one.
-    if (this.#waiting.length === 0) this.#waiting = [attempt];
-    else this.#waiting.push(attempt);
+    attempt.line = this;
+    if (this.last === null) this.first = attempt;
+    else this.last.next = attempt;
+    this.last = attempt;
+    this.cursor ??= attempt;
+    this.length += 1;
+    if (attempt.hasCredit) this.credits += 1;
   }
 
-  /** Puts the attempt back in front of those that came after it. */
+  /** Nearly always the first event leaves. */
+  remove(attempt: Attempt): void {
+    let before: Attempt | null = null;
+    for (let at = this.first; at !== attempt && at !== null; at = at.next) before = at;
+    this.#unlink(attempt, before);
+  }
+
+  /** Removes the events that match, in one pass. */
+  removeWhere(matches: (attempt: Attempt) => boolean): Attempt[] {
+    const removed: Attempt[] = [];
+    let before: Attempt | null = null;
+    for (const attempt of this.attempts()) {
+      if (!matches(attempt)) before = attempt;
+      else {
+        this.#unlink(attempt, before);
+        removed.push(attempt);
+      }
+    }
+    return removed;
+  }
+
+  /** The event will start again, before those that came after it. */
   putBack(attempt: Attempt): void {
-    this.add(attempt);
-    this.#isUnsorted = true;
+    attempt.phase = 'waiting';
+    attempt.shrink();
+    if (this.cursor === null || attempt.turn < this.cursor.turn) this.cursor = attempt;
   }
 
-  /** Removes the expired attempts at the front. */
-  takeExpired(wallMs: number): readonly Attempt[] {
-    const first = this.#inOrder()[0];
-    if (first === undefined || !isExpired(timesOf(first.delivery.event), wallMs)) return NONE;
-    const alive = this.#waiting.findIndex(({ delivery }) => !isExpired(timesOf(delivery.event), wallMs));
-    return this.#waiting.splice(0, alive === -1 ? this.#waiting.length : alive);
+  attempts(): Attempt[] {
+    const all: Attempt[] = [];
+    for (let at = this.first; at !== null; at = at.next) all.push(at);
+    return all;
   }
 
-  /** Takes at most `max` attempts that may share a batch: those that never failed, or a single one that did. */
-  take(max: number): readonly Attempt[] {
-    if (this.isAlone) return this.#waiting.splice(0, 1);
-    const waiting = this.#waiting;
-    let end = 1;
-    while (end < waiting.length && end < max && waiting[end]?.alone === false) end += 1;
-    if (end < waiting.length) return waiting.splice(0, end);
-    this.#waiting = NONE;
-    return waiting;
-  }
-
-  /** Removes everything that waits. */
-  takeAll(): readonly Attempt[] {
-    return this.#inOrder().splice(0);
-  }
-
-  /** Removes the attempt with that turn. */
-  remove(turn: number): Attempt | undefined {
-    const at = this.#waiting.findIndex((attempt) => attempt.turn === turn);
-    return at === -1 ? undefined : this.#waiting.splice(at, 1)[0];
-  }
-
-  #inOrder(): Attempt[] {
-    if (this.#isUnsorted) this.#waiting.sort((a, b) => a.turn - b.turn);
-    this.#isUnsorted = false;
-    return this.#waiting;
+  #unlink(attempt: Attempt, before: Attempt | null): void {
+    const { next } = attempt;
+    if (before === null) this.first = next;
+    else before.next = next;
+    if (this.cursor === attempt) this.cursor = next;
+    if (this.last === attempt) this.last = before;
+    if (this.lastStored === attempt) this.lastStored = before;
+    attempt.next = null;
+    attempt.line = null;
+    this.length -= 1;
+    if (attempt.hasCredit) this.credits -= 1;
   }
 }

@@ -1,19 +1,18 @@
 /**
- * Decides which event may start: events of one key run one after another, events of different keys side by side.
+ * The scheduler: decides which event may start. Events of one key run one after another, those of different keys side by side.
  *
- * A state machine without a clock. Deliveries come in (`offer`) and batches go out (`take`). Each attempt of a batch comes
- * back as done (`finish`), to be retried at a given time (`retry`), or as poison (`park`, `stop`). The states of a key's
- * line:
+ * A state machine without a clock. Deliveries come in (`offer`), and runs go out (`takeRun`): the next events of one key. Each
+ * comes back with a result (`end`, and `finish` after its commit), for a retry, unstarted (`putBack`), or as poison (`park`).
+ * A key's next event starts when the one before has its result, without waiting for the commit. If that is refused, the later
+ * results are void (`voidAfter`), and their events run again. The places of a key's line:
  *
- *     ready ──take──▶ busy ──finish──▶ ready (or forgotten when nothing waits)
- *       ▲              ├──retry──▶ waiting ──its time has come──▶ ready
- *       │              └──park, stop──▶ set aside ──release──▶ busy
- *       └── its rate allows none now: waiting
+ *     ready ──takeRun──▶ running ──end──▶ ready, or forgotten once everything is finished
+ *       ▲                   ├──retry──▶ paused ──its time has come──▶ ready
+ *       │                   └──park──▶ parked ──release──▶ ready
+ *       └── its rate allows none now: paused
  *
- * While a line is not ready its later events wait, so none overtakes another; other keys continue. A delayed event
- * (`notbefore`) joins its line when it is due. So a key's order is the order in which its events fall due; without delays,
- * that of their offsets. Expired events (`expiresat`) leave by `takeExpired`. These two attributes use wall time; retries and
- * rates use elapsed time. The caller's credits bound the number of events here.
+ * A delayed event (`notbefore`) joins its line when it is due. Expired events (`expiresat`) leave by `takeExpired`. These two
+ * use wall time; retries and rates use elapsed time. The rules are E1, E23 to E27 and E80 to E84 in core/SPEC.md.
  */
 
 import { invariant } from '../../kit/assert.ts';
@@ -21,312 +20,619 @@ import { Fifo } from '../../kit/fifo.ts';
 import { TransientMap } from '../../kit/transient-map.ts';
 import type { DeadLetter, Delivery } from '../contracts.ts';
 import { isExpired, type Moment, timesOf } from '../envelope/event-times.ts';
+import { AS_DELAYED, Attempt, type StoredEvent } from './attempt.ts';
 import { DueQueue } from './due-queue.ts';
 import { AttemptLimiter, type HandlingLimits, NO_LIMITS } from './handling-limits.ts';
-import { type Attempt, KeyLine } from './key-line.ts';
+import { KeyLine, NO_PAUSE, type Poison } from './key-line.ts';
 import { type ParkedKey, ParkedLines, type ParkedSelection } from './parked-lines.ts';
+import type { Outage, Retry } from './poison.ts';
+import { LONG_WAIT_MS, StorePlan, type ToStore } from './store-plan.ts';
+
+/** When more lines than this are ready, overdue events wait in their queue, where they are smaller. */
+export const READY_MAX = 4096;
+
+export interface OrderOptions {
+  readonly limits?: HandlingLimits;
+  /** `partition`: all events of a partition are one line. Default `key`. */
+  readonly by?: 'key' | 'partition';
+  /** With so many delayed events outside the index, further ones are stored even if they are due soon. Default 1000. */
+  readonly setAsideMax?: number;
+  /** Whether `notbefore` and `expiresat` count. Default true. */
+  readonly hasTimes?: boolean;
+}
+
+/** An event from the index, with the wall time before which it does not start. */
+export interface RestoredEvent {
+  readonly attempt: Attempt;
+  readonly dueMs: number;
+}
 
 export class KeyedOrder {
+  readonly plan = new StorePlan();
+  readonly #options: Required<OrderOptions>;
   readonly #byKey = new TransientMap<string, KeyLine>();
   /** Lines that may start, first come, first served. */
   readonly #ready = new Fifo<KeyLine>();
-  readonly #waiting = new DueQueue<KeyLine>();
-  readonly #delayed = new DueQueue<Delivery>();
-  readonly #parkedLines = new ParkedLines();
+  readonly #paused = new DueQueue<KeyLine>();
+  readonly #delayed = new DueQueue<Attempt>();
+  readonly #parked = new ParkedLines();
   readonly #limiter: AttemptLimiter;
+  /** All lines are a list from here, by `older`. */
+  #newest: KeyLine | null = null;
   #expired: Attempt[] = [];
-  /** Expired attempts that are not finished. Their keys do not wait for them. */
-  readonly #expiredOut = new Set<Attempt>();
-  #held = 0;
   #turn = 0;
-  /** When the common rate allows the next attempt; null unless events wait for that. */
-  #rateWakeMs: number | null = null;
-  /** By partition: attempts up to this turn are void, because the partition was forgotten. */
-  readonly #voidUpTo = new Map<number, number>();
+  #held = 0;
+  #credits = 0;
+  #delayedCredits = 0;
+  #ended = 0;
+  #retrying = 0;
+  #stored = 0;
+  #storedBytes = 0;
 
-  constructor(limits: HandlingLimits = NO_LIMITS) {
+  constructor({ limits = NO_LIMITS, by = 'key', setAsideMax = 1000, hasTimes = true }: OrderOptions = {}) {
+    this.#options = { limits, by, setAsideMax, hasTimes };
     this.#limiter = new AttemptLimiter(limits);
   }
 
-  /** Deliveries offered and not finished. */
+  /** Events and timers that are not finished. */
   get held(): number {
     return this.#held;
   }
 
-  /** Running attempts. */
+  /** Events whose offsets are not committed. */
+  get credits(): number {
+    return this.#credits;
+  }
+
+  /** Those of `credits` that are parked or delayed. */
+  get creditsAside(): number {
+    return this.#parked.credits + this.#delayedCredits;
+  }
+
+  /** Events that were handed to the handler and have not come back. */
   get out(): number {
     return this.#limiter.out;
   }
 
-  /** Whether nothing runs, not even the handling of expired attempts: `takeUnsettled` may be called. */
-  get isQuiet(): boolean {
-    return this.out === 0 && this.#expiredOut.size === this.#expired.length;
+  /** Events whose results wait for their commit. */
+  get ended(): number {
+    return this.#ended;
   }
 
-  /** Held deliveries that are not due yet. */
+  /** Events that pause after a failure. */
+  get retrying(): number {
+    return this.#retrying;
+  }
+
+  /** Events that are not due yet. */
   get delayed(): number {
     return this.#delayed.size;
   }
 
-  /** Held deliveries that wait behind a poison event, including that event. */
+  /** Poison events and the events behind them. */
   get parked(): number {
-    return this.#parkedLines.count;
+    return this.#parked.count;
+  }
+
+  get poisons(): number {
+    return this.#parked.poisons;
+  }
+
+  /** Events in the index, and their size. */
+  get stored(): number {
+    return this.#stored;
+  }
+
+  get storedBytes(): number {
+    return this.#storedBytes;
+  }
+
+  /** Stored events that are due. Their offsets are committed, but they are still part of the backlog. */
+  get storedDue(): number {
+    return this.#stored - (this.#delayed.size - this.#delayedCredits);
   }
 
   /** The poison events that block others, in the order in which they were parked. */
   get parkedKeys(): readonly ParkedKey[] {
-    return this.#parkedLines.list();
+    return this.#parked.list();
   }
 
   /** Partitions that a poison event has stopped, ascending. */
   get stoppedPartitions(): readonly number[] {
-    return this.#parkedLines.stoppedPartitions;
+    return this.#parked.stoppedPartitions;
+  }
+
+  /** Lines that wait for nothing but a slot, or for the common limits. */
+  get ready(): number {
+    return this.#ready.size;
+  }
+
+  /** Whether delayed events are due and not in their lines yet. New deliveries would overtake them. */
+  isOverdue(wallMs: number): boolean {
+    return (this.#delayed.first?.dueMs ?? Infinity) <= wallMs;
   }
 
   /** Milliseconds until another event may start; null if nothing waits for a time. */
   waitMs({ elapsedMs, wallMs }: Moment): number | null {
-    const waits = [
-      (this.#waiting.nextMs ?? Infinity) - elapsedMs,
-      (this.#rateWakeMs ?? Infinity) - elapsedMs,
-      (this.#delayed.nextMs ?? Infinity) - wallMs,
-    ];
-    const waitMs = Math.min(...waits);
+    const delayed = this.#delayed.first;
+    const isHeldUp = delayed === undefined || delayed.isStoring || this.#ready.size >= READY_MAX;
+    const waitMs = Math.min(
+      (this.#paused.first?.dueMs ?? Infinity) - elapsedMs,
+      ((this.#ready.size === 0 ? null : this.#limiter.nextMs(elapsedMs)) ?? Infinity) - elapsedMs,
+      isHeldUp ? Infinity : delayed.dueMs - wallMs,
+    );
     return waitMs === Infinity ? null : Math.max(0, waitMs);
   }
 
-  offer(deliveries: readonly Delivery[], { wallMs }: Moment): void {
-    this.#held += deliveries.length;
-    for (const delivery of deliveries) {
-      const times = timesOf(delivery.event);
-      if (isExpired(times, wallMs)) this.#expire(this.#firstAttempt(delivery));
-      else if (times.notBeforeMs !== null && times.notBeforeMs > wallMs) this.#delayed.add(times.notBeforeMs, delivery);
-      else this.#join(delivery);
+  /** How long the oldest event that is due has been here; null if there is none. Visits every line. */
+  oldestMs(elapsedMs: number): number | null {
+    let sinceMs = Infinity;
+    for (let line = this.#newest; line !== null; line = line.older) {
+      sinceMs = Math.min(sinceMs, line.first?.dueMs ?? Infinity);
     }
+    return sinceMs === Infinity ? null : Math.max(0, elapsedMs - sinceMs);
+  }
+
+  /** The outage that the event's key has met since it last had a result; null if none. */
+  outageOf(attempt: Attempt): Outage | null {
+    return lineOf(attempt).outage;
+  }
+
+  offer(deliveries: readonly Delivery[], now: Moment): void {
+    this.wake(now);
+    for (const delivery of deliveries) {
+      const attempt = new Attempt(delivery.partition, delivery);
+      this.#count(attempt, 1);
+      const times = timesOf(delivery.event);
+      if (!this.#options.hasTimes) this.#join(attempt, now);
+      else if (isExpired(times, now.wallMs)) this.#expire(attempt, now);
+      else if (times.notBeforeMs === null || times.notBeforeMs <= now.wallMs) this.#join(attempt, now);
+      else this.#delay(attempt, times.notBeforeMs, now);
+    }
+  }
+
+  /** Takes events from the index, by ascending id, before any delivery of their partitions. */
+  restore(events: Iterable<RestoredEvent>, now: Moment): void {
+    for (const { attempt, dueMs } of events) {
+      this.#count(attempt, 1);
+      if (attempt.storedAs === AS_DELAYED) this.#delayed.add(dueMs, attempt);
+      else {
+        const line = this.#join(attempt, now);
+        line.lastStored = attempt;
+        if (line.length === 1 && dueMs > now.wallMs) this.#pause(line, now.elapsedMs + dueMs - now.wallMs);
+      }
+    }
+  }
+
+  /** A timer of the delivery's key is due. It takes its turn like an event. */
+  offerTimer(delivery: Delivery, now: Moment): void {
+    const attempt = new Attempt(delivery.partition, delivery);
+    attempt.isTimer = true;
+    this.#count(attempt, 1);
+    this.#join(attempt, now);
+  }
+
+  /** Moves everything whose time has come. Call it before `takeRun`. */
+  wake(now: Moment): void {
+    while (this.#ready.size < READY_MAX && this.#delayed.first?.isStoring === false) {
+      const attempt = this.#delayed.takeDue(now.wallMs);
+      if (attempt === undefined) break;
+      if (attempt.hasCredit) this.#delayedCredits -= 1;
+      this.#join(attempt, now);
+    }
+    for (let line = this.#paused.takeDue(now.elapsedMs); line; line = this.#paused.takeDue(now.elapsedMs)) {
+      line.place = 'none';
+      line.pausedUntilMs = NO_PAUSE;
+      this.#endRetry(line);
+      this.#file(line);
+    }
+  }
+
+  /** The event that `takeRun` would start with; null if none may start. */
+  peek(now: Moment): Attempt | null {
+    if (this.#ready.size === 0 || this.#limiter.room(now.elapsedMs) <= 0) return null;
+    for (let line = this.#ready.peek(); line !== undefined; line = this.#ready.peek()) {
+      if (this.#mayStart(line, now)) return line.cursor;
+      this.#ready.shift();
+      if (line.place === 'ready') line.place = 'none';
+      this.#file(line);
+    }
+    return null;
   }
 
   /**
-   * The next batch, at most `max` attempts; empty if nothing may start. Its keys are busy until every attempt has come back.
-   * An event that failed before comes alone, so that it cannot make its neighbours fail again.
+   * The next events of one key, at most `max`; empty if nothing may start. The key is busy until each has come back. A timer,
+   * and an event that has failed before, comes by itself.
    */
-  take(max: number, now: Moment): readonly Attempt[] {
-    this.#wake(now);
-    const batch: Attempt[] = [];
-    const room = Math.min(max, this.#limiter.room(now.elapsedMs));
-    for (let line = this.#ready.peek(); line !== undefined && batch.length < room; line = this.#ready.peek()) {
-      if (line.isAlone && batch.length > 0) break;
-      this.#ready.shift();
-      const taken = this.#takeFrom(line, room - batch.length, now);
-      for (const attempt of taken) batch.push(attempt);
-      if (taken[0]?.alone === true) break;
+  takeRun(max: number, now: Moment): readonly Attempt[] {
+    const first = this.peek(now);
+    if (first === null) return [];
+    const line = lineOf(first);
+    const { elapsedMs } = now;
+    const room = Math.min(max, this.#limiter.room(elapsedMs), this.#limiter.roomOf(line.key, elapsedMs));
+    const run = [first];
+    if (!isSolitary(first)) {
+      for (let next = first.next; next !== null && run.length < room; next = next.next) {
+        if (isSolitary(next) || next.partition !== first.partition || this.#isExpired(next, now)) break;
+        run.push(next);
+      }
     }
-    this.#rateWakeMs = this.#ready.size === 0 ? null : this.#limiter.nextMs(now.elapsedMs);
-    return batch;
+    this.#ready.shift();
+    line.place = 'none';
+    line.movedMs = elapsedMs;
+    for (const attempt of run) {
+      attempt.phase = 'running';
+      line.cursor = attempt.next;
+    }
+    line.running = run.length;
+    this.#limiter.started(run.length);
+    this.#limiter.spend(line.key, run.length, elapsedMs);
+    return run;
   }
 
-  /** Attempts whose events expired before they started. Each is returned once, and has to be finished. */
+  /** Events that expired before they started. Each is returned once, has ended, and has to be finished. */
   takeExpired(): readonly Attempt[] {
     const expired = this.#expired;
-    this.#expired = [];
-    return expired;
+    if (expired.length > 0) this.#expired = [];
+    return expired.length > 0 ? expired : NONE;
   }
 
-  /** Ends an attempt for good: it was handled, or given up. */
+  /** The event has its result, or is given up. The key's next event may start. */
+  end(attempt: Attempt): void {
+    if (attempt.phase === 'ended') return;
+    const { isVoid } = attempt;
+    const line = this.#comeBack(attempt);
+    if (isVoid) this.#void(attempt, line);
+    attempt.phase = 'ended';
+    this.#ended += 1;
+    line.outage = null;
+    this.#file(line);
+  }
+
+  /** Whether the event can be finished without a transaction: nothing of its key is ahead of it, and the index has no part in it. */
+  isPlain(attempt: Attempt): boolean {
+    return attempt.hasCredit && !attempt.isStoring && !attempt.isVoid && lineOf(attempt).first === attempt;
+  }
+
+  /** The event is committed, or it is another member's now. */
   finish(attempt: Attempt): void {
-    this.#held -= 1;
-    if (this.#expiredOut.size > 0 && this.#expiredOut.delete(attempt)) return;
-    // An event without a key was alone in its line.
-    if (attempt.delivery.key === null) return this.#limiter.ended();
-    const line = this.#returning(attempt);
-    this.#settle(line);
+    const line = this.#comeBack(attempt);
+    line.outage = null;
+    this.#parked.tally(line, -1);
+    line.remove(attempt);
+    this.#parked.tally(line, 1);
+    this.#forget(attempt);
+    this.#file(line);
   }
 
-  /**
-   * Puts an attempt that failed, or was not made, back in front of those that came after it.
-   * @param atMs     elapsed time before which the key does not start again
-   * @param attempt  number of the next attempt: unchanged if this one was not made
-   * @param alone    whether it runs in a batch of its own. Default: if it has failed before
-   */
+  /** The event starts again as the same attempt: it was not started, or its result is void. */
+  putBack(attempt: Attempt): void {
+    if (attempt.isDropped) return this.finish(attempt);
+    const line = this.#comeBack(attempt);
+    line.putBack(attempt);
+    this.#file(line);
+  }
+
+  /** The event has failed, and its key pauses. */
   retry(
-    failed: Attempt,
-    { atMs, attempt, alone }: { readonly atMs: number; readonly attempt: number; readonly alone?: boolean },
+    attempt: Attempt,
+    { atMs, attempt: number, isAlone, outage }: Omit<Retry, 'type' | 'isCounted'>,
+    now: Moment,
   ): void {
-    if (this.#isVoid(failed)) return this.finish(failed);
-    const line = this.#returning(failed);
-    line.putBack({ ...failed, attempt, alone: alone ?? (failed.alone || attempt > 1) });
-    line.waitUntil(atMs);
-    this.#settle(line);
+    if (attempt.isDropped) return this.finish(attempt);
+    const line = this.#comeBack(attempt);
+    attempt.number = number;
+    attempt.isAlone ||= isAlone;
+    attempt.isAnnounced = false;
+    line.putBack(attempt);
+    line.outage = outage;
+    this.#pause(line, atMs);
+    if (outage === null && atMs - now.elapsedMs > LONG_WAIT_MS) this.plan.want(line);
   }
 
-  /** Blocks the key of a poison event until it is released. The dead letter holds the cause. */
-  park(poison: Attempt, letter: DeadLetter): void {
-    this.#setAside(poison, { letter, scope: 'key' });
+  /** Stores the event's line, although it only waits for a target that is away. */
+  storeLineOf(attempt: Attempt): void {
+    if (attempt.line !== null) this.plan.want(lineOf(attempt));
   }
 
-  /** Blocks the whole partition of a poison event until it is released. */
-  stop(poison: Attempt, letter: DeadLetter): void {
-    this.#setAside(poison, { letter, scope: 'partition' });
+  /** The results of these events were refused. Later results of their keys may build on them, so those are void. */
+  voidAfter(refused: readonly Attempt[]): void {
+    const own = new Set(refused);
+    for (const line of new Set(refused.map(lineOf))) {
+      let isAfter = false;
+      for (let at = line.first; at !== null && at !== line.cursor; at = at.next) {
+        if (own.has(at)) isAfter = true;
+        else if (isAfter && !at.isVoid) this.#void(at, line);
+      }
+      // A later event is no longer the next one, and will fail again if it has to.
+      if (line.poison !== null) for (const cured of this.#parked.cure(line)) this.#file(cured);
+    }
+  }
+
+  /** Keeps the event's key from starting anything. @returns a function that ends this; call it once */
+  hold(attempt: Attempt): () => void {
+    const line = lineOf(attempt);
+    line.holds += 1;
+    return () => {
+      line.holds -= 1;
+      this.#file(line);
+    };
+  }
+
+  /** Blocks the key of a poison event, or its partition, until it is released. */
+  park(attempt: Attempt, poison: Poison): void {
+    if (attempt.isDropped) return this.finish(attempt);
+    const line = this.#comeBack(attempt);
+    line.putBack(attempt);
+    this.#parked.poison(line, attempt.partition, poison);
+    this.#file(line);
   }
 
   /** Releases poison events: they start again with their first attempt, and the events behind them follow. @returns how many */
   release(selection: ParkedSelection): number {
-    const { poisons, restarted } = this.#parkedLines.take(selection);
-    for (const { line, turn } of poisons) {
-      const attempt = line.remove(turn);
-      if (attempt !== undefined) line.putBack({ ...attempt, attempt: 1 });
+    const lines = this.#parked.select(selection);
+    for (const line of lines) {
+      if (line.cursor !== null) Object.assign(line.cursor, { number: 1, isAnnounced: false });
+      for (const cured of this.#parked.cure(line)) this.#file(cured);
     }
-    for (const line of [...poisons.map(({ line }) => line), ...restarted]) this.#settle(line);
-    return poisons.length;
+    return lines.length;
   }
 
-  /** Removes poison events, to be given up (`finish`); the events behind them then continue. */
+  /** Takes poison events out to be given up, as if they were running. The events behind them then continue. */
   takeParked(selection: ParkedSelection): readonly { readonly attempt: Attempt; readonly letter: DeadLetter }[] {
-    const { poisons, restarted } = this.#parkedLines.take(selection);
-    for (const line of restarted) this.#settle(line);
-    return poisons.flatMap(({ line, turn, letter }) => {
-      const attempt = line.remove(turn);
-      if (attempt === undefined) return [];
-      this.#start(line, [attempt]);
-      return [{ attempt, letter }];
+    return this.#parked.select(selection).flatMap((line) => {
+      const { cursor: attempt, poison } = line;
+      if (attempt === null || poison === null || line.place !== 'parked') return [];
+      attempt.phase = 'running';
+      line.cursor = attempt.next;
+      line.running += 1;
+      this.#limiter.started(1);
+      for (const cured of this.#parked.cure(line)) this.#file(cured);
+      return { attempt, letter: poison.letter };
     });
   }
 
-  /**
-   * Removes everything, so that another sink can start with it. All events count as new, whatever they were waiting for here.
-   * Sorted by partition and offset. Nothing may be running.
-   */
-  takeUnsettled(): readonly Delivery[] {
-    invariant(this.isQuiet, 'E38: nothing is taken over while it is out', { out: this.out, held: this.#held });
-    this.release({});
-    for (const line of this.#waiting.takeDue(Number.POSITIVE_INFINITY)) this.#ready.push(line);
-    const attempts = [...this.takeExpired(), ...this.#ready.drain().flatMap((line) => line.takeAll())];
-    const held = [...this.#delayed.takeDue(Number.POSITIVE_INFINITY), ...attempts.map(({ delivery }) => delivery)];
-    this.#expiredOut.clear();
-    this.#byKey.clear();
-    this.#held = 0;
-    return held.sort((a, b) => a.partition - b.partition || a.offset - b.offset);
+  /** The index has the event now. */
+  markStored({ attempt }: ToStore, stored: StoredEvent): void {
+    attempt.isStoring = false;
+    if (attempt.phase === 'finished') return;
+    const line = attempt.line === null ? null : lineOf(attempt);
+    const isNew = !attempt.isStored || attempt.storedAs === AS_DELAYED;
+    if (line !== null) this.#parked.tally(line, -1);
+    if (attempt.hasCredit && line !== null) line.credits -= 1;
+    if (attempt.hasCredit && line === null) this.#delayedCredits -= 1;
+    this.#count(attempt, -1);
+    attempt.markStored(stored);
+    this.#count(attempt, 1);
+    if (line === null) return;
+    this.#parked.tally(line, 1);
+    if (isNew) line.lastStored = attempt;
+  }
+
+  /** The index did not take the event. @param again  whether to offer it again later */
+  markNotStored({ attempt }: ToStore, again: 'later' | 'never'): void {
+    attempt.isStoring = false;
+    if (attempt.phase === 'finished' || again === 'never') return;
+    if (attempt.line === null) this.plan.wantDelayed(attempt);
+    else this.plan.want(lineOf(attempt));
   }
 
   /**
-   * Drops the events of a partition that was taken away or assigned again: they are delivered again. Running attempts are
-   * finished when they come back, whatever their outcome.
+   * Removes everything, so that another scheduler can start with it. Nothing may be running or being committed. Events that
+   * pause or are parked start again with their first attempt, because the next handler may be another.
+   */
+  takeUnsettled(): { readonly deliveries: readonly Delivery[]; readonly stored: readonly RestoredEvent[] } {
+    const isQuiet = this.out === 0 && this.#ended === this.#expired.length;
+    invariant(isQuiet, 'E38: nothing is taken over while it is out', { out: this.out, ended: this.#ended });
+    for (const attempt of this.takeExpired()) this.putBack(attempt);
+    this.release({});
+    const events = this.#delayed.takeWhere(() => true).map((attempt) => ({ attempt, dueMs: attempt.dueMs }));
+    for (const line of this.#lines()) {
+      for (const attempt of line.removeWhere(() => true)) events.push({ attempt, dueMs: 0 });
+      this.#file(line);
+    }
+    for (const { attempt } of events) {
+      this.#count(attempt, -1);
+      attempt.number = 1;
+    }
+    this.#delayedCredits = 0;
+    const deliveries = events.flatMap(({ attempt }) => (attempt.hasCredit ? attempt.delivery : []));
+    return {
+      deliveries: deliveries.sort((a, b) => a.partition - b.partition || a.offset - b.offset),
+      stored: events.filter(({ attempt }) => attempt.isStored).sort((a, b) => a.attempt.storeId - b.attempt.storeId),
+    };
+  }
+
+  /**
+   * Drops the events of a partition that was taken away or assigned again. Those that are out are marked, and are finished when
+   * they come back.
    */
   dropPartition(partition: number): void {
-    this.#voidUpTo.set(partition, this.#turn);
-    const lines = [...this.#parkedLines.dropPartition(partition)];
-    for (const line of this.#ready.drain()) {
-      if (line.partition === partition) lines.push(line);
-      else this.#ready.push(line);
+    for (const attempt of this.#delayed.takeWhere((one) => one.partition === partition)) {
+      if (attempt.hasCredit) this.#delayedCredits -= 1;
+      this.#forget(attempt);
     }
-    for (const line of this.#waiting.takeDue(Number.POSITIVE_INFINITY)) {
-      if (line.partition === partition) lines.push(line);
-      else this.#waiting.add(line.waitsUntilMs ?? 0, line);
+    const cured = this.#parked.select({ partition }).flatMap((line) => this.#parked.cure(line));
+    for (const line of this.#lines()) {
+      const next = line.cursor;
+      this.#parked.tally(line, -1);
+      const waiting = line.removeWhere((attempt) => {
+        attempt.isDropped ||= attempt.partition === partition;
+        return attempt.isDropped && attempt.phase === 'waiting';
+      });
+      this.#parked.tally(line, 1);
+      for (const attempt of waiting) this.#forget(attempt);
+      if (line.cursor !== next) this.#unpause(line);
+      this.#file(line);
     }
-    for (const line of this.#byKey.values()) if (line.partition === partition && line.out > 0) lines.push(line);
-    for (const line of lines) {
-      this.#held -= line.takeAll().length;
-      this.#settle(line);
+    for (const line of cured) this.#file(line);
+  }
+
+  #lines(): readonly KeyLine[] {
+    const lines: KeyLine[] = [];
+    for (let line = this.#newest; line !== null; line = line.older) lines.push(line);
+    return lines.reverse();
+  }
+
+  #count(attempt: Attempt, sign: 1 | -1): void {
+    this.#held += sign;
+    if (attempt.hasCredit) this.#credits += sign;
+    else if (attempt.isStored) {
+      this.#stored += sign;
+      this.#storedBytes += sign * attempt.storedBytes;
     }
-    for (const delivery of this.#delayed.takeDue(Number.POSITIVE_INFINITY)) {
-      if (delivery.partition === partition) this.#held -= 1;
-      else this.#delayed.add(timesOf(delivery.event).notBeforeMs ?? 0, delivery);
-    }
   }
 
-  #isVoid({ turn, delivery }: Attempt): boolean {
-    return turn <= (this.#voidUpTo.get(delivery.partition) ?? 0);
+  #forget(attempt: Attempt): void {
+    attempt.phase = 'finished';
+    this.#count(attempt, -1);
   }
 
-  #join(delivery: Delivery): void {
-    const line = this.#lineOf(delivery);
-    const { isIdle } = line;
-    line.add(this.#firstAttempt(delivery));
-    if (line.isParked) this.#parkedLines.grew();
-    else if (isIdle) this.#settle(line);
+  #delay(attempt: Attempt, dueMs: number, { wallMs }: Moment): void {
+    this.#delayed.add(dueMs, attempt);
+    this.#delayedCredits += 1;
+    const isCrowded = this.#delayedCredits > this.#options.setAsideMax;
+    if (isCrowded || dueMs - wallMs > LONG_WAIT_MS) this.plan.wantDelayed(attempt);
   }
 
-  #firstAttempt(delivery: Delivery): Attempt {
-    this.#turn += 1;
-    return { delivery, attempt: 1, turn: this.#turn, alone: false };
-  }
-
-  #lineOf({ key, partition }: Delivery): KeyLine {
-    if (key === null) return new KeyLine(key, partition);
-    const known = this.#byKey.get(key);
-    if (known !== undefined) return known;
-    const fresh = new KeyLine(key, partition);
-    this.#byKey.add(key, fresh);
-    return fresh;
-  }
-
-  /** Takes what may start from a line, and files the line by its new state. */
-  #takeFrom(line: KeyLine, max: number, { elapsedMs, wallMs }: Moment): readonly Attempt[] {
-    if (this.#parkedLines.isStopped(line.partition)) {
-      this.#settle(line);
-      return [];
-    }
-    for (const attempt of line.takeExpired(wallMs)) this.#expire(attempt);
-    if (line.isEmpty) {
-      this.#settle(line);
-      return [];
-    }
-    const allowed = Math.min(max, this.#limiter.roomOf(line.key, elapsedMs));
-    if (allowed === 0) {
-      line.waitUntil(this.#limiter.nextMsOf(line.key, elapsedMs));
-      this.#settle(line);
-      return [];
-    }
-    const taken = line.take(allowed);
-    this.#start(line, taken);
-    this.#limiter.spend(line.key, taken.length, elapsedMs);
-    return taken;
-  }
-
-  #start(line: KeyLine, attempts: readonly Attempt[]): void {
-    line.out += attempts.length;
-    this.#limiter.started(attempts.length);
-  }
-
-  #expire(attempt: Attempt): void {
-    this.#expired.push(attempt);
-    this.#expiredOut.add(attempt);
-  }
-
-  #setAside(poison: Attempt, why: { readonly letter: DeadLetter; readonly scope: 'key' | 'partition' }): void {
-    if (this.#isVoid(poison)) return this.finish(poison);
-    const line = this.#returning(poison);
-    line.putBack({ ...poison, alone: true });
-    this.#parkedLines.addPoison({ line, turn: poison.turn, ...why });
-    this.#settle(line);
-  }
-
-  /** The line of an attempt that comes back. An event without a key gets a new one. */
-  #returning({ delivery }: Attempt): KeyLine {
-    this.#limiter.ended();
-    if (delivery.key === null) return new KeyLine(null, delivery.partition);
-    const line = this.#byKey.get(delivery.key);
-    invariant(line !== undefined && line.out > 0, 'E1: only an attempt that is out comes back', {
-      key: delivery.key,
-      offset: delivery.offset,
-    });
-    line.out -= 1;
+  #join(attempt: Attempt, now: Moment): KeyLine {
+    const key = this.#options.by === 'key' ? attempt.delivery.key : `partition ${attempt.partition}`;
+    const line = (key === null ? undefined : this.#byKey.get(key)) ?? this.#newLine(key, now);
+    this.#append(line, attempt, now);
+    if (attempt.isStored) attempt.shrink();
+    this.plan.grew(line);
+    const isSetAside = line.place === 'parked' || (line.place === 'paused' && line.lastStored !== null);
+    if (isSetAside && attempt.hasCredit) this.plan.want(line);
+    this.#file(line);
     return line;
   }
 
-  /** Files a line by its state, once none of its attempts is running. */
-  #settle(line: KeyLine): void {
-    if (line.out > 0) return;
-    if (line.isEmpty) {
-      if (line.key !== null) this.#byKey.delete(line.key);
-    } else if (this.#parkedLines.takes(line)) return;
-    else if (line.waitsUntilMs === null) this.#ready.push(line);
-    else this.#waiting.add(line.waitsUntilMs, line);
+  #append(line: KeyLine, attempt: Attempt, { elapsedMs }: Moment): void {
+    this.#turn += 1;
+    attempt.turn = this.#turn;
+    attempt.dueMs = elapsedMs;
+    this.#parked.tally(line, -1);
+    line.add(attempt);
+    this.#parked.tally(line, 1);
   }
 
-  #wake({ elapsedMs, wallMs }: Moment): void {
-    for (const delivery of this.#delayed.takeDue(wallMs)) this.#join(delivery);
-    for (const line of this.#waiting.takeDue(elapsedMs)) {
-      line.waitUntil(null);
-      this.#settle(line);
+  #newLine(key: string | null, { elapsedMs }: Moment): KeyLine {
+    const line = new KeyLine(key, elapsedMs);
+    if (key !== null) this.#byKey.add(key, line);
+    line.older = this.#newest;
+    if (this.#newest !== null) this.#newest.newer = line;
+    this.#newest = line;
+    return line;
+  }
+
+  #removeLine(line: KeyLine): void {
+    const { older, newer, key } = line;
+    if (newer === null && this.#newest !== line) return;
+    if (older !== null) older.newer = newer;
+    if (newer !== null) newer.older = older;
+    else this.#newest = older;
+    line.older = null;
+    line.newer = null;
+    if (key !== null) this.#byKey.delete(key);
+    this.#unpause(line);
+    this.#parked.leave(line);
+    this.plan.forget(line);
+  }
+
+  /** Its key does not wait for it, so it gets a line of its own. */
+  #expire(attempt: Attempt, now: Moment): void {
+    const line = this.#newLine(null, now);
+    this.#append(line, attempt, now);
+    line.cursor = null;
+    attempt.phase = 'ended';
+    this.#ended += 1;
+    this.#expired.push(attempt);
+  }
+
+  #isExpired(attempt: Attempt, { wallMs }: Moment): boolean {
+    return this.#options.hasTimes && isExpired(timesOf(attempt.delivery.event), wallMs);
+  }
+
+  /** A line may have changed since it was filed as ready. */
+  #mayStart(line: KeyLine, now: Moment): boolean {
+    if (line.place !== 'ready' || line.running > 0 || line.holds > 0) return false;
+    for (let next = line.cursor; next !== null && !next.isStoring && this.#isExpired(next, now); next = line.cursor) {
+      line.remove(next);
+      this.#expire(next, now);
+    }
+    if (line.cursor === null || this.#parked.blocks(line, line.cursor.partition)) return false;
+    if (this.#isExpired(line.cursor, now)) line.pausedUntilMs = now.elapsedMs + 1;
+    else if (this.#limiter.roomOf(line.key, now.elapsedMs) > 0) return true;
+    else line.pausedUntilMs = this.#limiter.nextMsOf(line.key, now.elapsedMs);
+    return false;
+  }
+
+  #void(attempt: Attempt, line: KeyLine): void {
+    attempt.isVoid = true;
+    line.holds += 1;
+  }
+
+  #comeBack(attempt: Attempt): KeyLine {
+    const { phase } = attempt;
+    invariant(phase === 'running' || phase === 'ended', 'E1: only an attempt that is out comes back', { phase });
+    const line = lineOf(attempt);
+    if (phase === 'ended') this.#ended -= 1;
+    else {
+      line.running -= 1;
+      this.#limiter.ended();
+    }
+    if (attempt.isVoid) line.holds -= 1;
+    attempt.isVoid = false;
+    return line;
+  }
+
+  #pause(line: KeyLine, untilMs: number): void {
+    if (!line.isRetrying) this.#retrying += 1;
+    line.isRetrying = true;
+    line.pausedUntilMs = Math.max(line.pausedUntilMs, untilMs);
+    this.#parked.leave(line);
+    line.place = 'none';
+    this.#file(line);
+  }
+
+  #unpause(line: KeyLine): void {
+    this.#paused.remove(line);
+    if (line.place === 'paused') line.place = 'none';
+    line.pausedUntilMs = NO_PAUSE;
+    this.#endRetry(line);
+  }
+
+  #endRetry(line: KeyLine): void {
+    if (line.isRetrying) this.#retrying -= 1;
+    line.isRetrying = false;
+  }
+
+  /** Puts a line where its state says. */
+  #file(line: KeyLine): void {
+    const { cursor } = line;
+    if (line.isStoreDeferred) this.plan.want(line);
+    if (line.running > 0) return;
+    if (line.first === null && line.holds === 0) return this.#removeLine(line);
+    if (cursor === null || line.place !== 'none') return;
+    if (line.pausedUntilMs !== NO_PAUSE) {
+      line.place = 'paused';
+      this.#paused.add(line.pausedUntilMs, line);
+    } else if (this.#parked.takes(line, cursor.partition)) this.plan.want(line);
+    else if (line.holds === 0) {
+      line.place = 'ready';
+      this.#ready.push(line);
     }
   }
+}
+
+/** Never changed. Not frozen, because V8 would take it for another kind of list, and loop over both more slowly. */
+const NONE: Attempt[] = [];
+
+function isSolitary({ isAlone, isTimer, number }: Attempt): boolean {
+  return isAlone || isTimer || number > 1;
+}
+
+function lineOf({ line }: Attempt): KeyLine {
+  invariant(line instanceof KeyLine, 'E1: an attempt that is not finished is in a line', {});
+  return line;
 }

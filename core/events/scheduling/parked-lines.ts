@@ -1,12 +1,11 @@
 /**
  * Lines that wait behind a poison event until it is released: the line of its key, or every line of its partition.
  *
- * Nothing leaves by itself, except when a partition moves to another member or is assigned again. `count` is compared with the
- * owner's limit on parked and delayed events. Owned by `KeyedOrder`.
+ * Nothing leaves by itself, except when a partition moves to another member or is assigned again. Owned by `KeyedOrder`.
  */
 
 import type { DeadLetter } from '../contracts.ts';
-import type { KeyLine } from './key-line.ts';
+import type { KeyLine, Poison } from './key-line.ts';
 
 /** A poison event that blocks others. */
 export interface ParkedKey {
@@ -25,117 +24,85 @@ export interface ParkedSelection {
   readonly partition?: number;
 }
 
-interface Poison {
-  readonly line: KeyLine;
-  readonly turn: number;
-  readonly scope: 'key' | 'partition';
-  readonly letter: DeadLetter;
-}
-
 export class ParkedLines {
-  readonly #poisons = new Map<KeyLine, Poison>();
-  /** Lines of stopped partitions, by partition. */
-  readonly #stopped = new Map<number, Set<KeyLine>>();
-  #count = 0;
-
+  /** Lines with a poison event and their partitions, in the order in which they were parked. */
+  readonly #poisoned = new Map<KeyLine, number>();
+  /** By stopped partition: the poison events that stop it, and the other lines that wait for them. */
+  readonly #stopped = new Map<number, { poisons: number; readonly lines: Set<KeyLine> }>();
   /** Events in the lines that wait here. */
-  get count(): number {
-    return this.#count;
+  count = 0;
+  /** Those of them that hold a credit. */
+  credits = 0;
+
+  get poisons(): number {
+    return this.#poisoned.size;
   }
 
   get stoppedPartitions(): readonly number[] {
     return [...this.#stopped.keys()].sort((a, b) => a - b);
   }
 
-  isStopped(partition: number): boolean {
-    return this.#stopped.has(partition);
+  list(): readonly ParkedKey[] {
+    return [...this.#poisoned].flatMap(([{ key, length, poison }, partition]) =>
+      poison === null ? [] : { ...poison, key, partition, waiting: length },
+    );
   }
 
-  list(): readonly ParkedKey[] {
-    return [...this.#poisons.values()]
-      .filter(({ line }) => line.isParked)
-      .map(({ line, scope, letter }) => {
-        return { scope, key: line.key, partition: line.partition, waiting: line.length, letter };
-      });
+  select({ key, partition }: ParkedSelection): readonly KeyLine[] {
+    return [...this.#poisoned]
+      .filter(([line, its]) => (key === undefined || line.key === key) && (partition ?? its) === its)
+      .map(([line]) => line);
   }
 
   /** From now on the line, or its whole partition, has to wait. */
-  addPoison(poison: Poison): void {
-    const { line, scope } = poison;
-    this.#poisons.set(line, poison);
-    if (scope === 'partition' && !this.isStopped(line.partition)) this.#stopped.set(line.partition, new Set());
+  poison(line: KeyLine, partition: number, poison: Poison): void {
+    if (line.poison !== null) return;
+    line.poison = poison;
+    this.#poisoned.set(line, partition);
+    if (poison.scope === 'key') return;
+    const stopped = this.#stopped.get(partition) ?? { poisons: 0, lines: new Set() };
+    stopped.poisons += 1;
+    this.#stopped.set(partition, stopped);
+  }
+
+  blocks(line: KeyLine, partition: number): boolean {
+    return line.poison !== null || (this.#stopped.size > 0 && this.#stopped.has(partition));
   }
 
   /** Takes the line if it has to wait. @returns whether it has to */
-  takes(line: KeyLine): boolean {
-    const stopped = this.#stopped.get(line.partition);
-    if (stopped === undefined && !this.#poisons.has(line)) return false;
-    stopped?.add(line);
-    if (!line.isParked) this.#count += line.length;
-    line.isParked = true;
+  takes(line: KeyLine, partition: number): boolean {
+    if (!this.blocks(line, partition)) return false;
+    this.#stopped.get(partition)?.lines.add(line);
+    line.place = 'parked';
+    this.tally(line, 1);
     return true;
   }
 
-  /** One more event has joined a line that waits here. */
-  grew(): void {
-    this.#count += 1;
+  /** Call it with -1 before the size of a line changes, and with 1 afterwards. */
+  tally(line: KeyLine, sign: 1 | -1): void {
+    if (line.place !== 'parked') return;
+    this.count += sign * line.length;
+    this.credits += sign * line.credits;
   }
 
-  /** Releases poison events. @returns those that match, each still in its line, and the other lines that continue */
-  take({ key, partition }: ParkedSelection): {
-    readonly poisons: readonly Poison[];
-    readonly restarted: readonly KeyLine[];
-  } {
-    const poisons = [...this.#poisons.values()].filter(({ line }) => {
-      return (
-        line.isParked && (key === undefined || line.key === key) && (partition ?? line.partition) === line.partition
-      );
-    });
-    for (const { line } of poisons) {
-      this.#poisons.delete(line);
-      this.#leave(line);
-    }
-    return { poisons, restarted: this.#restart().filter((line) => line.length > 0 && !isIn(poisons, line)) };
-  }
-
-  /** Drops everything known about the partition. @returns its lines that were waiting */
-  dropPartition(partition: number): readonly KeyLine[] {
-    const lines = new Set(this.#stopped.get(partition));
-    this.#stopped.delete(partition);
-    for (const line of [...this.#poisons.keys()].filter((poisoned) => poisoned.partition === partition)) {
-      this.#poisons.delete(line);
-      if (line.isParked) lines.add(line);
-    }
-    for (const line of lines) this.#leave(line);
-    return [...lines];
-  }
-
-  /** Restarts partitions without a poison event of scope `partition`, except for lines behind a poison event of their own. */
-  #restart(): readonly KeyLine[] {
-    const stopping = new Set(
-      [...this.#poisons.values()].flatMap(({ line, scope }) => {
-        return scope === 'partition' ? [line.partition] : [];
-      }),
-    );
-    const restarted: KeyLine[] = [];
-    for (const [partition, lines] of this.#stopped) {
-      if (stopping.has(partition)) continue;
+  /** Ends the line's poison. @returns the lines that left: the caller files them again */
+  cure(line: KeyLine): readonly KeyLine[] {
+    const partition = this.#poisoned.get(line) ?? -1;
+    const stopped = line.poison?.scope === 'partition' ? this.#stopped.get(partition) : undefined;
+    this.#poisoned.delete(line);
+    line.poison = null;
+    const lines = [line];
+    if (stopped !== undefined) stopped.poisons -= 1;
+    if (stopped?.poisons === 0) {
       this.#stopped.delete(partition);
-      for (const line of lines) {
-        if (this.#poisons.has(line)) continue;
-        this.#leave(line);
-        restarted.push(line);
-      }
+      for (const other of stopped.lines) lines.push(other);
     }
-    return restarted;
+    for (const one of lines) this.leave(one);
+    return lines;
   }
 
-  #leave(line: KeyLine): void {
-    if (line.isParked) this.#count -= line.length;
-    line.isParked = false;
+  leave(line: KeyLine): void {
+    this.tally(line, -1);
+    if (line.place === 'parked') line.place = 'none';
   }
-}
-
-function isIn(poisons: readonly Poison[], line: KeyLine): boolean {
-  return poisons.some((poison) => poison.line === line);
 }

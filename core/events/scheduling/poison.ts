@@ -4,10 +4,11 @@
  * An event is poison after its last attempt, or after a failure that is not retryable. If several events share a failure
  * (their batch threw, their thread died), it is unknown which one caused it: each is tried again alone, and the shared
  * attempt does not count, so that one bad event costs its neighbours nothing. If only one attempt is allowed, nothing is
- * retried, and all are poison.
+ * retried, and all are poison. While the handler's target is away, no attempt is used, for up to `unavailableMs`.
  */
 
-import { nextDelayMs, type RetryPolicy } from '../../kit/retry.ts';
+import { number } from '../../kit/fields.ts';
+import { nextDelayMs, RETRY_SETTINGS, type RetryPolicy } from '../../kit/retry.ts';
 import type { Failure } from '../results/failure.ts';
 
 /**
@@ -19,9 +20,40 @@ import type { Failure } from '../results/failure.ts';
 export const POISON_POLICIES = ['dead-letter', 'skip', 'park', 'stop'] as const;
 type PoisonPolicy = (typeof POISON_POLICIES)[number];
 
-type FailureDecision =
-  /** The event runs again, alone, as attempt number `attempt`. */
-  { readonly type: 'retry'; readonly delayMs: number; readonly attempt: number } | { readonly type: PoisonPolicy };
+const UNAVAILABLE_MS = 3_600_000;
+/** Pauses of an outage grow to at least this, even if the retry policy has none: an hour of calls without a pause helps nobody. */
+const OUTAGE_DELAYS = { delayMs: 10, maxDelayMs: 100 };
+
+export const EVENT_RETRY_SETTINGS = {
+  ...RETRY_SETTINGS,
+  /** How long an event waits for a target that is away (`UnavailableError`) without using attempts. */
+  unavailableMs: number({ min: 0, max: Number.MAX_SAFE_INTEGER, whole: true, otherwise: UNAVAILABLE_MS }),
+};
+
+export interface EventRetryPolicy extends RetryPolicy {
+  /** Default: an hour. */
+  readonly unavailableMs?: number;
+}
+
+/** The event runs again. */
+export interface Retry {
+  readonly type: 'retry';
+  /** Elapsed time before which its key does not start. */
+  readonly atMs: number;
+  /** The number of the next attempt. */
+  readonly attempt: number;
+  /** False while its target is away. */
+  readonly isCounted: boolean;
+  readonly isAlone: boolean;
+  readonly outage: Outage | null;
+}
+
+/** An event's handler finds its target away. */
+export interface Outage {
+  /** Elapsed time of the first call that did. */
+  readonly sinceMs: number;
+  readonly tries: number;
+}
 
 export interface FailedAttempt {
   /** Number of the attempt that failed, from 1. */
@@ -31,17 +63,34 @@ export interface FailedAttempt {
   readonly failure: Failure;
   /** 0 ≤ chance < 1. */
   readonly chance: number;
+  /** Elapsed time. */
+  readonly nowMs: number;
+  /** Null: its last call did not find the target away. */
+  readonly outage: Outage | null;
 }
 
 export function decideAfterFailure(
-  { attempt, together, failure, chance }: FailedAttempt,
-  { retry, onPoison }: { readonly retry: RetryPolicy; readonly onPoison: PoisonPolicy },
-): FailureDecision {
-  const { retryable, retryAfterMs = 0 } = failure;
-  if (together > 1 && retry.attempts > 1) {
-    return { type: 'retry', delayMs: Math.max(nextDelayMs(retry, 1, chance) ?? 0, retryAfterMs), attempt };
-  }
+  { attempt, together, failure, chance, nowMs, outage: before }: FailedAttempt,
+  { retry, onPoison }: { readonly retry: EventRetryPolicy; readonly onPoison: PoisonPolicy },
+): Retry | { readonly type: PoisonPolicy } {
+  const { retryable, retryAfterMs = 0, isUnavailable = false } = failure;
+  const outage = isUnavailable ? { sinceMs: before?.sinceMs ?? nowMs, tries: (before?.tries ?? 0) + 1 } : null;
+  const after = (delayMs: number | null): Retry => {
+    const atMs = nowMs + Math.max(delayMs ?? 0, retryAfterMs);
+    return { type: 'retry', atMs, attempt, isCounted: true, isAlone: false, outage };
+  };
+  if (outage !== null && nowMs - outage.sinceMs < (retry.unavailableMs ?? UNAVAILABLE_MS))
+    return { ...after(nextDelayMs(outagePolicy(retry), outage.tries, chance)), isCounted: false };
+  if (together > 1 && retry.attempts > 1) return { ...after(nextDelayMs(retry, 1, chance)), isAlone: true };
   const delayMs = retryable ? nextDelayMs(retry, attempt, chance) : null;
-  if (delayMs === null) return { type: onPoison };
-  return { type: 'retry', delayMs: Math.max(delayMs, retryAfterMs), attempt: attempt + 1 };
+  return delayMs === null ? { type: onPoison } : { ...after(delayMs), attempt: attempt + 1 };
+}
+
+function outagePolicy({ delayMs, maxDelayMs, jitter }: RetryPolicy): RetryPolicy {
+  return {
+    attempts: Number.POSITIVE_INFINITY,
+    delayMs: Math.max(delayMs, OUTAGE_DELAYS.delayMs),
+    maxDelayMs: Math.max(maxDelayMs, OUTAGE_DELAYS.maxDelayMs),
+    jitter,
+  };
 }

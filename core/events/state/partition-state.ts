@@ -46,6 +46,11 @@ export class PartitionState {
     });
   }
 
+  /** See `StateTable.seal`. */
+  seal(): void {
+    for (const table of this.tables) table.seal();
+  }
+
   commit(): void {
     for (const table of this.tables) table.commit();
   }

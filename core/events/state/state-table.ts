@@ -57,6 +57,8 @@ export class StateTable implements StateStore {
   /** Keys that were changed since the last commit, even if they have their old value again. */
   readonly #changed = new Set<string>();
   #journal: Undo[] = [];
+  /** The journals of batches that wait for their commit, oldest first. */
+  #sealed: Undo[][] = [];
 
   constructor(entriesMax: number = STATE_ENTRIES_MAX) {
     this.#entriesMax = entriesMax;
@@ -114,14 +116,23 @@ export class StateTable implements StateStore {
     this.#journal.length = Math.min(length, this.#journal.length);
   }
 
-  /** The changes are durable. */
-  commit(): void {
+  /** Ends a batch: its changes wait for their commit, and the next batch builds on them. Marks end here too. */
+  seal(): void {
+    this.#sealed.push(this.#journal);
     this.#changed.clear();
     this.#journal = [];
   }
 
+  /** The changes of the oldest batch are durable. */
+  commit(): void {
+    if (this.#sealed.length === 0) this.seal();
+    this.#sealed.shift();
+  }
+
   /** Returns to the state of the last commit. */
   rollback(): void {
+    this.#journal = [...this.#sealed.flat(), ...this.#journal];
+    this.#sealed = [];
     this.undoTo({ length: 0 });
   }
 

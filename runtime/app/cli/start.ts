@@ -49,11 +49,11 @@ export async function runStart(options: StartOptions, threads: StandbyThreads | 
     const reloads = hasBegun ? startReloads(() => runtime.liveConfig, { isDue: hangUp.handOver(), watches }) : null;
     await stopped;
     await reloads?.close();
-    await runtime.close();
+    const isInTime = await runtime.stop();
     leaveClosedTerminal();
     // Pipelines may still wait for space on a full disk, which must not delay the exit.
     if (!hasBegun) process.exit(ExitCode.ok);
-    return ExitCode.ok;
+    return isInTime ? ExitCode.ok : ExitCode.failure;
   } catch (error) {
     printFailure(error);
     return exitCodeOf(error);

@@ -6,12 +6,13 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
+import { handlerPipelineOf } from '../../../core/events/plan/config-shape.ts';
 import { type HandlingLimits, type Limits, NO_LIMITS } from '../../../core/events/scheduling/handling-limits.ts';
+import { EVENT_RETRY_SETTINGS } from '../../../core/events/scheduling/poison.ts';
 import { stateTopicOf } from '../../../core/events/state/state-log.ts';
 import type { Plugin } from '../../../core/hooks/define.ts';
 import type { ConfigProblem } from '../../../core/kit/errors.ts';
 import { complete, type Written } from '../../../core/kit/fields.ts';
-import { RETRY_SETTINGS } from '../../../core/kit/retry.ts';
 import { type HandleFunction, inlinePlugin } from '../../events/pipeline/config/inline-plugin.ts';
 import {
   HANDLER_SETTINGS,
@@ -64,8 +65,50 @@ export function completePipelines(
     report(...handlerProblems(pipeline), ...operatorProblems(given));
     return pipeline;
   });
-  problems.push(...stateTopicProblems(pipelines).map((problem) => ({ origin, ...problem })));
-  return pipelines;
+  const found = [...stateTopicProblems(pipelines), ...keyOrderProblems(pipelines)];
+  problems.push(...found.map((problem) => ({ origin, ...problem })));
+  const parts = pipelines.map(splitForKeyOrder);
+  // The handlers' own pipelines come last, so that the others keep their index in messages.
+  return [...parts.map(([first]) => first), ...parts.flatMap(([, second]) => second ?? [])];
+}
+
+/** With `order: 'key'`, the operators write to a topic, and the handler reads it as a pipeline of its own. */
+function splitForKeyOrder(pipeline: PipelineConfig): readonly [PipelineConfig, PipelineConfig?] {
+  const { handler, operators, propagator, handling } = pipeline;
+  if (handler?.order !== 'key' || operators.length === 0) return [pipeline];
+  const name = handlerPipelineOf(pipeline.name);
+  const { retry, onPoison, onExpired, deadLetter, stateMiB, stopTimeoutMs } = handling;
+  const ofOperators = {
+    ...handlingOf({ batchMax: OPERATOR_BATCH_MAX }),
+    retry,
+    onExpired,
+    deadLetter,
+    stateMiB,
+    stopTimeoutMs,
+  };
+  // Operators may give one key and one id to several outputs, and the handler has to get them all, from the first on.
+  const kept = Object.entries(propagator.options ?? {}).filter(
+    ([option]) => !['cleanup', 'dedupeMs', 'from'].includes(option),
+  );
+  const between = propagator.options === undefined ? propagator : { ...propagator, options: Object.fromEntries(kept) };
+  return [
+    {
+      ...pipeline,
+      to: name,
+      handler: null,
+      handling: { ...ofOperators, onPoison: onPoison === 'skip' ? 'skip' : 'dead-letter' },
+    },
+    { ...pipeline, name, topic: name, generator: null, propagator: between, operators: [] },
+  ];
+}
+
+function keyOrderProblems(pipelines: readonly PipelineConfig[]): Problem[] {
+  return pipelines.flatMap((pipeline, index) => {
+    const [, own] = splitForKeyOrder(pipeline);
+    if (!pipelines.some(({ name, topic }) => name === own?.name || topic === own?.topic)) return [];
+    const expected = `no other pipeline or topic named ${own?.name}: the handler needs that name`;
+    return { key: `pipelines[${index}].handler.order`, expected, found: '"key"' };
+  });
 }
 
 /** The event log is on replicas of this process: what needs it, for a process that has none. */
@@ -142,12 +185,13 @@ function stepOf(given: StepValues | null | undefined, functionName = 'handler'):
 function handlerOf({ name, handler: given }: PipelineValues, batchMax: HandlingValues): HandlerConfig | null {
   const step = stepOf(given, `${name}/handler`);
   if (step === null || given === null || given === undefined) return null;
-  const { concurrency, timeoutMs, memoryMiB } = complete(HANDLER_SETTINGS, given);
+  const { concurrency, order, timeoutMs, memoryMiB } = complete(HANDLER_SETTINGS, given);
   return {
     ...step,
     ...handlingOf({ ...batchMax, ...given }),
     threads: given.threads ?? (step.inline === undefined ? 1 : 0),
     concurrency,
+    order,
     timeoutMs,
     memoryMiB,
     limits: limitsOf(given.limits),
@@ -158,7 +202,7 @@ function handlingOf(given: HandlingValues): HandlingConfig {
   const { deadLetter, ...values } = complete(HANDLING_SETTINGS, given);
   return {
     ...values,
-    retry: complete(RETRY_SETTINGS, given.retry),
+    retry: complete(EVENT_RETRY_SETTINGS, given.retry),
     deadLetter: deadLetter?.topic === undefined ? null : { topic: deadLetter.topic },
     limits: NO_LIMITS,
   };
@@ -208,14 +252,14 @@ function* operatorProblems({ topic, operators = [], to = null, handler, handling
     yield { key: 'handling', expected: 'nothing: the settings in `handler` hold for the operators too', found: 'both' };
   }
   const policy = handler.onPoison;
-  if (policy === 'park' || policy === 'stop') {
+  if ((policy === 'park' || policy === 'stop') && handler.order !== 'key') {
     const expected =
-      'dead-letter or skip: after operators no event can wait alone. Send the events `to` a topic and handle that';
+      'dead-letter or skip: after operators no event can wait alone. Set handler.order to "key" for that';
     yield { key: 'handler.onPoison', expected, found: policy };
   }
 }
 
-/** Only the operators themselves may use the topic with their state. */
+/** Only a pipeline itself may use the topic with the state of its operators. */
 function stateTopicProblems(pipelines: readonly PipelineConfig[]): Problem[] {
   const stateOf = new Map(
     pipelines.filter(({ operators }) => operators.length > 0).map(({ name }) => [stateTopicOf(name), name]),

@@ -84,19 +84,26 @@ export class InjectedFaults {
 
   /** Wraps the pipeline's handler, so that its faults occur before each call. */
   handlerOf(pipeline: string, inner: Handler): Handler {
-    const { handle, handleBatch, close } = inner;
-    const failIfDue = (events: readonly CloudEvent[]): Promise<void> => this.#failHandler(pipeline, events);
+    const { handle, handleBatch, onTimer, close } = inner;
+    const failIfDue = (events: readonly CloudEvent[], signal?: AbortSignal): Promise<void> =>
+      this.#failHandler(pipeline, events, signal);
     return {
       ...(handle && {
         handle: async (event, delivery) => {
-          await failIfDue([event]);
+          await failIfDue([event], delivery.signal);
           return await handle.call(inner, event, delivery);
         },
       }),
       ...(handleBatch && {
         handleBatch: async (events, deliveries) => {
-          await failIfDue(events);
+          await failIfDue(events, deliveries[0]?.signal);
           return await handleBatch.call(inner, events, deliveries);
+        },
+      }),
+      ...(onTimer && {
+        onTimer: async (timer, handling) => {
+          await failIfDue([handling.event], handling.signal);
+          return await onTimer.call(inner, timer, handling);
         },
       }),
       ...(close && { close: () => close.call(inner) }),
@@ -114,7 +121,7 @@ export class InjectedFaults {
     return 'none';
   }
 
-  async #failHandler(pipeline: string, events: readonly CloudEvent[]): Promise<void> {
+  async #failHandler(pipeline: string, events: readonly CloudEvent[], signal?: AbortSignal): Promise<void> {
     for (const pending of this.#pending) {
       const { fault } = pending;
       if (pending.pipeline !== pipeline || fault.at !== 'handler') continue;
@@ -122,7 +129,7 @@ export class InjectedFaults {
       if (!events.some(when)) continue;
       this.#hit(pending);
       if (how !== 'hang') throw how;
-      await new Promise<never>(() => {});
+      await new Promise<never>((_, reject) => signal?.addEventListener('abort', () => reject(signal.reason)));
     }
   }
 

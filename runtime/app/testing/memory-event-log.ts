@@ -60,12 +60,8 @@ export class MemoryEventLog implements EventLogAccess {
   }
 }
 
-function unsupportedSetting(
-  { placement, cleanup, dedupeMs }: TopicSettings,
-  from: TopicReading['from'],
-): string | null {
+function unsupportedSetting({ placement, dedupeMs }: TopicSettings, from: TopicReading['from']): string | null {
   if (placement !== 'ring') return `placement ${placement}`;
-  if (cleanup !== 'delete') return `cleanup ${cleanup}`;
   if (dedupeMs > 0) return 'dedupeMs';
   return from === 'end' ? 'from: end' : null;
 }

@@ -7,6 +7,9 @@
 
 import type { EventInit } from '../../../core/events/envelope/envelope.ts';
 import { isReader } from '../../../core/events/plan/config-shape.ts';
+import { deadLetterTopicOf } from '../../../core/events/results/dead-letter.ts';
+import { CREDITS_PER_SLOT } from '../../../core/events/scheduling/store-plan.ts';
+import { stateTopicOf } from '../../../core/events/state/state-log.ts';
 import type { HookTable } from '../../../core/hooks/plugin-hooks.ts';
 import type { BrokerGroups, EventLogAccess, StepContext, Subscription } from '../../../core/hooks/steps.ts';
 import type { TreeAccess } from '../../../core/hooks/tree-access.ts';
@@ -16,10 +19,12 @@ import { namedLog } from '../shared/pipeline-log.ts';
 import type { Seams } from '../shared/seams.ts';
 import type { Znodes } from '../shared/znodes.ts';
 import { type CheckedPipeline, makeStep } from './config/check-pipelines.ts';
-import { DeadLetters, writeDeadLetters } from './dead-letters/dead-letters.ts';
+import { DeadLetters, type LettersTopic, writeDeadLetters } from './dead-letters/dead-letters.ts';
 import { EffectWriter } from './effects/effect-writer.ts';
 import type { HandlerRunner } from './handler/handler-runner.ts';
+import type { StepName } from './handler/outcome.ts';
 import { makeOperatorRunner } from './operators/operator-runner.ts';
+import { OwnTopic } from './own-topic.ts';
 import { Pipeline, type SinkStage, type SourceStage } from './pipeline.ts';
 import { fenceOf, type GeneratorLease, placeOf, runsHere, type Sharing } from './sharing.ts';
 import { GroupMembership } from './sink/group-membership.ts';
@@ -27,11 +32,16 @@ import { Sink } from './sink/sink.ts';
 import { Checkpoint, checkpointPath, readCheckpoint } from './source/checkpoint.ts';
 import { GeneratorHealth, Source } from './source/source.ts';
 import type { OperatorStates } from './state/operator-states.ts';
+import { PipelineStore } from './state/pipeline-store.ts';
 import type { Topic } from './topic.ts';
 import type { Topics } from './topics.ts';
 
 const BATCH_SIZE = 256;
 const DURABLE_BATCH_SIZE = 1024;
+/** The default of `inFlightMax` is within these. Each credit may be a gap in the offset's znode, which ends at a MiB. */
+const IN_FLIGHT = { min: 1024, max: 25_000 };
+/** Operators commit thousands of events at once, and run the next batches meanwhile. */
+const OPERATORS_IN_FLIGHT = 4096;
 
 /** What all pipelines of a process share. */
 export interface PipelineServices {
@@ -47,6 +57,8 @@ export interface PipelineServices {
   readonly hooks: HookTable;
   readonly seams: Seams;
   readonly topics: Topics;
+  /** Opens one more topic with a pipeline's propagator, or finds it open. */
+  readonly openTopic: (pipeline: CheckedPipeline, name: string, purpose: 'letters' | 'state') => Promise<Topic>;
   /** Distinguishes this run of the process from earlier ones, and new stages from those that they replaced. */
   readonly run: string;
   /** Null: no other process runs these pipelines. */
@@ -62,7 +74,7 @@ export async function makePipeline(checked: CheckedPipeline, services: PipelineS
   const { hooks, seams, topics } = services;
   const topic = topics.named(topicName);
   const log = namedLog(seams.log, name);
-  const letters = new DeadLetters({ hooks, log, topic: lettersTopicOf(checked, topics) });
+  const letters = new DeadLetters({ hooks, log, topic: lettersTopicOf(checked, services) });
   const pipeline = new Pipeline({ name, topic, letters, log });
   pipeline.take(await makeStages(checked, { topic, letters, membership: joinGroup(checked, topic) }, services));
   return pipeline;
@@ -80,9 +92,19 @@ interface StageParts {
 }
 
 /** The topic of the pipeline's dead letters; null: they are kept in memory only. @throws RangeError if it is not open */
-export function lettersTopicOf({ config }: CheckedPipeline, topics: Topics): Topic | null {
-  const name = config.handling.deadLetter?.topic;
-  return name === undefined ? null : topics.named(name);
+export function lettersTopicOf(checked: CheckedPipeline, services: PipelineServices): LettersTopic {
+  const { name, topic, handling } = checked.config;
+  if (handling.deadLetter !== null) return services.topics.named(handling.deadLetter.topic);
+  const isDurable = services.topics.named(topic).canPrepare;
+  return isDurable ? ownTopic(checked, { name: deadLetterTopicOf(name), purpose: 'letters' }, services) : null;
+}
+
+function ownTopic(
+  checked: CheckedPipeline,
+  { name, purpose }: { readonly name: string; readonly purpose: 'letters' | 'state' },
+  { openTopic, znodes, seams, closing }: PipelineServices,
+): OwnTopic {
+  return new OwnTopic({ name, open: () => openTopic(checked, name, purpose), znodes, seams, signal: closing });
 }
 
 /** Joins the pipeline's consumer group; null if the pipeline does not read its topic. */
@@ -242,16 +264,27 @@ async function makeSink(
   { checked, topic, letters, membership, states }: SinkParts,
   services: PipelineServices,
 ): Promise<SinkStage> {
-  const { name: pipeline, inFlightMax, handling } = checked.config;
+  const { name: pipeline, handling } = checked.config;
   const { hooks, seams, topics } = services;
   const subscription = membership.hold();
+  const store = membership.store ?? makeStore(checked, { topic, subscription }, services);
+  membership.store = store;
+  const { plugin, hook } = stepOf(checked);
+  const hasState = checked.handler?.hasState === true;
+  if (hasState) {
+    await requireStore(store).catch((cause: unknown) => {
+      throw new PluginError(plugin, hook, cause);
+    });
+  }
   const { runner, states: known } = await makeRunner(checked, { subscription, states }, services);
   const sink = new Sink({
     pipeline,
     topic: topic.name,
-    ...namesOf(checked),
+    step: { plugin, hook },
     handler: handling,
-    inFlightMax,
+    hasState,
+    inFlightMax: inFlightMaxOf(checked),
+    store,
     subscription,
     runner,
     writer: writerOf(pipeline, services, { part: null, subscription }),
@@ -260,19 +293,43 @@ async function makeSink(
     hooks,
     seams,
   });
-  const { plugin, step } = namesOf(checked);
   const ready = async (): Promise<void> => {
-    await runner.ready?.().catch((cause: unknown) => {
-      throw new PluginError(plugin, step, cause);
+    await runner.ready().catch((cause: unknown) => {
+      throw new PluginError(plugin, hook, cause);
     });
   };
   return { sink, membership, states: known, ready };
 }
 
+function makeStore(
+  checked: CheckedPipeline,
+  { topic: { canPrepare, propagator }, subscription }: { readonly topic: Topic; readonly subscription: Subscription },
+  services: PipelineServices,
+): PipelineStore {
+  const { name: pipeline } = checked.config;
+  const isDurable = canPrepare && propagator.scan !== undefined && subscription.progress !== undefined;
+  const kind = isDurable ? 'durable' : propagator.guarantee === 'at-most-once' ? 'memory' : 'none';
+  const topic = ownTopic(checked, { name: stateTopicOf(pipeline), purpose: 'state' }, services);
+  return new PipelineStore({ pipeline, kind, topic, topics: services.topics, seams: services.seams });
+}
+
+/** State must not start in a place that cannot keep it. */
+async function requireStore({ kind, topic }: PipelineStore): Promise<void> {
+  if (kind === 'none')
+    throw new Error('it has state, which needs a propagator with prepare, scan and progress, such as log');
+  if (kind === 'durable') await topic.open();
+}
+
+function inFlightMaxOf({ config, handler, operators }: CheckedPipeline): number {
+  const slots = handler === null ? 1 : handler.concurrency * Math.max(1, handler.config.threads);
+  const least = operators.length > 0 && handler === null ? OPERATORS_IN_FLIGHT : IN_FLIGHT.min;
+  return config.inFlightMax ?? Math.max(least, Math.min(IN_FLIGHT.max, CREDITS_PER_SLOT * slots));
+}
+
 /** Names for failures that no plugin is to blame for. */
-function namesOf({ config, handler }: CheckedPipeline): { readonly plugin: string; readonly step: string } {
-  if (handler === null) return { plugin: config.name, step: 'operators' };
-  return { plugin: handler.plugin, step: `handler ${handler.name}` };
+function stepOf({ config, handler }: CheckedPipeline): StepName {
+  if (handler === null) return { plugin: config.name, hook: 'operators' };
+  return { plugin: handler.plugin, hook: `handler ${handler.name}` };
 }
 
 async function makeRunner(

@@ -60,6 +60,23 @@ export async function openTopics(
   return opened;
 }
 
+/** Opens a topic that a pipeline needs for itself, or finds it open. */
+export async function openOwnTopic(
+  topic: Pick<NeededTopic, 'name' | 'purpose'> & { readonly of: CheckedPipeline },
+  services: PipelineServices,
+  onPublished: OnPublished = () => {},
+): Promise<Topic> {
+  const { topics, closing } = services;
+  const known = topics.get(topic.name);
+  if (known !== undefined) return known;
+  const opened = await openTopic(needed(topic.of, topic.name, topic.purpose), services, onPublished);
+  const faster = topics.get(topic.name);
+  if (faster === undefined && !closing.aborted) topics.add(opened);
+  else await opened.close();
+  closing.throwIfAborted();
+  return faster ?? opened;
+}
+
 async function openTopic(needed: NeededTopic, services: PipelineServices, onPublished: OnPublished): Promise<Topic> {
   const { name, propagator } = needed;
   const made = await makeStep(propagator, 'propagator', contextOfTopic(needed, services));

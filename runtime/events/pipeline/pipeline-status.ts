@@ -1,6 +1,7 @@
 /** What pipelines report for `threadkeeper status`, metrics and programs. Plain data; counters start with the process. */
 
 import type { ParkedKey } from '../../../core/events/scheduling/parked-lines.ts';
+import type { Stall } from '../../../core/events/scheduling/stall.ts';
 import type { GeneratorState } from '../../ensemble/admin/metrics/runtime-report.ts';
 
 /**
@@ -10,7 +11,42 @@ import type { GeneratorState } from '../../ensemble/admin/metrics/runtime-report
  */
 export type FlowState = 'running' | 'paused' | 'draining' | 'drained' | 'closed';
 
-export interface PipelineStatus {
+/** What a pipeline holds at the moment. */
+export interface SinkStatus {
+  /** Events in progress, without parked and delayed ones. */
+  readonly inFlight: number;
+  /** How many events (with `handleBatch` or operators alone: batches) can run at once, and how many do. */
+  readonly slots: number;
+  readonly running: number;
+  /** Events that pause after a failure. */
+  readonly retrying: number;
+  /** Events that are not due yet. */
+  readonly delayed: number;
+  /** Events that wait behind poison events, those included; and the number of poison events. */
+  readonly parked: number;
+  readonly parkedKeys: number;
+  readonly stoppedPartitions: readonly number[];
+  /** Events in the index of waiting events. */
+  readonly stored: number;
+  /** Keys that have state or timers, and keys that have timers. */
+  readonly keys: number;
+  readonly timers: number;
+  /** An estimate of the memory that all these take; `stateMiB` bounds it. */
+  readonly storeBytes: number;
+  /** How long the oldest event that is due has been in this process; null if there is none. */
+  readonly oldestMs: number | null;
+  /** The recent mean duration of a handler's call; null before the first. */
+  readonly handlerMs: number | null;
+  /** Why the pipeline is not moving; null if it is, or is paused, or has nothing to do. */
+  readonly stall: Stall | null;
+}
+
+export type SinkCounts = Pick<
+  PipelineStatus,
+  'handled' | 'retried' | 'skipped' | 'expired' | 'fenced' | 'threadRestarts' | 'calls' | 'callsMs'
+>;
+
+export interface PipelineStatus extends SinkStatus {
   readonly name: string;
   readonly topic: string;
   readonly state: FlowState;
@@ -22,8 +58,7 @@ export interface PipelineStatus {
   readonly dropped: number;
   /** Generated events that wait for room in the topic; at most `overflowMax`. */
   readonly waiting: number;
-  /** Deliveries in progress, without parked and delayed ones. */
-  readonly inFlight: number;
+  /** Events and timers whose results are committed. */
   readonly handled: number;
   readonly retried: number;
   readonly deadLetters: number;
@@ -38,12 +73,9 @@ export interface PipelineStatus {
   readonly expired: number;
   /** Events whose partition had moved to another member by the time they were handled: their effects were discarded. */
   readonly fenced: number;
-  /** Events that are not due yet. */
-  readonly delayed: number;
-  /** Events that wait behind poison events, those included; and the number of poison events. */
-  readonly parked: number;
-  readonly parkedKeys: number;
-  readonly stoppedPartitions: readonly number[];
+  /** Calls of the handler that have ended, and their total duration. */
+  readonly calls: number;
+  readonly callsMs: number;
   /** Handler threads that ended and were replaced. */
   readonly threadRestarts: number;
 }

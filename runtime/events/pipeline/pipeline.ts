@@ -10,9 +10,8 @@
 
 import type { ParkedSelection } from '../../../core/events/scheduling/parked-lines.ts';
 import type { PluginLog } from '../../../core/hooks/steps.ts';
-import { PluginError } from '../../../core/kit/errors.ts';
 import type { DeadLetters } from './dead-letters/dead-letters.ts';
-import type { FlowState, ParkedEvent, PipelineStatus } from './pipeline-status.ts';
+import type { FlowState, ParkedEvent, PipelineStatus, SinkStatus } from './pipeline-status.ts';
 import type { GroupMembership } from './sink/group-membership.ts';
 import type { ReleaseMode, Sink } from './sink/sink.ts';
 import type { Source } from './source/source.ts';
@@ -57,8 +56,31 @@ const NO_COUNTS = {
   expired: 0,
   fenced: 0,
   threadRestarts: 0,
+  calls: 0,
+  callsMs: 0,
 } satisfies Partial<PipelineStatus>;
 type Counts = Readonly<typeof NO_COUNTS>;
+
+const NO_SINK: SinkStatus = Object.freeze({
+  inFlight: 0,
+  slots: 0,
+  running: 0,
+  retrying: 0,
+  delayed: 0,
+  parked: 0,
+  parkedKeys: 0,
+  stoppedPartitions: [],
+  stored: 0,
+  keys: 0,
+  timers: 0,
+  storeBytes: 0,
+  oldestMs: null,
+  handlerMs: null,
+  stall: null,
+});
+
+/** After their signals are aborted, handlers get this long to end, and what is done gets this long to be committed. */
+const ABORTED_MS = 500;
 
 export class Pipeline {
   readonly name: string;
@@ -108,9 +130,7 @@ export class Pipeline {
     if (sink !== null && !this.#started.has(sink)) {
       this.#started.add(sink);
       if (this.#state === 'paused') sink.pause();
-      sink.run().catch((error: unknown) => {
-        this.#log.warn(new PluginError(this.name, 'propagator', error).message);
-      });
+      sink.run();
     }
     if (source === null || this.#started.has(source)) return;
     this.#started.add(source);
@@ -198,30 +218,79 @@ export class Pipeline {
   }
 
   /**
-   * The last drain: the generator was told to end, and is waited for too. A paused pipeline stays paused, and only its
-   * running handlers are waited for.
+   * Handles the backlog for the last time: the generator was told to end, and is waited for too. A paused pipeline stays paused.
+   * @returns whether that took no longer than `late` allows
    */
-  async end(late: AbortSignal, boundMs: number): Promise<boolean> {
-    const isPaused = this.#state === 'paused';
-    if (!isPaused) {
-      this.resume();
-      this.#state = 'draining';
-    }
-    const handledBefore = this.#sink?.counts.handled ?? 0;
-    const ended = isPaused ? this.#sink?.untilHandlersFinish() : this.#generating.then(() => this.#sink?.untilIdle());
-    if (await isBefore(late, ended ?? Promise.resolve())) {
-      const waiting = this.#sink?.inFlight ?? 0;
-      if (isPaused && waiting > 0) this.#log.warn(`it is paused, so ${waiting} events were not handled`);
-      const left = (this.#sink?.parked ?? 0) + (this.#sink?.delayed ?? 0);
-      if (left > 0) this.#log.warn(`${left} events are parked or not due yet, and were not handled`);
+  async drainForGood(late: AbortSignal, boundMs: number): Promise<boolean> {
+    if (this.#state === 'paused') return true;
+    this.resume();
+    this.#state = 'draining';
+    const handledBefore = this.handled;
+    if (
+      await isBefore(
+        late,
+        this.#generating.then(() => this.#sink?.untilIdle()),
+      )
+    )
       return true;
-    }
     const what = this.#source?.state === 'running' ? 'generator' : 'handler';
-    const handled = (this.#sink?.counts.handled ?? 0) - handledBefore;
+    const handled = this.handled - handledBefore;
     if (what === 'handler' && handled > 0)
       this.#log.warn(`it handled ${handled} events in ${boundMs} ms, but more are left`);
     else this.#log.warn(`its ${what} did not finish within ${boundMs} ms`);
     return false;
+  }
+
+  get handled(): number {
+    return this.#counts().handled;
+  }
+
+  /** Whether its topic keeps the events that a stop leaves. */
+  get keepsBacklog(): boolean {
+    return this.#topic.propagator.guarantee === 'at-least-once';
+  }
+
+  /** Starts nothing new, and waits for the generator's last events. @returns whether that took no longer than `late` allows */
+  async stopStarting(late: AbortSignal, boundMs: number): Promise<boolean> {
+    if (this.#state === 'paused') return true;
+    this.#state = 'draining';
+    this.#source?.resume();
+    this.#sink?.pause();
+    if (await isBefore(late, this.#generating)) return true;
+    this.#log.warn(`its generator did not finish within ${boundMs} ms`);
+    return false;
+  }
+
+  /**
+   * Starts nothing new, lets the running events finish, and commits what is done. After `late`, their signals are aborted.
+   * @returns whether all of them finished
+   */
+  async finishRunning(late: AbortSignal, boundMs: number): Promise<boolean> {
+    const sink = this.#sink;
+    if (sink === null) return true;
+    sink.pause();
+    const isInTime = await isBefore(late, sink.untilHandlersFinish());
+    const { unfinished } = sink;
+    if (!isInTime) {
+      sink.abortRunning();
+      await isBefore(AbortSignal.timeout(ABORTED_MS), sink.untilHandlersFinish());
+      const fate = this.keepsBacklog ? 'they run again after the next start' : 'they are lost';
+      if (unfinished > 0)
+        this.#log.warn(`${unfinished} events did not finish within ${boundMs} ms (stopTimeoutMs): ${fate}`);
+    }
+    this.#reportLeft(sink);
+    return isInTime || unfinished === 0;
+  }
+
+  #reportLeft(sink: Sink): void {
+    const { inFlight, setAside } = sink;
+    const { parked, timers } = sink.status();
+    if (this.#state === 'paused' && inFlight > 0)
+      this.#log.warn(`it is paused, so ${inFlight} events were not handled`);
+    if (this.keepsBacklog ? parked > 0 : setAside > 0)
+      this.#log.warn(`${setAside} events are parked or not due yet, and were not handled`);
+    if (!this.keepsBacklog && timers > 0)
+      this.#log.warn(`the timers of ${timers} keys are lost, because its topic is in memory`);
   }
 
   warn(text: string): void {
@@ -233,7 +302,6 @@ export class Pipeline {
   }
 
   parked(): readonly ParkedEvent[] {
-    this.#sink?.dropReassigned();
     return (this.#sink?.parkedKeys ?? []).map((parked) => ({
       pipeline: this.name,
       topic: this.topic.name,
@@ -246,19 +314,21 @@ export class Pipeline {
   }
 
   status(): PipelineStatus {
-    this.#sink?.dropReassigned();
+    const condition = this.#source?.condition ?? { generator: 'no generator', generatorProblem: null };
+    const sink = this.#sink?.status() ?? NO_SINK;
+    const failed = {
+      cause: 'source-failed',
+      detail: `its generator has failed: ${condition.generatorProblem}`,
+    } as const;
     return {
       name: this.name,
       topic: this.topic.name,
       state: this.#state,
-      ...(this.#source?.condition ?? { generator: 'no generator', generatorProblem: null }),
+      ...condition,
       waiting: this.#source?.waiting ?? 0,
-      inFlight: this.#sink?.inFlight ?? 0,
       deadLetters: this.letters.count,
-      delayed: this.#sink?.delayed ?? 0,
-      parked: this.#sink?.parked ?? 0,
-      parkedKeys: this.#sink?.parkedKeys.length ?? 0,
-      stoppedPartitions: this.#sink?.stoppedPartitions ?? [],
+      ...sink,
+      stall: sink.stall ?? (condition.generator === 'failed' ? failed : null),
       ...this.#counts(),
     };
   }
@@ -285,8 +355,8 @@ function sourceCounts({ generated, dropped }: Source): Counts {
   return { ...NO_COUNTS, generated, dropped };
 }
 
-function sinkCounts({ counts, threadRestarts }: Sink): Counts {
-  return { ...NO_COUNTS, ...counts, threadRestarts };
+function sinkCounts({ counts }: Sink): Counts {
+  return { ...NO_COUNTS, ...counts };
 }
 
 function sum(a: Counts, b: Counts): Counts {

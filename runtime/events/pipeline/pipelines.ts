@@ -7,14 +7,15 @@
  *     checkpoint.ts         publishes them together with the generator's checkpoint
  *     topic.ts              gives them to the propagator, and shows them to observers
  *     group-membership.ts   gets them delivered, for the present sink
- *     sink.ts               starts batches, in the order of the keys
- *     handler/              handler-pool.ts sends a batch to handler-thread.ts, and handle-batch.ts runs it
- *     settlement.ts         decides what follows from the outcome: effects, a retry, or a dead letter
- *     effect-writer.ts      commits effects, emitted events (topics.ts) and offsets in one marked-transaction.ts
+ *     sink.ts               pulls as many as it has credits for, and gives them to the scheduler (core/events/scheduling)
+ *     handler/              slot-runner.ts sends it to a thread, and slots.ts calls the handler
+ *     settlement.ts         decides what follows from the outcome: a commit, a retry, or a dead letter
+ *     commit-queue.ts       commits effects, emitted events (topics.ts), state and offsets in one marked-transaction.ts
  *
  * Start: load plugins, check, hooks `init`, create topics, sources and sinks, hooks `start`, let events flow.
  * Reload: replace what differs, stage by stage, while the rest keeps running (reload/).
  * Drain: stop the generators, wait until all published events are handled, hooks `drain`.
+ * Stop: the same, but durable topics keep their backlog: only running events finish.
  * Close: end everything in the order of the flow, hooks `stop`. Nothing here can stop a replica.
  */
 
@@ -32,9 +33,11 @@ import { type Seams, SYSTEM_SEAMS } from '../shared/seams.ts';
 import type { Znodes } from '../shared/znodes.ts';
 import { type CheckedPipeline, checkPipelines, type WrapHandler } from './config/check-pipelines.ts';
 import type { Config } from './config/pipeline-config.ts';
+import { DEAD_LETTERS_MAX } from './dead-letters/dead-letters.ts';
 import { type RedriveOptions, type RedriveReport, redrive } from './dead-letters/redrive.ts';
+import { endPipelines } from './end-pipelines.ts';
 import { logsFor, makePipeline, makeStages, type PipelineServices, writerOf } from './make-pipeline.ts';
-import { openTopics } from './open-topics.ts';
+import { openOwnTopic, openTopics } from './open-topics.ts';
 import type { DiscardsByPipeline } from './operators/discards.ts';
 import type { Pipeline } from './pipeline.ts';
 import type { ParkedEvent, PipelinesStatus } from './pipeline-status.ts';
@@ -75,7 +78,7 @@ interface PipelinesOptions {
   readonly beforeStart?: (pipelines: Pipelines) => void | Promise<void>;
 }
 
-/** How long a drain waits for generators and then for handlers. */
+/** How long the drain of one pipeline takes at most. */
 export const DRAIN_TIMEOUT_MS = 10_000;
 
 /** Which poison events to release, and what happens to them. */
@@ -130,6 +133,8 @@ export class Pipelines {
   /** Ends all waiting. */
   readonly #closing = sharedAbort();
   readonly #redriving = new Set<string>();
+  /** Reads the dead letters of earlier runs. Never rejects. */
+  #recalling: Promise<unknown> = Promise.resolve();
   #closed: Promise<void> | null = null;
 
   /** Use `startPipelines`. */
@@ -149,6 +154,7 @@ export class Pipelines {
       frameBytesMax: config.ensemble.maxFrameBytes,
       hooks: loader.hooks,
       seams,
+      openTopic: (of, name, purpose) => openOwnTopic({ of, name, purpose }, this.#services, options.onPublished),
       topics: new Topics({ run, clock: seams.clock }),
       discards: new Map(),
       run,
@@ -267,36 +273,33 @@ export class Pipelines {
    * With a name: pauses the pipeline's generator and waits until all published events are handled, except parked and delayed
    * ones. It stays drained until `resume`. @returns false if that takes longer than `withinMs` (default 10,000)
    *
-   * Without a name: ends all generators for good, and waits in the same way. Logs the names of pipelines that did not finish.
+   * Without a name: ends all generators for good, and waits in the same way, by default for each pipeline's `stopTimeoutMs`. Then
+   * nothing new starts, and running events finish. Logs the names of pipelines that did not finish.
    */
-  async drain(pipeline?: string, { withinMs = DRAIN_TIMEOUT_MS } = {}): Promise<boolean> {
-    const late = sharedSignal(AbortSignal.timeout(withinMs), this.#closing.signal);
-    if (pipeline !== undefined) return await this.#named(pipeline).drain(late);
-    this.#draining.abort(new Error('the pipelines drain'));
-    await this.#reloading;
-    const all = [...this.#pipelines.values()];
-    const inTime = await Promise.all(all.map((one) => one.end(late, withinMs)));
-    await this.#loader.hooks.run('drain', this.#info());
-    return inTime.every((ended) => ended);
+  async drain(pipeline?: string, { withinMs }: { readonly withinMs?: number } = {}): Promise<boolean> {
+    if (pipeline === undefined) return await this.#end('handle', withinMs);
+    const late = sharedSignal(AbortSignal.timeout(withinMs ?? DRAIN_TIMEOUT_MS), this.#closing.signal);
+    return await this.#named(pipeline).drain(late);
+  }
+
+  /**
+   * Ends all generators, starts nothing new, and commits what is done. A durable topic keeps its backlog for the next start; one
+   * in memory is drained, because it would lose it.
+   * @returns false if a generator or an event did not finish within its pipeline's `stopTimeoutMs`
+   */
+  async stop(): Promise<boolean> {
+    return await this.#end('keep');
   }
 
   /** Sends dead letters back to their topics. Only one redrive of a pipeline runs at a time: a second one is refused. */
   async redrive(options: RedriveOptions): Promise<RedriveReport> {
-    const { letters, name } = this.#named(options.pipeline);
+    const { name } = this.#named(options.pipeline);
+    await this.#recalling;
     if (this.#redriving.has(name))
       throw new Error(`pipeline ${name} has a redrive under way already: wait for its end`);
     this.#redriving.add(name);
     try {
-      const services = logsFor(name, this.#services);
-      const { topics, seams, closing } = services;
-      const { signal } = options;
-      return await redrive(options, {
-        letters,
-        topics,
-        seams,
-        signal: signal === undefined ? closing : sharedSignal(signal, closing),
-        writer: (subscription) => writerOf(name, services, { part: 'redrive', subscription }),
-      });
+      return await this.#redrive(options);
     } finally {
       this.#redriving.delete(name);
     }
@@ -390,6 +393,47 @@ export class Pipelines {
     await hooks.run('start', info);
     await this.#options.beforeStart?.(this);
     for (const pipeline of this.#pipelines.values()) pipeline.start();
+    // Processes that share a pipeline each list their own.
+    if (this.#services.sharing === null)
+      this.#recalling = Promise.all([...this.#pipelines.values()].map((one) => this.#recall(one)));
+  }
+
+  /** Brings the dead letters that earlier runs left in the pipeline's own topic back into memory. */
+  async #recall({ name, letters }: Pipeline): Promise<void> {
+    try {
+      if (letters.place === letters.topic || (await letters.find()) === null) return;
+      const limit = DEAD_LETTERS_MAX;
+      letters.recall((await this.#redrive({ pipeline: name, dryRun: true, limit, shownMax: limit })).letters);
+    } catch (error) {
+      if (!this.#closing.signal.aborted)
+        this.#services.seams.log.warn(`${name}: its earlier dead letters cannot be read: ${String(error)}`);
+    }
+  }
+
+  async #redrive(options: RedriveOptions): Promise<RedriveReport> {
+    const { letters, name } = this.#named(options.pipeline);
+    const services = logsFor(name, this.#services);
+    const { topics, seams, closing } = services;
+    const { signal } = options;
+    return await redrive(options, {
+      letters,
+      topics,
+      seams,
+      signal: signal === undefined ? closing : sharedSignal(signal, closing),
+      writer: (subscription) => writerOf(name, services, { part: 'redrive', subscription }),
+    });
+  }
+
+  async #end(backlog: 'handle' | 'keep', withinMs?: number): Promise<boolean> {
+    this.#draining.abort(new Error('the pipelines drain'));
+    await this.#reloading;
+    const ending = this.#checked.flatMap(({ config }) => {
+      const pipeline = this.#pipelines.get(config.name);
+      return pipeline === undefined ? [] : { pipeline, boundMs: withinMs ?? config.handling.stopTimeoutMs };
+    });
+    const isInTime = await endPipelines(ending, { backlog, closing: this.#closing.signal });
+    await this.#loader.hooks.run('drain', this.#info());
+    return isInTime;
   }
 
   async #reload(options: ReloadOptions): Promise<ReloadOutcome> {

@@ -29,7 +29,7 @@ interface Emission {
 
 export const NO_EMISSION: Emission = Object.freeze({ publishes: [], later: [] });
 
-interface TopicEvent {
+export interface TopicEvent {
   readonly topic: Topic;
   readonly event: CloudEvent;
 }

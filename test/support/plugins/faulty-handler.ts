@@ -1,6 +1,7 @@
 /**
  * A handler that does what each event's data says: `ok`, `throw`, `hang`, `eat` (memory), `exit`, `nonsense`, `never` (a
- * failure that no attempt can mend), `leak` (8 MiB outside the heap that nobody gives back), `late` (answers after 300 ms).
+ * failure that no attempt can mend), `leak` (8 MiB outside the heap that nobody gives back), `late` (answers after 300 ms),
+ * `wait` (for its signal), `deaf` (waits for ever), `stray` (leaves a rejected promise), `nothing` (has no effect).
  * What it handles it counts by key, and shows which threads were at it.
  */
 
@@ -33,6 +34,11 @@ function doAs(order: unknown): unknown {
     case 'leak':
       leaked.push(Buffer.alloc(8 * 1024 * 1024, 1));
       return undefined;
+    case 'stray':
+      void Promise.reject(new Error('forgotten'));
+      return undefined;
+    case 'nothing':
+      return {};
     case 'nonsense':
       return { znodes: [{ type: 'put', path: 'no-slash', data: '' }] };
     default:
@@ -43,8 +49,10 @@ function doAs(order: unknown): unknown {
 export default defineHandler({
   name: 'faulty',
   create: (_options, { pipeline }) => ({
-    async handle(event) {
+    async handle(event, { signal }) {
       const told = event.data as { readonly do?: string };
+      if (told.do === 'wait') await wait(60_000, undefined, { signal });
+      if (told.do === 'deaf') await new Promise(() => {});
       if (told.do === 'late') {
         await wait(300);
         lateAnswers.push(event.id);

@@ -3,7 +3,7 @@
  * starts. Events whose ids `world.refused` holds are refused for the moment, as by a full disk.
  */
 
-import { definePropagator, fields, number } from 'threadkeeper/plugin';
+import { definePropagator, fields, flag, number } from 'threadkeeper/plugin';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import type { TransactionPart } from '../../../core/hooks/steps.ts';
 import { MapZnodes } from '../../../runtime/app/testing/map-znodes.ts';
@@ -54,12 +54,12 @@ class RefusingTopic extends ModelTopic {
 
 export default definePropagator({
   name: 'model',
-  options: fields({ partitions: number({ min: 1, whole: true, otherwise: 1 }) }),
-  create: ({ partitions }, { topic }) => {
+  options: fields({ partitions: number({ min: 1, whole: true, otherwise: 1 }), scans: flag(true) }),
+  create: ({ partitions, scans }, { topic }) => {
     const disk = world.disks.get(topic) ?? [];
     world.disks.set(topic, disk);
     const model = new RefusingTopic({ topic, znodes: world.znodes, disk, partitions });
     world.topics.set(topic, model);
-    return model;
+    return scans ? model : Object.assign(model, { scan: undefined });
   },
 });

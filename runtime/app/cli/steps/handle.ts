@@ -4,11 +4,17 @@
  * request, a line in a file) does happen.
  */
 
-import type { Delivery } from '../../../../core/events/contracts.ts';
+import type { Delivery, HandlerResult } from '../../../../core/events/contracts.ts';
 import { keyOf } from '../../../../core/events/envelope/envelope.ts';
+import { Attempt } from '../../../../core/events/scheduling/attempt.ts';
+import { NO_LIMITS } from '../../../../core/events/scheduling/handling-limits.ts';
+import { parseKeyRecord } from '../../../../core/events/state/key-record.ts';
 import type { Handler } from '../../../../core/hooks/steps.ts';
-import type { Outcome } from '../../../events/pipeline/handler/handle-batch.ts';
-import { InlineRunner } from '../../../events/pipeline/handler/handler-runner.ts';
+import type { HandlerRunner } from '../../../events/pipeline/handler/handler-runner.ts';
+import { InlineHost } from '../../../events/pipeline/handler/inline-host.ts';
+import { joined, type Outcome } from '../../../events/pipeline/handler/outcome.ts';
+import { SlotRunner } from '../../../events/pipeline/handler/slot-runner.ts';
+import { systemClock, systemTimer } from '../../../events/shared/seams.ts';
 import { ExitCode } from '../exit-code.ts';
 import { type CompletedEvent, readCompletedEvents } from '../input-events.ts';
 import { printLine } from '../printing.ts';
@@ -28,16 +34,28 @@ interface HandleFlags {
 /** @returns 1 if an event failed */
 export async function handleEvents(use: string, data: readonly string[], flags: HandleFlags): Promise<number> {
   const { options, topic, type, key, batch, timeout: timeoutMs } = flags;
-  return await withStep<Handler>({ table: (hooks) => hooks.handler, use, options, topic }, async ({ step }) => {
-    const runner = new InlineRunner(step, { timeoutMs, concurrency: 1 });
+  return await withStep<Handler>({ table: (hooks) => hooks.handler, use, options, topic }, async ({ step, recipe }) => {
+    const { state = null } = recipe;
+    const settings = { concurrency: 1, startTimer: systemTimer };
+    const host = new InlineHost({ ...settings, timeoutMs, loaded: { handler: step, state, clock: systemClock } });
+    const runner = new SlotRunner({
+      ...settings,
+      host,
+      threads: 1,
+      batchMax: batch,
+      hasState: state !== null,
+      limits: NO_LIMITS,
+    });
+    const records = new Map<string | null, string | null>();
     let exitCode: number = ExitCode.ok;
     try {
+      await runner.ready();
       for await (const events of readCompletedEvents(data, { key, type, source: '/handle' })) {
         for (let at = 0; at < events.length; at += batch) {
           const deliveries = events.slice(at, at + batch).map((one) => deliveryOf(topic, one));
-          for (const outcome of await runner.run(deliveries)) {
-            if (outcome.status !== 'done') exitCode = ExitCode.failure;
-            await printLine(JSON.stringify(describeOutcome(outcome, deliveries)));
+          for (const outcome of await handleOnce(runner, deliveries, records)) {
+            if (outcome.status === 'failed') exitCode = ExitCode.failure;
+            await printLine(JSON.stringify(describeOutcome(outcome)));
           }
         }
       }
@@ -48,28 +66,93 @@ export async function handleEvents(use: string, data: readonly string[], flags: 
   });
 }
 
+type Records = Map<string | null, string | null>;
+
+/** One outcome for the successes of each key, and one for all keys without effects. After a failure, its key's events are skipped. */
+async function handleOnce(
+  runner: HandlerRunner,
+  deliveries: readonly Delivery[],
+  records: Records,
+): Promise<Outcome[]> {
+  const attempts = deliveries.map((delivery) => new Attempt(delivery.partition, delivery));
+  if (runner.unit === 'batch') return [...(await call(runner, attempts, null))];
+  const byKey = new Map<unknown, Attempt[]>();
+  for (const attempt of attempts) {
+    const key = attempt.delivery.key ?? attempt;
+    byKey.set(key, [...(byKey.get(key) ?? []), attempt]);
+  }
+  const outcomes: Outcome[] = [];
+  for (const ofKey of byKey.values()) outcomes.push(...(await handleKey(runner, ofKey, records)));
+  const plain = outcomes.flatMap(({ status, attempts: its }) => (status === 'plain' ? its : []));
+  const others = outcomes.filter(({ status }) => status !== 'plain');
+  return plain.length === 0 ? others : [{ status: 'plain', attempts: plain }, ...others];
+}
+
+async function handleKey(runner: HandlerRunner, attempts: readonly Attempt[], records: Records): Promise<Outcome[]> {
+  const key = attempts[0]?.delivery.key ?? null;
+  const [results, rest]: [HandlerResult[], Outcome[]] = [[], []];
+  let count = 0;
+  for (const attempt of attempts) {
+    const [outcome] = await call(runner, [attempt], records.get(key) ?? null);
+    if (outcome?.status === 'failed') {
+      rest.push(outcome, { status: 'returned', attempts: attempts.slice(count + 1) });
+      break;
+    }
+    if (outcome?.status === 'done') results.push(outcome.result);
+    if (outcome?.status === 'done' && outcome.record !== undefined) records.set(key, outcome.record);
+    count += 1;
+  }
+  const done = { attempts: attempts.slice(0, count), result: joined(results), record: records.get(key) };
+  const outcomes: Outcome[] = [{ status: results.length === 0 ? 'plain' : 'done', ...done }, ...rest];
+  return outcomes.filter((outcome) => outcome.attempts.length > 0);
+}
+
+/** Resolves once the call has ended, or has outlasted its timeout twice. */
+async function call(
+  runner: HandlerRunner,
+  attempts: readonly Attempt[],
+  record: string | null,
+): Promise<readonly Outcome[]> {
+  let next = attempts[0] ?? null;
+  const outcomes = await new Promise<readonly Outcome[]>((resolve) => {
+    runner.listen(resolve);
+    const take = () => {
+      next = null;
+      return { attempts, record };
+    };
+    runner.feed({ peek: () => next, take });
+  });
+  for (const outcome of outcomes) if (outcome.status === 'failed') await outcome.lingering;
+  return outcomes;
+}
+
 /** Events without a place are in partition 0, in the order of the input. */
 function deliveryOf(topic: string, { event, place, index }: CompletedEvent): Delivery {
   const { partition, offset } = place ?? { partition: 0, offset: index };
   return { topic, partition, offset, key: keyOf(event), event };
 }
 
-function describeOutcome(outcome: Outcome, deliveries: readonly Delivery[]): Readonly<Record<string, unknown>> {
-  const { status, indexes } = outcome;
-  const of = indexes.flatMap((index) => {
-    const delivery = deliveries[index];
-    if (delivery === undefined) return [];
-    const { partition, offset, key, event } = delivery;
-    return [{ partition, offset, key, id: event.id }];
-  });
-  switch (status) {
-    case 'done':
-      return { status, of, znodes: outcome.result.znodes ?? [], events: outcome.result.events ?? [] };
+function describeOutcome(outcome: Outcome): Readonly<Record<string, unknown>> {
+  const of = outcome.attempts.map(({ delivery: { partition, offset, key, event } }) => ({
+    partition,
+    offset,
+    key,
+    id: event.id,
+  }));
+  switch (outcome.status) {
+    case 'plain':
+      return { status: 'done', of, znodes: [], events: [] };
+    case 'done': {
+      const { result, record } = outcome;
+      const { state = null, timers } = parseKeyRecord(record ?? null);
+      const remembered = record === undefined ? {} : { state, timers };
+      return { status: 'done', of, znodes: result.znodes ?? [], events: result.events ?? [], ...remembered };
+    }
     case 'failed': {
       const { message, retryable, stack } = outcome.failure;
-      return { status, of, error: message, retryable, stack };
+      return { status: 'failed', of, error: message, retryable, stack };
     }
-    case 'skipped':
-      return { status, of };
+    case 'returned':
+      return { status: 'skipped', of };
   }
 }

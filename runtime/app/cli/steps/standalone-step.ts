@@ -8,7 +8,7 @@
  */
 
 import type { HookTable, StepTable } from '../../../../core/hooks/plugin-hooks.ts';
-import type { EventLogAccess, PluginLog, StepContext } from '../../../../core/hooks/steps.ts';
+import type { EventLogAccess, PluginLog, StepContext, StepRecipe } from '../../../../core/hooks/steps.ts';
 import { ConfigError, messageOf, PluginError } from '../../../../core/kit/errors.ts';
 import { nearestName } from '../../../../core/kit/nearest-name.ts';
 import { builtInNames } from '../../../events/pipeline/plugins/built-in.ts';
@@ -29,6 +29,7 @@ interface StepRequest<Step> {
 
 export interface StandaloneStep<Step> {
   readonly step: Step;
+  readonly recipe: StepRecipe<Step>;
   /** The name that its plugin gives it. */
   readonly name: string;
   readonly plugin: string;
@@ -92,7 +93,7 @@ async function makeStep<Step>(
   try {
     const step = await recipe.create(checked, context);
     await hooks.run('start', INFO);
-    return { step, name, plugin, hooks, context };
+    return { step, recipe, name, plugin, hooks, context };
   } catch (cause) {
     throw cause instanceof PluginError ? cause : new PluginError(plugin, `${table.kind} ${name}`, cause);
   }

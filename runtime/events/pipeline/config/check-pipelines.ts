@@ -5,15 +5,18 @@
  * `PluginError` with its name.
  */
 
+import { handlerPipelineOf } from '../../../../core/events/plan/config-shape.ts';
 import type { Operator } from '../../../../core/hooks/operator.ts';
 import type { StepKind, StepTable } from '../../../../core/hooks/plugin-hooks.ts';
 import type { Generator, Handler, Propagator, StepContext, StepRecipe } from '../../../../core/hooks/steps.ts';
 import { ConfigError, type ConfigProblem, PluginError } from '../../../../core/kit/errors.ts';
 import { nearestName } from '../../../../core/kit/nearest-name.ts';
 import { namedLog } from '../../shared/pipeline-log.ts';
-import type { Seams } from '../../shared/seams.ts';
+import { type Seams, systemTimer } from '../../shared/seams.ts';
 import { openHandlerPool } from '../handler/handler-pool.ts';
-import { type HandlerRunner, InlineRunner } from '../handler/handler-runner.ts';
+import type { HandlerRunner } from '../handler/handler-runner.ts';
+import { InlineHost } from '../handler/inline-host.ts';
+import { type HandlerHost, SlotRunner } from '../handler/slot-runner.ts';
 import { builtInNames } from '../plugins/built-in.ts';
 import { checkOptions } from '../plugins/check-options.ts';
 import type { PluginLoader } from '../plugins/plugin-loader.ts';
@@ -40,6 +43,9 @@ interface HandlerFactory {
   readonly name: string;
   readonly plugin: string;
   readonly config: HandlerConfig;
+  /** As the configuration says, or else the plugin. */
+  readonly concurrency: number;
+  readonly hasState: boolean;
   open(context: StepContext): Promise<HandlerRunner>;
 }
 
@@ -71,7 +77,8 @@ export async function checkPipelines(options: AssembleOptions): Promise<readonly
   }
   const checked: CheckedPipeline[] = [];
   for (const [index, pipeline] of config.pipelines.entries()) {
-    const key = `pipelines[${index}]`;
+    const writtenAt = config.pipelines.findIndex(({ name }) => handlerPipelineOf(name) === pipeline.name);
+    const key = `pipelines[${pipeline.handler?.order === 'key' && writtenAt >= 0 ? writtenAt : index}]`;
     const { generator: from, propagator: by, handler: to } = pipeline;
     const { hooks } = loader;
     const generator =
@@ -83,6 +90,10 @@ export async function checkPipelines(options: AssembleOptions): Promise<readonly
       if (step !== null) operators.push(step);
     }
     const handler = to === null ? null : await checkHandler(options, to, `${key}.handler`, problems);
+    if (handler?.hasState === true && pipeline.operators.length > 0) {
+      const expected = '"key": after operators, a handler with state needs the order of its keys';
+      problems.push({ origin: options.origin, key: `${key}.handler.order`, expected, found: '"partition"' });
+    }
     if (propagator !== null) checked.push({ config: pipeline, generator, propagator, operators, handler });
   }
   loader.hooks.seal();
@@ -148,15 +159,12 @@ async function checkHandler(
   const step = await checkStep(assemble, loader.hooks.handler, config, key, problems);
   const source = step === null ? undefined : loader.plugins.get(step.plugin)?.source;
   if (step === null || source === undefined) return null;
-  const { name, plugin } = step;
-  if (config.threads === 0) {
-    const open = async (context: StepContext): Promise<HandlerRunner> => {
-      const handler = wrapHandler(context.pipeline, await makeStep(step, 'handler', context));
-      return new InlineRunner(handler, config, seams.startTimer);
-    };
-    return { name, plugin, config, open };
-  }
-  if (!isPlain(config.options) || !isPlain(source.options)) {
+  const { name, plugin, recipe } = step;
+  const { threads, timeoutMs, memoryMiB } = config;
+  const concurrency = config.concurrency ?? recipe.concurrency ?? 1;
+  const state = recipe.state ?? null;
+  const { startTimer = systemTimer, clock } = seams;
+  if (threads > 0 && (!isPlain(config.options) || !isPlain(source.options))) {
     const expected = 'plain data, because the handler runs on pool threads (threads: 0 runs it inline)';
     problems.push({
       origin,
@@ -165,16 +173,23 @@ async function checkHandler(
       found: 'a function or another value that cannot be sent',
     });
   }
-  const open = async ({ pipeline, topic, log }: StepContext): Promise<HandlerRunner> => {
-    const { concurrency, memoryMiB } = config;
-    const place = { pipeline, topic, directory, concurrency, memoryMiB };
-    return await openHandlerPool(
-      { source, name, options: config.options, ...place },
-      config,
-      namedLog(log, `handler ${name}`),
-    );
+  const openHost = async (context: StepContext): Promise<HandlerHost> => {
+    const { pipeline, topic, log } = context;
+    if (threads > 0) {
+      const place = { pipeline, topic, directory, concurrency, timeoutMs, memoryMiB };
+      return await openHandlerPool(
+        { source, name, options: config.options, ...place },
+        threads,
+        namedLog(log, `handler ${name}`),
+      );
+    }
+    const handler = wrapHandler(pipeline, await makeStep(step, 'handler', context));
+    return new InlineHost({ loaded: { handler, state, clock }, concurrency, timeoutMs, startTimer });
   };
-  return { name, plugin, config, open };
+  const facts = { concurrency, hasState: state !== null };
+  const open = async (context: StepContext): Promise<HandlerRunner> =>
+    new SlotRunner({ ...config, ...facts, host: await openHost(context), threads: Math.max(1, threads), startTimer });
+  return { name, plugin, config, ...facts, open };
 }
 
 /** Collects the problems of a ConfigError instead of throwing it. */

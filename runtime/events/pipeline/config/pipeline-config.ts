@@ -5,7 +5,11 @@
 
 import type { HandlingLimits } from '../../../../core/events/scheduling/handling-limits.ts';
 import { OVERFLOW_POLICIES } from '../../../../core/events/scheduling/overflow.ts';
-import { POISON_POLICIES } from '../../../../core/events/scheduling/poison.ts';
+import {
+  EVENT_RETRY_SETTINGS,
+  type EventRetryPolicy,
+  POISON_POLICIES,
+} from '../../../../core/events/scheduling/poison.ts';
 import type { Plugin } from '../../../../core/hooks/define.ts';
 import {
   checked,
@@ -21,7 +25,6 @@ import {
   type ValuesOf,
   written,
 } from '../../../../core/kit/fields.ts';
-import { RETRY_SETTINGS, type RetryPolicy } from '../../../../core/kit/retry.ts';
 import type { EnsembleConfig } from '../../../ensemble/replica/ensemble-config.ts';
 import { handlerUse, stepUse } from './inline-plugin.ts';
 
@@ -51,10 +54,10 @@ export const LIMIT_SETTINGS = {
 const DEAD_LETTER_SETTINGS = { topic: plainName() };
 
 export const HANDLING_SETTINGS = {
-  /** Most events in one batch. With operators the default is 500. */
+  /** Most events in one call of `handleBatch`, or in one batch of operators. With operators the default is 500. */
   batchMax: whole(1, 10_000, 100),
   /** When a failed event is tried again. */
-  retry: derived(written(RETRY_SETTINGS)),
+  retry: derived(written(EVENT_RETRY_SETTINGS)),
   /**
    * What happens to an event that has failed for good: `dead-letter` and `skip` give it up, `park` makes its key wait and `stop` its
    * partition, until you release it.
@@ -64,11 +67,16 @@ export const HANDLING_SETTINGS = {
   onExpired: oneOf(['drop', 'dead-letter'], 'drop'),
   /**
    * `{ "topic": … }`: where dead letters go, in the transaction that moves the offset where the propagators can. A topic that no
-   * pipeline has is made with this pipeline's propagator. The last 1000 dead letters are also kept in memory.
+   * pipeline has is created with this pipeline's propagator. Default on a durable topic: `<pipeline>.dead-letters`. The last 1000 are
+   * also kept in memory.
    */
   deadLetter: optional(written(DEAD_LETTER_SETTINGS)),
-  /** Parked or delayed events that do not count as `inFlightMax`. Further ones do, and slow down the rest. */
+  /** Parked or delayed events outside the index of waiting events that do not count as `inFlightMax`. Further ones do. */
   setAsideMax: whole(0, SET_ASIDE_MAX, 1000),
+  /** Memory for the state, timers and waiting events of this process. Beyond it, state cannot grow, and events wait in their topic. */
+  stateMiB: whole(1, 65_536, 512),
+  /** How long a stop waits for running events before it aborts their signals. */
+  stopTimeoutMs: whole(0, 2 ** 31 - 1, 10_000),
 };
 
 export const HANDLER_SETTINGS = {
@@ -78,9 +86,14 @@ export const HANDLER_SETTINGS = {
   options: derived(json()),
   /** Pool threads. 0: the handler runs on the main thread. Default: 1; 0 for a handler that a program defines itself. */
   threads: derived(number({ min: 0, max: 64, whole: true })),
-  /** Events of different keys in a batch that are handled at once, for handlers that wait. */
-  concurrency: whole(1, 10_000, 1),
-  /** A handler that needs longer for an event (`handleBatch`: for a batch) loses its thread, and the batch has failed. */
+  /** Events of different keys that run at once on each thread. `null`: what the plugin declares, or else 1. */
+  concurrency: optional(number({ min: 1, max: 10_000, whole: true })),
+  /**
+   * After operators. `partition`: the handler is part of the operators' transaction, and a retry holds up its batch. `key`: it
+   * becomes the pipeline `<pipeline>.handler` on a topic of that name, where a retry holds up only its key.
+   */
+  order: oneOf(['partition', 'key'], 'partition'),
+  /** An event that takes longer (`handleBatch`: a batch) has its signal aborted, and has failed. */
   timeoutMs: whole(1, 2 ** 31 - 1, 30_000),
   /** JavaScript heap of one thread. */
   memoryMiB: whole(16, 65_536, 256),
@@ -106,8 +119,8 @@ export const PIPELINE_SETTINGS = {
   handler: optional(written(HANDLER_SETTINGS)),
   /** For operators without a handler: how batches and failures are dealt with. */
   handling: derived(written(HANDLING_SETTINGS)),
-  /** Most events under way between propagator and handler. */
-  inFlightMax: whole(1, 1_000_000, 1024),
+  /** Most events between their delivery and their commit. `null`: 4 for each slot, from 1024 to 25000; 4096 for operators alone. */
+  inFlightMax: optional(number({ min: 1, max: 1_000_000, whole: true })),
   /** What to do with generated events when the topic is full: let the generator wait, drop events and count them, or fail. */
   overflow: oneOf(OVERFLOW_POLICIES, 'wait'),
   /** Events that wait for room before `overflow` applies. Has no effect with `wait`. */
@@ -163,12 +176,12 @@ export type PluginConfig = StepConfig;
 export const NO_STEP: StepConfig = Object.freeze({ use: '', options: undefined });
 
 export interface HandlingConfig extends Omit<ValuesOf<typeof HANDLING_SETTINGS>, 'retry' | 'deadLetter'> {
-  readonly retry: RetryPolicy;
+  readonly retry: EventRetryPolicy;
   readonly deadLetter: { readonly topic: string } | null;
   readonly limits: HandlingLimits;
 }
 
-type PoolKeys = 'threads' | 'concurrency' | 'timeoutMs' | 'memoryMiB';
+type PoolKeys = 'threads' | 'concurrency' | 'order' | 'timeoutMs' | 'memoryMiB';
 export interface HandlerConfig extends StepConfig, HandlingConfig, Pick<ValuesOf<typeof HANDLER_SETTINGS>, PoolKeys> {}
 
 type FlowKeys = 'name' | 'topic' | 'to' | 'inFlightMax' | 'overflow' | 'overflowMax';

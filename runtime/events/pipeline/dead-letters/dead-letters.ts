@@ -1,17 +1,21 @@
 /**
- * The dead letters of one pipeline. The last `DEAD_LETTERS_MAX` are kept in memory; older ones are only counted, and a
- * restart forgets all. If the pipeline has a topic for dead letters, all of them go there too.
+ * The dead letters of one pipeline. The last `DEAD_LETTERS_MAX` are kept in memory. All of them go to the pipeline's topic for
+ * dead letters: the configured one, or on a durable topic `<pipeline>.dead-letters`, which the first dead letter creates.
  *
- * `settlement.ts` writes those of events with an offset, together with the offset; `writeDeadLetters` writes the others.
+ * `commit-queue.ts` writes those of events with an offset, together with the offset; `writeDeadLetters` writes the others.
  */
 
-import type { DeadLetter, FailureCause } from '../../../../core/events/contracts.ts';
+import type { DeadLetter, Delivery, FailureCause } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { deadLetterEvent } from '../../../../core/events/results/dead-letter.ts';
+import type { Failure } from '../../../../core/events/results/failure.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
+import { PluginError } from '../../../../core/kit/errors.ts';
 import { CauseLog } from '../../shared/pipeline-log.ts';
 import type { Seams } from '../../shared/seams.ts';
+import type { StepName } from '../handler/outcome.ts';
+import type { OwnTopic } from '../own-topic.ts';
 import { publishWithRetries, type Topic } from '../topic.ts';
 import type { Topics } from '../topics.ts';
 
@@ -21,29 +25,67 @@ interface DeadLettersOptions {
   readonly hooks: HookTable;
   readonly log: PluginLog;
   /** Null: they are kept in memory only. */
-  readonly topic: Topic | null;
+  readonly topic: LettersTopic;
 }
 
+export type LettersTopic = Topic | OwnTopic | null;
+
 export class DeadLetters {
-  #topic: Topic | null;
+  #place: LettersTopic;
   readonly #hooks: HookTable;
+  readonly #plainLog: PluginLog;
   readonly #log: CauseLog;
   #letters: DeadLetter[] = [];
   #count = 0;
 
   constructor({ hooks, log, topic }: DeadLettersOptions) {
     this.#hooks = hooks;
+    this.#plainLog = log;
     this.#log = new CauseLog(log);
-    this.#topic = topic;
+    this.#place = topic;
   }
 
+  get place(): LettersTopic {
+    return this.#place;
+  }
+
+  /** Null: there is none, or it is not open yet. */
   get topic(): Topic | null {
-    return this.#topic;
+    const place = this.#place;
+    return place !== null && 'current' in place ? place.current : place;
   }
 
   /** Changes the topic for later dead letters. Those in memory stay. */
-  redirect(topic: Topic | null): void {
-    this.#topic = topic;
+  redirect(topic: LettersTopic): void {
+    this.#place = topic;
+  }
+
+  /** Creates the pipeline's own topic if it is due. Null if there is nothing to wait for; never rejects. */
+  open(): Promise<void> | null {
+    const place = this.#place;
+    if (place === null || !('current' in place) || place.current !== null) return null;
+    return place.create().then(
+      () => {},
+      (error: unknown) => {
+        if (this.#place !== place) return;
+        this.#place = null;
+        this.#plainLog.warn(
+          `dead letters are kept in memory only, and a restart loses them. Topic ${place.name} cannot be created: ${String(error)}`,
+        );
+      },
+    );
+  }
+
+  /** The topic, opened if it exists; null if there is none. */
+  async find(): Promise<Topic | null> {
+    const place = this.#place;
+    return place !== null && 'current' in place ? await place.find() : place;
+  }
+
+  /** Puts dead letters of earlier runs in front of those in memory. */
+  recall(earlier: readonly DeadLetter[]): void {
+    const known = new Set(this.#letters.map(identityOf));
+    this.#letters = [...earlier.filter((letter) => !known.has(identityOf(letter))), ...this.#letters];
   }
 
   /** Number since the start, including forgotten and redriven ones. */
@@ -66,10 +108,34 @@ export class DeadLetters {
     return this.#letters.slice(-DEAD_LETTERS_MAX);
   }
 
-  /** Removes dead letters that were redriven. */
+  /** Removes dead letters that were redriven. They may be copies from the topic. */
   remove(letters: ReadonlySet<DeadLetter>): void {
-    this.#letters = this.#letters.filter((letter) => !letters.has(letter));
+    const copied = new Set(this.topic?.canPrepare === true ? [...letters].map(identityOf) : []);
+    const isGone = (letter: DeadLetter): boolean =>
+      letters.has(letter) || (copied.size > 0 && copied.has(identityOf(letter)));
+    this.#letters = this.#letters.filter((letter) => !isGone(letter));
   }
+}
+
+function identityOf({ partition, offset, time, event, cause }: DeadLetter): string {
+  return `${partition}/${offset}/${time}/${Object(event).id}/${cause.message}`;
+}
+
+interface LetterFacts {
+  readonly pipeline: string;
+  readonly attempts: number;
+  readonly failure: Pick<Failure, 'message' | 'stack'>;
+  readonly by: StepName;
+  readonly nowMs: number;
+}
+
+/** The dead letter of a delivery. Timers, and what operators emit on time, have no offset. */
+export function letterOf({ topic, partition, offset, event }: Delivery, facts: LetterFacts): DeadLetter {
+  const { pipeline, attempts, failure, by, nowMs } = facts;
+  const { message } = new PluginError(by.plugin, by.hook, failure.message);
+  const cause = { ...by, message, ...(failure.stack === undefined ? {} : { stack: failure.stack }) };
+  const place = offset < 0 ? { partition: null, offset: null } : { partition, offset };
+  return { pipeline, topic, ...place, event, attempts, time: new Date(nowMs).toISOString(), cause };
 }
 
 interface DeadLetterTarget {
@@ -108,6 +174,7 @@ export async function writeDeadLetters(
   { seams, signal, ...target }: DeadLetterTarget & { readonly seams: Seams; readonly signal: AbortSignal },
 ): Promise<void> {
   const { topics, letters } = target;
+  if (lost.length > 0) await letters.open();
   const { topic } = letters;
   const events = topic === null ? [] : lost.map((letter) => deadLetterEventFor(letter, target));
   const warn = (message: string): void => seams.log.warn(`dead letters are kept in memory only: ${message}`);

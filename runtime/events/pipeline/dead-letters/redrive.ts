@@ -80,7 +80,7 @@ export async function redrive(options: RedriveOptions, parts: RedriveParts): Pro
   checkFilter(options.filter ?? {});
   if (options.to !== undefined) parts.topics.named(options.to);
   const run = new Redrive(options, parts);
-  const { topic } = parts.letters;
+  const topic = await parts.letters.find();
   return topic?.canPrepare === true ? await run.fromTopic(topic) : await run.fromMemory();
 }
 
@@ -180,6 +180,7 @@ class Redrive {
       const slice = found.slice(at, at + count);
       if (group === null) await this.#sendFromMemory(slice);
       else await Promise.all(slice.map((one) => this.#sendFromTopic(one, group)));
+      if (group !== null) this.#parts.letters.remove(new Set(slice.map(({ letter }) => letter)));
       this.#counts.redriven += slice.length;
       at += count;
     }

@@ -32,6 +32,11 @@ export interface Marks {
   readonly settles: readonly Delivery[];
   /** Partitions that must not have moved, even if none of their deliveries is settled. Default: none. */
   readonly guards?: readonly number[];
+  /**
+   * Asked once the offsets are held. A guard alone would let a partition pass that has left and come back since. False: the
+   * transaction is fenced. Default: true.
+   */
+  readonly isCurrent?: () => boolean;
 }
 
 export const NO_MARKS: Marks = Object.freeze({ publishes: [], settles: [] });
@@ -55,6 +60,7 @@ export async function openPart({ marks, subscription, fence = null, signal }: Pa
     if (settles.length + guards.length > 0 && subscription?.progress !== undefined) {
       parts.push(await subscription.progress(settles, guards));
     }
+    if (marks.some(({ isCurrent }) => isCurrent?.() === false)) throw new FencedError('a partition has moved');
     return joinParts(parts);
   } catch (error) {
     joinParts(parts).aborted();

@@ -1,68 +1,73 @@
 /**
- * The interface through which a pipeline runs its handler, and the runner for handlers on the main thread.
+ * The interface through which a pipeline runs its handler or its operators.
  *
- * A runner never rejects: whatever a handler does (throws, hangs, dies) comes back as outcomes. Callers start at most `lanes`
- * batches at a time.
+ * A runner takes as much work as it has room for, and reports outcomes as they come. Whatever a handler does (throws, hangs,
+ * dies) comes back as an outcome, and every attempt comes back once.
  */
 
-import type { Delivery } from '../../../../core/events/contracts.ts';
-import type { Handler } from '../../../../core/hooks/steps.ts';
-import { type StartTimer, systemTimer } from '../../shared/seams.ts';
-import type { HandlerConfig } from '../config/pipeline-config.ts';
-import { type DoneOutcome, failAll, handleBatch, type Outcome } from './handle-batch.ts';
+import type { Attempt } from '../../../../core/events/scheduling/attempt.ts';
+import type { DoneOutcome, Outcome } from './outcome.ts';
 
 export interface HandlerRunner {
-  /** How many batches may run at once. */
-  readonly lanes: number;
-  /**
-   * `partition`: each batch builds on the one before, so the events of a partition run one after another whatever their keys,
-   * and a lane stays busy until its batch is settled. Default: only events of the same key run one after another.
-   */
-  readonly order?: 'partition';
-  /** How many threads ended and were replaced. */
-  readonly restarts: number;
-  run(deliveries: readonly Delivery[]): Promise<readonly Outcome[]>;
-  /** Resolves once the handler is loaded wherever it runs; rejects if it cannot be. Absent: it is loaded already. */
-  ready?(): Promise<void>;
-  /** Does what is due because time has passed; null: nothing was. Called regularly while a lane is free. */
-  tick?(): Promise<DoneOutcome | null>;
-  /** Ends running batches. Idempotent. */
+  /** `batch`: a result covers several events. Known once the runner is ready. */
+  readonly unit: 'event' | 'batch';
+  /** `partition`: each batch builds on the one before, so a partition is one line whatever its keys. */
+  readonly order: 'key' | 'partition';
+  readonly load: RunnerLoad;
+  /** Resolves once the handler is loaded wherever it runs; rejects if it cannot be. */
+  ready(): Promise<void>;
+  /** Sets the one listener. It is also called without outcomes when a slot has become free, and never from within `feed`. */
+  listen(onOutcomes: (outcomes: readonly Outcome[]) => void): void;
+  /** Takes what it has room for. */
+  feed(source: RunSource): void;
+  /** Returns the events that it has taken and not started. */
+  recall(): void;
+  /** Aborts the signals of the running events that match. */
+  abort(matches: (attempt: Attempt) => boolean, reason: string): void;
+  /** Does what is due because time has passed; null: nothing was. Called regularly, while nothing else is uncommitted. */
+  tick?: (() => Promise<DoneOutcome | null>) | undefined;
+  /** Ends running events. Idempotent. */
   close(): Promise<void>;
 }
 
-/**
- * Runs the handler on the main thread: no hop, and no protection. A handler that blocks stops the main thread until it
- * returns. Only one that waits can time out, and its work then continues unobserved.
- */
-export class InlineRunner implements HandlerRunner {
-  readonly lanes = 1;
-  readonly restarts = 0;
-  readonly #handler: Handler;
-  readonly #timeoutMs: number;
-  readonly #concurrency: number;
-  readonly #startTimer: StartTimer;
+export interface RunnerLoad {
+  /** How many events, or batches, can run at once, and how many do. */
+  readonly slots: number;
+  readonly running: number;
+  /** The recent mean duration of a call; null before the first. */
+  readonly meanMs: number | null;
+  /** Since the start: finished calls, their duration, and the part of it that they spent waiting. */
+  readonly calls: number;
+  readonly totalMs: number;
+  readonly waitedMs: number;
+  /** Threads that ended and were replaced. */
+  readonly restarts: number;
+  /** For a runner that retries by itself: failed attempts since the start, events that pause now, and why their target is away. */
+  readonly inner?: { readonly retried: number; readonly retrying: number; readonly away: string | null };
+}
 
-  constructor(
-    handler: Handler,
-    { timeoutMs, concurrency }: Pick<HandlerConfig, 'timeoutMs' | 'concurrency'>,
-    startTimer: StartTimer = systemTimer,
-  ) {
-    this.#handler = handler;
-    this.#timeoutMs = timeoutMs;
-    this.#concurrency = concurrency;
-    this.#startTimer = startTimer;
-  }
+/** The next events of one key. They run one after another, in one slot. */
+export interface Run {
+  readonly attempts: readonly Attempt[];
+  /** The key's state and timers, for a handler that has them. */
+  readonly record: string | null;
+}
 
-  async run(deliveries: readonly Delivery[]): Promise<readonly Outcome[]> {
-    return await new Promise((resolve, reject) => {
-      const message = `took longer than ${this.#timeoutMs} ms; it runs inline and cannot be stopped`;
-      const onLate = (): void => resolve(failAll(deliveries, message));
-      const started = () => this.#startTimer(this.#timeoutMs, onLate);
-      void handleBatch(this.#handler, deliveries, this.#concurrency, started).then(resolve, reject);
-    });
-  }
+export interface RunSource {
+  /** The first event of the next run; null if nothing may start. */
+  peek(): Attempt | null;
+  /** Call it after `peek` has found an event. */
+  take(max: number): Run;
+}
 
-  async close(): Promise<void> {
-    await this.#handler.close?.();
+/** Runs of several keys as one batch. An event that has failed before comes alone, so that it cannot fail its neighbors again. */
+export function takeBatch(source: RunSource, max: number): readonly Attempt[] {
+  const batch: Attempt[] = [];
+  for (let next = source.peek(); next !== null && batch.length < max; next = source.peek()) {
+    const isAlone = next.isAlone || next.number > 1;
+    if (isAlone && batch.length > 0) break;
+    for (const attempt of source.take(max - batch.length).attempts) batch.push(attempt);
+    if (isAlone) break;
   }
+  return batch;
 }

@@ -1,29 +1,30 @@
 /**
- * The handler's side of a pool thread: loads the plugin once, then turns batches into outcomes.
+ * The handler's side of a pool thread: loads the plugin, then runs what comes through its port in its slots.
  *
- * In: the handler's origin (worker data) and one `HandlerTask` per call. Out: a `TaskReply` of plain data. It never throws,
- * because an error would lose its fields between threads, and Piscina would take an early one for a broken pool.
+ * In: the handler's origin (worker data) and one `HandlerTask` that never ends. Out: `ThreadMessage`s of plain data. It never
+ * throws, because an error would lose its fields between threads, and Piscina would take an early one for a broken pool.
  */
 
 import { getHeapStatistics } from 'node:v8';
-import { workerData } from 'node:worker_threads';
-import type { Delivery } from '../../../../core/events/contracts.ts';
-import type { Handler, PluginLog } from '../../../../core/hooks/steps.ts';
-import { sharedNs } from '../../../kit/clock.ts';
+import { type MessagePort, workerData } from 'node:worker_threads';
+import { failureOf } from '../../../../core/events/results/failure.ts';
+import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
-import { logPluginErrors } from '../../shared/pipeline-log.ts';
-import { systemClock } from '../../shared/seams.ts';
+import { CauseLog, logPluginErrors } from '../../shared/pipeline-log.ts';
+import { systemClock, systemTimer } from '../../shared/seams.ts';
 import { checkOptions } from '../plugins/check-options.ts';
 import { PluginLoader, type PluginSource } from '../plugins/plugin-loader.ts';
-import { type EventStarted, failAll, handleBatch, type Outcome } from './handle-batch.ts';
+import type { LoadedHandler } from './call-handler.ts';
+import { SlotBoard, type SlotMessage, type SlotReport } from './slot-board.ts';
+import { Slots } from './slots.ts';
 
 /** Everything that a thread needs to create its handler. Plain data. */
 export interface HandlerOrigin {
   readonly source: PluginSource;
   readonly name: string;
   readonly options: unknown;
-  /** How many events of different keys an asynchronous handler may process at once. */
   readonly concurrency: number;
+  readonly timeoutMs: number;
   /** Also the limit of the memory outside the heap. */
   readonly memoryMiB: number;
   readonly pipeline: string;
@@ -31,17 +32,10 @@ export interface HandlerOrigin {
   readonly directory: string;
 }
 
-/** Exit codes with which a thread ends itself without blaming an event. The pool recognises them. */
-export const EXIT_OUT_OF_MEMORY = 78;
-export const EXIT_OUT_OF_DESCRIPTORS = 79;
-
-/** When the oldest running event started, in memory that both threads share. Nanoseconds, by the clock of the process. */
-export type OldestStart = BigInt64Array<SharedArrayBuffer>;
-
-/** An empty batch only loads the handler. */
 export interface HandlerTask {
-  readonly deliveries: readonly Delivery[];
-  readonly oldestStart: OldestStart;
+  readonly port: MessagePort;
+  /** Of its `SlotBoard`. */
+  readonly memory: Int32Array;
 }
 
 interface HandlerLine {
@@ -50,87 +44,29 @@ interface HandlerLine {
   readonly stack?: string | undefined;
 }
 
-export interface TaskReply {
-  readonly outcomes: readonly Outcome[];
-  /** What the handler logged, in order: at most `LOG_LINES_MAX` lines for each task; the rest is counted. */
-  readonly lines: readonly HandlerLine[];
-  /** Why this thread could not load the handler; null: it did. */
-  readonly loadError: string | null;
-}
+export type ThreadMessage =
+  | { readonly type: 'loaded'; readonly unit: 'event' | 'batch' }
+  | { readonly type: 'not loaded'; readonly error: string }
+  | { readonly type: 'report'; readonly report: SlotReport }
+  | { readonly type: 'lines'; readonly lines: readonly HandlerLine[] }
+  /** A call has outlasted its timeout twice. */
+  | { readonly type: 'overdue' }
+  /** It uses too much memory outside its heap. */
+  | { readonly type: 'worn' };
 
-const LOG_LINES_MAX = 100;
+/** The exit code of a thread that could not read its modules. */
+export const EXIT_OUT_OF_DESCRIPTORS = 79;
+/** A thread that misses more pulses in a row is blocked. */
+export const PULSES_MISSED_MAX = 4;
+
+/** A busy machine can hold a thread up for a moment, so a short timeout does not make the pulse faster than this. */
+const PULSE_MIN_MS = 125;
+/** Lines that are kept between two reports; the rest is counted. */
+const LOG_LINES_MAX = 1000;
 const MIB = 1024 * 1024;
 
-let lines: HandlerLine[] = [];
-let dropped = 0;
-const log: PluginLog = {
-  info: (text) => note({ level: 'info', text }),
-  warn: (text, stack) => note({ level: 'warn', text, stack }),
-};
-
-let loading: Promise<Handler> | null = null;
-/** Batches handled so far. The first is never refused, or a handler that starts above its limit would never run. */
-let batches = 0;
-
-export default async function run({ deliveries, oldestStart }: HandlerTask): Promise<TaskReply> {
-  let outcomes: readonly Outcome[];
-  let loadError: string | null = null;
-  try {
-    const origin = originIn(workerData);
-    if (batches > 0 && getHeapStatistics().external_memory > origin.memoryMiB * MIB) process.exit(EXIT_OUT_OF_MEMORY);
-    if (deliveries.length > 0) batches += 1;
-    loading ??= loadHandler(origin);
-    const handler = await loading;
-    const started = noteStarts(oldestStart);
-    outcomes = deliveries.length === 0 ? [] : await handleBatch(handler, deliveries, origin.concurrency, started);
-  } catch (error) {
-    // The next task tries again.
-    loading = null;
-    loadError = error instanceof Error ? error.message : String(error);
-    // Node.js never retries a module that it could not read. A new thread can.
-    if (isOutOfDescriptors(loadError)) process.exit(EXIT_OUT_OF_DESCRIPTORS);
-    outcomes = failAll(deliveries, loadError);
-  }
-  return { outcomes, lines: takeLines(), loadError };
-}
-
-async function loadHandler(origin: HandlerOrigin): Promise<Handler> {
-  const { source, name, options, pipeline, topic, directory } = origin;
-  const report = logPluginErrors(log);
-  const loader = new PluginLoader({ directory, thread: 'handler', log, report });
-  await loader.loadSource(name, source);
-  loader.hooks.seal();
-  const recipe = loader.hooks.handler.recipeOf(name);
-  if (recipe === null) throw new Error(`the plugin defines no handler ${name} on handler threads`);
-  const checked = await checkOptions(recipe, options, { origin: 'configuration', key: `${pipeline}.handler.options` });
-  // A pool thread is ended from outside: this signal is never aborted.
-  const { signal } = sharedAbort();
-  return await recipe.create(checked, {
-    pipeline,
-    topic,
-    directory,
-    log,
-    clock: systemClock,
-    signal,
-    checkpoint: null,
-  });
-}
-
-function originIn(data: unknown): HandlerOrigin {
-  if (typeof data === 'object' && data !== null && 'source' in data) return data as HandlerOrigin;
-  throw new Error('the thread was started without a handler');
-}
-
-function note(line: HandlerLine): void {
-  if (lines.length < LOG_LINES_MAX) lines.push(line);
-  else dropped += 1;
-}
-
-function takeLines(): readonly HandlerLine[] {
-  const taken = dropped === 0 ? lines : [...lines, { level: 'warn', text: `… and ${dropped} more lines` } as const];
-  lines = [];
-  dropped = 0;
-  return taken;
+export function pulseMsOf(timeoutMs: number): number {
+  return Math.max(PULSE_MIN_MS, Math.ceil(timeoutMs / PULSES_MISSED_MAX));
 }
 
 /** Whether a message reports the limit of open files, of the system or of the process. The shortage is temporary. */
@@ -138,18 +74,100 @@ export function isOutOfDescriptors(message: string): boolean {
   return /\bE[MN]FILE\b/.test(message);
 }
 
-/** Keeps `oldest` up to date. The pool watches it, so it notices an event that takes too long even if this thread hangs. */
-function noteStarts(oldest: OldestStart): EventStarted {
-  // In order of their start, so the first one is the oldest.
-  const starts = new Set<{ readonly atNs: bigint }>();
-  return () => {
-    const start = { atNs: sharedNs() };
-    starts.add(start);
-    if (starts.size === 1) Atomics.store(oldest, 0, start.atNs);
-    return () => {
-      starts.delete(start);
-      const [next] = starts;
-      Atomics.store(oldest, 0, next?.atNs ?? sharedNs());
-    };
+export default async function run({ port, memory }: HandlerTask): Promise<never> {
+  const outbox = new Outbox(port);
+  // Ending the thread would interrupt every other event for one forgotten `await`.
+  const strays = new CauseLog(outbox.log);
+  process.on('unhandledRejection', (reason) => {
+    const { message, stack = '' } = failureOf(reason);
+    strays.warn('a promise was rejected, and nothing awaited it', { plugin: '', hook: '', message, stack });
+  });
+  try {
+    const origin = originIn(workerData);
+    serve(await loadHandler(origin, outbox.log), { origin, port, outbox, board: new SlotBoard(memory) });
+  } catch (error) {
+    const message = error instanceof Error ? error.message : String(error);
+    // Node.js never retries a module that it could not read. A new thread can.
+    if (isOutOfDescriptors(message)) process.exit(EXIT_OUT_OF_DESCRIPTORS);
+    outbox.send({ type: 'not loaded', error: message });
+  }
+  return await new Promise(() => {});
+}
+
+interface Serving {
+  readonly origin: HandlerOrigin;
+  readonly port: MessagePort;
+  readonly outbox: Outbox;
+  readonly board: SlotBoard;
+}
+
+function serve(loaded: LoadedHandler, { origin, port, outbox, board }: Serving): void {
+  const { concurrency, timeoutMs, memoryMiB } = origin;
+  let isWorn = false;
+  const report = (report: SlotReport): void => {
+    // Before the report, which makes room for more events.
+    if (!isWorn && getHeapStatistics().external_memory > memoryMiB * MIB) {
+      isWorn = true;
+      outbox.send({ type: 'worn' });
+    }
+    outbox.send({ type: 'report', report });
   };
+  const onOverdue = (): void => outbox.send({ type: 'overdue' });
+  const slots = new Slots({ loaded, board, concurrency, timeoutMs, startTimer: systemTimer, report, onOverdue });
+  setInterval(() => board.beat(), pulseMsOf(timeoutMs));
+  outbox.send({ type: 'loaded', unit: slots.unit });
+  port.on('message', (message: SlotMessage) => slots.take(message));
+}
+
+async function loadHandler(origin: HandlerOrigin, log: PluginLog): Promise<LoadedHandler> {
+  const { source, name, options, pipeline, topic, directory } = origin;
+  const loader = new PluginLoader({ directory, thread: 'handler', log, report: logPluginErrors(log) });
+  await loader.loadSource(name, source);
+  loader.hooks.seal();
+  const recipe = loader.hooks.handler.recipeOf(name);
+  if (recipe === null) throw new Error(`the plugin defines no handler ${name} on handler threads`);
+  const checked = await checkOptions(recipe, options, { origin: 'configuration', key: `${pipeline}.handler.options` });
+  // A pool thread is ended from outside: this signal is never aborted.
+  const { signal } = sharedAbort();
+  const context = { pipeline, topic, directory, log, clock: systemClock, signal, checkpoint: null };
+  return { handler: await recipe.create(checked, context), state: recipe.state ?? null, clock: systemClock };
+}
+
+function originIn(data: unknown): HandlerOrigin {
+  if (typeof data === 'object' && data !== null && 'source' in data) return data as HandlerOrigin;
+  throw new Error('the thread was started without a handler');
+}
+
+/** Sends the handler's log lines ahead of the next message, or at the end of the turn. */
+class Outbox {
+  readonly log: PluginLog = {
+    info: (text) => this.#note({ level: 'info', text: String(text) }),
+    warn: (text, stack) => this.#note({ level: 'warn', text: String(text), stack }),
+  };
+  readonly #port: MessagePort;
+  #lines: HandlerLine[] = [];
+  #dropped = 0;
+
+  constructor(port: MessagePort) {
+    this.#port = port;
+  }
+
+  send(message: ThreadMessage): void {
+    this.#sendLines();
+    this.#port.postMessage(message);
+  }
+
+  #note(line: HandlerLine): void {
+    if (this.#lines.length === 0) setImmediate(() => this.#sendLines());
+    if (this.#lines.length < LOG_LINES_MAX) this.#lines.push(line);
+    else this.#dropped += 1;
+  }
+
+  #sendLines(): void {
+    if (this.#lines.length === 0) return;
+    if (this.#dropped > 0) this.#lines.push({ level: 'warn', text: `… and ${this.#dropped} more lines` });
+    this.#port.postMessage({ type: 'lines', lines: this.#lines } satisfies ThreadMessage);
+    this.#lines = [];
+    this.#dropped = 0;
+  }
 }

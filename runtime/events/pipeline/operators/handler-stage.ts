@@ -1,30 +1,27 @@
 /**
  * The handler that follows operators: it handles their output in the same transaction.
  *
- * When an event fails here, the operators have already processed its origin. So it is retried right here, alone, by the
- * handler's retry policy, while its batch waits. After that it is given up: as a dead letter, or skipped. As everywhere,
- * later events of its key wait. The dead letter holds the operators' output, marked with `pastoperators`: redriven into the
- * pipeline's topic, it comes back here without passing the operators again.
- * Bounds: one batch of at most `batchMax` at a time, spread over the handler's threads by key; waiting times come from the
- * retry policy.
+ * When an event fails here, the operators have already processed its origin. So it is retried right here, by the handler's retry
+ * policy, while its batch waits; other keys of the batch continue. After that it is given up: as a dead letter, or skipped. The
+ * dead letter holds the operators' output, marked with `pastoperators`: redriven into the pipeline's topic, it comes back here
+ * without passing the operators again.
+ * Bound: one batch at a time. With `order: 'key'` the handler is a pipeline of its own instead.
  */
 
 import type { DeadLetter, Delivery, HandlerResult } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
-import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
-import type { Failure } from '../../../../core/events/results/failure.ts';
+import type { Attempt } from '../../../../core/events/scheduling/attempt.ts';
+import { KeyedOrder } from '../../../../core/events/scheduling/ordering.ts';
 import { decideAfterFailure } from '../../../../core/events/scheduling/poison.ts';
-import { PluginError } from '../../../../core/kit/errors.ts';
-import type { Seams } from '../../shared/seams.ts';
+import { momentOf, type Seams } from '../../shared/seams.ts';
 import type { HandlerConfig } from '../config/pipeline-config.ts';
-import { joined } from '../handler/handle-batch.ts';
-import type { HandlerRunner } from '../handler/handler-runner.ts';
+import { letterOf } from '../dead-letters/dead-letters.ts';
+import type { HandlerRunner, RunnerLoad } from '../handler/handler-runner.ts';
+import { type FailedOutcome, joined, type Outcome, type StepName } from '../handler/outcome.ts';
 
 interface HandlerStageOptions {
   readonly pipeline: string;
-  readonly plugin: string;
-  /** The name of the handler. */
-  readonly step: string;
+  readonly step: StepName;
   readonly handler: HandlerConfig;
   readonly runner: HandlerRunner;
   readonly seams: Seams;
@@ -40,144 +37,128 @@ export interface StageResult {
 }
 
 const PAST = 'pastoperators';
-
-interface Waiting {
-  readonly delivery: Delivery;
-  readonly attempt: number;
-  /** It failed before, and runs in a batch of its own. */
-  readonly alone: boolean;
-}
+/** A stop has to finish the batch or lose its work, so a batch is about this long. */
+const BATCH_MS = 250;
 
 export class HandlerStage {
   readonly #options: HandlerStageOptions;
+  readonly #order = new KeyedOrder({ hasTimes: false });
+  #work = { results: [] as HandlerResult[], letters: [] as DeadLetter[], skipped: 0 };
+  #retried = 0;
+  #away: string | null = null;
+  #isAborted = false;
+  #onChange: () => void = () => {};
 
   constructor(options: HandlerStageOptions) {
     this.#options = options;
+    options.signal.addEventListener('abort', () => this.#onChange(), { once: true });
+    options.runner.listen((outcomes) => {
+      for (const outcome of outcomes) this.#settle(outcome);
+      this.#onChange();
+    });
   }
 
-  get restarts(): number {
-    return this.#options.runner.restarts;
+  get load(): RunnerLoad {
+    const inner = { retried: this.#retried, retrying: this.#order.retrying, away: this.#away };
+    return { ...this.#options.runner.load, inner };
+  }
+
+  /** How many events the next batch should have. */
+  get batchMax(): number {
+    const { runner, handler } = this.#options;
+    const { slots, meanMs } = runner.load;
+    if (runner.unit === 'batch') return handler.batchMax;
+    return Math.min(handler.batchMax, slots * Math.max(1, Math.floor(BATCH_MS / (meanMs ?? Infinity))));
   }
 
   /** Resolves once the handler is loaded. */
   async ready(): Promise<void> {
-    await this.#options.runner.ready?.();
+    await this.#options.runner.ready();
   }
 
-  /** Never rejects. Ends early when the pipeline closes; its results are then discarded. */
-  async run(deliveries: readonly Delivery[]): Promise<StageResult> {
-    const { runner, handler, signal } = this.#options;
-    const work = new StageWork(this.#options);
-    let waiting: readonly Waiting[] = deliveries.map((delivery) => ({ delivery, attempt: 1, alone: false }));
-    while (waiting.length > 0 && !signal.aborted) {
-      const batch = nextBatch(waiting, handler.batchMax);
-      const lanes = byLane(batch, runner.lanes);
-      const back = await Promise.all(lanes.map((lane) => this.#handle(lane, work)));
-      // Events that run again keep their order.
-      waiting = [
-        ...batch.flatMap((one) => back.find((lane) => lane.has(one))?.get(one) ?? []),
-        ...waiting.slice(batch.length),
-      ];
-      await work.pause();
+  /** Never rejects. Null if the pipeline closes first, or the stop's time is over. */
+  async run(deliveries: readonly Delivery[]): Promise<StageResult | null> {
+    const { runner, seams, signal } = this.#options;
+    const order = this.#order;
+    this.#work = { results: [], letters: [], skipped: 0 };
+    order.offer(deliveries, momentOf(seams.clock));
+    while (order.held > 0) {
+      if (signal.aborted || this.#isAborted) return null;
+      const now = momentOf(seams.clock);
+      order.wake(now);
+      runner.feed({
+        peek: () => order.peek(now),
+        take: (max) => ({ attempts: order.takeRun(max, now), record: null }),
+      });
+      await this.#change(order.waitMs(now));
     }
-    return work.staging;
+    this.#away = null;
+    const { results, letters, skipped } = this.#work;
+    return { result: joined(results), letters, skipped };
   }
 
-  /** @returns the next attempts, by the attempts that failed or were skipped */
-  async #handle(lane: readonly Waiting[], work: StageWork): Promise<ReadonlyMap<Waiting, Waiting>> {
-    const back = new Map<Waiting, Waiting>();
-    for (const outcome of await this.#options.runner.run(lane.map(({ delivery }) => delivery))) {
-      if (outcome.status === 'done') work.take(outcome.result);
-      for (const one of outcome.indexes.flatMap((index) => lane[index] ?? [])) {
-        if (outcome.status === 'done') continue;
-        const next = outcome.status === 'skipped' ? one : work.fail(one, outcome.failure, outcome.indexes.length);
-        if (next !== null) back.set(one, next);
-      }
-    }
-    return back;
+  /** Aborts the running events. The batch is given up, and nothing runs here again. */
+  abort(reason: string): void {
+    this.#isAborted = true;
+    this.#options.runner.recall();
+    this.#options.runner.abort(() => true, reason);
+    this.#onChange();
   }
 
   /** Idempotent. */
   async close(): Promise<void> {
     await this.#options.runner.close();
   }
-}
 
-/** What one run has produced so far. */
-class StageWork {
-  readonly #options: HandlerStageOptions;
-  readonly #results: HandlerResult[] = [];
-  readonly #letters: DeadLetter[] = [];
-  #skipped = 0;
-  #delayMs = 0;
-
-  constructor(options: HandlerStageOptions) {
-    this.#options = options;
+  async #change(waitMs: number | null): Promise<void> {
+    const alarm = waitMs === null ? null : new AbortController();
+    await new Promise<void>((resolve) => {
+      this.#onChange = resolve;
+      if (alarm !== null) this.#options.seams.clock.wait(waitMs ?? 0, alarm.signal).then(resolve, () => {}); // woken
+    });
+    alarm?.abort(null);
   }
 
-  get staging(): StageResult {
-    return {
-      result: joined(this.#results),
-      letters: this.#letters,
-      skipped: this.#skipped,
-    };
-  }
-
-  take(result: HandlerResult): void {
-    this.#results.push(result);
-  }
-
-  /** @returns the next attempt; null if the event is given up */
-  fail(one: Waiting, failure: Failure, together: number): Waiting | null {
-    const { handler, seams } = this.#options;
-    const decision = decideAfterFailure({ attempt: one.attempt, together, failure, chance: seams.random() }, handler);
-    if (decision.type === 'retry') {
-      this.#delayMs = Math.max(this.#delayMs, decision.delayMs);
-      return { ...one, attempt: decision.attempt, alone: true };
+  #settle(outcome: Outcome): void {
+    if (outcome.status === 'failed') return this.#onFailed(outcome);
+    if (outcome.status === 'done') this.#work.results.push(outcome.result);
+    for (const attempt of outcome.attempts) {
+      if (outcome.status === 'returned') this.#order.putBack(attempt);
+      else this.#order.finish(attempt);
     }
-    if (decision.type === 'skip') this.#skipped += 1;
-    else this.#letters.push(this.#letterOf(one, failure));
-    return null;
   }
 
-  /** Waits as long as the retry policy asks for the events that failed. */
-  async pause(): Promise<void> {
-    const { seams, signal } = this.#options;
-    const delayMs = this.#delayMs;
-    this.#delayMs = 0;
-    if (delayMs > 0) await seams.clock.wait(delayMs, signal).catch(() => {}); // closed meanwhile
+  #onFailed(outcome: FailedOutcome): void {
+    const { attempts, failure, lingering } = outcome;
+    this.#away = failure.isUnavailable === true ? failure.message : null;
+    for (const attempt of attempts) {
+      void lingering?.then(this.#order.hold(attempt)).then(() => this.#onChange());
+      this.#fail(attempt, outcome);
+    }
   }
 
-  #letterOf({ delivery, attempt }: Waiting, { message }: Failure): DeadLetter {
-    const { pipeline, plugin, step, seams } = this.#options;
-    const hook = `handler ${step}`;
-    const cause = { plugin, hook, message: new PluginError(plugin, hook, new Error(message)).message };
-    const { topic, partition, offset } = delivery;
-    const event = { ...delivery.event, [PAST]: true };
-    const time = new Date(seams.clock.now()).toISOString();
-    const place = offset < 0 ? { partition: null, offset: null } : { partition, offset };
-    return { pipeline, topic, ...place, event, attempts: attempt, time, cause };
+  #fail(attempt: Attempt, { attempts, failure }: FailedOutcome): void {
+    const { handler, seams, pipeline, step } = this.#options;
+    const now = momentOf(seams.clock);
+    const outage = this.#order.outageOf(attempt);
+    const failed = { attempt: attempt.number, together: attempts.length, failure, chance: seams.random() };
+    const decision = decideAfterFailure({ ...failed, outage, nowMs: now.elapsedMs }, handler);
+    if (decision.type === 'retry') {
+      this.#retried += decision.isCounted ? 1 : 0;
+      return this.#order.retry(attempt, decision, now);
+    }
+    const { delivery, number } = attempt;
+    const marked = { ...delivery, event: { ...delivery.event, [PAST]: true } };
+    if (decision.type === 'skip') this.#work.skipped += 1;
+    else
+      this.#work.letters.push(letterOf(marked, { pipeline, attempts: number, failure, by: step, nowMs: now.wallMs }));
+    this.#order.finish(attempt);
   }
 }
 
 /** The event without its mark, if it has passed the operators before; otherwise null. */
-export function pastOperators({ [PAST]: isPast, ...event }: CloudEvent): CloudEvent | null {
-  return isPast === true ? event : null;
-}
-
-/** Events with the same key share a lane; events without a key are spread evenly. */
-function byLane(batch: readonly Waiting[], count: number): readonly (readonly Waiting[])[] {
-  const lanes = Array.from({ length: Math.max(1, count) }, (): Waiting[] => []);
-  for (const [index, one] of batch.entries()) {
-    const { key } = one.delivery;
-    lanes[key === null ? index % lanes.length : partitionOfKey(key, lanes.length)]?.push(one);
-  }
-  return lanes.filter((lane) => lane.length > 0);
-}
-
-/** The first events that may share a batch, or a single one that failed before. */
-function nextBatch(waiting: readonly Waiting[], max: number): readonly Waiting[] {
-  const alone = waiting.findIndex((one) => one.alone);
-  const together = alone === -1 ? waiting.length : Math.max(1, alone);
-  return waiting.slice(0, Math.min(max, together));
+export function pastOperators(event: CloudEvent): CloudEvent | null {
+  if (event[PAST] !== true) return null;
+  const { [PAST]: _, ...unmarked } = event;
+  return unmarked;
 }

@@ -5,8 +5,8 @@
  *     deliveries ─▶ by partition and offset ─▶ chain ─▶ handler, if any ─▶ one outcome: events, znodes, state changes
  *                                               └─▶ if an operator throws: a separate outcome for that event
  *
- * The sink keeps the single lane busy until a batch is settled, so at most one batch is uncommitted at a time. This costs no
- * speed: the writer has one transaction under way anyway, and events that arrive meanwhile join the next batch. Operators are
+ * One batch runs at a time, and the next starts from its state without waiting for its commit. If that is refused, the state
+ * returns to the last commit, and the later batches run again. Operators are
  * functions, so an event that makes one throw would fail again and is not retried. Later events of its partition move to the
  * next batch, so that none overtakes it.
  * Bound: a batch ends before the event that would bring it above `changesMax` outputs and changed keys.
@@ -15,6 +15,7 @@
 import type { Delivery, EmittedEvent } from '../../../../core/events/contracts.ts';
 import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
+import type { Attempt } from '../../../../core/events/scheduling/attempt.ts';
 import type { PartitionState } from '../../../../core/events/state/partition-state.ts';
 import { stateTopicOf } from '../../../../core/events/state/state-log.ts';
 import {
@@ -27,8 +28,8 @@ import type { StepContext, Subscription } from '../../../../core/hooks/steps.ts'
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import type { Seams } from '../../shared/seams.ts';
 import { type CheckedPipeline, makeStep } from '../config/check-pipelines.ts';
-import type { DoneOutcome, Outcome } from '../handler/handle-batch.ts';
-import type { HandlerRunner } from '../handler/handler-runner.ts';
+import { type HandlerRunner, type RunnerLoad, type RunSource, takeBatch } from '../handler/handler-runner.ts';
+import type { DoneOutcome, Outcome } from '../handler/outcome.ts';
 import { ChangeLog, OperatorStates } from '../state/operator-states.ts';
 import type { Topics } from '../topics.ts';
 import { type DiscardBatch, Discards, type DiscardsByPipeline } from './discards.ts';
@@ -52,6 +53,7 @@ interface OperatorRunnerOptions {
   readonly to: string | null;
   /** Most outputs and changed keys of one transaction. A single event may exceed it if the topics accept that. */
   readonly changesMax: number;
+  readonly batchMax: number;
   readonly seams: Seams;
   /** Aborted by `close`: ends all waiting for the change log and the handler. */
   readonly closing: AbortController;
@@ -73,18 +75,25 @@ interface ApplyOptions {
 }
 
 class OperatorRunner implements HandlerRunner {
-  readonly lanes = 1;
+  readonly unit = 'batch';
   readonly order = 'partition';
   readonly #options: OperatorRunnerOptions;
+  /** Only operators that act on time need the pause that a tick takes. */
+  readonly tick: (() => Promise<DoneOutcome | null>) | undefined;
   readonly #gate: TickGate;
+  #onOutcomes: (outcomes: readonly Outcome[]) => void = () => {};
+  #batch: readonly Attempt[] = [];
+  readonly #times = { meanMs: null as number | null, calls: 0, totalMs: 0 };
 
   constructor(options: OperatorRunnerOptions) {
     this.#options = options;
     this.#gate = new TickGate(options.subscription, options.seams.clock);
+    this.tick = options.chain.ticks ? () => this.#gate.during(() => this.#tick()) : undefined;
   }
 
-  get restarts(): number {
-    return this.#options.stage?.restarts ?? 0;
+  get load(): RunnerLoad {
+    const running = Math.min(1, this.#batch.length);
+    return this.#options.stage?.load ?? { slots: 1, running, waitedMs: 0, restarts: 0, ...this.#times };
   }
 
   /** The operators' state. The next runner of the same operators takes it over if there is no change log. */
@@ -96,27 +105,55 @@ class OperatorRunner implements HandlerRunner {
     await this.#options.stage?.ready();
   }
 
-  run(deliveries: readonly Delivery[]): Promise<readonly Outcome[]> {
-    return this.#gate.during(() => this.#run(deliveries));
+  listen(onOutcomes: (outcomes: readonly Outcome[]) => void): void {
+    this.#onOutcomes = onOutcomes;
   }
 
-  async #run(deliveries: readonly Delivery[]): Promise<readonly Outcome[]> {
-    const states = await this.#statesOf(deliveries.map(({ partition }) => partition));
-    if (states === null) return [{ status: 'skipped', indexes: [...deliveries.keys()] }];
+  feed(source: RunSource): void {
+    const { stage, batchMax, seams } = this.#options;
+    if (this.#batch.length > 0) return;
+    const batch = takeBatch(source, stage?.batchMax ?? batchMax);
+    if (batch.length === 0) return;
+    this.#batch = batch;
+    const startedMs = seams.clock.elapsedMs();
+    void this.#gate
+      .during(() => this.#run(batch))
+      .then((outcomes) => {
+        const tookMs = seams.clock.elapsedMs() - startedMs;
+        const { calls, totalMs } = this.#times;
+        Object.assign(this.#times, {
+          meanMs: tookMs / batch.length,
+          calls: calls + batch.length,
+          totalMs: totalMs + tookMs,
+        });
+        this.#batch = [];
+        this.#onOutcomes(outcomes);
+      });
+  }
+
+  /** A batch is applied as a whole. */
+  recall(): void {}
+
+  /** A partition that moves fences its batch at the commit. Only a stop aborts the handler. */
+  abort(matches: (attempt: Attempt) => boolean, reason: string): void {
+    if (this.#batch.some((attempt) => !attempt.isDropped && matches(attempt))) this.#options.stage?.abort(reason);
+  }
+
+  async #run(batch: readonly Attempt[]): Promise<readonly Outcome[]> {
+    const states = await this.#statesOf(batch.map(({ partition }) => partition));
+    if (states === null) return [{ status: 'returned', attempts: batch }];
     const output = emptyOutput();
-    const { done, left, failed } = this.#applyAll(deliveries, states, output);
-    const outcomes = [...failed, ...(left.length === 0 ? [] : [{ status: 'skipped', indexes: left } as const])];
-    return done.length === 0 ? outcomes : [await this.#outcomeOf(done, output), ...outcomes];
+    const { done, left, failed } = this.#applyAll(batch, states, output);
+    const outcomes = [...failed, { status: 'returned', attempts: left } as const];
+    if (done.length === 0) return outcomes;
+    const outcome = await this.#outcomeOf(done, output);
+    return outcome === null ? [{ status: 'returned', attempts: batch }] : [outcome, ...outcomes];
   }
 
   /**
    * Does what is due in the partitions of this member; null if nothing is. Skips partitions with unprocessed events: in event
    * time, they have not advanced beyond their last processed event.
    */
-  async tick(): Promise<DoneOutcome | null> {
-    return this.#options.chain.ticks ? await this.#gate.during(() => this.#tick()) : null;
-  }
-
   async #tick(): Promise<DoneOutcome | null> {
     const { chain, seams } = this.#options;
     const states = await this.#statesOf([]);
@@ -143,28 +180,29 @@ class OperatorRunner implements HandlerRunner {
   }
 
   #applyAll(
-    deliveries: readonly Delivery[],
+    batch: readonly Attempt[],
     states: ReadonlyMap<number, PartitionState>,
     output: BatchOutput,
-  ): { readonly done: readonly number[]; readonly left: readonly number[]; readonly failed: readonly Outcome[] } {
-    const [done, left, failed]: [number[], number[], Outcome[]] = [[], [], []];
+  ): { readonly done: readonly Attempt[]; readonly left: readonly Attempt[]; readonly failed: readonly Outcome[] } {
+    const [done, left, failed]: [Attempt[], Attempt[], Outcome[]] = [[], [], []];
     const halted = new Set<number>();
-    for (const [index, delivery] of inOrder(deliveries)) {
+    for (const attempt of batch) {
+      const { delivery } = attempt;
       const state = states.get(delivery.partition);
       if (state === undefined || halted.has(delivery.partition)) {
-        left.push(index);
+        left.push(attempt);
         continue;
       }
       const roomMax = done.length === 0 ? Number.POSITIVE_INFINITY : this.#options.changesMax;
       const { event, offset } = delivery;
       const outcome = this.#apply(() => this.#outputsOf(event, state), { state, offset, output, roomMax });
-      if (outcome === 'applied') done.push(index);
+      if (outcome === 'applied') done.push(attempt);
       else if (outcome === 'no room') {
-        left.push(index);
+        left.push(attempt);
         for (const partition of states.keys()) halted.add(partition);
       } else {
         halted.add(delivery.partition);
-        failed.push({ status: 'failed', indexes: [index], ...outcome });
+        failed.push({ status: 'failed', attempts: [attempt], ...outcome });
       }
     }
     return { done, left, failed };
@@ -220,16 +258,20 @@ class OperatorRunner implements HandlerRunner {
     }
   }
 
-  async #outcomeOf(indexes: readonly number[], output: BatchOutput): Promise<DoneOutcome> {
+  /** Null if the handler was aborted. */
+  async #outcomeOf(attempts: readonly Attempt[], output: BatchOutput): Promise<DoneOutcome | null> {
     const { states, emitted, passed } = output;
     const { stage, changeLog } = this.#options;
     const nothing: StageResult = { result: {}, letters: [], skipped: 0 };
-    const { result, letters, skipped } = stage === null || passed.length === 0 ? nothing : await stage.run(passed);
     const changes = changeLog?.eventsOf(states.values()) ?? [];
+    const handled = stage === null || passed.length === 0 ? nothing : await stage.run(passed);
+    if (handled === null) return null;
+    const { result, letters, skipped } = handled;
+    for (const state of states.values()) state.seal();
     const events = [...emitted, ...(result.events ?? []), ...changes];
     return {
       status: 'done',
-      indexes,
+      attempts,
       result: { ...result, events },
       staged: this.#staged([...states.values()], output),
       letters,
@@ -276,11 +318,6 @@ function sizeOf({ states, emitted, passed, discards }: BatchOutput): number {
   let size = emitted.length + passed.length + discards.length;
   for (const { changedKeys } of states.values()) size += changedKeys;
   return size;
-}
-
-/** Deliveries with their indexes, by partition and offset. A batch has them in the order in which their keys were ready. */
-function inOrder(deliveries: readonly Delivery[]): readonly (readonly [index: number, delivery: Delivery])[] {
-  return [...deliveries.entries()].sort(([, a], [, b]) => a.partition - b.partition || a.offset - b.offset);
 }
 
 function failedBy(error: unknown) {
@@ -338,6 +375,7 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     stage: await makeStage(parts, seams, closing.signal),
     to,
     changesMax: Math.min(CHANGES_MAX, topics.named(topic).batchMax),
+    batchMax: checked.config.handling.batchMax,
     seams,
     closing,
   });
@@ -346,9 +384,10 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
 async function makeStage({ checked, context }: OperatorParts, seams: Seams, signal: AbortSignal) {
   const { config, handler } = checked;
   if (handler === null) return null;
-  const { plugin, name: step, config: settings } = handler;
+  const { plugin, name, config: settings } = handler;
+  const step = { plugin, hook: `handler ${name}` };
   const runner = await handler.open(context);
-  return new HandlerStage({ pipeline: config.name, plugin, step, handler: settings, runner, seams, signal });
+  return new HandlerStage({ pipeline: config.name, step, handler: settings, runner, seams, signal });
 }
 
 /** The names of operators in the change log: the second `window` is `window#2`. Adding or removing other operators does not change them. */

@@ -15,6 +15,7 @@ import { isReader } from '../../../../core/events/plan/config-shape.ts';
 import { isSame } from '../../../../core/events/plan/differences.ts';
 import { type PipelineChange, type Stage, withoutCode } from '../../../../core/events/plan/plan.ts';
 import type { CheckedPipeline } from '../config/check-pipelines.ts';
+import type { LettersTopic } from '../dead-letters/dead-letters.ts';
 import { joinGroup, lettersTopicOf, makeStages, type PipelineServices } from '../make-pipeline.ts';
 import type { Pipeline, Stages } from '../pipeline.ts';
 import type { GroupMembership } from '../sink/group-membership.ts';
@@ -39,7 +40,7 @@ export class PipelineReplacement {
   readonly #stages: readonly Stage[];
   readonly #moves: boolean;
   readonly #oldTopic: Topic;
-  readonly #oldLetters: Topic | null;
+  readonly #oldLetters: LettersTopic;
   #oldMembership: GroupMembership | null = null;
   #oldStates: OperatorStates | null = null;
   /** The generator was told to end and is still running. */
@@ -55,7 +56,7 @@ export class PipelineReplacement {
     this.#stages = change.stages;
     this.#moves = change.moves;
     this.#oldTopic = pipeline.topic;
-    this.#oldLetters = pipeline.letters.topic;
+    this.#oldLetters = pipeline.letters.place;
   }
 
   /** Stops the old stages. @throws Error naming what did not finish in time */
@@ -91,7 +92,7 @@ export class PipelineReplacement {
     const isFresh = this.#moves || this.#oldMembership === null;
     const wantsSink = this.#stages.includes('sink') && isReader(wanted.config);
     this.#membership = !wantsSink ? null : isFresh ? joinGroup(wanted, topic) : this.#oldMembership;
-    this.pipeline.letters.redirect(lettersTopicOf(wanted, services.topics));
+    this.pipeline.letters.redirect(lettersTopicOf(wanted, services));
     const isSameChain = isSame(withoutCode(this.#old?.config.operators), withoutCode(wanted.config.operators));
     const states = isSameChain && !this.#moves ? this.#oldStates : null;
     const { letters } = this.pipeline;

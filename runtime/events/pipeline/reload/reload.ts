@@ -11,6 +11,7 @@
  */
 
 import { type Plan, type PlanStep, plan } from '../../../../core/events/plan/plan.ts';
+import { deadLetterTopicOf } from '../../../../core/events/results/dead-letter.ts';
 import { stateTopicOf } from '../../../../core/events/state/state-log.ts';
 import { ConfigError, type ConfigProblem } from '../../../../core/kit/errors.ts';
 import { sharedSignal } from '../../../kit/shared-abort.ts';
@@ -19,7 +20,7 @@ import { type CheckedPipeline, checkPipelines, type WrapHandler } from '../confi
 import type { Config } from '../config/pipeline-config.ts';
 import { DeadLetters } from '../dead-letters/dead-letters.ts';
 import type { PipelineServices } from '../make-pipeline.ts';
-import { contextOfTopic, needsChangeLog, type OnPublished, openTopics, topicsToOpen } from '../open-topics.ts';
+import { contextOfTopic, type OnPublished, openTopics, topicsToOpen } from '../open-topics.ts';
 import { Pipeline } from '../pipeline.ts';
 import type { PluginLoader } from '../plugins/plugin-loader.ts';
 import { schemasOf } from '../schemas/schemas.ts';
@@ -207,7 +208,7 @@ export class Reload {
     }
     const wanted = new Set([
       ...topicsToOpen(checked).map(({ name }) => name),
-      ...checked.filter((one) => needsChangeLog(one, services)).map(({ config }) => stateTopicOf(config.name)),
+      ...checked.flatMap(({ config }) => [stateTopicOf(config.name), deadLetterTopicOf(config.name)]),
     ]);
     for (const { name } of services.topics.all()) {
       if (!wanted.has(name)) await this.#attempt(`closing topic ${name}`, () => services.topics.remove(name));

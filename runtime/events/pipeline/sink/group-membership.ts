@@ -11,6 +11,7 @@
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { Subscription } from '../../../../core/hooks/steps.ts';
+import type { PipelineStore } from '../state/pipeline-store.ts';
 
 type Deliveries = readonly Delivery[] | null;
 
@@ -21,6 +22,8 @@ interface Waiting {
 }
 
 export class GroupMembership {
+  /** The state and the waiting events of its partitions. The first sink creates it. */
+  store: PipelineStore | null = null;
   readonly #subscription: Subscription;
   #kept: Delivery[] = [];
   #waiting: Waiting | null = null;
@@ -36,13 +39,13 @@ export class GroupMembership {
 
   /** How many deliveries wait for a holder. */
   get size(): number {
-    return this.#kept.length;
+    return this.#kept.length + (this.store?.handedOver.length ?? 0);
   }
 
   /** The subscription for its next holder. Its `close` leaves the topic, unless it has been released. */
   hold(): Subscription {
     const from = this.#subscription;
-    const { progress, assignments, lag, lags } = from;
+    const { progress, assignments, onAssigned, seekOf, isFull, problem, lag, lags } = from;
     const holder = Symbol('holder');
     this.#holder = holder;
     return {
@@ -50,6 +53,10 @@ export class GroupMembership {
       settle: (deliveries) => from.settle(deliveries),
       ...(progress === undefined ? {} : { progress: progress.bind(from) }),
       ...(assignments === undefined ? {} : { assignments: assignments.bind(from) }),
+      ...(onAssigned === undefined ? {} : { onAssigned: onAssigned.bind(from) }),
+      ...(seekOf === undefined ? {} : { seekOf: seekOf.bind(from) }),
+      ...(isFull === undefined ? {} : { isFull: isFull.bind(from) }),
+      ...(problem === undefined ? {} : { problem: problem.bind(from) }),
       ...(lag === undefined ? {} : { lag: lag.bind(from) }),
       ...(lags === undefined ? {} : { lags: lags.bind(from) }),
       close: () => (this.#holder === holder ? this.close() : Promise.resolve()),
@@ -65,7 +72,7 @@ export class GroupMembership {
 
   /** Returns deliveries that the last holder did not settle. The next one gets them first. */
   returnDeliveries(deliveries: readonly Delivery[]): void {
-    this.#kept.unshift(...deliveries);
+    this.#kept = [...deliveries, ...this.#kept];
   }
 
   /** Leaves the topic. Idempotent. */
@@ -90,7 +97,7 @@ export class GroupMembership {
       .then(
         (deliveries) => {
           if (deliveries === null) this.#isEnded = true;
-          else this.#kept.push(...deliveries);
+          else this.#kept = this.#kept.concat(deliveries);
         },
         (error: unknown) => {
           this.#failure = { error };

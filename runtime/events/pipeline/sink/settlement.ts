@@ -1,429 +1,327 @@
 /**
- * Settles attempts that come back from the handler: applies effects, retries, writes dead letters, commits offsets.
+ * Decides what follows from each outcome: a commit, a retry, a dead letter, or a key that is parked.
  *
- * One transaction holds a batch's znodes, the events that it emits to topics that can prepare, and its offsets if the
- * subscription has `progress`; likewise a dead letter and the offset of its event. What cannot join the transaction follows
- * it: first events to other topics, then the offsets. So this is what a crash can do, by propagator:
- *
- *   events come from, and go to   | a handler's znodes | what it emits            | its dead letters
- *   with progress, with prepare   | exactly once       | exactly once             | exactly once
- *   with progress, without        | exactly once       | at most once             | at most once
- *   without progress              | at least once where the propagator repeats, else at most once: as its guarantee says
- *
- * An attempt is settled once: finished, or put back into the order. Nothing here outlives the pipeline.
+ * An attempt is settled once: finished, or put back into the order. Nothing here outlives the sink.
  */
 
-import type { DeadLetter, Delivery, EmittedEvent } from '../../../../core/events/contracts.ts';
+import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts';
 import { type Failure, FencedError, failureOf } from '../../../../core/events/results/failure.ts';
-import type { Attempt } from '../../../../core/events/scheduling/key-line.ts';
-import type { KeyedOrder } from '../../../../core/events/scheduling/ordering.ts';
+import type { Attempt } from '../../../../core/events/scheduling/attempt.ts';
 import { decideAfterFailure } from '../../../../core/events/scheduling/poison.ts';
-import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
-import type { Subscription } from '../../../../core/hooks/steps.ts';
+import { LONG_WAIT_MS } from '../../../../core/events/scheduling/store-plan.ts';
+import { keyRecordText, parseKeyRecord, timerIn, withoutTimer } from '../../../../core/events/state/key-record.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
-import { isRetryable, pauseAfter } from '../../../kit/retry.ts';
+import { pauseAfter } from '../../../kit/retry.ts';
 import { CauseLog } from '../../shared/pipeline-log.ts';
-import type { Seams } from '../../shared/seams.ts';
-import type { HandlingConfig } from '../config/pipeline-config.ts';
-import { type DeadLetters, deadLetterEventFor, writeDeadLetters } from '../dead-letters/dead-letters.ts';
-import type { EffectWriter } from '../effects/effect-writer.ts';
-import type { TopicEvents } from '../effects/transaction.ts';
-import type { DoneOutcome, Outcome } from '../handler/handle-batch.ts';
-import type { Topic } from '../topic.ts';
-import { NO_EMISSION, type Topics } from '../topics.ts';
+import { momentOf } from '../../shared/seams.ts';
+import { letterOf } from '../dead-letters/dead-letters.ts';
+import type { DoneOutcome, FailedOutcome, Outcome, StepName } from '../handler/outcome.ts';
+import { addressOf, CommitQueue, type Step, type StepListener } from './commit-queue.ts';
+import type { SinkParts } from './sink-parts.ts';
 
-export interface SettlementOptions {
-  readonly pipeline: string;
-  readonly topic: string;
-  /** Named in failures that have no plugin of their own: the plugin, and the step (`handler log`). */
-  readonly plugin: string;
-  readonly step: string;
-  readonly handler: HandlingConfig;
-  readonly subscription: Subscription;
-  readonly writer: EffectWriter;
-  readonly topics: Topics;
-  readonly letters: DeadLetters;
-  readonly hooks: HookTable;
-  readonly seams: Seams;
-  /** Aborted when the pipeline closes. */
-  readonly signal: AbortSignal;
-  /** `committing` has grown, and keys are free. */
-  readonly onCommitting: () => void;
-}
+const NOTHING = Object.freeze({});
 
-interface StepName {
-  readonly plugin: string;
-  readonly hook: string;
-}
+export class Settlement implements StepListener {
+  readonly commits: CommitQueue;
+  /** Since the start. `fenced`: events whose partition had moved by the time they were handled; their effects were discarded. */
+  readonly counts = { handled: 0, retried: 0, skipped: 0, expired: 0, fenced: 0 };
+  /** Events that are over but for their offsets, which are being committed outside a transaction. */
+  committing = 0;
+  /** Elapsed time since which none of these commits has ended; null: there is none. */
+  committingSinceMs: number | null = null;
+  /** The failure of the last call, if that found its target away. */
+  away: string | null = null;
+  /** The stop's time is over: a failure is most likely the abort, and no event's fault. */
+  isGivingUp = false;
+  readonly #parts: SinkParts;
+  readonly #causes: CauseLog;
+  /** By step that was refused and is tried again: how often. */
+  readonly #refusals = new WeakMap<Step, number>();
+  /** Elapsed time of the last success. */
+  #succeededMs = Number.NEGATIVE_INFINITY;
 
-/** Attempts by outcome, since the start. */
-export interface SettlementCounts {
-  /** Events whose effects are applied. */
-  readonly handled: number;
-  /** Failed attempts that will be retried. */
-  readonly retried: number;
-  readonly skipped: number;
-  readonly expired: number;
-  /** Events whose partition had moved to another member by the time they were handled: their effects were discarded. */
-  readonly fenced: number;
-}
-
-export class Settlement {
-  readonly #options: SettlementOptions;
-  readonly #order: KeyedOrder;
-  readonly #offsets: Offsets;
-  readonly #deadLetters: DeadLetterWriter;
-  readonly #parkingLog: CauseLog;
-  readonly #counts = { handled: 0, retried: 0, skipped: 0, expired: 0 };
-
-  constructor(options: SettlementOptions, order: KeyedOrder) {
-    this.#options = options;
-    this.#order = order;
-    this.#offsets = new Offsets(options, order);
-    this.#deadLetters = new DeadLetterWriter(options, this.#offsets);
-    this.#parkingLog = new CauseLog(options.seams.log);
+  constructor(parts: SinkParts) {
+    this.#parts = parts;
+    this.commits = new CommitQueue(parts, this);
+    this.#causes = new CauseLog(parts.seams.log);
   }
 
-  get counts(): SettlementCounts {
-    return { ...this.#counts, fenced: this.#offsets.fenced };
+  settle(outcome: Outcome): void {
+    if (outcome.status === 'returned') return this.#putBack(outcome.attempts);
+    if (outcome.status === 'failed') return this.#onFailed(outcome);
+    this.away = null;
+    this.#succeededMs = this.#parts.seams.clock.elapsedMs();
+    if (outcome.status === 'done') this.commit(outcome);
+    else this.#onPlain(outcome.attempts);
   }
 
-  /** Events that are over but for their offsets, which are being committed. */
-  get committing(): number {
-    return this.#offsets.committing;
-  }
-
-  /**
-   * Never rejects. Once the pipeline closes, attempts stay as they are.
-   * @returns whether a result was applied
-   */
-  async settle(outcome: Outcome, attempts: readonly Attempt[]): Promise<boolean> {
-    switch (outcome.status) {
-      case 'done':
-        return await this.#apply(outcome, attempts);
-      case 'failed':
-        await this.#fail(attempts, outcome.failure, outcome.by);
-        return false;
-      case 'skipped':
-        // They follow the failed event of their key, whose delay holds for the whole key.
-        for (const attempt of attempts) this.#order.retry(attempt, { atMs: 0, attempt: attempt.attempt });
-        return false;
-    }
+  /** @param onOver  for the result of a tick, which has no attempts */
+  commit({ attempts, result, record, staged, letters, skipped }: DoneOutcome, onOver?: Step['onOver']): void {
+    const { runner } = this.#parts;
+    // A batch is committed before its keys continue.
+    const release = runner.unit === 'batch' && runner.order === 'key' ? this.#hold(attempts) : onOver;
+    this.#end({ attempts, fate: 'handled', result, record, staged, letters, skipped, onOver: release });
   }
 
   /** Settles events that expired before they started. */
-  async expire(attempts: readonly Attempt[]): Promise<void> {
-    const { handler, seams } = this.#options;
-    this.#counts.expired += attempts.length;
-    if (handler.onExpired === 'drop') return await this.#offsets.settle(attempts);
+  expire(attempts: readonly Attempt[]): void {
+    const { handler, seams } = this.#parts;
+    this.counts.expired += attempts.length;
     const now = new Date(seams.clock.now()).toISOString();
-    await this.giveUp(
-      attempts.map((attempt) => ({
+    for (const attempt of attempts) {
+      const message = `it expired at ${attempt.delivery.event.expiresat}, before ${now}`;
+      if (handler.onExpired === 'drop') this.#end({ attempts: [attempt], fate: 'expired', result: NOTHING });
+      else void this.giveUp(attempt, this.#letterOf(attempt, { message }));
+    }
+  }
+
+  /** A timer that was cancelled or moved while its firing waited. */
+  skipFiring(attempt: Attempt): void {
+    this.#end({ attempts: [attempt], fate: 'nothing', result: NOTHING });
+  }
+
+  /**
+   * Gives an event up for good. Its key waits until that is committed, because the event would be lost without its dead letter.
+   * @param letter  null: it is only counted
+   * @returns resolves once that is over
+   */
+  async giveUp(attempt: Attempt, letter: DeadLetter | null): Promise<void> {
+    const { order, letters } = this.#parts;
+    const release = this.#hold([attempt]);
+    const record = this.#withoutTimer(attempt, letter === null ? 'over' : 'dead');
+    order.end(attempt);
+    const opening = letter === null ? null : letters.open();
+    if (opening !== null) await opening;
+    await new Promise<void>((resolve) => {
+      const onOver = (): void => resolve(release());
+      const fate = letter === null ? 'skipped' : 'dead-letter';
+      this.#end({
+        attempts: [attempt],
+        fate,
+        result: NOTHING,
+        record,
+        letters: letter === null ? undefined : [letter],
+        onOver,
+      });
+      if (opening !== null) this.commits.run();
+    });
+  }
+
+  onCommitted(steps: readonly Step[], isSettled: boolean): void {
+    const [all, handled]: [Attempt[], Attempt[]] = [[], []];
+    for (const { attempts, fate, skipped = 0 } of steps) {
+      this.counts.skipped += skipped + (fate === 'skipped' ? attempts.length : 0);
+      for (const attempt of attempts) {
+        all.push(attempt);
+        if (fate === 'handled') handled.push(attempt);
+      }
+    }
+    this.#finish(all, { isSettled, handled });
+    for (const { onOver } of steps) onOver?.(true);
+  }
+
+  onVoid(step: Step): void {
+    const isFenced = step.attempts.some(({ isDropped }) => isDropped);
+    this.#undo(step, isFenced ? 'fenced' : 'refused');
+    if (step.fate === 'handled') this.counts.fenced += step.attempts.filter(({ isDropped }) => isDropped).length;
+    this.#putBack(step.attempts);
+    step.onOver?.(false);
+  }
+
+  onRefused(step: Step, error: unknown): void {
+    const { attempts } = step;
+    if (error instanceof FencedError) this.#onFenced(step);
+    else if (step.fate !== 'handled') return this.#tryAgain(step, error);
+    else {
+      const failure = failureOf(error);
+      this.#undo(step, 'refused');
+      if (attempts.length > 0) this.#fail(attempts, failure, this.#parts.step);
+      else this.#parts.seams.log.warn(`the result of a timed action was refused: ${failure.message}`, failure.stack);
+    }
+    step.onOver?.(false);
+  }
+
+  #onPlain(attempts: readonly Attempt[]): void {
+    const { order } = this.#parts;
+    const settled: Delivery[] = [];
+    for (const attempt of attempts) {
+      if (attempt.isDropped || !order.isPlain(attempt))
+        this.#end({ attempts: [attempt], fate: 'handled', result: NOTHING });
+      else {
+        settled.push(attempt.delivery);
+        order.finish(attempt);
+      }
+    }
+    this.#settleOffsets(settled);
+    this.#reportHandled(settled);
+  }
+
+  #end(step: Step): void {
+    const { order, store } = this.#parts;
+    const [first] = step.attempts;
+    if (step.record !== undefined && first?.isVoid === false && !first.isDropped)
+      store.keys.stage(addressOf(step), step.record);
+    for (const attempt of step.attempts) order.end(attempt);
+    this.commits.add(step);
+  }
+
+  #finish(
+    attempts: readonly Attempt[],
+    { isSettled, handled }: { isSettled: boolean; handled: readonly Attempt[] },
+  ): void {
+    const { order, store, hooks } = this.#parts;
+    if (!isSettled) this.#settleOffsets(attempts.flatMap((attempt) => (attempt.hasCredit ? attempt.delivery : [])));
+    for (const attempt of attempts) {
+      if (attempt.isTimer && !attempt.isDropped) store.keys.endFiring(addressOf({ attempts: [attempt] }));
+      order.finish(attempt);
+    }
+    if (hooks.handled.isUsed()) this.#reportHandled(handled.map(({ delivery }) => delivery));
+    else this.counts.handled += handled.length;
+  }
+
+  /** Later events of their keys need not wait for this: a commit with a later event has the earlier ones too. */
+  #settleOffsets(deliveries: readonly Delivery[]): void {
+    const { subscription, pipeline, seams, onChange } = this.#parts;
+    if (deliveries.length === 0) return;
+    this.committing += deliveries.length;
+    this.committingSinceMs ??= seams.clock.elapsedMs();
+    const settle = async (): Promise<void> => await subscription.settle(deliveries);
+    void settle()
+      // The effects are applied. If the propagator forgets the offsets it may deliver the events again, as its guarantee says.
+      .catch((error: unknown) => seams.log.warn(new PluginError(pipeline, 'propagator settle', error).message))
+      .then(() => {
+        this.committing -= deliveries.length;
+        this.committingSinceMs = this.committing === 0 ? null : seams.clock.elapsedMs();
+        onChange();
+      });
+  }
+
+  #reportHandled(deliveries: readonly Delivery[]): void {
+    const { hooks, pipeline, topic } = this.#parts;
+    this.counts.handled += deliveries.length;
+    if (deliveries.length === 0 || !hooks.handled.isUsed()) return;
+    const events = deliveries.map(({ event }) => event);
+    hooks.handled.call(events, { pipeline, topic });
+  }
+
+  #onFailed({ attempts, failure, by = this.#parts.step, lingering }: FailedOutcome): void {
+    if (lingering !== undefined) {
+      const release = this.#hold(attempts);
+      void lingering.then(release).then(this.#parts.onChange);
+    }
+    if (this.isGivingUp) return this.#putBack(attempts);
+    this.away = failure.isUnavailable === true ? failure.message : null;
+    this.#fail(attempts, failure, by);
+  }
+
+  #fail(attempts: readonly Attempt[], failure: Failure, by: StepName): void {
+    const { handler, seams, order } = this.#parts;
+    const now = momentOf(seams.clock);
+    for (const attempt of attempts) {
+      if (attempt.isVoid || attempt.isDropped) {
+        order.putBack(attempt);
+        continue;
+      }
+      const failed = { attempt: attempt.number, together: attempts.length, failure, chance: seams.random() };
+      const decision = decideAfterFailure(
+        { ...failed, outage: order.outageOf(attempt), nowMs: now.elapsedMs },
+        handler,
+      );
+      if (decision.type === 'retry') {
+        const { isCounted, atMs, outage } = decision;
+        if (isCounted) this.counts.retried += 1;
+        order.retry(attempt, decision, now);
+        // While nothing succeeds, the backlog is better off in its topic.
+        const isPartial = outage !== null && this.#succeededMs > outage.sinceMs;
+        if (isPartial && atMs - outage.sinceMs > LONG_WAIT_MS) order.storeLineOf(attempt);
+      } else if (decision.type === 'park' || decision.type === 'stop') {
+        this.#park(attempt, decision.type, this.#letterOf(attempt, failure, by));
+      } else void this.giveUp(attempt, decision.type === 'skip' ? null : this.#letterOf(attempt, failure, by));
+    }
+  }
+
+  #park(attempt: Attempt, how: 'park' | 'stop', letter: DeadLetter): void {
+    const { key, partition, offset } = attempt.delivery;
+    this.#parts.order.park(attempt, { scope: how === 'park' ? 'key' : 'partition', letter });
+    const what = how === 'stop' ? `partition ${partition} is stopped` : `key ${JSON.stringify(key)} is parked`;
+    this.#causes.warn(`${what} behind event ${partition}/${offset}, until it is released`, letter.cause);
+  }
+
+  /** Another member has one of these events now. Of several it is unknown which, so each is tried again by itself. */
+  #onFenced(step: Step): void {
+    const { attempts } = step;
+    const [only] = attempts;
+    this.#undo(step, 'fenced');
+    // The index and the timers deliver nothing again, so theirs stay until the partition is dropped.
+    if (only !== undefined && attempts.length === 1 && (only.hasCredit || only.isDropped)) {
+      this.counts.fenced += 1;
+      return this.#parts.order.finish(only);
+    }
+    const now = momentOf(this.#parts.seams.clock);
+    for (const attempt of attempts) {
+      const atMs = attempt.hasCredit ? 0 : now.elapsedMs + LONG_WAIT_MS;
+      this.#parts.order.retry(
         attempt,
-        letter: this.#letterOf(attempt, {
-          message: `it expired at ${attempt.delivery.event.expiresat}, before ${now}`,
-        }),
-      })),
+        { atMs, attempt: attempt.number, isAlone: attempts.length > 1, outage: null },
+        now,
+      );
+    }
+  }
+
+  /** An event that is given up has no attempt left to fail, so its step is tried for as long as the pipeline lives. */
+  #tryAgain(step: Step, error: unknown): void {
+    const { seams, signal, letters } = this.#parts;
+    const refusals = (this.#refusals.get(step) ?? 0) + 1;
+    this.#refusals.set(step, refusals);
+    const what =
+      step.fate === 'dead-letter' ? `topic ${letters.topic?.name} refuses a dead letter` : 'a commit is refused';
+    if (refusals === 1)
+      this.#causes.warn(`${what}, and is tried again`, { ...this.#parts.step, message: String(error) });
+    pauseAfter(refusals, seams, signal).then(
+      () => {
+        this.commits.add(step);
+        this.commits.run();
+      },
+      () => {}, // closed
     );
   }
 
-  /** Gives events up for good, with a dead letter for each. */
-  async giveUp(lost: readonly LostEvent[]): Promise<void> {
-    await this.#deadLetters.write(lost);
+  /** Discards what the step has staged, and everything that builds on it. */
+  #undo(step: Step, why: 'refused' | 'fenced'): void {
+    const { order, store } = this.#parts;
+    step.staged?.aborted(why);
+    if (this.#parts.hasState && step.attempts[0]?.isDropped === false) store.keys.discard(addressOf(step));
+    order.voidAfter(step.attempts);
   }
 
-  /** Gives events up without a dead letter. */
-  async skip(attempts: readonly Attempt[]): Promise<void> {
-    this.#counts.skipped += attempts.length;
-    await this.#offsets.settle(attempts);
+  #putBack(attempts: readonly Attempt[]): void {
+    for (const attempt of attempts) this.#parts.order.putBack(attempt);
   }
 
-  /** Without attempts for the result of a tick: if it is refused, that is logged, and the next tick tries again. */
-  async #apply(
-    { result, staged, letters = [], skipped = 0 }: DoneOutcome,
-    attempts: readonly Attempt[],
-  ): Promise<boolean> {
-    const { writer, topics, pipeline, signal } = this.#options;
-    const { znodes = [] } = result;
-    const events = [...(result.events ?? []), ...this.#asEvents(letters)];
-    const emission = events.length === 0 ? NO_EMISSION : await topics.emissionOf(events, pipeline);
-    if (typeof emission === 'string') {
-      staged?.aborted('refused');
-      await this.#fail(attempts, { message: emission, retryable: true });
-      return false;
-    }
-    const { publishes, later } = emission;
-    // If there is nothing else to commit, the propagator may commit offsets in its own, cheaper way.
-    const settles = znodes.length > 0 || publishes.length > 0 ? this.#offsets.progressOf(attempts) : [];
-    try {
-      await writer.apply(znodes, { publishes, settles, guards: this.#offsets.guardsOf(staged?.partitions ?? []) });
-    } catch (error) {
-      // The pipeline closed meanwhile: the effects may be applied or not, and nothing here needs to know.
-      if (signal.aborted) return false;
-      const isFenced = error instanceof FencedError;
-      staged?.aborted(isFenced ? 'fenced' : 'refused');
-      if (isFenced) this.#offsets.fence(attempts);
-      else await this.#fail(attempts, failureOf(error));
-      return false;
-    }
-    staged?.committed();
-    for (const letter of letters) this.#options.letters.add(letter);
-    this.#counts.skipped += skipped;
-    const undeliverable = await topics.publishLater(later, signal);
-    if (undeliverable.length > 0) await this.#deadLetterEmitted(undeliverable);
-    this.#counts.handled += attempts.length;
-    if (settles.length > 0) this.#offsets.finish(attempts);
-    else await this.#offsets.settle(attempts);
-    this.#reportHandled(attempts);
-    return true;
+  /** Keeps their keys from starting anything. @returns how to end that */
+  #hold(attempts: readonly Attempt[]): () => void {
+    const releases = attempts.flatMap((one, at) =>
+      one.line === attempts[at - 1]?.line ? [] : this.#parts.order.hold(one),
+    );
+    return () => {
+      for (const release of releases) release();
+    };
   }
 
-  async #fail(attempts: readonly Attempt[], failure: Failure, by: StepName = this.#step): Promise<void> {
-    const { handler, seams } = this.#options;
-    const givenUp: Attempt[] = [];
-    if (attempts.length === 0)
-      seams.log.warn(`the result of a timed action was refused: ${failure.message}`, failure.stack);
-    for (const attempt of attempts) {
-      const chance = seams.random();
-      const decision = decideAfterFailure(
-        { attempt: attempt.attempt, together: attempts.length, failure, chance },
-        handler,
-      );
-      switch (decision.type) {
-        case 'retry': {
-          this.#counts.retried += 1;
-          const atMs = seams.clock.elapsedMs() + decision.delayMs;
-          this.#order.retry(attempt, { atMs, attempt: decision.attempt, alone: true });
-          break;
-        }
-        case 'park':
-        case 'stop':
-          this.#setAside(attempt, decision.type, this.#letterOf(attempt, failure, by));
-          break;
-        case 'skip':
-        case 'dead-letter':
-          givenUp.push(attempt);
-      }
-    }
-    if (givenUp.length === 0) return;
-    if (handler.onPoison === 'skip') return await this.skip(givenUp);
-    await this.giveUp(givenUp.map((attempt) => ({ attempt, letter: this.#letterOf(attempt, failure, by) })));
-  }
-
-  #setAside(attempt: Attempt, how: 'park' | 'stop', letter: DeadLetter): void {
-    if (how === 'park') this.#order.park(attempt, letter);
-    else this.#order.stop(attempt, letter);
-    const { key, partition, offset } = attempt.delivery;
-    const what = how === 'stop' ? `partition ${partition} is stopped` : `key ${JSON.stringify(key)} is parked`;
-    this.#parkingLog.warn(`${what} behind event ${partition}/${offset}, until it is released`, letter.cause);
-  }
-
-  /** An emitted event that found no room becomes a dead letter of its own. The event that emitted it counts as handled. */
-  async #deadLetterEmitted(undeliverable: Awaited<ReturnType<Topics['publishLater']>>): Promise<void> {
-    const { pipeline, seams } = this.#options;
-    const time = new Date(seams.clock.now()).toISOString();
-    const letters = undeliverable.map(({ lost: { topic, event }, message }) => {
-      const cause = { plugin: pipeline, hook: 'emit', message };
-      return { pipeline, topic: topic.name, partition: null, offset: null, event, attempts: 1, time, cause };
-    });
-    await writeDeadLetters(letters, this.#options).catch(() => {}); // closed
-  }
-
-  /** Dead letters that go to a topic, as emitted events. */
-  #asEvents(letters: readonly DeadLetter[]): readonly EmittedEvent[] {
-    const { topic } = this.#options.letters;
-    if (topic === null) return [];
-    return letters.map((letter) => ({ topic: topic.name, event: deadLetterEventFor(letter, this.#options) }));
-  }
-
-  get #step(): StepName {
-    const { plugin, step } = this.#options;
-    return { plugin, hook: step };
+  /** The key's record once the timer that is given up is gone; undefined for an event. */
+  #withoutTimer(attempt: Attempt, how: 'over' | 'dead'): string | null | undefined {
+    const timer = attempt.isTimer ? timerIn(attempt.delivery.event) : null;
+    if (timer === null) return undefined;
+    const record = parseKeyRecord(this.#parts.store.keys.latest(addressOf({ attempts: [attempt] })));
+    return keyRecordText(withoutTimer(record, timer, how));
   }
 
   #letterOf(
-    { delivery, attempt }: Attempt,
-    { message, stack }: Pick<Failure, 'message' | 'stack'>,
-    { plugin, hook } = this.#step,
+    { delivery, number }: Attempt,
+    failure: Pick<Failure, 'message' | 'stack'>,
+    by = this.#parts.step,
   ): DeadLetter {
-    const { pipeline, topic, seams } = this.#options;
-    const cause = {
-      plugin,
-      hook,
-      message: new PluginError(plugin, hook, message).message,
-      ...(stack === undefined ? {} : { stack }),
-    };
-    const time = new Date(seams.clock.now()).toISOString();
-    const { partition, offset, event } = delivery;
-    return { pipeline, topic, partition, offset, event, attempts: attempt, time, cause };
-  }
-
-  #reportHandled(attempts: readonly Attempt[]): void {
-    const { hooks, pipeline, topic } = this.#options;
-    if (!hooks.handled.isUsed() || attempts.length === 0) return;
-    const events = attempts.map(({ delivery }) => delivery.event);
-    hooks.handled.call(events, { pipeline, topic });
-  }
-}
-
-/** An attempt to give up, and its dead letter. */
-interface LostEvent {
-  readonly attempt: Attempt;
-  readonly letter: DeadLetter;
-}
-
-/**
- * Gives events up: writes their dead letters, and then commits their offsets; in one transaction if the topic of the dead
- * letters supports it.
- *
- * A dead letter that its topic refuses is retried for as long as the pipeline lives, because the event would be lost without
- * it. Meanwhile its key waits, and its credit stays in use. A topic without transactions gets `ROOM_TIMEOUT_MS` to find room;
- * after that the dead letter is kept in memory only.
- */
-class DeadLetterWriter {
-  readonly #options: SettlementOptions;
-  readonly #offsets: Offsets;
-
-  constructor(options: SettlementOptions, offsets: Offsets) {
-    this.#options = options;
-    this.#offsets = offsets;
-  }
-
-  /** Resolves once all attempts have ended, or the pipeline closes. Never rejects. */
-  async write(lost: readonly LostEvent[]): Promise<void> {
-    const { letters, signal } = this.#options;
-    const { topic } = letters;
-    if (topic?.canPrepare === true) return await this.#writeWithOffsets(lost, topic);
-    const posting = writeDeadLetters(
-      lost.map(({ letter }) => letter),
-      this.#options,
-    );
-    await posting.catch(() => {}); // closed
-    if (signal.aborted) return;
-    await this.#offsets.settle(lost.map(({ attempt }) => attempt));
-  }
-
-  /** Writes dead letters and offsets together, as many as the topic accepts at once. */
-  async #writeWithOffsets(lost: readonly LostEvent[], topic: Topic): Promise<void> {
-    const attempts = lost.map(({ attempt }) => attempt);
-    const outcome =
-      lost.length > topic.batchMax ? 'too much' : await this.#commit({ topic, events: this.#eventsOf(lost) }, attempts);
-    if (outcome === 'not ours') return;
-    if (outcome === 'too much') {
-      const half = lost.length >>> 1;
-      await this.#writeWithOffsets(lost.slice(0, half), topic);
-      return await this.#writeWithOffsets(lost.slice(half), topic);
-    }
-    for (const { letter } of lost) this.#options.letters.add(letter);
-    if (this.#offsets.areTransactional) this.#offsets.finish(attempts);
-    else await this.#offsets.settle(attempts);
-  }
-
-  /**
-   * @returns `not ours`: another member has the events now, or the pipeline closes, and nothing is to be settled;
-   *   `too much`: a batch of several dead letters was refused for good, perhaps because it is too large
-   */
-  async #commit(letters: TopicEvents, attempts: readonly Attempt[]): Promise<'kept' | 'not ours' | 'too much'> {
-    const { writer, signal, seams } = this.#options;
-    for (let attempt = 1; !signal.aborted; attempt += 1) {
-      try {
-        await writer.apply([], { publishes: [letters], settles: this.#offsets.progressOf(attempts) });
-        return 'kept';
-      } catch (error) {
-        if (signal.aborted) break;
-        if (error instanceof FencedError) {
-          this.#offsets.fence(attempts);
-          break;
-        }
-        if (attempts.length > 1 && !isRetryable(error)) return 'too much';
-        if (attempt === 1) {
-          seams.log.warn(`topic ${letters.topic.name} refuses a dead letter, and is tried again: ${String(error)}`);
-        }
-        await pauseAfter(attempt, seams, signal).catch(() => {}); // closed
-      }
-    }
-    return 'not ours';
-  }
-
-  #eventsOf(lost: readonly LostEvent[]): TopicEvents['events'] {
-    return lost.map(({ letter }) => deadLetterEventFor(letter, this.#options));
-  }
-}
-
-/** Ends attempts: commits their offsets, in a transaction or separately, and lets the next events of their keys start. */
-class Offsets {
-  readonly #options: SettlementOptions;
-  readonly #order: KeyedOrder;
-  #fenced = 0;
-  #committing = 0;
-
-  constructor(options: SettlementOptions, order: KeyedOrder) {
-    this.#options = options;
-    this.#order = order;
-  }
-
-  /** Events whose partition had moved to another member by the time they were handled. */
-  get fenced(): number {
-    return this.#fenced;
-  }
-
-  /** Events whose offsets are being committed outside a transaction. */
-  get committing(): number {
-    return this.#committing;
-  }
-
-  /** Whether offsets can be committed in a transaction. */
-  get areTransactional(): boolean {
-    return this.#options.subscription.progress !== undefined;
-  }
-
-  /** The deliveries that a transaction settles when it ends these attempts. */
-  progressOf(attempts: readonly Attempt[]): readonly Delivery[] {
-    return this.areTransactional ? attempts.map(({ delivery }) => delivery) : [];
-  }
-
-  /** Partitions that must not have moved for a transaction to change their state, even if it settles none of their events. */
-  guardsOf(partitions: readonly number[]): readonly number[] {
-    return this.areTransactional ? partitions : [];
-  }
-
-  /** Ends attempts whose offsets are committed. */
-  finish(attempts: readonly Attempt[]): void {
-    for (const attempt of attempts) this.#order.finish(attempt);
-  }
-
-  /** Ends attempts, and commits their offsets outside a transaction. Later events of their keys need not wait for that. */
-  async settle(attempts: readonly Attempt[]): Promise<void> {
-    if (attempts.length === 0) return;
-    this.#committing += attempts.length;
-    // First, because a commit with a later event of a key must have the earlier ones too.
-    const committed = this.#commit(attempts);
-    this.finish(attempts);
-    this.#options.onCommitting();
-    await committed;
-    this.#committing -= attempts.length;
-  }
-
-  async #commit(attempts: readonly Attempt[]): Promise<void> {
-    const { subscription, pipeline, seams } = this.#options;
-    try {
-      await subscription.settle(attempts.map(({ delivery }) => delivery));
-    } catch (error) {
-      // The effects are applied. If the propagator forgets the offsets it may deliver the events again, as its guarantee says.
-      seams.log.warn(new PluginError(pipeline, 'propagator settle', error).message);
-    }
-  }
-
-  /**
-   * Another member has one of these events now. A single event is dropped here. Of several it is unknown which has moved, so
-   * each is tried again by itself.
-   */
-  fence(attempts: readonly Attempt[]): void {
-    if (attempts.length > 1) {
-      for (const one of attempts) this.#order.retry(one, { atMs: 0, attempt: one.attempt, alone: true });
-      return;
-    }
-    this.#fenced += attempts.length;
-    this.finish(attempts);
+    const { pipeline, seams } = this.#parts;
+    return letterOf(delivery, { pipeline, attempts: number, failure, by, nowMs: seams.clock.now() });
   }
 }

@@ -1,34 +1,33 @@
 /**
- * The last stage of a pipeline: pulls deliveries, starts batches in key order, and passes the outcomes to the settlement.
+ * The last stage of a pipeline: pulls deliveries, and keeps the scheduler, the runner and the commits going.
  *
- * Credits bound it: at most `inFlightMax` deliveries are in progress, from the pull until they are settled, plus
- * `setAsideMax` that are parked or delayed. So a slow handler, or an unavailable ensemble, stops the pulling; the propagator
- * fills up, and the generator waits.
+ *     pull ─▶ order ─▶ dispatcher ─▶ runner ─▶ settlement ─▶ commit queue: effects, events, state, offsets
+ *              ▲  ▲                               │
+ *              │  └───────── retry, park ─────────┘
+ *              └──▶ index of waiting events: delayed ones, and those behind a key that waits
  *
- *     pull ─▶ order ─▶ runner ─▶ settlement: effects, events, offsets
- *               ▲                    │
- *               └──── retry, park ───┴──▶ dead letter, skip
- *
- * A lane of the runner is free as soon as its batch is handled; the batch's keys are free when it is settled. With operators
- * (`order: partition`) a partition is one line, and the lane is free only when the batch, or the tick, is settled.
+ * Credits bound it: at most `inFlightMax` deliveries have uncommitted offsets, plus `setAsideMax` that are parked or delayed.
+ * So a slow handler, or an unavailable ensemble, stops the pulling; the propagator fills up, and the generator waits.
  */
 
-import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import type { Delivery } from '../../../../core/events/contracts.ts';
+import type { Moment } from '../../../../core/events/envelope/event-times.ts';
 import { deliveryFor } from '../../../../core/events/results/redrive.ts';
-import type { Attempt } from '../../../../core/events/scheduling/key-line.ts';
 import { KeyedOrder } from '../../../../core/events/scheduling/ordering.ts';
 import type { ParkedKey, ParkedSelection } from '../../../../core/events/scheduling/parked-lines.ts';
+import { type Stall, stallOf } from '../../../../core/events/scheduling/stall.ts';
+import { STUCK_MS } from '../../../../core/events/scheduling/store-plan.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { momentOf } from '../../shared/seams.ts';
-import type { HandlerRunner } from '../handler/handler-runner.ts';
-import { Settlement, type SettlementCounts, type SettlementOptions } from './settlement.ts';
-
-export interface SinkOptions extends Omit<SettlementOptions, 'signal' | 'onCommitting'> {
-  readonly inFlightMax: number;
-  readonly runner: HandlerRunner;
-}
+import type { SinkCounts, SinkStatus } from '../pipeline-status.ts';
+import type { PipelineStore } from '../state/pipeline-store.ts';
+import { Dispatcher } from './dispatcher.ts';
+import { FlowMonitor } from './flow-monitor.ts';
+import { OwnedPartitions } from './owned-partitions.ts';
+import { Settlement } from './settlement.ts';
+import type { SinkOptions, SinkParts } from './sink-parts.ts';
 
 /** An alarm set for later than this rings early and checks again: delayed events wait for wall time, and the clock may be set. */
 const ALARM_MAX_MS = 60_000;
@@ -38,91 +37,182 @@ export const TICK_MS = 1000;
 const LAG_MS = 20;
 /** After so many pulls the event loop gets a turn, in case neither propagator nor handler ever waits. */
 const PULLS_PER_TURN = 32;
-/** After a tick that emits so many events, the next one follows at once. */
-const TICK_EVENTS = 200;
+/** The lag includes stored events, so it waits this long for them to be loaded. */
+const LOAD_WAIT_MS = 1000;
+/** After a pull has failed. */
+const PULL_AGAIN_MS = 5000;
 
 /** How to release poison events: retry them, or give them up. */
 export type ReleaseMode = (typeof RELEASE_MODES)[number];
 export const RELEASE_MODES = ['retry', 'skip', 'dead-letter'] as const;
 
 export class Sink {
-  readonly #options: SinkOptions;
+  readonly #parts: SinkParts;
   readonly #order: KeyedOrder;
   readonly #settlement: Settlement;
+  readonly #dispatcher: Dispatcher;
+  readonly #partitions: OwnedPartitions;
+  readonly #monitor: FlowMonitor;
   readonly #closing = sharedAbort();
-  #busyLanes = 0;
-  #alarm: AbortController | null = null;
-  #pulling = false;
-  #isTickDue = false;
-  #paused = false;
-  #isHandingOver = false;
+  /** Aborted when it closes or hands over. */
+  readonly #pulls = sharedAbort();
+  #alarm: { readonly atMs: number; readonly abort: AbortController } | null = null;
+  #isStarted = false;
+  #isPulling = false;
+  /** Deliveries that wait for their partition to be loaded. */
+  #arriving = 0;
+  #isPaused = false;
+  #readProblem: string | null = null;
+  /** Elapsed time at which an outcome last came. */
+  #outcomeMs = 0;
   #running: Promise<void> = Promise.resolve();
-  /** For each partition with events here: the number of the assignment by which they came. */
-  readonly #assignments = new Map<number, number>();
+  #stopListening: (() => void) | undefined;
   /** Resolvers of promises that wait for the next change. */
   #waiting: (() => void)[] = [];
 
   constructor(options: SinkOptions) {
-    this.#options = options;
-    this.#order = new KeyedOrder(options.handler.limits);
-    const onCommitting = (): void => {
-      this.#dispatch();
-      this.#wake();
+    const { handler, runner } = options;
+    this.#order = new KeyedOrder({ limits: handler.limits, by: runner.order, setAsideMax: handler.setAsideMax });
+    this.#parts = {
+      ...options,
+      order: this.#order,
+      signal: this.#closing.signal,
+      onChange: () => this.#step(),
+      onIdle: () => this.#wake(),
+      dropReassigned: () => this.#partitions.dropReassigned(),
     };
-    this.#settlement = new Settlement({ ...options, signal: this.#closing.signal, onCommitting }, this.#order);
+    this.#settlement = new Settlement(this.#parts);
+    this.#dispatcher = new Dispatcher(this.#parts, this.#settlement);
+    this.#partitions = new OwnedPartitions(this.#parts);
+    this.#monitor = new FlowMonitor(this.#parts, this);
+    runner.listen((outcomes) => {
+      if (this.#closing.signal.aborted) return;
+      const { away } = this.#settlement;
+      this.#outcomeMs = options.seams.clock.elapsedMs();
+      for (const outcome of outcomes) this.#settlement.settle(outcome);
+      if (away === null && this.#settlement.away !== null) this.#monitor.look();
+      this.#step();
+    });
   }
 
-  get counts(): SettlementCounts {
-    return this.#settlement.counts;
+  get store(): PipelineStore {
+    return this.#parts.store;
   }
 
-  /**
-   * Deliveries pulled and not settled, without parked and delayed ones. At most `inFlightMax`, except that delayed events
-   * which fall due, and parked events which are released, may exceed it.
-   */
+  get counts(): SinkCounts {
+    const { counts } = this.#settlement;
+    const { restarts, calls, totalMs, inner } = this.#parts.runner.load;
+    return {
+      ...counts,
+      retried: counts.retried + (inner?.retried ?? 0),
+      threadRestarts: restarts,
+      calls,
+      callsMs: totalMs,
+    };
+  }
+
+  /** Events in progress, without parked and delayed ones. */
   get inFlight(): number {
-    return this.#order.held - this.#setAside + this.#settlement.committing;
+    return this.#order.held - this.setAside + this.#settlement.committing + this.#arriving;
   }
 
-  get delayed(): number {
-    return this.#order.delayed;
+  /** Parked and delayed events. */
+  get setAside(): number {
+    return this.#order.parked + this.#order.delayed;
   }
 
-  /** Poison events and the events behind them. */
-  get parked(): number {
-    return this.#order.parked;
+  /** Events that the handler has, or whose results are not committed yet. */
+  get unfinished(): number {
+    return this.#order.out + this.#order.ended;
   }
 
   get parkedKeys(): readonly ParkedKey[] {
+    this.#partitions.dropReassigned();
     return this.#order.parkedKeys;
   }
 
-  get stoppedPartitions(): readonly number[] {
-    return this.#order.stoppedPartitions;
+  status(): SinkStatus {
+    this.#partitions.dropReassigned();
+    const { runner, store, seams } = this.#parts;
+    const order = this.#order;
+    const { slots, running, meanMs, inner } = runner.load;
+    return {
+      inFlight: this.inFlight,
+      slots,
+      running,
+      retrying: order.retrying + (inner?.retrying ?? 0),
+      delayed: order.delayed,
+      parked: order.parked,
+      parkedKeys: order.poisons,
+      stoppedPartitions: order.stoppedPartitions,
+      stored: order.stored,
+      keys: store.keys.keys,
+      timers: store.keys.keysWithTimers,
+      storeBytes: order.storedBytes + store.keys.bytes,
+      oldestMs: order.oldestMs(seams.clock.elapsedMs()),
+      handlerMs: meanMs,
+      stall: this.stall(),
+    };
   }
 
-  get threadRestarts(): number {
-    return this.#options.runner.restarts;
+  /** Why it is not moving; null if it is, or is paused, or has nothing to do. */
+  stall(): Stall | null {
+    const { runner, seams, subscription } = this.#parts;
+    const { commits, away } = this.#settlement;
+    const { slots, running, inner } = runner.load;
+    const order = this.#order;
+    const nowMs = seams.clock.elapsedMs();
+    if (this.#isPaused) return null;
+    return stallOf({
+      readProblem: this.#readProblem ?? subscription.problem?.() ?? null,
+      loadingMs: nowMs - (this.#partitions.loadingSinceMs ?? nowMs),
+      loadProblem: this.#partitions.problem,
+      committingMs: nowMs - (commits.busySinceMs ?? this.#settlement.committingSinceMs ?? nowMs),
+      away: inner?.away ?? (order.retrying + order.out + order.ready > 0 ? away : null),
+      quietMs: nowMs - Math.max(this.#outcomeMs, this.#dispatcher.startedMs),
+      slots,
+      running,
+      ready: order.ready,
+      hasRoom: this.#hasRoom,
+      counts: order,
+      indexProblem: commits.index.problem,
+    });
   }
 
-  /** Published events that are not settled; null if the propagator cannot tell, or fails. */
+  /** Events that are due and not finished; null if the propagator cannot tell, or fails. */
   async lag(): Promise<number | null> {
+    if (this.#partitions.loadingSinceMs !== null) {
+      await Promise.race([this.loaded(), pause(LOAD_WAIT_MS, undefined, { ref: false })]);
+      if (this.#partitions.loadingSinceMs !== null) return null;
+    }
     try {
-      return (await this.#options.subscription.lag?.()) ?? null;
+      const lag = (await this.#parts.subscription.lag?.()) ?? null;
+      return lag === null ? null : lag + this.#order.storedDue;
     } catch {
       return null;
     }
   }
 
-  /** Starts no batches and pulls nothing until `resume`; running handlers finish. Idempotent. */
+  /** Resolves once the state of all partitions that it has is loaded. */
+  async loaded(): Promise<void> {
+    for (let load = this.#partitions.load(); load !== null; load = this.#partitions.load()) await load;
+  }
+
+  /** Starts nothing and pulls nothing until `resume`; running handlers finish. Idempotent. */
   pause(): void {
-    this.#paused = true;
+    this.#isPaused = true;
+    this.#parts.runner.recall();
   }
 
   resume(): void {
-    this.#paused = false;
-    this.#wake();
-    this.#dispatch();
+    this.#isPaused = false;
+    this.#step();
+  }
+
+  /** The stop's time is over: aborts the signals of the running events. Those that fail now keep their attempt. */
+  abortRunning(): void {
+    this.#settlement.isGivingUp = true;
+    this.#parts.runner.abort(() => true, 'the pipeline stops, and its time is over');
   }
 
   /**
@@ -130,51 +220,19 @@ export class Sink {
    * @param mode  `retry`: they get all their attempts again; otherwise they are given up, as with the policy of that name
    */
   async release(selection: ParkedSelection, mode: ReleaseMode): Promise<number> {
-    this.dropReassigned();
-    let count = 0;
-    if (mode === 'retry') count = this.#order.release(selection);
-    else {
-      const taken = this.#order.takeParked(selection);
-      count = taken.length;
-      if (mode === 'dead-letter') await this.#settlement.giveUp(taken);
-      else await this.#settlement.skip(taken.map(({ attempt }) => attempt));
+    this.#partitions.dropReassigned();
+    const taken = mode === 'retry' ? [] : this.#order.takeParked(selection);
+    const count = mode === 'retry' ? this.#order.release(selection) : taken.length;
+    let left = taken.length;
+    for (const { attempt, letter } of taken) {
+      void this.#settlement.giveUp(attempt, mode === 'skip' ? null : letter).then(() => {
+        left -= 1;
+        this.#wake();
+      });
     }
-    this.#wake();
-    this.#dispatch();
+    this.#step();
+    await this.#until(() => left === 0);
     return count;
-  }
-
-  /**
-   * Drops the events of partitions that were taken away or assigned again (by a seek, for instance): they are delivered again.
-   * Call it before reading counts; every pull does it too.
-   */
-  dropReassigned(): void {
-    const assignments = this.#options.subscription.assignments?.();
-    if (assignments === undefined) return;
-    for (const [partition, assignment] of this.#assignments) {
-      if (assignments.get(partition) === assignment) continue;
-      this.#assignments.delete(partition);
-      this.#order.dropPartition(partition);
-    }
-  }
-
-  /** Drops deliveries whose partition was reassigned while they were on their way. */
-  #stillAssigned(deliveries: readonly Delivery[]): readonly Delivery[] {
-    const assignments = this.#options.subscription.assignments?.();
-    if (assignments === undefined) return deliveries;
-    let accepted: Delivery | null = null;
-    return deliveries.filter((delivery) => {
-      const { partition, assignment } = delivery;
-      if (assignment === undefined || (assignment === accepted?.assignment && partition === accepted.partition))
-        return true;
-      if (assignments.get(partition) !== assignment) return false;
-      accepted = delivery;
-      const before = this.#assignments.get(partition);
-      if (before === assignment) return true;
-      this.#assignments.set(partition, assignment);
-      if (before !== undefined) this.#order.dropPartition(partition);
-      return true;
-    });
   }
 
   /**
@@ -182,72 +240,150 @@ export class Sink {
    * events.
    */
   async untilIdle(): Promise<void> {
-    while (!this.#closing.signal.aborted) {
+    const { seams, signal } = this.#parts;
+    const isBusy = (): boolean => this.inFlight > 0 || !this.#isQuiet || this.#partitions.loadingSinceMs !== null;
+    while (!signal.aborted) {
       // One turn of the event loop lets a pull resolve if a propagator in memory has events.
       await nextTurn();
-      const isAtRest = this.inFlight === 0 && (this.#pulling || this.#room === 0);
+      const isAtRest = !isBusy() && (this.#isPulling || this.#room === 0 || this.#readProblem !== null);
       // A durable propagator may have events that it has not fetched or handed out yet. Its lag includes them.
-      if (isAtRest && ((await this.lag()) ?? 0) <= this.#setAside) return;
-      if (this.inFlight > 0) await this.#change();
-      else if (isAtRest) await this.#options.seams.clock.wait(LAG_MS, this.#closing.signal).catch(() => {}); // closed
+      const lag = isAtRest ? ((await this.lag()) ?? 0) : Infinity;
+      if (lag <= this.#order.creditsAside + this.#order.storedDue && !isBusy()) return;
+      if (isBusy()) await this.#change();
+      else if (isAtRest) await seams.clock.wait(LAG_MS, signal).catch(() => {}); // closed
     }
   }
 
-  /** Resolves once no batch is running or being settled, or on closing. Waiting events stay. */
+  /** Resolves once no event is running or being committed, or on closing. Waiting events stay. */
   async untilHandlersFinish(): Promise<void> {
-    while (!this.#isQuiet && !this.#closing.signal.aborted) await this.#change();
+    await this.#until(() => this.#isQuiet);
   }
 
-  get #isQuiet(): boolean {
-    return this.#order.isQuiet && this.#busyLanes === 0 && this.#settlement.committing === 0;
-  }
-
-  /** Pulls until the subscription closes. Rejects with what the propagator throws. */
-  run(): Promise<void> {
-    if (this.#options.runner.tick !== undefined) void this.#keepTicking();
-    const running = this.#pull();
-    this.#running = running.catch(() => {}); // the caller gets the error
-    return running;
+  /** Pulls until the subscription closes. */
+  run(): void {
+    const { store, subscription, runner, seams } = this.#parts;
+    this.#isStarted = true;
+    this.#outcomeMs = seams.clock.elapsedMs();
+    // What waited between two sinks may belong to a partition that has moved meanwhile: the first step drops it.
+    this.#order.restore(store.handedOver, momentOf(seams.clock));
+    store.handedOver = [];
+    this.#stopListening = subscription.onAssigned?.(() => {
+      // The caller may be in the middle of its own change.
+      void Promise.resolve().then(() => this.#partitions.load() ?? this.#step());
+    });
+    void this.#partitions.load();
+    if (runner.tick !== undefined) void this.#keepTicking();
+    this.#running = this.#pull();
+    this.#step();
   }
 
   /**
-   * Stops for good once no batch is running or being settled; another sink takes over. The caller has paused this one, and
-   * closes it afterwards.
+   * Stops for good; another sink takes over. The caller has paused this one, and closes it afterwards.
    * @param release  resolves the open pull
-   * @returns all unsettled deliveries, whatever they were waiting for, by partition and offset
+   * @returns all unsettled deliveries, whatever they were waiting for, by partition and offset. Stored ones stay in the store
    */
   async handOver(release: () => void): Promise<readonly Delivery[]> {
-    this.#isHandingOver = true;
+    const { store } = this.#parts;
+    this.#pulls.abort(new Error('another sink takes over'));
     release();
     this.#wake();
     await this.#running;
-    return this.#order.takeUnsettled();
+    while (!this.#isQuiet && !this.#closing.signal.aborted) await this.#change();
+    if (!this.#isStarted || this.#closing.signal.aborted) return [];
+    this.#closing.abort(new Error('another sink takes over'));
+    const { deliveries, stored } = this.#order.takeUnsettled();
+    store.handedOver = stored;
+    store.keys.endAllFirings();
+    return deliveries;
+  }
+
+  /** Stops pulling and retrying; running events end with their thread. Idempotent. */
+  async close(): Promise<void> {
+    const { subscription, runner, writer } = this.#parts;
+    this.#closing.abort(new Error('the pipeline was closed'));
+    this.#pulls.abort(new Error('the pipeline was closed'));
+    this.#alarm?.abort.abort();
+    this.#monitor.close();
+    this.#stopListening?.();
+    this.#wake();
+    await subscription.close();
+    writer.close();
+    await runner.close();
+  }
+
+  get #isQuiet(): boolean {
+    const { commits, committing } = this.#settlement;
+    return this.unfinished === 0 && committing === 0 && commits.isIdle && !this.#dispatcher.isTicking;
+  }
+
+  /**
+   * How many deliveries may be pulled. Parked and delayed ones need no credit, up to `setAsideMax`; nor do as many others as have
+   * credits, once only their offsets are to be committed: handlers need not wait for that.
+   */
+  get #room(): number {
+    const { inFlightMax, handler } = this.#parts;
+    const free = Math.min(this.#order.creditsAside, handler.setAsideMax);
+    const committing = Math.max(0, this.#settlement.committing - inFlightMax);
+    return Math.max(0, inFlightMax - this.#order.credits + free - committing);
+  }
+
+  get #hasRoom(): boolean {
+    return this.#room > 0 && this.#parts.subscription.isFull?.() !== true;
   }
 
   async #pull(): Promise<void> {
-    const { subscription, seams, runner } = this.#options;
-    let pulls = 0;
-    while (!this.#closing.signal.aborted && !this.#isHandingOver) {
-      if (this.#room === 0 || this.#paused) {
+    const { seams } = this.#parts;
+    for (let pulls = 1; !this.#pulls.signal.aborted; ) {
+      if (this.#room === 0 || this.#isPaused || this.#isOverdue()) {
         await this.#change();
         continue;
       }
-      this.#pulling = true;
-      const deliveries = await subscription.pull(this.#room);
-      this.#pulling = false;
+      const deliveries = await this.#pullOnce();
       if (deliveries === null) return;
-      const ours = this.#forThisPipeline(this.#stillAssigned(deliveries));
-      this.#order.offer(runner.order === 'partition' ? ours.map(inPartition) : ours, momentOf(seams.clock));
-      this.#dispatch();
+      this.#arriving = deliveries.length;
+      // Nothing may come between the last look and the offer.
+      for (let load = this.#partitions.load(); load !== null; load = this.#partitions.load()) await load;
+      this.#arriving = 0;
+      const now = momentOf(seams.clock);
+      this.#dispatcher.offerTimers(now);
+      this.#order.offer(this.#forThisPipeline(this.#partitions.stillAssigned(deliveries)), now);
+      this.#step();
       pulls += 1;
       if (pulls % PULLS_PER_TURN === 0) await nextTurn();
     }
   }
 
+  /** A failure is reported, and the pull is tried again: a right may be restored, or a topic created. */
+  async #pullOnce(): Promise<readonly Delivery[] | null> {
+    const { subscription, seams, pipeline } = this.#parts;
+    const problem = this.#readProblem;
+    try {
+      this.#isPulling = true;
+      this.#readProblem = null;
+      return await subscription.pull(this.#room);
+    } catch (error) {
+      this.#readProblem = new PluginError(pipeline, 'propagator', error).message;
+      if (this.#readProblem !== problem) seams.log.warn(this.#readProblem);
+    } finally {
+      this.#isPulling = false;
+    }
+    await seams.clock.wait(PULL_AGAIN_MS, this.#pulls.signal).catch(() => {}); // closed
+    return [];
+  }
+
+  /** Whether delayed events or timers are due, and wait for room in the lines. New deliveries would overtake them. */
+  #isOverdue(): boolean {
+    const { store, hasState, seams } = this.#parts;
+    const timerMs = hasState ? store.keys.nextMs : null;
+    if (timerMs === null && this.#order.delayed === 0) return false;
+    const wallMs = seams.clock.now();
+    return this.#order.isOverdue(wallMs) || (timerMs ?? Infinity) <= wallMs;
+  }
+
   /** Settles deliveries that were redriven for other pipelines, and returns the rest. */
   #forThisPipeline(deliveries: readonly Delivery[]): readonly Delivery[] {
     if (deliveries.every(({ event }) => event.redrivefor === undefined)) return deliveries;
-    const { pipeline, subscription, seams } = this.#options;
+    const { pipeline, subscription, seams } = this.#parts;
     const others = deliveries.filter((delivery) => deliveryFor(pipeline, delivery) === null);
     if (others.length > 0) {
       subscription.settle(others).catch((error: unknown) => {
@@ -257,112 +393,72 @@ export class Sink {
     return deliveries.flatMap((delivery) => deliveryFor(pipeline, delivery) ?? []);
   }
 
-  /** Stops pulling and retrying; running batches end with their thread. Idempotent. */
-  async close(): Promise<void> {
-    const { subscription, runner, writer } = this.#options;
-    this.#closing.abort(new Error('the pipeline was closed'));
-    this.#alarm?.abort();
-    this.#wake();
-    await subscription.close();
-    writer.close();
-    await runner.close();
-  }
-
-  /**
-   * How many deliveries may be pulled. Parked and delayed ones need no credit, up to `setAsideMax`; nor do as many others as have
-   * credits, once only their offsets are to be committed: handlers need not wait for that.
-   */
-  get #room(): number {
-    const { inFlightMax, handler } = this.#options;
-    const free = Math.min(this.#setAside, handler.setAsideMax);
-    const committing = Math.max(0, this.#settlement.committing - inFlightMax);
-    return Math.max(0, inFlightMax - this.#order.held + free - committing);
-  }
-
-  get #setAside(): number {
-    return this.#order.parked + this.#order.delayed;
-  }
-
-  #dispatch(): void {
-    const { runner, handler, seams } = this.#options;
-    if (this.#isTickDue && this.#busyLanes === 0 && !this.#paused && !this.#closing.signal.aborted) void this.#tick();
-    while (this.#busyLanes < runner.lanes && !this.#paused && !this.#closing.signal.aborted) {
-      const batch = this.#order.take(handler.batchMax, momentOf(seams.clock));
-      if (batch.length === 0) break;
-      this.#busyLanes += 1;
-      void this.#handle(batch);
-    }
-    const expired = this.#order.takeExpired();
-    if (expired.length > 0) void this.#settlement.expire(expired).then(() => this.#wake());
-    this.#setAlarm();
-  }
-
-  async #handle(batch: readonly Attempt[]): Promise<void> {
-    const { runner } = this.#options;
-    const isHeld = runner.order === 'partition';
-    const deliveries = batch.map(({ delivery }) => delivery);
-    this.#reportHandling(deliveries);
-    const outcomes = await runner.run(deliveries);
-    if (!isHeld) this.#freeLane();
+  /** Does everything that can be done now. Every change ends here. */
+  #step(): void {
     if (this.#closing.signal.aborted) return;
-    await Promise.all(outcomes.map((outcome) => this.#settlement.settle(outcome, pick(batch, outcome.indexes))));
-    this.#wake();
-    if (isHeld) this.#freeLane();
-    else this.#dispatch();
-  }
-
-  #reportHandling(deliveries: readonly Delivery[]): void {
-    const { hooks, pipeline, topic } = this.#options;
-    if (!hooks.handling.isUsed()) return;
-    const events = deliveries.map(({ event }) => event);
-    hooks.handling.call(events, { pipeline, topic });
-  }
-
-  /** Runs like a batch without events, but alone: later batches build on the state that it changes. */
-  async #tick(): Promise<void> {
-    this.#isTickDue = false;
-    this.#busyLanes += 1;
-    const outcome = (await this.#options.runner.tick?.()) ?? null;
-    if (outcome !== null && !this.#closing.signal.aborted) {
-      const isApplied = await this.#settlement.settle(outcome, []);
-      // Much was due, so there may be more.
-      this.#isTickDue ||= isApplied && (outcome.result.events?.length ?? 0) >= TICK_EVENTS;
+    const now = momentOf(this.#parts.seams.clock);
+    const isRunning = this.#isStarted && !this.#isPaused;
+    if (isRunning) this.#dispatcher.dispatch(now);
+    const expired = this.#order.takeExpired();
+    if (expired.length > 0) this.#settlement.expire(expired);
+    const isBlocked = isRunning && this.#isBlocked;
+    if (isBlocked) {
+      const meanMs = this.#parts.runner.load.meanMs ?? 0;
+      this.#order.plan.relieve(now.elapsedMs, { meanMs, isOutage: this.#settlement.away !== null });
     }
-    this.#freeLane();
+    this.#settlement.commits.run();
+    this.#setAlarm(isRunning ? this.#waitMs(now, isBlocked) : null, now);
+    if (!this.#isQuiet || this.#partitions.loadingSinceMs !== null || this.#monitor.isStalled) this.#monitor.watch();
+    else if (isRunning && !this.#hasRoom) this.#monitor.watch();
+    this.#wake();
+  }
+
+  /** Whether slots are idle because a few keys hold all the credits. */
+  get #isBlocked(): boolean {
+    if (!this.#order.plan.hasLongLines || this.#order.ready > 0 || this.#hasRoom) return false;
+    const { running, slots } = this.#parts.runner.load;
+    return running < slots;
+  }
+
+  #waitMs(now: Moment, isBlocked: boolean): number | null {
+    const waitMs = Math.min(
+      this.#order.waitMs(now) ?? Infinity,
+      this.#dispatcher.timerWaitMs(now) ?? Infinity,
+      // At 0 the commit queue is at it.
+      this.#settlement.commits.index.waitMs() || Infinity,
+      isBlocked ? STUCK_MS : Infinity,
+    );
+    return waitMs === Infinity ? null : Math.min(ALARM_MAX_MS, waitMs);
+  }
+
+  /** One timer, for whatever comes next. One that rings too early does no harm. */
+  #setAlarm(waitMs: number | null, { elapsedMs }: Moment): void {
+    if (waitMs !== null && this.#alarm !== null && this.#alarm.atMs <= elapsedMs + waitMs + 0.5) return;
+    this.#alarm?.abort.abort(null);
+    this.#alarm = null;
+    if (waitMs === null) return;
+    const alarm = { atMs: elapsedMs + waitMs, abort: new AbortController() };
+    this.#alarm = alarm;
+    this.#parts.seams.clock.wait(waitMs, alarm.abort.signal).then(
+      () => {
+        if (this.#alarm === alarm) this.#alarm = null;
+        this.#step();
+      },
+      () => {}, // replaced, or closed
+    );
   }
 
   async #keepTicking(): Promise<void> {
-    const { clock } = this.#options.seams;
-    const { signal } = this.#closing;
+    const { seams, signal } = this.#parts;
     while (!signal.aborted) {
-      await clock.wait(TICK_MS, signal).catch(() => {}); // closed
-      this.#isTickDue = true;
-      this.#dispatch();
+      await seams.clock.wait(TICK_MS, signal).catch(() => {}); // closed
+      this.#dispatcher.isTickDue = true;
+      this.#step();
     }
   }
 
-  #freeLane(): void {
-    this.#busyLanes -= 1;
-    this.#dispatch();
-    this.#wake();
-  }
-
-  /** One timer, for the event that can start next. */
-  #setAlarm(): void {
-    this.#alarm?.abort();
-    this.#alarm = null;
-    const { clock } = this.#options.seams;
-    const waitMs = this.#order.waitMs(momentOf(clock));
-    if (waitMs === null || this.#paused || this.#closing.signal.aborted) return;
-    const alarm = new AbortController();
-    this.#alarm = alarm;
-    clock.wait(Math.min(ALARM_MAX_MS, waitMs), alarm.signal).then(
-      () => {
-        this.#dispatch();
-        this.#wake();
-      },
-      () => {}, // replaced by an earlier alarm, or closed
-    );
+  async #until(holds: () => boolean): Promise<void> {
+    while (!holds() && !this.#closing.signal.aborted) await this.#change();
   }
 
   /** Resolves at the next change. */
@@ -371,23 +467,9 @@ export class Sink {
   }
 
   #wake(): void {
+    if (this.#waiting.length === 0) return;
     const waiting = this.#waiting;
     this.#waiting = [];
     for (const resolve of waiting) resolve();
   }
-}
-
-/** With the partition as its key, so that the whole partition is one line. */
-function inPartition(delivery: Delivery): Delivery {
-  return { ...delivery, key: `partition ${delivery.partition}` };
-}
-
-function pick(batch: readonly Attempt[], indexes: readonly number[]): readonly Attempt[] {
-  if (indexes.length === batch.length && indexes.every((index, place) => index === place)) return batch;
-  const picked: Attempt[] = [];
-  for (const index of indexes) {
-    const attempt = batch[index];
-    if (attempt !== undefined) picked.push(attempt);
-  }
-  return picked;
 }

@@ -259,7 +259,8 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
       const offset = elsewhere.get(partition) ?? first.get(partition);
       const known = this.#offsets.known(partition)?.committed;
       const place = offset === undefined && known !== undefined ? known : { offset: offset ?? 0, ahead: [] };
-      return { partition, place: { offset: place.offset, ahead: place.ahead, ...taken } };
+      const sought = elsewhere.has(partition) ? { seek: this.#offsets.nextSeek(partition) } : {};
+      return { partition, place: { offset: place.offset, ahead: place.ahead, ...taken, ...sought } };
     });
     const outcome = await znodes.commit(places.map(({ partition, place }) => this.#offsets.opOf(partition, place)));
     if (outcome === 'conflict') {

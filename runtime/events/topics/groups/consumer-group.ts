@@ -274,7 +274,8 @@ export class ConsumerGroup {
     this.#released.delete(index);
     const known = await this.#offsets.read(index);
     const { member = '', generation = this.#generation } = known?.committed ?? {};
-    return { index, committed: { offset: await offsetAtPlace(partition, place), ahead: [], member, generation } };
+    const offset = await offsetAtPlace(partition, place);
+    return { index, committed: { offset, ahead: [], member, generation, seek: this.#offsets.nextSeek(index) } };
   }
 
   #release(partition: number, member: Member): void {

@@ -41,7 +41,7 @@ interface GroupMemberOptions {
   readonly topic: string;
   /** See `Delivery`. Called once the member has a partition. */
   readonly topicId: () => string | undefined;
-  readonly commits: Pick<OffsetCommits, 'settle' | 'progress' | 'hurry'>;
+  readonly commits: Pick<OffsetCommits, 'settle' | 'progress' | 'hurry' | 'seekOf'>;
   readonly onProblem: (text: string) => void;
 }
 
@@ -55,6 +55,7 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
   readonly #grants = new Map<number, number>();
   readonly #onProblem: (text: string) => void;
   #unsettled: UnsettledBytes | null = null;
+  readonly #listeners = new Set<() => void>();
   #granted = 0;
   #turn = 0;
   #pending: Pull | null = null;
@@ -90,13 +91,27 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
     this.#cursors.set(partition, cursor);
     this.#granted += 1;
     this.#grants.set(partition, this.#granted);
+    for (const listener of this.#listeners) listener();
   }
 
   revoke(partition: number): void {
     this.#cursors.get(partition)?.revoke();
     this.#cursors.delete(partition);
-    this.#grants.delete(partition);
+    if (this.#grants.delete(partition)) for (const listener of this.#listeners) listener();
     this.#makeRoom((unsettled) => unsettled.revoke(partition));
+  }
+
+  onAssigned(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
+  }
+
+  isFull(): boolean {
+    return this.#unsettled?.isFull === true;
+  }
+
+  seekOf(partition: number): number {
+    return this.#commits.seekOf(partition);
   }
 
   assignments(): ReadonlyMap<number, number> {

@@ -23,6 +23,7 @@ export class GroupOffsets {
   readonly #pathOf: (partition: number) => string;
   readonly #onApplied: (partition: number, committed: CommittedOffset) => void;
   readonly #known = new Map<number, KnownOffset>();
+  readonly #seeks = new Map<number, number>();
   /** By partition, the end of the last turn. */
   readonly #turns = new Map<number, Promise<void>>();
   #accepted: Promise<void> = Promise.resolve();
@@ -87,7 +88,7 @@ export class GroupOffsets {
       if (znode === null) this.#known.delete(partition);
       else {
         const committed = parseOffset(this.#pathOf(partition), znode.data);
-        this.#known.set(partition, { committed, version: znode.version });
+        this.#keep(partition, { committed, version: znode.version });
       }
     }
   }
@@ -95,7 +96,7 @@ export class GroupOffsets {
   /** The operation that writes this offset, if the znode still has the known version. */
   opOf(partition: number, committed: CommittedOffset): ZnodeOp {
     const path = this.#pathOf(partition);
-    const data = encodeOffset(committed);
+    const data = encodeOffset(this.#withSeek(partition, committed));
     const version = this.#known.get(partition)?.version ?? -1;
     return version < 0 ? { type: 'create', path, data } : { type: 'set', path, data, version };
   }
@@ -103,8 +104,31 @@ export class GroupOffsets {
   /** The operation was applied. */
   applied(partition: number, committed: CommittedOffset): void {
     const version = (this.#known.get(partition)?.version ?? -1) + 1;
-    this.#known.set(partition, { committed, version });
+    this.#keep(partition, { committed: this.#withSeek(partition, committed), version });
     this.#onApplied(partition, committed);
+  }
+
+  /** See `Subscription.seekOf`. It outlasts `forget`: a seek moves the partition, which is read again then. */
+  seekOf(partition: number): number {
+    return this.#seeks.get(partition) ?? 0;
+  }
+
+  /** The value of `seek` for an offset that is set now. */
+  nextSeek(partition: number): number {
+    return (this.#known.get(partition)?.version ?? -1) + 1;
+  }
+
+  #keep(partition: number, known: KnownOffset): void {
+    this.#known.set(partition, known);
+    this.#seeks.set(partition, known.committed.seek ?? 0);
+  }
+
+  /** Every commit carries the last seek forward. A Kafka client that commits where a pipeline did is a tool that sets the offset. */
+  #withSeek(partition: number, committed: CommittedOffset): CommittedOffset {
+    const before = this.#known.get(partition)?.committed;
+    const isByTool = committed.client !== undefined && before !== undefined && before.client === undefined;
+    const seek = isByTool ? this.nextSeek(partition) : (committed.seek ?? before?.seek);
+    return seek === committed.seek ? committed : { ...committed, seek };
   }
 
   /** The znode may have changed: the next use reads it again. */

@@ -88,6 +88,11 @@ export class OffsetCommits {
     return this.#nextRound;
   }
 
+  /** See `Subscription.seekOf`. */
+  seekOf(partition: number): number {
+    return this.#options.offsets.seekOf(partition);
+  }
+
   /** See `CommitPace`. */
   hurry(): void {
     this.#pace.hurry();

@@ -1,7 +1,7 @@
-import type { Delivery, HandlerResult } from '../../../../core/events/contracts.ts';
+import type { HandlerResult } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { parseHandlerResult } from '../../../../core/events/results/handler-result.ts';
-import type { Handler } from '../../../../core/hooks/steps.ts';
+import type { Handler, Handling } from '../../../../core/hooks/steps.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
 import log from '../../../../plugins/handlers/log.ts';
 import aggregate from '../../../../plugins/handlers/znode-aggregate.ts';
@@ -16,8 +16,9 @@ function quake(mag: unknown, place?: string, time = '2018-02-01T10:30:00Z'): Clo
   return { specversion: '1.0', id: '1', source: '/t', type: 't', time, data };
 }
 
-function deliver(events: readonly CloudEvent[]): readonly Delivery[] {
-  return events.map((event, offset) => ({ topic: 't', partition: 0, offset, key: null, event }));
+function deliver(events: readonly CloudEvent[]): readonly Handling[] {
+  const { signal } = new AbortController();
+  return events.map((event, offset) => ({ topic: 't', partition: 0, offset, key: null, event, attempt: 1, signal }));
 }
 
 async function handle(handler: Handler, events: readonly CloudEvent[]): Promise<HandlerResult> {

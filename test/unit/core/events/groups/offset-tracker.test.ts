@@ -113,7 +113,12 @@ t('among many deliveries, with and without gaps, each one is out until it is set
       for (const offset of settled) out.delete(offset);
       const [first = next] = out;
       const ahead = preview.ahead.flatMap(([from, to]) => Array.from({ length: to - from }, (_, at) => from + at));
-      const seen = [preview.offset, ahead, delivered.filter((one) => tracker.isOut(one)), tracker.lagTo(next, 0)];
+      const seen = [
+        preview.offset,
+        ahead.filter((one) => delivered.includes(one)),
+        delivered.filter((one) => tracker.isOut(one)),
+        tracker.lagTo(next, 0),
+      ];
       const expected = [first, delivered.filter((one) => one > first && !out.has(one)), [...out], out.size];
       assert.equal(seen, expected, `seed ${seed}`);
       assert.equal(tracker.placeWith(), preview, `seed ${seed}`);
@@ -153,7 +158,16 @@ t('the lag counts what is not settled, and no offset without an event once it is
 t('settling an offset twice, or one that is not in progress, changes nothing', () => {
   const tracker = withGaps(2);
   tracker.settle([2, 2, 99, 1]);
-  assert.equal(tracker.placeWith(), { offset: 0, ahead: [[2, 3]] });
+  assert.equal(tracker.placeWith(), { offset: 0, ahead: [[1, 4]] });
+});
+
+t('all that passes one unsettled event is one range, whatever gaps it has', () => {
+  const tracker = withGaps(1);
+  for (let offset = 2; offset < 20_000; offset += 2) {
+    tracker.deliver(offset);
+    tracker.settle([offset]);
+  }
+  assert.equal([tracker.placeWith(), tracker.isOut(0)], [{ offset: 0, ahead: [[1, 19_999]] }, true]);
 });
 
 t('an offset that goes back violates an invariant', () => {

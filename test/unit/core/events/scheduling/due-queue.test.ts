@@ -1,44 +1,42 @@
-import { DueQueue } from '../../../../../core/events/scheduling/due-queue.ts';
+import { type DueItem, DueQueue } from '../../../../../core/events/scheduling/due-queue.ts';
+import { seededChance } from '../../../../../runtime/app/testing/seeded-chance.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const due = suite('core/events/scheduling/due-queue');
 
-due('due items come out by time, and then in the order in which they were added', () => {
-  const queue = new DueQueue<string>();
-  for (const [ms, item] of [
-    [30, 'c'],
-    [10, 'a1'],
-    [20, 'b'],
-    [10, 'a2'],
-  ] as const) {
-    queue.add(ms, item);
-  }
-  assert.is(queue.nextMs, 10);
-  assert.equal(queue.takeDue(9), []);
-  assert.equal(queue.takeDue(20), ['a1', 'a2', 'b']);
-  assert.equal([queue.nextMs, queue.size], [30, 1]);
+function item(): DueItem {
+  return { dueMs: 0, turn: 0, heapIndex: -1 };
+}
+
+due('items come out when they are due, and those of one time in the order in which they were added', () => {
+  const queue = new DueQueue();
+  const [late, first, second] = [item(), item(), item()];
+  queue.add(30, late);
+  queue.add(10, first);
+  queue.add(10, second);
+  assert.is(queue.takeDue(9), undefined);
+  assert.is(queue.takeDue(20), first);
+  assert.is(queue.takeDue(20), second);
+  assert.is(queue.takeDue(20), undefined);
+  assert.is(queue.first, late);
 });
 
-due('the queue agrees with a sorted list for random input', () => {
-  let state = 7;
-  const chance = (max: number): number => {
-    state = (Math.imul(state, 1103515245) + 12345) & 0x7fffffff;
-    return state % max;
-  };
-  const queue = new DueQueue<number>();
-  let plain: { readonly ms: number; readonly id: number }[] = [];
-  for (let id = 0; id < 3000; id += 1) {
-    const ms = chance(500);
-    queue.add(ms, id);
-    plain.push({ ms, id });
-    if (chance(4) > 0) continue;
-    const nowMs = chance(500);
-    const expected = plain.filter((one) => one.ms <= nowMs).sort((a, b) => a.ms - b.ms || a.id - b.id);
-    plain = plain.filter((one) => one.ms > nowMs);
-    assert.equal(
-      queue.takeDue(nowMs),
-      expected.map((one) => one.id),
-    );
+due('the queue agrees with a sorted list while items are added, moved and removed', () => {
+  const chance = seededChance(7);
+  const below = (max: number): number => Math.floor(chance() * max);
+  const queue = new DueQueue();
+  const items = Array.from({ length: 200 }, item);
+  let plain: { readonly ms: number; readonly one: DueItem }[] = [];
+  for (let step = 0; step < 5000; step += 1) {
+    const [one = item(), ms] = [items[below(items.length)], below(100)];
+    plain = plain.filter((entry) => entry.one !== one);
+    if (below(4) === 0) queue.remove(one);
+    else {
+      queue.add(ms, one);
+      plain = [...plain, { ms, one }].sort((a, b) => a.ms - b.ms);
+    }
+    if (below(5) === 0) assert.is(queue.takeDue(100), plain.shift()?.one);
+    assert.is(queue.size, plain.length);
   }
 });
 

@@ -1,230 +1,224 @@
+/** The scheduler's rules, one by one. test/simulation/scheduler.test.ts combines them at random. */
+
 import type { DeadLetter, Delivery } from '../../../../../core/events/contracts.ts';
 import type { Moment } from '../../../../../core/events/envelope/event-times.ts';
-import type { Attempt } from '../../../../../core/events/scheduling/key-line.ts';
+import { Attempt } from '../../../../../core/events/scheduling/attempt.ts';
+import { type HandlingLimits, NO_LIMITS } from '../../../../../core/events/scheduling/handling-limits.ts';
 import { KeyedOrder } from '../../../../../core/events/scheduling/ordering.ts';
-import { seedsToPlay } from '../../../../support/seeds.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
-const ordering = suite('core/events/scheduling/ordering');
+const t = suite('core/events/scheduling/ordering');
 
 /** The same time on both clocks. */
 const at = (ms: number): Moment => ({ elapsedMs: ms, wallMs: ms });
+const iso = (ms: number): string => new Date(ms).toISOString();
 
-function delivery(offset: number, key: string | null): Delivery {
-  const event = { specversion: '1.0', id: String(offset), source: '/t', type: 't' } as const;
-  return { topic: 't', partition: 0, offset, key, event };
+const letter: DeadLetter = {
+  pipeline: 'p',
+  topic: 't',
+  partition: 0,
+  offset: 0,
+  event: null,
+  attempts: 1,
+  time: iso(0),
+  cause: { plugin: 'x', hook: 'handler x', message: 'no' },
+};
+
+function delivery(
+  offset: number,
+  key: string | null,
+  { partition = 0, ...times }: Record<string, unknown> = {},
+): Delivery {
+  const event = { specversion: '1.0', id: String(offset), source: '/t', type: 't', ...times } as const;
+  return { topic: 't', partition: Number(partition), offset, key, event };
 }
 
-function deliveries(keys: readonly (string | null)[]): readonly Delivery[] {
-  return keys.map((key, offset) => delivery(offset, key));
-}
-
-function offsets(batch: readonly Attempt[]): readonly number[] {
-  return batch.map(({ delivery }) => delivery.offset);
-}
-
-ordering('while events of a key are running its later events wait, and other keys continue', () => {
-  const order = new KeyedOrder();
-  order.offer(deliveries(['a', 'a', 'b']), at(0));
-  const first = order.take(1, at(0));
-  assert.equal(offsets(first), [0]);
-  assert.equal(offsets(order.take(10, at(0))), [2]);
-  assert.equal(offsets(order.take(10, at(0))), []);
-  for (const attempt of first) order.finish(attempt);
-  assert.equal(offsets(order.take(10, at(0))), [1]);
-});
-
-ordering('events of one key may share a batch, in order', () => {
-  const order = new KeyedOrder();
-  order.offer(deliveries(['a', 'b', 'a', 'a']), at(0));
-  assert.equal(offsets(order.take(10, at(0))), [0, 2, 3, 1]);
-});
-
-ordering('events without a key never wait for each other', () => {
-  const order = new KeyedOrder();
-  order.offer(deliveries([null, null, null]), at(0));
-  assert.equal(offsets(order.take(1, at(0))), [0]);
-  assert.equal(offsets(order.take(1, at(0))), [1]);
-  assert.equal(offsets(order.take(1, at(0))), [2]);
-});
-
-ordering('a failed event waits for its retry, comes alone, and is not overtaken', () => {
-  const order = new KeyedOrder();
-  order.offer(deliveries(['a', 'a', 'b']), at(0));
-  const [bad, skipped, other] = order.take(10, at(0));
-  assert.ok(bad && skipped && other);
-  order.retry(skipped, { atMs: 0, attempt: 1 });
-  order.retry(bad, { atMs: 100, attempt: 2 });
-  order.finish(other);
-  assert.is(order.waitMs(at(0)), 100);
-  assert.equal(order.take(10, at(99)), []);
-  const again = order.take(10, at(100));
-  assert.equal(
-    again.map(({ delivery, attempt }) => [delivery.offset, attempt]),
-    [[0, 2]],
+function orderOf(keys: readonly (string | null)[], limits: Partial<HandlingLimits> = {}): KeyedOrder {
+  const order = new KeyedOrder({ limits: { ...NO_LIMITS, ...limits } });
+  order.offer(
+    keys.map((key, offset) => delivery(offset, key)),
+    at(0),
   );
-  for (const attempt of again) order.finish(attempt);
-  assert.equal(offsets(order.take(10, at(100))), [1]);
-});
-
-ordering('events that come back unhandled start again before those that arrived meanwhile', () => {
-  const order = new KeyedOrder();
-  order.offer(deliveries(['a', 'a', 'a', 'a']), at(0));
-  const taken = order.take(3, at(0));
-  for (const [index, attempt] of taken.toReversed().entries()) {
-    order.retry(attempt, { atMs: 0, attempt: 1 });
-    order.offer([delivery(4 + index, 'a')], at(0));
-  }
-  assert.equal(offsets(order.take(6, at(0))), [0, 1, 2, 3, 4, 5]);
-});
-
-ordering('finished events are forgotten', () => {
-  const order = new KeyedOrder();
-  order.offer(deliveries(['a', null, 'b']), at(0));
-  assert.is(order.held, 3);
-  for (const attempt of order.take(10, at(0))) order.finish(attempt);
-  assert.is(order.held, 0);
-  assert.is(order.waitMs(at(0)), null);
-});
-
-ordering('an attempt that is not running cannot come back', () => {
-  const order = new KeyedOrder();
-  assert.throws(() => order.finish({ delivery: delivery(0, 'a'), attempt: 1, turn: 1, alone: false }), /E1/);
-});
-
-// Random interleavings: deliveries in bursts, batches of any size, failures, parking.
-ordering('in random runs every event is handled once, in the order of its key, one at a time', () => {
-  for (const seed of seedsToPlay(60)) simulate(seed);
-});
-
-function simulate(seed: number): void {
-  const chance = mulberry(seed);
-  const order = new KeyedOrder();
-  const all = Array.from({ length: 60 }, (_, offset) =>
-    delivery(offset, chance() < 0.2 ? null : `k${Math.floor(chance() * 4)}`),
-  );
-  const handled: Delivery[] = [];
-  const out = new Set<Attempt>();
-  let offered = 0;
-  for (let nowMs = 0; handled.length < all.length; nowMs += 1) {
-    assert.ok(nowMs < 10_000, `seed ${seed} stands still`);
-    if (offered < all.length && chance() < 0.5) {
-      const count = 1 + Math.floor(chance() * 10);
-      order.offer(all.slice(offered, offered + count), at(nowMs));
-      offered = Math.min(all.length, offered + count);
-    }
-    for (const attempt of order.take(1 + Math.floor(chance() * 5), at(nowMs))) out.add(attempt);
-    const keysOut = [...out].map(({ delivery }) => delivery.key).filter((key) => key !== null);
-    for (const key of new Set(keysOut)) {
-      const offsetsOut = [...out].filter(({ delivery }) => delivery.key === key).map(({ delivery }) => delivery.offset);
-      const done = handled.filter((other) => other.key === key).map(({ offset }) => offset);
-      assert.ok(Math.max(-1, ...done) < Math.min(...offsetsOut), `seed ${seed}: key ${key} was overtaken`);
-    }
-    settleSome(order, out, handled, chance, nowMs);
-  }
-  assert.is(order.held, 0);
+  return order;
 }
 
-/** Attempts of one key come back in order, as from one thread; after a failure the rest of the key is skipped. */
-function letter(offset: number): DeadLetter {
-  const cause = { plugin: 'p', hook: 'h', message: 'no' };
-  return { pipeline: 'p', topic: 't', partition: 0, offset, event: null, attempts: 1, time: '', cause };
+/** Everything that may start. */
+function take(order: KeyedOrder, ms = 0, runMax = 100): Attempt[] {
+  const taken: Attempt[] = [];
+  order.wake(at(ms));
+  while (order.peek(at(ms)) !== null) taken.push(...order.takeRun(runMax, at(ms)));
+  return taken;
 }
 
-function settleSome(
-  order: KeyedOrder,
-  out: Set<Attempt>,
-  handled: Delivery[],
-  chance: () => number,
-  nowMs: number,
-): void {
-  const failed = new Set<string>();
-  const stays = new Set<string>();
-  for (const attempt of [...out]) {
-    const key = attempt.delivery.key ?? `none-${attempt.delivery.offset}`;
-    if (stays.has(key) || chance() < 0.4) {
-      stays.add(key);
-      if (!failed.has(key)) continue;
-    }
-    out.delete(attempt);
-    if (failed.has(key)) order.retry(attempt, { atMs: 0, attempt: attempt.attempt });
-    else if (chance() < 0.3) {
-      failed.add(key);
-      order.retry(attempt, { atMs: nowMs + Math.floor(chance() * 20), attempt: attempt.attempt + 1 });
-    } else {
-      handled.push(attempt.delivery);
-      order.finish(attempt);
-    }
-  }
-}
-
-function mulberry(seed: number): () => number {
-  let state = seed;
-  return () => {
-    state = (state + 0x6d2b79f5) | 0;
-    let mixed = Math.imul(state ^ (state >>> 15), 1 | state);
-    mixed = (mixed + Math.imul(mixed ^ (mixed >>> 7), 61 | mixed)) ^ mixed;
-    return ((mixed ^ (mixed >>> 14)) >>> 0) / 2 ** 32;
-  };
-}
-
-ordering(
-  'unsettled events are handed over by partition and offset, whatever they wait for, and nothing remains',
-  () => {
-    for (const seed of seedsToPlay(60)) {
-      const chance = mulberry(seed);
-      const order = new KeyedOrder();
-      const settled = new Set<number>();
-      const all = Array.from({ length: 40 }, (_, offset) => {
-        const given = delivery(offset, chance() < 0.2 ? null : `k${Math.floor(chance() * 4)}`);
-        if (chance() < 0.8) return given;
-        const times =
-          chance() < 0.5 ? { notbefore: '1970-01-01T00:01:00Z' } : { expiresat: '1970-01-01T00:00:00.005Z' };
-        return { ...given, event: { ...given.event, ...times } };
-      });
-      order.offer(all, at(0));
-      for (let step = 0; step < 10; step += 1) {
-        for (const attempt of order.take(5, at(step))) {
-          const { offset } = attempt.delivery;
-          const drawn = chance();
-          if (drawn < 0.4) {
-            order.finish(attempt);
-            settled.add(offset);
-          } else if (drawn < 0.6) order.retry(attempt, { atMs: step + 1000, attempt: attempt.attempt + 1 });
-          else if (drawn < 0.8) order.park(attempt, letter(offset));
-          else order.stop(attempt, letter(offset));
-        }
-        // Expired events that were not taken yet are held like any other.
-        if (chance() < 0.5) continue;
-        for (const attempt of order.takeExpired()) {
-          order.finish(attempt);
-          settled.add(attempt.delivery.offset);
-        }
-      }
-      assert.ok(order.isQuiet);
-      const expected = all.map(({ offset }) => offset).filter((offset) => !settled.has(offset));
-      assert.equal(
-        order.takeUnsettled().map(({ offset }) => offset),
-        expected,
-        `seed ${seed}`,
-      );
-      assert.equal([order.held, order.parked, order.delayed, order.waitMs(at(0))], [0, 0, 0, null], `seed ${seed}`);
-      assert.equal(order.take(100, at(1e9)), []);
-    }
-  },
-);
-
-ordering('events cannot be handed over while one is running', () => {
-  const order = new KeyedOrder();
-  order.offer(deliveries(['a', 'b']), at(0));
-  const [attempt] = order.take(1, at(0));
+function first(order: KeyedOrder): Attempt {
+  const [attempt] = order.takeRun(1, at(0));
   assert.ok(attempt);
+  return attempt;
+}
+
+const offsets = (attempts: readonly Attempt[]): number[] => attempts.map(({ delivery }) => delivery.offset);
+const retryAt = (atMs: number) => ({ atMs, attempt: 2, isAlone: false, outage: null });
+
+/** Stores what the plan wants. @returns the offsets */
+function store(order: KeyedOrder): number[] {
+  const wanted = order.plan.take(100, 0);
+  for (const [id, one] of wanted.entries()) order.markStored(one, { id, as: one.as, text: null, bytes: 10 });
+  return offsets(wanted.map(({ attempt }) => attempt));
+}
+
+t('a run is the next events of one key; events without a key never wait for each other', () => {
+  const order = orderOf(['a', 'b', 'a', null, null]);
+  const runs = [1, 2, 3, 4, 5].map(() => offsets(order.takeRun(10, at(0))));
+  assert.equal(runs, [[0, 2], [1], [3], [4], []]);
+});
+
+t("a key's next event starts when the one before has its result, without waiting for the commit", () => {
+  const order = orderOf(['a', 'a']);
+  const running = first(order);
+  assert.equal(take(order), []);
+  order.end(running);
+  assert.equal([offsets(take(order)), order.ended], [[1], 1]);
+});
+
+t('when a result is refused, the later ones of its key are void, and nothing starts until they are back', () => {
+  const order = orderOf(['a', 'a', 'a', 'a', 'b']);
+  const [refused, ended, running] = order.takeRun(3, at(0));
+  assert.ok(refused && ended && running);
+  order.end(refused);
+  order.end(ended);
+  order.voidAfter([refused]);
+  order.retry(refused, retryAt(0), at(0));
+  assert.equal([ended.isVoid, running.isVoid], [true, true]);
+  order.putBack(running);
+  assert.equal(offsets(take(order)), [4]);
+  order.putBack(ended);
+  const [again] = take(order);
+  assert.equal([again?.delivery.offset, again?.number, ended.number], [0, 2, 1]);
+});
+
+t('a failed event waits for its retry, comes by itself, and is not overtaken', () => {
+  const order = orderOf(['a', 'a', 'b']);
+  const [bad, behind] = order.takeRun(10, at(0));
+  assert.ok(bad && behind);
+  order.retry(bad, retryAt(100), at(0));
+  order.putBack(behind);
+  assert.equal([offsets(take(order, 99)), order.waitMs(at(0)), order.retrying], [[2], 100, 1]);
+  assert.equal([offsets(take(order, 100)), order.retrying], [[0], 0]);
+  order.finish(bad);
+  assert.equal(offsets(take(order, 100)), [1]);
+});
+
+t('a hold keeps a key from starting, even if its line is empty meanwhile', () => {
+  const order = orderOf(['a']);
+  const late = first(order);
+  const release = order.hold(late);
+  order.finish(late);
+  order.offer([delivery(1, 'a')], at(0));
+  assert.equal(take(order), []);
+  release();
+  assert.equal(offsets(take(order)), [1]);
+});
+
+t('an attempt that is not out cannot come back, and nothing is handed over while one is', () => {
+  const order = orderOf(['a', 'b']);
+  assert.throws(() => order.finish(new Attempt(0, delivery(0, 'a'))), /E1/);
+  const running = first(order);
   assert.throws(() => order.takeUnsettled(), /E38/);
-  order.retry(attempt, { atMs: 0, attempt: 2 });
+  order.retry(running, retryAt(50), at(0));
   assert.equal(
-    order.takeUnsettled().map(({ offset }) => offset),
+    order.takeUnsettled().deliveries.map(({ offset }) => offset),
     [0, 1],
   );
+  assert.equal([order.held, order.waitMs(at(0)), take(order, 1e9)], [0, null, []]);
 });
 
-ordering.run();
+t('a parked key blocks its later events, other keys continue, and a release resumes it in order', () => {
+  const order = orderOf(['a', 'a', 'b']);
+  const poison = first(order);
+  poison.number = 5;
+  order.park(poison, { scope: 'key', letter });
+  order.offer([delivery(3, 'a')], at(0));
+  assert.equal([offsets(take(order, 1e9)), order.parked, order.parkedKeys[0]?.waiting], [[2], 3, 3]);
+  assert.equal([order.release({ key: 'c' }), order.release({ key: 'a' }), order.parked], [0, 1, 0]);
+  assert.equal([offsets(take(order)), poison.number], [[0, 1, 3], 1]);
+});
+
+t('a stopped partition waits as a whole, events without a key too, until its poison event is given up', () => {
+  const order = orderOf(['a', 'b', null]);
+  order.offer([delivery(3, 'c', { partition: 1 })], at(0));
+  order.park(first(order), { scope: 'partition', letter });
+  assert.equal([offsets(take(order)), order.parked, order.stoppedPartitions], [[3], 3, [0]]);
+  assert.equal(order.takeParked({ partition: 1 }), []);
+  const [taken] = order.takeParked({ partition: 0 });
+  assert.equal([taken?.attempt.delivery.offset, taken?.letter], [0, letter]);
+  assert.equal([offsets(take(order)), order.parked, order.stoppedPartitions], [[1, 2], 0, []]);
+});
+
+t('delayed events join their key by due time, then by offset', () => {
+  const order = new KeyedOrder();
+  const delayed = [100, 100, 50].map((ms, offset) => delivery(offset, 'a', { notbefore: iso(ms) }));
+  order.offer([...delayed, delivery(3, 'a')], at(0));
+  const [now] = take(order, 49);
+  assert.ok(now);
+  assert.equal([now.delivery.offset, order.delayed, order.waitMs(at(0))], [3, 3, 50]);
+  order.finish(now);
+  assert.equal(offsets(take(order, 100)), [2, 0, 1]);
+});
+
+t('expired events leave without blocking their key, whether new, waiting or delayed', () => {
+  const order = new KeyedOrder();
+  const never = delivery(2, 'b', { notbefore: iso(50), expiresat: iso(40) });
+  order.offer([delivery(0, 'a', { expiresat: iso(10) }), delivery(1, 'a'), never], at(0));
+  assert.equal(offsets(order.takeExpired()), [2]);
+  assert.equal([offsets(take(order, 10)), offsets(order.takeExpired()), order.takeExpired()], [[1], [0], []]);
+});
+
+t('limits hold for running events, in all and for each key', () => {
+  const order = orderOf(['a', 'a', 'a', 'b', 'b'], { concurrent: 3, perKey: { concurrent: 2, rate: null } });
+  assert.equal(offsets(take(order)), [0, 1, 3]);
+});
+
+t('the common rate delays all keys, and the rate of a key only that key', () => {
+  const common = orderOf(['a', 'b', 'c'], { rate: { perSecond: 10, burst: 2 } });
+  assert.equal([offsets(take(common)), common.waitMs(at(0)), offsets(take(common, 100))], [[0, 1], 100, [2]]);
+  const own = orderOf(['a', 'a', 'b'], { perKey: { concurrent: null, rate: { perSecond: 1, burst: 1 } } });
+  const started = take(own);
+  for (const attempt of started) own.finish(attempt);
+  assert.equal([offsets(started), take(own), own.waitMs(at(0)), offsets(take(own, 1000))], [[0, 2], [], 1000, [1]]);
+});
+
+t('a partition that moves takes its waiting events along, and its running ones end without a trace', () => {
+  const order = orderOf(['a', 'a', 'b']);
+  order.offer([delivery(3, 'c', { notbefore: iso(50) }), delivery(0, 'd', { partition: 1 })], at(0));
+  const [running, poison] = [first(order), first(order)];
+  order.park(poison, { scope: 'partition', letter });
+  order.dropPartition(0);
+  assert.equal([order.held, order.parked, order.delayed, order.stoppedPartitions], [2, 0, 0, []]);
+  order.offer([delivery(10, 'a')], at(0));
+  assert.equal(offsets(take(order)), [0], 'the key still waits for its running event');
+  order.retry(running, retryAt(1e6), at(0));
+  assert.equal(offsets(take(order)), [10]);
+});
+
+t('long delays and pauses go to the index and give their credits back; short ones stay', () => {
+  const order = orderOf(['a', 'b', 'a', 'b']);
+  order.plan.policy = 'all';
+  order.offer([delivery(4, 'c', { notbefore: iso(900) }), delivery(5, 'c', { notbefore: iso(5000) })], at(0));
+  order.retry(first(order), retryAt(5000), at(0));
+  order.retry(first(order), retryAt(900), at(0));
+  assert.equal([store(order), order.credits, order.stored, order.storedDue], [[0, 2, 5], 3, 3, 2]);
+  order.offer([delivery(6, 'a'), delivery(7, 'b')], at(0));
+  assert.equal(store(order), [6]);
+});
+
+t('a slow key is stored from its running event on, but only when asked for relief', () => {
+  const order = orderOf(['a', 'a', 'a', 'a', 'a', 'b']);
+  order.plan.policy = 'all';
+  take(order, 0, 1);
+  order.plan.relieve(10, { meanMs: 1, isOutage: false });
+  assert.equal(store(order), []);
+  order.plan.relieve(10, { meanMs: 500, isOutage: false });
+  assert.equal([store(order), order.credits], [[0, 1, 2, 3, 4], 1]);
+});
+
+t.run();

@@ -1,4 +1,9 @@
-import { failureOf, NonRetryableError, RetryLaterError } from '../../../../../core/events/results/failure.ts';
+import {
+  failureOf,
+  NonRetryableError,
+  RetryLaterError,
+  UnavailableError,
+} from '../../../../../core/events/results/failure.ts';
 import { decideAfterFailure, type FailedAttempt } from '../../../../../core/events/scheduling/poison.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
@@ -7,12 +12,35 @@ const poison = suite('core/events/scheduling/poison');
 const retry = { attempts: 3, delayMs: 100, maxDelayMs: 1000, jitter: 0 };
 const failure = failureOf(new Error('no'));
 
-function decision(failed: Partial<FailedAttempt>, attempts = 3): unknown {
+function decide(failed: Partial<FailedAttempt>, attempts = 3) {
   return decideAfterFailure(
-    { attempt: 1, together: 1, failure, chance: 0, ...failed },
-    { retry: { ...retry, attempts }, onPoison: 'park' },
+    { attempt: 1, together: 1, failure, chance: 0, nowMs: 0, outage: null, ...failed },
+    { retry: { ...retry, attempts, unavailableMs: 60_000 }, onPoison: 'park' },
   );
 }
+
+function decision(failed: Partial<FailedAttempt>, attempts = 3): unknown {
+  const made = decide(failed, attempts);
+  return made.type === 'retry'
+    ? { type: 'retry', delayMs: made.atMs - (failed.nowMs ?? 0), attempt: made.attempt }
+    : made;
+}
+
+poison('while the target is away no attempt is used and the pauses grow, until unavailableMs is over', () => {
+  const away = { failure: failureOf(new UnavailableError('the database restarts')), attempt: 3 };
+  assert.equal(decision(away), { type: 'retry', delayMs: 100, attempt: 3 });
+  const outage = { sinceMs: 0, tries: 2 };
+  assert.equal(decision({ ...away, outage, nowMs: 59_999 }), { type: 'retry', delayMs: 400, attempt: 3 });
+  assert.equal(decision({ ...away, outage, nowMs: 60_000 }), { type: 'park' });
+});
+
+poison('a thrown object that is no Error shows its content', () => {
+  const thrown: Record<string, unknown> = { code: 'E42', message: 'not allowed', size: 5n };
+  thrown.self = thrown;
+  assert.is(failureOf(thrown).message, '{"code":"E42","message":"not allowed","size":"5","self":"…"}');
+  assert.is(failureOf(Object.create(null)).message, '{}');
+  assert.is(failureOf({ body: 'x'.repeat(5000) }).message.length, 1002);
+});
 
 poison('a failed event is retried with growing delays until its attempts are used up', () => {
   assert.equal(decision({ attempt: 1 }), { type: 'retry', delayMs: 100, attempt: 2 });

@@ -108,7 +108,7 @@ pipelines('settings without effect next to operators, or without them, are repor
   assert.equal(await problemsOf({ name: 'p', topic: 't', operators: OPERATORS, to: 'out', handler, handling: {} }), [
     'pipelines[0].to: nothing: events that pass the operators go to the handler (out)',
     'pipelines[0].handling: nothing: the settings in `handler` hold for the operators too (both)',
-    'pipelines[0].handler.onPoison: dead-letter or skip: after operators no event can wait alone. Send the events `to` a topic and handle that (park)',
+    'pipelines[0].handler.onPoison: dead-letter or skip: after operators no event can wait alone. Set handler.order to "key" for that (park)',
   ]);
 });
 

@@ -16,6 +16,8 @@ import { assert, suite } from '../../../../../support/suite.ts';
 const handling = suite('runtime/pipeline/handling');
 
 const MODEL = { use: testPlugin('model-propagator') };
+/** Without `scan` there is no index of waiting events. */
+const NO_INDEX = { propagator: { ...MODEL, options: { scans: false } } };
 const RETRY = { attempts: 3, delayMs: 100, maxDelayMs: 1000, jitter: 0 };
 
 class Run {
@@ -158,7 +160,7 @@ handling(
   'park blocks the key with all later events, the rest continues, and a release resumes it in order',
   async () => {
     script.act = failing('bad');
-    const run = await start({ onPoison: 'park', retry: { ...RETRY, attempts: 1 } });
+    const run = await start({ onPoison: 'park', retry: { ...RETRY, attempts: 1 } }, NO_INDEX);
     await run.publish(['bad:a', 'a1:a', 'b1:b', 'a2:a', 'b2:b']);
     await eventually(() => run.status.handled === 2 && run.status.parked === 3);
     const [parked] = run.pipelines.parked('p');
@@ -211,16 +213,23 @@ handling('stop blocks the partition until it is released, and other partitions c
   assert.equal(run.status.stoppedPartitions, []);
 });
 
-handling('parked events are bounded: beyond the limit they need credits, and pulling stops', async () => {
-  script.act = failing('bad');
-  const run = await start({ onPoison: 'park', setAsideMax: 3, retry: { ...RETRY, attempts: 1 } }, { inFlightMax: 4 });
-  await run.publish(['bad:a', ...Array.from({ length: 20 }, (_, index) => `a${index}:a`), 'b1:b']);
-  await eventually(() => run.status.parked === 7);
-  assert.equal([run.status.handled, await run.pipelines.lag('p')], [0, 22]);
-  await run.pipelines.release({ pipeline: 'p', by: 'skip' });
-  await eventually(() => run.status.handled === 21);
-  assert.is(await run.pipelines.lag('p'), 0);
-});
+handling(
+  'without an index, parked events are bounded: beyond the limit they need credits, and pulling stops',
+  async () => {
+    script.act = failing('bad');
+    const run = await start(
+      { onPoison: 'park', setAsideMax: 3, retry: { ...RETRY, attempts: 1 } },
+      { ...NO_INDEX, inFlightMax: 4 },
+    );
+    await run.publish(['bad:a', ...Array.from({ length: 20 }, (_, index) => `a${index}:a`), 'b1:b']);
+    await eventually(() => run.status.parked === 7);
+    assert.equal([run.status.handled, await run.pipelines.lag('p')], [0, 22]);
+    assert.match(run.status.stall?.detail ?? '', /7 parked.*its propagator cannot store them/);
+    await run.pipelines.release({ pipeline: 'p', by: 'skip' });
+    await eventually(() => run.status.handled === 21);
+    assert.is(await run.pipelines.lag('p'), 0);
+  },
+);
 
 handling(
   'redrive sends matching events again, once, in one transaction with the offset of the dead letter',
@@ -261,7 +270,7 @@ handling('redrive respects its rate and limit', async () => {
 
 handling('without a topic, dead letters are redriven from memory and removed there', async () => {
   script.act = failing('bad');
-  const run = await start({ retry: { ...RETRY, attempts: 1 } });
+  const run = await start({ retry: { ...RETRY, attempts: 1 } }, { propagator: { use: 'memory' } });
   await run.publish(['bad', 'good']);
   await eventually(() => run.status.deadLetters === 1);
   script.act = () => undefined;
@@ -286,8 +295,8 @@ handling('a delayed event waits for its time, and its key does not wait for it',
   assert.is(run.status.delayed, 0);
 });
 
-handling('delayed events are bounded too: beyond the limit they need credits until they are due', async () => {
-  const run = await start({ setAsideMax: 2 }, { inFlightMax: 3 });
+handling('without an index, delayed events beyond the limit need credits until they are due', async () => {
+  const run = await start({ setAsideMax: 2 }, { ...NO_INDEX, inFlightMax: 3 });
   const notbefore = new Date(run.clock.now() + 1000).toISOString();
   await run.publish(['d1', 'd2', 'd3', 'd4', 'd5', 'd6'], { notbefore });
   await run.publish(['now']);
@@ -469,11 +478,11 @@ handling('an event delivered again while its first copy is in progress counts on
   await eventually(() => script.calls.length === 1);
   group.redeliver();
   await run.publish(['4:a']);
-  await eventually(() => run.status.inFlight === 7);
+  await eventually(() => run.status.inFlight === 5);
   release();
   await eventually(() => run.status.inFlight === 0);
   assert.equal(run.znodes.json('/handled/p'), { a: 3, b: 1 });
-  assert.equal([run.status.handled, run.status.fenced, await run.pipelines.lag('p')], [4, 3, 0]);
+  assert.equal([run.status.handled, run.status.fenced, await run.pipelines.lag('p')], [4, 1, 0]);
 });
 
 handling('when a partition is assigned anew, by a seek for instance, its parked events are dropped', async () => {

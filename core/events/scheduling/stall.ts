@@ -1,0 +1,81 @@
+/** Decides why a pipeline is not moving, from facts about one moment. */
+
+/**
+ * `source-failed`   its generator has failed, or its topic cannot be read
+ * `loading`         it reads its state and waiting events
+ * `commit-waits`    a transaction does not end: the ensemble or a broker is away, or a disk is full
+ * `target-away`     its handler throws `UnavailableError`
+ * `no-room`         events that wait have used up `inFlightMax`, and cannot move to the index
+ * `slots-busy`      all slots wait for calls that do not end
+ */
+export const STALL_CAUSES = [
+  'source-failed',
+  'loading',
+  'commit-waits',
+  'target-away',
+  'no-room',
+  'slots-busy',
+] as const;
+
+export interface Stall {
+  readonly cause: (typeof STALL_CAUSES)[number];
+  /** One sentence for operators. */
+  readonly detail: string;
+}
+
+/** What takes less is ordinary. */
+export const STALL_MS = 5000;
+
+export interface StallFacts {
+  /** Why the topic cannot be read; null: it can. */
+  readonly readProblem: string | null;
+  /** How long the present load, and the present transaction, have taken; 0: there is none. */
+  readonly loadingMs: number;
+  readonly loadProblem: string | null;
+  readonly committingMs: number;
+  /** The failure of the last call, if that found its target away and its event still waits. */
+  readonly away: string | null;
+  /** Since a call last started or ended. */
+  readonly quietMs: number;
+  readonly slots: number;
+  readonly running: number;
+  /** Keys that wait for a slot. */
+  readonly ready: number;
+  readonly hasRoom: boolean;
+  readonly counts: { readonly retrying: number; readonly delayed: number; readonly parked: number };
+  /** Why waiting events cannot move to the index; null: they can. */
+  readonly indexProblem: string | null;
+}
+
+/** Null if it moves, or has nothing to do. */
+export function stallOf(facts: StallFacts): Stall | null {
+  const { readProblem, loadingMs, loadProblem, committingMs, away, quietMs, slots, running, ready, hasRoom } = facts;
+  if (readProblem !== null) return { cause: 'source-failed', detail: `its topic cannot be read: ${readProblem}` };
+  if (loadProblem !== null) return { cause: 'loading', detail: `its state cannot be read yet: ${loadProblem}` };
+  if (loadingMs >= STALL_MS)
+    return { cause: 'loading', detail: `it has been reading its state for ${seconds(loadingMs)}` };
+  if (committingMs >= STALL_MS) {
+    const detail = `a commit has waited for ${seconds(committingMs)}: the ensemble or a broker is away, or a disk is full`;
+    return { cause: 'commit-waits', detail };
+  }
+  if (away !== null) return { cause: 'target-away', detail: `its target is away, and events wait for it: ${away}` };
+  if (running >= slots && (ready > 0 || !hasRoom) && quietMs >= STALL_MS) {
+    const which = slots === 1 ? 'its only slot has' : `all ${slots} slots have`;
+    return { cause: 'slots-busy', detail: `${which} waited for the handler for ${seconds(quietMs)}` };
+  }
+  const isStuck = running === 0 && ready === 0 && committingMs === 0 && facts.indexProblem !== null;
+  return hasRoom || !(isStuck || (running < slots && ready === 0 && quietMs >= STALL_MS)) ? null : noRoom(facts);
+}
+
+function noRoom({ counts: { retrying, delayed, parked }, indexProblem }: StallFacts): Stall {
+  const why = indexProblem === null ? '' : `; ${indexProblem}`;
+  const counts = `${delayed} delayed, ${parked} parked, ${retrying} retrying, and those behind them`;
+  return {
+    cause: 'no-room',
+    detail: `it takes no new events, because waiting ones use up inFlightMax or unsettledBytesMax (${counts})${why}`,
+  };
+}
+
+function seconds(ms: number): string {
+  return `${Math.round(ms / 1000)} s`;
+}

@@ -1,0 +1,157 @@
+/**
+ * What a handler remembers of one key: its state and its timers, and how a result changes them.
+ *
+ *     [dueMs, state, timers, dead]     dueMs: of the earliest timer, or null; parts that are empty are left out at the end
+ *
+ * A record is one JSON string. So it crosses threads and reaches its topic as it is, and a handler that changes its `state` in
+ * place changes nothing. Null stands for a key without state and timers.
+ */
+
+import { parseTime } from '../../kit/written-time.ts';
+import type { Delivery, TimerSetting } from '../contracts.ts';
+import { type CloudEvent, isRecord } from '../envelope/envelope.ts';
+
+/** Characters of one key's state and timers together. */
+export const KEY_RECORD_MAX = 256 * 1024;
+export const TIMER_EVENT = 'threadkeeper.timer';
+
+/** A timer that is set. */
+export interface KeyTimer {
+  readonly name: string;
+  /** Milliseconds since 1970. */
+  readonly atMs: number;
+  readonly data?: unknown;
+}
+
+export interface KeyRecord {
+  /** Undefined: none. */
+  readonly state: unknown;
+  /** The earliest first. */
+  readonly timers: readonly KeyTimer[];
+  /** Timers that became dead letters, and were neither set nor cancelled since. A redrive sets them again. */
+  readonly dead: readonly KeyTimer[];
+}
+
+/** The parts of a handler's result that concern its key. */
+export interface KeyChange {
+  readonly state?: unknown;
+  readonly timers?: Readonly<Record<string, TimerSetting | null | undefined>>;
+}
+
+const EMPTY: KeyRecord = Object.freeze({ state: undefined, timers: [], dead: [] });
+
+type Row = readonly [name: string, atMs: number, data?: unknown];
+
+export function parseKeyRecord(text: string | null): KeyRecord {
+  if (text === null) return EMPTY;
+  const [, state, timers = [], dead = []]: [unknown, unknown, Row[]?, Row[]?] = JSON.parse(text);
+  return { state: state ?? undefined, timers: timers.map(timerOf), dead: dead.map(timerOf) };
+}
+
+/** @throws RangeError if it is too large; TypeError for a value that JSON cannot express */
+export function keyRecordText({ state, timers, dead }: KeyRecord): string | null {
+  if (state === undefined && timers.length + dead.length === 0) return null;
+  const parts = [timers[0]?.atMs ?? null, state ?? null, timers.map(rowOf), dead.map(rowOf)];
+  const text = JSON.stringify(parts.slice(0, dead.length > 0 ? 4 : timers.length > 0 ? 3 : 2), refuseLoss);
+  if (text.length <= KEY_RECORD_MAX) return text;
+  throw new RangeError(`the state and timers of one key take ${text.length} characters, more than ${KEY_RECORD_MAX}`);
+}
+
+/** When the record's earliest timer is due; null if it has none. */
+export function dueMsOf(text: string | null): number | null {
+  return text === null || text[1] === 'n' ? null : Number(text.slice(1, text.indexOf(',')));
+}
+
+/** @throws TypeError that names an invalid timer */
+export function withChange(record: KeyRecord, { state, timers: settings }: KeyChange, nowMs: number): KeyRecord {
+  const kept = state === undefined ? record.state : (state ?? undefined);
+  if (settings === undefined) return { ...record, state: kept };
+  if (!isRecord(settings)) throw new TypeError('timers: expected an object with a setting or null for each name');
+  let { timers, dead } = record;
+  for (const [name, setting] of Object.entries(settings)) {
+    if (setting === undefined) continue;
+    timers = without(timers, name);
+    dead = without(dead, name);
+    if (setting !== null) timers = withTimer(timers, parseTimer(name, setting, nowMs));
+  }
+  return { state: kept, timers, dead };
+}
+
+/** The timer has fired, or was given up. @param how  `dead`: a redrive may set it again */
+export function withoutTimer(record: KeyRecord, timer: KeyTimer, how: 'over' | 'dead'): KeyRecord {
+  const { name, atMs } = timer;
+  const dead = how === 'dead' ? [...without(record.dead, name), { name, atMs }] : record.dead;
+  return { ...record, timers: without(record.timers, name), dead };
+}
+
+/** Sets a redriven timer again, unless its name was set or cancelled since it was given up. */
+export function withRevived(record: KeyRecord, timer: KeyTimer): KeyRecord {
+  if (!record.dead.some(({ name, atMs }) => name === timer.name && atMs === timer.atMs)) return record;
+  return { ...record, timers: withTimer(record.timers, timer), dead: without(record.dead, timer.name) };
+}
+
+/** A firing, in the form in which it takes its turn, fails and becomes a dead letter. */
+export function timerDelivery({ topic, partition, key }: Delivery, pipeline: string, timer: KeyTimer): Delivery {
+  const event: CloudEvent = {
+    specversion: '1.0',
+    id: `${key}/${timer.name}/${timer.atMs}`,
+    source: `/pipelines/${pipeline}`,
+    type: TIMER_EVENT,
+    time: new Date(timer.atMs).toISOString(),
+    partitionkey: key ?? '',
+    data: timer,
+  };
+  return { topic, partition, offset: -1, key, event };
+}
+
+/** The timer of a firing or of its redrive; null for any other event. */
+export function timerIn({ type, data }: CloudEvent): KeyTimer | null {
+  if (type !== TIMER_EVENT || !isRecord(data)) return null;
+  const { name, atMs } = data;
+  return typeof name === 'string' && typeof atMs === 'number' ? timerOf([name, atMs, data.data]) : null;
+}
+
+/** The last moment that RFC 3339 can write. */
+const TIME_MAX_MS = 253_402_300_799_999;
+
+function parseTimer(name: string, setting: unknown, nowMs: number): KeyTimer {
+  const { afterMs, at, data } = isRecord(setting) ? setting : { afterMs: null, at: null, data: null };
+  let atMs = Number.NaN;
+  if (at === undefined && typeof afterMs === 'number') atMs = nowMs + afterMs;
+  else if (afterMs === undefined && at !== undefined && at !== null) atMs = millisecondsOf(at);
+  if (atMs >= 0 && atMs <= TIME_MAX_MS) return timerOf([name, Math.ceil(atMs), data]);
+  throw new TypeError(`timers.${name}: expected { afterMs: a number }, { at: a time } or null`);
+}
+
+/** A `Date` is its number too. */
+function millisecondsOf(at: unknown): number {
+  try {
+    return typeof at === 'string' ? parseTime(at) : Number(at);
+  } catch {
+    return Number.NaN;
+  }
+}
+
+/** JSON would turn these into `{}` or null, and the handler would find that with the next event. */
+function refuseLoss(name: string, value: unknown): unknown {
+  const isLost = value instanceof Map || value instanceof Set || (typeof value === 'number' && !Number.isFinite(value));
+  if (!isLost) return value;
+  const found = typeof value === 'number' ? String(value) : `a ${value.constructor.name}`;
+  throw new TypeError(`state and timers hold JSON, and ${/^\d+$/.test(name) ? 'a value' : name} is ${found}`);
+}
+
+function withTimer(timers: readonly KeyTimer[], timer: KeyTimer): readonly KeyTimer[] {
+  return [...timers, timer].sort((a, b) => a.atMs - b.atMs);
+}
+
+function without(timers: readonly KeyTimer[], name: string): readonly KeyTimer[] {
+  return timers.filter((timer) => timer.name !== name);
+}
+
+function timerOf([name, atMs, data]: Row): KeyTimer {
+  return data === undefined ? { name, atMs } : { name, atMs, data };
+}
+
+function rowOf({ name, atMs, data }: KeyTimer): Row {
+  return data === undefined ? [name, atMs] : [name, atMs, data];
+}

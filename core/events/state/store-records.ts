@@ -1,0 +1,70 @@
+/**
+ * What a pipeline keeps in its topic `<pipeline>.state`, beside the change log of operators. The topic is compacted by key, and
+ * an event without data deletes its key.
+ *
+ *     type                    key                      data, as text/plain
+ *     threadkeeper.waiting    w/<partition>/<id>       [dueMs, attempt, seek, delivery, Kafka record?]; attempt 0: a delayed event
+ *     threadkeeper.key        k/<partition>/<key>      the key's state and timers: see key-record.ts
+ *
+ * The data is a string with its numbers first, so that a restart can keep a million records without parsing them.
+ */
+
+import type { Delivery } from '../contracts.ts';
+import type { CloudEvent, EventInit } from '../envelope/envelope.ts';
+import { recordJsonOf, withRecordJson } from '../envelope/record-json.ts';
+
+const WAITING = 'threadkeeper.waiting';
+const KEY = 'threadkeeper.key';
+
+export interface WaitingHead {
+  /** Wall time before which it does not start; 0: none. */
+  readonly dueMs: number;
+  /** The number of its next attempt; 0 for a delayed event. */
+  readonly as: number;
+  /** The partition's last seek when it was stored: see `Subscription.seekOf`. */
+  readonly seek: number;
+}
+
+export type StoreRecord =
+  | { readonly type: 'waiting'; readonly partition: number; readonly id: number; readonly text: string | null }
+  | { readonly type: 'key'; readonly partition: number; readonly key: string; readonly text: string | null };
+
+/** @throws TypeError, RangeError for an event that JSON cannot express */
+export function waitingText({ dueMs, as, seek }: WaitingHead, { assignment: _, ...delivery }: Delivery): string {
+  const record = recordJsonOf(delivery.event) ?? null;
+  return JSON.stringify(record === null ? [dueMs, as, seek, delivery] : [dueMs, as, seek, delivery, record]);
+}
+
+export function headOf(text: string): WaitingHead {
+  const first = text.indexOf(',');
+  const second = text.indexOf(',', first + 1);
+  return {
+    dueMs: Number(text.slice(1, first)),
+    as: Number(text.slice(first + 1, second)),
+    seek: Number(text.slice(second + 1, text.indexOf(',', second + 1))),
+  };
+}
+
+export function deliveryIn(text: string): Delivery {
+  const [, , , delivery, record] = JSON.parse(text);
+  return record === undefined ? delivery : { ...delivery, event: withRecordJson(delivery.event, record) };
+}
+
+export function storeEvent(record: StoreRecord): EventInit {
+  const { partition, text } = record;
+  const [type, partitionkey] =
+    record.type === 'waiting' ? [WAITING, `w/${partition}/${record.id}`] : [KEY, `k/${partition}/${record.key}`];
+  return text === null ? { type, partitionkey } : { type, partitionkey, datacontenttype: 'text/plain', data: text };
+}
+
+/** Null for any other event, such as a change of an operator's state. */
+export function readStoreEvent({ type, partitionkey, data }: CloudEvent): StoreRecord | null {
+  if ((type !== WAITING && type !== KEY) || partitionkey === undefined) return null;
+  const slash = partitionkey.indexOf('/', 2);
+  const partition = Number(partitionkey.slice(2, slash));
+  const name = partitionkey.slice(slash + 1);
+  const text = typeof data === 'string' ? data : null;
+  return type === KEY
+    ? { type: 'key', partition, key: name, text }
+    : { type: 'waiting', partition, id: Number(name), text };
+}

@@ -1,0 +1,56 @@
+/**
+ * Runs a handler on the main thread: no hop, and no protection. A handler that blocks stops the main thread until it returns.
+ * Only one that waits can time out, and its work then continues unobserved.
+ */
+
+import type { StartTimer } from '../../shared/seams.ts';
+import type { LoadedHandler } from './call-handler.ts';
+import type { SlotBoard, SlotMessage } from './slot-board.ts';
+import type { HandlerHost, HandlerThread, ThreadEvents } from './slot-runner.ts';
+import { Slots } from './slots.ts';
+
+/** After so many messages the event loop gets a turn, in case nothing ever waits: timers that set themselves, for instance. */
+const MESSAGES_PER_TURN = 64;
+
+interface InlineOptions {
+  readonly loaded: LoadedHandler;
+  readonly concurrency: number;
+  readonly timeoutMs: number;
+  readonly startTimer: StartTimer;
+}
+
+export class InlineHost implements HandlerHost {
+  readonly #options: InlineOptions;
+  #slots: Slots | null = null;
+  #inbox: SlotMessage[] = [];
+  #posts = 0;
+
+  constructor(options: InlineOptions) {
+    this.#options = options;
+  }
+
+  /** @throws TypeError as `unitOf` */
+  start(board: SlotBoard, { onLoaded, onReport }: ThreadEvents): HandlerThread {
+    this.#slots = new Slots({ ...this.#options, board, report: onReport });
+    onLoaded(this.#slots.unit);
+    return { post: (message) => this.#post(message), end: () => {} };
+  }
+
+  async close(): Promise<void> {
+    this.#slots?.close();
+    await this.#options.loaded.handler.close?.();
+  }
+
+  #post(message: SlotMessage): void {
+    if (this.#inbox.push(message) > 1) return;
+    this.#posts += 1;
+    if (this.#posts % MESSAGES_PER_TURN === 0) setImmediate(this.#deliver);
+    else void Promise.resolve().then(this.#deliver);
+  }
+
+  readonly #deliver = (): void => {
+    const inbox = this.#inbox;
+    this.#inbox = [];
+    for (const message of inbox) this.#slots?.take(message);
+  };
+}

@@ -1,0 +1,63 @@
+/** What comes back from a handler: plain facts about attempts, never a throw. The outcomes of one key come in order. */
+
+import type { DeadLetter, HandlerResult } from '../../../../core/events/contracts.ts';
+import type { Failure } from '../../../../core/events/results/failure.ts';
+import type { Attempt } from '../../../../core/events/scheduling/attempt.ts';
+
+export type Outcome =
+  /** Each succeeded without an effect. Settling costs more than most handlers do, so these come as one. */
+  | { readonly status: 'plain'; readonly attempts: readonly Attempt[] }
+  | DoneOutcome
+  | FailedOutcome
+  /** Not attempted, or interrupted through no fault of theirs: they run again as the same attempt. */
+  | { readonly status: 'returned'; readonly attempts: readonly Attempt[] };
+
+/** The result of one event, or of a whole batch. */
+export interface DoneOutcome {
+  readonly status: 'done';
+  readonly attempts: readonly Attempt[];
+  readonly result: HandlerResult;
+  /** The key's state and timers after the event: see key-record.ts. Undefined: unchanged. */
+  readonly record?: string | null | undefined;
+  /** Operator state that is committed or rolled back with the result. */
+  readonly staged?: StagedState;
+  /** Dead letters of events that operators derived from these; written in the same transaction. */
+  readonly letters?: readonly DeadLetter[];
+  /** Derived events that were given up without a dead letter. */
+  readonly skipped?: number;
+}
+
+/** Several attempts share a failure when their batch threw or their thread died. */
+export interface FailedOutcome {
+  readonly status: 'failed';
+  readonly attempts: readonly Attempt[];
+  readonly failure: Failure;
+  /** The plugin that failed. Default: the handler. */
+  readonly by?: StepName;
+  /** The call timed out and still runs. Resolves when it has ended, or is given up; its key waits for that. */
+  readonly lingering?: Promise<void>;
+}
+
+export interface StepName {
+  readonly plugin: string;
+  readonly hook: string;
+}
+
+/** One callback is called, once, in the order of the outcomes; none if the pipeline closes first. */
+interface StagedState {
+  /** Partitions that must still be assigned to this member, even if none of their deliveries is settled. */
+  readonly partitions: readonly number[];
+  committed(): void;
+  /** @param why  `fenced`: another member may have changed the state of these partitions */
+  aborted(why: 'refused' | 'fenced'): void;
+}
+
+/** One result with the effects of all. */
+export function joined(results: readonly HandlerResult[]): HandlerResult {
+  const [only] = results;
+  if (only !== undefined && results.length === 1) return only;
+  return {
+    znodes: results.flatMap(({ znodes }) => znodes ?? []),
+    events: results.flatMap(({ events }) => events ?? []),
+  };
+}

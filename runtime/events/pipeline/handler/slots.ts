@@ -1,0 +1,276 @@
+/**
+ * Runs a handler's events in its slots, on the handler's own thread: a slot is refilled the moment its event ends.
+ *
+ * In: runs, each the next events of one key, or one batch. Out: reports, with everything that ended in the same turn. An event
+ * that has waited is reported before another starts, so that a neighbor which blocks the thread cannot make it run twice.
+ * A timeout aborts the event's signal and fails it at once. Its slot stays taken until the call ends, for one more timeout at
+ * most.
+ */
+
+import type { Delivery } from '../../../../core/events/contracts.ts';
+import { failureOf } from '../../../../core/events/results/failure.ts';
+import { Fifo } from '../../../../core/kit/fifo.ts';
+import type { StartTimer } from '../../shared/seams.ts';
+import {
+  type CallResult,
+  CallSignal,
+  callBatch,
+  callEvent,
+  handlingOf,
+  type LoadedHandler,
+  unitOf,
+} from './call-handler.ts';
+import type { RunsMessage, SlotBoard, SlotEntry, SlotMessage, SlotReport } from './slot-board.ts';
+
+/** A call that takes longer has waited for something, or has done real work. */
+const INSTANT_MS = 0.5;
+/** Results of instant calls are reported after this time, or this many. */
+const REPORT_MS = 2;
+const REPORT_ENTRIES = 256;
+/** After this time a run gives its slot to other keys, and returns its remaining events. */
+const SLICE_MS = 20;
+
+export interface SlotsOptions {
+  readonly loaded: LoadedHandler;
+  readonly board: SlotBoard;
+  readonly concurrency: number;
+  readonly timeoutMs: number;
+  readonly startTimer: StartTimer;
+  readonly report: (report: SlotReport) => void;
+  /** A call has outlasted its second timeout. Default: its slot is freed, and the call continues unobserved. */
+  readonly onOverdue?: () => void;
+}
+
+interface SlotRun {
+  readonly cell: number;
+  readonly ticket: number;
+  readonly deliveries: readonly Delivery[];
+  readonly attempt: number;
+  record: string | null;
+  /** The index of its next event. */
+  at: number;
+  /** Its events before this index are reported, or need no report. */
+  plain: number;
+  /** The number of the last report that needs its result; -1: none does. */
+  dueIn: number;
+  startedMs: number;
+}
+
+interface WaitingCall {
+  readonly signal: CallSignal;
+  stopTimer: () => void;
+  isLate: boolean;
+}
+
+export class Slots {
+  readonly unit: 'event' | 'batch';
+  readonly #options: SlotsOptions;
+  readonly #count: number;
+  readonly #queue = new Fifo<SlotRun>();
+  /** Runs that keep their slot, and continue after the next report. */
+  #resuming: SlotRun[] = [];
+  readonly #waiting = new Map<number, WaitingCall>();
+  #busy = 0;
+  #entries: SlotEntry[] = [];
+  #times = { calls: 0, totalMs: 0, waitedMs: 0 };
+  #reports = 0;
+  #firstEntryMs = 0;
+  #mustReport = false;
+  #turn: NodeJS.Immediate | null = null;
+  #isClosed = false;
+
+  /** @throws TypeError as `unitOf` */
+  constructor(options: SlotsOptions) {
+    this.#options = options;
+    this.unit = unitOf(options.loaded);
+    this.#count = this.unit === 'batch' ? 1 : options.concurrency;
+  }
+
+  take(message: SlotMessage): void {
+    if (message.type === 'runs') return this.#enqueue(message);
+    for (const cell of message.cells) this.#waiting.get(cell)?.signal.abort(new Error(message.reason));
+  }
+
+  /** Aborts the running calls, and reports nothing more. */
+  close(): void {
+    this.#isClosed = true;
+    if (this.#turn !== null) clearImmediate(this.#turn);
+    for (const call of this.#waiting.values()) {
+      call.stopTimer();
+      call.signal.abort(new Error('the pipeline was closed'));
+    }
+    this.#waiting.clear();
+  }
+
+  #enqueue({ runs, deliveries: all, records }: RunsMessage): void {
+    for (let at = 0, from = 0; at < runs.length; at += 4) {
+      const [cell, ticket, count, attempt] = [runs[at] ?? 0, runs[at + 1] ?? 0, runs[at + 2] ?? 0, runs[at + 3] ?? 1];
+      const deliveries = all.slice(from, from + count);
+      const record = records.length === 0 ? null : (records[at / 4] ?? null);
+      this.#queue.push({ cell, ticket, deliveries, attempt, record, at: 0, plain: 0, dueIn: -1, startedMs: 0 });
+      from += count;
+    }
+    this.#fill();
+  }
+
+  #fill(): void {
+    while (this.#busy < this.#count && !this.#mustReport && !this.#isClosed) {
+      const run = this.#queue.shift();
+      if (run === undefined) break;
+      if (!this.#options.board.claim(run.cell, run.ticket)) continue;
+      this.#busy += 1;
+      run.startedMs = this.#now();
+      this.#continue(run, run.startedMs);
+    }
+    if (this.#entries.length === 0 || this.#isClosed) return;
+    if (this.#busy === 0 && !this.#mustReport) this.#report();
+    else this.#turn ??= setImmediate(this.#onTurn);
+  }
+
+  readonly #onTurn = (): void => {
+    this.#turn = null;
+    this.#report();
+    const resuming = this.#resuming;
+    this.#resuming = [];
+    for (const run of resuming) this.#continue(run, this.#now());
+    this.#fill();
+  };
+
+  /** Calls the handler for the run's next events, until one waits or the run gives up its slot. */
+  #continue(run: SlotRun, fromMs: number): void {
+    for (let nowMs: number | null = fromMs; nowMs !== null; nowMs = this.#call(run, nowMs)) {
+      if (run.at === run.deliveries.length) return this.#free();
+      if (run.at > 0 && (nowMs - run.startedMs > SLICE_MS || this.#options.board.isCut(run.cell))) {
+        this.#add({ type: 'returned', cell: run.cell }, nowMs);
+        return this.#free();
+      }
+      if (this.#mustReport) return void this.#resuming.push(run);
+      const { length } = this.#entries;
+      if (length >= REPORT_ENTRIES || (length > 0 && nowMs - this.#firstEntryMs > REPORT_MS)) this.#report();
+    }
+  }
+
+  /** @returns when the call ended; null if it waits */
+  #call(run: SlotRun, startedMs: number): number | null {
+    const { board } = this.#options;
+    const signal = new CallSignal();
+    board.enter(run.cell, run.at + 1);
+    try {
+      const called = this.#invoke(run, signal);
+      if (!(called instanceof Promise)) return this.#succeed(run, called, this.#timed(startedMs, null));
+      this.#await(run, { called, signal, startedMs });
+      return null;
+    } catch (error) {
+      return this.#fail(run, error, this.#timed(startedMs, null));
+    } finally {
+      board.leave();
+    }
+  }
+
+  #invoke({ deliveries, at, attempt, record }: SlotRun, signal: CallSignal): CallResult | Promise<CallResult> {
+    const { loaded } = this.#options;
+    const delivery = deliveries[at];
+    if (this.unit === 'event' && delivery !== undefined)
+      return callEvent(loaded, handlingOf(delivery, attempt, signal), record);
+    return callBatch(
+      loaded,
+      deliveries.map((one) => handlingOf(one, attempt, signal)),
+    );
+  }
+
+  #await(
+    run: SlotRun,
+    { called, signal, startedMs }: { called: Promise<CallResult>; signal: CallSignal; startedMs: number },
+  ): void {
+    const { startTimer, timeoutMs } = this.#options;
+    const returnedMs = this.#now();
+    const stopTimer = startTimer(timeoutMs, () => this.#timeOut(run, call, startedMs));
+    const call: WaitingCall = { signal, stopTimer, isLate: false };
+    this.#waiting.set(run.cell, call);
+    const end = (record: (nowMs: number) => number): void => {
+      if (this.#waiting.get(run.cell) !== call) return;
+      if (call.isLate) return this.#release(run, call);
+      this.#waiting.delete(run.cell);
+      stopTimer();
+      this.#continue(run, record(this.#timed(startedMs, returnedMs)));
+      this.#fill();
+    };
+    called.then(
+      (result) => end((nowMs) => this.#succeed(run, result, nowMs)),
+      (error: unknown) => end((nowMs) => this.#fail(run, error, nowMs)),
+    );
+  }
+
+  #timeOut(run: SlotRun, call: WaitingCall, startedMs: number): void {
+    const { startTimer, timeoutMs, board, onOverdue = () => this.#release(run, call) } = this.#options;
+    const failure = { message: `took longer than ${timeoutMs} ms`, retryable: true };
+    call.isLate = true;
+    call.stopTimer = startTimer(timeoutMs, onOverdue);
+    this.#add({ type: 'failed', cell: run.cell, failure, lingers: true }, this.#timed(startedMs, startedMs));
+    board.finish(run.cell, run.at + 1, run.plain);
+    this.#report();
+    call.signal.abort(new DOMException(`the handler ${failure.message}`, 'TimeoutError'));
+    this.#turn ??= setImmediate(this.#onTurn);
+  }
+
+  #release({ cell }: SlotRun, call: WaitingCall): void {
+    call.stopTimer();
+    this.#waiting.delete(cell);
+    this.#add({ type: 'released', cell }, this.#now());
+    this.#free();
+    this.#fill();
+  }
+
+  #succeed(run: SlotRun, { result, record }: CallResult, nowMs: number): number {
+    const { cell } = run;
+    const isPlain = record === undefined && (result.znodes?.length ?? 0) + (result.events?.length ?? 0) === 0;
+    this.#add(isPlain ? cell : { type: 'done', cell, result, record }, nowMs);
+    if (record !== undefined) run.record = record;
+    if (!isPlain) run.dueIn = this.#reports;
+    const finished = run.at + 1;
+    run.at = this.unit === 'batch' ? run.deliveries.length : finished;
+    if (run.dueIn < this.#reports) run.plain = finished;
+    this.#options.board.finish(cell, finished, run.plain);
+    return nowMs;
+  }
+
+  #fail(run: SlotRun, error: unknown, nowMs: number): number {
+    this.#add({ type: 'failed', cell: run.cell, failure: failureOf(error), lingers: false }, nowMs);
+    this.#options.board.finish(run.cell, run.at + 1, run.plain);
+    run.at = run.deliveries.length;
+    return nowMs;
+  }
+
+  /** Counts a call. @param returnedMs  when it began to wait; null: it did not. @returns the time */
+  #timed(startedMs: number, returnedMs: number | null): number {
+    const nowMs = this.#now();
+    this.#times.calls += 1;
+    this.#times.totalMs += nowMs - startedMs;
+    if (returnedMs !== null) this.#times.waitedMs += nowMs - returnedMs;
+    if (nowMs - startedMs > INSTANT_MS) this.#mustReport = true;
+    return nowMs;
+  }
+
+  #add(entry: SlotEntry, nowMs: number): void {
+    if (this.#entries.length === 0) this.#firstEntryMs = nowMs;
+    this.#entries.push(entry);
+  }
+
+  #free(): void {
+    this.#busy -= 1;
+  }
+
+  #report(): void {
+    this.#mustReport = false;
+    if (this.#entries.length === 0 || this.#isClosed) return;
+    const report = { entries: this.#entries, ...this.#times };
+    this.#entries = [];
+    this.#times = { calls: 0, totalMs: 0, waitedMs: 0 };
+    this.#reports += 1;
+    this.#options.report(report);
+  }
+
+  #now(): number {
+    return this.#options.loaded.clock.elapsedMs();
+  }
+}

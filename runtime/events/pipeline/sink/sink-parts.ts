@@ -1,0 +1,44 @@
+/** What the parts of a sink share. */
+
+import type { KeyedOrder } from '../../../../core/events/scheduling/ordering.ts';
+import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
+import type { Subscription } from '../../../../core/hooks/steps.ts';
+import type { Seams } from '../../shared/seams.ts';
+import type { HandlingConfig } from '../config/pipeline-config.ts';
+import type { DeadLetters } from '../dead-letters/dead-letters.ts';
+import type { EffectWriter } from '../effects/effect-writer.ts';
+import type { HandlerRunner } from '../handler/handler-runner.ts';
+import type { StepName } from '../handler/outcome.ts';
+import type { PipelineStore } from '../state/pipeline-store.ts';
+import type { Topics } from '../topics.ts';
+
+export interface SinkOptions {
+  readonly pipeline: string;
+  readonly topic: string;
+  /** Named in failures that have no plugin of their own. */
+  readonly step: StepName;
+  readonly handler: HandlingConfig;
+  /** Whether the handler has state and timers. */
+  readonly hasState: boolean;
+  readonly inFlightMax: number;
+  readonly subscription: Subscription;
+  readonly runner: HandlerRunner;
+  readonly store: PipelineStore;
+  readonly writer: EffectWriter;
+  readonly topics: Topics;
+  readonly letters: DeadLetters;
+  readonly hooks: HookTable;
+  readonly seams: Seams;
+}
+
+export interface SinkParts extends SinkOptions {
+  readonly order: KeyedOrder;
+  /** Aborted when the sink closes. */
+  readonly signal: AbortSignal;
+  /** Something has ended or become free: the sink looks for more to do. */
+  readonly onChange: () => void;
+  /** The commit queue has nothing more to do. */
+  readonly onIdle: () => void;
+  /** Drops what belongs to partitions that have moved. */
+  readonly dropReassigned: () => void;
+}
