@@ -140,4 +140,16 @@ t('an ensemble in memory has no backup, and a start on the folder of the failed 
   assert.not.ok(existsSync(at('nothing')));
 });
 
+t('verify accepts a backup, and notices a partition that is gone from it', async () => {
+  const runtime = await startOn('verified');
+  await publish(runtime, 'orders', 100);
+  await backUp(runtime, 'checked');
+  const verify = () => runThreadkeeper(['verify', 'checked'], { cwd: directory.path });
+  assert.match((await verify()).stdout, /no damage\n$/);
+  renameSync(at('checked/events/orders/1'), at('gone'));
+  const { exitCode, stdout } = await verify();
+  assert.is(exitCode, 1);
+  assert.match(stdout, /orders\/1\/0+\.log\n +the backup wrote \d+ bytes, and none are there/);
+});
+
 t.run();
