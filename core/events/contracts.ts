@@ -20,6 +20,8 @@ export interface Delivery {
   readonly event: CloudEvent;
   /** The timestamp of its record, milliseconds since 1970. Absent if the topic stores no records. */
   readonly timeMs?: number | undefined;
+  /** Why the topic's schema refuses it. Only consumers of the program get such a delivery: in a pipeline it is a dead letter. */
+  readonly schemaFault?: string | undefined;
   /** The number of the partition's assignment (`Subscription.assignments`) by which it came. Absent: partitions never move. */
   readonly assignment?: number | undefined;
   /**

@@ -184,7 +184,8 @@ export class KeyedOrder {
       const attempt = new Attempt(delivery.partition, delivery);
       this.#count(attempt, 1);
       const times = timesOf(delivery.event);
-      if (!this.#options.hasTimes) this.#join(attempt, now);
+      if (delivery.schemaFault !== undefined) this.#expire(attempt, now);
+      else if (!this.#options.hasTimes) this.#join(attempt, now);
       else if (isExpired(times, now.wallMs)) this.#expire(attempt, now);
       else if (times.notBeforeMs === null || times.notBeforeMs <= now.wallMs) this.#join(attempt, now);
       else this.#delay(attempt, times.notBeforeMs, now);
@@ -270,7 +271,7 @@ export class KeyedOrder {
     return run;
   }
 
-  /** Events that expired before they started. Each is returned once, has ended, and has to be finished. */
+  /** Events that expired before they started, or that the topic's schema refuses. Each is returned once, has ended, and has to be finished. */
   takeExpired(): readonly Attempt[] {
     const expired = this.#expired;
     if (expired.length > 0) this.#expired = [];

@@ -109,7 +109,7 @@ function ownTopic(
 
 /** Joins the pipeline's consumer group; null if the pipeline does not read its topic. */
 export function joinGroup({ config }: CheckedPipeline, topic: Topic): GroupMembership | null {
-  return isReader(config) ? new GroupMembership(topic.propagator.subscribe(config.name)) : null;
+  return isReader(config) ? new GroupMembership(topic.propagator.subscribe(config.name), topic) : null;
 }
 
 /** Nothing flows yet. If one stage fails, the other is closed. */

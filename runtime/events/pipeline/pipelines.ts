@@ -194,7 +194,8 @@ export class Pipelines {
 
   /** The deliveries of a topic, with the data that its schema decodes. */
   decode(topic: string, deliveries: readonly Delivery[]): readonly Delivery[] | Promise<readonly Delivery[]> {
-    return this.#services.topics.get(topic)?.decode(deliveries) ?? deliveries;
+    const found = this.#services.topics.get(topic);
+    return found?.schema?.encodes === true ? found.read(deliveries) : deliveries;
   }
 
   /** The ensemble's schema registry, with the requests of its REST API. */

@@ -42,6 +42,7 @@ export class Topic {
 
   /** Sets the schema for all later events. */
   setSchema(schema: TopicSchema | null): void {
+    this.#schema?.registry.stopWaiting();
     this.#schema = schema;
   }
 
@@ -57,27 +58,42 @@ export class Topic {
 
   /** For each event, how its data violates the topic's schema, or null. Null if all are valid, or there is no schema. */
   async faultsOf(events: readonly CloudEvent[]): Promise<readonly (string | null)[] | null> {
-    const schema = this.#schema;
-    if (schema === null || events.length === 0) return null;
-    const faults: (string | null)[] = [];
-    for (const event of events) {
-      const written = await schema.write(event);
-      faults.push(typeof written === 'string' ? written : null);
-      if (typeof written !== 'string' && written !== event) this.#encoded.set(event, written);
-    }
-    return faults.some((fault) => fault !== null) ? faults : null;
+    if (this.#schema === null) return null;
+    return await this.#withSchema(null, async (schema) => {
+      const faults: (string | null)[] = [];
+      for (const event of events) {
+        const written = await schema.write(event);
+        faults.push(typeof written === 'string' ? written : null);
+        if (typeof written !== 'string' && written !== event) this.#encoded.set(event, written);
+      }
+      return faults.some((fault) => fault !== null) ? faults : null;
+    });
   }
 
-  /** For consumers without dead letters: an event that the schema refuses stays as it came. */
-  async decode(deliveries: readonly Delivery[]): Promise<readonly Delivery[]> {
-    const schema = this.#schema;
-    if (schema?.encodes !== true) return deliveries;
-    const decoded: Delivery[] = [];
-    for (const delivery of deliveries) {
-      const event = await schema.read(delivery.event, delivery.timeMs);
-      decoded.push(typeof event === 'string' ? delivery : { ...delivery, event });
+  /** The deliveries with their data decoded. Those that the schema refuses stay as they came, and get a `schemaFault`. */
+  async read(deliveries: readonly Delivery[]): Promise<readonly Delivery[]> {
+    return await this.#withSchema(deliveries, async (schema) => {
+      const read: Delivery[] = [];
+      for (const delivery of deliveries) {
+        const result = schema.read(delivery.event, delivery.timeMs);
+        const event = result instanceof Promise ? await result : result;
+        if (typeof event !== 'string') read.push(event === delivery.event ? delivery : { ...delivery, event });
+        else read.push({ ...delivery, schemaFault: `it does not match the schema of topic ${this.name}: ${event}` });
+      }
+      return read;
+    });
+  }
+
+  /** A reload may replace a schema that waits for its registry, for instance to correct the address: the new one then takes over. */
+  async #withSchema<Result>(without: Result, act: (schema: TopicSchema) => Promise<Result>): Promise<Result> {
+    for (let schema = this.#schema; schema !== null; schema = this.#schema) {
+      try {
+        return await act(schema);
+      } catch (error) {
+        if (schema === this.#schema) throw error;
+      }
     }
-    return decoded;
+    return without;
   }
 
   /** Why the propagator can never accept the event; null: it can. */

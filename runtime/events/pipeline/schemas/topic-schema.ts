@@ -54,10 +54,16 @@ export class RegisteredSchema implements TopicSchema {
   /** Why events wait for the registry; null: they do not. */
   problem: string | null = null;
   readonly #options: RegisteredOptions;
+  #waits = true;
 
   constructor(options: RegisteredOptions) {
     this.#options = options;
     this.schemas = options.schemas;
+  }
+
+  /** From now on, calls reject if the registry is away. */
+  stopWaiting(): void {
+    this.#waits = false;
   }
 
   /** A record that is passed on keeps its bytes, if they are right for this topic. */
@@ -106,7 +112,7 @@ export class RegisteredSchema implements TopicSchema {
     let hasWaited = false;
     const passes = (error: unknown): boolean => {
       hasWaited ||= !isRefusal(error);
-      return !isRefusal(error);
+      return this.#waits && !isRefusal(error);
     };
     try {
       return await retry(act, { time: seams, signal, passes, onFailure });
@@ -114,7 +120,7 @@ export class RegisteredSchema implements TopicSchema {
       if (isRefusal(error)) return messageOf(error);
       throw error;
     } finally {
-      if (hasWaited && this.problem !== null && !signal.aborted) {
+      if (hasWaited && this.problem !== null && this.#waits && !signal.aborted) {
         seams.log.info(`the schema registry of topic ${topic} responds again`);
         this.problem = null;
       }

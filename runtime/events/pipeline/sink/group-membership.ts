@@ -12,6 +12,7 @@
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { Subscription } from '../../../../core/hooks/steps.ts';
 import type { PipelineStore } from '../state/pipeline-store.ts';
+import type { Topic } from '../topic.ts';
 
 type Deliveries = readonly Delivery[] | null;
 
@@ -25,6 +26,7 @@ export class GroupMembership {
   /** The state and the waiting events of its partitions. The first sink creates it. */
   store: PipelineStore | null = null;
   readonly #subscription: Subscription;
+  readonly #topic: Pick<Topic, 'read' | 'schema'> | null;
   #kept: Delivery[] = [];
   #waiting: Waiting | null = null;
   /** The current holder; null: no sink holds it. */
@@ -33,7 +35,9 @@ export class GroupMembership {
   #isEnded = false;
   #failure: { readonly error: unknown } | null = null;
 
-  constructor(subscription: Subscription) {
+  /** @param topic  decodes and checks what is pulled. Default: nothing does */
+  constructor(subscription: Subscription, topic: Pick<Topic, 'read' | 'schema'> | null = null) {
+    this.#topic = topic;
     this.#subscription = subscription;
   }
 
@@ -56,7 +60,7 @@ export class GroupMembership {
       ...(onAssigned === undefined ? {} : { onAssigned: onAssigned.bind(from) }),
       ...(seekOf === undefined ? {} : { seekOf: seekOf.bind(from) }),
       ...(isFull === undefined ? {} : { isFull: isFull.bind(from) }),
-      ...(problem === undefined ? {} : { problem: problem.bind(from) }),
+      problem: () => problem?.call(from) ?? this.#topic?.schema?.registry.problem ?? null,
       ...(lag === undefined ? {} : { lag: lag.bind(from) }),
       ...(lags === undefined ? {} : { lags: lags.bind(from) }),
       close: () => (this.#holder === holder ? this.close() : Promise.resolve()),
@@ -94,6 +98,7 @@ export class GroupMembership {
     this.#isFetching = true;
     this.#subscription
       .pull(max)
+      .then((pulled) => (pulled === null || this.#topic === null ? pulled : this.#topic.read(pulled)))
       .then(
         (deliveries) => {
           if (deliveries === null) this.#isEnded = true;

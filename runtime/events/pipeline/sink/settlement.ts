@@ -63,12 +63,18 @@ export class Settlement implements StepListener {
     this.#end({ attempts, fate: 'handled', result, record, staged, letters, skipped, onOver: release });
   }
 
-  /** Settles events that expired before they started. */
+  /** Settles events that never start: they have expired, or the topic's schema refuses them. */
   expire(attempts: readonly Attempt[]): void {
     const { handler, seams } = this.#parts;
-    this.counts.expired += attempts.length;
     const now = new Date(seams.clock.now()).toISOString();
     for (const attempt of attempts) {
+      const { schemaFault } = attempt.delivery;
+      if (schemaFault !== undefined) {
+        const by = { plugin: this.#parts.step.plugin, hook: 'schema' };
+        void this.giveUp(attempt, { ...this.#letterOf(attempt, { message: schemaFault }, by), attempts: 0 });
+        continue;
+      }
+      this.counts.expired += 1;
       const message = `it expired at ${attempt.delivery.event.expiresat}, before ${now}`;
       if (handler.onExpired === 'drop') this.#end({ attempts: [attempt], fate: 'expired', result: NOTHING });
       else void this.giveUp(attempt, this.#letterOf(attempt, { message }));
