@@ -8,6 +8,7 @@
 
 import type { Delivery, HandlerResult, StatefulResult } from '../events/contracts.ts';
 import type { CloudEvent, EventInit, UndecodedEvent } from '../events/envelope/envelope.ts';
+import type { DeliveredRecord } from '../events/envelope/plain-record.ts';
 import type { ZnodeOp } from '../events/results/znode-op.ts';
 import type { TopicSettings } from '../events/topics/topic-settings.ts';
 import type { StandardSchema } from '../kit/standard-schema.ts';
@@ -232,6 +233,8 @@ export interface Subscription {
   isFull?(): boolean;
   /** Why nothing can be read at the moment, although `pull` keeps trying; null: it can. `status` shows it. */
   problem?(): string | null;
+  /** Resolves once the member has its first assignment. For subscriptions that do not know their lag before. */
+  joined?(): Promise<void>;
   /** Events published and not settled by this group, those under way included. Absent: nobody can tell. */
   lag?(): number | Promise<number>;
   /** The same for each partition that is known here; those of which nothing is said have none. Absent: nobody can tell. */
@@ -350,6 +353,8 @@ export interface Handling<State = unknown> extends Delivery {
   readonly attempt: number;
   /** Aborted at the event's timeout, when the time of a stop is over, and when its partition moves. Pass it to `fetch`. */
   readonly signal: AbortSignal;
+  /** The Kafka record of the event: key, value, headers and timestamp. It is decoded when you first use it. */
+  readonly record: DeliveredRecord;
   /** The state that the key's previous event returned, if the plugin declares `state`. Undefined: the key has none. */
   readonly state?: State | undefined;
 }

@@ -77,6 +77,12 @@ export function withDecodedData(event: CloudEvent, data: unknown): CloudEvent {
   return carry({ ...attributes, data }, pack(record, place, JSON.stringify(data)));
 }
 
+/** Whether the event carries a record, and is still what that record reads as. */
+export function isAsItCame(event: CloudEvent): boolean {
+  const carried = carriedBy(event);
+  return carried !== undefined && changesOf(event, unpack(carried)).size === 0;
+}
+
 /** About what a record takes in a batch. */
 export function recordBytesOf({ key, value, headers }: RawRecord): number {
   let bytes = 32 + (key?.length ?? 0) + (value?.length ?? 0);

@@ -7,6 +7,8 @@
 
 import type { DeadLetter, Delivery, FailureCause } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { isAsItCame } from '../../../../core/events/envelope/passed-record.ts';
+import { type RecordJson, recordJsonOf } from '../../../../core/events/envelope/record-json.ts';
 import { deadLetterEvent } from '../../../../core/events/results/dead-letter.ts';
 import type { Failure } from '../../../../core/events/results/failure.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
@@ -146,23 +148,43 @@ interface DeadLetterTarget {
 
 /**
  * The dead letter as an event that its topic accepts. An event that cannot be nested is included as text. If the result is
- * too large, it goes without the stack; if it still is, without the event, which remains where the dead letter says.
+ * too large, it goes without the stack; then with only one of the event and its record; then with neither, and the event remains
+ * where the dead letter says.
  */
 export function deadLetterEventFor(
   letter: DeadLetter,
   { pipeline, topics, letters: { topic } }: DeadLetterTarget,
 ): CloudEvent {
-  const { stack: _, ...bare } = letter.cause;
-  const holding = (event: unknown, cause: FailureCause): CloudEvent =>
-    topics.complete({ ...deadLetterEvent(letter), data: { ...letter, event, cause } }, `/pipelines/${pipeline}`);
-  const fits = (event: CloudEvent): boolean => topic === null || topic.faultOf(event) === null;
-  for (const content of [() => letter.event, () => textOf(letter.event)]) {
-    for (const cause of [letter.cause, bare]) {
-      const event = holding(content(), cause);
-      if (fits(event)) return event;
+  const holding = (content: LetterContent, cause: FailureCause): CloudEvent =>
+    topics.complete({ ...deadLetterEvent(letter), data: { ...letter, ...content, cause } }, `/pipelines/${pipeline}`);
+  for (const content of contentsOf(letter)) {
+    const { stack: _, ...bare } = content.cause;
+    for (const cause of [content.cause, bare]) {
+      const event = holding(content, cause);
+      if (topic === null || topic.faultOf(event) === null) return event;
     }
   }
-  return holding(null, letter.cause);
+  return holding({ event: null, cause: letter.cause }, letter.cause);
+}
+
+interface LetterContent {
+  readonly event: unknown;
+  readonly record?: RecordJson;
+  readonly cause: FailureCause;
+}
+
+/** From the most complete to the smallest. */
+function* contentsOf({ event, cause }: DeadLetter): Iterable<LetterContent> {
+  const record = recordJsonOf(event);
+  if (record !== undefined) {
+    yield { event, record, cause };
+    yield { event: textOf(event), record, cause };
+    if (isAsItCame(event as CloudEvent)) yield { event: null, record, cause };
+  }
+  const note = record === undefined ? '' : ' (its record is too large to keep: a redrive writes a new one)';
+  const noted = { ...cause, message: cause.message + note };
+  yield { event, cause: noted };
+  yield { event: textOf(event), cause: noted };
 }
 
 /**

@@ -26,6 +26,8 @@ const PULL_MAX = 100;
 const LETTERS_SHOWN = 100;
 export const LETTERS_SHOWN_MAX = 1000;
 const QUIET_MS = 5000;
+/** Kafka lets a new member wait until the session of one that has died is over. */
+const JOIN_MS = 120_000;
 
 export interface RedriveOptions {
   readonly pipeline: string;
@@ -108,10 +110,16 @@ class Redrive {
     const subscription = topic.propagator.subscribe(`${this.#options.pipeline}.redrive`, 'start');
     const writer = this.#parts.writer(subscription);
     try {
+      if (subscription.joined !== undefined && (await this.#within(JOIN_MS, subscription.joined())) === null) {
+        throw new Error(`could not join the group that reads topic ${topic.name} within ${JOIN_MS} ms: try again`);
+      }
       const total = await subscription.lag?.();
       if (total === undefined) throw new Error(`topic ${topic.name} cannot report how many dead letters it holds`);
       while (this.#counts.examined < total && !this.#isFull && (await this.#hasMore(subscription))) {
-        const deliveries = await this.#pull(subscription, Math.min(PULL_MAX, total - this.#counts.examined));
+        const deliveries = await this.#within(
+          QUIET_MS,
+          subscription.pull(Math.min(PULL_MAX, total - this.#counts.examined)),
+        );
         if (deliveries === null) break;
         await this.#send(this.#choose(deliveries.map(foundIn)), { subscription, writer });
       }
@@ -128,16 +136,16 @@ class Redrive {
     return ((await subscription.lag?.()) ?? 0) > unsettled;
   }
 
-  /** Null if nothing arrives in time. The open pull then ends with the subscription. */
-  async #pull(subscription: Subscription, max: number): Promise<readonly Delivery[] | null> {
+  /** Null if nothing arrives in time. What is still awaited then ends with the subscription. */
+  async #within<Result>(ms: number, awaited: Promise<Result>): Promise<Result | null> {
     const { seams, signal } = this.#parts;
     const quiet = new AbortController();
-    const silence = withAnySignal([quiet.signal, signal], (until) => seams.clock.wait(QUIET_MS, until)).then(
+    const silence = withAnySignal([quiet.signal, signal], (until) => seams.clock.wait(ms, until)).then(
       () => null,
       () => null,
     );
     try {
-      return await Promise.race([subscription.pull(max), silence]);
+      return await Promise.race([awaited, silence]);
     } finally {
       quiet.abort();
     }

@@ -5,7 +5,9 @@
  */
 
 import type { Delivery, HandlerResult } from '../../../../core/events/contracts.ts';
+import { packRecords, unpackRecords } from '../../../../core/events/envelope/carried-record.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { type DeliveredRecord, recordOf } from '../../../../core/events/envelope/plain-record.ts';
 import { withTraceOf } from '../../../../core/events/envelope/trace-context.ts';
 import { NonRetryableError } from '../../../../core/events/results/failure.ts';
 import { parseHandlerResult } from '../../../../core/events/results/handler-result.ts';
@@ -56,8 +58,11 @@ export class CallSignal {
 class EventHandling {
   readonly attempt: number;
   readonly #call: CallSignal;
+  readonly #delivery: Delivery;
+  #record: DeliveredRecord | null = null;
 
-  constructor(attempt: number, call: CallSignal) {
+  constructor(delivery: Delivery, attempt: number, call: CallSignal) {
+    this.#delivery = delivery;
     this.attempt = attempt;
     this.#call = call;
   }
@@ -65,10 +70,15 @@ class EventHandling {
   get signal(): AbortSignal {
     return this.#call.signal;
   }
+
+  get record(): DeliveredRecord {
+    this.#record ??= recordOf(this.#delivery.event, this.#delivery.timeMs);
+    return this.#record;
+  }
 }
 
 export function handlingOf(delivery: Delivery, attempt: number, call: CallSignal): Handling {
-  return Object.assign(new EventHandling(attempt, call), delivery);
+  return Object.assign(new EventHandling(delivery, attempt, call), delivery);
 }
 
 /** @throws TypeError if the handler cannot work as its plugin declares it */
@@ -156,6 +166,8 @@ function portable(value: unknown, origin: CloudEvent | null): HandlerResult {
   const result = parseHandlerResult(value);
   if (result.events === undefined) return result;
   const events = clone(result.events);
+  // The clone of a large event has lost its record.
+  unpackRecords(events, packRecords(result.events));
   if (origin?.traceparent === undefined) return { ...result, events };
   return { ...result, events: events.map(({ topic, event }) => ({ topic, event: withTraceOf(origin, event) })) };
 }

@@ -11,6 +11,7 @@
 
 import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import type { Piscina } from 'piscina';
+import { packRecords, unpackRecords } from '../../../../core/events/envelope/carried-record.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import {
   EXIT_OUT_OF_DESCRIPTORS,
@@ -21,7 +22,7 @@ import {
   pulseMsOf,
   type ThreadMessage,
 } from './handler-thread.ts';
-import type { SlotBoard, SlotMessage } from './slot-board.ts';
+import { emittedIn, type SlotBoard, type SlotMessage } from './slot-board.ts';
 import type { ThreadEnd } from './slot-ledger.ts';
 import type { HandlerHost, HandlerThread, ThreadEvents } from './slot-runner.ts';
 
@@ -95,7 +96,8 @@ class PoolThread implements HandlerThread {
   }
 
   post(message: SlotMessage): void {
-    this.#port.postMessage(message);
+    const carried = message.type === 'runs' ? packRecords(message.deliveries) : null;
+    this.#port.postMessage(carried === null ? message : { ...message, carried });
   }
 
   end(why: ThreadEnd): void {
@@ -107,6 +109,7 @@ class PoolThread implements HandlerThread {
     const { origin, log } = this.#parts;
     switch (message.type) {
       case 'report':
+        if (message.carried !== null) unpackRecords(emittedIn(message.report), message.carried);
         return this.#events.onReport(message.report);
       case 'lines':
         for (const { level, text, stack } of message.lines) log[level](text, stack);

@@ -7,6 +7,7 @@
 
 import { getHeapStatistics } from 'node:v8';
 import { type MessagePort, workerData } from 'node:worker_threads';
+import { type PackedRecords, packRecords, unpackRecords } from '../../../../core/events/envelope/carried-record.ts';
 import { failureOf } from '../../../../core/events/results/failure.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
@@ -15,7 +16,7 @@ import { systemClock, systemTimer } from '../../shared/seams.ts';
 import { checkOptions } from '../plugins/check-options.ts';
 import { PluginLoader, type PluginSource } from '../plugins/plugin-loader.ts';
 import type { LoadedHandler } from './call-handler.ts';
-import { SlotBoard, type SlotMessage, type SlotReport } from './slot-board.ts';
+import { emittedIn, SlotBoard, type SlotMessage, type SlotReport } from './slot-board.ts';
 import { Slots } from './slots.ts';
 
 /** Everything that a thread needs to create its handler. Plain data. */
@@ -47,7 +48,7 @@ interface HandlerLine {
 export type ThreadMessage =
   | { readonly type: 'loaded'; readonly unit: 'event' | 'batch' }
   | { readonly type: 'not loaded'; readonly error: string }
-  | { readonly type: 'report'; readonly report: SlotReport }
+  | { readonly type: 'report'; readonly report: SlotReport; readonly carried: PackedRecords }
   | { readonly type: 'lines'; readonly lines: readonly HandlerLine[] }
   /** A call has outlasted its timeout twice. */
   | { readonly type: 'overdue' }
@@ -110,13 +111,16 @@ function serve(loaded: LoadedHandler, { origin, port, outbox, board }: Serving):
       isWorn = true;
       outbox.send({ type: 'worn' });
     }
-    outbox.send({ type: 'report', report });
+    outbox.send({ type: 'report', report, carried: packRecords(emittedIn(report)) });
   };
   const onOverdue = (): void => outbox.send({ type: 'overdue' });
   const slots = new Slots({ loaded, board, concurrency, timeoutMs, startTimer: systemTimer, report, onOverdue });
   setInterval(() => board.beat(), pulseMsOf(timeoutMs));
   outbox.send({ type: 'loaded', unit: slots.unit });
-  port.on('message', (message: SlotMessage) => slots.take(message));
+  port.on('message', (message: SlotMessage) => {
+    if (message.type === 'runs') unpackRecords(message.deliveries, message.carried ?? null);
+    slots.take(message);
+  });
 }
 
 async function loadHandler(origin: HandlerOrigin, log: PluginLog): Promise<LoadedHandler> {

@@ -9,7 +9,8 @@
  *        └──recalled──▶ 0: the thread skips it
  */
 
-import type { Delivery, HandlerResult } from '../../../../core/events/contracts.ts';
+import type { Delivery, EmittedEvent, HandlerResult } from '../../../../core/events/contracts.ts';
+import type { PackedRecords } from '../../../../core/events/envelope/carried-record.ts';
 import type { Failure } from '../../../../core/events/results/failure.ts';
 
 /** Runs for a thread. Flat lists, because cloning an object for each run costs as much as handling its event. */
@@ -20,6 +21,8 @@ export interface RunsMessage {
   readonly deliveries: Delivery[];
   /** For each run; empty for a handler without state. */
   readonly records: (string | null)[];
+  /** Between threads: the Kafka records that the events carry. */
+  readonly carried?: PackedRecords;
 }
 
 export type SlotMessage =
@@ -44,6 +47,16 @@ export interface SlotReport {
   readonly calls: number;
   readonly totalMs: number;
   readonly waitedMs: number;
+}
+
+/** The events that the results of a report emit, in order. */
+export function emittedIn({ entries }: SlotReport): readonly EmittedEvent[] {
+  const emitted: EmittedEvent[] = [];
+  for (const entry of entries) {
+    if (typeof entry !== 'number' && entry.type === 'done')
+      for (const one of entry.result.events ?? []) emitted.push(one);
+  }
+  return emitted;
 }
 
 const [PULSE, CALLING, HEAD] = [0, 1, 2];

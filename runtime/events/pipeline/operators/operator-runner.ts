@@ -68,6 +68,8 @@ interface BatchOutput extends DiscardBatch {
 }
 
 interface ApplyOptions {
+  /** The timestamp of the input's record. */
+  readonly timeMs?: number | undefined;
   readonly state: PartitionState;
   readonly offset: number;
   readonly output: BatchOutput;
@@ -194,8 +196,8 @@ class OperatorRunner implements HandlerRunner {
         continue;
       }
       const roomMax = done.length === 0 ? Number.POSITIVE_INFINITY : this.#options.changesMax;
-      const { event, offset } = delivery;
-      const outcome = this.#apply(() => this.#outputsOf(event, state), { state, offset, output, roomMax });
+      const { event, offset, timeMs } = delivery;
+      const outcome = this.#apply(() => this.#outputsOf(event, state), { state, offset, timeMs, output, roomMax });
       if (outcome === 'applied') done.push(attempt);
       else if (outcome === 'no room') {
         left.push(attempt);
@@ -215,7 +217,7 @@ class OperatorRunner implements HandlerRunner {
   }
 
   /** Applies one event or tick, completely or not at all. */
-  #apply(act: () => readonly ChainOutput[], { state, offset, output, roomMax }: ApplyOptions) {
+  #apply(act: () => readonly ChainOutput[], { state, offset, timeMs, output, roomMax }: ApplyOptions) {
     const undo = state.mark();
     const changedBefore = state.changedKeys;
     try {
@@ -225,7 +227,8 @@ class OperatorRunner implements HandlerRunner {
         undo();
         return 'no room';
       }
-      if (outputs.length > 0 || state.changedKeys > changedBefore) this.#take(outputs, { state, offset }, output);
+      if (outputs.length > 0 || state.changedKeys > changedBefore)
+        this.#take(outputs, { state, offset, timeMs }, output);
       return 'applied';
     } catch (error) {
       undo();
@@ -236,7 +239,7 @@ class OperatorRunner implements HandlerRunner {
   /** Takes all outputs or none. @throws RangeError for an output without a destination */
   #take(
     outputs: readonly ChainOutput[],
-    { state, offset }: { readonly state: PartitionState; readonly offset: number },
+    { state, offset, timeMs }: Pick<ApplyOptions, 'state' | 'offset' | 'timeMs'>,
     output: BatchOutput,
   ): void {
     const { states, emitted, passed, discards } = output;
@@ -253,7 +256,7 @@ class OperatorRunner implements HandlerRunner {
       if (target !== null) emitted.push({ topic: target, event });
       else {
         const { partition } = state;
-        passed.push({ topic: this.#options.topic, partition, offset, key: keyOf(event), event });
+        passed.push({ topic: this.#options.topic, partition, offset, key: keyOf(event), event, timeMs });
       }
     }
   }

@@ -121,6 +121,7 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
   #assigned: ReadonlySet<number> = new Set();
   #assignments = 0;
   #reads = 0;
+  #wasAssigned = false;
   /** Assignments are carried out one after another. */
   #assigning: Promise<void> = Promise.resolve();
   #failure: { readonly error: unknown } | null = null;
@@ -153,7 +154,15 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
     this.#assigned = new Set(partitions);
     for (const partition of this.partitions) if (!this.#assigned.has(partition)) this.revoke(partition);
     this.#assigning = this.#assigning.then(() => this.#takeOver());
+    this.#wasAssigned = true;
+    this.#tellChange();
     return this.#assigning;
+  }
+
+  async joined(): Promise<void> {
+    while (!this.#wasAssigned && this.#failure === null && !this.#closing.signal.aborted) await this.change();
+    if (this.#failure !== null) throw this.#failure.error;
+    await this.#assigning;
   }
 
   wanted(): ReadonlyMap<number, number> {
@@ -196,6 +205,7 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
   fail(error: unknown): void {
     this.#failure = { error };
     this.endPull(this.#failure);
+    this.#tellChange();
   }
 
   /** Counts partitions that it is about to take over too: a drain waits for their events. */

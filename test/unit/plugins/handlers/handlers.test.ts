@@ -1,5 +1,6 @@
 import type { HandlerResult } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { recordOf } from '../../../../core/events/envelope/plain-record.ts';
 import { parseHandlerResult } from '../../../../core/events/results/handler-result.ts';
 import type { Handler, Handling } from '../../../../core/hooks/steps.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
@@ -18,7 +19,16 @@ function quake(mag: unknown, place?: string, time = '2018-02-01T10:30:00Z'): Clo
 
 function deliver(events: readonly CloudEvent[]): readonly Handling[] {
   const { signal } = new AbortController();
-  return events.map((event, offset) => ({ topic: 't', partition: 0, offset, key: null, event, attempt: 1, signal }));
+  return events.map((event, offset) => ({
+    topic: 't',
+    partition: 0,
+    offset,
+    key: null,
+    event,
+    attempt: 1,
+    signal,
+    record: recordOf(event),
+  }));
 }
 
 async function handle(handler: Handler, events: readonly CloudEvent[]): Promise<HandlerResult> {
