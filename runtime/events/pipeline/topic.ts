@@ -78,7 +78,7 @@ export class Topic {
         const result = schema.read(delivery.event, delivery.timeMs);
         const event = result instanceof Promise ? await result : result;
         if (typeof event !== 'string') read.push(event === delivery.event ? delivery : { ...delivery, event });
-        else read.push({ ...delivery, schemaFault: `it does not match the schema of topic ${this.name}: ${event}` });
+        else read.push({ ...delivery, schemaFault: `the record does not match the schema of topic ${this.name}: ${event}` });
       }
       return read;
     });

@@ -70,8 +70,9 @@ export class Settlement implements StepListener {
     for (const attempt of attempts) {
       const { schemaFault } = attempt.delivery;
       if (schemaFault !== undefined) {
-        const by = { plugin: this.#parts.step.plugin, hook: 'schema' };
-        void this.giveUp(attempt, { ...this.#letterOf(attempt, { message: schemaFault }, by), attempts: 0 });
+        // No plugin has seen it, so none is blamed.
+        const cause = { plugin: 'schemas', hook: 'schema', message: schemaFault };
+        void this.giveUp(attempt, { ...this.#letterOf(attempt, cause), cause, attempts: 0 });
         continue;
       }
       this.counts.expired += 1;
