@@ -2,7 +2,7 @@
  * A pipeline from publish to handled, in one process: events per second, and the latency of each event from the call of
  * `publish` until its handler's batch was over and its offset was on its way. Publishes of 100 events, so many under way that
  * the pipeline is full; a row for each propagator, number of partitions, kind of handler and size, and for operators by the
- * size of the batches, of which one is uncommitted at a time. One row has the web page open, in a process of its own. Events have
+ * size of the batches. One row has the web page open, in a process of its own. Events have
  * 1,000 keys. Before them, the propagator in memory alone; the rows take turns, and Redis Streams is one of them.
  */
 
@@ -21,7 +21,8 @@ import { beginSample, type EventsSample } from './events-sample.ts';
 import type { BenchOptions } from './options.ts';
 import { measurePropagator, propagatorRows } from './propagator-alone.ts';
 import { recordSection, writeSamples } from './record.ts';
-import { measureRedis, redisMissing } from './rivals/redis-streams.ts';
+import { redisMissing } from './rivals/redis-server.ts';
+import { measureRedis } from './rivals/redis-streams.ts';
 import { markdownTable, showNumber, showSpread, spreadOf } from './spread.ts';
 
 const EVENTS_PER_PUBLISH = 100;

@@ -2,6 +2,7 @@
 
 import { clientBench } from './client-bench.ts';
 import { eventsBench } from './events-bench.ts';
+import { handlersBench } from './handlers-bench.ts';
 import { kafkaBench } from './kafka-bench.ts';
 import { localReadsBench } from './local-reads.ts';
 import { longRequestsBench } from './long-requests.ts';
@@ -18,6 +19,7 @@ const BENCHES = {
   client: clientBench,
   start: startBench,
   profile: profileBench,
+  handlers: handlersBench,
   events: eventsBench,
   kafka: kafkaBench,
   topics: topicsBench,

@@ -36,6 +36,7 @@ export const HELP = `npm run bench -- <name> [options]
   client      our client over the bus and over TCP beside npm's node-zookeeper-client, on the same replica: reads and
               writes a second, watch latency
   start       from the start of our process to its line "ready" and to the first acknowledged write
+  handlers    handlers that return at once or wait, beside BullMQ (needs Debian's redis-server); behind delayed events; with state
   events      a pipeline from publish to handled: events per second and latency, by propagator, partitions, handler and size; operators;
               Redis Streams beside them, if Debian's redis-server is installed
   kafka       Kafka's own performance tools against three replicas of ours and against Apache Kafka: records a second, latency, memory
@@ -51,7 +52,7 @@ export const HELP = `npm run bench -- <name> [options]
   --repeats N          starts of each side (3; start: 15; testing: 100; kafka: 2; long-requests: 9 rounds)
   --seconds S          measured seconds of a row (5)
   --warmup S           seconds before them (2)
-  --only TEXT          only rows whose name contains TEXT
+  --only TEXT          only rows whose name contains TEXT (handlers: one of several, separated by |)
   --sides WHICH        both, ours or theirs (both)
   --no-life            without the leader's death and the memory of many znodes
   --record             write the tables into test/bench/RESULTS.md as well

@@ -13,6 +13,7 @@ import { gapsSoak } from './gaps-soak.ts';
 import { idleSoak, interopSoak, memorySoak, seedsSoak } from './longer-tests.ts';
 import { HELP, parseOptions, type SoakOptions, UsageError } from './options.ts';
 import { pressureSoak } from './pressure-soak.ts';
+import { scaleSoak } from './scale-soak.ts';
 import { sharedPartitionsSoak } from './shared-partitions-soak.ts';
 
 /** Each resolves to what went wrong, or null. */
@@ -24,6 +25,7 @@ const SOAKS: Readonly<Record<string, (options: SoakOptions) => Promise<string | 
   interop: interopSoak,
   frames: framesSoak,
   pressure: pressureSoak,
+  scale: scaleSoak,
   gaps: gapsSoak,
   busy: busySoak,
   backup: backupSoak,

@@ -54,6 +54,10 @@ export const HELP = `npm run soak -- <name> [options]
                  its bounds, and the memory of the process stays flat
     --seconds N        how long in all (60)
 
+  scale          delayed events, and keys with state and a timer: memory and restart time at a tenth of the size and at the
+                 whole; a day later each must take effect once, through kills
+    --events N         how many (1000000)
+
   gaps           watchers of what five writers commit, while leaders are killed and connections cut: each watcher's
                  sequence must be that of the log
     --commits N        how many (100000)

@@ -4,17 +4,14 @@
  * connection each; events are JSON, as long as ours.
  */
 
-import { spawn, spawnSync } from 'node:child_process';
 import { EventEmitter, once } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Redis } from 'ioredis';
 import { LatencyHistogram } from '../../../runtime/kit/latency-histogram.ts';
-import { findFreePorts } from '../../support/free-ports.ts';
 import { beginSample, type EventsSample } from '../events-sample.ts';
 import type { BenchOptions } from '../options.ts';
 import { cpuSeconds } from '../process-cost.ts';
+import { startRedis } from './redis-server.ts';
 
 const STREAM = 'bench';
 const GROUP = 'bench';
@@ -27,38 +24,22 @@ const KEPT_EVENTS = 100_000;
 /** What `XREADGROUP` answers: for each stream its entries, each with its fields. */
 type Entries = readonly [stream: string, entries: readonly (readonly [id: string, fields: readonly string[]])[]][];
 
-/** What is missing to run it; null: nothing. */
-export function redisMissing(): string | null {
-  const { error } = spawnSync('redis-server', ['--version']);
-  return error === undefined ? null : 'Redis is missing: apt-get install redis-server';
-}
-
 /** @param batch  one publish: events as they are sent, with the time in `data.sent` */
 export async function measureRedis(
   batch: (turn: number) => readonly { readonly data?: unknown }[],
   options: BenchOptions,
 ): Promise<EventsSample> {
-  const directory = mkdtempSync(join(options.directory, 'tk-bench-redis-'));
-  const [port = 0] = await findFreePorts(1);
-  const settings = { port, bind: '127.0.0.1', dir: directory, appendonly: 'yes', appendfsync: 'always', save: '' };
-  const flags = Object.entries(settings).flatMap(([name, value]) => [`--${name}`, String(value)]);
-  const server = spawn('redis-server', flags, { stdio: 'ignore' });
-  const ended = new Promise((resolve) => server.once('exit', resolve));
-  const killWithUs = (): void => void server.kill('SIGKILL');
-  process.on('exit', killWithUs);
+  const { port, pid, close } = await startRedis(options.directory);
   const [producer, consumer] = [new Redis(port), new Redis(port)];
   // Until the server listens; ioredis tries again by itself.
   for (const client of [producer, consumer]) client.on('error', () => undefined);
   try {
     await consumer.xgroup('CREATE', STREAM, GROUP, '0', 'MKSTREAM');
-    return await load({ producer, consumer, pid: server.pid ?? 0 }, batch, options);
+    return await load({ producer, consumer, pid }, batch, options);
   } finally {
     producer.disconnect();
     consumer.disconnect();
-    server.kill('SIGKILL');
-    await ended;
-    process.off('exit', killWithUs);
-    rmSync(directory, { recursive: true, force: true });
+    await close();
   }
 }
 

@@ -1,0 +1,155 @@
+/**
+ * Handlers beside BullMQ, with the same concurrency: ours is a plugin on one pool thread over a durable topic. Events are published
+ * one by one, each with its own key, as a web server does. Latency is from the publish to the handler's end, without its own wait.
+ */
+
+import { rmSync } from 'node:fs';
+import { mkdtemp } from 'node:fs/promises';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { start } from '../../runtime/app/index.ts';
+import { testPlugin } from '../support/pipelines.ts';
+import { endedJobs, type Job, latenciesSince, nowMs } from '../support/plugins/timed-handler.ts';
+import { conditions, showConditions } from './conditions.ts';
+import type { BenchOptions } from './options.ts';
+import { recordSection, writeSamples } from './record.ts';
+import { openBullMq } from './rivals/bullmq.ts';
+import { redisMissing } from './rivals/redis-server.ts';
+import { markdownTable, showSpread, spreadOf } from './spread.ts';
+
+const PUBLISHERS = 100;
+/** Publishers wait while more are unfinished. Otherwise they would take the processors for events that are never counted. */
+const BACKLOG_MAX = 4000;
+const DELAYED_AT_ONCE = 2000;
+const DAY_MS = 86_400_000;
+
+export interface JobSide {
+  publish(job: Job, key: string): Promise<unknown>;
+  /** Publishes jobs that are due tomorrow. */
+  delay(jobs: readonly Job[]): Promise<unknown>;
+  close(): Promise<void>;
+}
+
+interface Row {
+  readonly name: string;
+  readonly concurrency: number;
+  readonly waitMs: (number: number) => number;
+  /** Absent: as many as the handler takes. */
+  readonly perSecond?: number;
+  readonly delayed?: number;
+  /** With state, for so many keys. BullMQ has none. */
+  readonly keys?: number;
+  readonly isOursOnly?: boolean;
+}
+
+interface Sample {
+  readonly perSecond: number;
+  readonly p50Ms: number;
+  readonly p99Ms: number;
+}
+
+const INSTANT = { concurrency: 100, waitMs: () => 0 };
+const MIXED = { concurrency: 500, waitMs: (number: number) => (number % 100 === 99 ? 2000 : 50) };
+const ROWS: readonly Row[] = [
+  { name: 'instant', ...INSTANT },
+  { name: 'waits 50 ms, 500 slots (they allow 10,000)', concurrency: 500, waitMs: () => 50 },
+  { name: 'the same, 1 in 100 waits 2 s (they allow 7,200)', ...MIXED },
+  { name: 'that mix at 200 per second', ...MIXED, perSecond: 200 },
+  { name: 'instant at 200 per second', ...INSTANT, perSecond: 200 },
+  { name: 'the same behind 20,000 delayed events', ...INSTANT, perSecond: 200, delayed: 20_000 },
+  { name: 'the same behind a million', ...INSTANT, perSecond: 200, delayed: 1_000_000, isOursOnly: true },
+  { name: 'instant behind a million delayed events', ...INSTANT, delayed: 1_000_000, isOursOnly: true },
+  { name: 'with state, 100,000 keys', ...INSTANT, keys: 100_000, isOursOnly: true },
+  { name: 'with state, one key', ...INSTANT, keys: 1, isOursOnly: true },
+];
+
+export async function handlersBench(options: BenchOptions): Promise<void> {
+  const taken = conditions(options.directory);
+  const missing = redisMissing();
+  if (missing !== null) process.stderr.write(`${missing}\n`);
+  const rows = ROWS.filter(({ name }) => options.only.split('|').some((part) => name.includes(part)));
+  const all = rows.map((row) => ({ row, ours: [] as Sample[], theirs: [] as Sample[] }));
+  for (let run = 0; run < options.repeats; run += 1) {
+    for (const { row, ours, theirs } of all) {
+      ours.push(await measure(await openOurs(row, options.directory), row, options));
+      if (missing === null && row.isOursOnly !== true)
+        theirs.push(await measure(await openBullMq(row.concurrency, options.directory), row, options));
+      process.stderr.write(`${row.name}: ${JSON.stringify([ours.at(-1), theirs.at(-1)], rounded)}\n`);
+    }
+  }
+  const head = ['work', 'ours, per second', 'BullMQ', 'ours, p50 ms', 'BullMQ', 'ours, p99 ms', 'BullMQ'];
+  const table = all.map(({ row, ours, theirs }) => {
+    const both = (figure: keyof Sample, isMeant: boolean): string[] =>
+      [ours, theirs].map((samples) =>
+        isMeant && samples.length > 0 ? showSpread(spreadOf(samples.map((one) => one[figure]))) : '',
+      );
+    const isPaced = row.perSecond !== undefined;
+    return [row.name, ...both('perSecond', !isPaced), ...both('p50Ms', isPaced), ...both('p99Ms', isPaced)];
+  });
+  const load = [
+    '- Ours: a plugin on one pool thread, over `log` with its defaults. BullMQ 6: a worker in the same process, on Redis with `appendfsync always`. Both have the same concurrency',
+    `- ${PUBLISHERS} publishers of single events, each with its own key; ${options.seconds} s a row. Latency is from the publish to the handler's end, without its own wait`,
+  ].join('\n');
+  const text = ['## Handlers beside BullMQ', showConditions(taken), load, markdownTable([head, ...table])].join('\n\n');
+  process.stdout.write(`${text}\n`);
+  writeSamples('handlers', { conditions: taken, all });
+  if (options.record) recordSection('handlers', text);
+}
+
+async function openOurs({ concurrency, keys }: Row, parent: string): Promise<JobSide> {
+  const dataDir = await mkdtemp(join(parent, 'tk-bench-handlers-'));
+  const handler = { use: testPlugin(keys === undefined ? 'timed-handler' : 'timed-counter'), concurrency };
+  const pipelines = [{ name: 'bench', topic: 'bench', propagator: { use: 'log' }, handler }];
+  const runtime = await start({ config: { ensemble: { clientPort: 0, dataDir }, pipelines }, log: () => undefined });
+  let delayed = 0;
+  return {
+    publish: (data, partitionkey) => runtime.publish('bench', [{ type: 'job', partitionkey, data }]),
+    async delay(jobs) {
+      const notbefore = new Date(Date.now() + DAY_MS).toISOString();
+      const events = jobs.map((data, at) => ({ type: 'job', partitionkey: `d${delayed + at}`, notbefore, data }));
+      await runtime.publish('bench', events);
+      while ((runtime.pipelines.status().pipelines[0]?.stored ?? 0) < delayed) await delay(1);
+      delayed += jobs.length;
+    },
+    async close() {
+      await runtime.stop();
+      rmSync(dataDir, { recursive: true, force: true });
+    },
+  };
+}
+
+async function measure(side: JobSide, row: Row, { warmup, seconds }: BenchOptions): Promise<Sample> {
+  const later = Array.from({ length: DELAYED_AT_ONCE }, () => ({ sentMs: 0, waitMs: 0 }));
+  for (let count = 0; count < (row.delayed ?? 0); count += later.length) await side.delay(later);
+  const load = { sent: 0, endedBefore: endedJobs(), isOver: false };
+  const publish = (): Promise<unknown> => {
+    const number = load.sent++;
+    return side.publish({ sentMs: nowMs(), waitMs: row.waitMs(number) }, `k${number % (row.keys ?? Infinity)}`);
+  };
+  const flood = async (): Promise<void> => {
+    while (!load.isOver) await (load.sent - (endedJobs() - load.endedBefore) > BACKLOG_MAX ? delay(5) : publish());
+  };
+  const pace = async (perSecond: number): Promise<void> => {
+    const published: Promise<unknown>[] = [];
+    for (const firstMs = nowMs(); !load.isOver; published.push(publish())) {
+      await delay(Math.max(0, firstMs + (load.sent * 1000) / perSecond - nowMs()));
+    }
+    await Promise.all(published);
+  };
+  const publishers = row.perSecond === undefined ? Array.from({ length: PUBLISHERS }, flood) : [pace(row.perSecond)];
+  // The slow events have to fill their share of the slots first.
+  await delay(Math.max(warmup * 1000, row.waitMs(99)));
+  const [ended, startedMs] = [endedJobs(), nowMs()];
+  await delay(seconds * 1000);
+  const perSecond = ((endedJobs() - ended) * 1000) / (nowMs() - startedMs);
+  const latencies = latenciesSince(ended).toSorted((a, b) => a - b);
+  load.isOver = true;
+  await Promise.all(publishers);
+  await side.close();
+  const at = (share: number): number => latencies[Math.floor(share * latencies.length)] ?? Number.NaN;
+  return { perSecond, p50Ms: at(0.5), p99Ms: at(0.99) };
+}
+
+function rounded(_: string, value: unknown): unknown {
+  return typeof value === 'number' ? Number(value.toPrecision(3)) : value;
+}
