@@ -10,6 +10,7 @@
 
 import type { RequestOf } from '../../../core/events/kafka/api.ts';
 import type { apis } from '../../../core/events/kafka/apis.ts';
+import { CleaningRounds } from './cleaning-rounds.ts';
 import { JOURNAL_FOLDER } from '../../../core/events/log/journal-record.ts';
 import { checkName } from '../../../core/events/topics/names.ts';
 import type { TopicSettings } from '../../../core/events/topics/topic-settings.ts';
@@ -59,7 +60,11 @@ export class Broker {
   readonly #rounds: SyncRounds;
   readonly #ahead = new ReadAhead();
   readonly #cleaner: NodeJS.Timeout;
-  #cleanTurn = 0;
+  readonly #cleaning = new CleaningRounds<PartitionHome>({
+    clean: (home) => this.#cleanStep(home),
+    onFailure: ({ topic, partition }, error) =>
+      this.#options.warn(`${topic}/${partition} could not be cleaned: ${String(error)}`),
+  });
   #isClosed = false;
 
   /** @param onFailed  its journal has to be replayed: ends this owner at once */
@@ -121,11 +126,12 @@ export class Broker {
     if (before !== null) await this.close(before);
     // If that has failed, the journal must be replayed first.
     if (this.#isClosed) throw new Error('the owner is closing');
+    const segmentSettings = segmentSettingsOf(settings);
     const log = await PartitionLog.open({
       directory: `${directory}/${topic}/${partition}`,
       epoch,
       topicId,
-      settings: segmentSettingsOf(settings),
+      settings: segmentSettings,
       files,
       nowMs,
       warn,
@@ -142,7 +148,7 @@ export class Broker {
       partition,
       epoch,
       log,
-      waitsForDisk: settings.fsync,
+      waitsForDisk: segmentSettings.forceSync,
       onMoved,
     });
     this.#homes.set(keyOf(topic, partition), home);
@@ -183,6 +189,7 @@ export class Broker {
   async closeAll(): Promise<void> {
     this.#isClosed = true;
     clearInterval(this.#cleaner);
+    this.#cleaning.stop();
     await Promise.all([...this.#homes.values()].map((home) => this.close(home)));
     await this.#journal?.empty();
   }
@@ -191,6 +198,7 @@ export class Broker {
   abandon(): void {
     this.#isClosed = true;
     clearInterval(this.#cleaner);
+    this.#cleaning.stop();
     this.#homes.clear();
     this.#journal?.keep();
   }
@@ -199,22 +207,20 @@ export class Broker {
     return this.#homes.get(keyOf(topic, partition)) ?? null;
   }
 
-  /** Removes old events in slices: the next partition each time, or the same one while it has more. */
   #clean(): void {
     this.#ahead.dropUnused();
     this.#journal?.tick();
-    const homes = [...this.#homes.values()];
-    const home = homes[this.#cleanTurn % Math.max(1, homes.length)];
-    if (home === undefined) return;
-    try {
-      const { hasMore, compactedBytes } = home.log.clean();
-      if (!hasMore) this.#cleanTurn += 1;
-      if (compactedBytes > 0) this.#ahead.forget(home);
-      home.onSynced();
-    } catch (error) {
-      this.#cleanTurn += 1;
-      this.#options.warn(`${home.topic}/${home.partition} could not be cleaned: ${String(error)}`);
-    }
+    this.#cleaning.begin(this.#homes.values());
+  }
+
+  /** @returns whether the partition has more to clean */
+  #cleanStep(home: PartitionHome): boolean {
+    // It may have been closed while it waited for its turn.
+    if (this.#find(home.topic, home.partition) !== home) return false;
+    const { hasMore, compactedBytes } = home.log.clean();
+    if (compactedBytes > 0) this.#ahead.forget(home);
+    home.onSynced();
+    return hasMore;
   }
 }
 

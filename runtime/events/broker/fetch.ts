@@ -75,6 +75,8 @@ function readAll(place: FetchPlace, request: FetchRequest): Found {
   const nextPlaces: ReadPlace[] = [];
   let left = Math.min(request.maxBytes, ANSWER_BYTES_MAX);
   let bytes = 0;
+  /** Counts towards `minBytes`: a partition with more than it returns counts as full, as in Kafka. */
+  let available = 0;
   let hasError = false;
   const readOne = (topic: AskedTopic, asked: AskedPartition): PartitionAnswer => {
     const home = findHome(place, topic, { partition: asked.partition, epoch: asked.currentLeaderEpoch });
@@ -87,6 +89,10 @@ function readAll(place: FetchPlace, request: FetchRequest): Found {
     hasError ||= answer.errorCode !== KafkaErrorCode.none;
     bytes += sizeOf(answer.records);
     left -= sizeOf(answer.records);
+    const read = nextPlaces.at(-1);
+    const end = isolation === 'committed' ? answer.lastStableOffset : answer.highWatermark;
+    const hasMore = read?.home === home && read.offset < (end ?? 0);
+    available += Math.max(sizeOf(answer.records), hasMore ? room : 0);
     return answer;
   };
   const responses = request.topics.map(({ topic: name, topicId, partitions }) => ({
@@ -100,7 +106,7 @@ function readAll(place: FetchPlace, request: FetchRequest): Found {
     if (place.from === 'client') setImmediate(() => nextPlaces.forEach((next) => void place.ahead.begin(next)));
   };
   const response = (): FetchResponse => (memory.isBorrowed ? { responses, onSent } : { responses });
-  return { response, memory, isReady: hasError || homes.length === 0 || bytes >= request.minBytes, homes };
+  return { response, memory, isReady: hasError || homes.length === 0 || available >= request.minBytes, homes };
 }
 
 interface ReadLimits {

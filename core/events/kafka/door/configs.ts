@@ -191,6 +191,8 @@ export function changeTopicConfigs(
     if (value === null || value === meaning?.show(changed)) delete kept[name];
     else kept[name] = value;
   }
+  // Without a policy nothing is deleted, whatever the retention is.
+  if (kept['cleanup.policy'] === '') changed = { ...changed, ...cleanup.apply('') };
   return { ...changed, kafkaConfigs: kept };
 }
 

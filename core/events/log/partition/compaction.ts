@@ -60,6 +60,29 @@ export function isWorthCompacting(
   return dirty > 0 && dirty >= bytes * dirtyRatioMin;
 }
 
+interface CompactionLags {
+  readonly cleanTo: number;
+  readonly nowMs: number;
+  /** Dirty records are not compacted before this age. */
+  readonly lagMsMin: number;
+  /** A dirty segment of this age is compacted, however little is dirty. */
+  readonly overdueMs: number;
+}
+
+/** How many of the oldest segments a pass may compact, and whether it must. @param segments  sealed and decided, ascending */
+export function compactionReach(
+  segments: readonly { readonly endOffset: number; readonly lastTimeMs: number }[],
+  { cleanTo, nowMs, lagMsMin, overdueMs }: CompactionLags,
+): { readonly count: number; readonly isOverdue: boolean } {
+  let isOverdue = false;
+  for (const [count, { endOffset, lastTimeMs }] of segments.entries()) {
+    if (endOffset <= cleanTo) continue;
+    if (lagMsMin > 0 && nowMs - lastTimeMs < lagMsMin) return { count, isOverdue };
+    isOverdue ||= nowMs - lastTimeMs >= overdueMs;
+  }
+  return { count: segments.length, isOverdue };
+}
+
 /** Groups neighbouring segments that fit into one file, so that many small remains become few files. Each group has at least one. */
 export function groupSegments<Segment extends CompactableSegment>(
   segments: readonly Segment[],
@@ -107,7 +130,7 @@ interface SealedSegment {
 interface RetentionLimits {
   /** Null: age removes nothing. */
   readonly retentionMs: number | null;
-  /** Null: size removes nothing. */
+  /** At least this much stays, as in Kafka. Null: size removes nothing. */
   readonly retentionBytes: number | null;
   readonly nowMs: number;
   /** Of all segments, including those that cannot be removed yet. */
@@ -125,7 +148,7 @@ export function countExpired(sealed: readonly SealedSegment[], limits: Retention
   let count = 0;
   for (const segment of sealed) {
     const isTooOld = retentionMs !== null && nowMs - segment.lastTimeMs > retentionMs;
-    const isTooMuch = retentionBytes !== null && bytes > retentionBytes;
+    const isTooMuch = retentionBytes !== null && bytes - segment.bytes >= retentionBytes;
     if (!isTooOld && !isTooMuch) break;
     bytes -= segment.bytes;
     count += 1;

@@ -3,7 +3,7 @@
  * waits while a pass runs, because the pass needs its segments.
  */
 
-import { cleanToOf, countExpired, isWorthCompacting } from '../../../../core/events/log/partition/compaction.ts';
+import { cleanToOf, compactionReach, countExpired, isWorthCompacting } from '../../../../core/events/log/partition/compaction.ts';
 import { type CleaningOptions, CompactionPass } from './compaction-pass.ts';
 import { quietly } from './partition-files.ts';
 import type { Segment } from './segment.ts';
@@ -93,13 +93,16 @@ export class Cleaner {
     return removed;
   }
 
-  #compacting(segments: readonly Segment[], nowMs: number): CompactionPass | null {
+  #compacting(sealed: readonly Segment[], nowMs: number): CompactionPass | null {
     const { place, settings, marks } = this.#options;
+    const cleanTo = cleanToOf(sealed.map((segment) => segment.facts));
+    const { compactionLagMsMin: lagMsMin, compactionOverdueMs: overdueMs } = settings;
+    const { count, isOverdue } = compactionReach(sealed, { cleanTo, nowMs, lagMsMin, overdueMs });
+    const segments = sealed.slice(0, count);
     const facts = segments.map((segment) => segment.facts);
-    const cleanTo = cleanToOf(facts);
     const endOffset = facts.at(-1)?.endOffset ?? 0;
     if (marks.seen.offset === 0) marks.seen = { offset: endOffset, sinceMs: nowMs };
-    if (!isWorthCompacting(facts, { cleanTo, dirtyRatioMin: settings.dirtyRatioMin })) return null;
+    if (!isWorthCompacting(facts, { cleanTo, dirtyRatioMin: isOverdue ? 0 : settings.dirtyRatioMin })) return null;
     place.files.checkFence();
     const wereSeen = nowMs - marks.seen.sinceMs > settings.tombstoneMs;
     const tombstonesTo = wereSeen ? Math.min(marks.seen.offset, cleanTo) : 0;

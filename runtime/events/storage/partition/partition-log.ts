@@ -100,6 +100,8 @@ export interface ReadResult {
 /** After this time without a write, a partition closes its file and frees memory. */
 const RESTS_AFTER_MS = 60_000;
 const EXPIRE_EVERY_MS = 3_600_000;
+/** Kafka's log.retention.check.interval.ms: about so long it keeps records that are expired when they arrive. */
+const RETENTION_GRACE_MS = 300_000;
 const EPOCH_MAX = 2 ** 31 - 1;
 /** Index files have 32 bits for a place in a segment, and for an offset counted from its first. */
 const SEGMENT_BYTES_MAX = 2 ** 31 - 1;
@@ -314,10 +316,7 @@ export class PartitionLog {
     const to = this.#visibleTo(isolation);
     if (from >= to) return { batches: [], next: from, aborted: [], problem: null };
     const recent = this.#tail.read(from, { to, bytesMax });
-    const found =
-      recent === null
-        ? this.#reader.read(from, { to, bytesMax, memory })
-        : { loss: null, ...recent, batches: [recent.batches] };
+    const found = recent === null ? this.#reader.read(from, { to, bytesMax, memory }) : { loss: null, ...recent };
     const { batches, first, next, loss } = found;
     if (loss !== null) {
       // A replaced owner misses the files that its successor has compacted or removed.
@@ -470,11 +469,22 @@ export class PartitionLog {
     return facts.bytes > 0 && nowMs - facts.atMs > this.#options.settings.segmentAgeMsMax;
   }
 
+  /** Whether retention would remove the growing segment if it were sealed. */
+  #isExpired({ facts }: Segment, nowMs: number): boolean {
+    const { retentionMs, cleanup } = this.#options.settings;
+    if (retentionMs === null || cleanup === 'compact') return false;
+    const lastTimeMs = facts.maxTimeMs < 0 ? this.#usedAtMs : facts.maxTimeMs;
+    // Otherwise a copy of old records would begin a new segment every second.
+    const isIdle = nowMs - this.#usedAtMs > Math.min(retentionMs, RETENTION_GRACE_MS);
+    return isIdle && nowMs - lastTimeMs > retentionMs;
+  }
+
   /** Seals the growing segment once it is old, so that its events can be removed too. */
   #sealOld(nowMs: number): void {
     const segment = this.#growing;
     if (segment === null || segment.bytes === 0 || this.#sync.isFlushing) return;
-    if (!this.#isAged(segment, nowMs) && segment.endOffset > this.#marks.startOffset) return;
+    const isOld = this.#isAged(segment, nowMs) || this.#isExpired(segment, nowMs);
+    if (!isOld && segment.endOffset > this.#marks.startOffset) return;
     try {
       if (!this.#isWriting) this.#claim(segment);
       this.#seal(segment, nowMs);

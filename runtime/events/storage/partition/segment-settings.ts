@@ -8,9 +8,9 @@ export interface SegmentSettings {
   readonly segmentBytesMax: number;
   /** A segment whose first batch is older than this is followed by a new one. Milliseconds, default one day. */
   readonly segmentAgeMsMax: number;
-  /** Sealed segments all of whose records are older than this are removed. Milliseconds; null: never. Default a week. */
+  /** Segments all of whose records are older than this are removed. Milliseconds; null: never. Default a week. */
   readonly retentionMs: number | null;
-  /** While the partition is larger than this, its oldest sealed segment is removed. Bytes; null: never. Default null. */
+  /** The oldest sealed segment is removed if this much stays without it. Bytes; null: never. Default null. */
   readonly retentionBytes: number | null;
   /** The most bytes reserved after the end of a growing segment; 0: none. Steps begin at 64 KiB. Default 1 MiB. */
   readonly preallocateBytes: number;
@@ -37,6 +37,10 @@ export interface SegmentSettings {
   readonly tombstoneMs: number;
   /** Compaction begins once this part of the sealed bytes was written since the last one. 0 to 1, default 0.5. */
   readonly dirtyRatioMin: number;
+  /** Records are not compacted before this age. Milliseconds, default 0. */
+  readonly compactionLagMsMin: number;
+  /** A sealed segment whose last record has this age is compacted, however little is dirty. Milliseconds. Default: never. */
+  readonly compactionOverdueMs: number;
   /** Keys that a compaction pass holds in memory; later records wait for the next pass. Default 200,000. */
   readonly compactionKeysMax: number;
   /** About how many bytes one call of `clean` reads and writes. Default 1 MiB: a few milliseconds. */
@@ -61,6 +65,8 @@ export const SEGMENT_DEFAULTS: SegmentSettings = Object.freeze<SegmentSettings>(
   indexIntervalBytes: 32 << 10,
   tombstoneMs: 24 * HOUR_MS,
   dirtyRatioMin: 0.5,
+  compactionLagMsMin: 0,
+  compactionOverdueMs: Number.POSITIVE_INFINITY,
   compactionKeysMax: 200_000,
   cleanSliceBytes: 1 << 20,
 });
@@ -70,15 +76,21 @@ export function segmentSettingsOf(settings: TopicSettings): SegmentSettings {
   const { kafkaConfigs = {} } = settings;
   const number = (config: string, otherwise: number): number => Number(kafkaConfigs[config] ?? otherwise);
   const beforeMs = kafkaConfigs['message.timestamp.before.max.ms'];
+  const limit = (config: string): number => number(config, Number.POSITIVE_INFINITY);
+  // A record waits for one half of the lag in the growing segment at most, and for the other half in a sealed one.
+  const halfLagMs = settings.cleanup === 'delete' ? Number.POSITIVE_INFINITY : limit('max.compaction.lag.ms') / 2;
+  const mustFlush = Math.min(limit('flush.messages'), limit('flush.ms')) <= Number.MAX_SAFE_INTEGER;
   return {
     ...SEGMENT_DEFAULTS,
     segmentBytesMax: settings.segmentBytes,
-    segmentAgeMsMax: settings.segmentMs ?? Number.POSITIVE_INFINITY,
+    segmentAgeMsMax: Math.min(settings.segmentMs ?? Number.POSITIVE_INFINITY, halfLagMs),
     retentionMs: settings.retentionMs,
     retentionBytes: settings.retentionBytes,
     cleanup: settings.cleanup,
     compression: settings.compression,
-    forceSync: settings.fsync,
+    forceSync: settings.fsync || mustFlush,
+ compactionLagMsMin: number('min.compaction.lag.ms', 0),
+ compactionOverdueMs: halfLagMs,
     batchBytesMax: number('max.message.bytes', SEGMENT_DEFAULTS.batchBytesMax),
     timestampType: kafkaConfigs['message.timestamp.type'] === 'LogAppendTime' ? 'append' : 'create',
     timestampBeforeMsMax: beforeMs === undefined ? null : Number(beforeMs),

@@ -1,7 +1,7 @@
 /**
  * Keeps the newest batches of a partition in memory: most readers are at the end, and need neither a file nor a checksum for them.
  *
- * Batches are copied one after the other into a block, so that a read is one view of it. After a full block comes a larger one, up to a
+ * Batches are copied one after the other into a block, so that a read is one view of each block. After a full block comes a larger one, up to a
  * limit, and only the one before it is kept. So the memory of a partition grows with its traffic. Written bytes never change.
  * Nothing is kept while nobody reads: pipelines of this process get their batches from the writer.
  */
@@ -51,24 +51,33 @@ export class TailCache {
   read(
     from: number,
     { to, bytesMax }: { readonly to: number; readonly bytesMax: number },
-  ): { readonly batches: Buffer; readonly first: number; readonly next: number } | null {
+  ): { readonly batches: readonly Buffer[]; readonly first: number; readonly next: number } | null {
     this.#unreadBytes = 0;
     const block = this.#blocks.find(({ offsets, endOffset }) => (offsets[0] ?? endOffset) <= from && from < endOffset);
     if (block === undefined) return null;
-    const { offsets, places, bytes, used, endOffset } = block;
-    const begin = lastAtMost(offsets, from);
-    const beginAt = places[begin] as number;
-    let end = begin + 1;
-    while (end < offsets.length && (offsets[end] as number) < to && (places[end + 1] ?? used) - beginAt <= bytesMax) {
-      end += 1;
-    }
-    const batches = bytes.subarray(beginAt, places[end] ?? used);
-    return { batches, first: offsets[begin] as number, next: offsets[end] ?? endOffset };
+    const { view, first, next } = readBlock(block, from, to, bytesMax);
+    const last = this.#blocks.at(-1) ?? block;
+    const room = bytesMax - view.length;
+    const rest = last !== block && next === block.endOffset && next < to ? readBlock(last, next, to, room) : null;
+    if (rest === null || rest.view.length > room) return { batches: [view], first, next };
+    return { batches: [view, rest.view], first, next: rest.next };
   }
 
   clear(): void {
     this.#blocks = [];
   }
+}
+
+/** At least one batch. */
+function readBlock({ offsets, places, bytes, used, endOffset }: Block, from: number, to: number, bytesMax: number) {
+  const begin = lastAtMost(offsets, from);
+  const beginAt = places[begin] as number;
+  let end = begin + 1;
+  while (end < offsets.length && (offsets[end] as number) < to && (places[end + 1] ?? used) - beginAt <= bytesMax) {
+    end += 1;
+  }
+  const view = bytes.subarray(beginAt, places[end] ?? used);
+  return { view, first: offsets[begin] as number, next: offsets[end] ?? endOffset };
 }
 
 /** Index of the last value that is at most `limit`, in an ascending list that begins with one. */

@@ -21,11 +21,11 @@ t('age removes from the front and stops at the first segment that is young enoug
   assert.is(countExpired(sealed, { retentionMs: null, retentionBytes: null, nowMs: 1e9, totalBytes: 600 }), 0);
 });
 
-t('size removes from the front until the partition fits', () => {
+t('size removes from the front as long as the limit stays', () => {
   const sealed = [100, 200, 300].map((bytes) => ({ bytes, lastTimeMs: 0 }));
   const count = (retentionBytes: number): number =>
     countExpired(sealed, { retentionMs: null, retentionBytes, nowMs: 0, totalBytes: 700 });
-  assert.equal([700, 699, 600, 599, 400, 399, 0].map(count), [0, 1, 1, 2, 2, 3, 3]);
+  assert.equal([700, 601, 600, 401, 400, 101, 100].map(count), [0, 0, 1, 1, 2, 2, 3]);
 });
 
 t('a pass is worth it by the part that is dirty, and never when nothing is', () => {
