@@ -17,7 +17,7 @@ import { assert } from './suite.ts';
 /** Default: a tree and groups of its own. */
 interface GroupsParts {
   readonly znodes: MapZnodes;
-  readonly log: Pick<EventLog, 'groupServices'>;
+  readonly log?: Pick<EventLog, 'groupServices'>;
 }
 
 export class GroupsWorld {
@@ -32,6 +32,8 @@ export class GroupsWorld {
   ]);
   /** By group. */
   readonly pending = new Map<string, readonly { readonly topic: string; readonly partition: number }[]>();
+  /** The broker that is asked; the first one coordinates. */
+  broker = 2;
   readonly lines: string[] = [];
   readonly #closing = new AbortController();
   readonly #servers: ReturnType<typeof serversOf>;
@@ -44,12 +46,12 @@ export class GroupsWorld {
     const seams = { clock: this.clock, random: Math.random, log: { info: warn, warn }, startTimer };
     const { signal } = this.#closing;
     const znodes = new EventZnodes(withChildren(this.znodes), seams, signal);
-    this.coordinator = parts?.log.groupServices.coordinator ?? new GroupCoordinator({ seams, signal });
+    this.coordinator = parts?.log?.groupServices.coordinator ?? new GroupCoordinator({ seams, signal });
     const partitions = (count: number) => Array.from({ length: count }, (_, index) => ({ index, leader: 1, epoch: 1 }));
     this.groups = new KafkaGroups({
       services: {
         coordinator: this.coordinator,
-        offsets: parts?.log.groupServices.offsets ?? new OffsetsOfGroups(znodes),
+        offsets: parts?.log?.groupServices.offsets ?? new OffsetsOfGroups(znodes),
         znodes,
         seams,
         signal,
@@ -77,7 +79,14 @@ export class GroupsWorld {
     signal: AbortSignal = this.#closing.signal,
   ): Promise<ReadOf<Response>> {
     const bytes = encodeRequest(api, { version, correlationId: 7, clientId: 'c' }, body);
-    const context = { clientId: 'c', principal: null, clientHost: 'there', broker: 2, brokerHost: 'here', signal };
+    const context = {
+      clientId: 'c',
+      principal: null,
+      clientHost: 'there',
+      broker: this.broker,
+      brokerHost: 'here',
+      signal,
+    };
     const request = { header: decodeRequestHeader(bytes, 0, bytes.length), bytes, start: 0, end: bytes.length };
     const answer = await this.#servers.get(api.key)?.(request, context);
     assert.ok(answer, `an answer to ${api.name}`);

@@ -23,6 +23,8 @@ export interface ClientNote {
   readonly metadata: string;
   /** When it was committed, milliseconds since 1970. */
   readonly timeMs: number;
+  /** Committed in place of an offset. Clients get it back: to kafkajs, -2 means the start and -1 the end. */
+  readonly negativeOffset?: number;
 }
 
 export interface CommittedOffset extends OffsetPlace {
@@ -89,6 +91,7 @@ function clientNote(path: string, fields: JsonFields): ClientNote {
     leaderEpoch: wholeNumber(path, fields, 'leaderEpoch', -1),
     metadata: typeof fields.metadata === 'string' ? fields.metadata : '',
     timeMs: wholeNumber(path, fields, 'timeMs'),
+    ...(typeof fields.negativeOffset === 'number' ? { negativeOffset: fields.negativeOffset } : {}),
   };
 }
 

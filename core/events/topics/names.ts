@@ -6,6 +6,7 @@
  *     /threadkeeper/topics/<topic>/copied              how far a copy from another log has come (copied-from.ts)
  *     /threadkeeper/groups/<group>/<topic>             members and assignment (group-state.ts)
  *     /threadkeeper/groups/<group>/<topic>/<p>         committed offset (group-state.ts)
+ *     /threadkeeper/group-members/<group>              Kafka clients in the group, for a restart (kafka/groups/saved-group.ts)
  *     /threadkeeper/transactions/<producer id>         the last transaction of the producer that was committed (outcome.ts)
  *     /threadkeeper/transactional-ids/<id>             the transactions of a Kafka client (kafka/transactions/transaction-znode.ts)
  *     /threadkeeper/producer-ids                       the first number that no producer has
@@ -16,6 +17,7 @@
 
 export const TOPICS_PATH = '/threadkeeper/topics';
 export const GROUPS_PATH = '/threadkeeper/groups';
+export const GROUP_MEMBERS_PATH = '/threadkeeper/group-members';
 export const TRANSACTIONS_PATH = '/threadkeeper/transactions';
 export const PRODUCER_IDS_PATH = '/threadkeeper/producer-ids';
 export const CLUSTER_ID_PATH = '/threadkeeper/cluster-id';
@@ -45,8 +47,16 @@ export function copiedPath(topic: string): string {
 }
 
 /** Groups of Kafka clients may have any name: one that `checkName` refuses is escaped. */
+function znodeOfGroup(group: string): string {
+  return NAME.test(group) ? group : `%${encodeURIComponent(group)}`;
+}
+
 export function groupRootPath(group: string): string {
-  return `${GROUPS_PATH}/${NAME.test(group) ? group : `%${encodeURIComponent(group)}`}`;
+  return `${GROUPS_PATH}/${znodeOfGroup(group)}`;
+}
+
+export function groupMembersPath(group: string): string {
+  return `${GROUP_MEMBERS_PATH}/${znodeOfGroup(group)}`;
 }
 
 /** The group that a child of `GROUPS_PATH` is. */

@@ -63,7 +63,8 @@ export class TestBrokers {
     const endpoints = ensemble.kafkaEndpoints.map((endpoint, index) => {
       return { ...endpoint, port: this.#ports[index] ?? endpoint.port };
     });
-    this.#controller = await openKafka({ eventLog, endpoints, config });
+    // Consumers in a snapshot belong to an earlier test, and would hold up the next rebalance until their sessions end.
+    this.#controller = await openKafka({ eventLog, endpoints, config, members: 'forget' });
     this.#ports = this.#controller.ports;
     const port = this.#registry?.port ?? config.registryPort;
     if (port === null) return;

@@ -10,7 +10,6 @@
 
 import type { RequestOf } from '../../../core/events/kafka/api.ts';
 import type { apis } from '../../../core/events/kafka/apis.ts';
-import { CleaningRounds } from './cleaning-rounds.ts';
 import { JOURNAL_FOLDER } from '../../../core/events/log/journal-record.ts';
 import { checkName } from '../../../core/events/topics/names.ts';
 import type { TopicSettings } from '../../../core/events/topics/topic-settings.ts';
@@ -20,6 +19,7 @@ import { settled } from '../storage/partition/group-sync.ts';
 import { PartitionLog } from '../storage/partition/partition-log.ts';
 import { segmentSettingsOf } from '../storage/partition/segment-settings.ts';
 import { appendRecords } from './append.ts';
+import { CleaningRounds } from './cleaning-rounds.ts';
 import { fetchRecords } from './fetch.ts';
 import { Journal } from './journal.ts';
 import { offsetHandlers } from './offset-handlers.ts';

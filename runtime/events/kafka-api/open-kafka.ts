@@ -20,23 +20,31 @@ interface OpenKafkaOptions {
   /** By replica. */
   readonly endpoints: readonly KafkaEndpoint[];
   readonly config: Pick<KafkaConfig, 'kafkaAdvertised' | 'kafkaAutoCreate'>;
+  /** What becomes of the members that groups had in the last run. Default: `keep`. */
+  readonly members?: 'keep' | 'forget';
 }
 
 /** Resolves once every live replica listens, or has logged why it cannot. */
-export async function openKafka({ eventLog, endpoints, config }: OpenKafkaOptions): Promise<KafkaController> {
+export async function openKafka(options: OpenKafkaOptions): Promise<KafkaController> {
+  const { eventLog, endpoints, config, members = 'keep' } = options;
   const made = Buffer.from(randomBytes(16).toString('base64url'));
   const { data: clusterId } = await eventLog.znodes.ensure(CLUSTER_ID_PATH, made);
   const topics = topicsOf(eventLog);
   const createsTopics = config.kafkaAutoCreate;
-  const controller = new KafkaController({
+  const { clientTransactions: coordinator, groupServices: services } = eventLog;
+  const groups: KafkaGroups = new KafkaGroups({
+    services,
+    topics,
+    cluster: { brokers: (client) => controller.brokers(client) },
+    pendingOffsets: (group) => coordinator.pendingOffsets(group),
+  });
+  await groups.restore(members);
+  const controller: KafkaController = new KafkaController({
     clusterId: Buffer.from(clusterId).toString(),
     endpoints,
     advertised: config.kafkaAdvertised,
     hosts: eventLog.hosts,
     handlers: (cluster) => {
-      const { clientTransactions: coordinator, groupServices: services } = eventLog;
-      const pendingOffsets = (group: string) => coordinator.pendingOffsets(group);
-      const groups = new KafkaGroups({ services, topics, cluster, pendingOffsets });
       return {
         ...metadataHandlers({ cluster, topics, createsTopics }),
         ...topicHandlers(topics),

@@ -26,6 +26,7 @@ import {
   type MemberGroup,
   type SyncRequest,
 } from './group-members.ts';
+import { type SavedClassicGroup, savedMember } from './saved-group.ts';
 
 /** For the first answer of a join: until then the client cannot send heartbeats. */
 const NEW_MEMBER_TIMEOUT_MS = 5 * 60_000;
@@ -80,10 +81,58 @@ export class ClassicGroup implements MemberGroup {
   #extendableUntilMs: number | null = null;
   /** A member has joined since it was extended. */
   #hasNewcomer = false;
+  #revision = 0;
 
   constructor({ initialDelayMs, generation }: ClassicGroupOptions) {
     this.#initialDelayMs = initialDelayMs;
     this.#generation = generation;
+  }
+
+  static restore(saved: SavedClassicGroup, initialDelayMs: number, nowMs: number): ClassicGroup {
+    const group = new ClassicGroup({ initialDelayMs, generation: saved.generation });
+    for (const { version, clientId, clientHost, protocols, assignment, ...member } of saved.members) {
+      group.#members.set(member.id, {
+        ...member,
+        caller: { version, clientId, clientHost, unique: '' },
+        protocols: protocols.map(([name, metadata]) => ({ name, metadata: Buffer.from(metadata, 'base64') })),
+        assignment: Buffer.from(assignment, 'base64'),
+        joinCall: null,
+        syncCall: null,
+        hasSynced: true,
+        isNew: false,
+        aliveUntilMs: nowMs + member.sessionTimeoutMs,
+      });
+      if (member.instanceId !== null) group.#statics.set(member.instanceId, member.id);
+    }
+    if (group.size === 0) return group;
+    group.#protocolType = saved.protocolType;
+    group.#protocol = saved.protocol;
+    group.#leader = saved.leader;
+    group.#state = 'Stable';
+    if (!saved.isStable) group.#rebalance(nowMs);
+    return group;
+  }
+
+  save(): SavedClassicGroup {
+    // A new member may not know its id yet, and would join again under another one.
+    const members = [...this.#members.values()].filter(({ isNew }) => !isNew);
+    return {
+      type: this.type,
+      generation: this.#generation,
+      protocolType: this.#protocolType,
+      protocol: this.#protocol,
+      leader: this.#leader,
+      isStable: this.#state === 'Stable',
+      members: members.map((member) => ({
+        ...savedMember(member),
+        protocols: member.protocols.map(({ name, metadata }) => [name, metadata.toString('base64')]),
+        assignment: Buffer.from(member.assignment).toString('base64'),
+      })),
+    };
+  }
+
+  get revision(): number {
+    return this.#revision;
   }
 
   get state(): ClassicState {
@@ -203,6 +252,13 @@ export class ClassicGroup implements MemberGroup {
     );
   }
 
+  clientsOf(topic: string): number {
+    if (this.#protocolType !== CONSUMER_PROTOCOL) return 0;
+    return [...this.#members.values()].filter(({ protocols }) =>
+      protocols.some(({ metadata }) => subscribedTopics(metadata)?.includes(topic)),
+    ).length;
+  }
+
   expire(nowMs: number): void {
     const before = this.#members.size;
     for (const [id, untilMs] of this.#promised) if (untilMs <= nowMs) this.#promised.delete(id);
@@ -280,6 +336,7 @@ export class ClassicGroup implements MemberGroup {
   /** A static member has started again: what it was before is fenced, and its place goes to the new one. */
   #replace(before: Member, member: Member, call: number, request: JoinRequest, nowMs: number): void {
     const leader = this.#leader;
+    this.#revision += 1;
     this.#answerJoin(before, KafkaErrorCode.fencedInstanceId, nowMs);
     this.#answerSync(before, KafkaErrorCode.fencedInstanceId, nowMs);
     Object.assign(member, termsOf(request), { joinCall: call, syncCall: null });
@@ -309,6 +366,7 @@ export class ClassicGroup implements MemberGroup {
     const wasEmpty = this.#state === 'Empty';
     const longestMs = this.#rebalanceTimeoutMs();
     this.#state = 'PreparingRebalance';
+    this.#revision += 1;
     this.#hasNewcomer = false;
     this.#extendableUntilMs = wasEmpty ? nowMs + longestMs : null;
     this.#phaseEndsMs = nowMs + (wasEmpty ? this.#initialDelayMs : longestMs);
@@ -344,6 +402,7 @@ export class ClassicGroup implements MemberGroup {
     // Static members that are away keep the group until their sessions end.
     if (first === undefined && this.#members.size > 0) return;
     this.#generation += 1;
+    this.#revision += 1;
     if (first === undefined) {
       this.#state = 'Empty';
       this.#phaseEndsMs = Infinity;
@@ -360,6 +419,7 @@ export class ClassicGroup implements MemberGroup {
     const byMember = new Map(assignments.map(({ memberId, assignment }) => [memberId, assignment]));
     for (const member of this.#members.values()) member.assignment = byMember.get(member.id) ?? NOTHING;
     this.#state = 'Stable';
+    this.#revision += 1;
   }
 
   /** Answers what waits for it: the member has gone, or we think so. */
@@ -367,6 +427,7 @@ export class ClassicGroup implements MemberGroup {
     this.#answerJoin(member, KafkaErrorCode.unknownMemberId, nowMs);
     this.#answerSync(member, KafkaErrorCode.unknownMemberId, nowMs);
     this.#members.delete(member.id);
+    this.#revision += 1;
     if (member.instanceId !== null) this.#statics.delete(member.instanceId);
   }
 

@@ -7,6 +7,7 @@
 
 import type { RequestOf, ResponseOf } from '../api.ts';
 import type { describeGroups, heartbeat, joinGroup, leaveGroup, syncGroup } from '../messages/groups.ts';
+import type { SavedGroup } from './saved-group.ts';
 
 export type JoinRequest = RequestOf<typeof joinGroup>;
 export type JoinResponse = ResponseOf<typeof joinGroup>;
@@ -50,6 +51,9 @@ export interface MemberGroup {
   readonly generation: number;
   /** When `expire` is to be called; Infinity: not before something else happens. */
   readonly deadlineMs: number;
+  /** Grows whenever `save` has something new to keep; 0 at first. */
+  readonly revision: number;
+  save(): SavedGroup;
   join(call: number, request: JoinRequest, caller: Caller, nowMs: number): void;
   sync(call: number, request: SyncRequest, nowMs: number): void;
   heartbeat(request: HeartbeatRequest, nowMs: number): void;
@@ -63,6 +67,8 @@ export interface MemberGroup {
   isReserved(topic: string, partition: number): boolean;
   /** Whether a member reads it, or may. */
   reads(topic: string): boolean;
+  /** How many Kafka clients have subscribed to it. */
+  clientsOf(topic: string): number;
   expire(nowMs: number): void;
   describe(): ClassicDescription;
   /** What has been decided since the last call, in order. */

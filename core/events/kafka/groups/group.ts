@@ -14,9 +14,10 @@ export class Group {
   /** Of members that have to join again because the group assigns in another way now. */
   #disbanded: readonly GroupAnswer[] = [];
 
-  constructor(options: ClassicGroupOptions) {
+  /** @param restored  its members of before a restart */
+  constructor(options: ClassicGroupOptions, restored?: ClassicGroup | ModernGroup) {
     this.#initialDelayMs = options.initialDelayMs;
-    this.#members = new ClassicGroup(options);
+    this.#members = restored ?? new ClassicGroup(options);
   }
 
   /** For requests that do not add a member. */

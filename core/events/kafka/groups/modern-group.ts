@@ -38,6 +38,7 @@ import {
   type MemberGroup,
   type SyncRequest,
 } from './group-members.ts';
+import { type SavedModernGroup, savedMember } from './saved-group.ts';
 import { splitPartition, type TopicPartition, topicPartition } from './topic-partition.ts';
 
 /** Of members that do not name one themselves. */
@@ -121,6 +122,7 @@ export class ModernGroup implements MemberGroup {
   #assignor: AssignorName = 'uniform';
   #target: GroupAssignment = new Map();
   #targets: ReadonlyMap<string, readonly TopicPartition[]> = new Map();
+  #revision = 0;
   #processRevision = 0;
   /** How many partitions members of this process have. */
   #processHolds = 0;
@@ -151,6 +153,46 @@ export class ModernGroup implements MemberGroup {
     }
     modern.#retarget();
     return modern;
+  }
+
+  /** @param compile  makes a subscription's pattern of its text */
+  static restore(
+    saved: SavedModernGroup,
+    { topics, compile }: { readonly topics: TopicSizes; readonly compile: (pattern: string) => TopicPattern | null },
+    nowMs: number,
+  ): ModernGroup {
+    const group = new ModernGroup({ topics, generation: saved.generation });
+    for (const { version, clientId, clientHost, assigned, revoking, ...kept } of saved.members) {
+      const member = Object.assign(group.#put({ ...kept, caller: { version, clientId, clientHost } }), kept);
+      member.matches = kept.pattern ? compile(kept.pattern) : null;
+      member.aliveUntilMs = nowMs + member.sessionTimeoutMs;
+      for (const partition of assigned) group.#hold(member, partition);
+      for (const partition of revoking) {
+        group.#holders.set(partition, member.id);
+        member.revoking.add(partition);
+      }
+    }
+    const held = new Map(group.#holders);
+    group.#target = held;
+    group.#retarget();
+    const isSame = held.size === group.#target.size && [...held].every(([name, id]) => group.#target.get(name) === id);
+    // Members that have nothing to change keep their epoch.
+    if (isSame && saved.members.every(({ revoking }) => revoking.length === 0)) group.#epoch = saved.generation;
+    return group;
+  }
+
+  save(): SavedModernGroup {
+    const members = [...this.#members.values()].flatMap((member) => {
+      const { kind, epoch, previousEpoch, rackId, topics, pattern, assignor, protocol } = member;
+      if (kind === 'process') return [];
+      const terms = { kind, epoch, previousEpoch, rackId, topics, pattern, assignor, protocol };
+      return [{ ...savedMember(member), ...terms, assigned: [...member.assigned], revoking: [...member.revoking] }];
+    });
+    return { type: this.type, generation: this.#epoch, protocolType: this.protocolType, members };
+  }
+
+  get revision(): number {
+    return this.#revision;
   }
 
   get state(): 'Empty' | 'Stable' | 'Reconciling' {
@@ -375,6 +417,12 @@ export class ModernGroup implements MemberGroup {
     return false;
   }
 
+  clientsOf(topic: string): number {
+    const only = new Map([[topic, 1]]);
+    const clients = [...this.#members.values()].filter(({ kind }) => kind !== 'process');
+    return clients.filter((member) => this.#topicsOf(member, only).length > 0).length;
+  }
+
   expire(nowMs: number): void {
     const before = this.#members.size;
     for (const member of this.#members.values())
@@ -439,6 +487,7 @@ export class ModernGroup implements MemberGroup {
       actByMs: Infinity,
     };
     this.#members.set(member.id, member);
+    this.#revision += 1;
     if (member.instanceId !== null) this.#statics.set(member.instanceId, member.id);
     return member;
   }
@@ -460,6 +509,7 @@ export class ModernGroup implements MemberGroup {
     if (memberEpoch === AWAY && instanceId !== null) {
       for (const partition of member.revoking) this.#release(member, partition);
       member.epoch = AWAY;
+      this.#revision += 1;
       member.actByMs = Infinity;
       return;
     }
@@ -504,10 +554,12 @@ export class ModernGroup implements MemberGroup {
   #hold(member: Member, partition: TopicPartition): void {
     this.#holders.set(partition, member.id);
     member.assigned.add(partition);
+    this.#revision += 1;
   }
 
   #release(member: Member, partition: TopicPartition): void {
     member.revoking.delete(partition);
+    this.#revision += 1;
     this.#holders.delete(partition);
     this.#claimForProcess(partition);
   }
@@ -519,6 +571,7 @@ export class ModernGroup implements MemberGroup {
       if (this.#target.get(partition) === member.id) continue;
       member.assigned.delete(partition);
       member.revoking.add(partition);
+      this.#revision += 1;
       isMoved = true;
     }
     for (const partition of member.revoking) if (owned?.has(partition) === false) this.#release(member, partition);
@@ -530,6 +583,7 @@ export class ModernGroup implements MemberGroup {
     if (member.epoch !== this.#epoch) {
       member.previousEpoch = member.epoch;
       member.epoch = this.#epoch;
+      this.#revision += 1;
     }
     for (const partition of this.#isShort(member) ? this.targetOf(member.id) : []) {
       if (this.#holders.has(partition)) continue;
@@ -545,6 +599,7 @@ export class ModernGroup implements MemberGroup {
 
   #retarget(): void {
     this.#epoch += 1;
+    this.#revision += 1;
     const readers = new Map<string, string[]>();
     const votes = new Map<AssignorName, number>();
     for (const member of this.#members.values()) {

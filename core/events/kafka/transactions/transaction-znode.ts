@@ -75,7 +75,7 @@ function offsetIn(path: string, fields: JsonFields): PendingOffset {
     groupId: textIn(path, fields, 'groupId'),
     topic: textIn(path, fields, 'topic'),
     partition: wholeNumber(path, fields, 'partition'),
-    offset: wholeNumber(path, fields, 'offset', -1),
+    offset: wholeNumber(path, fields, 'offset', Number.MIN_SAFE_INTEGER),
     leaderEpoch: wholeNumber(path, fields, 'leaderEpoch', -1),
     metadata: textIn(path, fields, 'metadata'),
   };

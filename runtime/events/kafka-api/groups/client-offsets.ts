@@ -264,6 +264,17 @@ function placeOf(
   { offset, member, generation, client }: ClientCommit,
   before: CommittedOffset | undefined,
 ): CommittedOffset {
+  if (offset < 0) {
+    // It names no record, so members of this process continue where the group was.
+    const note = { ...client, negativeOffset: Math.max(offset, Number.MIN_SAFE_INTEGER) };
+    return {
+      offset: before?.offset ?? 0,
+      ahead: before?.ahead ?? [],
+      member,
+      generation: Math.max(0, generation),
+      client: note,
+    };
+  }
   const isKept = member !== '' && before !== undefined && offset >= before.offset;
   const ahead = isKept ? before.ahead.filter(([, next]) => next > offset) : [];
   return {

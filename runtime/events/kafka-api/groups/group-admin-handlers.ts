@@ -2,11 +2,11 @@
 
 import { KafkaErrorCode } from '../../../../core/events/kafka/error-code.ts';
 import { CONSUMER_PROTOCOL } from '../../../../core/events/kafka/groups/consumer-protocol.ts';
-import type { MemberGroup } from '../../../../core/events/kafka/groups/group-members.ts';
 import type { ModernGroup } from '../../../../core/events/kafka/groups/modern-group.ts';
 import type { ApiHandlers } from '../../shared/api-handlers.ts';
 import type { KnownTopics } from '../../topics/groups/known-topics.ts';
 import { type GroupParts, withIds } from './membership-handlers.ts';
+import type { GroupKind } from './saved-groups.ts';
 
 /** Everything that can be done to a group: read, delete, describe, and their configs (AclEntry of Apache Kafka). */
 const ALL_OPERATIONS = 3400;
@@ -14,12 +14,22 @@ const NOT_ASKED = -2147483648;
 /** ConsumerGroupDescribeResponse: MemberType. */
 const MemberType = { classic: 0, consumer: 1, process: 1 } as const;
 
-export function groupAdminHandlers({ coordinator, offsets, topics }: GroupParts): ApiHandlers {
+/** Of a group that has offsets, and has never had a Kafka client as a member. */
+const OFFSETS_ONLY: GroupKind = { type: 'classic', protocolType: CONSUMER_PROTOCOL, generation: 0 };
+
+export function groupAdminHandlers({ coordinator, offsets, topics, saved, cluster }: GroupParts): ApiHandlers {
+  const exists = async (groupId: string): Promise<boolean> => saved.kinds.has(groupId) || (await offsets.has(groupId));
+  const emptyGroup = (groupId: string) => ({ ...(saved.kinds.get(groupId) ?? OFFSETS_ONLY), state: 'Empty' });
   return {
-    async listGroups({ statesFilter, typesFilter }) {
+    async listGroups({ statesFilter, typesFilter }, { context }) {
+      // Clients ask every broker for the groups that it coordinates, and the first one coordinates all.
+      if (cluster.brokers(context)[0]?.id !== context.broker) return { groups: [] };
       const live = coordinator.groups;
-      const names = new Set([...live.keys(), ...(await offsets.groups())]);
-      const groups = [...names].map((groupId) => ({ groupId, ...summaryOf(live.get(groupId) ?? null) }));
+      const names = new Set([...live.keys(), ...saved.kinds.keys(), ...(await offsets.groups())]);
+      const groups = [...names].map((groupId) => {
+        const { protocolType, state: groupState, type: groupType } = live.get(groupId) ?? emptyGroup(groupId);
+        return { groupId, protocolType, groupState, groupType };
+      });
       const isWanted = (filter: readonly string[], value: string): boolean =>
         filter.length === 0 || filter.some((one) => one.toLowerCase() === value.toLowerCase());
       return {
@@ -35,8 +45,8 @@ export function groupAdminHandlers({ coordinator, offsets, topics }: GroupParts)
         const members = coordinator.members(groupId);
         if (members !== null) return { ...members.describe(), groupId, authorizedOperations };
         const none = { groupId, protocolData: '', members: [] };
-        if (await offsets.has(groupId))
-          return { ...none, groupState: 'Empty', protocolType: CONSUMER_PROTOCOL, authorizedOperations };
+        const { protocolType } = emptyGroup(groupId);
+        if (await exists(groupId)) return { ...none, groupState: 'Empty', protocolType, authorizedOperations };
         const dead = { ...none, groupState: 'Dead', protocolType: '' };
         if (version < 6) return dead;
         return { ...dead, errorCode: KafkaErrorCode.groupIdNotFound, errorMessage: notFound(groupId) };
@@ -53,7 +63,12 @@ export function groupAdminHandlers({ coordinator, offsets, topics }: GroupParts)
           if (group !== null) return { groupId, ...descriptionOf(group, topics), authorizedOperations };
           // Clients then ask by DescribeGroups.
           const none = { groupState: '', groupEpoch: 0, assignmentEpoch: 0, assignorName: '', members: [] };
-          const isClassic = coordinator.members(groupId) !== null;
+          const { type, generation } = coordinator.members(groupId) ?? emptyGroup(groupId);
+          if (type === 'consumer') {
+            const epochs = { groupEpoch: generation, assignmentEpoch: generation };
+            return { ...none, ...epochs, groupId, groupState: 'Empty', assignorName: 'uniform', authorizedOperations };
+          }
+          const isClassic = coordinator.members(groupId) !== null || saved.kinds.has(groupId);
           const errorMessage = isClassic ? `Group ${groupId} is not a consumer group.` : notFound(groupId);
           return { ...none, groupId, errorCode: KafkaErrorCode.groupIdNotFound, errorMessage };
         }),
@@ -63,8 +78,9 @@ export function groupAdminHandlers({ coordinator, offsets, topics }: GroupParts)
     async deleteGroups({ groupsNames }) {
       const results = groupsNames.map(async (groupId) => {
         if (coordinator.members(groupId) !== null) return { groupId, errorCode: KafkaErrorCode.nonEmptyGroup };
-        if (!(await offsets.has(groupId))) return { groupId, errorCode: KafkaErrorCode.groupIdNotFound };
+        if (!(await exists(groupId))) return { groupId, errorCode: KafkaErrorCode.groupIdNotFound };
         await offsets.removeGroup(groupId);
+        if (coordinator.members(groupId) === null) await saved.remove(groupId);
         coordinator.forget(groupId);
         return { groupId, errorCode: KafkaErrorCode.none };
       });
@@ -76,16 +92,6 @@ export function groupAdminHandlers({ coordinator, offsets, topics }: GroupParts)
 /** As Apache Kafka says it: tools pass it on to their users. */
 function notFound(groupId: string): string {
   return `Group ${groupId} not found.`;
-}
-
-/** @param group  null: it has offsets, and no members */
-function summaryOf(group: MemberGroup | null) {
-  const {
-    protocolType,
-    state: groupState,
-    type: groupType,
-  } = group ?? { protocolType: CONSUMER_PROTOCOL, state: 'Empty', type: 'classic' };
-  return { protocolType, groupState, groupType };
 }
 
 function descriptionOf(group: ModernGroup, topics: KnownTopics) {

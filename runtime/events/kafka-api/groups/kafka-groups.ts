@@ -1,6 +1,7 @@
 /** Consumer groups for Kafka clients: their APIs, what transactions need of them, and the expiry of offsets. */
 
 import { KafkaError, KafkaErrorCode } from '../../../../core/events/kafka/error-code.ts';
+import type { SavedGroup } from '../../../../core/events/kafka/groups/saved-group.ts';
 import type { PendingOffset } from '../../../../core/events/kafka/transactions/transactional-producer.ts';
 import type { ApiHandlers } from '../../shared/api-handlers.ts';
 import type { Topics } from '../../topics/admin/cluster-view.ts';
@@ -12,6 +13,7 @@ import { ClientOffsets } from './client-offsets.ts';
 import { groupAdminHandlers } from './group-admin-handlers.ts';
 import { type GroupParts, membershipHandlers } from './membership-handlers.ts';
 import { checkCommit, offsetHandlers } from './offset-handlers.ts';
+import { SavedGroups } from './saved-groups.ts';
 
 const LOOKS_EVERY_MS = 3600_000;
 
@@ -25,6 +27,8 @@ export class KafkaGroups implements GroupsOfTransactions {
   readonly apis: ApiHandlers;
   readonly #services: GroupServices;
   readonly #offsets: ClientOffsets;
+  readonly #saved: SavedGroups;
+  readonly #topics: KnownTopics;
   readonly #startedMs: number;
 
   constructor(options: KafkaGroupsOptions) {
@@ -34,7 +38,17 @@ export class KafkaGroups implements GroupsOfTransactions {
     this.#offsets = new ClientOffsets(services.znodes, services.offsets);
     this.#startedMs = seams.clock.now();
     const known = new KnownTopics({ topics, clock: seams.clock, onChange: (sizes) => coordinator.setTopics(sizes) });
-    const parts = { coordinator, topics: known, cluster, seams, pendingOffsets, offsets: this.#offsets };
+    this.#topics = known;
+    this.#saved = new SavedGroups(services);
+    const parts = {
+      coordinator,
+      saved: this.#saved,
+      topics: known,
+      cluster,
+      seams,
+      pendingOffsets,
+      offsets: this.#offsets,
+    };
     this.apis = { ...membershipHandlers(parts), ...offsetHandlers(parts), ...groupAdminHandlers(parts) };
     coordinator.onMembers((group, has) => {
       const emptySinceMs = has ? null : seams.clock.now();
@@ -43,6 +57,20 @@ export class KafkaGroups implements GroupsOfTransactions {
     this.#expireForEver().catch((error: unknown) => {
       if (!signal.aborted) seams.log.warn(`offsets of groups do not expire any more: ${String(error)}`);
     });
+  }
+
+  /** Brings back the groups of the last run; call it before clients come. @param members  `forget`: all have to join again */
+  async restore(members: 'keep' | 'forget'): Promise<void> {
+    await this.#saved.load((name, group) =>
+      this.#restore(name, members === 'keep' ? group : { ...group, members: [] }),
+    );
+  }
+
+  async #restore(name: string, group: SavedGroup): Promise<void> {
+    const assigned = group.type === 'consumer' ? group.members : [];
+    if (assigned.length > 0) await this.#topics.refresh();
+    const patterns = assigned.some(({ pattern }) => pattern) ? await import('./topic-pattern.ts') : null;
+    this.#services.coordinator.restore(name, group, (pattern) => patterns?.topicPattern(pattern) ?? null);
   }
 
   /** Whether this member may commit these offsets in a transaction. @throws KafkaError if not */
@@ -95,6 +123,9 @@ export class KafkaGroups implements GroupsOfTransactions {
         if (coordinator.members(group) !== null) continue;
         await this.#offsets.expire(group, times).catch((error: unknown) => this.#warn(group, error));
       }
+      // As in Kafka, a group with neither members nor offsets ends.
+      for (const group of [...this.#saved.kinds.keys()])
+        if (!(await this.#offsets.has(group)) && coordinator.members(group) === null) await this.#saved.remove(group);
     }
   }
 

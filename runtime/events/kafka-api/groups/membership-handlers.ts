@@ -15,6 +15,7 @@ import type { Cluster } from '../../topics/admin/cluster-view.ts';
 import type { GroupCoordinator } from '../../topics/groups/group-coordinator.ts';
 import type { KnownTopics } from '../../topics/groups/known-topics.ts';
 import type { ClientOffsets } from './client-offsets.ts';
+import type { SavedGroups } from './saved-groups.ts';
 
 /** Apache Kafka's group.min.session.timeout.ms and group.max.session.timeout.ms. */
 const SESSION_MS_MIN = 6000;
@@ -29,6 +30,7 @@ const NO_ONE = { nodeId: -1, host: '', port: -1 };
 export interface GroupParts {
   readonly coordinator: GroupCoordinator;
   readonly offsets: ClientOffsets;
+  readonly saved: SavedGroups;
   readonly topics: KnownTopics;
   readonly cluster: Pick<Cluster, 'brokers'>;
   readonly seams: Seams;
@@ -37,7 +39,7 @@ export interface GroupParts {
 }
 
 export function membershipHandlers(parts: GroupParts): ApiHandlers {
-  const { coordinator, topics, cluster } = parts;
+  const { coordinator, topics, cluster, saved, seams } = parts;
   return {
     findCoordinator({ key, keyType, coordinatorKeys }, { version, context }) {
       const place = coordinatorFor(keyType, cluster, context);
@@ -52,7 +54,9 @@ export function membershipHandlers(parts: GroupParts): ApiHandlers {
         if (sessionTimeoutMs < SESSION_MS_MIN || sessionTimeoutMs > SESSION_MS_MAX)
           throw new KafkaError(KafkaErrorCode.invalidSessionTimeout);
         await topics.refresh();
-        return await coordinator.join(request, callerOf(call, coordinator), call.context.signal);
+        const response = await coordinator.join(request, callerOf(call, coordinator), call.context.signal);
+        await saved.written(request.groupId);
+        return response;
       } catch (error) {
         if (!(error instanceof KafkaError)) throw error;
         const { errorCode } = error;
@@ -62,7 +66,9 @@ export function membershipHandlers(parts: GroupParts): ApiHandlers {
 
     async syncGroup(request, { context }) {
       try {
-        return await coordinator.sync(request, context.signal);
+        const response = await coordinator.sync(request, context.signal);
+        await saved.written(request.groupId);
+        return response;
       } catch (error) {
         if (!(error instanceof KafkaError)) throw error;
         return { errorCode: error.errorCode, assignment: Buffer.alloc(0) };
@@ -74,9 +80,10 @@ export function membershipHandlers(parts: GroupParts): ApiHandlers {
       return { errorCode: errorCodeOf(beat) };
     },
 
-    leaveGroup({ groupId, memberId, members }, { version }) {
+    async leaveGroup({ groupId, memberId, members }, { version }) {
       const leaving = version < 3 ? [{ memberId, groupInstanceId: null }] : members;
       const codes = coordinator.act(groupId, (group, nowMs) => group.members.leave(leaving, nowMs));
+      await saved.written(groupId);
       if (version < 3) return { errorCode: codes[0] ?? KafkaErrorCode.none };
       return {
         members: leaving.map(({ memberId: id, groupInstanceId }, index) => {
@@ -87,10 +94,17 @@ export function membershipHandlers(parts: GroupParts): ApiHandlers {
 
     async consumerGroupHeartbeat(request, call) {
       try {
-        return await beatAsConsumer(request, call, parts);
+        const response = await beatAsConsumer(request, call, parts);
+        await saved.written(request.groupId);
+        return response;
       } catch (error) {
         if (!(error instanceof KafkaError)) throw error;
         const { errorCode, message: errorMessage } = error;
+        // Clients end with this error, and not all of them show its message.
+        if (errorCode === KafkaErrorCode.invalidRequest) {
+          const [client, group] = [call.context.clientId, request.groupId].map((text) => JSON.stringify(text));
+          seams.log.warn(`a heartbeat of Kafka client ${client} in group ${group} is refused: ${errorMessage}`);
+        }
         return { errorCode, errorMessage, memberEpoch: 0, heartbeatIntervalMs: 0 };
       }
     },
@@ -159,8 +173,13 @@ function checkHeartbeat(request: RequestOf<typeof apis.consumerGroupHeartbeat>, 
   if (memberEpoch < -2) refuse(`${memberEpoch} is not a valid member epoch`);
   if (memberEpoch === -2 && instanceId === null) refuse('only a static member can be back later');
   if (memberEpoch !== 0) return;
-  if (request.rebalanceTimeoutMs < 0) refuse('a member that joins needs a rebalance timeout');
-  if (topicPartitions === null || topicPartitions.length > 0) refuse('a member that joins has no partitions');
+  // A client that has lost its connection while it joined may repeat the request with only what has changed. Kafka ends such a
+  // client; this error makes it join from the start.
+  if (request.rebalanceTimeoutMs < 0 || topicPartitions === null || topicPartitions.length > 0)
+    throw new KafkaError(
+      KafkaErrorCode.unknownMemberId,
+      'a member that joins has a rebalance timeout and no partitions',
+    );
   if (request.subscribedTopicNames === null && request.subscribedTopicRegex === null)
     refuse('a member that joins names its topics');
 }

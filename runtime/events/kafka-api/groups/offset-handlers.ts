@@ -24,7 +24,7 @@ type FetchedGroup = RequestOf<typeof apis.offsetFetch>['groups'][number];
 type FetchAnswer = ResponseOf<typeof apis.offsetFetch>;
 
 export function offsetHandlers(parts: GroupParts): ApiHandlers {
-  const { coordinator, offsets, topics } = parts;
+  const { coordinator, offsets, topics, saved } = parts;
   return {
     offsetCommit: (request, { version }) => commitOffsets(parts, request, version),
 
@@ -49,7 +49,7 @@ export function offsetHandlers(parts: GroupParts): ApiHandlers {
     async offsetDelete({ groupId, topics: named }) {
       const members = coordinator.members(groupId);
       const isOther = members !== null && members.protocolType !== 'consumer';
-      if (isOther || (members === null && !(await offsets.has(groupId)))) {
+      if (isOther || (members === null && !saved.kinds.has(groupId) && !(await offsets.has(groupId)))) {
         const errorCode = isOther ? KafkaErrorCode.nonEmptyGroup : KafkaErrorCode.groupIdNotFound;
         return { errorCode, throttleTimeMs: 0, topics: [] };
       }
@@ -88,7 +88,7 @@ async function commitOffsets(
       const { partitionIndex, committedOffset: offset, committedLeaderEpoch: leaderEpoch } = partition;
       const fault =
         name === null ? KafkaErrorCode.unknownTopicId : faultOfOffset(partition, topics.sizes.get(name) ?? 0);
-      const errorCode = refused || fault || (offset < 0 ? KafkaErrorCode.offsetOutOfRange : KafkaErrorCode.none);
+      const errorCode = refused || fault;
       const note = { ...client, leaderEpoch, metadata: partition.committedMetadata ?? '' };
       const commit = { partition: partitionIndex, offset, member: memberId, generation, client: note };
       // The partition has moved to this process, whose offset is newer.
@@ -141,8 +141,8 @@ async function fetchGroup(
         return { partitionIndex, ...NOTHING_COMMITTED, errorCode: KafkaErrorCode.unstableOffsetCommit };
       const { offset, client } = committed.get(name) ?? {};
       if (offset === undefined) return { partitionIndex, ...NOTHING_COMMITTED };
-      const { leaderEpoch = -1, metadata = '' } = client ?? {};
-      return { partitionIndex, committedOffset: offset, committedLeaderEpoch: leaderEpoch, metadata };
+      const { leaderEpoch = -1, metadata = '', negativeOffset } = client ?? {};
+      return { partitionIndex, committedOffset: negativeOffset ?? offset, committedLeaderEpoch: leaderEpoch, metadata };
     };
     const all = Array.from(partitionsByTopic([...committed.keys(), ...unstable]), ([name, partitions]) => {
       return { name, topicId: topics.idOf(name) ?? '', partitionIndexes: [...new Set(partitions)] };

@@ -189,7 +189,7 @@ async function commitOffsets(
       groupId,
       topic,
       partition: partition.partitionIndex,
-      offset: partition.committedOffset,
+      offset: Math.max(partition.committedOffset, Number.MIN_SAFE_INTEGER),
       leaderEpoch: partition.committedLeaderEpoch,
       metadata: partition.committedMetadata ?? '',
     };

@@ -3,7 +3,12 @@
  * waits while a pass runs, because the pass needs its segments.
  */
 
-import { cleanToOf, compactionReach, countExpired, isWorthCompacting } from '../../../../core/events/log/partition/compaction.ts';
+import {
+  cleanToOf,
+  compactionReach,
+  countExpired,
+  isWorthCompacting,
+} from '../../../../core/events/log/partition/compaction.ts';
 import { type CleaningOptions, CompactionPass } from './compaction-pass.ts';
 import { quietly } from './partition-files.ts';
 import type { Segment } from './segment.ts';

@@ -6,6 +6,7 @@
  */
 
 import { KafkaErrorCode } from '../../../../core/events/kafka/error-code.ts';
+import { ClassicGroup } from '../../../../core/events/kafka/groups/classic-group.ts';
 import { Group } from '../../../../core/events/kafka/groups/group.ts';
 import type {
   Caller,
@@ -16,7 +17,8 @@ import type {
   SyncRequest,
   SyncResponse,
 } from '../../../../core/events/kafka/groups/group-members.ts';
-import type { ModernGroup, TopicSizes } from '../../../../core/events/kafka/groups/modern-group.ts';
+import { ModernGroup, type TopicPattern, type TopicSizes } from '../../../../core/events/kafka/groups/modern-group.ts';
+import type { SavedGroup } from '../../../../core/events/kafka/groups/saved-group.ts';
 import { type Seams, systemTimer } from '../../shared/seams.ts';
 
 const TIMER_MS_MAX = 2 ** 31 - 1;
@@ -39,12 +41,16 @@ interface LiveGroup {
   hasMembers: boolean;
   /** That of its `processShare` when the followers were called last. */
   revision: number;
+  /** Its members and their revision when `onChange` was called last. */
+  reported: { readonly members: MemberGroup; readonly revision: number };
   /** When the timer ends; Infinity: there is none. */
   timerMs: number;
   stopTimer: () => void;
 }
 
 export class GroupCoordinator {
+  /** See the option. A change applies to groups that get their first member later. */
+  initialDelayMs: number;
   readonly #options: GroupCoordinatorOptions;
   readonly #groups = new Map<string, LiveGroup>();
   /** By group that has lost its last member. */
@@ -54,11 +60,13 @@ export class GroupCoordinator {
   /** By group, those that have members of this process to assign partitions to. */
   readonly #followers = new Map<string, Set<() => void>>();
   #onMembers: (group: string, has: boolean) => void = () => undefined;
+  #onChange: (name: string, group: MemberGroup) => void = () => undefined;
   #topics: TopicSizes = new Map();
   #calls = 0;
 
   constructor(options: GroupCoordinatorOptions) {
     this.#options = options;
+    this.initialDelayMs = options.initialDelayMs ?? INITIAL_DELAY_MS;
     options.signal.addEventListener('abort', () => this.#end(), { once: true });
   }
 
@@ -86,6 +94,27 @@ export class GroupCoordinator {
   /** @param listener  is called when a group has its first member, and when it has lost its last one */
   onMembers(listener: (group: string, has: boolean) => void): void {
     this.#onMembers = listener;
+  }
+
+  /** @param listener  is called when a group has something new to save, before its members get their answers */
+  onChange(listener: (name: string, group: MemberGroup) => void): void {
+    this.#onChange = listener;
+  }
+
+  /** Gives a group its members of the last run. If it has new ones already, the old ones have to join again. */
+  restore(name: string, saved: SavedGroup, compile: (pattern: string) => TopicPattern | null): void {
+    if (this.#groups.has(name)) return;
+    if (saved.members.length === 0) return this.#remember(name, saved.generation);
+    const members =
+      saved.type === 'classic'
+        ? ClassicGroup.restore(saved, this.initialDelayMs, this.#nowMs())
+        : ModernGroup.restore(saved, { topics: this.#topics, compile }, this.#nowMs());
+    this.#afterwards(this.#begin(name, members));
+  }
+
+  /** How many Kafka clients in the group read the topic. */
+  clientsOf(group: string, topic: string): number {
+    return this.#groups.get(group)?.group.members.clientsOf(topic) ?? 0;
   }
 
   /** Calls back when `ModernGroup.processShare` may have changed. @returns how to end it */
@@ -172,14 +201,15 @@ export class GroupCoordinator {
     });
   }
 
-  #begin(name: string): LiveGroup {
-    const { initialDelayMs = INITIAL_DELAY_MS } = this.#options;
-    const group = new Group({ initialDelayMs, generation: this.#generations.get(name) ?? 0 });
+  #begin(name: string, restored?: ClassicGroup | ModernGroup): LiveGroup {
+    const { initialDelayMs } = this;
+    const group = new Group({ initialDelayMs, generation: this.#generations.get(name) ?? 0 }, restored);
     const live = {
       name,
       group,
       hasMembers: false,
       revision: 0,
+      reported: { members: group.members, revision: group.members.revision },
       timerMs: Number.POSITIVE_INFINITY,
       stopTimer: () => undefined,
     };
@@ -189,6 +219,12 @@ export class GroupCoordinator {
 
   #afterwards(live: LiveGroup): void {
     const { name, group } = live;
+    const { members } = group;
+    if (members !== live.reported.members || members.revision !== live.reported.revision) {
+      live.reported = { members, revision: members.revision };
+      // A refused first member leaves no trace.
+      if (live.hasMembers || members.size > 0) this.#onChange(name, members);
+    }
     for (const answer of group.takeAnswers()) this.#answer(answer);
     const revision = group.modern?.processRevision ?? 0;
     const isOther = revision !== live.revision;

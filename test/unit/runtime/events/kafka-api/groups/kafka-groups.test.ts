@@ -137,7 +137,6 @@ t('what cannot be committed is refused by itself', async () => {
   assert.is(await commit('g', { topic: 'unknown' }), KafkaErrorCode.unknownTopicOrPartition);
   assert.is(await commit('g', { partition: 4 }), KafkaErrorCode.unknownTopicOrPartition);
   assert.is(await commit('g', { metadata: 'x'.repeat(4097) }), KafkaErrorCode.offsetMetadataTooLarge);
-  assert.is(await commit('g', { offset: -5 }), KafkaErrorCode.offsetOutOfRange);
   assert.equal(await fetched('g'), []);
 });
 
@@ -262,6 +261,8 @@ t('tools see groups with members and without, and delete those without', async (
   await joinAlone('live');
   await commit('idle');
   await commit('a/b c');
+  assert.equal((await world.ask(apis.listGroups, 3, {})).groups, [], 'only the coordinator lists them');
+  world.broker = 1;
   const { groups } = await world.ask(apis.listGroups, 5, { statesFilter: [], typesFilter: [] });
   const listed = groups.map(({ groupId, groupState }) => `${groupId}: ${groupState}`).sort();
   assert.equal(listed, ['a/b c: Empty', 'idle: Empty', 'live: Stable']);
@@ -340,5 +341,97 @@ for (const isAtOnce of [false, true]) {
     },
   );
 }
+
+t('a negative offset is given back to clients, and does not move members of this process', async () => {
+  await commit('g', { offset: 7 });
+  assert.is(await commit('g', { offset: -2 }), KafkaErrorCode.none);
+  await restart();
+  assert.equal(await fetched('g'), [['t', 0, -2, 0]]);
+  assert.is(Object(world.znodes.json('/threadkeeper/groups/g/t/0')).offset, 7);
+  await commit('g', { offset: 9 });
+  assert.equal(await fetched('g'), [['t', 0, 9, 0]]);
+});
+
+async function restart(): Promise<void> {
+  world.close();
+  world = new GroupsWorld({ znodes: world.znodes });
+  await world.groups.restore('keep');
+}
+
+t('a classic member keeps its generation and assignment across a restart, until its session ends', async () => {
+  const { memberId, generation } = await joinAlone('a/b');
+  await restart();
+  const member = { groupId: 'a/b', memberId, generationId: generation };
+  assert.is((await world.ask(apis.heartbeat, 4, member)).errorCode, KafkaErrorCode.none);
+  assert.is(await commit('a/b', { memberId, generation }), KafkaErrorCode.none);
+  const { assignment } = await world.ask(apis.syncGroup, 5, { ...member, assignments: [] });
+  assert.is(readAssignment(assignment).size, 4);
+  await world.clock.advance(10_000);
+  assert.is((await world.ask(apis.heartbeat, 4, member)).errorCode, KafkaErrorCode.unknownMemberId);
+});
+
+t('a rebalance that a restart interrupts begins again', async () => {
+  const { memberId, generation } = await joinAlone();
+  void world.ask(apis.joinGroup, 3, joinRequest('g', ''));
+  await eventually(() => Object(world.znodes.json('/threadkeeper/group-members/g')).isStable === false);
+  await restart();
+  const { errorCode } = await world.ask(apis.heartbeat, 4, { groupId: 'g', memberId, generationId: generation });
+  assert.is(errorCode, KafkaErrorCode.rebalanceInProgress);
+  assert.is((await world.ask(apis.joinGroup, 9, joinRequest('g', memberId))).generationId, generation + 1);
+});
+
+const FIRST_BEAT = { groupId: 'g', memberId: 'm', memberEpoch: 0, rebalanceTimeoutMs: 60_000, topicPartitions: [] };
+
+t('a member of the new protocol keeps its epoch, partitions and pattern across a restart', async () => {
+  const { memberEpoch } = await world.ask(apis.consumerGroupHeartbeat, 1, {
+    ...FIRST_BEAT,
+    subscribedTopicRegex: '[tu]',
+  });
+  await restart();
+  const beat = await world.ask(apis.consumerGroupHeartbeat, 1, { groupId: 'g', memberId: 'm', memberEpoch });
+  assert.equal([beat.errorCode, beat.memberEpoch, beat.assignment], [0, memberEpoch, null]);
+  const other = await world.ask(apis.consumerGroupHeartbeat, 1, {
+    ...FIRST_BEAT,
+    memberId: 'n',
+    subscribedTopicNames: ['t'],
+  });
+  assert.equal(other.assignment?.topicPartitions, [], 'the first member has not revoked anything yet');
+});
+
+t('a first heartbeat that is incomplete makes the client join again; an invalid one is logged', async () => {
+  const partial = await world.ask(apis.consumerGroupHeartbeat, 1, { groupId: 'g', memberId: 'm', memberEpoch: 0 });
+  assert.is(partial.errorCode, KafkaErrorCode.unknownMemberId);
+  const invalid = await world.ask(apis.consumerGroupHeartbeat, 1, { ...FIRST_BEAT, memberId: '' });
+  assert.is(invalid.errorCode, KafkaErrorCode.invalidRequest);
+  assert.match(world.lines.join(), /group "g" is refused: the member needs an id/);
+});
+
+t('a group without members or offsets exists with its type, also after a restart, until it is deleted', async () => {
+  await world.ask(apis.consumerGroupHeartbeat, 1, { ...FIRST_BEAT, subscribedTopicNames: ['t'] });
+  await world.ask(apis.consumerGroupHeartbeat, 1, { groupId: 'g', memberId: 'm', memberEpoch: -1 });
+  await restart();
+  world.broker = 1;
+  const listed = async () => (await world.ask(apis.listGroups, 5, { statesFilter: [], typesFilter: [] })).groups;
+  assert.equal(await listed(), [
+    { groupId: 'g', protocolType: 'consumer', groupState: 'Empty', groupType: 'consumer' },
+  ]);
+  const { groups } = await world.ask(apis.consumerGroupDescribe, 1, {
+    groupIds: ['g'],
+    includeAuthorizedOperations: false,
+  });
+  assert.equal([groups[0]?.errorCode, groups[0]?.groupState], [0, 'Empty']);
+  assert.is((await world.ask(apis.deleteGroups, 2, { groupsNames: ['g'] })).results[0]?.errorCode, 0);
+  await restart();
+  world.broker = 1;
+  assert.equal(await listed(), []);
+});
+
+t('saved members that do not parse cost only a warning', async () => {
+  await joinAlone();
+  world.znodes.put('/threadkeeper/group-members/g', '{"type":"classic","members":[7]}');
+  await restart();
+  assert.match(world.lines.join(), /members of group g must join again/);
+  await joinAlone();
+});
 
 t.run();

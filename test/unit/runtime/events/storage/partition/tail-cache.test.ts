@@ -13,7 +13,7 @@ t('keeps nothing while nobody reads, and the newest batches again once somebody 
   assert.is(read(19), null);
   for (let offset = 20; offset < 40; offset++) {
     add(offset);
-    assert.ok(read(offset)?.batches.equals(batchAt(offset)), `offset ${offset}`);
+    assert.ok(read(offset)?.batches[0]?.equals(batchAt(offset)), `offset ${offset}`);
     assert.is(read(19), null);
   }
 });
