@@ -18,6 +18,14 @@ import type {
   StepContext,
   StepRecipe,
 } from './steps.ts';
+import { andThen, isTopicDefinition, type TopicRef } from './topic-definition.ts';
+import {
+  type EmitsMatch,
+  type TypedBatchResult,
+  type TypedHandler,
+  type TypedResult,
+  withTopic,
+} from './typed-handler.ts';
 
 export interface Plugin {
   /** What errors and logs call it: letters, digits, and `- _ . / @`. */
@@ -94,12 +102,26 @@ export interface PropagatorDefinition<Options> extends StepDefinition<Options> {
   change?(options: Options, context: StepContext): void | Promise<void>;
 }
 
-export interface HandlerDefinition<Options, State = unknown> extends StepDefinition<Options> {
+export interface HandlerDefinition<
+  Options,
+  State = unknown,
+  Topic = string,
+  OfEvent = TypedResult<State, Topic>,
+  OfTimer = TypedResult<State>,
+  OfBatch = TypedBatchResult,
+> extends StepDefinition<Options> {
+  /** From `defineTopic`: `event.data` is the output of its schema, and other data fails without a retry. Default: any data. */
+  readonly topic?: Topic;
   /** How many events of different keys run at once on each thread, unless the configuration says otherwise. Default 1. */
   readonly concurrency?: number;
   /** Gives each key a state and timers: a Standard Schema of the state, or `true` for any JSON. Default: none. */
   readonly state?: StandardSchema<unknown, State> | true;
-  create(options: Options, context: StepContext): Handler<State> | Promise<Handler<State>>;
+  create(
+    options: Options,
+    context: StepContext,
+  ):
+    | TypedHandler<NoInfer<Topic>, State, OfEvent, OfTimer, OfBatch>
+    | Promise<TypedHandler<NoInfer<Topic>, State, OfEvent, OfTimer, OfBatch>>;
 }
 
 export interface OperatorDefinition<Options> extends StepDefinition<Options> {
@@ -133,14 +155,28 @@ export function definePropagator<Options = undefined>(definition: PropagatorDefi
 }
 
 /** A plugin that makes one handler, used under the plugin's own name. */
-export function defineHandler<Options = undefined, State = unknown>(
-  definition: HandlerDefinition<Options, State>,
+export function defineHandler<
+  Options = undefined,
+  State = unknown,
+  Topic extends TopicRef = string,
+  const OfEvent extends TypedResult<State, Topic> = TypedResult<State, Topic>,
+  const OfTimer extends TypedResult<State> = TypedResult<State>,
+  const OfBatch extends TypedBatchResult = TypedBatchResult,
+>(
+  definition: HandlerDefinition<Options, State, Topic, OfEvent, OfTimer, OfBatch> &
+    NoInfer<EmitsMatch<OfEvent | OfTimer | OfBatch>>,
 ): Plugin {
-  const { name, concurrency, state } = definition;
+  const { name, concurrency, state, topic } = definition;
+  if (topic !== undefined && typeof topic !== 'string' && !isTopicDefinition(topic))
+    throw new TypeError(`handler ${name}: expected a topic from defineTopic`);
   if (concurrency !== undefined && !(Number.isInteger(concurrency) && concurrency >= 1 && concurrency <= 10_000))
     throw new RangeError(`handler ${name}: expected a concurrency from 1 to 10000, found ${concurrency}`);
   const recipe = {
-    ...recipeOf<Options, Handler>(definition, (options, context) => definition.create(options, context)),
+    ...recipeOf<Options, Handler>(definition, (options, context) => {
+      // `withTopic` makes the events what their type says, and the runtime checks every result.
+      const made = definition.create(options, context) as Handler | Promise<Handler>;
+      return isTopicDefinition(topic) ? andThen(made, (handler) => withTopic(handler, topic)) : made;
+    }),
     concurrency,
     state,
   };

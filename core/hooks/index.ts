@@ -149,6 +149,16 @@ export type {
 } from './steps.ts';
 export { asUtf8 } from './text-stream.ts';
 export type { RecordedEvent, RecordedEvents, TopicPlace, TopicReader } from './topic-access.ts';
+export {
+  type DataOf,
+  defineTopic,
+  EventDataError,
+  type EventInitOf,
+  type EventOf,
+  type ReplyOf,
+  type TopicDefinition,
+  type TopicRef,
+} from './topic-definition.ts';
 export type {
   FollowedPlace,
   ListedPlace,
@@ -158,3 +168,4 @@ export type {
   TreeCommit,
   TreePlace,
 } from './tree-access.ts';
+export type { HandlingOf, TypedHandler, TypedResult } from './typed-handler.ts';

@@ -8,15 +8,26 @@
  */
 
 export type { DeadLetter } from '../../core/events/contracts.ts';
-export type { CloudEvent, EventInit } from '../../core/events/envelope/envelope.ts';
+export { type CloudEvent, EventFormatError, type EventInit } from '../../core/events/envelope/envelope.ts';
+export { NonRetryableError, RetryLaterError, UnavailableError } from '../../core/events/results/failure.ts';
 export type { RedriveFilter } from '../../core/events/results/redrive.ts';
+export {
+  type DataOf,
+  defineTopic,
+  EventDataError,
+  type EventInitOf,
+  type EventOf,
+  type ReplyOf,
+  type TopicDefinition,
+  type TopicRef,
+} from '../../core/hooks/topic-definition.ts';
 export { ConfigError, EnsembleError, PluginError } from '../../core/kit/errors.ts';
 export type { LocalClient } from '../client/local/local-client.ts';
 export type { SupervisedReplica } from '../ensemble/replica/supervised-replica.ts';
 export type { RedriveOptions, RedriveReport } from '../events/pipeline/dead-letters/redrive.ts';
 export type { ParkedEvent, PipelineStatus, PipelinesStatus } from '../events/pipeline/pipeline-status.ts';
 export type { Pipelines, ReleaseOptions } from '../events/pipeline/pipelines.ts';
-export type { PublishRefusedError } from '../events/shared/publish-refused-error.ts';
+export { PublishRefusedError } from '../events/shared/publish-refused-error.ts';
 export {
   type Configuration,
   defineConfig,

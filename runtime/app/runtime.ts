@@ -7,9 +7,10 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Observable } from 'rxjs';
-import type { CloudEvent, EventInit } from '../../core/events/envelope/envelope.ts';
+import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
 import type { PluginHealth } from '../../core/hooks/plugin-hooks.ts';
 import type { EventLogAccess } from '../../core/hooks/steps.ts';
+import { type EventInitOf, type TopicRef, topicName, writeEvents } from '../../core/hooks/topic-definition.ts';
 import { type PeerId, toPeerId } from '../../core/kit/ids.ts';
 import type { ClientOptions, ObservableClient, ZnodeState } from '../client/index.ts';
 import { lastingClient } from '../client/lasting-client.ts';
@@ -34,6 +35,7 @@ import type { LoadedConfig } from './config/load.ts';
 import type { ConnectedEnsemble } from './connected-ensemble.ts';
 import type { Connection } from './connection.ts';
 import type { Ensemble, EnsembleState, ReplicaConnections } from './ensemble.ts';
+import { jsonWarnings } from './json-warnings.ts';
 import type { LiveConfig } from './live-config/live-config.ts';
 import type { ProcessStatus } from './processes/process-reports.ts';
 import type { Processes } from './processes/processes.ts';
@@ -128,6 +130,7 @@ export class Runtime {
   readonly #log: Log;
   readonly #page: RuntimeParts['page'];
   readonly #keepsBacklog: boolean;
+  readonly #warnOfJson: ReturnType<typeof jsonWarnings>;
   #closing: Promise<boolean> | null = null;
   readonly #endState: () => void;
 
@@ -137,6 +140,7 @@ export class Runtime {
     this.#log = log;
     this.#page = page;
     this.#keepsBacklog = !inMemory;
+    this.#warnOfJson = jsonWarnings(log, (topic) => this.#storesJson(topic));
     this.#own = new OwnZnodes({ owners, client: () => this.#ownClient(), signal: this.#ending.signal, log });
     this.#openEventLog = async (replicas) => {
       const [{ openEventLog }, { clientZnodes }] = await Promise.all([
@@ -209,12 +213,20 @@ export class Runtime {
   }
 
   /**
-   * Publishes events, and resolves once the topic's propagator has accepted them. A topic of the event log needs no pipeline.
-   * @throws RangeError for an unknown topic; PublishRefusedError if the disk of a durable topic is full, with the events to send again
+   * Publishes one event or several, and resolves once the topic's propagator has accepted them. A topic of the event log needs no pipeline.
+   * @throws RangeError for an unknown topic; PublishRefusedError if the disk of a durable topic is full, with the events to send again;
+   *   EventDataError, before anything is published, for data that does not fit the topic's definition
    */
-  async publish(topic: string, events: readonly EventInit[]): Promise<void> {
-    if (this.#pipelines?.hasTopic(topic) === true) return await this.#pipelines.publish(topic, events);
-    await (await this.eventLog()).publish(topic, events);
+  async publish<Topic extends TopicRef>(
+    topic: Topic,
+    events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
+  ): Promise<void> {
+    const name = topicName(topic);
+    const writing = writeEvents(topic, events);
+    const written = writing instanceof Promise ? await writing : writing;
+    if (this.#pipelines?.hasTopic(name) === true) return await this.#pipelines.publish(name, written);
+    await (await this.eventLog()).publish(name, written);
+    this.#warnOfJson(name, written);
   }
 
   /**
@@ -391,6 +403,7 @@ export class Runtime {
       },
       tree: clientTree({ connect: () => this.client() }),
       sharing: processes?.names ?? null,
+      onPublished: this.#warnOfJson,
       onPause: async (...change) => await processes?.onPause(...change),
       beforeStart: async (pipelines) => {
         // Before `ready` is reported, because `status` and `/readyz` may be requested immediately after it.
@@ -439,6 +452,12 @@ export class Runtime {
     ]);
     this.#registry = await openRegistryServer({ znodes, config, port, log: this.#log });
     if (this.#ending.signal.aborted) await this.#registry.close();
+  }
+
+  #storesJson(topic: string): boolean {
+    const pipelines = this.#pipelines;
+    if (pipelines?.schemaOf(topic)?.encodes === true) return false;
+    return pipelines?.status().topics.find(({ name }) => name === topic)?.guarantee !== 'at-most-once';
   }
 
   #portsOf(id: PeerId): ReplicaPorts {

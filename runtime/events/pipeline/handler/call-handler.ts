@@ -21,6 +21,8 @@ import {
   withRevived,
 } from '../../../../core/events/state/key-record.ts';
 import type { Clock, Handler, Handling } from '../../../../core/hooks/steps.ts';
+import { andThen, type Maybe } from '../../../../core/hooks/topic-definition.ts';
+import { withTopicNames } from '../../../../core/hooks/typed-handler.ts';
 import { clone } from '../../../../core/kit/clone.ts';
 import type { StandardResult, StandardSchema } from '../../../../core/kit/standard-schema.ts';
 
@@ -36,8 +38,6 @@ export interface CallResult {
   /** Undefined: unchanged. */
   readonly record?: string | null | undefined;
 }
-
-type Maybe<Value> = Value | Promise<Value>;
 
 /** The signal of one call. An AbortController costs more than an instant handler, so it is created when someone asks. */
 export class CallSignal {
@@ -91,7 +91,7 @@ export function unitOf({ handler, state }: LoadedHandler): 'event' | 'batch' {
 /** Throws or rejects with what the handler does. */
 export function callBatch({ handler }: LoadedHandler, handlings: readonly Handling[]): Maybe<CallResult> {
   const events = handlings.map(({ event }) => event);
-  return then(handler.handleBatch?.(events, handlings), (value) => ({ result: portable(value, null) }));
+  return whenReturned(handler.handleBatch?.(events, handlings), (value) => ({ result: portable(value, null) }));
 }
 
 /** Throws or rejects with what the handler does. */
@@ -99,7 +99,7 @@ export function callEvent(loaded: LoadedHandler, handling: Handling, record: str
   if (loaded.state !== null) return callWithState(loaded, handling, record);
   const value = handle(loaded.handler, handling);
   if (value === undefined) return NO_EFFECT;
-  return then(value, (returned) => ({ result: portable(returned, handling.event) }));
+  return whenReturned(value, (returned) => ({ result: portable(returned, handling.event) }));
 }
 
 const NO_EFFECT: CallResult = Object.freeze({ result: Object.freeze({}) });
@@ -118,12 +118,12 @@ function callWithState(loaded: LoadedHandler, handling: Handling, text: string |
   if (timer !== null && offset >= 0) return changed({}, text, withRevived(before, timer));
   // Parsed twice: what the handler does to its copy must not reach the record.
   const { state: stored } = before.state === undefined ? before : parseKeyRecord(text);
-  return then(checkState(schema, stored, `the stored state of key ${JSON.stringify(key)}`), (state) => {
+  return andThen(checkState(schema, stored, `the stored state of key ${JSON.stringify(key)}`), (state) => {
     const own = Object.assign(handling, { state });
     if (timer !== null && handler.onTimer === undefined)
       throw new NonRetryableError(`timer ${timer.name} is due, and the handler has no onTimer`);
     const value = timer === null ? handle(handler, own) : handler.onTimer?.({ ...timer, key, data: timer.data }, own);
-    return then(value, (returned) => {
+    return whenReturned(value, (returned) => {
       const result = portable(returned, event);
       const after = withChange(
         timer === null ? before : withoutTimer(before, timer, 'over'),
@@ -135,7 +135,7 @@ function callWithState(loaded: LoadedHandler, handling: Handling, text: string |
       const made = changed(result, text, after);
       if (schema === true || made.record === undefined || after.state === before.state) return made;
       // As the next event will find it.
-      return then(checkState(schema, parseKeyRecord(made.record).state, 'the returned state'), () => made);
+      return andThen(checkState(schema, parseKeyRecord(made.record).state, 'the returned state'), () => made);
     });
   });
 }
@@ -148,7 +148,7 @@ function changed(result: HandlerResult, before: string | null, after: KeyRecord)
 /** @returns the schema's output */
 function checkState(schema: LoadedHandler['state'], state: unknown, what: string): unknown {
   if (schema === null || schema === true || state === undefined) return state;
-  return then(schema['~standard'].validate(state), (checked: StandardResult<unknown>) => {
+  return andThen(schema['~standard'].validate(state), (checked: StandardResult<unknown>) => {
     if (checked.issues === undefined) return checked.value;
     const issues = checked.issues.map(({ path = [], message }) => {
       const names = path.map((part) => String(typeof part === 'object' ? part.key : part));
@@ -172,11 +172,6 @@ function portable(value: unknown, origin: CloudEvent | null): HandlerResult {
   return { ...result, events: events.map(({ topic, event }) => ({ topic, event: withTraceOf(origin, event) })) };
 }
 
-function then<Value, Next>(value: Value | PromiseLike<Value>, next: (value: Value) => Maybe<Next>): Maybe<Next> {
-  return isThenable(value) ? Promise.resolve(value).then(next) : next(value);
-}
-
-/** Query builders of database clients are thenables, not promises. */
-function isThenable<Value>(value: Value | PromiseLike<Value>): value is PromiseLike<Value> {
-  return typeof value === 'object' && value !== null && 'then' in value && typeof value.then === 'function';
+function whenReturned<Next>(value: unknown, next: (returned: unknown) => Maybe<Next>): Maybe<Next> {
+  return andThen(value, (returned) => andThen(withTopicNames(returned), next));
 }

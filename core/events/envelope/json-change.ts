@@ -1,0 +1,52 @@
+/** Finds the values that do not survive JSON, which is how durable topics store `data`: a Map, for instance, becomes `{}`. */
+
+export interface JsonChange {
+  /** Names the place and the value. */
+  readonly text: string;
+  /** False: the value has its own JSON form, as a Date has. */
+  readonly isLoss: boolean;
+}
+
+/** Deeper data is taken for a cycle. */
+const DEPTH_MAX = 200;
+
+/** The first loss, or else the first change; null if readers get an equal value. @param root  what the text calls the value */
+export function jsonChangeIn(value: unknown, root: string): JsonChange | null {
+  const change = value === undefined ? null : changeIn(value, 0);
+  return change === null ? null : { ...change, text: root + change.text };
+}
+
+function changeIn(value: unknown, depth: number): JsonChange | null {
+  if (typeof value === 'string' || typeof value === 'boolean' || value === null) return null;
+  if (typeof value === 'number') return Number.isFinite(value) ? null : loss(String(value));
+  if (typeof value !== 'object') return loss(value === undefined ? 'undefined' : `a ${typeof value}`);
+  if (depth === DEPTH_MAX) return loss('a cycle');
+  const isList = Array.isArray(value);
+  const own = isList ? null : changeOfObject(value);
+  if (own !== null) return own;
+  let first: JsonChange | null = null;
+  for (const key of isList ? value.keys() : Object.keys(value)) {
+    const inner: unknown = Reflect.get(value, key);
+    const change = inner === undefined && !isList ? null : changeIn(inner, depth + 1);
+    if (change === null) continue;
+    const placed = depth > 8 ? change : { ...change, text: `.${key}${change.text}` };
+    if (change.isLoss) return placed;
+    first ??= placed;
+  }
+  return first;
+}
+
+function changeOfObject(value: object): JsonChange | null {
+  const hasJson = 'toJSON' in value && typeof value.toJSON === 'function';
+  if (!hasJson && Object.getPrototypeOf(value) === Object.prototype) return null;
+  // The tag also recognizes objects from another realm, such as a test runner's.
+  const kind = Object.prototype.toString.call(value).slice('[object '.length, -1);
+  if (kind === 'Date' && Number.isNaN(Number(value))) return loss('an invalid Date');
+  if (hasJson && !ArrayBuffer.isView(value))
+    return { text: `: this ${kind} is stored in its JSON form, and the schema gets that`, isLoss: false };
+  return kind === 'Object' ? null : loss(`this ${kind}`);
+}
+
+function loss(what: string): JsonChange {
+  return { text: `: JSON cannot hold ${what}`, isLoss: true };
+}

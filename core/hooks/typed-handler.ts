@@ -1,0 +1,137 @@
+/**
+ * Handlers of typed topics: what the compiler checks, and the same checks at run time.
+ *
+ * Each emitted event names its own topic, so no single type describes a result. `defineHandler` infers what each method returns, and
+ * `Mismatch` compares every event in it with its topic.
+ */
+
+import type { EmittedEvent, HandlerResult, StatefulResult } from '../events/contracts.ts';
+import { type CloudEvent, type EventInit, isRecord } from '../events/envelope/envelope.ts';
+import { NonRetryableError } from '../events/results/failure.ts';
+import type { Handler, Handling, Timer } from './steps.ts';
+import {
+  andThen,
+  EventDataError,
+  type EventInitOf,
+  type EventOf,
+  type Frozen,
+  isTopicDefinition,
+  type Maybe,
+  mapInTurn,
+  type ReplyInitOf,
+  readEvent,
+  type TopicDefinition,
+  type TopicRef,
+  writeEvent,
+  writeReply,
+} from './topic-definition.ts';
+
+interface Emitting {
+  readonly events?: readonly { readonly topic: TopicRef; readonly event: EventInit }[] | undefined;
+}
+
+/** What `handle` and `onTimer` may return. */
+export interface TypedResult<State = unknown, Topic = string>
+  extends Omit<StatefulResult<State | Frozen<State>>, 'events' | 'reply'>,
+    Emitting {
+  /** What a request for this event resolves with. */
+  readonly reply?: ReplyInitOf<Topic> | undefined;
+}
+
+export interface TypedBatchResult extends Omit<HandlerResult, 'events' | 'reply'>, Emitting {}
+
+// biome-ignore lint/suspicious/noConfusingVoidType: a function without a return statement returns void, not undefined
+type Returned<Result> = Result | undefined | void | Promise<Result | undefined | void>;
+
+/** `Handling` whose event has the data of a topic. */
+export type HandlingOf<Topic, State = unknown> = Handling<State> & { readonly event: EventOf<Topic> };
+
+/** A `Handler` whose events have the data of a topic. The last three parameters are what its methods return. */
+export interface TypedHandler<
+  Topic = string,
+  State = unknown,
+  OfEvent = TypedResult<State, Topic>,
+  OfTimer = TypedResult<State>,
+  OfBatch = TypedBatchResult,
+> extends Pick<Handler, 'close'> {
+  /** Handles one event. Events of one key come one after another. A throw fails this event alone. */
+  handle?(event: EventOf<Topic>, handling: HandlingOf<Topic, State>): Returned<OfEvent>;
+  /** Handles a batch. A throw fails the batch, and its events come again one by one. Events of one key are in order. */
+  handleBatch?(events: readonly EventOf<Topic>[], handlings: readonly HandlingOf<Topic>[]): Returned<OfBatch>;
+  /** Handles a timer of a key, in turn with the key's events and with the same retries. */
+  onTimer?(timer: Timer, handling: Handling<State>): Returned<OfTimer>;
+}
+
+type Emitted<Result> = Result extends { readonly events?: infer Events } ? ItemOf<Events> : never;
+type ItemOf<List> = List extends readonly (infer Item)[] ? Item : never;
+
+type Mismatch<One> = One extends { readonly topic: infer Topic extends TopicDefinition; readonly event: infer Event }
+  ? Event extends EventInitOf<Topic>
+    ? never
+    : { readonly expected: EventInitOf<Topic>['data']; readonly found: Event }
+  : never;
+
+/** Demands a property that no definition has, so that the compiler's message shows the mismatch. */
+export type EmitsMatch<Result> = [Mismatch<Emitted<Result>>] extends [never]
+  ? unknown
+  : { readonly 'an emitted event does not match its topic': Mismatch<Emitted<Result>> };
+
+/** Gives a handler the schema's output, and checks its replies. Data that the schema refuses is not retried. */
+export function withTopic(handler: Handler, topic: TopicDefinition): Handler {
+  const read = (event: CloudEvent): Maybe<CloudEvent> =>
+    andThen(readEvent(topic, event), (typed) => {
+      if (typed instanceof EventDataError) throw new NonRetryableError(`the event ${typed.message}`);
+      return typed;
+    });
+  const { handle, handleBatch, onTimer, close } = handler;
+  const typed: Handler = {};
+  if (handle !== undefined) {
+    typed.handle = (stored, handling) =>
+      andThen(read(stored), (event) => {
+        const returned = handle.call(handler, event, Object.assign(handling, { event }));
+        return topic.reply === undefined ? returned : andThen(returned, (result) => withCheckedReply(result, topic));
+      });
+  }
+  if (handleBatch !== undefined) {
+    typed.handleBatch = (stored, handlings) =>
+      andThen(mapInTurn(stored, read), (events) => {
+        const own = handlings.map((handling, at) => Object.assign(handling, { event: events[at] }));
+        return handleBatch.call(handler, events, own);
+      });
+  }
+  if (onTimer !== undefined) typed.onTimer = onTimer.bind(handler);
+  if (close !== undefined) typed.close = close.bind(handler);
+  return typed;
+}
+
+function withCheckedReply<Result>(result: Result, topic: TopicDefinition): Maybe<Result> {
+  if (!isRecord(result) || result.reply === undefined) return result;
+  const { reply: given } = result;
+  return refusing('the reply', () => andThen(writeReply(topic, given), (reply) => ({ ...result, reply })));
+}
+
+/** Checks the events that a result emits to typed topics, and replaces each definition by its name. */
+export function withTopicNames(result: unknown): Maybe<unknown> {
+  if (!isRecord(result) || !Array.isArray(result.events) || !result.events.some(isTyped)) return result;
+  const emitted: readonly unknown[] = result.events;
+  const named = (one: unknown): Maybe<unknown> =>
+    isTyped(one) ? andThen(writeEvent(one.topic, one.event), (event) => ({ topic: one.topic.name, event })) : one;
+  return refusing('an emitted event', () => andThen(mapInTurn(emitted, named), (events) => ({ ...result, events })));
+}
+
+function isTyped(emitted: unknown): emitted is Pick<EmittedEvent, 'event'> & { readonly topic: TopicDefinition } {
+  return isRecord(emitted) && isTopicDefinition(emitted.topic);
+}
+
+/** Names what was refused: otherwise the failure would read as if the handled event were at fault. */
+function refusing<Value>(what: string, check: () => Maybe<Value>): Maybe<Value> {
+  const refuse = (error: unknown): never => {
+    throw error instanceof EventDataError ? new TypeError(`${what} ${error.message}`) : error;
+  };
+  try {
+    const checked = check();
+    return checked instanceof Promise ? checked.catch(refuse) : checked;
+  } catch (error) {
+    return refuse(error);
+  }
+}

@@ -1,0 +1,62 @@
+/** Compiles `usage.ts` against the built package, once as it is and once for each mistake, all in one run of the compiler. */
+import { spawnSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { assert, suite } from '../../support/suite.ts';
+
+const root = fileURLToPath(new URL('../../../..', import.meta.url));
+
+/** The correct code, and what replaces it. */
+const MISTAKES: Readonly<Record<string, readonly [string, string]>> = {
+  'publish-wrong-field': ["items: ['tea']", 'items: [1]'],
+  'publish-output-for-input': ["at: 'today'", 'at: new Date()'],
+  'publish-wrong-in-list': ["data: { kind: 'paid' } }]", "data: { kind: 'lost' } }]"],
+  'publish-no-data': [", data: { kind: 'paid' } }]", ' }]'],
+  'handle-input-for-output': ['at.toISOString()', 'at.toUpperCase()'],
+  'handle-unknown-kind': ["event.data.kind === 'paid'", "event.data.kind === 'lost'"],
+  'batch-unknown-field': ['data.lines.length', 'data.rows.length'],
+  'state-read': ['state.open > 9', 'state.closed > 9'],
+  'state-returned': ['open: state.open + 1', "open: 'many'"],
+  'reply-returned': ['reply: { price: 3 }', "reply: { price: '3' }"],
+  'emit-wrong-literal': ["tone: 'kind', lines", "tone: 'rude', lines"],
+  'emit-other-topic': ["topic: audit, event: { type: 'seen'", "topic: mail, event: { type: 'seen'"],
+  'emit-in-other-branch': ['count: 10', "count: 'ten'"],
+  'emit-no-data': [', data: { count: 1 } }', ' }'],
+  'emit-from-timer': ['to: key, ', ''],
+  'emit-from-batch': ['count: data.lines.length', 'count: data.lines'],
+};
+
+const types = suite('programs/types');
+
+types('correct use of typed topics compiles, and each mistake does not', () => {
+  const folder = mkdtempSync(join(tmpdir(), 'threadkeeper-types-'));
+  try {
+    const usage = readFileSync(join(root, 'test/programs/types/usage.ts'), 'utf8');
+    mkdirSync(join(folder, 'node_modules'));
+    symlinkSync(root, join(folder, 'node_modules/threadkeeper'));
+    for (const name of ['rxjs', '@types'])
+      symlinkSync(join(root, 'node_modules', name), join(folder, 'node_modules', name));
+    writeFileSync(join(folder, 'correct.mts'), usage);
+    for (const [name, [correct, wrong]] of Object.entries(MISTAKES)) {
+      assert.is(usage.split(correct).length, 2, `${name} replaces one place`);
+      writeFileSync(join(folder, `${name}.mts`), usage.replace(correct, wrong));
+    }
+    const compilerOptions = { strict: true, noEmit: true, skipLibCheck: true, module: 'nodenext', types: ['node'] };
+    writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions }));
+    const { stdout } = spawnSync(join(root, 'node_modules/.bin/tsc'), ['--pretty', 'false'], {
+      cwd: folder,
+      encoding: 'utf8',
+    });
+    // Codes below 2000 are syntax errors, which would hide all others.
+    const refused = new Set(
+      Array.from(stdout.matchAll(/^(\S+)\.mts\(\d+,\d+\): error TS[2-9]\d+/gm), ([, name]) => name),
+    );
+    assert.equal([...refused].sort(), Object.keys(MISTAKES).sort(), stdout);
+  } finally {
+    rmSync(folder, { recursive: true, force: true });
+  }
+});
+
+types.run();
