@@ -10,6 +10,7 @@ import { differentialSoak } from './differential-soak.ts';
 import { exactlyOnceSoak } from './exactly-once-soak.ts';
 import { framesSoak } from './frames-soak.ts';
 import { gapsSoak } from './gaps-soak.ts';
+import { keyedStateSoak } from './keyed-state-soak.ts';
 import { idleSoak, interopSoak, memorySoak, seedsSoak } from './longer-tests.ts';
 import { HELP, parseOptions, type SoakOptions, UsageError } from './options.ts';
 import { pressureSoak } from './pressure-soak.ts';
@@ -31,6 +32,8 @@ const SOAKS: Readonly<Record<string, (options: SoakOptions) => Promise<string | 
   backup: backupSoak,
   accounts: accountsSoak,
   'exactly-once': exactlyOnceSoak,
+  'keyed-state': (options) => keyedStateSoak('log', options),
+  'keyed-state-kafka': (options) => keyedStateSoak('kafka', options),
   'shared-partitions': sharedPartitionsSoak,
 };
 

@@ -80,6 +80,14 @@ export const HELP = `npm run soak -- <name> [options]
     --few-descriptors  every three seconds the service has no file descriptor left, for a moment
     --kafka-client     Apache Kafka's Java client copies the second topic to a third one, in transactions
 
+  keyed-state    a handler with state and timers waits, fails, times out and emits, with delayed events and a hot key, while handler
+                 threads, replicas and the process are killed: every key's state and timers must be those of a sequential model
+    --events N         how many (1000000)
+
+  keyed-state-kafka
+                 the same over Apache Kafka, with three processes that are killed or stopped, so that partitions move
+    --events N         how many (1000000)
+
   shared-partitions
                  events that three processes count into znodes from one topic of Apache Kafka, while one after the other is killed and
                  started again: every count must be exact, and the longest pause of a partition is printed

@@ -1,0 +1,31 @@
+/** The short form of `npm run soak -- keyed-state`, and proof that its model finds what it is meant to find. */
+
+import { KeyedStateModel } from '../kills/keyed-state-model.ts';
+import { keyedStateRun } from '../kills/keyed-state-run.ts';
+import { NO_STATE } from '../support/plugins/keyed-work.ts';
+import { assert, suite } from '../support/suite.ts';
+
+const t = suite('faults/keyed state', { timeoutMs: 300_000 });
+
+t('threads, the leader and the process are killed: state, timers and delayed events take effect once', async () => {
+  const kills = { process: 1, start: 0, leader: 1, replica: 0, majority: 0, freeze: 0, handler: 2 };
+  const { faults, fired, cancelled, delayed } = await keyedStateRun({
+    over: 'log',
+    seed: 1,
+    events: 1200,
+    keys: 60,
+    kills,
+  });
+  assert.equal(faults, []);
+  assert.ok(Math.min(fired, cancelled, delayed) > 0, JSON.stringify({ fired, cancelled, delayed }));
+});
+
+t('the model finds lost state, a timer that is not set, a lost job and a reply without a commit', () => {
+  const model = new KeyedStateModel({ seed: 1, events: 1, keys: 1 });
+  model.take('k', { n: 7, timer: 't0', found: NO_STATE, earlyMs: 0 });
+  model.take('k', { n: 0, timer: null, found: NO_STATE, earlyMs: 0 });
+  const faults = model.faults(new Map([[-1, NO_STATE]])).join('\n');
+  assert.match(faults, /of job 7 fired, although.*\n.*job 0 found.*\njob 1 took effect 0 times\nrequest -1 got/);
+});
+
+t.run();

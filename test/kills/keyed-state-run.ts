@@ -1,0 +1,133 @@
+/**
+ * State and timers, exactly once, whatever is killed: seeded jobs go to a handler on pool threads (support/plugins/keyed-work.ts)
+ * while threads, replicas and processes are killed by a plan. Then all processes are killed, and a new runtime sends each key an
+ * audit, which shows the stored state. A sequential model checks the journal of every step.
+ */
+
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { defineHandler } from '../../core/hooks/index.ts';
+import { start } from '../../runtime/app/index.ts';
+import { eventually } from '../support/eventually.ts';
+import { type JournalEntry, planOf, type Workload } from '../support/plugins/keyed-work.ts';
+import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+import { KeyedStateModel } from './keyed-state-model.ts';
+import { configOf, overKafka, overLog, PARTITIONS, type Site } from './keyed-state-sites.ts';
+import { type KillCounts, planKills } from './kill-plan.ts';
+
+const LOOK_EVERY_MS = 100;
+/** A run in which nothing is committed for so long is stuck. */
+const STUCK_MS = 90_000;
+
+export interface KeyedStateOptions extends Workload {
+  readonly over: 'log' | 'kafka';
+  readonly kills: KillCounts;
+  /** Called after each kill. */
+  readonly onKill?: (kind: string, jobs: number) => void;
+}
+
+export interface KeyedStateReport {
+  /** None: everything is exact. */
+  readonly faults: readonly string[];
+  readonly kills: number;
+  readonly seconds: number;
+  /** Timers that fired, timers that were cancelled or replaced, and jobs that were delayed. */
+  readonly fired: number;
+  readonly cancelled: number;
+  readonly delayed: number;
+}
+
+export async function keyedStateRun(options: KeyedStateOptions): Promise<KeyedStateReport> {
+  const { seed, events, keys, over, kills, onKill } = options;
+  const workload = { seed, events, keys };
+  const directory = makeTemporaryDirectory('keyed-state');
+  const allow = (jobs: number): void => writeFileSync(join(directory.path, 'allowed'), String(jobs));
+  const plan = planKills({ seed, events, counts: kills });
+  let site: Site | null = null;
+  try {
+    site = await (over === 'log' ? overLog : overKafka)(directory.path, workload);
+    allow(0);
+    await site.start();
+    const startMs = performance.now();
+    for (const [index, kill] of plan.entries()) {
+      // Enough that the kill meets running handlers, and too few to reach the one after the next.
+      allow(plan[index + 1]?.atEvents ?? events);
+      const { jobs } = await untilProgress(site, ({ jobs }) => jobs >= kill.atEvents);
+      await delay(kill.pauseMs);
+      await site.kill(kill);
+      onKill?.(kill.kind, jobs);
+    }
+    allow(events);
+    await untilProgress(site, ({ jobs, timers }) => jobs >= events && timers <= 0);
+    const seconds = Math.round((performance.now() - startMs) / 1000);
+    await site.killProcesses();
+    const model = await audit(site, workload, directory.path);
+    return { faults: model.faults(new Map()), kills: plan.length, seconds, ...model.counts };
+  } finally {
+    await site?.close();
+    directory.remove();
+  }
+}
+
+/** Jobs that are committed, and timers that are set. */
+interface Progress {
+  jobs: number;
+  timers: number;
+}
+
+async function untilProgress(site: Site, isReached: (progress: Progress) => boolean): Promise<Progress> {
+  const paths = Array.from({ length: PARTITIONS }, (_, partition) => `${site.root}/progress/${partition}`);
+  let [last, movedMs] = ['', performance.now()];
+  for (;;) {
+    const progress = { jobs: 0, timers: 0 };
+    // A read fails while its replica is killed.
+    const results = await site.client.multiRead(paths.map((path) => ({ type: 'getData', path }))).catch(() => null);
+    for (const result of results ?? []) {
+      const { jobs = 0, timers = 0 } = result.type === 'getData' ? JSON.parse(String(result.data)) : {};
+      progress.jobs += jobs;
+      progress.timers += timers;
+    }
+    if (results !== null && isReached(progress)) return progress;
+    if (results !== null && JSON.stringify(progress) !== last)
+      [last, movedMs] = [JSON.stringify(progress), performance.now()];
+    if (performance.now() - movedMs > STUCK_MS) throw new Error(`it is stuck at ${last}\n${site.output}`);
+    await delay(LOOK_EVERY_MS);
+  }
+}
+
+async function audit(site: Site, workload: Workload, directory: string): Promise<KeyedStateModel> {
+  const model = new KeyedStateModel(workload);
+  const keys = new Set<string>();
+  for (let n = 1; n <= workload.events; n += 1) keys.add(planOf(n, workload).key);
+  const checking = defineHandler({
+    name: 'checking',
+    create: () => ({ handle: ({ partitionkey = '', data }) => void model.take(partitionkey, data as JournalEntry) }),
+  });
+  const config = configOf(site, null);
+  const check = {
+    name: 'check',
+    topic: 'journal',
+    propagator: site.propagator,
+    handler: { use: checking, threads: 0 },
+  };
+  const lines: string[] = [];
+  const runtime = await start({
+    config: { ...config, pipelines: [...config.pipelines, check] },
+    cwd: directory,
+    log: (line) => void lines.push(JSON.stringify(line)),
+  });
+  try {
+    await runtime.publish(
+      'jobs',
+      [...keys].map((key) => ({ type: 'audit', partitionkey: key, data: { n: 0 } })),
+    );
+    const withinMs = STUCK_MS + workload.events;
+    await eventually(() => model.audited.size === keys.size, { withinMs, everyMs: LOOK_EVERY_MS }).catch((cause) => {
+      throw new Error(`${model.audited.size} of ${keys.size} keys were audited\n${lines.join('\n')}`, { cause });
+    });
+    return model;
+  } finally {
+    await runtime.close();
+  }
+}

@@ -1,0 +1,122 @@
+/**
+ * Where the keyed-state soak runs, and what a kill means there: one process over the event log, or three processes that share the
+ * partitions of Apache Kafka.
+ */
+
+import { existsSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Configuration } from '../../runtime/app/config/configuration.ts';
+import { startTestEnsemble } from '../../runtime/app/testing.ts';
+import type { ObservableClient } from '../../runtime/client/index.ts';
+import { startApacheKafka } from '../support/apache-kafka.ts';
+import { eventually } from '../support/eventually.ts';
+import { KilledService } from '../support/killed-service.ts';
+import { testPlugin } from '../support/pipelines.ts';
+import type { Workload } from '../support/plugins/keyed-work.ts';
+import { startThreadkeeper, type ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
+import { carryOut } from './carry-out.ts';
+import type { PlannedKill } from './kill-plan.ts';
+
+export const PARTITIONS = 6;
+export const PIPELINE = 'work';
+
+type Propagator = { readonly use: string; readonly options: Readonly<Record<string, unknown>> };
+
+export interface Site {
+  /** For one more runtime on the same data, once the processes are gone. */
+  readonly ensemble: NonNullable<Configuration['ensemble']>;
+  readonly propagator: Propagator;
+  readonly client: ObservableClient;
+  /** The path below which the client sees the pipelines' znodes. */
+  readonly root: string;
+  /** The end of what the running processes have logged. */
+  readonly output: string;
+  start(): Promise<void>;
+  /** Resolves once it is done, and what was ended is started again. */
+  kill(kill: PlannedKill): Promise<void>;
+  killProcesses(): Promise<void>;
+  close(): Promise<void>;
+}
+
+/** @param workload  null: no generator */
+export function configOf({ ensemble, propagator }: Pick<Site, 'ensemble' | 'propagator'>, workload: Workload | null) {
+  // An event whose thread is killed has had an attempt, and is not to blame.
+  const retry = { attempts: 50, delayMs: 5, maxDelayMs: 50 };
+  const generator = workload === null ? {} : { generator: { use: 'keyed-jobs', options: workload } };
+  const handler = { use: 'keyed-work', threads: 2, timeoutMs: 1000, retry };
+  return {
+    ensemble,
+    plugins: [testPlugin('keyed-work')],
+    pipelines: [
+      { name: PIPELINE, topic: 'jobs', propagator, ...generator, handler },
+      { name: 'journal', topic: 'journal', propagator },
+    ],
+  };
+}
+
+export function overLog(directory: string, workload: Workload): Site {
+  const ensemble = { clientPort: 0, replicas: 3, dataDir: join(directory, 'data'), snapCount: 2000 };
+  const propagator = { use: 'log', options: { partitions: PARTITIONS, segmentBytes: 1 << 20 } };
+  const service = new KilledService({ directory, config: configOf({ ensemble, propagator }, workload) });
+  return {
+    ensemble,
+    propagator,
+    root: '',
+    get client() {
+      return service.client;
+    },
+    get output() {
+      return service.output.slice(-6000);
+    },
+    start: () => service.start(),
+    kill: (kill) => carryOut(kill, service, directory),
+    killProcesses: () => service.kill9(),
+    close: () => service.kill9(),
+  };
+}
+
+/** `process` is SIGKILL and `start` is SIGTERM, each for one of the processes: its partitions move away, and some come back. */
+export async function overKafka(directory: string, workload: Workload): Promise<Site> {
+  const [kafka, servers] = await Promise.all([startApacheKafka(), startTestEnsemble({ replicas: 3 })]);
+  const ensemble = { connect: `${servers.connectString}/shared` };
+  const propagator = { use: 'kafka', options: { brokers: kafka.address, partitions: PARTITIONS } };
+  const file = join(directory, 'threadkeeper.json');
+  writeFileSync(file, JSON.stringify(configOf({ ensemble, propagator }, workload)));
+  const names = ['one', 'two', 'three'];
+  const running = new Map<string, ThreadkeeperProcess>();
+  const start = async (name: string): Promise<void> => {
+    running.set(name, await startThreadkeeper([file], { cwd: directory, env: { THREADKEEPER_NAME: name } }));
+  };
+  const killProcesses = async (): Promise<void> => {
+    await Promise.all([...running.values()].map((one) => one.kill9()));
+  };
+  const kill = async ({ kind, draw }: PlannedKill): Promise<void> => {
+    const name = names[Math.floor(draw * names.length)] ?? '';
+    if (kind === 'process' || kind === 'start') {
+      await running.get(name)?.signal(kind === 'process' ? 'SIGKILL' : 'SIGTERM');
+      return await start(name);
+    }
+    if (kind === 'handler') {
+      writeFileSync(join(directory, 'die'), '');
+      return void (await eventually(() => !existsSync(join(directory, 'die')), { withinMs: 120_000 }));
+    }
+    await servers.settled();
+    await servers.kill(kind === 'leader' ? 'leader' : 1 + Math.floor(draw * 3));
+  };
+  return {
+    ensemble,
+    propagator,
+    root: '/shared',
+    client: servers.client(),
+    get output() {
+      return [...running].map(([name, { stderr }]) => `${name}:\n${stderr.slice(-3000)}`).join('\n');
+    },
+    start: async () => void (await Promise.all(names.map(start))),
+    kill,
+    killProcesses,
+    close: async () => {
+      await killProcesses();
+      await Promise.all([kafka.stop(), servers.close()]);
+    },
+  };
+}
