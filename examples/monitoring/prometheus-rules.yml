@@ -38,6 +38,14 @@ groups:
           summary: The disk of {{ $labels.instance }} takes no writes
           description: Make room, for example with `npx threadkeeper purge`. Writes go on by themselves.
 
+      - alert: ThreadkeeperPartitionDamaged
+        expr: threadkeeper_event_log_partitions_damaged > 0
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $value }} partitions of {{ $labels.instance }} are stopped or have lost records"
+          description: See which with `npx threadkeeper status`, and check the files with `npx threadkeeper verify`.
+
       - alert: ThreadkeeperReplicaRestarted
         expr: increase(threadkeeper_replica_restarts_total[15m]) > 0
         labels:
@@ -65,6 +73,16 @@ groups:
           summary: The generator of {{ $labels.pipeline }} makes no events
           description: See why with `npx threadkeeper status`, and mend its source.
 
+      # Without the label `cause`, so that a cause that changes does not restart the 5 minutes.
+      - alert: ThreadkeeperPipelineStalled
+        expr: max by (instance, pipeline) (threadkeeper_pipeline_stalled) == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: The pipeline {{ $labels.pipeline }} is not moving
+          description: See the cause with `npx threadkeeper status`.
+
       - alert: ThreadkeeperDeadLetters
         expr: increase(threadkeeper_pipeline_dead_letters[15m]) > 0
         labels:
@@ -74,6 +92,14 @@ groups:
           description: >-
             See the errors with `npx threadkeeper events dlq show {{ $labels.pipeline }}`, mend the handler, and then
             `npx threadkeeper events dlq redrive {{ $labels.pipeline }}`.
+
+      - alert: ThreadkeeperEventsDiscarded
+        expr: increase(threadkeeper_pipeline_discarded_total[15m]) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: The operators of {{ $labels.pipeline }} discard events ({{ $labels.cause }})
+          description: Check the times and keys of the events that its sources send.
 
       - alert: ThreadkeeperEventsParked
         expr: threadkeeper_pipeline_parked > 0
@@ -94,4 +120,4 @@ groups:
           severity: warning
         annotations:
           summary: The group {{ $labels.group }} falls behind in {{ $labels.topic }}
-          description: Give the handler more `threads` or a larger `batchMax`, and the topic more partitions.
+          description: Give the handler more `concurrency` if it waits, more `threads` if it computes, and the topic more partitions.

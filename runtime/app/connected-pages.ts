@@ -1,6 +1,6 @@
 /** HTTP pages of a process without replicas: health and metrics, served by its main thread. */
 
-import { generatorChecks, type HealthCheck, LIVE } from '../ensemble/admin/http/health.ts';
+import { type HealthCheck, LIVE, pipelineChecks } from '../ensemble/admin/http/health.ts';
 import { type HttpServer, openHttpServer } from '../ensemble/admin/http/http-server.ts';
 import { healthPage, type Page, type PageRequest } from '../ensemble/admin/http/pages.ts';
 import { connectedFamilies, formatFamily, PROMETHEUS_CONTENT_TYPE } from '../ensemble/admin/metrics/prometheus.ts';
@@ -44,7 +44,7 @@ function findPage(view: ProcessView, request: PageRequest): Page | null {
   if (request.method !== 'GET') return null;
   if (request.path === '/livez') return healthPage(view, LIVE, request);
   if (request.path !== '/readyz') return metricsPage(view, request);
-  return healthPage(view, [...LIVE, CONNECTED, ...generatorChecks(view.pipelines)], request);
+  return healthPage(view, [...LIVE, CONNECTED, ...pipelineChecks(view.pipelines)], request);
 }
 
 function metricsPage({ connection, pipelines }: ProcessView, { path, method }: PageRequest): Page | null {

@@ -7,6 +7,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { defaultLoaders } from 'cosmiconfig';
 import type { Runtime } from '../../runtime/app/index.ts';
+import { connectedFamilies, eventLogFamilies } from '../../runtime/ensemble/admin/metrics/prometheus.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
 import { parsePrometheusText } from '../support/prometheus-text.ts';
@@ -81,6 +82,20 @@ async function scrape(port: number | null): Promise<readonly Sample[]> {
   );
 }
 
+/** Some metrics have samples only while something is wrong. */
+function samplesOfTrouble(runtime: Runtime): readonly Sample[] {
+  const pipelines = runtime.pipelines.status().pipelines.map((one) => ({ ...one, discarded: { late: 1 } }));
+  const damaged = [{ topic: 'orders', partition: 0, stoppedFor: 'a test', losses: [] }];
+  const counts = { transactions: 0, marks: 0, moveRounds: 0, movedPartitions: 0, movePauseMs: 0 };
+  const families = [
+    ...connectedFamilies({ pipelines, topics: [] }, true),
+    ...eventLogFamilies({ ...counts, damaged, topics: [], groups: [] }),
+  ];
+  return families
+    .filter(({ name }) => !samples.some((sample) => sample.name === name))
+    .flatMap(({ name, samples }) => samples.map(({ labels }) => ({ name, labels: { ...TARGET_LABELS, ...labels } })));
+}
+
 const runtimes: Runtime[] = [];
 t.after(async () => {
   for (const runtime of runtimes.reverse()) await runtime.close();
@@ -111,6 +126,7 @@ t.before(async () => {
   const connect = `127.0.0.1:${replicas[0]?.clientPort}`;
   runtimes.push(await start({ config: { ensemble: { connect, adminPort } }, log }));
   samples.push(...(await scrape(adminPort)));
+  samples.push(...samplesOfTrouble(runtime));
 });
 
 const GROUPING = /\b(?:by|on|without|ignoring)\s*\(([^)]*)\)/g;

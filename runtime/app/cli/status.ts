@@ -3,7 +3,7 @@
 import { epochOf, toZxid, type Zxid } from '../../../core/kit/zxid.ts';
 import type { PipelineStatus } from '../../events/pipeline/pipeline-status.ts';
 import { describeConnection } from '../connection.ts';
-import { type CombinedFlow, combineFlows, discardLines } from '../processes/combined-flows.ts';
+import { type CombinedFlow, combineFlows, discardLines, stallLines } from '../processes/combined-flows.ts';
 import type { ProcessStatus } from '../processes/process-reports.ts';
 import type { RuntimeStatus } from '../runtime.ts';
 import { type AskFlags, printAnswer } from './asking.ts';
@@ -97,12 +97,16 @@ function formatProcesses(processes: readonly ProcessStatus[]): readonly string[]
 }
 
 /** The status of a pipeline that runs only in this process. */
-function alone({ generatorProblem, ...pipeline }: PipelineStatus): CombinedFlow {
-  const { name, generator } = pipeline;
+function alone(pipeline: PipelineStatus): CombinedFlow {
+  const { name, generator, generatorProblem } = pipeline;
   const problem = `${name}: its generator is ${generator}: ${generatorProblem}`;
   return {
     ...pipeline,
-    problems: [...(generatorProblem === null ? [] : [problem]), ...discardLines(name, [pipeline])],
+    problems: [
+      ...(generatorProblem === null ? [] : [problem]),
+      ...stallLines(pipeline),
+      ...discardLines(name, [pipeline]),
+    ],
   };
 }
 
@@ -116,7 +120,30 @@ const FLOW_HEADS = ['pipeline', ...FLOW_KEYS.slice(1).map((key) => key.replace(/
 function formatFlows(pipelines: readonly CombinedFlow[]): readonly string[] {
   const flows = pipelines.map((pipeline) => FLOW_KEYS.map((key) => String(pipeline[key])));
   const troubles = pipelines.flatMap(({ problems }) => problems);
-  return flows.length === 0 ? [] : ['', formatTable(FLOW_HEADS, flows), ...troubles];
+  return flows.length === 0 ? [] : ['', formatTable(FLOW_HEADS, flows), ...formatWork(pipelines), ...troubles];
+}
+
+const WORK_HEADS = ['pipeline', 'running', 'retrying', 'stored', 'keys', 'timers', 'oldest', 'calls', 'per call'];
+
+/** What the handlers are doing. A pipeline that only generates has no row. */
+function formatWork(pipelines: readonly CombinedFlow[]): readonly string[] {
+  const rows = pipelines
+    .filter(({ slots }) => slots > 0)
+    .map(({ name, running, slots, retrying, stored, keys, timers, oldestMs, calls, handlerMs }) => [
+      name,
+      `${running} of ${slots}`,
+      ...[retrying, stored, keys, timers].map(String),
+      formatDuration(oldestMs),
+      String(calls),
+      formatDuration(handlerMs),
+    ]);
+  return rows.length === 0 ? [] : ['', formatTable(WORK_HEADS, rows)];
+}
+
+function formatDuration(ms: number | null): string {
+  if (ms === null) return '-';
+  if (ms < 1000) return `${ms < 10 ? ms.toFixed(2) : Math.round(ms)} ms`;
+  return ms < 120_000 ? `${(ms / 1000).toFixed(1)} s` : `${Math.round(ms / 60_000)} min`;
 }
 
 function formatPorts({ clientPort, secureClientPort }: RuntimeStatus['replicas'][number]): string {

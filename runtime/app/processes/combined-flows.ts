@@ -3,10 +3,14 @@
 import type { PipelineStatus } from '../../events/pipeline/pipeline-status.ts';
 import type { ProcessStatus } from './process-reports.ts';
 
-const COUNTS = ['generated', 'handled', 'inFlight', 'retried', 'parked', 'delayed', 'deadLetters'] as const;
+const COUNTS = [
+  ...(['generated', 'handled', 'inFlight', 'retried', 'parked', 'delayed', 'deadLetters'] as const),
+  ...(['running', 'slots', 'retrying', 'stored', 'keys', 'timers', 'calls', 'callsMs'] as const),
+];
 
 /** A pipeline in all processes. */
-export interface CombinedFlow extends Pick<PipelineStatus, 'name' | 'topic' | (typeof COUNTS)[number]> {
+export interface CombinedFlow
+  extends Pick<PipelineStatus, 'name' | 'topic' | 'oldestMs' | 'handlerMs' | (typeof COUNTS)[number]> {
   /** Several states if the processes differ. */
   readonly state: string;
   readonly generator: string;
@@ -21,12 +25,15 @@ export function combineFlows(processes: readonly ProcessStatus[]): readonly Comb
   return [...new Set(flows.map(({ name }) => name))].map((name) => {
     const same = flows.filter((flow) => flow.name === name);
     const generators = same.filter(({ generator }) => generator !== 'standby' && generator !== 'no generator');
-    const counts = COUNTS.map((key) => [key, same.reduce((sum, flow) => sum + flow[key], 0)]);
+    // A process of an older version lacks some fields.
+    const counts = COUNTS.map((key) => [key, same.reduce((sum, flow) => sum + (flow[key] ?? 0), 0)]);
     return {
       // Each key of COUNTS is there.
       ...(Object.fromEntries(counts) as Pick<PipelineStatus, (typeof COUNTS)[number]>),
       name,
       topic: same[0]?.topic ?? '',
+      oldestMs: largest(same.map(({ oldestMs }) => oldestMs)),
+      handlerMs: largest(same.map(({ handlerMs }) => handlerMs)),
       state: unique(same.map(({ state }) => state)),
       generator:
         unique(generators.map(({ generator, process }) => `${generator} in ${process}`)) || (same[0]?.generator ?? ''),
@@ -34,10 +41,17 @@ export function combineFlows(processes: readonly ProcessStatus[]): readonly Comb
         ...generators.flatMap(({ generator, generatorProblem, process }) =>
           generatorProblem === null ? [] : `${name}: its generator in ${process} is ${generator}: ${generatorProblem}`,
         ),
+        ...same.flatMap((flow) => stallLines(flow, ` in ${flow.process}`)),
         ...discardLines(name, same),
       ],
     };
   });
+}
+
+/** A line such as `orders is not moving (target-away): …`; none if it moves, or if its generator's line has the cause. */
+export function stallLines({ name, stall, generatorProblem }: PipelineStatus, where = ''): readonly string[] {
+  if (!stall || (generatorProblem !== null && stall.detail.endsWith(generatorProblem))) return [];
+  return [`${name}${where} is not moving (${stall.cause}): ${stall.detail}`];
 }
 
 /** A line such as `clicks: its operators discarded 7 events: 6 late, 1 too-early`; none if they discarded nothing. */
@@ -57,6 +71,11 @@ export function discardLines(name: string, flows: readonly Pick<PipelineStatus, 
 export function combineLags(processes: readonly ProcessStatus[], pipeline: string): number | null {
   const lags = processes.flatMap(({ report }) => report?.lags[pipeline] ?? []);
   return lags.length === 0 ? null : lags.reduce((sum, lag) => sum + lag, 0);
+}
+
+function largest(values: readonly (number | null)[]): number | null {
+  const known = values.flatMap((value) => value ?? []);
+  return known.length === 0 ? null : Math.max(...known);
 }
 
 function unique(texts: readonly string[]): string {

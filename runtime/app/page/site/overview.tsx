@@ -97,6 +97,7 @@ function Pipelines({ now, past }: { readonly now: Overview; readonly past: reado
   const rates = names.map((name) => past.slice(1).map((one, index) => rateOf(name, one, past[index])));
   return (
     <>
+      <Health now={now} />
       <Chart title="Events handled per second" times={times} names={names} values={rates} />
       <ul class="flows" aria-label="Pipelines by topic">
         {topics.slice(0, SHOWN).map((topic) => (
@@ -110,8 +111,56 @@ function Pipelines({ now, past }: { readonly now: Overview; readonly past: reado
           {SHOWN} of <a href={linkTo('topics')}>{topics.length.toLocaleString()} topics</a>
         </p>
       )}
+      <Handlers pipelines={now.pipelines.pipelines.filter(({ slots }) => slots > 0)} />
     </>
   );
+}
+
+type PipelineStatus = Overview['pipelines']['pipelines'][number];
+
+function Health({ now }: { readonly now: Overview }): JSX.Element {
+  const stalled = now.pipelines.pipelines.filter(({ stall }) => stall !== null);
+  const names = stalled.slice(0, CHARTED).map(({ name }) => name);
+  if (stalled.length > names.length) names.push('…');
+  return (
+    <p class="lead">
+      <Badge tone={stalled.some(needsHelp) ? 'bad' : stalled.length > 0 ? 'warn' : 'good'}>
+        {stalled.length === 0 ? 'No pipeline is stalled' : `Not moving: ${names.join(', ')}`}
+      </Badge>
+    </p>
+  );
+}
+
+/** The same causes make `/readyz` fail. */
+function needsHelp({ stall }: PipelineStatus): boolean {
+  return stall?.cause === 'source-failed' || stall?.cause === 'no-room';
+}
+
+/** Stalled pipelines come first, so that they are among those shown. */
+function Handlers({ pipelines }: { readonly pipelines: readonly PipelineStatus[] }): JSX.Element | null {
+  if (pipelines.length === 0) return null;
+  const shown = pipelines.toSorted((a, b) => Number(b.stall !== null) - Number(a.stall !== null)).slice(0, SHOWN);
+  return (
+    <Table
+      caption="Handlers"
+      heads={['Pipeline', 'Running', 'Retrying', 'Delayed', 'Stored', 'Keys', 'Timers', 'Oldest', 'Calls', 'Per call']}
+      numbers={[1, 2, 3, 4, 5, 6, 7, 8, 9]}
+      rows={shown.map((one) => [
+        one.name,
+        `${one.running} of ${one.slots}`,
+        ...[one.retrying, one.delayed, one.stored, one.keys, one.timers].map((value) => value.toLocaleString()),
+        duration(one.oldestMs),
+        one.calls.toLocaleString(),
+        duration(one.handlerMs),
+      ])}
+    />
+  );
+}
+
+function duration(ms: number | null): string {
+  if (ms === null) return '–';
+  const [value, unit] = ms < 1000 ? [ms, 'ms'] : ms < 120_000 ? [ms / 1000, 's'] : [ms / 60_000, 'min'];
+  return `${value.toLocaleString(undefined, { maximumSignificantDigits: 3 })} ${unit}`;
 }
 
 /** A topic with its generators and pipelines. */
@@ -164,6 +213,11 @@ function Sink({ outline, now, rate }: { outline: PipelineOutline; now: Overview;
     <>
       <b>{name}</b> <span class="quiet">{steps.join(' → ')}</span>{' '}
       {isPaused && <Badge tone="warn">{found?.state}</Badge>}
+      {found?.stall && (
+        <p class="problem">
+          <Badge tone={needsHelp(found) ? 'bad' : 'warn'}>{found.stall.cause}</Badge> {found.stall.detail}
+        </p>
+      )}
       <p class="figures">
         {Math.round(rate).toLocaleString()} a second, {lag === null ? 'lag unknown' : `${lag.toLocaleString()} waiting`}
         {count(found?.retried, 'retried')}

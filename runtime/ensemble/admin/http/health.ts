@@ -35,16 +35,20 @@ export const HEALTH_CHECKS: ReadonlyMap<string, readonly HealthCheck<ReplicaView
   ['/readyz', READY],
 ]);
 
-/** One for each pipeline that has a generator; none if the main thread did not answer in time. */
-export function generatorChecks(runtime: Pick<RuntimeReport, 'pipelines'> | null): readonly HealthCheck<unknown>[] {
-  return (runtime?.pipelines ?? [])
-    .filter(({ generator }) => generator !== 'no generator')
-    .map(({ name, generator, generatorProblem }) => ({
-      name: `generator of ${name}`,
-      // A generator that has ended or failed never comes back: a check that waits for it would keep clients away
-      // forever.
-      problem: () => (generator === 'failing' ? generatorProblem : null),
-    }));
+/** The other causes pass by themselves, and keeping clients away would not help. */
+const LASTING_STALLS: readonly string[] = ['source-failed', 'no-room'];
+
+/** One for each generator and one for each pipeline; none if the main thread did not answer in time. */
+export function pipelineChecks(runtime: Pick<RuntimeReport, 'pipelines'> | null): readonly HealthCheck<unknown>[] {
+  return (runtime?.pipelines ?? []).flatMap(({ name, generator, generatorProblem, stall }) => [
+    ...(generator === 'no generator'
+      ? []
+      : [{ name: `generator of ${name}`, problem: () => (generator === 'failing' ? generatorProblem : null) }]),
+    {
+      name: `pipeline ${name}`,
+      problem: () => (stall !== null && LASTING_STALLS.includes(stall.cause) ? stall.detail : null),
+    },
+  ]);
 }
 
 interface Health {

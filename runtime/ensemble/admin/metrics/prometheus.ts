@@ -222,6 +222,21 @@ const PIPELINES: Table<RuntimeReport['pipelines'][number]> = [
   ['gauge', 'pipeline_delayed', 'Events that are not due yet', ({ delayed }) => delayed],
   ['gauge', 'pipeline_parked', 'Events that wait behind a failing one', ({ parked }) => parked],
   ['gauge', 'pipeline_in_flight', 'Events being handled', ({ inFlight }) => inFlight],
+  ['gauge', 'pipeline_slots', 'Calls of the handler that can run at once', ({ slots }) => slots],
+  ['gauge', 'pipeline_running', 'Calls of the handler that run', ({ running }) => running],
+  ['gauge', 'pipeline_retrying', 'Events that pause after a failure', ({ retrying }) => retrying],
+  ['gauge', 'pipeline_stored', 'Events in the index of waiting events', ({ stored }) => stored],
+  ['gauge', 'pipeline_keys', 'Keys that have state or timers', ({ keys }) => keys],
+  ['gauge', 'pipeline_timers', 'Keys that have timers', ({ timers }) => timers],
+  ['gauge', 'pipeline_store_bytes', 'Memory of state, timers and stored events', ({ storeBytes }) => storeBytes],
+  [
+    'gauge',
+    'pipeline_oldest_seconds',
+    'How long the oldest event that is due has been in this process',
+    ({ oldestMs }) => (oldestMs ?? 0) / MS_PER_SECOND,
+  ],
+  ['counter', 'pipeline_calls_total', 'Calls of the handler that have ended', ({ calls }) => calls],
+  ['counter', 'pipeline_call_seconds_total', 'Duration of these calls', ({ callsMs }) => callsMs / MS_PER_SECOND],
   ['counter', 'pipeline_dead_letters', 'Events given up, with a dead letter', ({ deadLetters }) => deadLetters],
 ];
 
@@ -298,6 +313,14 @@ function* familiesOf<Item>(
 function* runtimeFamilies({ replicas, pipelines, topics }: RuntimeReport): Generator<Family, void, undefined> {
   yield* familiesOf(REPLICAS, replicas, ({ id }) => ({ replica: String(id) }));
   yield* familiesOf(PIPELINES, pipelines, ({ name, topic }) => ({ pipeline: name, topic }));
+  yield gauge(
+    'threadkeeper_pipeline_stalled',
+    'Whether the pipeline is not moving, with the cause',
+    pipelines.map(({ name, topic, stall }) => ({
+      labels: { pipeline: name, topic, cause: stall?.cause ?? 'none' },
+      value: stall === null ? 0 : 1,
+    })),
+  );
   yield counter(
     'threadkeeper_pipeline_discarded_total',
     'Events that operators could not use, by cause',

@@ -37,6 +37,18 @@ export interface RuntimeReport {
     readonly delayed: number;
     readonly parked: number;
     readonly threadRestarts: number;
+    readonly slots: number;
+    readonly running: number;
+    readonly retrying: number;
+    readonly stored: number;
+    readonly keys: number;
+    readonly timers: number;
+    readonly storeBytes: number;
+    readonly oldestMs: number | null;
+    readonly calls: number;
+    readonly callsMs: number;
+    /** Why it is not moving. */
+    readonly stall: { readonly cause: string; readonly detail: string } | null;
   }[];
   readonly topics: readonly {
     readonly name: string;

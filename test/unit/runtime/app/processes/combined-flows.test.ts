@@ -87,6 +87,21 @@ combined('what differs between processes is shown, and each problem with its pro
   assert.equal(flow?.problems, ['orders: its generator in two is failing: its port is taken']);
 });
 
+combined(
+  'slots are added, durations are the longest, and a stall names its process; an older process adds nothing',
+  () => {
+    const stall = { cause: 'target-away', detail: 'no database' } as const;
+    const { slots: _slots, stall: _stall, oldestMs: _oldestMs, ...older } = ORDERS;
+    const [flow] = combineFlows([
+      processOf('one', { flow: { slots: 8, running: 2, oldestMs: 70, handlerMs: 3 } }),
+      processOf('two', { flow: { slots: 8, oldestMs: 9000, stall } }),
+      JSON.parse(JSON.stringify({ ...processOf('old'), report: { pipelines: [older] } })),
+    ]);
+    assert.equal([flow?.slots, flow?.running, flow?.oldestMs, flow?.handlerMs], [16, 2, 9000, 3]);
+    assert.equal(flow?.problems, ['orders in two is not moving (target-away): no database']);
+  },
+);
+
 combined('the events that are left are those of all processes', () => {
   const processes = [processOf('one', { lag: 5 }), processOf('two', { lag: 7 }), silent];
   assert.is(combineLags(processes, 'orders'), 12);
