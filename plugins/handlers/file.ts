@@ -6,17 +6,26 @@
  * A batch is on disk before it counts as handled. At least once: after a crash the last batch may be written again, under the same ids,
  * and one line may be torn. Rotated files are called `<file>.1`, `<file>.2` …, 1 being the newest. Other programs may rotate the file
  * too: when it was moved, removed or emptied, the next batch begins a new one. One thread a file: with more `threads`, give each pipeline
- * a file of its own.
+ * a file of its own. While the disk is full, events wait and use no attempt. The file may also be a named pipe or a device.
  */
 
 import { type FileHandle, mkdir, open, rename, rm, stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
-import { type Clock, defineHandler, fields, number, optional, partOf, text } from 'threadkeeper/plugin';
+import {
+  type Clock,
+  defineHandler,
+  fields,
+  number,
+  optional,
+  partOf,
+  text,
+  UnavailableError,
+} from 'threadkeeper/plugin';
 
 const options = fields({
   /** Path from the configuration's directory; its folder is created. */
   file: text(),
-  /** Part of the event to write; without it, the whole event. */
+  /** Part of the event to write; without it, the whole event. An absent part is written as `null`, with one warning. */
   part: optional(text()),
   /** Size at which the file is rotated. */
   bytesMax: number({ min: 1, whole: true, otherwise: 64 * 1024 * 1024 }),
@@ -29,17 +38,27 @@ const options = fields({
 type Options = NonNullable<(typeof options)['~standard']['types']>['output'];
 type RotationRules = Omit<Options, 'file' | 'part'>;
 
+/** Errors that are no event's fault, and pass when somebody frees space or mounts the disk again. */
+const TEMPORARY = new Set<unknown>(['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE', 'EROFS', 'ESTALE']);
+
 export default defineHandler({
   name: 'file',
   options,
-  create({ file, part, ...rules }, { directory, clock }) {
+  create({ file, part, ...rules }, { directory, clock, log }) {
     const output = new RotatingFile(resolve(directory, file), rules, clock);
+    let hasWarned = false;
     return {
       async handleBatch(events) {
-        const lines = events.map(
-          (event) => `${JSON.stringify(part === null ? event : (partOf(event, part) ?? null))}\n`,
-        );
-        await output.append(Buffer.from(lines.join('')));
+        const values: readonly unknown[] = part === null ? events : events.map((event) => partOf(event, part));
+        if (!hasWarned && values.includes(undefined)) {
+          hasWarned = true;
+          log.warn(`file: an event has no ${part}; such events are written as null`);
+        }
+        const lines = values.map((value) => `${JSON.stringify(value ?? null)}\n`);
+        await output.append(Buffer.from(lines.join(''))).catch((cause: unknown) => {
+          if (!(cause instanceof Error && 'code' in cause && TEMPORARY.has(cause.code))) throw cause;
+          throw new UnavailableError(`${file}: ${cause.message}`, { cause });
+        });
         return undefined;
       },
       close: () => output.close(),
@@ -77,7 +96,10 @@ class RotatingFile {
   /** Resolves when the bytes, whole lines, are on disk. Rejects with the system's error, having written nothing. */
   async append(bytes: Buffer): Promise<void> {
     let file = await this.#current();
-    let { size } = await file.handle.stat();
+    const stats = await file.handle.stat();
+    // A pipe or a device can be neither synced nor cut.
+    if (!stats.isFile()) return await file.handle.appendFile(bytes);
+    let { size } = stats;
     if (this.#isDue(file, size, bytes.length)) {
       await this.#rotate();
       file = await this.#current();

@@ -3,22 +3,22 @@
  *
  *     { "use": "webhook", "options": { "url": "https://billing.example/events" }, "retry": { "attempts": 20 } }
  *
- * | answer | what happens |
+ * | response | what happens |
  * |---|---|
  * | 2xx | the event is handled |
- * | 408, 425, 429, 5xx, a timeout, a failed connection | tried again as the pipeline's `retry` says, and not before the answer's `retry-after` |
+ * | 503, a failed connection | the receiver is unavailable: the event waits and uses no attempt, for up to `retry.unavailableMs` |
+ * | 408, 425, 429, other 5xx, a timeout | the event is retried as the pipeline's `retry` says |
  * | 410 | the event and all later ones become dead letters; nothing more is sent |
  * | any other | the event becomes a dead letter |
  *
- * After `breakerFailures` failures in a row, events fail at once for `breakerMs` and wait for their retry; then one is let through. So
- * set `retry.attempts` to more than an outage may take. At least once: if an answer is lost, the event is sent again, under the same
- * `source` and `id`.
+ * No retry comes before the response's `retry-after`. After `breakerFailures` failures in a row, nothing is sent for `breakerMs`; then one
+ * request is let through. Events that wait meanwhile use no attempt. Delivery is at least once: if a response is lost, the event is sent
+ * again with the same `source` and `id`. An event's trace is sent in the headers `traceparent` and `tracestate`.
  */
 
-import { request as requestHttp } from 'node:http';
+import { type ClientRequest, request as requestHttp } from 'node:http';
 import { request as requestHttps } from 'node:https';
 import {
-  type CloudEvent,
   checked,
   defineHandler,
   fields,
@@ -28,6 +28,7 @@ import {
   RetryLaterError,
   record,
   text,
+  UnavailableError,
   writeBinary,
   writeStructured,
 } from 'threadkeeper/plugin';
@@ -65,28 +66,26 @@ export default defineHandler({
     const place = target.origin;
     let isGone = false;
     return {
-      async handle(event) {
+      async handle(event, { signal }) {
         if (isGone) throw new NonRetryableError(`${place} has answered 410: nothing more is sent there`);
-        const status = await guard(place, () => breaker.call(() => deliver(event)));
-        isGone = status === 410;
+        const { headers: ofEvent, body } = write(event);
+        const request = { headers: new Headers(ofEvent), body, signal };
+        for (const [name, value] of own) request.headers.set(name, value);
+        const status = await breaker.call(place, () => deliver(request));
+        isGone ||= status === 410;
         if (status >= 300) throw new NonRetryableError(`${place} answered ${status}`);
         return undefined;
       },
     };
 
-    /** @returns a final status @throws Error for what another attempt may solve, which counts for the breaker */
-    async function deliver(event: CloudEvent): Promise<number> {
-      const message = write(event);
-      const all = new Headers(message.headers);
-      for (const [name, value] of own) all.set(name, value);
-      const { status, retryAfter } = await post(target, {
-        headers: all,
-        body: message.body,
-        signal: AbortSignal.timeout(timeoutMs),
-      });
+    /** @returns a final status @throws Error for what a retry may solve, which counts for the breaker */
+    async function deliver(request: PostRequest): Promise<number> {
+      const { status, retryAfter } = await post(target, request, AbortSignal.timeout(timeoutMs));
       if (status < 500 && !TRY_AGAIN.has(status)) return status;
+      const message = `${place}: answered ${status}`;
       const waitMs = retryAfter === undefined ? null : waitOf(retryAfter, clock.now());
-      throw waitMs === null ? new Error(`answered ${status}`) : new RetryLaterError(`answered ${status}`, waitMs);
+      if (status === 503) throw new UnavailableError(message, { retryAfterMs: waitMs ?? 0 });
+      throw waitMs === null ? new Error(message) : new RetryLaterError(message, waitMs);
     }
   },
 });
@@ -94,7 +93,8 @@ export default defineHandler({
 interface PostRequest {
   readonly headers: Headers;
   readonly body: Buffer;
-  readonly signal: AbortSignal;
+  /** The delivery's. */
+  readonly signal: AbortSignal | undefined;
 }
 
 interface PostAnswer {
@@ -103,25 +103,45 @@ interface PostAnswer {
 }
 
 /**
- * Resolves with the head of the answer and drops its body. Follows no redirects, and its signal is the only deadline: `fetch` always
+ * Resolves with the head of the response and drops its body. Follows no redirects, and has no deadline of its own: `fetch` always
  * gives up after 300 seconds.
  */
-function post(target: URL, { headers, body, signal }: PostRequest): Promise<PostAnswer> {
+function post(target: URL, sent: PostRequest, timeout: AbortSignal): Promise<PostAnswer> {
+  const { headers, body, signal } = sent;
   const request = target.protocol === 'https:' ? requestHttps : requestHttp;
   return new Promise((resolve, reject) => {
-    const asked = request(target, { method: 'POST', headers: Object.fromEntries(headers), signal });
+    signal?.throwIfAborted();
+    const asked = request(target, { method: 'POST', headers: Object.fromEntries(headers), signal: timeout });
+    const abort = (): void => void asked.destroy(new Error('aborted'));
+    signal?.addEventListener('abort', abort, { once: true });
+    asked.on('close', () => signal?.removeEventListener('abort', abort));
+    const isConnected = followConnection(asked);
     asked.on('response', (response) => {
       response.on('error', () => {}).resume();
       resolve({ status: response.statusCode ?? 0, retryAfter: response.headers['retry-after'] });
     });
-    asked.on('error', (error) => {
+    asked.on('error', (cause) => {
+      const code = 'code' in cause ? String(cause.code) : '';
+      if (signal?.aborted === true) return reject(signal.reason);
       // The receiver closed an idle connection just when it was reused: a new one will work.
-      const isStale = asked.reusedSocket && 'code' in error && error.code === 'ECONNRESET';
-      if (isStale && !signal.aborted) resolve(post(target, { headers, body, signal }));
-      else reject(error);
+      if (asked.reusedSocket && code === 'ECONNRESET' && !timeout.aborted) return resolve(post(target, sent, timeout));
+      // A receiver that is slow, or does not speak HTTP, is there.
+      const isThere = timeout.aborted ? isConnected() : code.startsWith('HPE_');
+      const message = `${target.origin}: ${timeout.aborted ? 'no answer in time' : reasonOf(cause)}`;
+      reject(isThere ? new Error(message, { cause }) : new UnavailableError(message, { cause }));
     });
     asked.end(body);
   });
+}
+
+/** @returns whether the request has had a connection, which a destroyed socket no longer shows */
+function followConnection(request: ClientRequest): () => boolean {
+  let isConnected = false;
+  const connected = (): void => {
+    isConnected = true;
+  };
+  request.once('socket', (socket) => (socket.connecting ? socket.once('connect', connected) : connected()));
+  return () => isConnected;
 }
 
 /** `retry-after` in milliseconds: it has seconds or a date. Null if it has neither. */
@@ -130,8 +150,6 @@ function waitOf(retryAfter: string, nowMs: number): number | null {
   const atMs = Date.parse(retryAfter);
   return Number.isNaN(atMs) ? null : Math.max(0, atMs - nowMs);
 }
-
-class OpenBreakerError extends Error {}
 
 /** A circuit breaker. It uses the machine's time, as timeouts do: the receiver does not live on a virtual clock. */
 class Breaker {
@@ -145,8 +163,11 @@ class Breaker {
     this.#openMs = openMs;
   }
 
-  async call<Result>(act: () => Promise<Result>): Promise<Result> {
-    if (performance.now() < this.#openUntilMs) throw new OpenBreakerError();
+  /** @throws UnavailableError while it is open */
+  async call<Result>(place: string, act: () => Promise<Result>): Promise<Result> {
+    const retryAfterMs = Math.ceil(this.#openUntilMs - performance.now());
+    if (retryAfterMs > 0)
+      throw new UnavailableError(`${place} has failed too often: no requests for a while`, { retryAfterMs });
     if (this.#failures >= this.#failuresMax) this.#open();
     try {
       const result = await act();
@@ -188,20 +209,8 @@ function takeCredentials(target: URL): Readonly<Record<string, string>> {
   return { authorization: `Basic ${Buffer.from(pair).toString('base64')}` };
 }
 
-async function guard<Result>(place: string, call: () => Promise<Result>): Promise<Result> {
-  try {
-    return await call();
-  } catch (cause) {
-    if (cause instanceof OpenBreakerError) throw new Error(`${place} has failed too often: no requests for a while`);
-    const message = `${place}: ${reasonOf(cause)}`;
-    if (cause instanceof RetryLaterError) throw new RetryLaterError(message, cause.retryAfterMs, { cause });
-    throw new Error(message, { cause });
-  }
-}
-
 function reasonOf(error: unknown): string {
   if (!(error instanceof Error)) return String(error);
-  if (error.cause instanceof Error && error.cause.name === 'TimeoutError') return 'no answer in time';
   // A host with several addresses fails with one error for each, and no message of its own.
   return error instanceof AggregateError ? error.errors.map(reasonOf).join(', ') : error.message;
 }

@@ -1,6 +1,9 @@
+import { execFileSync } from 'node:child_process';
 import { appendFileSync, existsSync, readFileSync, renameSync, rmSync, truncateSync } from 'node:fs';
+import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { UnavailableError } from '../../../../core/events/results/failure.ts';
 import type { Handler } from '../../../../core/hooks/steps.ts';
 import sink from '../../../../plugins/handlers/file.ts';
 import { makeBench, makeHandler } from '../../../support/plugin-bench.ts';
@@ -29,6 +32,48 @@ handler('appends one line of JSON for each event, in order, and creates missing 
   await write(hook, 3);
   await hook.close?.();
   assert.is(text('new/out.ndjson'), '{"n":1}\n"zwei\\n"\nnull\n3\n');
+});
+
+handler('warns once of events that lack the part', async () => {
+  const bench = makeBench(directory.path);
+  const hook = await makeHandler(sink, { file: 'parts', part: 'data.total' }, bench);
+  await write(hook, { total: null });
+  assert.equal(bench.lines, []);
+  for (const data of [{}, 1]) await write(hook, data);
+  await hook.close?.();
+  assert.equal(bench.lines, ['file: an event has no data.total; such events are written as null']);
+});
+
+handler('a full disk makes the file unavailable, and leaves no half line', async () => {
+  const hook = await makeHandler(sink, { file: 'full', part: 'data' }, makeBench(directory.path));
+  await write(hook, 1);
+  const handle = await open(at('full'));
+  const handles = Object.getPrototypeOf(handle);
+  await handle.close();
+  const { appendFile } = handles;
+  handles.appendFile = async () => {
+    appendFileSync(at('full'), '"ha');
+    throw Object.assign(new Error('no space left on device'), { code: 'ENOSPC' });
+  };
+  try {
+    await assert.rejects(write(hook, 'half'), UnavailableError);
+  } finally {
+    handles.appendFile = appendFile;
+  }
+  await write(hook, 'half');
+  await hook.close?.();
+  assert.is(text('full'), '1\n"half"\n');
+});
+
+handler('writes to a named pipe', async () => {
+  execFileSync('mkfifo', [at('pipe')]);
+  const hook = await makeHandler(sink, { file: 'pipe', part: 'data' }, makeBench(directory.path));
+  await write(hook, 1, 2);
+  const reader = await open(at('pipe'));
+  const { buffer, bytesRead } = await reader.read();
+  await reader.close();
+  await hook.close?.();
+  assert.is(buffer.toString('utf8', 0, bytesRead), '1\n2\n');
 });
 
 handler('rotates by size between batches, names the newest file .1, and keeps only as many as configured', async () => {

@@ -1,7 +1,7 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
-import { failureOf } from '../../../../core/events/results/failure.ts';
+import { failureOf, UnavailableError } from '../../../../core/events/results/failure.ts';
 import type { Handler } from '../../../../core/hooks/steps.ts';
 import webhook from '../../../../plugins/handlers/webhook.ts';
 import { eventually } from '../../../support/eventually.ts';
@@ -40,8 +40,8 @@ async function receive(): Promise<Receiver> {
 
 const status = (code: number) => (response: ServerResponse) => void response.writeHead(code).end('because');
 
-async function send(hook: Handler): Promise<unknown> {
-  return await hook.handle?.(EVENT, { topic: 't', partition: 0, offset: 0, key: null, event: EVENT });
+async function send(hook: Handler, event = EVENT, { signal } = new AbortController()): Promise<unknown> {
+  return await hook.handle?.(event, { topic: 't', partition: 0, offset: 0, key: null, event, attempt: 1, signal });
 }
 
 function isFinal(error: unknown): boolean {
@@ -171,8 +171,59 @@ handler('waits as long as retry-after says, in seconds or until a date', async (
   const inTwoMinutes = new Date(Math.ceil(bench.clock.now() / 1000) * 1000 + 120_000).toUTCString();
   assert.is(await waitAfter(503, inTwoMinutes), Date.parse(inTwoMinutes) - bench.clock.now());
   assert.is(await waitAfter(503, 'Thu, 01 Jan 1970 00:00:00 GMT'), 0);
-  assert.is(await waitAfter(503, 'soon'), undefined);
+  assert.is(await waitAfter(429, 'soon'), undefined);
   assert.is(await waitAfter(503, '999999999'), 3_600_000);
+  receiver.close();
+});
+
+handler('503, a failed connection and an open breaker mean unavailable; 500 and a slow receiver do not', async () => {
+  const receiver = await receive();
+  const isUnavailable = async (hook: Handler): Promise<boolean> =>
+    (await assert.rejects(send(hook), /127\.0\.0\.1/)) instanceof UnavailableError;
+  const hook = await makeHandler(webhook, { url: receiver.url, breakerFailures: 3, breakerMs: 600_000 }, makeBench());
+  receiver.answers = [status(503), status(500), (response) => response.destroy()];
+  assert.equal([await isUnavailable(hook), await isUnavailable(hook), await isUnavailable(hook)], [true, false, true]);
+  const sent = receiver.seen.length;
+  const open = await assert.rejects(send(hook), UnavailableError);
+  assert.ok((failureOf(open).retryAfterMs ?? 0) > 300_000, 'it waits for the breaker');
+  assert.is(receiver.seen.length, sent);
+  const impatient = await makeHandler(webhook, { url: receiver.url, timeoutMs: 300, breakerFailures: 0 }, makeBench());
+  receiver.answers = [() => {}];
+  // On a busy machine the time may be over before there is a connection.
+  await eventually(async () => !(await isUnavailable(impatient)));
+  receiver.close();
+  assert.ok(await isUnavailable(await makeHandler(webhook, { url: receiver.url }, makeBench())));
+});
+
+handler("the delivery's signal ends the request", async () => {
+  const receiver = await receive();
+  let isClosed = false;
+  const delivery = new AbortController();
+  receiver.answers = [
+    (response) => {
+      response.on('close', () => {
+        isClosed = true;
+      });
+      delivery.abort(new Error('the partition was lost'));
+    },
+  ];
+  const hook = await makeHandler(webhook, { url: receiver.url, timeoutMs: 600_000 }, makeBench());
+  await assert.rejects(send(hook, EVENT, delivery), /the partition was lost/);
+  await eventually(() => isClosed);
+  receiver.close();
+});
+
+handler("sends the event's trace in the W3C headers, in both modes", async () => {
+  const receiver = await receive();
+  const trace = { traceparent: `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`, tracestate: 'shop=1,bank=2' };
+  for (const mode of ['binary', 'structured']) {
+    const hook = await makeHandler(webhook, { url: receiver.url, mode }, makeBench());
+    await send(hook, { ...EVENT, ...trace });
+    const { traceparent, tracestate } = receiver.seen.at(-1)?.headers ?? {};
+    assert.equal({ traceparent, tracestate }, trace);
+    await send(hook, { ...EVENT, ...trace, tracestate: 'two\nlines' });
+    assert.is(receiver.seen.at(-1)?.headers.tracestate, undefined);
+  }
   receiver.close();
 });
 
