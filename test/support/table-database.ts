@@ -16,6 +16,14 @@ interface Table {
   rows: Row[];
 }
 
+/** Patterns of LIKE end with their only wildcard. */
+function holds(condition: string, row: Row, param: string | number | null): boolean {
+  const [, column = '', operator] = /^(\w+) (.+) \?$/.exec(condition) ?? [];
+  if (operator === '=') return row[column] === param;
+  if (operator === '<') return Number(row[column]) < Number(param);
+  return String(row[column]).startsWith(String(param).slice(0, -1)) === (operator === 'LIKE');
+}
+
 export class TableDatabase {
   #tables = new Map<string, Table>();
   /** The next transaction is refused with this. */
@@ -64,14 +72,11 @@ export class TableDatabase {
     if (created !== null) return this.#create(created[1] ?? '', (created[2] ?? '').split(', '));
     const inserted = /^INSERT INTO (\w+) \(([^)]*)\) VALUES/i.exec(sql);
     if (inserted !== null) return this.#insert(inserted[1] ?? '', (inserted[2] ?? '').split(', '), params);
-    const removed = /^DELETE FROM (\w+) WHERE .* position < \?$/.exec(sql);
+    const removed = /^DELETE FROM (\w+) WHERE (.*)$/.exec(sql);
     if (removed === null) throw new Error(`not a statement of this database: ${sql}`);
-    const [pipeline, topic, part, below] = params;
     const table = this.#table(removed[1] ?? '');
-    table.rows = table.rows.filter(
-      (row) =>
-        row.pipeline !== pipeline || row.topic !== topic || row.part !== part || Number(row.position) >= Number(below),
-    );
+    const conditions = (removed[2] ?? '').split(' AND ');
+    table.rows = table.rows.filter((row) => !conditions.every((one, at) => holds(one, row, params[at] ?? null)));
   }
 
   #create(name: string, columns: readonly string[]): void {

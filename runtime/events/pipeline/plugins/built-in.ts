@@ -33,7 +33,7 @@ const MODULES: Readonly<Record<StepKind, Readonly<Record<string, string>>>> = {
     file: 'handlers/file.js',
     forward: 'handlers/forward.js',
     log: 'handlers/log.js',
-    sql: 'handlers/sql.js',
+    sql: 'handlers/sql/index.js',
     webhook: 'handlers/webhook.js',
     'znode-aggregate': 'handlers/znode-aggregate.js',
   },

@@ -1,0 +1,187 @@
+/**
+ * Keeps the connection to a database that the user's driver opens, and opens it again after it is lost.
+ *
+ * It tells two kinds of failure apart. If the database is away, the error becomes an `UnavailableError`. If the database refuses a
+ * statement, its error passes unchanged. Drivers report a lost connection in many ways, so in doubt a `SELECT 1` decides.
+ */
+
+import { isAbsolute, resolve } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { UnavailableError } from 'threadkeeper/plugin';
+
+export type SqlValue = string | number | null;
+
+export interface SqlStatement {
+  readonly sql: string;
+  /** In the order of the question marks. */
+  readonly params: readonly SqlValue[];
+}
+
+/** What a driver module provides for a database. Methods reject with the database's error, having changed nothing. */
+export interface SqlDatabase {
+  /** Rows as objects, column to value. */
+  query(statement: SqlStatement): Promise<readonly Readonly<Record<string, unknown>>[]>;
+  /** All statements or none. */
+  transaction(statements: readonly SqlStatement[]): Promise<void>;
+  close(): Promise<void>;
+}
+
+interface Opened {
+  readonly database: SqlDatabase;
+  /** Not every driver answers `SELECT 1`, and then its failure proves nothing. */
+  readonly canPing: boolean;
+}
+
+const PING: SqlStatement = { sql: 'SELECT 1', params: [] };
+/** Node.js: the network. ENOENT is a missing socket file only where `connect` reports it. */
+const NETWORK_CODE = /^E(?:CONN\w+|PIPE|TIMEDOUT|NOTFOUND|AI_AGAIN|(?:HOST|NET)(?:UNREACH|DOWN))$/;
+/**
+ * SQLSTATE: connection exceptions, insufficient resources, a shutdown or start, and a server that a failover has made read-only.
+ * Then their counterparts in the drivers for MySQL, SQL Server and SQLite.
+ */
+const SERVER_CODE =
+  /^(?:08(?!P01)\w{3}|53[13]00|57P0[1235]|25006|PROTOCOL_CONNECTION_LOST|ER_(?:SERVER_SHUTDOWN|CON_COUNT_ERROR)|ESOCKET|SQLITE_(?:BUSY|FULL))$/;
+const SQLSTATE = /^\d[\dA-Z]{4}$/;
+/** node-postgres gives these no code. */
+const LOST_MESSAGE = /^(?:connection terminated|timeout expired|timeout exceeded when trying to connect)/i;
+
+/** @param driver  a path (beginning with a dot or a slash) or a package @throws Error that names what the module lacks */
+export async function loadDriver(driver: string, directory: string) {
+  const isPath = driver.startsWith('.') || isAbsolute(driver);
+  const module: unknown = await import(isPath ? pathToFileURL(resolve(directory, driver)).href : driver);
+  const open = typeof module === 'object' && module !== null && 'default' in module ? module.default : undefined;
+  if (typeof open !== 'function') throw new Error(`driver ${driver}: expected a function as its default export`);
+  return async (options: unknown): Promise<SqlDatabase> => {
+    const database: unknown = await open(options);
+    if (isDatabase(database)) return database;
+    throw new Error(`driver ${driver}: expected an object with query, transaction and close from its function`);
+  };
+}
+
+function isDatabase(value: unknown): value is SqlDatabase {
+  if (typeof value !== 'object' || value === null) return false;
+  return ['query', 'transaction', 'close'].every((name) => typeof Reflect.get(value, name) === 'function');
+}
+
+export class Connection {
+  readonly #open: () => Promise<SqlDatabase>;
+  readonly #prepare: (database: SqlDatabase) => Promise<void>;
+  #current: Promise<Opened> | null = null;
+
+  /** @param prepare  runs on each new connection before it is used */
+  constructor(open: () => Promise<SqlDatabase>, prepare: (database: SqlDatabase) => Promise<void>) {
+    this.#open = open;
+    this.#prepare = prepare;
+  }
+
+  /** Connects ahead of the first event. @throws UnavailableError, or an error that waiting does not fix, such as a wrong password */
+  async start(): Promise<void> {
+    try {
+      await this.#connect();
+    } catch (error) {
+      throw isAway(error) ? unavailable(error) : error;
+    }
+  }
+
+  /** @param signal  gives up on the connection, which may hang @throws UnavailableError, or the database's error */
+  async use(work: (database: SqlDatabase) => Promise<void>, signal?: AbortSignal): Promise<void> {
+    const current = this.#connect();
+    const drop = (): void => this.#drop(current);
+    signal?.addEventListener('abort', drop, { once: true });
+    try {
+      // No event is to blame for a connection that cannot be opened, whatever the cause.
+      const opened = await current.catch((error: unknown) => Promise.reject(unavailable(error)));
+      await work(opened.database).catch(async (error: unknown) => {
+        if (!(await isLost(opened, error))) throw error;
+        drop();
+        throw unavailable(error);
+      });
+    } finally {
+      signal?.removeEventListener('abort', drop);
+    }
+  }
+
+  /** Does not wait for a connection that is still being opened. */
+  async close(): Promise<void> {
+    const current = this.#current;
+    if (current === null) return;
+    const opened = await Promise.race([current, null]).catch(() => null);
+    if (opened === null) return this.#drop(current);
+    this.#current = null;
+    await opened.database.close();
+  }
+
+  #connect(): Promise<Opened> {
+    if (this.#current !== null) return this.#current;
+    const current = this.#openPrepared();
+    this.#current = current;
+    current.catch(() => this.#drop(current));
+    return current;
+  }
+
+  async #openPrepared(): Promise<Opened> {
+    const database = await this.#open();
+    try {
+      // A pool connects at its first query.
+      const failure = await pingFailure(database);
+      if (isAway(failure)) throw failure;
+      await this.#prepare(database);
+      return { database, canPing: failure === null };
+    } catch (error) {
+      void closeLost(database);
+      throw error;
+    }
+  }
+
+  #drop(current: Promise<Opened>): void {
+    if (this.#current !== current) return;
+    this.#current = null;
+    current.then(
+      ({ database }) => closeLost(database),
+      () => {},
+    );
+  }
+}
+
+/** Closing a broken connection may fail or never end, and nothing depends on it. */
+async function closeLost(database: SqlDatabase): Promise<void> {
+  try {
+    await database.close();
+  } catch {}
+}
+
+async function pingFailure(database: SqlDatabase): Promise<unknown> {
+  try {
+    await database.query(PING);
+    return null;
+  } catch (error) {
+    return error;
+  }
+}
+
+async function isLost({ database, canPing }: Opened, error: unknown): Promise<boolean> {
+  if (isAway(error)) return true;
+  return canPing && !SQLSTATE.test(propertyOf(error, 'code')) && (await pingFailure(database)) !== null;
+}
+
+export function isAway(error: unknown): boolean {
+  if (!(error instanceof Error)) return false;
+  const code = propertyOf(error, 'code');
+  if (error instanceof UnavailableError || NETWORK_CODE.test(code) || SERVER_CODE.test(code)) return true;
+  if (propertyOf(error, 'syscall') === 'connect' || LOST_MESSAGE.test(error.message)) return true;
+  return error.cause instanceof Error && NETWORK_CODE.test(propertyOf(error.cause, 'code'));
+}
+
+function propertyOf(error: unknown, name: string): string {
+  return String(Reflect.get(Object(error), name) ?? '');
+}
+
+export function reasonOf(error: unknown): string {
+  // A host with several addresses fails with a code and no message.
+  return propertyOf(error, 'message') || propertyOf(error, 'code') || String(error);
+}
+
+function unavailable(cause: unknown): UnavailableError {
+  if (cause instanceof UnavailableError) return cause;
+  return new UnavailableError(`the database is unavailable: ${reasonOf(cause)}`, { cause });
+}

@@ -1,0 +1,213 @@
+/**
+ * A table in the database that lists the events it has already received: one row for each of the last `WINDOW` of a partition.
+ *
+ * Rows are written in the same transaction as the events, so an event is in both tables or in neither. There is one row for each
+ * event, not one offset for each partition, because a retried event may arrive after later ones with other keys. The primary key
+ * refuses a second row if two threads ever handle the same event.
+ *
+ * An offset means something only within one topic id. The column `topic` holds that too, so that existing tables need no new column:
+ *
+ *     topic                 part  position
+ *     orders@ID             0…    offset      ID is a digest of the topic id
+ *     orders@ID#2           0…    offset      a further event that operators made of the one at this offset
+ *     orders~DIGEST         0…    time        an event without an offset, which operators emitted because time had passed
+ *     orders                0…    offset      as earlier releases wrote it; continued by at most one topic id
+ *     orders                -1    0, and ID   0: it is decided which id continues those rows; ID as a number: this one
+ *
+ * Bound: an event that is repeated more than `WINDOW` offsets, or `TIMED_MS`, after it was handled is handled again.
+ */
+
+import { createHash } from 'node:crypto';
+import type { Delivery, StepContext } from 'threadkeeper/plugin';
+import { isAway, reasonOf, type SqlDatabase, type SqlStatement } from './connection.ts';
+
+export const WINDOW = 100_000;
+/** Offsets between two removals of old rows. */
+const PRUNE_EVERY = 1000;
+const HOUR_MS = 3_600_000;
+export const TIMED_MS = 7 * 24 * HOUR_MS;
+const CLAIM_PART = -1;
+/** Leaves room for the suffixes in a column of 255 characters. */
+const TOPIC_CHARS = 200;
+const MEMORY = 'memory-';
+
+/** The rows of one `topic` and `part`, and the deliveries that belong there. */
+interface Series {
+  readonly name: string;
+  readonly part: number;
+  readonly deliveries: Delivery[];
+}
+
+interface Unhandled {
+  readonly fresh: readonly Delivery[];
+  /** The statements that record them, and sometimes remove old rows. */
+  readonly notes: readonly SqlStatement[];
+}
+
+export class HandledTable {
+  /** A plain identifier, because it is inserted into statements. */
+  readonly #table: string;
+  readonly #context: StepContext;
+  readonly #prefix: string;
+  /** The column `topic`, by topic id. */
+  readonly #names = new Map<string, string>();
+  /** By series: the newest offset at the last removal. */
+  readonly #pruned = new Map<string, number>();
+  #timedPrunedAtMs = Number.NEGATIVE_INFINITY;
+  #exists = false;
+
+  constructor(table: string, context: StepContext) {
+    this.#table = table;
+    this.#context = context;
+    this.#prefix = context.topic.slice(0, TOPIC_CHARS);
+  }
+
+  /** Creates the table unless it exists. */
+  async ensure(database: SqlDatabase): Promise<void> {
+    if (this.#exists) return;
+    const columns = 'pipeline VARCHAR(255), topic VARCHAR(255), part INTEGER, position BIGINT';
+    const sql = `CREATE TABLE IF NOT EXISTS ${this.#table} (${columns}, PRIMARY KEY (pipeline, topic, part, position))`;
+    try {
+      await database.transaction([{ sql, params: [] }]);
+    } catch (cause) {
+      // The statement also fails if the table exists and the user may not create tables, or if another thread creates it now.
+      await this.#claims(database).catch((error: unknown) => {
+        if (isAway(error)) throw error;
+        const reasons = `cannot be created (${reasonOf(cause)}) or read (${reasonOf(error)})`;
+        throw new Error(`the table ${this.#table} ${reasons}; create it with: ${sql}`, { cause });
+      });
+    }
+    this.#exists = true;
+  }
+
+  /** The deliveries that are not in the table, in their order. */
+  async unhandled(database: SqlDatabase, deliveries: readonly Delivery[]): Promise<Unhandled> {
+    const fresh = new Set<Delivery>();
+    const notes: SqlStatement[] = [];
+    for (const series of await this.#seriesOf(database, deliveries)) {
+      const unlisted = await this.#unlisted(database, series);
+      for (const delivery of unlisted) {
+        fresh.add(delivery);
+        const position = delivery.offset < 0 ? Math.floor(this.#context.clock.now()) : delivery.offset;
+        notes.push(this.#insert(series, position));
+      }
+      if (unlisted.length > 0) notes.push(...this.#removals(series));
+    }
+    return { fresh: deliveries.filter((delivery) => fresh.has(delivery)), notes };
+  }
+
+  async #seriesOf(database: SqlDatabase, deliveries: readonly Delivery[]): Promise<readonly Series[]> {
+    const all = new Map<string, Series>();
+    for (const delivery of deliveries) {
+      const { topicId, offset, partition: part } = delivery;
+      if (topicId !== undefined && offset >= 0 && !this.#names.has(topicId)) {
+        const ofTopic = deliveries.filter((one) => one.topicId === topicId && one.offset >= 0);
+        this.#names.set(topicId, await this.#meet(database, topicId, ofTopic));
+      }
+      const name = this.#nameOf(delivery);
+      const series = all.get(`${part}/${name}`) ?? { name, part, deliveries: [] };
+      series.deliveries.push(delivery);
+      all.set(`${part}/${name}`, series);
+    }
+    return [...all.values()];
+  }
+
+  #nameOf({ topicId = '', offset, outputIndex = 0, event }: Delivery): string {
+    if (offset < 0) return `${this.#prefix}~${digestOf(JSON.stringify([event.source, event.id, event.data]))}`;
+    if (outputIndex > 0) return `${this.#qualified(topicId)}#${outputIndex + 1}`;
+    return this.#names.get(topicId) ?? this.#context.topic;
+  }
+
+  #qualified(topicId: string): string {
+    return `${this.#prefix}@${topicId.startsWith(MEMORY) ? MEMORY : ''}${digestOf(topicId)}`;
+  }
+
+  /** The name for a topic id that this handler sees for the first time. */
+  async #meet(database: SqlDatabase, topicId: string, deliveries: readonly Delivery[]): Promise<string> {
+    const { pipeline, topic } = this.#context;
+    const own = this.#qualified(topicId);
+    const isMemory = topicId.startsWith(MEMORY);
+    // Each start has a new memory topic, whose rows would pile up.
+    const sql = `DELETE FROM ${this.#table} WHERE pipeline = ? AND topic LIKE ? AND topic NOT LIKE ?`;
+    if (isMemory) await database.transaction([{ sql, params: [pipeline, `${this.#prefix}@${MEMORY}%`, `${own}%`] }]);
+    const number = Number.parseInt(digestOf(topicId).slice(0, 12), 16);
+    let claims = await this.#claims(database);
+    if (claims.length === 0) {
+      claims = isMemory || (await this.#hasOtherData(database, deliveries)) ? [0] : [0, number];
+      try {
+        await database.transaction(claims.map((claim) => this.#insert({ name: topic, part: CLAIM_PART }, claim)));
+      } catch (error) {
+        // Another thread may have decided first.
+        claims = await this.#claims(database);
+        if (claims.length === 0) throw error;
+      }
+    }
+    return claims.includes(number) ? topic : own;
+  }
+
+  #claims(database: SqlDatabase): Promise<readonly number[]> {
+    return this.#positions(database, { name: this.#context.topic, part: CLAIM_PART }, { from: 0 });
+  }
+
+  /** An event that is newer than this process cannot lie before one that an earlier release has handled. */
+  async #hasOtherData(database: SqlDatabase, deliveries: readonly Delivery[]): Promise<boolean> {
+    const startedAtMs = Date.now() - process.uptime() * 1000;
+    const recent = deliveries.find(({ event }) => Date.parse(event.time ?? '') > startedAtMs);
+    if (recent === undefined) return false;
+    const series = { name: this.#context.topic, part: recent.partition };
+    return (await this.#positions(database, series, { from: recent.offset })).length > 0;
+  }
+
+  async #unlisted(database: SqlDatabase, series: Series): Promise<readonly Delivery[]> {
+    const { deliveries } = series;
+    const range = rangeOf(deliveries);
+    if (range.from < 0)
+      return (await this.#positions(database, series, { from: 0 })).length > 0 ? [] : deliveries.slice(0, 1);
+    const listed = new Set(await this.#positions(database, series, range));
+    return deliveries.filter(({ offset }) => !listed.has(offset));
+  }
+
+  #insert({ name, part }: Omit<Series, 'deliveries'>, position: number): SqlStatement {
+    return {
+      sql: `INSERT INTO ${this.#table} (pipeline, topic, part, position) VALUES (?, ?, ?, ?)`,
+      params: [this.#context.pipeline, name, part, position],
+    };
+  }
+
+  #removals({ name, part, deliveries }: Series): readonly SqlStatement[] {
+    const { pipeline, clock } = this.#context;
+    const { to } = rangeOf(deliveries);
+    if (to < 0) {
+      if (clock.elapsedMs() - this.#timedPrunedAtMs < HOUR_MS) return [];
+      this.#timedPrunedAtMs = clock.elapsedMs();
+      const sql = `DELETE FROM ${this.#table} WHERE pipeline = ? AND topic LIKE ? AND position < ?`;
+      return [{ sql, params: [pipeline, `${this.#prefix}~%`, Math.floor(clock.now()) - TIMED_MS] }];
+    }
+    if (to - (this.#pruned.get(`${part}/${name}`) ?? 0) < PRUNE_EVERY) return [];
+    this.#pruned.set(`${part}/${name}`, to);
+    const sql = `DELETE FROM ${this.#table} WHERE pipeline = ? AND topic = ? AND part = ? AND position < ?`;
+    return [{ sql, params: [pipeline, name, part, to - WINDOW] }];
+  }
+
+  async #positions(
+    database: SqlDatabase,
+    { name, part }: Omit<Series, 'deliveries'>,
+    { from, to = Number.MAX_SAFE_INTEGER }: { readonly from: number; readonly to?: number },
+  ): Promise<readonly number[]> {
+    const rows = await database.query({
+      sql: `SELECT position FROM ${this.#table} WHERE pipeline = ? AND topic = ? AND part = ? AND position BETWEEN ? AND ?`,
+      params: [this.#context.pipeline, name, part, from, to],
+    });
+    return rows.map(({ position }) => Number(position));
+  }
+}
+
+function rangeOf(deliveries: readonly Delivery[]): { readonly from: number; readonly to: number } {
+  const offsets = deliveries.map(({ offset }) => offset);
+  return { from: offsets.reduce((a, b) => Math.min(a, b)), to: offsets.reduce((a, b) => Math.max(a, b)) };
+}
+
+/** Hex, because some databases compare strings without regard to case. */
+function digestOf(text: string): string {
+  return createHash('sha256').update(text).digest('hex').slice(0, 24);
+}

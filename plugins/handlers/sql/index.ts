@@ -1,0 +1,161 @@
+/**
+ * The `sql` handler: executes a statement for each event, a batch in one transaction of your database.
+ *
+ *     {
+ *       "use": "sql",
+ *       "options": {
+ *         "driver": "./my-sqlite.mjs",
+ *         "connection": { "file": "shop.db" },
+ *         "statement": "INSERT INTO orders VALUES (?, ?)",
+ *         "params": ["id", "data.total"],
+ *         "handled": "handled_events"
+ *       }
+ *     }
+ *
+ * You bring the database: `driver` is a module whose default export opens it.
+ *
+ *     // my-sqlite.mjs
+ *     import Database from 'better-sqlite3';
+ *
+ *     export default ({ file }) => {
+ *       const db = new Database(file);
+ *       const run = db.transaction((list) => list.forEach(({ sql, params }) => db.prepare(sql).run(...params)));
+ *       return {
+ *         query: async ({ sql, params }) => db.prepare(sql).all(...params),
+ *         transaction: async (statements) => run(statements),
+ *         close: async () => db.close(),
+ *       };
+ *     };
+ *
+ * For PostgreSQL, with a `connection` such as `{ "host": "db", "user": "shop", "password": "…" }`:
+ *
+ *     // my-postgres.mjs
+ *     import pg from 'pg';
+ *
+ *     export default async (connection) => {
+ *       const client = new pg.Client({ connectionTimeoutMillis: 5000, ...connection });
+ *       client.on('error', () => {}); // the next query reports it
+ *       await client.connect();
+ *       const query = async ({ sql, params }) => {
+ *         let count = 0;
+ *         return (await client.query(sql.replaceAll('?', () => `$${++count}`), params)).rows;
+ *       };
+ *       const transaction = async (statements) => {
+ *         try {
+ *           await client.query('BEGIN');
+ *           for (const statement of statements) await query(statement);
+ *           await client.query('COMMIT');
+ *         } catch (error) {
+ *           await client.query('ROLLBACK').catch(() => {});
+ *           throw error;
+ *         }
+ *       };
+ *       return { query, transaction, close: () => client.end() };
+ *     };
+ *
+ * While the database is away, also at the start, events wait and use no attempt; the handler calls your function again to reconnect.
+ * A statement that the database refuses is retried as the pipeline's `retry` says.
+ *
+ * Without `handled`, an event is written at least once. With it, exactly once: the handler notes each event in that table, in the same
+ * transaction, and skips events that it finds there. If the table exists, the handler needs only SELECT, INSERT and DELETE on it.
+ *
+ * | situation | with `handled` |
+ * |---|---|
+ * | an event comes again, after a crash or a seek | skipped, if it is among the last 100,000 offsets of its partition |
+ * | the topic is created again, moves to Kafka, or is a `memory` topic that restarts | its events are new, though their offsets are not |
+ * | operators emit a result because time has passed | skipped for 7 days, if its id and data are the same |
+ * | you restore the topic from a backup | delete the pipeline's rows from the table first, or new events at old offsets are skipped |
+ * | an earlier release filled the table | its rows count for the first durable topic that delivers an event. If you replace the topic before that, delete them |
+ */
+
+import { setTimeout as delay } from 'node:timers/promises';
+import {
+  type CloudEvent,
+  checked,
+  defineHandler,
+  fields,
+  json,
+  list,
+  optional,
+  type PluginLog,
+  partOf,
+  text,
+  UnavailableError,
+} from 'threadkeeper/plugin';
+import { Connection, loadDriver, type SqlValue } from './connection.ts';
+import { HandledTable } from './handled-table.ts';
+
+/** The name is inserted into statements. */
+const PLAIN_NAME = /^[A-Za-z_][A-Za-z0-9_]*$/;
+/** How long the start waits for a database that does not respond. */
+const START_MS = 3000;
+
+const options = fields({
+  /** Path from the configuration's directory, or a package. */
+  driver: text(),
+  /** Passed to the driver. */
+  connection: json({}),
+  /** With `?` for each parameter. */
+  statement: text(),
+  /** Parts of the event, such as `data.total`; objects become JSON, flags 0 and 1, absent parts null. */
+  params: list(text()),
+  /** Name of the table that notes handled events; created if it is missing. */
+  handled: optional(
+    checked(text(), (table) => (PLAIN_NAME.test(table) ? null : 'a table name of letters, digits and _')),
+  ),
+});
+
+export default defineHandler({
+  name: 'sql',
+  options,
+  async create({ driver, connection: settings, statement, params, handled: table }, context) {
+    const open = await loadDriver(driver, context.directory);
+    const handled = table === null ? null : new HandledTable(table, context);
+    const connection = new Connection(
+      () => open(settings),
+      async (database) => await handled?.ensure(database),
+    );
+    await start(connection, context.log);
+    let isSkipping = false;
+    return {
+      async handleBatch(_events, deliveries) {
+        await connection.use(async (database) => {
+          const { fresh, notes } = (await handled?.unhandled(database, deliveries)) ?? { fresh: deliveries, notes: [] };
+          const skipped = deliveries.length - fresh.length;
+          if (skipped > 0 && !isSkipping) context.log.info(`sql: skipping events that ${table} lists as handled`);
+          isSkipping = skipped > 0;
+          if (fresh.length === 0) return;
+          const rows = fresh.map(({ event }) => ({
+            sql: statement,
+            params: params.map((part) => columnValue(event, part)),
+          }));
+          await database.transaction([...rows, ...notes]);
+        }, deliveries[0]?.signal);
+        return undefined;
+      },
+      close: () => connection.close(),
+    };
+  },
+});
+
+/** A mistake in the configuration fails the start; a database that is away or slow does not. */
+async function start(connection: Connection, log: PluginLog): Promise<void> {
+  const waiting = new AbortController();
+  const silence = delay(START_MS, 'the database has not responded yet', { signal: waiting.signal });
+  try {
+    const problem = await Promise.race([connection.start(), silence]);
+    if (problem !== undefined) log.warn(`sql: ${problem}; events wait for it`);
+  } catch (error) {
+    if (!(error instanceof UnavailableError)) throw error;
+    log.warn(`sql: ${error.message}; events wait for it`);
+  } finally {
+    waiting.abort();
+  }
+}
+
+function columnValue(event: CloudEvent, part: string): SqlValue {
+  const value = partOf(event, part);
+  if (value === undefined || value === null) return null;
+  if (typeof value === 'string' || typeof value === 'number') return value;
+  return typeof value === 'boolean' ? Number(value) : JSON.stringify(value);
+}
