@@ -19,7 +19,16 @@ async function write(hook: Handler, ...data: readonly unknown[]): Promise<void> 
   const events = data.map((datum, index): CloudEvent => {
     return { specversion: '1.0', id: String(index), source: '/s', type: 't', data: datum };
   });
-  const deliveries = events.map((event, offset) => ({ topic: 't', partition: 0, offset, key: null, event }));
+  const { signal } = new AbortController();
+  const deliveries = events.map((event, offset) => ({
+    topic: 't',
+    partition: 0,
+    offset,
+    key: null,
+    event,
+    attempt: 1,
+    signal,
+  }));
   await hook.handleBatch?.(events, deliveries);
 }
 

@@ -51,7 +51,16 @@ async function take(hook: Handler, offsets: readonly number[], partition = 0, mo
       data: { celsius: offset + 0.5, tags: ['a'], ok: true },
       ...more.event,
     };
-    return { topic: 't', partition, offset, key: null, ...more, event };
+    return {
+      topic: 't',
+      partition,
+      offset,
+      key: null,
+      attempt: 1,
+      signal: new AbortController().signal,
+      ...more,
+      event,
+    };
   });
   await hook.handleBatch?.(
     deliveries.map(({ event }) => event),
