@@ -6,9 +6,9 @@ import { fileURLToPath } from 'node:url';
 import { type Runtime, start } from '../../runtime/app/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
-import { type Postgresql, startPostgresql } from '../support/postgresql.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+import { type Postgresql, startPostgresql } from './postgresql.ts';
 
 const t = suite('interop/sql with PostgreSQL');
 

@@ -151,8 +151,7 @@ export class HandledTable {
 
   /** An event that is newer than this process cannot lie before one that an earlier release has handled. */
   async #hasOtherData(database: SqlDatabase, deliveries: readonly Delivery[]): Promise<boolean> {
-    const startedAtMs = this.#context.clock.now() - process.uptime() * 1000;
-    const recent = deliveries.find(({ event }) => Date.parse(event.time ?? '') > startedAtMs);
+    const recent = deliveries.find(({ event }) => Date.parse(event.time ?? '') > performance.timeOrigin);
     if (recent === undefined) return false;
     const series = { name: this.#context.topic, part: recent.partition };
     return (await this.#positions(database, series, { from: recent.offset })).length > 0;

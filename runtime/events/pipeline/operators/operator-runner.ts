@@ -70,6 +70,7 @@ interface BatchOutput extends DiscardBatch {
 interface ApplyOptions {
   /** The timestamp of the input's record. */
   readonly timeMs?: number | undefined;
+  readonly topicId?: string | undefined;
   readonly state: PartitionState;
   readonly offset: number;
   readonly output: BatchOutput;
@@ -196,8 +197,9 @@ class OperatorRunner implements HandlerRunner {
         continue;
       }
       const roomMax = done.length === 0 ? Number.POSITIVE_INFINITY : this.#options.changesMax;
-      const { event, offset, timeMs } = delivery;
-      const outcome = this.#apply(() => this.#outputsOf(event, state), { state, offset, timeMs, output, roomMax });
+      const { event, offset, timeMs, topicId } = delivery;
+      const options = { state, offset, timeMs, topicId, output, roomMax };
+      const outcome = this.#apply(() => this.#outputsOf(event, state), options);
       if (outcome === 'applied') done.push(attempt);
       else if (outcome === 'no room') {
         left.push(attempt);
@@ -217,7 +219,8 @@ class OperatorRunner implements HandlerRunner {
   }
 
   /** Applies one event or tick, completely or not at all. */
-  #apply(act: () => readonly ChainOutput[], { state, offset, timeMs, output, roomMax }: ApplyOptions) {
+  #apply(act: () => readonly ChainOutput[], options: ApplyOptions) {
+    const { state, output, roomMax } = options;
     const undo = state.mark();
     const changedBefore = state.changedKeys;
     try {
@@ -227,8 +230,7 @@ class OperatorRunner implements HandlerRunner {
         undo();
         return 'no room';
       }
-      if (outputs.length > 0 || state.changedKeys > changedBefore)
-        this.#take(outputs, { state, offset, timeMs }, output);
+      if (outputs.length > 0 || state.changedKeys > changedBefore) this.#take(outputs, options);
       return 'applied';
     } catch (error) {
       undo();
@@ -237,12 +239,9 @@ class OperatorRunner implements HandlerRunner {
   }
 
   /** Takes all outputs or none. @throws RangeError for an output without a destination */
-  #take(
-    outputs: readonly ChainOutput[],
-    { state, offset, timeMs }: Pick<ApplyOptions, 'state' | 'offset' | 'timeMs'>,
-    output: BatchOutput,
-  ): void {
+  #take(outputs: readonly ChainOutput[], { state, offset, timeMs, topicId, output }: ApplyOptions): void {
     const { states, emitted, passed, discards } = output;
+    const first = passed.length;
     const { stage, to } = this.#options;
     if (stage === null && to === null && outputs.some(({ topic, discard }) => topic === null && !discard)) {
       throw new RangeError('the output of the last operator has no destination: set a topic (to), or add a handler');
@@ -256,7 +255,8 @@ class OperatorRunner implements HandlerRunner {
       if (target !== null) emitted.push({ topic: target, event });
       else {
         const { partition } = state;
-        passed.push({ topic: this.#options.topic, partition, offset, key: keyOf(event), event, timeMs });
+        const [key, outputIndex] = [keyOf(event), passed.length - first];
+        passed.push({ topic: this.#options.topic, partition, offset, key, event, timeMs, topicId, outputIndex });
       }
     }
   }

@@ -5,9 +5,9 @@ import { once } from 'node:events';
 import { chownSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import pg from 'pg';
-import { eventually } from './eventually.ts';
-import { findFreePorts } from './free-ports.ts';
-import { makeTemporaryDirectory } from './temporary-directory.ts';
+import { eventually } from '../support/eventually.ts';
+import { findFreePorts } from '../support/free-ports.ts';
+import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
 const VERSIONS = '/usr/lib/postgresql';
 
