@@ -3,6 +3,7 @@ import { appendFileSync, existsSync, readFileSync, renameSync, rmSync, truncateS
 import { open } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { recordOf } from '../../../../core/events/envelope/plain-record.ts';
 import { UnavailableError } from '../../../../core/events/results/failure.ts';
 import type { Handler } from '../../../../core/hooks/steps.ts';
 import sink from '../../../../plugins/handlers/file.ts';
@@ -27,6 +28,7 @@ async function write(hook: Handler, ...data: readonly unknown[]): Promise<void> 
     key: null,
     event,
     attempt: 1,
+    record: recordOf(event),
     signal,
   }));
   await hook.handleBatch?.(events, deliveries);

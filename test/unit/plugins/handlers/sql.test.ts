@@ -2,6 +2,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
+import { recordOf } from '../../../../core/events/envelope/plain-record.ts';
 import { UnavailableError } from '../../../../core/events/results/failure.ts';
 import type { Handler } from '../../../../core/hooks/steps.ts';
 import type { SqlDatabase } from '../../../../plugins/handlers/sql/connection.ts';
@@ -57,6 +58,7 @@ async function take(hook: Handler, offsets: readonly number[], partition = 0, mo
       offset,
       key: null,
       attempt: 1,
+      record: recordOf(event),
       signal: new AbortController().signal,
       ...more,
       event,

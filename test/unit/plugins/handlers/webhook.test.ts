@@ -1,6 +1,7 @@
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { recordOf } from '../../../../core/events/envelope/plain-record.ts';
 import { failureOf, UnavailableError } from '../../../../core/events/results/failure.ts';
 import type { Handler } from '../../../../core/hooks/steps.ts';
 import webhook from '../../../../plugins/handlers/webhook.ts';
@@ -41,7 +42,16 @@ async function receive(): Promise<Receiver> {
 const status = (code: number) => (response: ServerResponse) => void response.writeHead(code).end('because');
 
 async function send(hook: Handler, event = EVENT, { signal } = new AbortController()): Promise<unknown> {
-  return await hook.handle?.(event, { topic: 't', partition: 0, offset: 0, key: null, event, attempt: 1, signal });
+  return await hook.handle?.(event, {
+    topic: 't',
+    partition: 0,
+    offset: 0,
+    key: null,
+    event,
+    attempt: 1,
+    record: recordOf(event),
+    signal,
+  });
 }
 
 function isFinal(error: unknown): boolean {
