@@ -117,7 +117,7 @@ t('an operator sees the value of a record, and what passes it keeps its bytes an
   const { url, produce, stored } = await open({
     pipelines: [
       { name: 'teas', topic: 'orders', operators, to: 'teas' },
-      { name: 'copy', topic: 'orders', handler: { use: 'forward', options: { topic: 'copies' }, threads: 0 } },
+      { name: 'copy', topic: 'orders', handler: { use: 'forward', options: { topic: 'copies' }, threads: 1 } },
       { name: 'copies', topic: 'copies', propagator },
     ],
     schemas: { orders: { from: 'registry' }, copies: { from: 'registry' } },
