@@ -10,7 +10,7 @@ import type { Delivery, HandlerResult, StatefulResult } from '../events/contract
 import type { CloudEvent, EventInit, UndecodedEvent } from '../events/envelope/envelope.ts';
 import type { DeliveredRecord } from '../events/envelope/plain-record.ts';
 import type { ZnodeOp } from '../events/results/znode-op.ts';
-import type { TopicSettings } from '../events/topics/topic-settings.ts';
+import type { NamedSettings } from '../events/topics/topic-settings.ts';
 import type { StandardSchema } from '../kit/standard-schema.ts';
 import type { TopicReader } from './topic-access.ts';
 import type { TreeAccess } from './tree-access.ts';
@@ -258,10 +258,10 @@ export interface TopicReading {
  */
 export interface EventLogAccess {
   /**
-   * Opens a topic; creates it where it does not exist. Settings that differ from those in its znode replace them.
+   * Opens a topic; creates it where it does not exist. Settings that are named replace those that it has.
    * @throws RangeError for a name that is none, or another number of partitions than the topic has
    */
-  topic(name: string, settings: TopicSettings, reading: TopicReading): Promise<Propagator>;
+  topic(name: string, settings: NamedSettings, reading: TopicReading): Promise<Propagator>;
   /** Reads a topic that exists, for no group. @throws RangeError for an unknown topic */
   reader(name: string): Promise<TopicReader>;
 }

@@ -439,7 +439,8 @@ export class Runtime {
   async #openKafka(config: Config['ensemble']): Promise<void> {
     if (!isHere(this.#ensemble) || config.kafkaPort === null) return;
     const [{ openKafka }, eventLog] = await Promise.all([import('../events/kafka-api/open-kafka.ts'), this.eventLog()]);
-    this.#kafka = await openKafka({ eventLog, endpoints: this.#ensemble.kafkaEndpoints, config });
+    const isInMemory = (topic: string): boolean => this.#pipelines?.isInMemory(topic) === true;
+    this.#kafka = await openKafka({ eventLog, endpoints: this.#ensemble.kafkaEndpoints, config, isInMemory });
     if (this.#ending.signal.aborted) this.#kafka.close();
   }
 

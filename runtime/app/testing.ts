@@ -16,7 +16,16 @@
 export type { LocalClient } from '../client/local/local-client.ts';
 export type { HandlerFault, InjectedFault, LostTransaction, TopologyFault } from './testing/injected-faults.ts';
 export { type CommitFault, type FaultOfCommit, MapZnodes } from './testing/map-znodes.ts';
-export type { TestClientOptions, TestEnsembleOptions, TestLink, TestSnapshot } from './testing/options.ts';
+export type {
+  HeldRequest,
+  KafkaFailure,
+  KafkaRequestKind,
+  TestClientOptions,
+  TestEnsembleOptions,
+  TestLink,
+  TestSnapshot,
+  TestTopic,
+} from './testing/options.ts';
 export { type CheckedPropagator, type PropagatorCheck, propagatorChecks } from './testing/propagator-checks.ts';
 export { startTestEnsemble } from './testing/start.ts';
 export { TestClock } from './testing/test-clock.ts';

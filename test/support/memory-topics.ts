@@ -1,6 +1,6 @@
 /** Topics in memory, as far as the controller of Kafka's door needs the event log. */
 
-import type { TopicSettings } from '../../core/events/topics/topic-settings.ts';
+import { TOPIC_DEFAULTS, type TopicSettings } from '../../core/events/topics/topic-settings.ts';
 import type { Topics, TopicView } from '../../runtime/events/topics/admin/cluster-view.ts';
 import { TopicInUseError } from '../../runtime/events/topics/admin/topic-deletion.ts';
 
@@ -10,6 +10,11 @@ export class MemoryTopics implements Topics {
   /** Topics that a pipeline reads. */
   readonly used = new Set<string>();
   readonly revision = 0;
+  readonly defaults = TOPIC_DEFAULTS;
+
+  createOnUse(name: string): Promise<void> {
+    return this.createTopic(name, this.defaults);
+  }
 
   async topicViews(): Promise<readonly TopicView[]> {
     return [...this.#topics.values()].sort((one, other) => (one.name < other.name ? -1 : 1));

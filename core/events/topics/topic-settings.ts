@@ -1,8 +1,8 @@
 /**
  * The settings of a topic, kept in its znode: partitions, log, deduplication.
  *
- * The number of partitions can only grow, and only once all events are read (runtime/events/topics/admin/topic-growth.ts), because
- * keys then change partitions. All other settings can change at any time, and apply when a partition is next opened.
+ * The number of partitions can only grow, and only where no pipeline loses state or order (runtime/events/topics/admin/topic-growth.ts),
+ * because keys then change partitions. All other settings can change at any time, and apply when a partition is next opened.
  */
 
 import { EventZnodeError, type JsonFields, jsonBytes, parseJsonZnode, wholeNumber } from './json-znode.ts';
@@ -35,6 +35,13 @@ export interface TopicSettings {
    * core/events/kafka/door/configs.ts. Missing: none, or those that the topic has.
    */
   readonly kafkaConfigs?: Readonly<Record<string, string>>;
+}
+
+/** Settings that are left out stay as the topic has them; a new topic gets their defaults. */
+export type NamedSettings = { readonly [Key in keyof TopicSettings]?: TopicSettings[Key] | undefined };
+
+export function withNamed(settings: TopicSettings, named: NamedSettings): TopicSettings {
+  return { ...settings, ...Object.fromEntries(Object.entries(named).filter(([, value]) => value !== undefined)) };
 }
 
 export const TOPIC_PARTITIONS_MAX = 1024;

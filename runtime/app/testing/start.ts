@@ -11,11 +11,10 @@ import { ConfigError } from '../../../core/kit/errors.ts';
 import { ENSEMBLE_DEFAULTS, type EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
 import { StandbyThreads } from '../../ensemble/replica/standby-threads.ts';
 import type { StandbyThreadData } from '../../ensemble/replica/thread-messages.ts';
-import type { MemoryHistory } from '../../ensemble/storage/memory-storage.ts';
 import { wallMs } from '../../kit/clock.ts';
 import { loadConfig } from '../config/load.ts';
 import { startEnsemble } from '../ensemble.ts';
-import type { TestEnsembleOptions } from './options.ts';
+import type { TestEnsembleOptions, TestSnapshot } from './options.ts';
 import { TestEnsemble } from './test-ensemble.ts';
 import type { TestBrokers } from './test-kafka.ts';
 
@@ -36,8 +35,16 @@ const IDLE_MS = 10_000;
  * await ensemble.close();
  */
 export async function startTestEnsemble(options: TestEnsembleOptions = {}): Promise<TestEnsemble> {
-  const { log = () => undefined, from = null, clock = null, kafka = false, registry = false, ...keys } = options;
-  const hasKafka = kafka || registry;
+  const {
+    log = () => undefined,
+    from = null,
+    clock = null,
+    kafka = false,
+    registry = false,
+    topics,
+    ...keys
+  } = options;
+  const hasKafka = kafka || registry || topics !== undefined;
   const { inMemory = true } = keys;
   if (from !== null && !inMemory) {
     const found = 'an ensemble on disk';
@@ -53,19 +60,22 @@ export async function startTestEnsemble(options: TestEnsembleOptions = {}): Prom
   const threads = spareThreads.take(count, inMemory ? 'memory' : 'files');
   const heldAtMs = clock === null ? null : Math.floor(clock.now());
   try {
-    const ports = { ...(hasKafka ? { kafkaPort: 0 } : {}), ...(registry ? { registryPort: 0 } : {}) };
+    const ports = {
+      ...(hasKafka ? { kafkaPort: 0, kafkaInitialRebalanceDelayMs: 0 } : {}),
+      ...(registry ? { registryPort: 0 } : {}),
+    };
     const config = await testConfig({ ...ports, ...keys, inMemory, dataDir });
     const ensemble = await startEnsemble({
       config,
       log,
       threads,
-      history: from,
+      history: from && { zxid: from.zxid, bytes: from.bytes },
       held: heldAtMs === null ? null : { atMs: heldAtMs, sinceMs: wallMs() },
     });
-    const fork = (snapshot: MemoryHistory): Promise<TestEnsemble> => {
+    const fork = (snapshot: TestSnapshot): Promise<TestEnsemble> => {
       return startTestEnsemble({ ...options, clientPort: 0, inMemory: true, from: snapshot });
     };
-    const brokers = hasKafka ? await openBrokers({ ensemble, config, log }) : null;
+    const brokers = hasKafka ? await openBrokers({ ensemble, config, log }, options) : null;
     return new TestEnsemble(ensemble, config, { removeDataDir, fork, clock, heldAtMs, brokers });
   } catch (error) {
     await threads.close();
@@ -81,11 +91,15 @@ async function testConfig(keys: Partial<EnsembleConfig>): Promise<EnsembleConfig
 }
 
 /** Most test ensembles have no brokers, and do not load their code. */
-async function openBrokers(parts: ConstructorParameters<typeof TestBrokers>[0]): Promise<TestBrokers> {
+async function openBrokers(
+  parts: ConstructorParameters<typeof TestBrokers>[0],
+  { from, topics = {} }: TestEnsembleOptions,
+): Promise<TestBrokers> {
   const { TestBrokers } = await import('./test-kafka.ts');
   const brokers = new TestBrokers(parts);
   try {
-    await brokers.open();
+    await brokers.open(from?.kafkaFiles);
+    await brokers.seed(topics);
     return brokers;
   } catch (error) {
     await brokers.close();

@@ -7,7 +7,15 @@ import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
 import type { ReplicaStatus } from '../../ensemble/replica/thread-messages.ts';
 import { lastValueFrom } from '../../kit/rxjs.ts';
 import type { Ensemble, EnsembleState } from '../ensemble.ts';
-import type { TestClientOptions, TestLink, TestSnapshot } from './options.ts';
+import type { KafkaFaults } from './kafka-faults.ts';
+import type {
+  HeldRequest,
+  KafkaFailure,
+  KafkaRequestKind,
+  TestClientOptions,
+  TestLink,
+  TestSnapshot,
+} from './options.ts';
 import { TestClients } from './test-clients.ts';
 import { TestClock } from './test-clock.ts';
 import type { TestBrokers, TestKafka } from './test-kafka.ts';
@@ -77,6 +85,37 @@ export class TestEnsemble {
     const { brokers } = this.#startedWith;
     if (brokers === null) throw new Error('this test ensemble has no Kafka brokers: start it with kafka: true');
     return brokers.addresses;
+  }
+
+  /**
+   * Lets the next Kafka request of a kind fail at whichever broker gets it. The request has no effect. `restore` forgets the failure.
+   * @throws RangeError for an unknown kind or error, or a kind whose response takes no error; Error without brokers in memory
+   *
+   * @example
+   * ensemble.failKafkaRequest('produce', { error: 'notLeaderOrFollower', times: 2 });
+   * ensemble.failKafkaRequest('offsetCommit'); // closes the connection
+   */
+  failKafkaRequest(kind: KafkaRequestKind, failure: KafkaFailure = {}): void {
+    this.#kafkaFaults.fail(kind, failure);
+  }
+
+  /**
+   * Lets the next Kafka request of a kind wait until you release it. Later responses on its connection wait behind it.
+   * @throws RangeError for an unknown kind; Error without brokers in memory
+   *
+   * @example
+   * const held = ensemble.holdKafkaRequest('produce');
+   * // Send a record, await held.arrived, and check what your program does meanwhile.
+   * held.release();
+   */
+  holdKafkaRequest(kind: KafkaRequestKind): HeldRequest {
+    return this.#kafkaFaults.hold(kind);
+  }
+
+  get #kafkaFaults(): KafkaFaults {
+    const { brokers } = this.#startedWith;
+    if (brokers !== null && this.#isInMemory) return brokers.faults;
+    throw new Error('only a test ensemble in memory, started with kafka: true, can let Kafka requests fail or wait');
   }
 
   /**
@@ -201,7 +240,7 @@ export class TestEnsemble {
   }
 
   /**
-   * The whole tree of the leader, with every acknowledged write, as plain data.
+   * The whole tree of the leader, with every acknowledged write, as plain data. In memory it has the records of Kafka's topics too.
    * @throws Error without a leader
    *
    * @example
@@ -213,12 +252,16 @@ export class TestEnsemble {
    */
   async snapshot(): Promise<TestSnapshot> {
     const leader = await this.#ensemble.supervisor.control(this.#replicaOf('leader'));
-    return await leader.call('snapshot');
+    const tree = await leader.call('snapshot');
+    const { brokers } = this.#startedWith;
+    // After the tree, so that no committed offset points beyond the records.
+    return brokers === null || !this.#isInMemory ? tree : { ...tree, kafkaFiles: brokers.image() };
   }
 
   /**
    * Restores a snapshot of this or another ensemble within milliseconds, for `beforeEach`. The ports stay the same; Stats and zxids are
-   * those of the snapshot, and Kafka's topics are empty. Clients are disconnected: sessions in the snapshot continue, and later ones have expired.
+   * those of the snapshot, as are Kafka's records and offsets; Kafka consumers join their groups again.
+   * Clients are disconnected: sessions in the snapshot continue, and later ones have expired.
    * @throws Error for an ensemble on disk
    *
    * @example
@@ -231,8 +274,8 @@ export class TestEnsemble {
     if (!this.#isInMemory) throw new Error('only an ensemble in memory can restore a snapshot');
     const { brokers } = this.#startedWith;
     await brokers?.close();
-    await this.#ensemble.restore(snapshot);
-    await brokers?.open();
+    await this.#ensemble.restore({ zxid: snapshot.zxid, bytes: snapshot.bytes });
+    await brokers?.open(snapshot.kafkaFiles);
   }
 
   /**

@@ -1,5 +1,8 @@
 /** The Kafka brokers of a test ensemble: real ones, over an event log of its own. */
 
+import { plainRecord } from '../../../core/events/envelope/plain-record.ts';
+import { changeTopicConfigs, topicConfigFault } from '../../../core/events/kafka/door/configs.ts';
+import { TOPIC_DEFAULTS } from '../../../core/events/topics/topic-settings.ts';
 import { connectByBus } from '../../client/bus-client.ts';
 import { ObservableClient } from '../../client/index.ts';
 import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
@@ -7,10 +10,13 @@ import type { KafkaController } from '../../events/kafka-api/controller/kafka-co
 import { openKafka } from '../../events/kafka-api/open-kafka.ts';
 import type { RegistryServer } from '../../events/registry/registry-server.ts';
 import { clientZnodes } from '../../events/shared/client-znodes.ts';
+import { type FileImage, filesFromImage } from '../../events/storage/segments/memory-file-system.ts';
 import type { EventLog } from '../../events/topics/event-log.ts';
 import { openEventLog } from '../../events/topics/open-event-log.ts';
 import type { Log } from '../../kit/logger.ts';
 import type { Ensemble } from '../ensemble.ts';
+import { KafkaFaults } from './kafka-faults.ts';
+import type { TestTopic } from './options.ts';
 
 interface TestBrokersOptions {
   readonly ensemble: Ensemble;
@@ -28,6 +34,8 @@ export interface TestKafka {
 
 export class TestBrokers {
   readonly #options: TestBrokersOptions;
+  readonly faults = new KafkaFaults();
+  #files = filesFromImage({});
   #ports: readonly number[] = [];
   #eventLog: EventLog | null = null;
   #controller: KafkaController | null = null;
@@ -49,8 +57,31 @@ export class TestBrokers {
     return this.#registry?.url ?? null;
   }
 
-  /** Opens the ports: the first time as configured, later the same again. */
-  async open(): Promise<void> {
+  /** The files of all topics, of an ensemble in memory. */
+  image(): FileImage {
+    return this.#files.image();
+  }
+
+  /** Creates the topics that do not exist. @throws RangeError for an invalid name or config; TypeError for an invalid record */
+  async seed(topics: Readonly<Record<string, TestTopic>>): Promise<void> {
+    const log = this.#eventLog;
+    for (const [name, topic] of Object.entries(topics)) {
+      if (log === null || (await log.hasTopic(name))) continue;
+      const { partitions = this.#options.config.kafkaPartitions, configs = {}, records = [] } = topic;
+      const changes = Object.entries(configs).map(([config, value]) => {
+        const fault = topicConfigFault(config, String(value));
+        if (fault !== null) throw new RangeError(`topic ${name}: ${fault}`);
+        return [config, String(value)] as const;
+      });
+      await log.openTopic(name, changeTopicConfigs({ ...TOPIC_DEFAULTS, partitions }, changes));
+      if (records.length > 0) await log.publish(name, records.map(plainRecord));
+    }
+  }
+
+  /** Opens the ports: the first time as configured, later the same again. @param image  what the topics contain */
+  async open(image: FileImage = {}): Promise<void> {
+    this.#files = filesFromImage(image);
+    this.faults.clear();
     const { ensemble, config, log } = this.#options;
     const connect = (): ObservableClient => {
       const client = connectByBus({ ensemble, make: ObservableClient, options: {} });
@@ -58,7 +89,8 @@ export class TestBrokers {
       return client;
     };
     const { inMemory } = config;
-    const eventLog = openEventLog({ ensemble, inMemory, log, znodes: clientZnodes(connect), groupDelayMs: 0 });
+    const memory = { files: this.#files, intercept: this.faults.intercept };
+    const eventLog = openEventLog({ ensemble, inMemory, log, memory, znodes: clientZnodes(connect) });
     this.#eventLog = eventLog;
     const endpoints = ensemble.kafkaEndpoints.map((endpoint, index) => {
       return { ...endpoint, port: this.#ports[index] ?? endpoint.port };

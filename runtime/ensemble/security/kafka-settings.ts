@@ -27,6 +27,13 @@ export const KAFKA_SETTINGS = {
   kafkaSasl: list(oneOf(KAFKA_MECHANISMS)),
   /** Create a topic when a Kafka client writes to one that does not exist, or reads it. */
   kafkaAutoCreate: flag(true),
+  /** Partitions of a topic that a Kafka client creates without naming their number. Kafka's `num.partitions`. */
+  kafkaPartitions: number({ min: 1, max: 1024, whole: true, otherwise: 1 }),
+  /**
+   * Milliseconds that an empty group waits for more Kafka clients before its first rebalance. Kafka's
+   * `group.initial.rebalance.delay.ms`. In a test ensemble the default is 0.
+   */
+  kafkaInitialRebalanceDelayMs: number({ min: 0, max: 300_000, whole: true, otherwise: 3000 }),
   /**
    * HTTP port of the schema registry, for Confluent's clients. It uses `kafkaTls`, and asks for a password if `kafkaSasl` is
    * set. 0: any free port. `null`: off.

@@ -3,6 +3,8 @@
  * only one compaction holds its keys in memory. Cleaning takes about a tenth of the thread's time at most.
  */
 
+import { monotonicMs } from '../../kit/clock.ts';
+
 /** Work without a pause, unless one step takes longer. */
 const SLICE_MS = 5;
 /** The pause after a slice is this many times as long as the slice. */
@@ -43,13 +45,13 @@ export class CleaningRounds<Partition extends object> {
   }
 
   #slice(): void {
-    const startedMs = performance.now();
+    const startedMs = monotonicMs();
     for (const partition of this.#due) {
       if (this.#step(partition)) break;
       this.#due.delete(partition);
-      if (performance.now() - startedMs >= SLICE_MS) break;
+      if (monotonicMs() - startedMs >= SLICE_MS) break;
     }
-    const pauseMs = Math.min(1000, Math.max(SLICE_MS, (performance.now() - startedMs) * PAUSE_FACTOR));
+    const pauseMs = Math.min(1000, Math.max(SLICE_MS, (monotonicMs() - startedMs) * PAUSE_FACTOR));
     this.#pause = this.#due.size === 0 ? null : setTimeout(() => this.#slice(), pauseMs).unref();
   }
 

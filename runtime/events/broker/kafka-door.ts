@@ -43,6 +43,8 @@ export interface DoorOptions {
   /** Another one may follow it. null: there is none at the moment. */
   readonly owner: () => DataOwner | null;
   readonly log: Log;
+  /** For tests: stands before whatever serves a request. */
+  readonly intercept?: ((serve: ServeRequest) => ServeRequest) | undefined;
 }
 
 export class KafkaDoor {
@@ -53,7 +55,7 @@ export class KafkaDoor {
   #owner: DataOwner | null = null;
   #data: ReadonlyMap<number, ServeRequest> = new Map();
 
-  constructor({ link, port, owner, log }: DoorOptions) {
+  constructor({ link, port, owner, log, intercept = (serve) => serve }: DoorOptions) {
     const relay = new ControllerRelay(link, () => void this.close());
     const dataKeys = new Set(DATA_APIS.map((name) => apis[name].key));
     const names = [...DATA_APIS, ...CONNECTION_APIS, ...port.relayed] as ApiName[];
@@ -65,9 +67,9 @@ export class KafkaDoor {
       ...port,
       sasl: sasl === null ? null : { mechanisms: sasl.mechanisms, users: new SaslUsers(sasl.users) },
       served: new Map(names.map((name): [number, Api] => [apis[name].key, apis[name]])),
-      serve: (request, context) => {
+      serve: intercept((request, context) => {
         return dataKeys.has(request.header.key) ? this.#serveData(request, context) : relay.serve(request, context);
-      },
+      }),
       onState: (state) => relay.reportState(state),
       log,
     });

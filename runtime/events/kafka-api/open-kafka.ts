@@ -2,12 +2,10 @@
 
 import { randomBytes } from 'node:crypto';
 import { CLUSTER_ID_PATH } from '../../../core/events/topics/names.ts';
-import type { TopicSettings } from '../../../core/events/topics/topic-settings.ts';
 import type { KafkaEndpoint } from '../../ensemble/security/kafka-port.ts';
 import type { KafkaConfig } from '../../ensemble/security/kafka-settings.ts';
-import type { Topics, TopicView } from '../topics/admin/cluster-view.ts';
 import type { EventLog } from '../topics/event-log.ts';
-import type { TopicLog } from '../topics/topic-log.ts';
+import { clientTopics } from './client-topics.ts';
 import { configHandlers } from './controller/configs.ts';
 import { KafkaController } from './controller/kafka-controller.ts';
 import { metadataHandlers } from './controller/metadata.ts';
@@ -15,23 +13,32 @@ import { topicHandlers } from './controller/topics.ts';
 import { KafkaGroups } from './groups/kafka-groups.ts';
 import { transactionApis } from './transactions/transaction-apis.ts';
 
+/** How often the lag of the clients' groups is measured for the metrics. */
+const MEASURE_EVERY_MS = 5000;
+
 interface OpenKafkaOptions {
   readonly eventLog: EventLog;
   /** By replica. */
   readonly endpoints: readonly KafkaEndpoint[];
-  readonly config: Pick<KafkaConfig, 'kafkaAdvertised' | 'kafkaAutoCreate'>;
+  readonly config: Pick<
+    KafkaConfig,
+    'kafkaAdvertised' | 'kafkaAutoCreate' | 'kafkaPartitions' | 'kafkaInitialRebalanceDelayMs'
+  >;
+  /** Whether a pipeline keeps this topic in memory, where Kafka clients cannot reach it. Default: none does. */
+  readonly isInMemory?: (topic: string) => boolean;
   /** What becomes of the members that groups had in the last run. Default: `keep`. */
   readonly members?: 'keep' | 'forget';
 }
 
 /** Resolves once every live replica listens, or has logged why it cannot. */
 export async function openKafka(options: OpenKafkaOptions): Promise<KafkaController> {
-  const { eventLog, endpoints, config, members = 'keep' } = options;
+  const { eventLog, endpoints, config, members = 'keep', isInMemory = () => false } = options;
   const made = Buffer.from(randomBytes(16).toString('base64url'));
   const { data: clusterId } = await eventLog.znodes.ensure(CLUSTER_ID_PATH, made);
-  const topics = topicsOf(eventLog);
+  const topics = clientTopics(eventLog, { partitions: config.kafkaPartitions, isInMemory });
   const createsTopics = config.kafkaAutoCreate;
   const { clientTransactions: coordinator, groupServices: services } = eventLog;
+  services.coordinator.initialDelayMs = config.kafkaInitialRebalanceDelayMs;
   const groups: KafkaGroups = new KafkaGroups({
     services,
     topics,
@@ -61,44 +68,23 @@ export async function openKafka(options: OpenKafkaOptions): Promise<KafkaControl
     },
   });
   await controller.settled();
+  void measureGroups(eventLog);
   return controller;
 }
 
-/** The topics of the event log, for Kafka's clients. A view opens the topic: clients that ask for its leaders will use it. */
-function topicsOf(log: EventLog): Topics {
-  const topicView = async (name: string): Promise<TopicView | null> => {
+/** Until the event log closes. Never rejects. */
+async function measureGroups(eventLog: EventLog): Promise<void> {
+  const { seams, signal } = eventLog.groupServices;
+  let hasFailed = false;
+  while (!signal.aborted) {
     try {
-      return viewOf(await log.openTopic(name));
+      await seams.clock.wait(MEASURE_EVERY_MS, signal);
+      await eventLog.measureGroups();
+      hasFailed = false;
     } catch (error) {
-      // There is none, or it is being deleted.
-      if (error instanceof RangeError) return null;
-      throw error;
+      if (!signal.aborted && !hasFailed)
+        seams.log.warn(`the lag of Kafka clients cannot be measured: ${String(error)}`);
+      hasFailed = true;
     }
-  };
-  const saveSettings = async (name: string, settings: TopicSettings): Promise<void> => {
-    await log.openTopic(name, settings);
-  };
-  return {
-    get revision() {
-      return log.topicsRevision;
-    },
-    topicView,
-    async topicViews() {
-      const views = await Promise.all((await log.topics()).map(({ topic }) => topicView(topic)));
-      return views.filter((view) => view !== null);
-    },
-    createTopic: saveSettings,
-    changeSettings: saveSettings,
-    deleteTopic: (name) => log.deleteTopic(name),
-    growTopic: (name, partitions) => log.growTopic(name, partitions),
-  };
-}
-
-function viewOf({ name, id, settings, partitions }: TopicLog): TopicView {
-  return {
-    name,
-    id,
-    settings,
-    partitions: partitions.map(({ index, owned, servedBy }) => ({ index, leader: servedBy, epoch: owned.epoch })),
-  };
+  }
 }

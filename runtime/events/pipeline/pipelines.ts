@@ -187,6 +187,11 @@ export class Pipelines {
     return this.#services.topics.get(topic) !== undefined;
   }
 
+  /** Whether the topic's propagator keeps nothing across a restart. */
+  isInMemory(topic: string): boolean {
+    return this.#services.topics.get(topic)?.propagator.guarantee === 'at-most-once';
+  }
+
   /** Null: the configuration gives the topic none. */
   schemaOf(topic: string): TopicSchema | null {
     return this.#services.topics.get(topic)?.schema ?? null;

@@ -11,9 +11,10 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { completeEvent, type EventInit } from '../../../core/events/envelope/envelope.ts';
-import { checkName, partitionPath, TOPICS_PATH } from '../../../core/events/topics/names.ts';
+import { stateTopicOf } from '../../../core/events/state/state-log.ts';
+import { checkName, groupRootPath, partitionPath, TOPICS_PATH } from '../../../core/events/topics/names.ts';
 import { encodeOwner, parseOwner, UNOWNED } from '../../../core/events/topics/partition-owner.ts';
-import { TOPIC_DEFAULTS, type TopicSettings } from '../../../core/events/topics/topic-settings.ts';
+import type { NamedSettings, TopicSettings } from '../../../core/events/topics/topic-settings.ts';
 import type { EventLogAccess, Propagator, TopicReading } from '../../../core/hooks/steps.ts';
 import type { TopicReader } from '../../../core/hooks/topic-access.ts';
 import { CountedIds } from '../../../core/kit/counted-ids.ts';
@@ -23,7 +24,13 @@ import { EventZnodes, type ZnodesWithChildren } from '../shared/event-znodes.ts'
 import { publishInSlices } from '../shared/publish-refused-error.ts';
 import type { Seams } from '../shared/seams.ts';
 import { damageIn } from './admin/damage.ts';
-import { type GroupSummary, summariesOfGroups, summaryOfTopic, type TopicSummary } from './admin/summaries.ts';
+import {
+  type GroupSummary,
+  groupsByTopic,
+  summaryOfGroup,
+  summaryOfTopic,
+  type TopicSummary,
+} from './admin/summaries.ts';
 import {
   completeDeletion,
   type DeletionHouse,
@@ -31,7 +38,7 @@ import {
   markDeleted,
   TopicInUseError,
 } from './admin/topic-deletion.ts';
-import { checkGrowth, checkRead, groupsOf, growTopic, publishedMeanwhile } from './admin/topic-growth.ts';
+import { checkGrowth, checkNoState, checkRead, groupsOf, growTopic, publishedMeanwhile } from './admin/topic-growth.ts';
 import { TopicUses } from './admin/topic-uses.ts';
 import { type KeptTopic, keepSettings } from './admin/topic-znodes.ts';
 import { topicReader } from './consume/topic-reader.ts';
@@ -63,8 +70,6 @@ export interface EventLogOptions {
   readonly seams: Seams;
   /** Unique for each start of the process. */
   readonly run: string;
-  /** How long an empty group of Kafka clients waits for more of them. Default: as Apache Kafka does. */
-  readonly groupDelayMs?: number | undefined;
 }
 
 /** What members of this process and Kafka clients share, so that they can be in one group. */
@@ -92,6 +97,10 @@ export class EventLog implements EventLogAccess {
   readonly #uses = new TopicUses();
   readonly #topics = new Map<string, TopicLog>();
   readonly #groups = new Map<string, ConsumerGroup>();
+  /** Topics that a generator or an operator has read without a group. */
+  readonly #readWhole = new Set<string>();
+  /** Groups without members in this process, as `measureGroups` found them last. */
+  #measured: EventLogReport['groups'] = [];
   #closed: Promise<void> | null = null;
   readonly #ids: CountedIds;
   #members = 0;
@@ -104,7 +113,7 @@ export class EventLog implements EventLogAccess {
     const { signal } = this.#closing;
     this.#znodes = new EventZnodes(znodes, seams, signal);
     this.groupServices = {
-      coordinator: new GroupCoordinator({ seams, signal, initialDelayMs: options.groupDelayMs }),
+      coordinator: new GroupCoordinator({ seams, signal }),
       offsets: new OffsetsOfGroups(this.#znodes),
       znodes: this.#znodes,
       seams,
@@ -144,7 +153,7 @@ export class EventLog implements EventLogAccess {
   }
 
   /** For propagators: a topic whose subscriptions read in this manner. */
-  async topic(name: string, settings: TopicSettings, reading: TopicReading): Promise<Propagator> {
+  async topic(name: string, settings: NamedSettings, reading: TopicReading): Promise<Propagator> {
     const release = this.#uses.begin(name);
     const topic = await this.openTopic(name, settings).catch((error: unknown) => {
       release();
@@ -157,7 +166,8 @@ export class EventLog implements EventLogAccess {
       prepare: (events, signal) => topic.prepare(events, signal),
       faultOf: (event) => topic.faultOf(event),
       scan: (signal) => scanTopic(topic.partitions, signal),
-      subscribe: (group, from) => this.#groupOf(group, topic).join({ ...reading, from: from ?? reading.from }),
+      subscribe: (group, from) =>
+        this.#groupOf(checkName('group', group), topic).join({ ...reading, from: from ?? reading.from }),
       // The topic stays open for others in the process.
       close: async () => release(),
     };
@@ -165,24 +175,36 @@ export class EventLog implements EventLogAccess {
 
   /** For generators: reads an existing topic without a group. */
   async reader(name: string): Promise<TopicReader> {
-    return topicReader(await this.openTopic(name));
+    const topic = await this.openTopic(name);
+    this.#readWhole.add(name);
+    return topicReader(topic);
   }
 
   /**
-   * Opens a topic. Without settings it must exist. With settings it is created if it does not exist, and changed if it has others:
+   * Opens a topic. Without settings it must exist. With settings it is created if it does not exist, and changed if it has others than those named:
    * then its partitions are opened again, and unanswered events are sent again. Only deduplication is not switched on or off before
    * the next start.
    * @throws RangeError for an invalid name, an unknown topic, or another number of partitions than it has
    */
-  openTopic(name: string, settings?: TopicSettings): Promise<TopicLog> {
-    const opening = (this.#opening.get(name) ?? Promise.resolve(null)).then((topic) =>
-      this.#open(name, settings, topic),
-    );
+  openTopic(name: string, settings?: NamedSettings): Promise<TopicLog> {
+    // The failure of the call before is not this one's.
+    const open = (): Promise<TopicLog> => this.#open(name, settings, this.#topics.get(name) ?? null);
+    const opening = (this.#opening.get(name) ?? Promise.resolve(null)).then(open, open);
     this.#opening.set(name, opening);
     opening.catch(() => {
       if (this.#opening.get(name) === opening) this.#opening.delete(name);
     });
     return opening;
+  }
+
+  /** Opens a topic. Null if there is none, also if it is deleted meanwhile. */
+  async findTopic(name: string): Promise<TopicLog | null> {
+    try {
+      return await this.openTopic(name);
+    } catch (error) {
+      if (error instanceof RangeError) return null;
+      throw error;
+    }
   }
 
   /**
@@ -196,10 +218,10 @@ export class EventLog implements EventLogAccess {
   }
 
   /**
-   * Gives a topic more partitions, which moves keys between partitions. Every group must have read all of it, because the order of a key
-   * would be lost otherwise. Configurations have to name the new number from then on. Waiting producers are rejected.
-   * @throws TopicInUseError, with nothing changed, while a pipeline uses it, a group has members or has not read everything, or
-   *   operators keep state by its partitions; RangeError for an unknown topic, a compacted one, or an invalid number
+   * Gives a topic more partitions, which moves keys between partitions. Groups of pipelines and programs must have read all of it, because
+   * the order of a key would be lost otherwise; Kafka clients may lag and write. Waiting producers of this process are rejected.
+   * @throws TopicInUseError, with nothing changed, while a pipeline uses it, such a group has members or has not read everything, or
+   *   a pipeline keeps state by its partitions; RangeError for an unknown topic or an invalid number
    */
   async growTopic(name: string, partitions: number): Promise<void> {
     await this.#alone(name, (open) => this.#grow(name, open, partitions));
@@ -213,12 +235,8 @@ export class EventLog implements EventLogAccess {
   /** All topics, by name. */
   async topics(): Promise<readonly TopicSummary[]> {
     const names = [...(await this.#znodes.children(TOPICS_PATH))].sort();
-    const summaries = await Promise.all(
-      names.map(async (name) =>
-        (await isMarkedDeleted(this.#znodes, name)) ? null : summaryOfTopic(await this.openTopic(name)),
-      ),
-    );
-    return summaries.filter((summary) => summary !== null);
+    const found = await Promise.all(names.map((name) => this.findTopic(name)));
+    return found.filter((topic) => topic !== null).map(summaryOfTopic);
   }
 
   /**
@@ -236,7 +254,11 @@ export class EventLog implements EventLogAccess {
   /** Joins a group. Close the member to leave. */
   async join(topic: string, group: string, options: Partial<MembershipOptions> = {}): Promise<Member> {
     const opened = await this.openTopic(topic);
-    return this.#groupOf(group, opened).join({ from: 'start', prefetchBytes: PREFETCH_BYTES, ...options });
+    return this.#groupOf(checkName('group', group), opened).join({
+      from: 'start',
+      prefetchBytes: PREFETCH_BYTES,
+      ...options,
+    });
   }
 
   /**
@@ -248,8 +270,7 @@ export class EventLog implements EventLogAccess {
     this.#checkUnused(name);
     const close = this.#uses.begin(name);
     try {
-      const known = (await this.hasTopic(name)) ? (await this.openTopic(name)).settings : TOPIC_DEFAULTS;
-      const topic = await this.openTopic(name, { ...known, partitions: from.partitions });
+      const topic = await this.openTopic(name, { partitions: from.partitions });
       return await TopicIntake.open({ topic, from, close, znodes: this.#znodes, signal: this.#closing.signal });
     } catch (error) {
       close();
@@ -259,11 +280,34 @@ export class EventLog implements EventLogAccess {
 
   /** The groups of a topic, or of all of them, by topic and name, with their offsets and lag. */
   async groups(topic?: string): Promise<readonly GroupSummary[]> {
-    const all = topic === undefined ? await this.topics() : [{ topic: (await this.openTopic(topic)).name }];
-    return await summariesOfGroups(all, this.#znodes, async (name) => {
-      const opened = await this.openTopic(name);
-      return (group) => this.#groupOf(group, opened);
+    const { coordinator } = this.groupServices;
+    const groups = await this.#findGroups(topic === undefined ? null : [(await this.openTopic(topic)).name]);
+    return await Promise.all(
+      groups.map((group) => summaryOfGroup(group, coordinator.clientsOf(group.name, group.topic))),
+    );
+  }
+
+  /** Updates what `report` says about groups without members in this process, such as those of Kafka clients. */
+  async measureGroups(): Promise<void> {
+    const found = new Set(await this.#findGroups(null));
+    // Tools make groups with a new name each time, which would pile up here.
+    const gone = [...this.#groups].filter(
+      ([, group]) => !found.has(group) && group.memberCount + group.generation === 0,
+    );
+    for (const [key] of gone) this.#groups.delete(key);
+    await Promise.all(gone.map(([, group]) => group.close()));
+    const groups = [...found].filter(({ memberCount }) => memberCount === 0);
+    this.#measured = await Promise.all(groups.map((group) => group.load().then(() => group.report())));
+  }
+
+  /** @param topics  null: all */
+  async #findGroups(topics: readonly string[] | null): Promise<readonly ConsumerGroup[]> {
+    const names = topics ?? [...(await this.#znodes.children(TOPICS_PATH))].sort();
+    const found = Array.from(await groupsByTopic(names, this.groupServices), async ([name, groups]) => {
+      const topic = groups.length === 0 ? null : await this.findTopic(name);
+      return topic === null ? [] : groups.map((group) => this.#groupOf(group, topic));
     });
+    return (await Promise.all(found)).flat();
   }
 
   /** Whether there is a topic of this name, opened or not. */
@@ -273,7 +317,7 @@ export class EventLog implements EventLogAccess {
 
   /** Sets where a group continues, in all partitions of a topic or in one. Its members continue there at once. */
   async seek(topic: string, group: string, to: Place, partition?: number): Promise<void> {
-    await this.#groupOf(group, await this.openTopic(topic)).seek(to, partition);
+    await this.#groupOf(checkName('group', group), await this.openTopic(topic)).seek(to, partition);
   }
 
   /** For metrics: what has happened since the start. */
@@ -288,8 +332,19 @@ export class EventLog implements EventLogAccess {
       movedPartitions,
       movePauseMs,
       topics: [...this.#topics.values()].map((topic) => topic.report()),
-      groups: [...this.#groups.values()].map((group) => group.report()),
+      groups: this.#groupReports(),
     };
+  }
+
+  #groupReports(): EventLogReport['groups'] {
+    const measured = new Map(this.#measured.map((report) => [`${report.group}/${report.topic}`, report]));
+    return [...this.#groups].flatMap(([key, group]) => {
+      // The offsets of Kafka clients are not always known here, and their groups may have been deleted.
+      const isOwn = group.memberCount > 0 || (group.generation > 0 && !measured.has(key));
+      const report = isOwn ? group.report() : measured.get(key);
+      const clients = this.groupServices.coordinator.clientsOf(group.name, group.topic);
+      return report === undefined ? [] : [{ ...report, members: report.members + clients }];
+    });
   }
 
   /** Partitions of open topics that are stopped, or in which damage was found. */
@@ -342,7 +397,7 @@ export class EventLog implements EventLogAccess {
     await Promise.all(
       partitions.map(async ({ topic, partition }) => {
         for (let isWritten = false; !isWritten && (await this.hasTopic(topic)); ) {
-          const opened = (await this.openTopic(topic)).partitions[partition];
+          const opened = (await this.findTopic(topic))?.partitions[partition];
           if (opened !== undefined) await this.#transactions.writeMarker(opened, marker);
           isWritten = opened?.isClosed !== true;
         }
@@ -375,12 +430,30 @@ export class EventLog implements EventLogAccess {
     checkGrowth({ topic: name, settings, partitions });
     if (partitions === settings.partitions) return;
     this.#checkUnused(name);
+    await this.#checkNoTable(open);
+    const groups = await groupsOf(this.#znodes, name);
     const ends = await Promise.all(open.partitions.map((partition) => partition.visibleEnd()));
-    for (const group of await groupsOf(this.#znodes, name)) await checkRead(this.#groupOf(group, open));
+    for (const group of groups) {
+      await checkRead(this.#groupOf(group, open));
+      const stateTopic = stateTopicOf(group);
+      const state = stateTopic === name ? null : await this.findTopic(stateTopic);
+      if (state !== null)
+        await checkNoState({ topic: name, pipeline: group }, scanTopic(state.partitions, this.#closing.signal));
+    }
     await this.#closeTopic(name, open);
-    if (open.partitions.some(({ highWater }, index) => highWater !== ends[index])) throw publishedMeanwhile(name);
+    const hasMore = open.partitions.some(({ highWater }, index) => highWater !== ends[index]);
+    if (groups.length > 0 && hasMore) throw publishedMeanwhile(name);
     await growTopic(this.#znodes, { topic: name, settings, id, partitions });
     this.#topicsRevision += 1;
+  }
+
+  /** After growth the last event of a key could be in two partitions. @throws TopicInUseError if a pipeline relies on it */
+  async #checkNoTable({ name, settings }: TopicLog): Promise<void> {
+    if (settings.cleanup === 'delete') return;
+    const pipeline = name.slice(0, -stateTopicOf('').length);
+    const isState = name === stateTopicOf(pipeline) && (await this.#znodes.read(groupRootPath(pipeline))) !== null;
+    if (isState || this.#readWhole.has(name))
+      throw new TopicInUseError(name, 'cannot grow: it is compacted, and a pipeline builds its state from it');
   }
 
   /** @throws TopicInUseError */
@@ -408,7 +481,7 @@ export class EventLog implements EventLogAccess {
     return { znodes: this.#znodes, removeFiles: (topic) => this.#placement.removeFiles(topic) };
   }
 
-  async #open(name: string, settings: TopicSettings | undefined, open: TopicLog | null): Promise<TopicLog> {
+  async #open(name: string, settings: NamedSettings | undefined, open: TopicLog | null): Promise<TopicLog> {
     this.#closing.signal.throwIfAborted();
     if (open !== null && settings === undefined) return open;
     checkName('topic', name);
@@ -429,7 +502,8 @@ export class EventLog implements EventLogAccess {
       budget: this.#budget,
       transactions: this.#transactions,
       clock: this.#options.seams.clock,
-      subscribe: (group) => this.#groupOf(group, topic).join({ from: 'start', prefetchBytes: PREFETCH_BYTES }),
+      subscribe: (group) =>
+        this.#groupOf(checkName('group', group), topic).join({ from: 'start', prefetchBytes: PREFETCH_BYTES }),
     });
     this.#topics.set(name, topic);
     this.#topicsRevision += 1;
@@ -473,7 +547,6 @@ export class EventLog implements EventLogAccess {
   }
 
   #groupOf(name: string, topic: TopicLog): ConsumerGroup {
-    checkName('group', name);
     const key = `${name}/${topic.name}`;
     const known = this.#groups.get(key);
     if (known !== undefined) return known;

@@ -6,23 +6,24 @@ import { chance } from '../../kit/random.ts';
 import type { ZnodesWithChildren } from '../shared/event-znodes.ts';
 import { systemClock } from '../shared/seams.ts';
 import { EventLog } from './event-log.ts';
-import { memoryHosts, type OwnerEnsemble, threadHosts } from './owners/owner-hosts.ts';
+import { type MemoryParts, memoryHosts, type OwnerEnsemble, threadHosts } from './owners/owner-hosts.ts';
 
 export interface OpenEventLogOptions {
   readonly ensemble: OwnerEnsemble;
   readonly inMemory: boolean;
   readonly znodes: ZnodesWithChildren;
   readonly log: Log;
-  readonly groupDelayMs?: number;
+  /** Only for an ensemble in memory. */
+  readonly memory?: MemoryParts;
 }
 
-export function openEventLog({ ensemble, inMemory, znodes, log, groupDelayMs }: OpenEventLogOptions): EventLog {
-  const hosts = inMemory ? memoryHosts(ensemble, log) : threadHosts(ensemble);
+export function openEventLog({ ensemble, inMemory, znodes, log, memory }: OpenEventLogOptions): EventLog {
+  const hosts = inMemory ? memoryHosts(ensemble, log, memory) : threadHosts(ensemble);
   const seams = {
     clock: systemClock,
     random: chance,
     log: { info: (text: string) => log('info', text), warn: (text: string) => log('warn', text) },
   };
   const run = `${wallMs().toString(36)}${Math.floor(chance() * 2 ** 24).toString(36)}`;
-  return new EventLog({ znodes, hosts, seams, run, groupDelayMs });
+  return new EventLog({ znodes, hosts, seams, run });
 }

@@ -224,9 +224,11 @@ function safe(value: string): number {
 export function brokerConfigs({
   broker,
   createsTopics,
+  partitions = TOPIC_DEFAULTS.partitions,
 }: {
   readonly broker: number;
   readonly createsTopics: boolean;
+  readonly partitions?: number;
 }): readonly Omit<TopicConfig, 'source'>[] {
   const { boolean, int, long, string } = ConfigType;
   const configs: readonly (readonly [name: string, value: string | number | boolean, type: number])[] = [
@@ -241,7 +243,7 @@ export function brokerConfigs({
     ['message.max.bytes', 1_048_588, int],
     ['min.insync.replicas', 1, int],
     ['node.id', broker, int],
-    ['num.partitions', TOPIC_DEFAULTS.partitions, int],
+    ['num.partitions', partitions, int],
     ['offsets.retention.minutes', 10_080, int],
     ['transaction.max.timeout.ms', 900_000, int],
   ];

@@ -17,6 +17,7 @@ import {
   type Caller,
   type ClassicDescription,
   type Committer,
+  countTopics,
   type GroupAnswer,
   type HeartbeatRequest,
   type JoinRequest,
@@ -252,11 +253,11 @@ export class ClassicGroup implements MemberGroup {
     );
   }
 
-  clientsOf(topic: string): number {
-    if (this.#protocolType !== CONSUMER_PROTOCOL) return 0;
-    return [...this.#members.values()].filter(({ protocols }) =>
-      protocols.some(({ metadata }) => subscribedTopics(metadata)?.includes(topic)),
-    ).length;
+  clientsByTopic(): ReadonlyMap<string, number> {
+    const consumers = this.#protocolType === CONSUMER_PROTOCOL ? [...this.#members.values()] : [];
+    return countTopics(
+      consumers.map(({ protocols }) => protocols.flatMap(({ metadata }) => subscribedTopics(metadata) ?? [])),
+    );
   }
 
   expire(nowMs: number): void {

@@ -67,12 +67,19 @@ export interface MemberGroup {
   isReserved(topic: string, partition: number): boolean;
   /** Whether a member reads it, or may. */
   reads(topic: string): boolean;
-  /** How many Kafka clients have subscribed to it. */
-  clientsOf(topic: string): number;
+  /** How many Kafka clients have subscribed to each topic. */
+  clientsByTopic(): ReadonlyMap<string, number>;
   expire(nowMs: number): void;
   describe(): ClassicDescription;
   /** What has been decided since the last call, in order. */
   takeAnswers(): readonly GroupAnswer[];
+}
+
+export function countTopics(subscriptions: readonly Iterable<string>[]): ReadonlyMap<string, number> {
+  const counts = new Map<string, number>();
+  for (const topics of subscriptions)
+    for (const topic of new Set(topics)) counts.set(topic, (counts.get(topic) ?? 0) + 1);
+  return counts;
 }
 
 /** Members of a group at most, those included that were only promised an id. */

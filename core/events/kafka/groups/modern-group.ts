@@ -30,6 +30,7 @@ import {
   type Caller,
   type ClassicDescription,
   type Committer,
+  countTopics,
   type GroupAnswer,
   type HeartbeatRequest,
   type JoinRequest,
@@ -417,10 +418,9 @@ export class ModernGroup implements MemberGroup {
     return false;
   }
 
-  clientsOf(topic: string): number {
-    const only = new Map([[topic, 1]]);
+  clientsByTopic(): ReadonlyMap<string, number> {
     const clients = [...this.#members.values()].filter(({ kind }) => kind !== 'process');
-    return clients.filter((member) => this.#topicsOf(member, only).length > 0).length;
+    return countTopics(clients.map((member) => this.#topicsOf(member, this.#topics)));
   }
 
   expire(nowMs: number): void {

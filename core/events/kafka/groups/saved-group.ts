@@ -5,10 +5,15 @@
 
 import { EventZnodeError, parseJsonZnode } from '../../topics/json-znode.ts';
 import type { AssignorName } from './assignors.ts';
-import type { Caller } from './group-members.ts';
 import type { TopicPartition } from './topic-partition.ts';
 
-interface SavedMember extends Omit<Caller, 'unique'> {
+interface Client {
+  readonly version: number;
+  readonly clientId: string;
+  readonly clientHost: string;
+}
+
+interface SavedMember extends Client {
   readonly id: string;
   readonly instanceId: string | null;
   readonly sessionTimeoutMs: number;
@@ -75,9 +80,7 @@ function hasShape(value: Readonly<Record<string, unknown>>, shape: Readonly<Reco
   );
 }
 
-export function savedMember(
-  member: Omit<SavedMember, keyof Caller> & { readonly caller: Omit<Caller, 'unique'> },
-): SavedMember {
+export function savedMember(member: Omit<SavedMember, keyof Client> & { readonly caller: Client }): SavedMember {
   const { id, instanceId, sessionTimeoutMs, rebalanceTimeoutMs } = member;
   const { version, clientId, clientHost } = member.caller;
   return { id, instanceId, sessionTimeoutMs, rebalanceTimeoutMs, version, clientId, clientHost };

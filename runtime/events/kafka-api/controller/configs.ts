@@ -99,7 +99,7 @@ async function configsOf(
   }
   if (resourceType !== ResourceType.broker) return { isReadOnly: true, configs: [] };
   const broker = resourceName === '' ? asked : Number(resourceName);
-  const configs = brokerConfigs({ broker, createsTopics });
+  const configs = brokerConfigs({ broker, createsTopics, partitions: topics.defaults.partitions });
   return { isReadOnly: true, configs: configs.map((config) => ({ ...config, source: ConfigSource.file })) };
 }
 

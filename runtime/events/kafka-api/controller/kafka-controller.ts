@@ -5,6 +5,7 @@
 
 import type { KafkaEndpoint } from '../../../ensemble/security/kafka-port.ts';
 import type { Link } from '../../../kit/bus/message-bus.ts';
+import { monotonicMs } from '../../../kit/clock.ts';
 import { type RelayedState, serveRelayed } from '../../broker/relay.ts';
 import {
   type ApiHandlers,
@@ -35,6 +36,9 @@ interface Door extends RelayedState {
 /** After this time a port is asked for again whose thread is there. */
 const REOPEN_MS = 1000;
 
+/** How long clients are still told about a broker whose port has closed. */
+const RESTART_MS = 30_000;
+
 /** A broker that listens on these is reached at the address that the client has used. */
 const EVERY_INTERFACE: ReadonlySet<string> = new Set(['0.0.0.0', '::']);
 
@@ -47,6 +51,8 @@ export class KafkaController implements Cluster {
   readonly #doors = new Map<number, Door>();
   /** Ports that the system chose, which later threads use again. */
   readonly #ports = new Map<number, number>();
+  /** By replica, when its port closed last. */
+  readonly #closedAtMs = new Map<number, number>();
   readonly #stopWatching: () => void;
   #onState: () => void = () => undefined;
   #reopening: NodeJS.Timeout | null = null;
@@ -80,8 +86,19 @@ export class KafkaController implements Cluster {
   }
 
   brokers({ brokerHost }: Pick<RequestContext, 'brokerHost'>): readonly Broker[] {
+    return this.#brokersAt(brokerHost, (broker) => this.portOf(broker));
+  }
+
+  announcedBrokers({ brokerHost }: Pick<RequestContext, 'brokerHost'>): readonly Broker[] {
+    return this.#brokersAt(brokerHost, (broker) => {
+      const isRestarting = monotonicMs() - (this.#closedAtMs.get(broker) ?? Number.NEGATIVE_INFINITY) < RESTART_MS;
+      return this.portOf(broker) ?? (isRestarting ? (this.#ports.get(broker) ?? null) : null);
+    });
+  }
+
+  #brokersAt(brokerHost: string, portOf: (broker: number) => number | null): readonly Broker[] {
     return this.#options.endpoints.flatMap(({ broker, host }, index) => {
-      const port = this.portOf(broker);
+      const port = portOf(broker);
       if (port === null) return [];
       const reached = EVERY_INTERFACE.has(host) ? brokerHost : host;
       const { host: name = reached, port: first = null } = this.#advertised ?? {};
@@ -125,6 +142,7 @@ export class KafkaController implements Cluster {
     this.#doors.set(replica, { link, port: null, problem: null });
     const onState = (state: RelayedState): void => {
       if (this.#doors.get(replica)?.link !== link) return;
+      if (this.portOf(replica) !== null) this.#closedAtMs.set(replica, monotonicMs());
       this.#doors.set(replica, { link, ...state });
       if (state.port !== null) this.#ports.set(replica, state.port);
       this.#onState();
@@ -134,6 +152,7 @@ export class KafkaController implements Cluster {
       serve: this.#serve,
       onState,
       onDown: () => {
+        if (this.portOf(replica) !== null) this.#closedAtMs.set(replica, monotonicMs());
         if (this.#doors.get(replica)?.link === link) this.#doors.delete(replica);
         this.#onState();
         this.#reopening ??= setTimeout(() => this.#openDoors(), REOPEN_MS).unref();

@@ -6,7 +6,6 @@ import type { RequestOf, ResponseOf } from '../../../../core/events/kafka/api.ts
 import type { apis } from '../../../../core/events/kafka/apis.ts';
 import { KafkaError, KafkaErrorCode } from '../../../../core/events/kafka/error-code.ts';
 import { NO_ID } from '../../../../core/events/kafka/field.ts';
-import { TOPIC_DEFAULTS } from '../../../../core/events/topics/topic-settings.ts';
 import type { ApiHandlers, RequestContext } from '../../shared/api-handlers.ts';
 import type { Broker, Cluster, PartitionView, Topics, TopicView } from '../../topics/admin/cluster-view.ts';
 import { checkTopicName, refusalOf, withinTime } from './refusals.ts';
@@ -31,6 +30,12 @@ const CREATION_MS_MAX = 5000;
 const CREATIONS_MAX = 100;
 const PARTITIONS_MAX = 2000;
 const BROKERS = 1;
+/** Kafka's internal topics. An ordinary one of such a name would stay empty, and monitors would see no groups and no error. */
+const INTERNAL_TOPICS: ReadonlySet<string> = new Set([
+  '__consumer_offsets',
+  '__transaction_state',
+  '__share_group_state',
+]);
 
 export function metadataHandlers(options: MetadataOptions): ApiHandlers {
   const { cluster, topics } = options;
@@ -41,7 +46,7 @@ export function metadataHandlers(options: MetadataOptions): ApiHandlers {
       const found = await findTopics(options, wanted, request.allowAutoTopicCreation);
       const operations = request.includeTopicAuthorizedOperations ? TOPIC_OPERATIONS : NOT_ASKED;
       return {
-        brokers: brokers.map(({ id, ...address }) => ({ nodeId: id, ...address })),
+        brokers: cluster.announcedBrokers(context).map(({ id, ...address }) => ({ nodeId: id, ...address })),
         clusterId: cluster.id,
         controllerId: controllerOf(brokers, context),
         topics: found.map((topic): TopicMetadata => {
@@ -85,11 +90,15 @@ async function findTopics(
   if (wanted === null) return await topics.topicViews();
   let created = 0;
   const create = async (name: string): Promise<TopicView> => {
-    if (!mayCreate || !createsTopics) throw new KafkaError(KafkaErrorCode.unknownTopicOrPartition);
+    if (!mayCreate || !createsTopics || INTERNAL_TOPICS.has(name))
+      throw new KafkaError(KafkaErrorCode.unknownTopicOrPartition);
     created += 1;
     if (created > CREATIONS_MAX) throw new KafkaError(KafkaErrorCode.leaderNotAvailable);
-    const creation = topics.createTopic(name, TOPIC_DEFAULTS).then(() => topics.topicView(name));
-    const view = await withinTime(CREATION_MS_MAX, creation).catch(() => null);
+    const creation = topics.createOnUse(name).then(() => topics.topicView(name));
+    const view = await withinTime(CREATION_MS_MAX, creation).catch((error: unknown) => {
+      if (error instanceof KafkaError && error.errorCode === KafkaErrorCode.invalidTopic) throw error;
+      return null;
+    });
     if (view === null) throw new KafkaError(KafkaErrorCode.leaderNotAvailable);
     return view;
   };

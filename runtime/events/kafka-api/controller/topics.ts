@@ -5,11 +5,7 @@ import type { apis } from '../../../../core/events/kafka/apis.ts';
 import { changeTopicConfigs, topicConfigs } from '../../../../core/events/kafka/door/configs.ts';
 import { KafkaError, KafkaErrorCode } from '../../../../core/events/kafka/error-code.ts';
 import { NO_ID } from '../../../../core/events/kafka/field.ts';
-import {
-  TOPIC_DEFAULTS,
-  TOPIC_PARTITIONS_MAX,
-  type TopicSettings,
-} from '../../../../core/events/topics/topic-settings.ts';
+import { TOPIC_PARTITIONS_MAX, type TopicSettings } from '../../../../core/events/topics/topic-settings.ts';
 import type { ApiHandlers } from '../../shared/api-handlers.ts';
 import type { Topics, TopicView } from '../../topics/admin/cluster-view.ts';
 import { checkedConfig } from './configs.ts';
@@ -28,7 +24,7 @@ export function topicHandlers(topics: Topics): ApiHandlers {
         const { name } = topic;
         try {
           refuseRepeated(name, wanted);
-          const settings = settingsOf(topic);
+          const settings = settingsOf(topic, topics.defaults);
           if ((await topics.topicView(name)) !== null) {
             throw new KafkaError(KafkaErrorCode.topicAlreadyExists, `Topic '${name}' already exists.`);
           }
@@ -82,7 +78,10 @@ function refuseRepeated(name: string, wanted: readonly { readonly name: string }
 }
 
 /** @throws KafkaError for what a topic cannot be */
-function settingsOf({ name, numPartitions, replicationFactor, assignments, configs }: NewTopic): TopicSettings {
+function settingsOf(
+  { name, numPartitions, replicationFactor, assignments, configs }: NewTopic,
+  defaults: TopicSettings,
+): TopicSettings {
   checkTopicName(name);
   // The client's choice of leaders is ignored: we place partitions ourselves.
   if (assignments.length > 0) {
@@ -93,7 +92,7 @@ function settingsOf({ name, numPartitions, replicationFactor, assignments, confi
     }
   }
   const asked = assignments.length > 0 ? assignments.length : numPartitions;
-  const partitions = asked === UNSAID ? TOPIC_DEFAULTS.partitions : asked;
+  const partitions = asked === UNSAID ? defaults.partitions : asked;
   if (partitions < 1 || partitions > TOPIC_PARTITIONS_MAX) {
     const text = `Number of partitions must be 1 to ${TOPIC_PARTITIONS_MAX}, or -1 for the default.`;
     throw new KafkaError(KafkaErrorCode.invalidPartitions, text);
@@ -102,7 +101,7 @@ function settingsOf({ name, numPartitions, replicationFactor, assignments, confi
     throw new KafkaError(KafkaErrorCode.invalidReplicationFactor, 'Replication factor must be larger than 0, or -1.');
   }
   const changes = configs.map(({ name: config, value }) => checkedConfig(config, value));
-  return changeTopicConfigs({ ...TOPIC_DEFAULTS, partitions }, changes);
+  return changeTopicConfigs({ ...defaults, partitions }, changes);
 }
 
 function describeCreated({ name, id, settings }: Pick<TopicView, 'name' | 'id' | 'settings'>): CreatedTopic {

@@ -32,6 +32,12 @@ class MemoryFile {
     return length;
   }
 
+  copy(): Uint8Array {
+    const bytes = new Uint8Array(this.size);
+    this.read(bytes, 0, this.size, 0);
+    return bytes;
+  }
+
   truncate(size: number): void {
     const count = Math.ceil(size / PAGE_BYTES);
     this.#pages.length = Math.min(this.#pages.length, count);
@@ -55,14 +61,32 @@ class MemoryFile {
   }
 }
 
+/** The content of each file, by path. */
+export type FileImage = Readonly<Record<string, Uint8Array>>;
+
 export function memoryFileSystem(): FileSystem {
+  return filesFromImage({});
+}
+
+/** Begins with these files. Its `image` is a copy of all files at that moment. */
+export function filesFromImage(image: FileImage): FileSystem & { image(): FileImage } {
   const files = new Map<string, MemoryFile>();
   const directories = new Set<string>();
   const open = new Map<number, MemoryFile>();
   let lastFd = 0;
   const opened = (fd: number): MemoryFile => open.get(fd) ?? fail('EBADF', `descriptor ${fd}`);
   const succeed = (callback: SyncCallback): void => queueMicrotask(() => callback(null));
+  const makeDirectory = (path: string): void => {
+    for (let at = path; at !== ''; at = dirOf(at)) directories.add(at);
+  };
+  for (const [path, bytes] of Object.entries(image)) {
+    const file = new MemoryFile();
+    file.write(bytes, 0, bytes.length, 0);
+    files.set(path, file);
+    makeDirectory(dirOf(path));
+  }
   return {
+    image: () => Object.fromEntries(Array.from(files, ([path, file]) => [path, file.copy()])),
     open(path, mode) {
       if (mode === 'create' && files.has(path)) fail('EEXIST', path);
       const file = mode === 'create' ? new MemoryFile() : (files.get(path) ?? fail('ENOENT', path));
@@ -92,9 +116,7 @@ export function memoryFileSystem(): FileSystem {
     },
     list: (path) => [...files.keys()].filter((name) => dirOf(name) === path).map((name) => name.slice(path.length + 1)),
     exists: (path) => files.has(path) || directories.has(path),
-    makeDirectory(path) {
-      for (let at = path; at !== ''; at = dirOf(at)) directories.add(at);
-    },
+    makeDirectory,
   };
 }
 

@@ -16,6 +16,8 @@ export interface Cluster {
   readonly id: string;
   /** Those that listen, ascending by id, with the addresses that this client can use. */
   brokers(client: Pick<RequestContext, 'brokerHost'>): readonly Broker[];
+  /** The same with those that are restarting. librdkafka never repeats a request that waits for a broker that has vanished. */
+  announcedBrokers(client: Pick<RequestContext, 'brokerHost'>): readonly Broker[];
 }
 
 export interface PartitionView {
@@ -39,6 +41,10 @@ export interface TopicView {
 export interface Topics {
   /** Another number whenever a topic was made or deleted, or has grown. */
   readonly revision: number;
+  /** Of a topic that a client creates. */
+  readonly defaults: TopicSettings;
+  /** Creates a topic because a client has named it. @throws KafkaError if the name is not free for that */
+  createOnUse(name: string): Promise<void>;
   topicViews(): Promise<readonly TopicView[]>;
   /** null: there is no such topic. */
   topicView(name: string): Promise<TopicView | null>;

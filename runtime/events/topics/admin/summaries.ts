@@ -4,6 +4,7 @@ import { GROUPS_PATH, groupOfZnode } from '../../../../core/events/topics/names.
 import type { TopicSettings } from '../../../../core/events/topics/topic-settings.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';
 import type { ConsumerGroup, Rebalance } from '../groups/consumer-group.ts';
+import type { GroupCoordinator } from '../groups/group-coordinator.ts';
 import type { TopicLog } from '../topic-log.ts';
 
 export interface PartitionSummary {
@@ -26,7 +27,7 @@ export interface GroupSummary {
   readonly group: string;
   readonly topic: string;
   readonly generation: number;
-  /** Members in this process. */
+  /** Members in this process, and Kafka clients. */
   readonly members: number;
   readonly partitions: readonly { readonly partition: number; readonly offset: number; readonly lag: number }[];
   readonly lag: number;
@@ -43,39 +44,30 @@ export function summaryOfTopic({ name, settings, partitions }: TopicLog): TopicS
   };
 }
 
-async function summaryOfGroup(group: ConsumerGroup, topic: string): Promise<GroupSummary> {
+export async function summaryOfGroup(group: ConsumerGroup, clients: number): Promise<GroupSummary> {
   const partitions = await group.exactLags();
   return {
     group: group.name,
-    topic,
+    topic: group.topic,
     generation: group.generation,
-    members: group.memberCount,
+    members: group.memberCount + clients,
     partitions,
     lag: partitions.reduce((sum, { lag }) => sum + lag, 0),
     lastRebalance: group.lastRebalance,
   };
 }
 
-/**
- * The groups that have offsets in these topics, by topic and name. Each group is asked once, however many topics there are.
- * @param open  opens a topic, and finds its groups
- */
-export async function summariesOfGroups(
-  topics: readonly Pick<TopicSummary, 'topic'>[],
-  znodes: EventZnodes,
-  open: (topic: string) => Promise<(group: string) => ConsumerGroup>,
-): Promise<readonly GroupSummary[]> {
-  const names = [...(await znodes.children(GROUPS_PATH))].sort();
+/** By topic, the groups that have offsets or Kafka clients there, by name. Each group is asked once, however many topics there are. */
+export async function groupsByTopic(
+  topics: readonly string[],
+  { znodes, coordinator }: { readonly znodes: EventZnodes; readonly coordinator: GroupCoordinator },
+): Promise<ReadonlyMap<string, readonly string[]>> {
+  const names = await znodes.children(GROUPS_PATH);
   const read = await Promise.all(names.map((name) => znodes.children(`${GROUPS_PATH}/${name}`)));
-  const readers = new Map(topics.map(({ topic }) => [topic, [] as string[]]));
+  const readers = new Map(topics.map((topic) => [topic, new Set<string>()]));
   for (const [index, name] of names.entries())
-    for (const topic of read[index] ?? []) readers.get(topic)?.push(groupOfZnode(name));
-  const summaries = await Promise.all(
-    [...readers].map(async ([topic, groups]) => {
-      if (groups.length === 0) return [];
-      const groupOf = await open(topic);
-      return await Promise.all(groups.map((group) => summaryOfGroup(groupOf(group), topic)));
-    }),
-  );
-  return summaries.flat();
+    for (const topic of read[index] ?? []) readers.get(topic)?.add(groupOfZnode(name));
+  for (const [name, group] of coordinator.groups)
+    for (const topic of group.clientsByTopic().keys()) readers.get(topic)?.add(name);
+  return new Map(Array.from(readers, ([topic, groups]) => [topic, [...groups].sort()]));
 }

@@ -1,18 +1,18 @@
 /**
  * Gives a topic more partitions. A key may move to another partition, so a group that has not read its events in the old one would lose
- * their order. Therefore a topic grows only once every group has read all of it, and nothing was published since. While it grows, its
- * partitions have no owner, so no events can be published.
+ * their order. Therefore a topic grows only once every group of pipelines and programs has read all of it, and nothing was published
+ * since. Kafka clients get no such promise, as in Kafka. While a topic grows, its partitions have no owner, and producers try again.
  *
  * The alternative, groups that wait for old partitions, would tie independent partitions together: each fetch, commit and rebalance would
  * have to know the history of each key. Growing is rare; reading is not.
- * Refused: a compacted topic (two partitions would have a last event of a key), and one whose groups keep state by partition (the state
- * of a key would stay behind). Lost: the order of a key across the change for groups that are created later or seek back, and the window
+ * Refused: a topic whose pipelines have state, timers or waiting events, which are kept by partition and would stay behind.
+ * Lost: the order of a key across the change for groups that are created later or seek back, and the window
  * of deduplication (SPEC G23).
  */
 
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { encodeOffset, parseGroup } from '../../../../core/events/groups/group-state.ts';
 import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
-import { stateTopicOf } from '../../../../core/events/state/state-log.ts';
 import {
   GROUPS_PATH,
   groupOfZnode,
@@ -34,7 +34,7 @@ export interface Growth extends TopicContent {
   readonly partitions: number;
 }
 
-/** @throws RangeError for an invalid number, and for a topic that cannot grow */
+/** @throws RangeError for an invalid number */
 export function checkGrowth({ topic, settings, partitions }: Omit<Growth, 'id'>): void {
   if (!Number.isInteger(partitions) || partitions > TOPIC_PARTITIONS_MAX)
     throw new RangeError(`topic ${topic}: ${partitions} partitions are outside 1 … ${TOPIC_PARTITIONS_MAX}`);
@@ -42,24 +42,35 @@ export function checkGrowth({ topic, settings, partitions }: Omit<Growth, 'id'>)
     throw new RangeError(
       `topic ${topic} has ${settings.partitions} partitions, and can only grow, not to ${partitions}`,
     );
-  if (settings.cleanup !== 'delete')
-    throw new RangeError(
-      `topic ${topic} is compacted and cannot grow: the last event of a key would stand in two partitions`,
-    );
 }
 
-/** The groups that have ever read the topic, by name. @throws TopicInUseError for one that keeps state by partition */
+/** The groups that pipelines or programs of this process have read the topic with. */
 export async function groupsOf(znodes: EventZnodes, topic: string): Promise<readonly string[]> {
   const groups: string[] = [];
   for (const group of (await znodes.children(GROUPS_PATH)).map(groupOfZnode).sort()) {
-    if ((await znodes.read(groupPath(group, topic))) === null) continue;
-    if ((await znodes.read(topicPath(stateTopicOf(group)))) !== null) {
-      const why = `the operators of pipeline ${group} keep their state by partition: use a new topic for it`;
-      throw new TopicInUseError(topic, `cannot grow: ${why}`);
-    }
-    groups.push(group);
+    const path = groupPath(group, topic);
+    const found = await znodes.read(path);
+    // Only members of this process count generations here.
+    if (found !== null && parseGroup(path, found.data).generation > 0) groups.push(group);
   }
   return groups;
+}
+
+/** @param state  the events of the pipeline's state topic  @throws TopicInUseError if an entry there is not deleted */
+export async function checkNoState(
+  { topic, pipeline }: { readonly topic: string; readonly pipeline: string },
+  state: AsyncIterable<readonly CloudEvent[]>,
+): Promise<void> {
+  const live = new Set<string | undefined>();
+  for await (const events of state) {
+    for (const { partitionkey, data } of events) {
+      if (data === undefined) live.delete(partitionkey);
+      else live.add(partitionkey);
+    }
+  }
+  if (live.size === 0) return;
+  const why = `pipeline ${pipeline} keeps state, timers or waiting events by partition (entries: ${live.size})`;
+  throw new TopicInUseError(topic, `cannot grow: ${why}; wait until it has none, or use a new topic`);
 }
 
 /** @throws TopicInUseError if the group has unread events, including parked and delayed ones */

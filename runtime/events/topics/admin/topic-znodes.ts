@@ -12,8 +12,11 @@ import {
   checkSettings,
   encodeTopic,
   isBeingDeleted,
+  type NamedSettings,
   parseTopic,
+  TOPIC_DEFAULTS,
   type TopicSettings,
+  withNamed,
 } from '../../../../core/events/topics/topic-settings.ts';
 import { creationsOf, type EventZnodes } from '../../shared/event-znodes.ts';
 import type { ZnodeValue } from '../../shared/znodes.ts';
@@ -25,7 +28,7 @@ export interface KeptTopic {
 }
 
 /**
- * @param settings  undefined: as they are, and the topic must exist
+ * @param wanted  undefined: as they are, and the topic must exist
  * @param newId  for a topic that has none
  * @returns the settings in force
  * @throws RangeError for an unknown topic, invalid settings, or another number of partitions than it has
@@ -33,30 +36,27 @@ export interface KeptTopic {
 export async function keepSettings(
   znodes: EventZnodes,
   name: string,
-  settings: TopicSettings | undefined,
+  wanted: NamedSettings | undefined,
   newId: string,
 ): Promise<KeptTopic> {
-  const wanted = settings === undefined ? undefined : checkSettings(name, settings);
   const path = topicPath(name);
   const found = await znodes.read(path);
   if (found === null || found.data.length === 0) {
     if (wanted === undefined) {
       throw new RangeError(`there is no topic ${name}: create it first, or publish to it by a pipeline`);
     }
-    const created = { name, settings: wanted, id: newId };
+    const created = { name, settings: checkSettings(name, withNamed(TOPIC_DEFAULTS, wanted)), id: newId };
     return (await createTopic(znodes, found, created)) ? created : await keepSettings(znodes, name, wanted, newId);
   }
   if (isBeingDeleted(path, found.data)) throw new RangeError(`topic ${name} is being deleted: wait until that is done`);
   const { settings: before, id } = parseTopic(path, found.data);
-  // Configs that Kafka clients have set, and that pipelines cannot name, are kept.
-  const { kafkaConfigs } = before;
-  const kept = { settings: { ...(kafkaConfigs && { kafkaConfigs }), ...(wanted ?? before) }, id: id ?? newId };
+  const kept = { settings: checkSettings(name, withNamed(before, wanted ?? {})), id: id ?? newId };
   if (before.partitions !== kept.settings.partitions) {
     throw new RangeError(
       `topic ${name} has ${before.partitions} partitions, not ${kept.settings.partitions}: keys would change theirs; ` +
         (kept.settings.partitions > before.partitions
           ? 'let it grow once all is read (growTopic)'
-          : 'it cannot shrink'),
+          : 'it cannot shrink: name its number, or leave the option out'),
     );
   }
   const data = encodeTopic(kept);

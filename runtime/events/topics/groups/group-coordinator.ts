@@ -29,8 +29,6 @@ const GENERATIONS_MAX = 10_000;
 
 interface GroupCoordinatorOptions {
   readonly seams: Seams;
-  /** How long a group that was empty waits for more members of the classic protocol. Default: `INITIAL_DELAY_MS`. */
-  readonly initialDelayMs?: number | undefined;
   /** Ends all that waits. */
   readonly signal: AbortSignal;
 }
@@ -49,8 +47,8 @@ interface LiveGroup {
 }
 
 export class GroupCoordinator {
-  /** See the option. A change applies to groups that get their first member later. */
-  initialDelayMs: number;
+  /** How long a group that was empty waits for more members of the classic protocol. */
+  initialDelayMs = INITIAL_DELAY_MS;
   readonly #options: GroupCoordinatorOptions;
   readonly #groups = new Map<string, LiveGroup>();
   /** By group that has lost its last member. */
@@ -66,7 +64,6 @@ export class GroupCoordinator {
 
   constructor(options: GroupCoordinatorOptions) {
     this.#options = options;
-    this.initialDelayMs = options.initialDelayMs ?? INITIAL_DELAY_MS;
     options.signal.addEventListener('abort', () => this.#end(), { once: true });
   }
 
@@ -114,7 +111,7 @@ export class GroupCoordinator {
 
   /** How many Kafka clients in the group read the topic. */
   clientsOf(group: string, topic: string): number {
-    return this.#groups.get(group)?.group.members.clientsOf(topic) ?? 0;
+    return this.#groups.get(group)?.group.members.clientsByTopic().get(topic) ?? 0;
   }
 
   /** Calls back when `ModernGroup.processShare` may have changed. @returns how to end it */

@@ -8,13 +8,14 @@
 
 import type { MessagePort } from 'node:worker_threads';
 import type { KafkaPort } from '../../../ensemble/security/kafka-port.ts';
+import type { FileSystem } from '../../../ensemble/storage/file-system.ts';
 import { makeLinkPorts } from '../../../kit/bus/link-ports.ts';
 import type { Link } from '../../../kit/bus/message-bus.ts';
 import { openPortLink } from '../../../kit/bus/port-link.ts';
 import { wallMs } from '../../../kit/clock.ts';
 import type { Log } from '../../../kit/logger.ts';
 import type { Broker } from '../../broker/broker.ts';
-import type { KafkaDoor } from '../../broker/kafka-door.ts';
+import type { DoorOptions, KafkaDoor } from '../../broker/kafka-door.ts';
 import { DOOR_LINK, openDoor } from '../../broker/open-door.ts';
 import { OwnerService } from '../../broker/owner-service.ts';
 import { memoryFileSystem } from '../../storage/segments/memory-file-system.ts';
@@ -58,8 +59,14 @@ export function threadHosts(ensemble: OwnerEnsemble): OwnerHosts {
   };
 }
 
-export function memoryHosts(ensemble: OwnerEnsemble, log: Log): OwnerHosts {
-  const files = memoryFileSystem();
+/** What a test ensemble brings along. */
+export interface MemoryParts extends Pick<DoorOptions, 'intercept'> {
+  /** Default: an empty one. */
+  readonly files?: FileSystem;
+}
+
+export function memoryHosts(ensemble: OwnerEnsemble, log: Log, parts: MemoryParts = {}): OwnerHosts {
+  const { files = memoryFileSystem(), intercept } = parts;
   const services = new Map<number, OwnerService>();
   const doors = new Map<number, Promise<KafkaDoor | null>>();
   // A replica that looks for a leader still has its memory.
@@ -91,7 +98,7 @@ export function memoryHosts(ensemble: OwnerEnsemble, log: Log): OwnerHosts {
       if (!liveOf(ensemble).includes(replica)) return null;
       const owner = (): Broker | null => services.get(replica)?.broker ?? null;
       const { port1, port2 } = makeLinkPorts();
-      doors.set(replica, openDoor(port2, { port, owner, log }));
+      doors.set(replica, openDoor(port2, { port, owner, log, intercept }));
       return openPortLink(port1, DOOR_LINK);
     },
   };

@@ -35,7 +35,11 @@ async function ask<Request extends Fields, Response extends Fields>(
   body: WrittenOf<Request>,
 ): Promise<ReadOf<Response>> {
   const servers = serversOf({
-    ...metadataHandlers({ cluster: { id: CLUSTER, brokers: () => BROKERS }, topics, createsTopics }),
+    ...metadataHandlers({
+      cluster: { id: CLUSTER, brokers: () => BROKERS, announcedBrokers: () => BROKERS },
+      topics,
+      createsTopics,
+    }),
     ...topicHandlers(topics),
     ...configHandlers({ topics, createsTopics }),
   });

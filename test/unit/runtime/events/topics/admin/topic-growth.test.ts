@@ -1,6 +1,7 @@
 /** More partitions: what a group reads across the change, when it is refused, and what becomes of one that is cut short. */
 
 import type { CloudEvent } from '../../../../../../core/events/envelope/envelope.ts';
+import { storeEvent } from '../../../../../../core/events/state/store-records.ts';
 import { TOPIC_DEFAULTS } from '../../../../../../core/events/topics/topic-settings.ts';
 import { MapZnodes } from '../../../../../../runtime/app/testing.ts';
 import { memoryFileSystem } from '../../../../../../runtime/events/storage/segments/memory-file-system.ts';
@@ -92,7 +93,7 @@ t(
   'it is refused while a group has not read all, is in use, or keeps state by partition; the topic goes on as it was',
   async () => {
     const world = begin();
-    const { log, znodes } = world;
+    const { log } = world;
     const propagator = await log.topic('t', SETTINGS, { from: 'start', prefetchBytes: 1 << 16 });
     await propagator.publish(numbers(0, 30), signal);
     await assert.rejects(log.growTopic('t', 4), /in use by a pipeline: stop/);
@@ -105,11 +106,12 @@ t(
     const error = await assert.rejects(log.growTopic('t', 4), TopicInUseError);
     assert.match(error.message, /topic t cannot grow: group slow has not read \d+ events, whose keys would move/);
     await read(world, 'slow', (await log.groups('t')).find(({ group }) => group === 'slow')?.lag ?? 0);
-    znodes.put('/threadkeeper/topics/quick.state', '{}');
-    await assert.rejects(log.growTopic('t', 4), /the operators of pipeline quick keep their state by partition/);
-    znodes.remove('/threadkeeper/topics/quick.state');
+    await log.openTopic('quick.state', { cleanup: 'compact' });
+    await log.publish('quick.state', [storeEvent({ type: 'key', partition: 0, key: 'k', text: '[1]' })]);
+    await assert.rejects(log.growTopic('t', 4), /pipeline quick keeps state, timers or waiting events by partition/);
+    await assert.rejects(log.growTopic('quick.state', 2), /a pipeline builds its state from it/);
     await log.publish('t', numbers(30, 1));
-    assert.is((await log.topics())[0]?.partitions.length, 2);
+    assert.is((await log.openTopic('t')).partitions.length, 2);
   },
 );
 
@@ -122,14 +124,28 @@ t(
     await assert.rejects(log.growTopic('t', 1), /has 2 partitions, and can only grow, not to 1/);
     await assert.rejects(log.growTopic('t', 2000), /2000 partitions are outside 1 … 1024/);
     await assert.rejects(log.growTopic('t', 2.5), /2.5 partitions are outside/);
-    await assert.rejects(log.growTopic('table', 4), /is compacted and cannot grow/);
+    await log.growTopic('table', 3);
+    await log.reader('table');
+    await assert.rejects(log.growTopic('table', 4), /is compacted, and a pipeline builds its state from it/);
     await assert.rejects(log.growTopic('none', 4), /there is no topic none/);
     await log.growTopic('t', 2);
     await log.openTopic('t', SETTINGS);
   },
 );
 
-t('a configuration has to name the new number afterwards', async () => {
+t('a topic grows once all entries in the state topic of its pipeline are deleted', async () => {
+  const world = begin();
+  const { log } = world;
+  await (await log.openTopic('t', SETTINGS)).publish(numbers(0, 3), signal);
+  await read(world, 'g', 3);
+  await log.openTopic('g.state', { cleanup: 'compact' });
+  const entry = { type: 'waiting', partition: 0, id: 1 } as const;
+  await log.publish('g.state', [storeEvent({ ...entry, text: '[1]' }), storeEvent({ ...entry, text: null })]);
+  await log.growTopic('t', 4);
+  assert.is((await log.openTopic('t', {})).partitions.length, 4);
+});
+
+t('a configuration that names the number has to name the new one afterwards', async () => {
   const { log } = begin();
   await log.openTopic('t', SETTINGS);
   await assert.rejects(

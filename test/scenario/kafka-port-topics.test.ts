@@ -1,0 +1,152 @@
+/** Topics and groups on the Kafka port of a whole runtime, beside its pipelines. */
+
+import { apis } from '../../core/events/kafka/apis.ts';
+import { KafkaErrorCode } from '../../core/events/kafka/error-code.ts';
+import { encodeSubscription } from '../../core/events/kafka/groups/consumer-protocol.ts';
+import type { Runtime, StartOptions } from '../../runtime/app/index.ts';
+import { startTestEnsemble } from '../../runtime/app/testing.ts';
+import { eventually } from '../support/eventually.ts';
+import { KafkaClient } from '../support/kafka-client.ts';
+import { batch } from '../support/partition-records.ts';
+import { start } from '../support/start-runtime.ts';
+import { assert, suite } from '../support/suite.ts';
+
+const t = suite('scenario/kafka port: topics and groups');
+const opened: { close(): Promise<unknown> }[] = [];
+const lines: string[] = [];
+
+t.after.each(async () => {
+  for (const one of opened.splice(0).reverse()) await one.close();
+  lines.length = 0;
+});
+
+async function connect(address: string): Promise<KafkaClient> {
+  const client = await KafkaClient.connect(address);
+  opened.push(client);
+  return client;
+}
+
+const ENSEMBLE = {
+  replicas: 1,
+  clientPort: 0,
+  inMemory: true,
+  kafkaPort: 0,
+  kafkaPartitions: 2,
+  kafkaInitialRebalanceDelayMs: 0,
+};
+
+async function begin(pipelines: NonNullable<NonNullable<StartOptions['config']>['pipelines']> = [], dataDir?: string) {
+  let port: number | undefined;
+  const runtime: Runtime = await start({
+    config: { ensemble: { ...ENSEMBLE, ...(dataDir === undefined ? {} : { inMemory: false, dataDir }) }, pipelines },
+    log: (_level, text) => void lines.push(text),
+    onRunning: (_config, { kafkaPorts }) => {
+      [port] = kafkaPorts;
+    },
+  });
+  opened.push(runtime);
+  const address = `127.0.0.1:${port}`;
+  return { runtime, address, client: await connect(address), log: await runtime.eventLog() };
+}
+
+async function use(client: KafkaClient, name: string) {
+  const { topics } = await client.ask(apis.metadata, 9, { topics: [{ name }], allowAutoTopicCreation: true });
+  return [topics[0]?.errorCode, topics[0]?.partitions.length];
+}
+
+async function write(client: KafkaClient, name: string): Promise<number | undefined> {
+  const topicData = [{ name, partitionData: [{ index: 0, records: batch([{ key: 'k', value: 'v' }]) }] }];
+  const { responses } = await client.ask(apis.produce, 9, { acks: -1, timeoutMs: 30_000, topicData });
+  return responses[0]?.partitionResponses[0]?.errorCode;
+}
+
+function commit(client: KafkaClient, groupId: string, name: string, committedOffset: number) {
+  const topics = [{ name, partitions: [{ partitionIndex: 0, committedOffset }] }];
+  return client.ask(apis.offsetCommit, 8, { groupId, topics });
+}
+
+t(
+  "use creates a topic with kafkaPartitions, but none of Kafka's internal ones and none that a pipeline has in memory",
+  async () => {
+    const { client, log } = await begin([{ name: 'billing', topic: 'orders', handler: { use: 'log', threads: 0 } }]);
+    assert.equal(await use(client, 'new'), [KafkaErrorCode.none, 2]);
+    assert.equal(await use(client, '__consumer_offsets'), [KafkaErrorCode.unknownTopicOrPartition, 0]);
+    assert.equal(await use(client, 'orders'), [KafkaErrorCode.invalidTopic, 0]);
+    assert.match(lines.join(), /uses topic orders, which a pipeline keeps in memory/);
+    assert.equal(
+      (await log.topics()).map(({ topic }) => topic),
+      ['new'],
+    );
+  },
+);
+
+t('partitions are added to a compacted topic while a client writes and a group lags', async () => {
+  const { client, address, log } = await begin();
+  await log.openTopic('t', { cleanup: 'compact' });
+  await write(client, 't');
+  await commit(client, 'slow', 't', 0);
+  const writer = await connect(address);
+  let written = 1;
+  let isWriting = true;
+  const writing = (async () => {
+    while (isWriting) if ((await write(writer, 't')) === KafkaErrorCode.none) written += 1;
+  })();
+  const codes = [];
+  for (let count = 2; count <= 5; count += 1) {
+    const growth = { topics: [{ name: 't', count, assignments: null }], timeoutMs: 30_000, validateOnly: false };
+    codes.push((await client.ask(apis.createPartitions, 2, growth)).results[0]?.errorCode);
+  }
+  isWriting = false;
+  await writing;
+  assert.equal(codes, [0, 0, 0, 0]);
+  assert.equal(await use(client, 't'), [KafkaErrorCode.none, 5]);
+  await eventually(async () => (await log.topics())[0]?.partitions[0]?.highWater === written);
+});
+
+t('other clients get their metadata while topics are deleted', async () => {
+  const { client, log } = await begin();
+  const names = Array.from({ length: 10 }, (_, index) => `t${index}`);
+  await Promise.all(names.map((name) => log.openTopic(name, {})));
+  const deleting = (async () => {
+    for (const name of names) await log.deleteTopic(name);
+  })();
+  for (let left = names.length; left > 0; ) left = (await client.ask(apis.metadata, 9, { topics: null })).topics.length;
+  await deleting;
+});
+
+t('summaries and metrics have the groups of Kafka clients, with their members and lag', async () => {
+  const { client, log } = await begin();
+  await use(client, 't');
+  for (let count = 0; count < 3; count += 1) await write(client, 't');
+  await commit(client, 'any name', 't', 1);
+  const protocols = [{ name: 'range', metadata: encodeSubscription({ topics: ['t'], owned: new Set() }) }];
+  const terms = { sessionTimeoutMs: 60_000, rebalanceTimeoutMs: 60_000, protocolType: 'consumer', protocols };
+  await client.ask(apis.joinGroup, 3, { groupId: 'shop', memberId: '', ...terms });
+  const shown = (groups: readonly { group: string; members: number; lag: number }[]): string =>
+    groups.map(({ group, members, lag }) => `${group} ${members} ${lag}`).join();
+  await eventually(async () => shown(await log.groups()) === 'any name 0 2,shop 1 3');
+  await log.measureGroups();
+  assert.is(shown(log.report().groups), 'any name 0 2,shop 1 3');
+  await client.ask(apis.deleteGroups, 2, { groupsNames: ['any name'] });
+  await log.measureGroups();
+  assert.is(shown(log.report().groups), 'shop 1 3');
+});
+
+t('metadata names a replica while it restarts', async () => {
+  const ensemble = await startTestEnsemble({ kafka: true });
+  opened.push(ensemble);
+  const client = await connect(ensemble.kafka.bootstrapServers);
+  const counts = new Set<number>();
+  let isBack = false;
+  const restarting = ensemble
+    .kill(3)
+    .then(() => ensemble.settled())
+    .then(() => {
+      isBack = true;
+    });
+  while (!isBack) counts.add((await client.ask(apis.metadata, 9, { topics: [] })).brokers.length);
+  await restarting;
+  assert.equal([...counts], [3]);
+});
+
+t.run();
