@@ -39,6 +39,7 @@ const window = { tumbling: { sizeMs: 1000 }, aggregates: AGGREGATES, discarded: 
 const join = { ...SIDES, by: 'data.user', withinMs: 100, discarded: 'join-bin' };
 const PIPELINES = [
   { name: 'handler', handler: PICKY },
+  { name: 'filtered', operators: [{ use: 'filter', options: { where: SIDES.left } }], handler: PICKY },
   { name: 'window', operators: [{ use: 'window', options: window }], to: 'windows' },
   { name: 'join', operators: [{ use: 'join', options: join }], to: 'pairs' },
   { name: 'dedupe', operators: [{ use: 'dedupe', options: { by: ['data.user'], withinMs: 500 } }], to: 'firsts' },

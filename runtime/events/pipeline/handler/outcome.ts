@@ -25,6 +25,8 @@ export interface DoneOutcome {
   readonly letters?: readonly DeadLetter[];
   /** Derived events that were given up without a dead letter. */
   readonly skipped?: number;
+  /** How many of the attempts were discarded by an operator, or given up by the handler after it. They do not count as handled. */
+  readonly unhandled?: number;
 }
 
 /** Several attempts share a failure when their batch threw or their thread died. */

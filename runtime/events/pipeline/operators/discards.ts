@@ -10,22 +10,12 @@ import type { PipelineStatus } from '../pipeline-status.ts';
 /** Causes become labels of metrics. Beyond this many in one pipeline, new ones count as `other`. */
 const CAUSES_MAX = 32;
 
-/** The discards of one transaction. */
-export interface DiscardBatch {
-  readonly discards: ChainDiscard[];
-  /** Events of the topic that led to at least one of them. They do not count as handled. */
-  discardedInputs: number;
-}
-
 export class Discards {
   readonly #byCause = new Map<string, number>();
   readonly #logged = new Set<string>();
-  #inputs = 0;
-  #handled = 0;
 
   /** Call it once the batch is committed: a batch that runs again must not count twice. */
-  add({ discards, discardedInputs }: DiscardBatch, log: PluginLog): void {
-    this.#inputs += discardedInputs;
+  add(discards: readonly ChainDiscard[], log: PluginLog): void {
     for (const { operator, cause, detail } of discards) {
       const name = this.#byCause.has(cause) || this.#byCause.size < CAUSES_MAX ? cause : 'other';
       this.#byCause.set(name, (this.#byCause.get(name) ?? 0) + 1);
@@ -35,11 +25,8 @@ export class Discards {
     }
   }
 
-  /** Moves the discarded events out of `handled`, which counts all that were committed. */
   applyTo(status: PipelineStatus): PipelineStatus {
-    // The sink counts a batch a moment after its commit, and a counter must never go down.
-    this.#handled = Math.max(this.#handled, status.handled - this.#inputs);
-    return { ...status, handled: this.#handled, discarded: Object.fromEntries(this.#byCause) };
+    return { ...status, discarded: Object.fromEntries(this.#byCause) };
   }
 }
 

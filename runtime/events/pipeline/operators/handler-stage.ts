@@ -34,6 +34,8 @@ export interface StageResult {
   readonly letters: readonly DeadLetter[];
   /** Events given up without a dead letter. */
   readonly skipped: number;
+  /** The deliveries that were given up, in either way. */
+  readonly givenUp: readonly Delivery[];
 }
 
 const PAST = 'pastoperators';
@@ -43,7 +45,7 @@ const BATCH_MS = 250;
 export class HandlerStage {
   readonly #options: HandlerStageOptions;
   readonly #order = new KeyedOrder({ hasTimes: false });
-  #work = { results: [] as HandlerResult[], letters: [] as DeadLetter[], skipped: 0 };
+  #work = { results: [] as HandlerResult[], letters: [] as DeadLetter[], skipped: 0, givenUp: [] as Delivery[] };
   #retried = 0;
   #away: string | null = null;
   #isAborted = false;
@@ -80,7 +82,7 @@ export class HandlerStage {
   async run(deliveries: readonly Delivery[]): Promise<StageResult | null> {
     const { runner, seams, signal } = this.#options;
     const order = this.#order;
-    this.#work = { results: [], letters: [], skipped: 0 };
+    this.#work = { results: [], letters: [], skipped: 0, givenUp: [] };
     order.offer(deliveries, momentOf(seams.clock));
     while (order.held > 0) {
       if (signal.aborted || this.#isAborted) return null;
@@ -93,8 +95,8 @@ export class HandlerStage {
       await this.#change(order.waitMs(now));
     }
     this.#away = null;
-    const { results, letters, skipped } = this.#work;
-    return { result: joined(results), letters, skipped };
+    const { results, ...lost } = this.#work;
+    return { result: joined(results), ...lost };
   }
 
   /** Aborts the running events. The batch is given up, and nothing runs here again. */
@@ -149,6 +151,7 @@ export class HandlerStage {
     }
     const { delivery, number } = attempt;
     const marked = { ...delivery, event: { ...delivery.event, [PAST]: true } };
+    this.#work.givenUp.push(delivery);
     if (decision.type === 'skip') this.#work.skipped += 1;
     else
       this.#work.letters.push(letterOf(marked, { pipeline, attempts: number, failure, by: step, nowMs: now.wallMs }));

@@ -19,6 +19,7 @@ import type { Attempt } from '../../../../core/events/scheduling/attempt.ts';
 import type { PartitionState } from '../../../../core/events/state/partition-state.ts';
 import { stateTopicOf } from '../../../../core/events/state/state-log.ts';
 import {
+  type ChainDiscard,
   type ChainLink,
   type ChainOutput,
   OperatorChain,
@@ -32,7 +33,7 @@ import { type HandlerRunner, type RunnerLoad, type RunSource, takeBatch } from '
 import type { DoneOutcome, Outcome } from '../handler/outcome.ts';
 import { ChangeLog, OperatorStates } from '../state/operator-states.ts';
 import type { Topics } from '../topics.ts';
-import { type DiscardBatch, Discards, type DiscardsByPipeline } from './discards.ts';
+import { Discards, type DiscardsByPipeline } from './discards.ts';
 import { HandlerStage, pastOperators, type StageResult } from './handler-stage.ts';
 import { TickGate } from './tick-gate.ts';
 
@@ -60,7 +61,10 @@ interface OperatorRunnerOptions {
 }
 
 /** What one batch or tick has produced so far. */
-interface BatchOutput extends DiscardBatch {
+interface BatchOutput {
+  readonly discards: ChainDiscard[];
+  /** The events that led to a discard, as `partition/offset`. */
+  readonly unhandled: Set<string>;
   readonly states: Map<number, PartitionState>;
   readonly emitted: EmittedEvent[];
   /** Events for the handler. */
@@ -134,8 +138,10 @@ class OperatorRunner implements HandlerRunner {
       });
   }
 
-  /** A batch is applied as a whole. */
-  recall(): void {}
+  /** A batch is applied as a whole, so there is nothing to return. But the silence that follows says nothing. */
+  recall(): void {
+    this.#gate.interrupt();
+  }
 
   /** A partition that moves fences its batch at the commit. Only a stop aborts the handler. */
   abort(matches: (attempt: Attempt) => boolean, reason: string): void {
@@ -247,7 +253,8 @@ class OperatorRunner implements HandlerRunner {
       throw new RangeError('the output of the last operator has no destination: set a topic (to), or add a handler');
     }
     states.set(state.partition, state);
-    if (offset >= 0 && outputs.some(({ discard }) => discard !== undefined)) output.discardedInputs += 1;
+    if (offset >= 0 && outputs.some(({ discard }) => discard !== undefined))
+      output.unhandled.add(`${state.partition}/${offset}`);
     for (const { event, topic, discard } of outputs) {
       if (discard !== undefined) discards.push(discard);
       if (discard !== undefined && topic === null) continue;
@@ -265,24 +272,26 @@ class OperatorRunner implements HandlerRunner {
   async #outcomeOf(attempts: readonly Attempt[], output: BatchOutput): Promise<DoneOutcome | null> {
     const { states, emitted, passed } = output;
     const { stage, changeLog } = this.#options;
-    const nothing: StageResult = { result: {}, letters: [], skipped: 0 };
+    const nothing: StageResult = { result: {}, letters: [], skipped: 0, givenUp: [] };
     const changes = changeLog?.eventsOf(states.values()) ?? [];
     const handled = stage === null || passed.length === 0 ? nothing : await stage.run(passed);
     if (handled === null) return null;
-    const { result, letters, skipped } = handled;
+    const { result, letters, skipped, givenUp } = handled;
+    for (const { partition, offset } of givenUp) if (offset >= 0) output.unhandled.add(`${partition}/${offset}`);
     for (const state of states.values()) state.seal();
     const events = [...emitted, ...(result.events ?? []), ...changes];
     return {
       status: 'done',
       attempts,
       result: { ...result, events },
-      staged: this.#staged([...states.values()], output),
+      staged: this.#staged([...states.values()], output.discards),
+      unhandled: output.unhandled.size,
       letters,
       skipped,
     };
   }
 
-  #staged(states: readonly PartitionState[], discards: DiscardBatch) {
+  #staged(states: readonly PartitionState[], discards: readonly ChainDiscard[]) {
     const partitions = states.map(({ partition }) => partition);
     return {
       partitions,
@@ -314,7 +323,7 @@ class OperatorRunner implements HandlerRunner {
 }
 
 function emptyOutput(): BatchOutput {
-  return { states: new Map(), emitted: [], passed: [], discards: [], discardedInputs: 0 };
+  return { states: new Map(), emitted: [], passed: [], discards: [], unhandled: new Set() };
 }
 
 function sizeOf({ states, emitted, passed, discards }: BatchOutput): number {

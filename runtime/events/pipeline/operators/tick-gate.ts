@@ -7,7 +7,7 @@
 
 import type { Clock, Subscription } from '../../../../core/hooks/steps.ts';
 
-/** A running pipeline ticks every second unless it is busy. A longer gap was a pause, or the process stood still. */
+/** A running pipeline ticks every second unless it is busy. After a longer gap, the process has stood still. */
 const GAP_MAX_MS = 2000;
 /** How long a tick waits for a broker to report the backlog. */
 const ANSWER_MS = 1000;
@@ -20,6 +20,7 @@ export class TickGate {
   #sinceMs: number;
   #activeMs: number;
   #isAsking = false;
+  #wasInterrupted = false;
 
   constructor(subscription: Subscription, clock: Clock) {
     this.#subscription = subscription;
@@ -31,10 +32,16 @@ export class TickGate {
     return this.#clock.elapsedMs() - this.#sinceMs;
   }
 
+  /** The pipeline is paused, or has lost a partition. */
+  interrupt(): void {
+    this.#wasInterrupted = true;
+  }
+
   /** Runs a batch or a tick. The time that it takes is no pause. */
   async during<Result>(work: () => Promise<Result>): Promise<Result> {
     const nowMs = this.#clock.elapsedMs();
-    if (nowMs - this.#activeMs > GAP_MAX_MS) this.#sinceMs = nowMs;
+    if (this.#wasInterrupted || nowMs - this.#activeMs > GAP_MAX_MS) this.#sinceMs = nowMs;
+    this.#wasInterrupted = false;
     try {
       return await work();
     } finally {

@@ -45,6 +45,7 @@ export interface Step {
   readonly staged?: DoneOutcome['staged'];
   readonly letters?: readonly DeadLetter[] | undefined;
   readonly skipped?: number | undefined;
+  readonly unhandled?: number | undefined;
   /** Called once, however the step ends. */
   readonly onOver?: ((isCommitted: boolean) => void) | undefined;
 }

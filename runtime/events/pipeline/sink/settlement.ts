@@ -56,11 +56,14 @@ export class Settlement implements StepListener {
   }
 
   /** @param onOver  for the result of a tick, which has no attempts */
-  commit({ attempts, result, record, staged, letters, skipped }: DoneOutcome, onOver?: Step['onOver']): void {
+  commit(
+    { attempts, result, record, staged, letters, skipped, unhandled }: DoneOutcome,
+    onOver?: Step['onOver'],
+  ): void {
     const { runner } = this.#parts;
     // A batch is committed before its keys continue.
     const release = runner.unit === 'batch' && runner.order === 'key' ? this.#hold(attempts) : onOver;
-    this.#end({ attempts, fate: 'handled', result, record, staged, letters, skipped, onOver: release });
+    this.#end({ attempts, fate: 'handled', result, record, staged, letters, skipped, unhandled, onOver: release });
   }
 
   /** Settles events that never start: they have expired, or the topic's schema refuses them. */
@@ -116,7 +119,8 @@ export class Settlement implements StepListener {
 
   onCommitted(steps: readonly Step[], isSettled: boolean): void {
     const [all, handled]: [Attempt[], Attempt[]] = [[], []];
-    for (const { attempts, fate, skipped = 0 } of steps) {
+    for (const { attempts, fate, skipped = 0, unhandled = 0 } of steps) {
+      this.counts.handled -= unhandled;
       this.counts.skipped += skipped + (fate === 'skipped' ? attempts.length : 0);
       for (const attempt of attempts) {
         all.push(attempt);

@@ -416,7 +416,7 @@ running(
     await run.publish(['1', '2', '3', '4:b']);
     await eventually(async () => {
       await run.clock.advance(100);
-      return run.status.handled === 4;
+      return run.status.handled === 3;
     });
     assert.equal(script.calls.filter((id) => id === '2=2').length, 3);
     assert.is(script.calls.at(-1), '3=3', 'later events of its key wait for it');
@@ -428,7 +428,7 @@ running(
     script.act = () => undefined;
     const { redriven } = await run.pipelines.redrive({ pipeline: 'p' });
     assert.is(redriven, 1);
-    await eventually(() => run.status.handled === 5);
+    await eventually(() => run.status.handled === 4);
     assert.equal(world.znodes.json('/handled/p'), { k: 3, b: 1 });
     await run.publish(['5']);
     await eventually(() => script.calls.includes('5=4'));
