@@ -22,6 +22,8 @@ class Entry implements DueItem, KeyAddress {
   text: string | null = null;
   /** Undefined: nothing is staged. */
   staged: string | null | undefined = undefined;
+  /** Results that are staged and not committed. Their records cannot tell them apart: a state may return to an earlier value. */
+  uncommitted = 0;
   /** Its timer waits in the key's line. */
   isFiring = false;
   dueMs = 0;
@@ -87,7 +89,9 @@ export class KeyTable {
   }
 
   stage(address: KeyAddress, text: string | null): void {
-    this.#entryOf(address).staged = text;
+    const entry = this.#entryOf(address);
+    entry.staged = text;
+    entry.uncommitted += 1;
   }
 
   /** The key's staged results were refused. */
@@ -95,6 +99,7 @@ export class KeyTable {
     const entry = this.#find(address);
     if (entry === undefined) return;
     entry.staged = undefined;
+    entry.uncommitted = 0;
     this.#file(entry);
   }
 
@@ -103,7 +108,8 @@ export class KeyTable {
     this.#count(entry, -1);
     entry.text = text;
     this.#count(entry, 1);
-    if (entry.staged === text) entry.staged = undefined;
+    entry.uncommitted = Math.max(0, entry.uncommitted - 1);
+    if (entry.uncommitted === 0) entry.staged = undefined;
     this.#file(entry);
   }
 
