@@ -41,7 +41,7 @@ const doors = [
     typeof target === 'string' ? [target] : Object.values(target),
   ),
 ];
-const doorSources = new Set(doors.filter((door) => door.includes('dist/')).map(sourceOfCompiled));
+const doorSources = new Set(doors.filter((door) => /dist\/.*\.[jt]s$/.test(door)).map(sourceOfCompiled));
 const doorsAreComplete = [...doorSources].every((path) => sources.has(path));
 
 /** Looked for in every text of the project. Written so that this file does not find itself. */

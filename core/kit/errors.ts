@@ -129,9 +129,14 @@ export function isOutcome(error: unknown, ...codes: readonly OutcomeCode[]): err
   return error instanceof EnsembleError && codes.includes(error.code);
 }
 
+/** Also for an error of another realm, such as Jest's sandbox. */
+export function isError(value: unknown): value is Error {
+  return value instanceof Error || Object.prototype.toString.call(value) === '[object Error]';
+}
+
 /** The message of a thrown value, also of one that is not an Error. */
 export function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
+  return isError(error) ? error.message : String(error);
 }
 
 /** The connection was lost, and the same call may succeed on the next one. */
@@ -210,7 +215,7 @@ export class PluginError extends Error {
   readonly hook: string;
 
   constructor(plugin: string, hook: string, cause: unknown) {
-    super(`plugin ${plugin} failed in ${hook}: ${cause instanceof Error ? cause.message : String(cause)}`, { cause });
+    super(`plugin ${plugin} failed in ${hook}: ${messageOf(cause)}`, { cause });
     this.name = 'PluginError';
     this.plugin = plugin;
     this.hook = hook;

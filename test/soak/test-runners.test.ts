@@ -5,7 +5,7 @@
  */
 
 import { execFile } from 'node:child_process';
-import { cpSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { assert, suite } from '../support/suite.ts';
@@ -15,7 +15,7 @@ const t = suite('soak/test runners');
 
 const ROOT = resolve(import.meta.dirname, '../../..');
 const MAIN = resolve(ROOT, 'dist/runtime/app/cli/main.js');
-const RUNNERS = ['vitest@3', 'jest@30'];
+const RUNNERS = ['vitest@3', 'jest@30', 'tsx@4', 'ts-jest@29', 'typescript@5'];
 const RUN_MS_MAX = 120_000;
 /** Their own limits for a test are too short for a busy machine. */
 const PATIENCE = ['--testTimeout', '60000'];
@@ -61,6 +61,64 @@ t('Jest runs the example, and ends by itself', async () => {
   });
   assert.match(output, /Tests: +2 passed, 2 total/);
   assert.ok(!output.includes('did not exit'), output);
+});
+
+/** With what Node.js alone cannot run: an enum, and an import without its extension. */
+const TYPESCRIPT = {
+  'factor.ts': 'export enum Factor { Double = 2 }',
+  'handler.ts': `
+    import { threadId } from 'node:worker_threads';
+    import { defineHandler } from 'threadkeeper/plugin';
+    import { Factor } from './factor';
+    export default defineHandler({
+      name: 'double',
+      create: () => ({
+        handle: async ({ data }) => ({ events: [{ topic: 'out', event: { type: 'x', data: [Number(data) * Factor.Double, threadId > 0] } }] }),
+      }),
+    });`,
+  'run.ts': `
+    import { start } from 'threadkeeper';
+    export async function run(use: unknown): Promise<unknown> {
+      const pipelines = [{ name: 'p', topic: 'in', handler: { use } }, { name: 'out', topic: 'out' }];
+      const runtime = await start({ log: () => {}, config: { ensemble: { inMemory: true, replicas: 1, clientPort: 0 }, pipelines } });
+      const emitted = new Promise((resolve) => runtime.events('out').subscribe(({ data }) => resolve(data)));
+      await runtime.publish('in', [{ type: 'x', data: 2 }]);
+      return await emitted.finally(() => runtime.close());
+    }`,
+  'main.ts': "import { run } from './run'; run(process.argv[2]).then((data) => console.log(JSON.stringify(data)));",
+};
+
+/** @returns the path of the test */
+function writeTypeScript(type: 'module' | 'commonjs'): string {
+  const folder = resolve(project.path, type);
+  const test = `
+    import handler from './handler';
+    import { run } from './run';
+    test('on the pool', async () => expect(await run('./${type}/handler.ts')).toEqual([4, true]));
+    test('inline', async () => expect(await run(handler)).toEqual([4, false]));`;
+  mkdirSync(folder, { recursive: true });
+  const files = { ...TYPESCRIPT, 'handler.test.ts': test, 'package.json': JSON.stringify({ type }) };
+  for (const [name, text] of Object.entries(files)) writeFileSync(resolve(folder, name), text);
+  return `${type}/handler.test.ts`;
+}
+
+for (const type of ['module', 'commonjs'] as const) {
+  t(`under tsx, a TypeScript handler runs on the pool in a project of type ${type}`, async () => {
+    writeTypeScript(type);
+    assert.match(await run('node_modules/.bin/tsx', [`${type}/main.ts`, `./${type}/handler.ts`]), '[4,true]');
+  });
+}
+
+t('in Vitest, a TypeScript handler runs on the pool and inline', async () => {
+  const args = ['run', writeTypeScript('module'), '--globals', ...PATIENCE];
+  assert.match(await run('node_modules/.bin/vitest', args), /Tests +2 passed/);
+});
+
+t('in the CommonJS mode of Jest, a TypeScript handler runs on the pool and inline', async () => {
+  const tsconfig = { isolatedModules: true, module: 'commonjs', target: 'es2022' };
+  const config = JSON.stringify({ transform: { '\\.ts$': ['ts-jest', { tsconfig }] } });
+  const args = [writeTypeScript('commonjs'), '--config', config, ...PATIENCE];
+  assert.match(await run('node_modules/.bin/jest', args), /Tests: +2 passed, 2 total/);
 });
 
 t('unittest and kazoo run the example in Python', async () => {

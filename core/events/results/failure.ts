@@ -5,6 +5,8 @@
  * Any thrown object with `retryable: false` is treated like a `NonRetryableError`.
  */
 
+import { isError } from '../../kit/errors.ts';
+
 /** Thrown by a handler for an event that can never be handled: the pipeline's poison policy applies at once. */
 export class NonRetryableError extends Error {
   readonly retryable = false;
@@ -77,7 +79,7 @@ export function failureOf(error: unknown): Failure {
   return {
     message: messageOf(error),
     retryable: facts.retryable !== false,
-    ...(error instanceof Error ? { stack: stackOf(error) } : {}),
+    ...(isError(error) ? { stack: stackOf(error) } : {}),
     ...(typeof retryAfterMs === 'number' && !Number.isNaN(retryAfterMs)
       ? { retryAfterMs: Math.min(Math.max(0, retryAfterMs), RETRY_AFTER_MS_MAX) }
       : {}),
@@ -90,7 +92,7 @@ const CONTENT_MAX = 1000;
 
 /** Several database and API clients throw plain objects, whose `toString` says nothing. */
 function messageOf(error: unknown): string {
-  if (error instanceof Error) return error.name === 'Error' ? error.message : `${error.name}: ${error.message}`;
+  if (isError(error)) return error.name === 'Error' ? error.message : `${error.name}: ${error.message}`;
   if (typeof error !== 'object' || error === null) return String(error);
   const content = contentOf(error);
   return content.length > CONTENT_MAX ? `${content.slice(0, CONTENT_MAX)} …` : content;
@@ -130,13 +132,13 @@ function stackOf(error: Error): string {
 }
 
 function causesOf(error: unknown): readonly unknown[] {
-  if (!(error instanceof Error)) return [];
+  if (!isError(error)) return [];
   const causes: readonly unknown[] = error instanceof AggregateError ? error.errors : [];
   return error.cause === undefined ? causes : [error.cause, ...causes];
 }
 
 function textOf(error: unknown): string {
-  const text = error instanceof Error ? ownStack(error) : messageOf(error);
+  const text = isError(error) ? ownStack(error) : messageOf(error);
   if (text.length <= HEAD_MAX + FRAMES_MAX) return text;
   return `${text.slice(0, HEAD_MAX)} … ${text.slice(-FRAMES_MAX)}`;
 }

@@ -144,11 +144,12 @@ async function contentOf(path: string, { isAgain = false }: Reading): Promise<un
     // Node.js imports each URL only once, so the time of the last change is added to it.
     return (await importDefault(isAgain ? `${url}?changed=${statSync(path).mtimeMs}` : url)) ?? {};
   } catch (error) {
-    // Node.js strips types itself from 22.18 on. Before that this is an error, not a reason to load a compiler.
+    // Node.js strips types itself from 22.18 on. Before that it takes the project's `tsx`.
     const isTooOld = error instanceof Error && 'code' in error && error.code === 'ERR_UNKNOWN_FILE_EXTENSION';
     if (isTooOld && extname(path) === '.ts') {
       throw fileError(path, {
-        expected: 'Node.js 22.18 or newer for a configuration in TypeScript, or a .mjs, .json or .yaml file',
+        expected:
+          'Node.js 22.18 or newer for a configuration in TypeScript, or the package tsx, or a .mjs, .json or .yaml file',
         found: `Node.js ${process.versions.node}`,
       });
     }

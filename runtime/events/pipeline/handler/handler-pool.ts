@@ -119,7 +119,7 @@ class PoolThread implements HandlerThread {
         this.#watchPulse();
         return this.#events.onLoaded(message.unit);
       case 'not loaded':
-        return this.end({ message: message.error, blames: 'all' });
+        return this.end({ message: withAddonHint(message.error), blames: 'all' });
       case 'overdue':
         return this.end({
           message: `a call ignored its signal for ${origin.timeoutMs} ms after its timeout`,
@@ -179,6 +179,12 @@ class PoolThread implements HandlerThread {
       return null;
     }
   }
+}
+
+/** The main thread imports every plugin first, so even the first pool thread is too late for such an addon. */
+function withAddonHint(message: string): string {
+  if (!/did not self-register|non[- ]context-aware/.test(message)) return message;
+  return `${message} This native addon loads only once in a process: set \`threads: 0\` for the handler, which runs it on the main thread`;
 }
 
 function describe(error: unknown, { memoryMiB }: HandlerOrigin): string {

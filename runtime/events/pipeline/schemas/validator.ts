@@ -25,7 +25,7 @@ export function standardSchemaValidator(schema: StandardSchema): Validator {
   return (data) => {
     try {
       const result = schema['~standard'].validate(data);
-      return result instanceof Promise ? result.then(issuesText, failureText) : issuesText(result);
+      return 'then' in result ? Promise.resolve(result).then(issuesText, failureText) : issuesText(result);
     } catch (error) {
       return failureText(error);
     }

@@ -1,0 +1,3 @@
+/** Entry point `threadkeeper/client` for a `require` that cannot load ES modules. */
+
+module.exports = require('./native-require.cjs')('../../client/index.js');

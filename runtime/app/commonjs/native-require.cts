@@ -1,0 +1,20 @@
+/**
+ * Loads an entry point for a `require` that cannot load ES modules, such as Jest's in its default mode.
+ *
+ * The package needs `import()`, `import.meta` and real worker threads, so it runs outside the sandbox, loaded by Node.js itself.
+ */
+
+const path: typeof import('node:path') = require('node:path');
+const vm: typeof import('node:vm') = require('node:vm');
+
+/** @param file  relative to this folder */
+module.exports = function nativeRequire(file: string): unknown {
+  // A sandbox replaces `process` and `node:module` with its own.
+  const real: NodeJS.Process = vm.runInThisContext('process');
+  if (!Reflect.get(real.features, 'require_module')) {
+    throw new Error(
+      `require('threadkeeper') needs Node.js 20.19, 22.12 or newer, and this is ${real.version}: upgrade, or use import (in Jest with NODE_OPTIONS=--experimental-vm-modules)`,
+    );
+  }
+  return real.getBuiltinModule('node:module').createRequire(__filename)(path.join(__dirname, file));
+};
