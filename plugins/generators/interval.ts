@@ -14,6 +14,8 @@ const options = fields({
   everyMs: number({ min: 1, max: 2 ** 31 - 1 }),
   /** Type of the events. */
   type: text('tick'),
+  /** Key of the events, which a handler with state needs; without it, they have none. */
+  key: optional(text()),
   /** Ends after this many events; without it, never. */
   count: optional(number({ min: 1, whole: true })),
 });
@@ -21,8 +23,9 @@ const options = fields({
 export default defineGenerator({
   name: 'interval',
   options,
-  async *generate({ everyMs, type, count }, { clock, signal, log }) {
+  async *generate({ everyMs, type, key, count }, { clock, signal, log }) {
     const startMs = clock.elapsedMs();
+    const keyed = key === null ? {} : { partitionkey: key };
     let made = 0;
     let hasSkipped = false;
     for (let tick = 1; count === null || made < count; tick += 1) {
@@ -37,7 +40,7 @@ export default defineGenerator({
       await clock.wait(Math.max(0, dueMs - clock.elapsedMs()), signal);
       made += 1;
       const lateMs = clock.elapsedMs() - dueMs;
-      yield { type, time: new Date(clock.now() - lateMs).toISOString(), data: { tick } };
+      yield { type, ...keyed, time: new Date(clock.now() - lateMs).toISOString(), data: { tick } };
     }
   },
 });

@@ -113,7 +113,8 @@ t('what init writes runs as it is', async () => {
   const client = connect(`127.0.0.1:${running.clientPorts[0]}`);
   try {
     await eventually(async () => (await client.exists('/greetings')) !== null);
-    assert.match(String((await client.getData('/greetings')).data), /^hello, it is \d{4}-/);
+    const greeting = async () => String((await client.getData('/greetings')).data);
+    await eventually(async () => /^hello, it is \d{4}-.*: visit (?!1 )\d+ of ada$/.test(await greeting()));
     assert.is(String((await client.getData('/config')).data), 'initial_value');
   } finally {
     await client.close();

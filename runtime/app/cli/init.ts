@@ -1,6 +1,6 @@
 /**
- * `threadkeeper init [DIR]`: writes a configuration with one pipeline, and the handler plugin that it uses, into a new or existing
- * project. If one of the files already exists, it writes nothing.
+ * `threadkeeper init [DIR]`: writes a configuration with one durable pipeline, and the handler plugin that it uses, into a new or
+ * existing project. If one of the files already exists, it writes nothing.
  */
 
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
@@ -8,6 +8,7 @@ import { createRequire } from 'node:module';
 import { dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { messageOf } from '../../../core/kit/errors.ts';
+import { stripsTypes } from '../../kit/typescript-modules.ts';
 import { ExitCode } from './exit-code.ts';
 
 const configuration = (plugin: string) => ({
@@ -19,24 +20,39 @@ const configuration = (plugin: string) => ({
     {
       name: 'greetings',
       topic: 'guests',
-      generator: { use: 'interval', options: { everyMs: 1000, type: 'arrived' } },
-      handler: { use: `./${plugin}`, options: { greeting: 'hello' } },
+      generator: { use: 'interval', options: { everyMs: 1000, type: 'arrived', key: 'ada' } },
+      propagator: { use: 'log', options: { partitions: 4, retentionMs: 7 * 24 * 3_600_000 } },
+      handler: {
+        use: `./${plugin}`,
+        options: { greeting: 'hello' },
+        // Two to five minutes in all, which outlasts the restart of a database.
+        retry: { attempts: 15, delayMs: 500, maxDelayMs: 30_000 },
+      },
     },
   ],
 });
 
-/** Valid as JavaScript and as TypeScript. */
-const PLUGIN = `/** A handler that keeps a greeting for the latest guest in a znode. */
+/** Valid as JavaScript and as TypeScript: the schemas give the types. */
+const PLUGIN = `/** A handler that counts the visits of each guest, and keeps the latest greeting in a znode. */
 
-import { defineHandler, fields, text } from 'threadkeeper/plugin';
+import { defineHandler, defineTopic, fields, number, text } from 'threadkeeper/plugin';
+
+// Any Standard Schema works in place of \`fields\`: Zod, Valibot, ArkType.
+export const guests = defineTopic('guests', fields({ tick: number() }));
 
 export default defineHandler({
   name: 'greeter',
+  topic: guests,
+  state: fields({ visits: number() }),
   options: fields({ greeting: text('hello') }),
   create: ({ greeting }) => ({
-    // The runtime applies the result exactly once per event, even after failures.
-    handle({ time }) {
-      return { znodes: [{ type: 'put', path: '/greetings', data: \`\${greeting}, it is \${time}\` }] };
+    // Each key has its own state. The runtime applies the result exactly once per event, even after failures.
+    handle({ time }, { key, state = { visits: 0 } }) {
+      const visits = state.visits + 1;
+      return {
+        state: { visits },
+        znodes: [{ type: 'put', path: '/greetings', data: \`\${greeting}, it is \${time}: visit \${visits} of \${key}\` }],
+      };
     },
   }),
 });
@@ -47,8 +63,8 @@ const MANIFEST = { name: 'my-ensemble', private: true, type: 'module', scripts: 
 /** @returns the exit code: 1 if a file already exists or cannot be written */
 export function runInit(directory: string): ExitCode {
   const root = resolve(directory);
-  // .mjs is a module in every project. Node.js runs TypeScript from 22.18 on.
-  const isTyped = existsSync(join(root, 'tsconfig.json')) && readsTypeScript();
+  // .mjs is a module in every project. Node.js runs TypeScript from 22.18 on, and before that with tsx.
+  const isTyped = existsSync(join(root, 'tsconfig.json')) && (stripsTypes() || isInstalledIn(root, 'tsx'));
   const plugin = `plugins/greeter.${isTyped ? 'mts' : 'mjs'}`;
   const files: readonly (readonly [path: string, content: string])[] = [
     ['.threadkeeperrc.json', json(configuration(plugin))],
@@ -76,7 +92,7 @@ export function runInit(directory: string): ExitCode {
       '',
       'Next:',
       ...(place === '' ? [] : [`  cd ${place}`]),
-      ...(isInstalledIn(root) ? [] : [`  npm install ${packageFrom(root)}`]),
+      ...(isInstalledIn(root, 'threadkeeper') ? [] : [`  npm install ${packageFrom(root)}`]),
       '  npx threadkeeper start',
       '  npx threadkeeper cli get /greetings',
     ].join('\n'),
@@ -84,13 +100,9 @@ export function runInit(directory: string): ExitCode {
   return ExitCode.ok;
 }
 
-function readsTypeScript(): boolean {
-  return 'typescript' in process.features && Boolean(process.features.typescript);
-}
-
-function isInstalledIn(root: string): boolean {
+function isInstalledIn(root: string, name: string): boolean {
   try {
-    createRequire(join(root, 'package.json')).resolve('threadkeeper/package.json');
+    createRequire(join(root, 'package.json')).resolve(`${name}/package.json`);
     return true;
   } catch {
     return false;
