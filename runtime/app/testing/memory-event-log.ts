@@ -3,67 +3,102 @@
  * handler's znodes, events and offsets are one transaction. A later topology on the same znodes continues with the same topics. A topic
  * keeps at most 1,000,000 events and refuses more.
  *
- * Of a topic's settings it uses `partitions`. It ignores those that do not change the flow of events (`fsync`, retention, segments,
- * compression), and refuses the others.
+ * Events are encoded and decoded as in the durable log, so readers get copies with what JSON keeps. Of a topic's settings it uses
+ * `partitions`, `dedupeMs` and `dedupeCount`. Retention and compaction never come to run, as in a real log before its first segment ends.
  */
 
-import type { TopicSettings } from '../../../core/events/topics/topic-settings.ts';
+import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
+import { DedupeWindow } from '../../../core/events/topics/dedupe-window.ts';
+import { TOPIC_DEFAULTS, type TopicSettings } from '../../../core/events/topics/topic-settings.ts';
 import type { Clock, EventLogAccess, Propagator, TopicReading } from '../../../core/hooks/steps.ts';
 import type { RecordedEvent, RecordedEvents, TopicPlace, TopicReader } from '../../../core/hooks/topic-access.ts';
+import { encodeEvents, eventFault, readEvents } from '../../events/topics/batches.ts';
+import { PUBLISH_EVENTS_MAX } from '../../events/topics/topic-log.ts';
 import type { MapZnodes } from './map-znodes.ts';
 import { type ModelDisk, ModelTopic } from './model-topic.ts';
 
+/** What a topic keeps from one topology to the next. */
+interface KeptTopic {
+  readonly disk: ModelDisk;
+  windows: readonly DedupeWindow<true>[] | null;
+}
+
 /** The events belong to the znodes with their high watermarks, so both live equally long. */
-const disks = new WeakMap<MapZnodes, Map<string, ModelDisk>>();
+const keptTopics = new WeakMap<MapZnodes, Map<string, KeptTopic>>();
 
 export class MemoryEventLog implements EventLogAccess {
   readonly #znodes: MapZnodes;
   readonly #clock: Clock;
-  readonly #disks: Map<string, ModelDisk>;
+  readonly #kept: Map<string, KeptTopic>;
   readonly #topics = new Map<string, ModelTopic>();
 
   constructor(znodes: MapZnodes, clock: Clock) {
     this.#znodes = znodes;
     this.#clock = clock;
-    this.#disks = disks.get(znodes) ?? new Map();
-    disks.set(znodes, this.#disks);
+    this.#kept = keptTopics.get(znodes) ?? new Map();
+    keptTopics.set(znodes, this.#kept);
   }
 
-  /** @throws RangeError for unsupported settings, or another number of partitions than the topic has */
-  async topic(name: string, settings: TopicSettings, { from }: TopicReading): Promise<Propagator> {
-    const unsupported = unsupportedSetting(settings, from);
-    if (unsupported !== null) {
-      throw new RangeError(
-        `the log of a test topology does not support ${unsupported}: test topic ${name} with startTestEnsemble`,
-      );
+  /** @throws RangeError for another number of partitions than the topic has */
+  async topic(name: string, settings: TopicSettings, { from }: Pick<TopicReading, 'from'>): Promise<Propagator> {
+    const kept = this.#kept.get(name) ?? { disk: [], windows: null };
+    const { length } = kept.disk;
+    if (length > 0 && length !== settings.partitions) {
+      throw new RangeError(`topic ${name} has ${length} partitions, not ${settings.partitions}: they cannot change`);
     }
-    const disk = this.#disks.get(name) ?? [];
-    const { partitions } = settings;
-    if (disk.length > 0 && disk.length !== partitions) {
-      throw new RangeError(`topic ${name} has ${disk.length} partitions, not ${partitions}: they cannot change`);
-    }
-    this.#disks.set(name, disk);
-    return this.#open(name, disk, partitions);
+    this.#kept.set(name, kept);
+    return this.#open(name, kept, settings, from);
   }
 
   async reader(name: string): Promise<TopicReader> {
-    const disk = this.#disks.get(name);
-    if (disk === undefined) throw new RangeError(`there is no topic ${name}`);
-    return modelReader(this.#topics.get(name) ?? this.#open(name, disk, disk.length));
+    const kept = this.#kept.get(name);
+    if (kept === undefined) throw new RangeError(`there is no topic ${name}`);
+    const settings = { ...TOPIC_DEFAULTS, partitions: kept.disk.length };
+    return modelReader(this.#topics.get(name) ?? this.#open(name, kept, settings, 'start'));
   }
 
-  #open(name: string, disk: ModelDisk, partitions: number): ModelTopic {
-    const time = { clock: this.#clock, random: () => 0 };
-    const topic = new ModelTopic({ topic: name, znodes: this.#znodes, disk, partitions, time });
+  #open(name: string, kept: KeptTopic, settings: TopicSettings, from: TopicReading['from']): ModelTopic {
+    const { partitions, dedupeMs: windowMs, dedupeCount: countMax } = settings;
+    const clock = this.#clock;
+    const windows = () => {
+      kept.windows ??= Array.from({ length: partitions }, () => new DedupeWindow<true>({ windowMs, countMax }));
+      return kept.windows;
+    };
+    const topic = new ModelTopic({
+      topic: name,
+      znodes: this.#znodes,
+      disk: kept.disk,
+      partitions,
+      from,
+      batchMax: PUBLISH_EVENTS_MAX,
+      time: { clock, random: () => 0 },
+      dedupe: windowMs > 0 ? { windows: windows(), clock } : undefined,
+      faultOf: eventFault,
+      stored: (event, place) => asStored(event, { ...place, topic: name, timeMs: Math.floor(clock.now()) }),
+    });
     this.#topics.set(name, topic);
     return topic;
   }
 }
 
-function unsupportedSetting({ placement, dedupeMs }: TopicSettings, from: TopicReading['from']): string | null {
-  if (placement !== 'ring') return `placement ${placement}`;
-  if (dedupeMs > 0) return 'dedupeMs';
-  return from === 'end' ? 'from: end' : null;
+interface EventPlace {
+  readonly topic: string;
+  readonly partition: number;
+  readonly offset: number;
+  readonly timeMs: number;
+}
+
+const NO_PRODUCER = { producerId: -1, producerEpoch: -1, baseSequence: -1, isTransactional: false };
+
+/** What a reader of the durable log would get. @throws EventFormatError */
+function asStored(event: CloudEvent, { topic, partition, offset, timeMs: nowMs }: EventPlace): CloudEvent {
+  const bytes = Buffer.from(encodeEvents([event], { stamp: NO_PRODUCER, nowMs }));
+  // A batch begins with its first offset.
+  bytes.writeBigInt64BE(BigInt(offset));
+  const onProblem = (text: string): never => {
+    throw new Error(text);
+  };
+  return readEvents({ bytes, aborted: [] }, { topic, partition, from: 0, onProblem }).next().value.event();
 }
 
 /** Events per read, regardless of their size. */
@@ -71,18 +106,18 @@ const READ_MAX = 64;
 
 /** Reads a topic without a consumer group. The model stores no time of appending, so it uses the time of the event. */
 function modelReader(topic: ModelTopic): TopicReader {
-  const visible = (partition: number): readonly RecordedEvent[] => {
+  const visible = (partition: number, from = 0, count = Number.POSITIVE_INFINITY): readonly RecordedEvent[] => {
     const events = topic.disk[partition];
     if (events === undefined) throw new RangeError(`topic ${topic.topic} has no partition ${partition}`);
-    return events.slice(0, topic.highWater(partition)).map((event, offset) => {
-      return { offset, timeMs: Date.parse(event.time ?? '') || 0, event };
+    return events.slice(from, Math.min(from + count, topic.highWater(partition))).map((event, index) => {
+      return { offset: from + index, timeMs: Date.parse(event.time ?? '') || 0, event };
     });
   };
   return {
     partitions: topic.partitions,
     offsetAt: async (partition, place) => offsetIn(visible(partition), place),
     read: async (partition, from): Promise<RecordedEvents> => {
-      const events = visible(partition).slice(from, from + READ_MAX);
+      const events = visible(partition, from, READ_MAX);
       return { events, next: from + events.length, problems: [] };
     },
   };

@@ -8,12 +8,14 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Delivery } from '../../../core/events/contracts.ts';
 import { type CloudEvent, keyOf } from '../../../core/events/envelope/envelope.ts';
-import { Partitioner } from '../../../core/events/envelope/partitioner.ts';
+import { Partitioner, partitionOfKey, partitionWantedBy } from '../../../core/events/envelope/partitioner.ts';
+import { combinePlaces, type OffsetPlace, type OffsetRange } from '../../../core/events/groups/offset-tracker.ts';
 import { FencedError } from '../../../core/events/results/failure.ts';
 import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';
-import type { Propagator, Subscription, TransactionPart } from '../../../core/hooks/steps.ts';
+import { type DedupeWindow, identityOf } from '../../../core/events/topics/dedupe-window.ts';
+import type { Clock, Propagator, Subscription, TransactionPart } from '../../../core/hooks/steps.ts';
 import type { Repeat } from '../../client/requests/exactly-once.ts';
-import { commitOnce } from '../../events/shared/znodes.ts';
+import { commitOnce, parentsOf } from '../../events/shared/znodes.ts';
 import { type RetryTime, retry } from '../../kit/retry.ts';
 import type { MapZnodes } from './map-znodes.ts';
 
@@ -42,13 +44,29 @@ interface ModelTopicOptions {
   readonly eventsMax?: number;
   /** The clock for pauses before a lost `publish` is repeated. Default: each pause is a turn of the event loop. */
   readonly time?: RetryTime;
+  /** Where a new group begins. Default `start`. */
+  readonly from?: 'start' | 'end';
+  /** The recent ids of each partition. Default: duplicates are kept. */
+  readonly dedupe?: { readonly windows: readonly DedupeWindow<true>[]; readonly clock: Pick<Clock, 'now'> } | undefined;
+  /** Why an event can never be stored; null: it can. Default: all can. */
+  readonly faultOf?: (event: CloudEvent) => string | null;
+  /** What readers get for an event. Default: the same object. */
+  readonly stored?: (event: CloudEvent, place: { readonly partition: number; readonly offset: number }) => CloudEvent;
 }
 
-/** The settled offsets of a partition: all below `offset`, and those in `beyond`. */
+/** What one part has added to the disk and to the windows. */
+interface Appended {
+  readonly partitions: Set<number>;
+  readonly ids: (readonly [window: DedupeWindow<true>, identity: string])[];
+}
+
+/** The settled offsets of a partition: all below `offset`, and those in `beyond`, where a range stands for each run of several. */
 interface Offsets {
   readonly offset: number;
-  readonly beyond: readonly number[];
+  readonly beyond: readonly (number | OffsetRange)[];
 }
+
+const NO_OFFSETS: Offsets = { offset: 0, beyond: [] };
 
 export class ModelTopic implements Propagator {
   readonly guarantee = 'at-least-once';
@@ -60,6 +78,7 @@ export class ModelTopic implements Propagator {
   readonly parts = { pending: 0, committed: 0, aborted: 0 };
   /** The number of calls of `scan`. */
   scans = 0;
+  readonly #options: ModelTopicOptions;
   readonly #partitioner: Partitioner;
   readonly #eventsMax: number;
   readonly #time: RetryTime;
@@ -67,15 +86,17 @@ export class ModelTopic implements Propagator {
   /** One part at a time: the next one waits until it has ended. */
   #turn: Promise<void> = Promise.resolve();
 
-  constructor({
-    topic,
-    znodes,
-    disk = [],
-    partitions = 1,
-    batchMax = 1000,
-    eventsMax = EVENTS_MAX,
-    time = BY_TURNS,
-  }: ModelTopicOptions) {
+  constructor(options: ModelTopicOptions) {
+    const {
+      topic,
+      znodes,
+      disk = [],
+      partitions = 1,
+      batchMax = 1000,
+      eventsMax = EVENTS_MAX,
+      time = BY_TURNS,
+    } = options;
+    this.#options = options;
     this.#eventsMax = eventsMax;
     this.#time = time;
     this.topic = topic;
@@ -85,7 +106,7 @@ export class ModelTopic implements Propagator {
     this.disk = disk;
     for (let partition = 0; partition < partitions; partition += 1) {
       this.disk[partition] ??= [];
-      if (znodes.text(this.#path(partition)) === null) this.#put(this.#path(partition), 0);
+      if (znodes.text(this.#path(partition)) === null) putJson(znodes, this.#path(partition), 0);
       // Like recovery, removes an uncommitted tail.
       this.disk[partition]?.splice(this.highWater(partition));
     }
@@ -103,10 +124,16 @@ export class ModelTopic implements Propagator {
     return Number(this.znodes.json(this.#path(partition)));
   }
 
+  faultOf(event: CloudEvent): string | null {
+    return this.#options.faultOf?.(event) ?? this.#partitioner.faultOf(event);
+  }
+
   async publish(events: readonly CloudEvent[], signal: AbortSignal): Promise<void> {
     const patiently: Repeat = (call) => retry(call, { time: this.#time, signal });
     for (;;) {
       const part = await this.prepare(events, signal);
+      // All of them are duplicates.
+      if (part.ops.length === 0) return part.committed();
       const committing = commitOnce(this.znodes, part.ops, patiently);
       // A lost request never arrives later, so nothing was applied.
       const outcome = await committing.catch((error: unknown) => {
@@ -127,34 +154,32 @@ export class ModelTopic implements Propagator {
     if (kept + events.length > this.#eventsMax) {
       throw new RangeError(`topic ${this.topic} is full: it keeps ${this.#eventsMax} events in memory`);
     }
+    const fault = events.map((event) => this.faultOf(event)).find((one) => one !== null);
+    if (fault !== undefined) throw new RangeError(fault);
     const before = this.#turn;
     let release = (): void => {};
     this.#turn = new Promise((resolve) => {
       release = resolve;
     });
     await before;
-    if (signal.aborted) {
+    const appended: Appended = { partitions: new Set(), ids: [] };
+    const aborted = (): void => {
+      this.#undo(appended);
       release();
-      throw signal.reason;
+    };
+    try {
+      signal.throwIfAborted();
+      this.#append(events, appended);
+    } catch (error) {
+      aborted();
+      throw error;
     }
-    const touched = new Set<number>();
-    for (const event of events) {
-      const partition = this.#partitioner.partitionOf(keyOf(event));
-      this.disk[partition]?.push(event);
-      touched.add(partition);
-    }
-    const ops = await Promise.all([...touched].map((partition) => this.#moveHighWater(partition)));
-    return this.track({
-      ops,
-      committed: () => {
-        for (const group of this.groups.values()) group.wake();
-        release();
-      },
-      aborted: () => {
-        for (const partition of touched) this.disk[partition]?.splice(this.highWater(partition));
-        release();
-      },
-    });
+    const ops = await Promise.all([...appended.partitions].map((partition) => this.#moveHighWater(partition)));
+    const committed = (): void => {
+      for (const group of this.groups.values()) group.wake();
+      release();
+    };
+    return this.track({ ops, committed, aborted });
   }
 
   /** Yields one partition after the other, two events at a time. */
@@ -169,8 +194,10 @@ export class ModelTopic implements Propagator {
     }
   }
 
-  subscribe(group: string): ModelSubscription {
-    const subscription = new ModelSubscription(this, group);
+  /** @throws Error for a second member of a group */
+  subscribe(group: string, from = this.#options.from ?? 'start'): ModelSubscription {
+    if (this.groups.get(group)?.isClosed === false) throw new Error(`group ${group} already reads topic ${this.topic}`);
+    const subscription = new ModelSubscription(this, group, from);
     this.groups.set(group, subscription);
     return subscription;
   }
@@ -208,11 +235,32 @@ export class ModelTopic implements Propagator {
     return `/model/topics/${this.topic}/${partition}`;
   }
 
-  #put(path: string, value: unknown): void {
-    for (let at = path.indexOf('/', 1); at !== -1; at = path.indexOf('/', at + 1)) {
-      if (this.znodes.text(path.slice(0, at)) === null) this.znodes.put(path.slice(0, at), '');
+  /** Appends the events that are no duplicates, and notes in `appended` what an abort has to undo. */
+  #append(events: readonly CloudEvent[], appended: Appended): void {
+    const { dedupe, stored } = this.#options;
+    for (const event of events) {
+      const partition = this.#partitionOfEvent(event);
+      const [entries = [], window] = [this.disk[partition], dedupe?.windows[partition]];
+      if (dedupe !== undefined && window !== undefined) {
+        const [identity, nowMs] = [identityOf(event), dedupe.clock.now()];
+        if (window.find(identity, nowMs) !== null) continue;
+        window.add(identity, nowMs, true);
+        appended.ids.push([window, identity]);
+      }
+      entries.push(stored?.(event, { partition, offset: entries.length }) ?? event);
+      appended.partitions.add(partition);
     }
-    this.znodes.put(path, JSON.stringify(value));
+  }
+
+  #undo({ partitions, ids }: Appended): void {
+    for (const partition of partitions) this.disk[partition]?.splice(this.highWater(partition));
+    for (const [window, identity] of ids) window.remove(identity, true);
+  }
+
+  /** With deduplication, an event without a key goes by its id, so that a duplicate meets the first one. */
+  #partitionOfEvent(event: CloudEvent): number {
+    const goesById = this.#options.dedupe !== undefined && keyOf(event) === null && partitionWantedBy(event) === null;
+    return goesById ? partitionOfKey(identityOf(event), this.partitions) : this.#partitioner.partitionOfEvent(event);
   }
 }
 
@@ -227,12 +275,27 @@ export class ModelSubscription implements Subscription {
   fenced = false;
   readonly #assignments = new Map<number, number>();
   #assigned = 0;
+  readonly #listeners = new Set<() => void>();
 
-  constructor(topic: ModelTopic, group: string) {
+  constructor(topic: ModelTopic, group: string, from: 'start' | 'end') {
     this.#topic = topic;
     this.#group = group;
-    this.#next = Array.from({ length: topic.partitions }, (_, partition) => this.#offsets(partition).offset);
+    this.#next = Array.from({ length: topic.partitions }, (_, partition) => {
+      const path = this.#path(partition);
+      if (from === 'end' && topic.znodes.text(path) === null)
+        putJson(topic.znodes, path, { ...NO_OFFSETS, offset: topic.highWater(partition) });
+      return this.#place(partition).offset;
+    });
     this.#assignAll();
+  }
+
+  get isClosed(): boolean {
+    return this.#closed;
+  }
+
+  onAssigned(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => this.#listeners.delete(listener);
   }
 
   assignments(): ReadonlyMap<number, number> {
@@ -275,17 +338,19 @@ export class ModelSubscription implements Subscription {
 
   lags(): readonly { readonly partition: number; readonly lag: number }[] {
     return this.#next.map((_, partition) => {
-      const { offset, beyond } = this.#offsets(partition);
-      return { partition, lag: this.#topic.highWater(partition) - offset - beyond.length };
+      const { offset, ahead } = this.#place(partition);
+      const settled = ahead.reduce((sum, [first, next]) => sum + next - first, offset);
+      return { partition, lag: this.#topic.highWater(partition) - settled };
     });
   }
 
   /** Delivers all unsettled events again, as after a rebalance. */
   redeliver(): void {
     for (let partition = 0; partition < this.#topic.partitions; partition += 1) {
-      this.#next[partition] = this.#offsets(partition).offset;
+      this.#next[partition] = this.#place(partition).offset;
     }
     this.#assignAll();
+    for (const listener of this.#listeners) listener();
     this.wake();
   }
 
@@ -309,13 +374,13 @@ export class ModelSubscription implements Subscription {
   #take(max: number): readonly Delivery[] {
     const taken: Delivery[] = [];
     for (const [partition, entries] of this.#topic.disk.entries()) {
-      const { beyond } = this.#offsets(partition);
+      const place = this.#place(partition);
       const end = this.#topic.highWater(partition);
       while (taken.length < max && (this.#next[partition] ?? 0) < end) {
         const offset = this.#next[partition] ?? 0;
         this.#next[partition] = offset + 1;
         const event = entries[offset];
-        if (event === undefined || beyond.includes(offset)) continue;
+        if (event === undefined || isAhead(place, offset)) continue;
         const assignment = this.#assignments.get(partition);
         taken.push({ topic: this.#topic.topic, partition, offset, key: keyOf(event), event, assignment });
       }
@@ -323,26 +388,34 @@ export class ModelSubscription implements Subscription {
     return taken;
   }
 
-  #offsets(partition: number): Offsets {
-    const path = this.#path(partition);
-    const known = this.#topic.znodes.json(path) as Offsets | null;
-    return known ?? { offset: 0, beyond: [] };
+  #place(partition: number): OffsetPlace {
+    const { offset, beyond } = (this.#topic.znodes.json(this.#path(partition)) as Offsets | null) ?? NO_OFFSETS;
+    return { offset, ahead: beyond.map((one) => (typeof one === 'number' ? [one, one + 1] : one)) };
   }
 
   #move(partition: number, settled: readonly number[]): readonly ZnodeOp[] {
-    const { offset, beyond } = this.#offsets(partition);
-    const all = new Set([...beyond, ...settled]);
+    const place = this.#place(partition);
     for (const one of settled) {
-      if (one < offset || beyond.includes(one))
+      if (one < place.offset || isAhead(place, one))
         throw new FencedError(`offset ${one} of partition ${partition} is already settled`);
     }
-    let next = offset;
-    while (all.delete(next)) next += 1;
-    const data = Buffer.from(JSON.stringify({ offset: next, beyond: [...all].sort((a, b) => a - b) }));
+    const { offset, ahead } = combinePlaces(place, { offset: 0, ahead: settled.map((one) => [one, one + 1]) });
+    const beyond = ahead.map((range) => (range[1] === range[0] + 1 ? range[0] : range));
+    const data = Buffer.from(JSON.stringify({ offset, beyond } satisfies Offsets));
     return this.#topic.znodes.setOrCreate(this.#path(partition), data);
   }
 
   #path(partition: number): string {
     return `/model/groups/${this.#group}/${this.#topic.topic}/${partition}`;
   }
+}
+
+function isAhead({ ahead }: OffsetPlace, offset: number): boolean {
+  return ahead.some(([first, next]) => offset >= first && offset < next);
+}
+
+/** Creates missing parents too. */
+function putJson(znodes: MapZnodes, path: string, value: unknown): void {
+  for (const parent of parentsOf(path)) if (znodes.text(parent) === null) znodes.put(parent, '');
+  znodes.put(path, JSON.stringify(value));
 }

@@ -52,7 +52,8 @@ const DATA: readonly unknown[] = [{ a: [1, null] }, 'text', '', 0, false, null];
 
 type Check = (bench: Bench) => Promise<void>;
 
-const CHECKS: Readonly<Record<string, Check>> = {
+/** By what has to hold. */
+export const CHECKS: Readonly<Record<string, Check>> = {
   'events arrive as they were published, once': async ({ open }) => {
     const topic = await open();
     const group = topic.subscribe('checks', 'start');
@@ -66,7 +67,9 @@ const CHECKS: Readonly<Record<string, Check>> = {
     ];
     await publish(topic, events);
     const deliveries = await takeUntilLast(topic, group);
-    assert.deepEqual(deliveries.map(({ event }) => event).sort(byId), [...events].sort(byId));
+    // Without symbols: an event may carry its record under one.
+    const arrived = deliveries.map(({ event }) => Object.fromEntries(Object.entries(event)) as CloudEvent);
+    assert.deepEqual(arrived.sort(byId), [...events].sort(byId));
   },
 
   'a key belongs to one partition, and its events are in order': async ({ open }) => {

@@ -1,5 +1,9 @@
+import { TOPIC_DEFAULTS } from '../../../../../core/events/topics/topic-settings.ts';
+import type { TransactionPart } from '../../../../../core/hooks/steps.ts';
+import { MemoryEventLog } from '../../../../../runtime/app/testing/memory-event-log.ts';
 import { ModelTopic } from '../../../../../runtime/app/testing/model-topic.ts';
-import { MapZnodes } from '../../../../../runtime/app/testing.ts';
+import { CHECKS } from '../../../../../runtime/app/testing/propagator-checks.ts';
+import { MapZnodes, VirtualClock } from '../../../../../runtime/app/testing.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const t = suite('runtime/testing/model-topic');
@@ -46,5 +50,41 @@ t('more events than eventsMax are refused', async () => {
   await topic.publish([eventOf('a'), eventOf('b')], never);
   await assert.rejects(topic.publish([eventOf('c')], never), /is full: it keeps 2 events in memory/);
 });
+
+t('what is kept behind one unsettled event does not grow with the events that pass it', async () => {
+  const znodes = new MapZnodes();
+  const topic = new ModelTopic({ topic: 'orders', znodes });
+  await topic.publish(
+    Array.from({ length: 1000 }, (_, index) => eventOf(`${index}`)),
+    never,
+  );
+  const group = topic.subscribe('g');
+  const [, ...others] = (await group.pull(1000)) ?? [];
+  for (const one of others) await group.settle([one]);
+  assert.equal([znodes.json('/model/groups/g/orders/0'), group.lag()], [{ offset: 0, beyond: [[1, 1000]] }, 1]);
+});
+
+t('a member hears of new assignments until it stops listening', () => {
+  const group = new ModelTopic({ topic: 'orders', znodes: new MapZnodes() }).subscribe('g');
+  const seen: unknown[] = [];
+  const stop = group.onAssigned(() => seen.push(group.assignments().get(0)));
+  group.redeliver();
+  stop();
+  group.redeliver();
+  assert.equal(seen, [2]);
+});
+
+for (const [name, check] of Object.entries(CHECKS)) {
+  t(`the log of test topologies passes the check of propagators: ${name}`, async () => {
+    const znodes = new MapZnodes();
+    const log = new MemoryEventLog(znodes, new VirtualClock());
+    const apply = async ({ ops }: TransactionPart) => assert.is(await znodes.commit(ops), 'committed');
+    await check({
+      open: () => log.topic('checks', { ...TOPIC_DEFAULTS, partitions: 3 }, { from: 'start' }),
+      apply,
+      commit: (part) => apply(part).then(() => part.committed()),
+    });
+  });
+}
 
 t.run();

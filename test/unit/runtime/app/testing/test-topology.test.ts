@@ -105,10 +105,7 @@ t('over the log, a second topology on the same znodes continues where the first 
   assert.equal(script.calls, ['a', 'b']);
 });
 
-t('the log refuses settings that it does not support', async () => {
-  const propagator = { use: 'log', options: { dedupeMs: 1000 } };
-  const refused = await assert.rejects(testTopology({ pipelines: [{ ...HANDLED, propagator }] }), Error);
-  assert.match(refused.message, /does not support dedupeMs/);
+t('the log refuses another number of partitions', async () => {
   const znodes = new MapZnodes();
   await (await start({ ...COUNTED, znodes })).close();
   const other = { ...HANDLED, propagator: { use: 'log', options: { partitions: 3 } } };

@@ -229,13 +229,10 @@ async function runSeed(seed: number): Promise<void> {
   const { count } = (world.znodes.json('/count') ?? { count: 0 }) as { readonly count: number };
   const { offset, beyond } = world.znodes.json('/model/groups/p/from/0') as {
     readonly offset: number;
-    readonly beyond: readonly number[];
+    readonly beyond: readonly (number | readonly [number, number])[];
   };
-  assert.equal(
-    [count, idsOf(world).length, offset + beyond.length],
-    [applied, applied, applied],
-    `seed ${seed}: ${applied} applied`,
-  );
+  const settled = beyond.reduce<number>((sum, one) => sum + (typeof one === 'number' ? 1 : one[1] - one[0]), offset);
+  assert.equal([count, idsOf(world).length, settled], [applied, applied, applied], `seed ${seed}: ${applied} applied`);
   assert.equal([world.to.parts.pending, world.from.parts.pending], [0, 0], `seed ${seed}`);
 }
 

@@ -1,5 +1,6 @@
 /** Pipelines with operators, with a virtual clock and a durable model topic: exactly once, despite losses, moves and refusals. */
 
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { EventInit } from '../../../../../../core/events/envelope/envelope.ts';
 import { VirtualClock } from '../../../../../../runtime/app/testing.ts';
 import type { PipelineStatus } from '../../../../../../runtime/events/pipeline/pipeline-status.ts';
@@ -55,6 +56,8 @@ class Run {
 
   /** Waits until no event is in progress, and the last transaction has ended. */
   async settled(): Promise<void> {
+    // The model delivers by promises alone, so what was published is in flight after this turn.
+    await nextTurn();
     await eventually(() => this.status.inFlight === 0 && world.topics.get('in')?.parts.pending === 0);
   }
 }
