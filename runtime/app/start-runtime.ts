@@ -18,7 +18,7 @@ import { type LoadedConfig, loadUsable } from './config/load.ts';
 import { followProblems } from './config/pipelines.ts';
 import { openControlSocket } from './control-socket.ts';
 import { startEnsemble } from './ensemble.ts';
-import { type Connect, type RunningPorts, Runtime } from './runtime.ts';
+import type { Connect, RunningPorts, Runtime } from './runtime.ts';
 
 export interface StartOptions {
   /** Configuration file, or the zoo.cfg of each server. Default: search as described in docs/configuration.md. */
@@ -120,7 +120,8 @@ async function openHere({
     const isWhole = toMake.length === 0 && kafkaPort === null && registryPort === null;
     const addresses = { clientPorts, secureClientPorts, connectString, page: page.address };
     await start.onReady?.({ ...addresses, startMs, file: loaded.file, isWhole });
-    const [observe, { ObservableClient }, { connectByBus }] = await Promise.all([
+    const [{ Runtime }, observe, { ObservableClient }, { connectByBus }] = await Promise.all([
+      import('./runtime.ts'),
       import('./observe-runtime.ts'),
       import('../client/index.ts'),
       import('../client/bus-client.ts'),
@@ -142,7 +143,8 @@ async function openHere({
 /** With an ensemble elsewhere. Returns immediately; the runtime starts its work once the ensemble can be reached. */
 async function openElsewhere({ loaded, start, log }: Opening): Promise<OpenedRuntime> {
   const startedAtMs = monotonicMs();
-  const [observe, { connectEnsemble }] = await Promise.all([
+  const [{ Runtime }, observe, { connectEnsemble }] = await Promise.all([
+    import('./runtime.ts'),
     import('./observe-runtime.ts'),
     import('./connected-ensemble.ts'),
   ]);

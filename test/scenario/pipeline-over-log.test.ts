@@ -188,7 +188,7 @@ overLog(
       'orders',
       ids.map((id) => ({ type: 'order', id, partitionkey: 'k' })),
     );
-    await eventually(() => script.calls.length === 6);
+    await eventually(() => script.calls.length === 6 && run.pipelines.status().pipelines[0]?.handled === 5);
     await (await run.eventLog()).seek('orders', 'p', 'start');
     letGo();
     await eventually(async () => script.calls.length >= 56 && (await run.pipelines.lag('p')) === 0);
