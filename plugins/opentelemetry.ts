@@ -5,11 +5,12 @@
  *
  * Each generated event gets a span `send TOPIC`; each handled one gets a span `process TOPIC`, also in the topics to which handlers emit.
  * All of them are one trace. It travels in the event's `traceparent`, so spans of senders and receivers belong to the same trace. Names
- * follow OpenTelemetry's semantic conventions for messaging.
+ * follow OpenTelemetry's semantic conventions for messaging. The span `process TOPIC` is the active one in `handle` and `onTimer`.
  */
 
 import type * as Api from '@opentelemetry/api';
 import { type BatchInfo, type CloudEvent, type DeadLetter, definePlugin, fields } from 'threadkeeper/plugin';
+import type { CarriedSpan } from './opentelemetry-context.ts';
 
 const API = '@opentelemetry/api';
 const SCOPE = 'threadkeeper';
@@ -28,6 +29,10 @@ export default definePlugin({
     hooks.handling.tap((events, info) => telemetry?.begin(events, info));
     hooks.handled.tap((events, info) => telemetry?.end(events, info));
     hooks.deadLettered.tap((letter) => telemetry?.fail(letter));
+    hooks.callContext.tap(() => ({
+      module: new URL('./opentelemetry-context.js', import.meta.url).href,
+      valueFor: (event, thread) => telemetry?.carry(event, thread),
+    }));
   },
 });
 
@@ -99,6 +104,15 @@ class Telemetry {
       const span = this.#tracer.startSpan(`process ${topic}`, options, this.#traceOf(event));
       this.#processing.set(event, { span, startedAtMs: performance.now() });
     }
+  }
+
+  /** What operators give to a handler has no span of its own, and continues the trace that it names. */
+  carry(event: CloudEvent, thread: 'main' | 'handler'): CarriedSpan | undefined {
+    const span = this.#processing.get(event)?.span ?? this.#api.trace.getSpan(this.#traceOf(event));
+    if (span === undefined) return undefined;
+    if (thread === 'main') return { span };
+    const { traceId, spanId, traceFlags, traceState } = span.spanContext();
+    return { traceId, spanId, traceFlags, state: traceState?.serialize() };
   }
 
   end(events: readonly CloudEvent[], info: BatchInfo): void {

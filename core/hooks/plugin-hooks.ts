@@ -61,7 +61,22 @@ export interface PluginHooks {
   readonly handled: Tap<[readonly CloudEvent[], BatchInfo], void>;
   /** Once per dead letter. Kind: sync, in load order; read only. A throw is reported. */
   readonly deadLettered: Tap<[DeadLetter], void>;
+  /**
+   * Runs each call of `handle` and `onTimer` inside a context, such as a tracing span, on whichever thread. Called when a handler
+   * is created; one for each plugin, the first loaded outermost. A throw is reported.
+   */
+  readonly callContext: Tap<[], CallContext>;
 }
+
+export interface CallContext {
+  /** The URL of a module that each handler's thread imports. Its default export returns an `EnterContext`, or a promise of one. */
+  readonly module: string;
+  /** On the main thread, after `handling`: the value for the event's call. For a pool thread, it must be plain data. */
+  valueFor(event: CloudEvent, thread: 'main' | 'handler'): unknown;
+}
+
+/** Calls `call` once, inside the context of the value, and returns its result. */
+export type EnterContext = <Result>(value: unknown, call: () => Result) => Result;
 
 export interface Tap<Arguments extends readonly unknown[], Result> {
   /** @throws Error once loading has ended */
@@ -102,6 +117,7 @@ interface PluginLife {
   readonly claims: (() => void)[];
   /** Null: it says nothing of itself. */
   health: (() => HealthReport | Promise<HealthReport>) | null;
+  callContext: (() => CallContext) | null;
   /** Stages that happen once, and have. */
   readonly done: Set<LifecycleName>;
   /** Its taps of `stop`; none of them throws. */
@@ -228,7 +244,7 @@ export class HookTable {
 
   /** The tap side for one plugin. */
   tapsFor(plugin: string): PluginHooks {
-    const life: PluginLife = { isOver: false, claims: [], health: null, done: new Set(), stops: [] };
+    const life: PluginLife = { isOver: false, claims: [], health: null, callContext: null, done: new Set(), stops: [] };
     this.#lives.set(plugin, life);
     const stage = (name: LifecycleName, failure: 'fatal' | 'reported') => {
       return this.#lifecycleTap(plugin, life, { stage: name, failure });
@@ -244,6 +260,9 @@ export class HookTable {
       stop: stage('stop', 'reported'),
       health: this.#tap(plugin, 'health', (fn) => {
         life.health = fn;
+      }),
+      callContext: this.#tap(plugin, 'callContext', (fn) => {
+        life.callContext = fn;
       }),
       generated: this.#tap(plugin, 'generated', (fn) =>
         this.generated.tap(plugin, (events, info) =>
@@ -270,6 +289,17 @@ export class HookTable {
   health(): Promise<readonly PluginHealth[]> {
     const asked = [...this.#lives].flatMap(([plugin, { health }]) => (health === null ? [] : { plugin, health }));
     return Promise.all(asked.map(({ plugin, health }) => this.#askHealth(plugin, health)));
+  }
+
+  /** In load order. Their `valueFor` does not throw. */
+  callContexts(): readonly CallContext[] {
+    return [...this.#lives].flatMap(([plugin, { callContext }]) => {
+      const context = callContext === null ? undefined : this.#reported(plugin, 'callContext', callContext);
+      if (context === undefined) return [];
+      const valueFor: CallContext['valueFor'] = (event, thread) =>
+        this.#reported(plugin, 'callContext', () => context.valueFor(event, thread));
+      return { module: context.module, valueFor };
+    });
   }
 
   #forget(plugin: string): void {
@@ -353,11 +383,12 @@ export class HookTable {
     };
   }
 
-  #reported(plugin: string, hook: string, call: () => void): void {
+  #reported<Result>(plugin: string, hook: string, call: () => Result): Result | undefined {
     try {
-      call();
+      return call();
     } catch (cause) {
       this.#report(new PluginError(plugin, hook, cause));
+      return undefined;
     }
   }
 }

@@ -58,6 +58,8 @@ export interface RunSource {
   peek(): Attempt | null;
   /** Call it after `peek` has found an event. */
   take(max: number): Run;
+  /** Runs have been taken, and are about to start. */
+  announce?(): void;
 }
 
 /** Runs of several keys as one batch. An event that has failed before comes alone, so that it cannot fail its neighbors again. */

@@ -15,6 +15,7 @@ import { CauseLog, logPluginErrors } from '../../shared/pipeline-log.ts';
 import { systemClock, systemTimer } from '../../shared/seams.ts';
 import { checkOptions } from '../plugins/check-options.ts';
 import { PluginLoader, type PluginSource } from '../plugins/plugin-loader.ts';
+import { type EnterContexts, loadCallContexts } from './call-contexts.ts';
 import type { LoadedHandler } from './call-handler.ts';
 import { emittedIn, SlotBoard, type SlotMessage, type SlotReport } from './slot-board.ts';
 import { Slots } from './slots.ts';
@@ -31,6 +32,8 @@ export interface HandlerOrigin {
   readonly pipeline: string;
   readonly topic: string;
   readonly directory: string;
+  /** The modules of the hook `callContext`. */
+  readonly contextModules?: readonly string[];
 }
 
 export interface HandlerTask {
@@ -85,7 +88,10 @@ export default async function run({ port, memory }: HandlerTask): Promise<never>
   });
   try {
     const origin = originIn(workerData);
-    serve(await loadHandler(origin, outbox.log), { origin, port, outbox, board: new SlotBoard(memory) });
+    const loaded = await loadHandler(origin, outbox.log);
+    // After the handler, which may set up what these modules look for.
+    const enter = await loadCallContexts(origin.contextModules ?? [], outbox.log);
+    serve(loaded, { origin, enter, port, outbox, board: new SlotBoard(memory) });
   } catch (error) {
     const message = error instanceof Error ? error.message : String(error);
     // Node.js never retries a module that it could not read. A new thread can.
@@ -96,13 +102,14 @@ export default async function run({ port, memory }: HandlerTask): Promise<never>
 }
 
 interface Serving {
+  readonly enter: EnterContexts | null;
   readonly origin: HandlerOrigin;
   readonly port: MessagePort;
   readonly outbox: Outbox;
   readonly board: SlotBoard;
 }
 
-function serve(loaded: LoadedHandler, { origin, port, outbox, board }: Serving): void {
+function serve(loaded: LoadedHandler, { origin, enter, port, outbox, board }: Serving): void {
   const { concurrency, timeoutMs, memoryMiB } = origin;
   let isWorn = false;
   const report = (report: SlotReport): void => {
@@ -114,7 +121,7 @@ function serve(loaded: LoadedHandler, { origin, port, outbox, board }: Serving):
     outbox.send({ type: 'report', report, carried: packRecords(emittedIn(report)) });
   };
   const onOverdue = (): void => outbox.send({ type: 'overdue' });
-  const slots = new Slots({ loaded, board, concurrency, timeoutMs, startTimer: systemTimer, report, onOverdue });
+  const slots = new Slots({ loaded, enter, board, concurrency, timeoutMs, startTimer: systemTimer, report, onOverdue });
   setInterval(() => board.beat(), pulseMsOf(timeoutMs));
   outbox.send({ type: 'loaded', unit: slots.unit });
   port.on('message', (message: SlotMessage) => {

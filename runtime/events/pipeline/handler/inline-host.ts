@@ -4,6 +4,7 @@
  */
 
 import type { StartTimer } from '../../shared/seams.ts';
+import type { EnterContexts } from './call-contexts.ts';
 import type { LoadedHandler } from './call-handler.ts';
 import type { SlotBoard, SlotMessage } from './slot-board.ts';
 import type { HandlerHost, HandlerThread, ThreadEvents } from './slot-runner.ts';
@@ -14,6 +15,7 @@ const MESSAGES_PER_TURN = 64;
 
 interface InlineOptions {
   readonly loaded: LoadedHandler;
+  readonly enter?: EnterContexts | null;
   readonly concurrency: number;
   readonly timeoutMs: number;
   readonly startTimer: StartTimer;

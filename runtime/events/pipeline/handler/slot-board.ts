@@ -21,6 +21,8 @@ export interface RunsMessage {
   readonly deliveries: Delivery[];
   /** For each run; empty for a handler without state. */
   readonly records: (string | null)[];
+  /** For each delivery: its values of the hook `callContext`. Absent: no plugin taps it. */
+  contexts?: (readonly unknown[])[];
   /** Between threads: the Kafka records that the events carry. */
   readonly carried?: PackedRecords;
 }

@@ -6,6 +6,7 @@
  * thread is idle, the events that have not started are taken back. A thread that ends is replaced when there is work for it.
  */
 
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { Attempt } from '../../../../core/events/scheduling/attempt.ts';
 import type { HandlingLimits } from '../../../../core/events/scheduling/handling-limits.ts';
 import type { StartTimer } from '../../shared/seams.ts';
@@ -52,6 +53,8 @@ export interface SlotRunnerOptions {
   readonly hasState: boolean;
   readonly limits: HandlingLimits;
   readonly startTimer: StartTimer;
+  /** An event's values of the hook `callContext`. Absent: no plugin taps it. */
+  readonly contextsOf?: ((event: CloudEvent) => readonly unknown[]) | undefined;
 }
 
 interface Worker {
@@ -113,6 +116,8 @@ export class SlotRunner implements HandlerRunner {
       ledger.add(this.unit === 'batch' ? { attempts: takeBatch(source, batchMax), record: null } : source.take(runMax));
       ledger.isExclusive = isAlone;
     }
+    // The contexts of the calls may be made by taps of `handling`.
+    if (this.#options.contextsOf !== undefined) source.announce?.();
     for (const worker of this.#workers) this.#send(worker);
     if (next === null) this.#planStealing();
   }
@@ -196,8 +201,11 @@ export class SlotRunner implements HandlerRunner {
   }
 
   #post({ ledger, thread }: Worker, cells: readonly number[]): Error | null {
+    const { hasState, contextsOf } = this.#options;
     try {
-      thread?.post(ledger.messageOf(cells, { state: this.#options.hasState }));
+      const message = ledger.messageOf(cells, { state: hasState });
+      if (contextsOf !== undefined) message.contexts = message.deliveries.map(({ event }) => contextsOf(event));
+      thread?.post(message);
       return null;
     } catch (error) {
       return error instanceof Error ? error : new Error(String(error));

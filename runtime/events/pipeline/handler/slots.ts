@@ -11,6 +11,7 @@ import type { Delivery } from '../../../../core/events/contracts.ts';
 import { failureOf } from '../../../../core/events/results/failure.ts';
 import { Fifo } from '../../../../core/kit/fifo.ts';
 import type { StartTimer } from '../../shared/seams.ts';
+import type { EnterContexts } from './call-contexts.ts';
 import {
   type CallResult,
   CallSignal,
@@ -32,6 +33,7 @@ const SLICE_MS = 20;
 
 export interface SlotsOptions {
   readonly loaded: LoadedHandler;
+  readonly enter?: EnterContexts | null | undefined;
   readonly board: SlotBoard;
   readonly concurrency: number;
   readonly timeoutMs: number;
@@ -45,6 +47,7 @@ interface SlotRun {
   readonly cell: number;
   readonly ticket: number;
   readonly deliveries: readonly Delivery[];
+  readonly contexts: RunsMessage['contexts'];
   readonly attempt: number;
   record: string | null;
   /** The index of its next event. */
@@ -102,12 +105,24 @@ export class Slots {
     this.#waiting.clear();
   }
 
-  #enqueue({ runs, deliveries: all, records }: RunsMessage): void {
+  #enqueue({ runs, deliveries: all, records, contexts: allContexts }: RunsMessage): void {
     for (let at = 0, from = 0; at < runs.length; at += 4) {
       const [cell, ticket, count, attempt] = [runs[at] ?? 0, runs[at + 1] ?? 0, runs[at + 2] ?? 0, runs[at + 3] ?? 1];
       const deliveries = all.slice(from, from + count);
       const record = records.length === 0 ? null : (records[at / 4] ?? null);
-      this.#queue.push({ cell, ticket, deliveries, attempt, record, at: 0, plain: 0, dueIn: -1, startedMs: 0 });
+      const contexts = allContexts?.slice(from, from + count);
+      this.#queue.push({
+        cell,
+        ticket,
+        deliveries,
+        contexts,
+        attempt,
+        record,
+        at: 0,
+        plain: 0,
+        dueIn: -1,
+        startedMs: 0,
+      });
       from += count;
     }
     this.#fill();
@@ -152,11 +167,12 @@ export class Slots {
 
   /** @returns when the call ended; null if it waits */
   #call(run: SlotRun, startedMs: number): number | null {
-    const { board } = this.#options;
+    const { board, enter } = this.#options;
+    const values = this.unit === 'event' ? run.contexts?.[run.at] : undefined;
     const signal = new CallSignal();
     board.enter(run.cell, run.at + 1);
     try {
-      const called = this.#invoke(run, signal);
+      const called = values && enter ? enter(values, () => this.#invoke(run, signal)) : this.#invoke(run, signal);
       if (!(called instanceof Promise)) return this.#succeed(run, called, this.#timed(startedMs, null));
       this.#await(run, { called, signal, startedMs });
       return null;

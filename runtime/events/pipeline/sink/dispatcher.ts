@@ -42,7 +42,7 @@ export class Dispatcher implements RunSource {
   }
 
   dispatch(now: Moment): void {
-    const { order, runner, hooks, pipeline, topic } = this.#parts;
+    const { order, runner, hooks } = this.#parts;
     this.#now = now;
     order.wake(now);
     this.offerTimers(now);
@@ -50,7 +50,12 @@ export class Dispatcher implements RunSource {
     if (this.isTickDue || this.isTicking) return this.#tickWhenQuiet();
     this.#starting = hooks.handling.isUsed() ? [] : null;
     runner.feed(this);
-    if (this.#starting?.length) hooks.handling.call(this.#starting, { pipeline, topic });
+    this.announce();
+  }
+
+  announce(): void {
+    const { hooks, pipeline, topic } = this.#parts;
+    if (this.#starting?.length) hooks.handling.call(this.#starting.splice(0), { pipeline, topic });
   }
 
   /** Call it before new deliveries are offered, too: a timer that is due comes before them. */

@@ -1,0 +1,43 @@
+/** The part of the plugin `opentelemetry` that runs on a handler's thread: it makes the event's span the active one. */
+
+import { AsyncLocalStorage } from 'node:async_hooks';
+import { isMainThread } from 'node:worker_threads';
+import type * as Api from '@opentelemetry/api';
+
+/** A span cannot cross threads, so pool threads get its identity. */
+export type CarriedSpan =
+  | { readonly span: Api.Span }
+  | (Omit<Api.SpanContext, 'traceState'> & { readonly state: string | undefined });
+
+export default async function create(): Promise<<Result>(value: unknown, call: () => Result) => Result> {
+  const { context, trace, createContextKey, createTraceState, ROOT_CONTEXT } = await import('@opentelemetry/api');
+  const probe = ROOT_CONTEXT.setValue(createContextKey('threadkeeper probe'), true);
+  // The SDK of the main thread is not on pool threads, and without a manager no context is ever active.
+  if (!isMainThread && context.with(probe, () => context.active()) !== probe)
+    context.setGlobalContextManager(contextManager(ROOT_CONTEXT));
+  const contextOf = (carried: CarriedSpan | undefined): Api.Context => {
+    if (carried === undefined) return ROOT_CONTEXT;
+    if ('span' in carried) return trace.setSpan(ROOT_CONTEXT, carried.span);
+    const { state, ...ids } = carried;
+    return trace.setSpanContext(ROOT_CONTEXT, state ? { ...ids, traceState: createTraceState(state) } : ids);
+  };
+  return (carried, call) => context.with(contextOf(carried as CarriedSpan | undefined), call);
+}
+
+export function contextManager(root: Api.Context): Api.ContextManager {
+  const storage = new AsyncLocalStorage<Api.Context>();
+  const manager: Api.ContextManager = {
+    active: () => storage.getStore() ?? root,
+    with: (context, call, self, ...args) => storage.run(context, () => call.apply(self, args)),
+    bind: (context, target) =>
+      typeof target === 'function'
+        ? new Proxy(target, { apply: (call, self, args) => storage.run(context, Reflect.apply, call, self, args) })
+        : target,
+    enable: () => manager,
+    disable: () => {
+      storage.disable();
+      return manager;
+    },
+  };
+  return manager;
+}
