@@ -132,7 +132,7 @@ full('the sender is told, nothing is lost or given up, and all goes on with room
 
     writeFileSync(marker, '');
     await beFull(service, url, range(31, 33));
-    assert.is(await service.stop(), 0, 'the exit code of the service that was stopped on a full disk');
+    assert.is(await service.stop(), 1, 'a stop that cannot commit what is done says so by its exit code');
     rmSync(marker);
     url = await begin(service);
     await takes(service, url, range(31, 40));
