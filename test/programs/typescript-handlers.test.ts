@@ -1,7 +1,7 @@
 /** Handlers that Node.js cannot simply import. With `tsx`, Vitest and Jest: test/soak/test-runners.test.ts. */
 
 import { execFile } from 'node:child_process';
-import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { runInNewContext } from 'node:vm';
@@ -64,6 +64,12 @@ t('the CommonJS entry points give the same objects as the ES modules, or say wha
   })).then(String, String).then(console.log)`;
   const isAble = Reflect.get(process.features, 'require_module') === true;
   assert.match(await node('-e', compare), isAble ? 'true,true,true,true' : 'needs Node.js 20.19');
+});
+
+t('every Node.js finds the same module for an entry point', () => {
+  const { exports } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
+  for (const door of ['.', './client', './plugin', './testing'])
+    assert.is(exports[door]['module-sync'], exports[door].default);
 });
 
 t('a handler of a sandbox, as in Jest, is awaited, and its error keeps its message and stack', async () => {

@@ -1,3 +1,3 @@
 /** Entry point `threadkeeper/client` for a `require` that cannot load ES modules. */
 
-module.exports = require('./native-require.cjs')('../../client/index.js');
+module.exports = require('./native-require.cjs')('threadkeeper/client');

@@ -1,3 +1,3 @@
 /** Entry point `threadkeeper` for a `require` that cannot load ES modules. */
 
-module.exports = require('./native-require.cjs')('../index.js');
+module.exports = require('./native-require.cjs')('threadkeeper');

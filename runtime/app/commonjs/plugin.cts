@@ -1,3 +1,3 @@
 /** Entry point `threadkeeper/plugin` for a `require` that cannot load ES modules. */
 
-module.exports = require('./native-require.cjs')('../../../core/hooks/index.js');
+module.exports = require('./native-require.cjs')('threadkeeper/plugin');

@@ -1,3 +1,3 @@
 /** Entry point `threadkeeper/testing` for a `require` that cannot load ES modules. */
 
-module.exports = require('./native-require.cjs')('../testing.js');
+module.exports = require('./native-require.cjs')('threadkeeper/testing');
