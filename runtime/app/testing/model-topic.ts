@@ -54,10 +54,11 @@ interface ModelTopicOptions {
   readonly stored?: (event: CloudEvent, place: { readonly partition: number; readonly offset: number }) => CloudEvent;
 }
 
-/** What one part has added to the disk and to the windows. */
+/** What one part has added to the disk and to the windows, and what it has left out. */
 interface Appended {
   readonly partitions: Set<number>;
   readonly ids: (readonly [window: DedupeWindow<true>, identity: string])[];
+  readonly duplicates: CloudEvent[];
 }
 
 /** The settled offsets of a partition: all below `offset`, and those in `beyond`, where a range stands for each run of several. */
@@ -128,26 +129,36 @@ export class ModelTopic implements Propagator {
     return this.#options.faultOf?.(event) ?? this.#partitioner.faultOf(event);
   }
 
-  async publish(events: readonly CloudEvent[], signal: AbortSignal): Promise<void> {
+  async publish(
+    events: readonly CloudEvent[],
+    signal: AbortSignal,
+    onDuplicates?: (events: readonly CloudEvent[]) => void,
+  ): Promise<void> {
     const patiently: Repeat = (call) => retry(call, { time: this.#time, signal });
     for (;;) {
       const part = await this.prepare(events, signal);
-      // All of them are duplicates.
-      if (part.ops.length === 0) return part.committed();
-      const committing = commitOnce(this.znodes, part.ops, patiently);
+      // Without operations, all of them are duplicates.
+      const committing =
+        part.ops.length === 0 ? Promise.resolve('committed') : commitOnce(this.znodes, part.ops, patiently);
       // A lost request never arrives later, so nothing was applied.
       const outcome = await committing.catch((error: unknown) => {
         part.aborted();
         throw error;
       });
-      if (outcome === 'committed') return part.committed();
+      if (outcome === 'committed') {
+        if (part.duplicates?.length) onDuplicates?.(part.duplicates);
+        return part.committed();
+      }
       part.aborted();
       await nextTurn();
       signal.throwIfAborted();
     }
   }
 
-  async prepare(events: readonly CloudEvent[], signal: AbortSignal): Promise<TransactionPart> {
+  async prepare(
+    events: readonly CloudEvent[],
+    signal: AbortSignal,
+  ): Promise<TransactionPart & { readonly duplicates?: readonly CloudEvent[] }> {
     if (events.length > this.batchMax)
       throw new Error(`expected at most ${this.batchMax} events, found ${events.length}`);
     const kept = this.disk.reduce((sum, entries) => sum + entries.length, 0);
@@ -162,7 +173,7 @@ export class ModelTopic implements Propagator {
       release = resolve;
     });
     await before;
-    const appended: Appended = { partitions: new Set(), ids: [] };
+    const appended: Appended = { partitions: new Set(), ids: [], duplicates: [] };
     const aborted = (): void => {
       this.#undo(appended);
       release();
@@ -179,7 +190,7 @@ export class ModelTopic implements Propagator {
       for (const group of this.groups.values()) group.wake();
       release();
     };
-    return this.track({ ops, committed, aborted });
+    return { ...this.track({ ops, committed, aborted }), duplicates: appended.duplicates };
   }
 
   /** Yields one partition after the other, two events at a time. */
@@ -243,7 +254,10 @@ export class ModelTopic implements Propagator {
       const [entries = [], window] = [this.disk[partition], dedupe?.windows[partition]];
       if (dedupe !== undefined && window !== undefined) {
         const [identity, nowMs] = [identityOf(event), dedupe.clock.now()];
-        if (window.find(identity, nowMs) !== null) continue;
+        if (window.find(identity, nowMs) !== null) {
+          appended.duplicates.push(event);
+          continue;
+        }
         window.add(identity, nowMs, true);
         appended.ids.push([window, identity]);
       }
