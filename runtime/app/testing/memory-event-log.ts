@@ -9,7 +9,12 @@
 
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import { DedupeWindow } from '../../../core/events/topics/dedupe-window.ts';
-import { TOPIC_DEFAULTS, type TopicSettings } from '../../../core/events/topics/topic-settings.ts';
+import {
+  type NamedSettings,
+  TOPIC_DEFAULTS,
+  type TopicSettings,
+  withNamed,
+} from '../../../core/events/topics/topic-settings.ts';
 import type { Clock, EventLogAccess, Propagator, TopicReading } from '../../../core/hooks/steps.ts';
 import type { RecordedEvent, RecordedEvents, TopicPlace, TopicReader } from '../../../core/hooks/topic-access.ts';
 import { encodeEvents, eventFault, readEvents } from '../../events/topics/batches.ts';
@@ -40,9 +45,10 @@ export class MemoryEventLog implements EventLogAccess {
   }
 
   /** @throws RangeError for another number of partitions than the topic has */
-  async topic(name: string, settings: TopicSettings, { from }: Pick<TopicReading, 'from'>): Promise<Propagator> {
+  async topic(name: string, named: NamedSettings, { from }: Pick<TopicReading, 'from'>): Promise<Propagator> {
     const kept = this.#kept.get(name) ?? { disk: [], windows: null };
     const { length } = kept.disk;
+    const settings = withNamed({ ...TOPIC_DEFAULTS, partitions: length || TOPIC_DEFAULTS.partitions }, named);
     if (length > 0 && length !== settings.partitions) {
       throw new RangeError(`topic ${name} has ${length} partitions, not ${settings.partitions}: they cannot change`);
     }
