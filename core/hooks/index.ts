@@ -143,6 +143,7 @@ export type {
   StepRecipe,
   Subscription,
   Timer,
+  TopicCursor,
   TopicReading,
   TransactionPart,
   ZnodeAccess,

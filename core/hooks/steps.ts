@@ -185,12 +185,27 @@ export interface Propagator {
    */
   scan?(signal: AbortSignal): AsyncIterable<readonly CloudEvent[]>;
   /**
+   * Like `scan`, but it can continue. For topics that several processes share. Absent: replies and `stateOf$` reach only the process
+   * that ran the handler.
+   */
+  cursor?(from: 'start' | 'end', signal: AbortSignal): Promise<TopicCursor>;
+  /** Null: not known yet. Absent: `stateOf` scans the state topic for a key that this process does not have. */
+  partitionCount?(): number | null;
+  /**
    * Joins as a consumer group. A second member of one group shares the partitions with the first, or is refused.
    * @param from  `start`: a new group begins with the first event that is kept. Default: where the propagator's options say
    */
   subscribe(group: string, from?: 'start'): Subscription;
   /** Lets go of everything; pending pulls resolve with null. Idempotent. */
   close(): Promise<void>;
+}
+
+/** A position in a topic, outside all consumer groups. Both methods reject with the signal's reason when it is aborted. */
+export interface TopicCursor {
+  /** The events from the position up to all that was committed before the call. Moves the position. One call at a time. */
+  rest(signal: AbortSignal): AsyncIterable<readonly CloudEvent[]>;
+  /** Resolves once there may be events after the position. */
+  untilMore(signal: AbortSignal): Promise<void>;
 }
 
 export interface Subscription {

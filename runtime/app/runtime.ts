@@ -230,6 +230,22 @@ export class Runtime {
   }
 
   /**
+   * The committed state of a key; undefined if it has none. Any process that runs the pipeline can read any key.
+   * @throws RangeError for an unknown pipeline, or one whose handler has no state
+   */
+  async stateOf(pipeline: string, key: string): Promise<unknown> {
+    return await this.pipelines.keysOf(pipeline).stateOf(key);
+  }
+
+  /**
+   * The state of a key: the present one, then each change that is committed. Cold; it continues across reloads, and completes when
+   * the pipeline is removed or closed. @throws as `stateOf`
+   */
+  stateOf$(pipeline: string, key: string): Observable<unknown> {
+    return this.pipelines.keysOf(pipeline).stateOf$(key);
+  }
+
+  /**
    * The durable event log: its topics, groups and placement. Loaded at the first call; closed with the runtime.
    * @throws RangeError with an ensemble elsewhere (`ensemble.connect`)
    */

@@ -6,17 +6,17 @@ import type {
   Propagator,
   StepContext,
   Subscription,
+  TopicCursor,
   TransactionPart,
 } from 'threadkeeper/plugin';
 import { KafkaCluster, type TopicLayout } from './cluster.ts';
+import { openCursor } from './cursor.ts';
 import { joinGroup } from './group.ts';
 import type { KafkaOptions } from './options.ts';
 import { IdempotentProducer, KafkaWriter } from './producer.ts';
-import { eventsIn, fetchBatches, offsetsAt } from './reading.ts';
 import { KafkaTransactions } from './transactions.ts';
 
 const BATCH_MAX = 1000;
-const SCAN_WAIT_MS = 50;
 /** How long a transaction under way may hold up the end. */
 const CLOSE_MS = 5000;
 
@@ -60,6 +60,7 @@ class KafkaTopic implements Propagator {
   readonly #subscriptions = new Set<Subscription>();
   /** Publishers wait in turn. */
   #line: Promise<unknown> = Promise.resolve();
+  #partitionCount: number | null = null;
 
   constructor(options: KafkaOptions, context: StepContext, groups: BrokerGroups) {
     this.#options = options;
@@ -70,7 +71,12 @@ class KafkaTopic implements Propagator {
       onFailure = resolve;
     });
     this.#whenOpen = this.#cluster.withRetries('the topic', () => this.#open(), { onFailure });
-    this.#whenOpen.catch(() => {}); // reported by `opened`, and to all who use the topic
+    this.#whenOpen.then(
+      ({ partitions }) => {
+        this.#partitionCount = [...partitions.keys()].length;
+      },
+      () => {}, // reported by `opened`, and to all who use the topic
+    );
     this.opened = Promise.race([this.#whenOpen, firstFailure]);
     this.#writer = new KafkaWriter(this.#cluster, options);
     this.#producer = new IdempotentProducer(this.#cluster, this.#writer);
@@ -90,30 +96,18 @@ class KafkaTopic implements Propagator {
   }
 
   async *scan(signal: AbortSignal): AsyncGenerator<readonly CloudEvent[]> {
-    const { partitions } = await this.#whenOpen;
+    await this.#whenOpen;
     await this.#transactions.finishOthers();
-    const indexes = [...partitions.keys()];
-    const retries = { signal };
-    const [start, end] = await this.#cluster.withRetries(
-      'the state',
-      () => Promise.all([offsetsAt(this.#cluster, indexes, 'start'), offsetsAt(this.#cluster, indexes, 'written end')]),
-      retries,
-    );
-    const wanted = new Map([...start].filter(([partition, offset]) => offset < (end.get(partition) ?? 0)));
-    while (wanted.size > 0) {
-      const limits = { maxWaitMs: SCAN_WAIT_MS, bytesMax: this.#options.prefetchBytes };
-      const reads = await this.#cluster.withRetries(
-        'the state',
-        async () => await fetchBatches(this.#cluster.call, await this.#cluster.layout(), wanted, limits),
-        retries,
-      );
-      for (const read of reads) {
-        const { events, next, partition } = eventsIn(this.#cluster.topic, read);
-        if (next >= (end.get(partition) ?? 0)) wanted.delete(partition);
-        else wanted.set(partition, next);
-        if (events.length > 0) yield events.map(({ event }) => event);
-      }
-    }
+    yield* (await this.cursor('start', signal)).rest(signal);
+  }
+
+  async cursor(from: 'start' | 'end', signal: AbortSignal): Promise<TopicCursor> {
+    const partitions = [...(await this.#whenOpen).partitions.keys()];
+    return await openCursor(this.#cluster, { partitions, from, bytesMax: this.#options.prefetchBytes, signal });
+  }
+
+  partitionCount(): number | null {
+    return this.#partitionCount;
   }
 
   subscribe(group: string, from: 'start' | 'end' = this.#options.from): Subscription {

@@ -13,6 +13,7 @@ import {
 import type { ProcessName } from '../../ensemble/admin/admin-protocol.ts';
 import type { MoveProgress, MoveReport } from '../../events/move/move-topic.ts';
 import type { ParkedEvent, PipelineStatus } from '../../events/pipeline/pipeline-status.ts';
+import type { KeyState, TimerOfKey } from '../../events/pipeline/state/key-states.ts';
 import type { CopyReport } from '../../events/registry/copy-registry.ts';
 import type { GroupSummary } from '../../events/topics/admin/summaries.ts';
 import type { TailedEvent, TailProblem } from '../../events/topics/consume/topic-tail.ts';
@@ -65,6 +66,8 @@ interface StreamedAnswers {
   'events.move': MoveProgress | MoveReport;
   'events.moveSchemas': CopyReport;
   'pipelines.parked': ParkedEvent;
+  'pipelines.state': KeyState;
+  'pipelines.timers': TimerOfKey;
   'letters.list': LettersPiece;
 }
 

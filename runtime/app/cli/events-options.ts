@@ -13,6 +13,7 @@ const PARTITION_MAX = 65_535;
 const TAIL_MAX = 1_000_000_000;
 /** As many as memory keeps, and as one answer may have. */
 const LETTERS_MAX = 1000;
+const KEYS_MAX = 100_000;
 const DAY_MS = 86_400_000;
 
 /** Adds the commands to a program. */
@@ -27,6 +28,7 @@ export function declareEvents(program: Command, run: RunCommand): void {
   declareGroups(events, run);
   declareFlow(events, run);
   declareParked(events, run);
+  declareState(events, run);
   declareDeadLetters(events, run);
 }
 
@@ -167,6 +169,20 @@ function declareParked(events: Command, run: RunCommand): void {
         .default('retry'),
     )
     .action(run(async () => (await import('./events/pipelines.ts')).releaseParked));
+}
+
+function declareState(events: Command, run: RunCommand): void {
+  const ofKeys = (name: string, description: string): Command =>
+    askingCommand(events, name, description)
+      .argument('<PIPELINE>', 'name of a pipeline whose handler has state')
+      .option('--key <K>', 'only this key')
+      .option('--limit <N>', `at most N, up to ${KEYS_MAX}`, wholeNumber({ min: 1, max: KEYS_MAX }), 100);
+  ofKeys('state', "list the committed state of a pipeline's keys")
+    .addHelpText('after', examples("threadkeeper events state customers --key ada --json | jq '.[0].state'"))
+    .action(run(async () => (await import('./events/state.ts')).printState));
+  ofKeys('timers', "list the timers of a pipeline's keys, the earliest first").action(
+    run(async () => (await import('./events/state.ts')).printTimers),
+  );
 }
 
 function declareDeadLetters(events: Command, run: RunCommand): void {

@@ -29,6 +29,8 @@ const READS: ReadonlySet<string> = new Set([
   'overview',
   'overview.follow',
   'pipelines.parked',
+  'pipelines.state',
+  'pipelines.timers',
   'schedules',
   'sessions.list',
   'status',

@@ -11,11 +11,13 @@ import {
 } from '../../events/pipeline/dead-letters/redrive.ts';
 import type { ParkedEvent, PipelineStatus } from '../../events/pipeline/pipeline-status.ts';
 import { RELEASE_MODES } from '../../events/pipeline/sink/sink.ts';
+import type { KeyState, TimerOfKey } from '../../events/pipeline/state/key-states.ts';
 import type { Runtime } from '../runtime.ts';
 import { letterFilter, partition } from './request-fields.ts';
 
 const WITHIN_MS_MAX = 24 * 3_600_000;
 const LIMIT_MAX = 1_000_000_000;
+const KEYS_MAX = 1_000_000;
 
 /** A summary that precedes the dead letters. */
 export interface LettersReport extends Omit<RedriveReport, 'letters'> {
@@ -30,6 +32,12 @@ export type LettersPiece = LettersReport | { readonly type: 'letter'; readonly l
 
 const pipeline = text();
 const limit = number({ min: 1, max: LIMIT_MAX, whole: true });
+/** Without `key`: all keys. */
+const keySelection = {
+  pipeline,
+  key: optional(text()),
+  limit: number({ min: 1, max: KEYS_MAX, whole: true, otherwise: 100 }),
+};
 
 export const PIPELINE_REQUESTS: AdminRequestGroup<Runtime> = {
   'pipelines.pause': answered({ pipeline }, (params, { host }) => {
@@ -49,6 +57,12 @@ export const PIPELINE_REQUESTS: AdminRequestGroup<Runtime> = {
   ),
   'pipelines.parked': streamed({ pipeline }, async function* (params, { host }): AsyncGenerator<ParkedEvent> {
     yield* host.pipelines.parked(params.pipeline);
+  }),
+  'pipelines.state': streamed(keySelection, async function* (params, { host }): AsyncGenerator<KeyState> {
+    yield* await host.pipelines.keysOf(params.pipeline).states(params);
+  }),
+  'pipelines.timers': streamed(keySelection, async function* (params, { host }): AsyncGenerator<TimerOfKey> {
+    yield* await host.pipelines.keysOf(params.pipeline).timers(params);
   }),
   'pipelines.release': answered(
     /** `key: null` means events without a key; left out, events of all keys. */

@@ -276,6 +276,22 @@ export class TestTopology {
   }
 
   /**
+   * The committed state of a key; undefined if it has none.
+   * @throws RangeError for an unknown pipeline, or one whose handler has no state
+   *
+   * @example
+   * import { defineHandler } from 'threadkeeper/plugin';
+   * const use = defineHandler({ name: 'count', state: true, create: () => ({ handle: (_, { state = 0 }) => ({ state: state + 1 }) }) });
+   * const counting = await testTopology({ pipelines: [{ name: 'visits', topic: 'visits', handler: { use } }] });
+   * await counting.publish('visits', [{ type: 'visit', partitionkey: 'ada' }]);
+   * await counting.stateOf('visits', 'ada'); // → 1
+   * await counting.close();
+   */
+  async stateOf(pipeline: string, key: string): Promise<unknown> {
+    return await this.#parts.pipelines.keysOf(pipeline).stateOf(key);
+  }
+
+  /**
    * The status of all pipelines and topics, as plain data.
    *
    * @example

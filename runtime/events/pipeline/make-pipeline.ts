@@ -18,7 +18,7 @@ import { sharedAbort, sharedSignal } from '../../kit/shared-abort.ts';
 import { namedLog } from '../shared/pipeline-log.ts';
 import type { Seams } from '../shared/seams.ts';
 import type { Znodes } from '../shared/znodes.ts';
-import { type CheckedPipeline, makeStep } from './config/check-pipelines.ts';
+import { type CheckedPipeline, lostStateWarning, makeStep } from './config/check-pipelines.ts';
 import { DeadLetters, type LettersTopic, writeDeadLetters } from './dead-letters/dead-letters.ts';
 import { EffectWriter } from './effects/effect-writer.ts';
 import type { HandlerRunner } from './handler/handler-runner.ts';
@@ -31,6 +31,7 @@ import { GroupMembership } from './sink/group-membership.ts';
 import { Sink } from './sink/sink.ts';
 import { Checkpoint, checkpointPath, readCheckpoint } from './source/checkpoint.ts';
 import { GeneratorHealth, Source } from './source/source.ts';
+import { KeyStates } from './state/key-states.ts';
 import type { OperatorStates } from './state/operator-states.ts';
 import { PipelineStore } from './state/pipeline-store.ts';
 import type { Topic } from './topic.ts';
@@ -59,6 +60,8 @@ export interface PipelineServices {
   readonly topics: Topics;
   /** Opens one more topic with a pipeline's propagator, or finds it open. */
   readonly openTopic: (pipeline: CheckedPipeline, name: string, purpose: 'letters' | 'state') => Promise<Topic>;
+  /** Of the pipelines whose handler has state, by name. */
+  readonly keyStates: Map<string, KeyStates>;
   /** Distinguishes this run of the process from earlier ones, and new stages from those that they replaced. */
   readonly run: string;
   /** Null: no other process runs these pipelines. */
@@ -293,12 +296,25 @@ async function makeSink(
     hooks,
     seams,
   });
+  if (hasState) showKeys(pipeline, { sink, topic }, services);
   const ready = async (): Promise<void> => {
     await runner.ready().catch((cause: unknown) => {
       throw new PluginError(plugin, hook, cause);
     });
   };
   return { sink, membership, states: known, ready };
+}
+
+/** Lets programs read the keys of the new sink. */
+function showKeys(
+  pipeline: string,
+  { sink, topic }: { readonly sink: Sink; readonly topic: Topic },
+  { keyStates, topics, sharing, seams }: PipelineServices,
+): void {
+  const known = keyStates.get(pipeline);
+  if (known !== undefined) return known.attach(sink, topic);
+  keyStates.set(pipeline, new KeyStates(pipeline, { sink, topic }, { topics, isShared: sharing !== null }));
+  if (sink.store.kind === 'memory') seams.log.warn(lostStateWarning(topic.name));
 }
 
 function makeStore(

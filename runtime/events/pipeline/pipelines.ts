@@ -22,6 +22,7 @@
 import type { Observable } from 'rxjs';
 import type { DeadLetter, Delivery } from '../../../core/events/contracts.ts';
 import { type CloudEvent, EventFormatError, type EventInit } from '../../../core/events/envelope/envelope.ts';
+import { handlerPipelineOf } from '../../../core/events/plan/config-shape.ts';
 import type { Plan } from '../../../core/events/plan/plan.ts';
 import type { ParkedSelection } from '../../../core/events/scheduling/parked-lines.ts';
 import type { PluginHealth } from '../../../core/hooks/plugin-hooks.ts';
@@ -47,6 +48,7 @@ import { schemasOf } from './schemas/schemas.ts';
 import type { TopicSchema } from './schemas/topic-schema.ts';
 import { type GeneratorLease, runsHere, type SharingNames } from './sharing.ts';
 import type { ReleaseMode } from './sink/sink.ts';
+import type { KeyStates } from './state/key-states.ts';
 import { Topics } from './topics.ts';
 
 /** @param signal  ends all waiting */
@@ -157,6 +159,7 @@ export class Pipelines {
       openTopic: (of, name, purpose) => openOwnTopic({ of, name, purpose }, this.#services, options.onPublished),
       topics: new Topics({ run, clock: seams.clock }),
       discards: new Map(),
+      keyStates: new Map(),
       run,
       sharing: sharing === null ? null : { ...sharing, leases: this.#leases },
       draining: this.#draining.signal,
@@ -245,6 +248,15 @@ export class Pipelines {
     return await this.#named(pipeline).lag();
   }
 
+  /** The committed state and timers of a pipeline's keys. @throws RangeError also if its handler has no state */
+  keysOf(pipeline: string): KeyStates {
+    const { name } = this.#named(pipeline);
+    const { keyStates } = this.#services;
+    const found = keyStates.get(name) ?? keyStates.get(handlerPipelineOf(name));
+    if (found !== undefined) return found;
+    throw new RangeError(`pipeline ${name} has no state: it needs a handler whose plugin declares state`);
+  }
+
   /** The dead letters in memory, oldest first: the last 1000 of one pipeline or of each. */
   deadLetters(pipeline?: string): readonly DeadLetter[] {
     return this.#chosen(pipeline).flatMap(({ letters }) => letters.list());
@@ -330,6 +342,7 @@ export class Pipelines {
       this.#reloading = null;
       const { discards } = this.#services;
       for (const name of discards.keys()) if (!this.#pipelines.has(name)) discards.delete(name);
+      this.#closeUnusedKeys();
     });
     this.#reloading = reloading.catch(() => {}); // the caller gets the error
     return await reloading;
@@ -462,6 +475,15 @@ export class Pipelines {
     return outcome;
   }
 
+  #closeUnusedKeys(): void {
+    const { keyStates } = this.#services;
+    for (const [name, keys] of keyStates) {
+      if (this.#checked.some(({ config, handler }) => config.name === name && handler?.hasState === true)) continue;
+      keyStates.delete(name);
+      keys.close();
+    }
+  }
+
   /** A caller may do without the outcome, so its rejection is handled here too. */
   #share(pipeline: string, isPaused: boolean): Promise<void> {
     const shared = this.#options.onPause?.(pipeline, isPaused) ?? Promise.resolve();
@@ -503,6 +525,7 @@ export class Pipelines {
     this.#draining.abort(new Error('the pipelines close'));
     this.#closing.abort(new Error('the pipelines close'));
     await this.#turn;
+    for (const keys of this.#services.keyStates.values()) keys.close();
     for (const pipeline of this.#pipelines.values()) await pipeline.close();
     await this.#services.topics.close();
     await this.#loader.hooks.run('stop', this.#info());

@@ -166,6 +166,7 @@ export class EventLog implements EventLogAccess {
       prepare: (events, signal) => topic.prepare(events, signal),
       faultOf: (event) => topic.faultOf(event),
       scan: (signal) => scanTopic(topic.partitions, signal),
+      partitionCount: () => topic.partitions.length,
       subscribe: (group, from) =>
         this.#groupOf(checkName('group', group), topic).join({ ...reading, from: from ?? reading.from }),
       // The topic stays open for others in the process.

@@ -101,6 +101,10 @@ export async function checkPipelines(options: AssembleOptions): Promise<readonly
   return checked;
 }
 
+export function lostStateWarning(topic: string): string {
+  return `topic ${topic} is in memory, so a restart loses the handler's state and timers: use the propagator log`;
+}
+
 /** Creates a step on this thread. @throws PluginError when `create` throws */
 export async function makeStep<Step>(step: CheckedStep<Step>, kind: StepKind, context: StepContext): Promise<Step> {
   try {

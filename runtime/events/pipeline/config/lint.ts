@@ -7,6 +7,7 @@
  * whether a schema is compatible with its earlier versions.
  */
 
+import { handlerPipelineOf } from '../../../../core/events/plan/config-shape.ts';
 import { flowWarnings, portWarnings } from '../../../../core/events/plan/config-warnings.ts';
 import { keyOf, redact } from '../../../../core/events/plan/redaction.ts';
 import { ConfigError, type ConfigProblem, PluginError } from '../../../../core/kit/errors.ts';
@@ -14,7 +15,7 @@ import { allPorts } from '../../../ensemble/replica/ensemble-ports.ts';
 import type { Seams } from '../../shared/seams.ts';
 import { mainThreadLoader } from '../plugins/plugin-loader.ts';
 import { schemasOf } from '../schemas/schemas.ts';
-import { checkPipelines } from './check-pipelines.ts';
+import { type CheckedPipeline, checkPipelines, lostStateWarning } from './check-pipelines.ts';
 import type { Config } from './pipeline-config.ts';
 
 export interface Finding {
@@ -61,7 +62,10 @@ export async function lintPipelines(options: LintOptions): Promise<readonly Find
       else throw error;
     }
   };
-  await gather(() => checkPipelines({ config, loader, origin, directory, seams, failed: fail }));
+  await gather(async () => {
+    const checked = await checkPipelines({ config, loader, origin, directory, seams, failed: fail });
+    findings.push(...stateInMemory(checked, config, origin));
+  });
   await gather(() => schemasOf({ schemas: config.schemas, directory, origin, services: null }));
   const nameless = problems.flatMap(({ key }) => NAMELESS.exec(key)?.[1] ?? []);
   const warnings = warningsOf(config, options.written ?? config, origin).filter(
@@ -73,6 +77,15 @@ export async function lintPipelines(options: LintOptions): Promise<readonly Find
 export function problemFinding({ origin, key, expected, found }: ConfigProblem): Finding {
   const message = `expected ${expected}${found === null ? '' : `, found ${found}`}`;
   return { level: 'error', code: 'config', origin, key, message };
+}
+
+function stateInMemory(checked: readonly CheckedPipeline[], { pipelines }: Config, origin: string): readonly Finding[] {
+  return checked.flatMap(({ config, handler, propagator }): Finding[] => {
+    if (handler?.hasState !== true || propagator.name !== 'memory') return [];
+    const index = pipelines.findIndex(({ name }) => name === config.name || handlerPipelineOf(name) === config.name);
+    const key = `pipelines[${index}].propagator`;
+    return [{ level: 'warning', code: 'state-in-memory', origin, key, message: lostStateWarning(config.topic) }];
+  });
 }
 
 function warningsOf({ ensemble, pipelines }: Config, written: Config, origin: string): readonly Finding[] {

@@ -7,6 +7,7 @@
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
+import { AS_DELAYED } from '../../../../core/events/scheduling/attempt.ts';
 import type { ToStore } from '../../../../core/events/scheduling/store-plan.ts';
 import type { Encoded } from '../state/pipeline-store.ts';
 import type { SinkParts } from './sink-parts.ts';
@@ -61,6 +62,7 @@ export class IndexWriter {
       await this.#commit([...moves.keys()], events, cleared);
       if (cleared.length > 0 && store.cleared.at(-1) === cleared.at(-1)) store.cleared.length -= cleared.length;
       for (const [one, { stored }] of moves) order.markStored(one, stored);
+      if (store.kind === 'memory') this.#warnOfLoss([...moves.keys()]);
     } catch (error) {
       for (const one of moves.keys()) order.markNotStored(one, 'later');
       this.#againAtMs = clock.elapsedMs() + AGAIN_MS;
@@ -130,6 +132,13 @@ export class IndexWriter {
       if (!signal.aborted) this.#report('no topic', `topic ${store.topic.name} cannot be created: ${String(error)}`);
     }
     onChange();
+  }
+
+  #warnOfLoss(moved: readonly ToStore[]): void {
+    if (this.#logged.has('memory') || !moved.some(({ as }) => as === AS_DELAYED)) return;
+    this.#logged.add('memory');
+    const { seams, topic } = this.#parts;
+    seams.log.warn(`topic ${topic} is in memory, so a restart loses its delayed events: use the propagator log`);
   }
 
   /** Logs the first problem of each kind. */

@@ -99,6 +99,15 @@ export class Sink {
     return this.#parts.store;
   }
 
+  /** Started and not closed; it may be paused. */
+  get isRunning(): boolean {
+    return this.#isStarted && !this.#closing.signal.aborted;
+  }
+
+  get hasMovingPartitions(): boolean {
+    return this.#parts.subscription.assignments !== undefined;
+  }
+
   get counts(): SinkCounts {
     const { counts } = this.#settlement;
     const { restarts, calls, totalMs, inner } = this.#parts.runner.load;

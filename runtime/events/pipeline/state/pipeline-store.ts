@@ -104,6 +104,12 @@ export class PipelineStore {
     });
   }
 
+  /** The committed records of all keys, from the topic. @throws what the propagator does */
+  async readKeys(signal: AbortSignal): Promise<ReadonlyMap<string, string>> {
+    const found = await this.#scan(() => true, signal);
+    return new Map([...found.values()].flatMap(({ keys }) => [...keys]));
+  }
+
   /** Takes over what `read` has found. @returns the partition's waiting events, by ascending id */
   install(partition: number, { waiting, keys }: LoadedPartition, seek: number): readonly RestoredEvent[] {
     for (const [key, record] of keys) this.commitKey(partition, key, record);

@@ -29,6 +29,18 @@ t('a configuration that can start has no findings', async () => {
   );
 });
 
+t('a handler with state gets a warning over memory, and none over log', async () => {
+  const over = (use: string) => {
+    const handler = { use: testPlugin('counting-handler') };
+    return told({ pipelines: [{ name: 'p', topic: 't', generator: INTERVAL, propagator: { use }, handler }] });
+  };
+  assert.match(
+    (await over('memory')).join(),
+    /^warning state-in-memory pipelines\[0\].propagator: topic t is in memory/,
+  );
+  assert.equal(await over('log'), []);
+});
+
 t('errors of all plugins are reported, of those that load and those that do not', async () => {
   const findings = await told({
     plugins: [testPlugin('no-plugin'), [testPlugin('configured'), { greetin: 'x' }]],

@@ -1,0 +1,50 @@
+/** Reads a Kafka topic without a consumer group, and remembers how far it has come. */
+
+import type { CloudEvent, TopicCursor } from 'threadkeeper/plugin';
+import type { KafkaCluster } from './cluster.ts';
+import { eventsIn, fetchBatches, offsetsAt, type ReadBatches } from './reading.ts';
+
+/** How long the broker holds a fetch: while an open transaction keeps the reader from the end, and while nothing new comes. */
+const REST_WAIT_MS = 50;
+const MORE_WAIT_MS = 500;
+const WHAT = 'reading';
+
+interface CursorOptions {
+  readonly partitions: readonly number[];
+  readonly from: 'start' | 'end';
+  readonly bytesMax: number;
+  readonly signal: AbortSignal;
+}
+
+export async function openCursor(cluster: KafkaCluster, options: CursorOptions): Promise<TopicCursor> {
+  const { partitions, from, bytesMax } = options;
+  const offsets = (place: 'start' | 'end' | 'written end', signal: AbortSignal) =>
+    cluster.withRetries(WHAT, () => offsetsAt(cluster, partitions, place), { signal });
+  const next = new Map(await offsets(from, options.signal));
+  const fetch = (
+    wanted: ReadonlyMap<number, number>,
+    maxWaitMs: number,
+    signal: AbortSignal,
+  ): Promise<readonly ReadBatches[]> => {
+    signal.throwIfAborted();
+    const once = async () => await fetchBatches(cluster.call, await cluster.layout(), wanted, { maxWaitMs, bytesMax });
+    return cluster.withRetries(WHAT, once, { signal });
+  };
+  return {
+    async *rest(signal): AsyncGenerator<readonly CloudEvent[]> {
+      // A transaction that ZooKeeper has committed may still be open here, so the end is behind all that is written.
+      const end = await offsets('written end', signal);
+      const left = () => new Map([...next].filter(([partition, offset]) => offset < (end.get(partition) ?? 0)));
+      for (let wanted = left(); wanted.size > 0; wanted = left()) {
+        for (const read of await fetch(wanted, REST_WAIT_MS, signal)) {
+          const { events } = eventsIn(cluster.topic, read);
+          next.set(read.partition, read.next);
+          if (events.length > 0) yield events.map(({ event }) => event);
+        }
+      }
+    },
+    async untilMore(signal) {
+      for (;;) if ((await fetch(new Map(next), MORE_WAIT_MS, signal)).some((read) => read.next > read.from)) return;
+    },
+  };
+}

@@ -1,0 +1,84 @@
+/** Two runtimes share a pipeline over `kafka`. Each can ask about any key, whichever of them has its partition. */
+
+import { defineHandler } from '../../core/hooks/define.ts';
+import type { Runtime } from '../../runtime/app/index.ts';
+import { eventually } from '../support/eventually.ts';
+import { findFreePorts } from '../support/free-ports.ts';
+import { range } from '../support/handler-rig.ts';
+import { start } from '../support/start-runtime.ts';
+import { assert, suite } from '../support/suite.ts';
+
+const t = suite('scenario/shared keys', { timeoutMs: 90_000 });
+
+const KEYS = range(12, (n) => `k${n}`);
+const PATIENCE = { withinMs: 60_000 };
+const log = (): void => {};
+let server: Runtime;
+let first: Runtime;
+let second: Runtime;
+
+async function startWorker(worker: string, brokers: string): Promise<Runtime> {
+  const use = defineHandler<undefined, { count: number; worker: string }>({
+    name: 'counter',
+    state: true,
+    create: () => ({
+      handle: (_, { state }) => {
+        const next = { count: (state?.count ?? 0) + 1, worker };
+        return { state: next, reply: next };
+      },
+    }),
+  });
+  const propagator = { use: 'kafka', options: { brokers, partitions: 4 } };
+  const pipelines = [{ name: 'visits', topic: 'in', propagator, handler: { use, threads: 0 } }];
+  return await start({ config: { ensemble: { connect: server.connectString, name: 'shop' }, pipelines }, log });
+}
+
+const visit = (partitionkey: string) => ({ type: 'visit', partitionkey });
+const statesOf = (runtime: Runtime) => Promise.all(KEYS.map((key) => runtime.stateOf('visits', key)));
+const handled = (runtime: Runtime): number => runtime.pipelines.status().pipelines[0]?.handled ?? 0;
+
+/** Visits every key once, and waits until that is committed. */
+async function visitAll(): Promise<void> {
+  const before = handled(first) + handled(second);
+  await first.publish('in', KEYS.map(visit));
+  await eventually(() => handled(first) + handled(second) === before + KEYS.length, PATIENCE);
+}
+
+t.before(async () => {
+  const [kafkaPort = 0] = await findFreePorts(1);
+  server = await start({ config: { ensemble: { inMemory: true, clientPort: 0, replicas: 1, kafkaPort } }, log });
+  first = await startWorker('first', `127.0.0.1:${kafkaPort}`);
+  second = await startWorker('second', `127.0.0.1:${kafkaPort}`);
+  await eventually(async () => {
+    await visitAll();
+    return handled(first) > 0 && handled(second) > 0;
+  }, PATIENCE);
+});
+
+t.after(async () => {
+  await Promise.all([first?.close(), second?.close()]);
+  await server?.close();
+});
+
+t('both read the same committed state of every key, and observe its changes', async () => {
+  await visitAll();
+  const states = await statesOf(first);
+  assert.equal(await statesOf(second), states);
+  assert.equal(new Set(states.map((state) => Object(state).worker)), new Set(['first', 'second']));
+  assert.is(await first.stateOf('visits', 'nobody'), undefined);
+  assert.is((await second.pipelines.keysOf('visits').states({ key: null, limit: 100 })).length, KEYS.length);
+
+  const { count } = Object(states[0]);
+  const seen = KEYS.map((): number[] => []);
+  for (const [at, key] of KEYS.entries())
+    first.stateOf$('visits', key).subscribe((state) => seen[at]?.push(Object(state).count));
+  await eventually(() => seen.every(({ length }) => length === 1), PATIENCE);
+  await visitAll();
+  await eventually(() => seen.every(({ length }) => length === 2), PATIENCE);
+  assert.equal(
+    seen,
+    KEYS.map(() => [count, count + 1]),
+  );
+});
+
+t.run();
