@@ -22,6 +22,8 @@ export interface Delivery {
   readonly timeMs?: number | undefined;
   /** Why the topic's schema refuses it. Only consumers of the program get such a delivery: in a pipeline it is a dead letter. */
   readonly schemaFault?: string | undefined;
+  /** Set if the event is a request to this pipeline: its caller waits for the handler's `reply`. */
+  readonly replyId?: string | undefined;
   /** The number of the partition's assignment (`Subscription.assignments`) by which it came. Absent: partitions never move. */
   readonly assignment?: number | undefined;
   /**
@@ -75,6 +77,8 @@ export type TimerSetting =
 
 /** The result of a handler whose plugin declares `state`. State and timers are committed with everything else. */
 export interface StatefulResult<State = unknown> extends HandlerResult {
+  /** The response to `runtime.request`, as JSON. It needs no `state`, and is ignored if the event is not a request. */
+  readonly reply?: unknown;
   /** The key's new state, as JSON. Absent keeps it, and `null` deletes it. */
   readonly state?: State | null | undefined;
   /** The key's timers by name. Setting one replaces it, and `null` cancels it. Others stay as they are. */

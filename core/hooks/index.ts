@@ -51,6 +51,7 @@ export { eventOfRecord, type OutgoingRecord, recordToWrite } from '../events/env
 export { type DeliveredRecord, type PlainRecordInit, plainRecord, recordOf } from '../events/envelope/plain-record.ts';
 export { traceOf, withTraceOf } from '../events/envelope/trace-context.ts';
 export { FencedError, NonRetryableError, RetryLaterError, UnavailableError } from '../events/results/failure.ts';
+export { RequestError, type RequestOptions } from '../events/results/reply.ts';
 export type { ZnodeOp } from '../events/results/znode-op.ts';
 export {
   EventClock,

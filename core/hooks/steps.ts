@@ -9,6 +9,7 @@
 import type { Delivery, HandlerResult, StatefulResult } from '../events/contracts.ts';
 import type { CloudEvent, EventInit, UndecodedEvent } from '../events/envelope/envelope.ts';
 import type { DeliveredRecord } from '../events/envelope/plain-record.ts';
+import type { RequestOptions } from '../events/results/reply.ts';
 import type { ZnodeOp } from '../events/results/znode-op.ts';
 import type { NamedSettings } from '../events/topics/topic-settings.ts';
 import type { StandardSchema } from '../kit/standard-schema.ts';
@@ -48,9 +49,10 @@ export interface StepContext {
   readonly topic: string;
   /**
    * For propagators: what the topic is for. `state` is a change log, of which the last event of each key has to stay, and
-   * which is read as a whole (`scan`). `letters` are dead letters, each by itself, whatever its key. Absent: events.
+   * which is read as a whole (`scan`). `letters` are dead letters, each by itself, whatever its key. `replies` are read at once,
+   * and need not be kept for long. Absent: events.
    */
-  readonly purpose?: 'events' | 'letters' | 'state';
+  readonly purpose?: 'events' | 'letters' | 'state' | 'replies';
   /** Directory of the configuration file: relative paths in options start here. */
   readonly directory: string;
   readonly log: PluginLog;
@@ -70,6 +72,15 @@ export interface StepContext {
    * instance; null for one that may come in. Those that are yielded all the same become dead letters. Absent for other steps.
    */
   readonly faultsOf?: (events: readonly EventInit[]) => Promise<readonly (string | null)[]>;
+  /**
+   * For generators whose senders wait for the handler: as `runtime.request`, but `send` gets the event, and has to yield it. This
+   * pipeline replies if it has a handler. Absent for other steps.
+   */
+  readonly request?: (
+    event: EventInit,
+    options: RequestOptions,
+    send: (event: EventInit) => Promise<void>,
+  ) => Promise<unknown>;
   /**
    * For generators: says how this one is, whenever that changes. `status` shows it with its `detail`, the log has the start of
    * each trouble, and while a generator is `failing`, `/readyz` answers 503. So a generator that cannot work yet reports that and
@@ -154,6 +165,8 @@ export interface TransactionPart {
   aborted(): void;
 }
 
+export type OnDuplicates = (events: readonly CloudEvent[]) => void;
+
 /** P = T(E). Carries the events of one topic from whoever publishes to whoever subscribes. */
 export interface Propagator {
   /** What a crash may cost: events ('at-most-once') or repetition ('at-least-once'). */
@@ -164,8 +177,9 @@ export interface Propagator {
    * Takes events in order; resolves once they are taken as firmly as the guarantee says, which may mean waiting for room.
    * Rejects with the signal's reason when it is aborted first: then none of them was taken. An error with `retryable: true` is
    * waited out: those that its `refused` lists are published again, or all where it lists none.
+   * @param onDuplicates  a propagator that drops duplicates calls it with those, before it resolves
    */
-  publish(events: readonly CloudEvent[], signal: AbortSignal): Promise<void>;
+  publish(events: readonly CloudEvent[], signal: AbortSignal, onDuplicates?: OnDuplicates): Promise<void>;
   /**
    * What keeps an event from ever being taken, however long it is waited for; null: nothing. `publish` and `prepare` throw for
    * such an event before they take any. Absent: nothing ever does.

@@ -69,7 +69,10 @@ const CHANGE_LOG = {
 /** Dead letters have the keys of their events, so compaction would keep only the last one of each key. */
 const LETTERS = { cleanup: 'delete' } as const;
 
-const KEPT = { events: {}, letters: LETTERS, state: CHANGE_LOG };
+/** A reply is read at once, or never. */
+const REPLIES = { partitions: 1, cleanup: 'delete', retentionMs: 3_600_000, segmentMs: 600_000, dedupeMs: 0 } as const;
+
+const KEPT = { replies: REPLIES, events: {}, letters: LETTERS, state: CHANGE_LOG };
 
 type Options = NonNullable<(typeof options)['~standard']['types']>['output'];
 

@@ -8,9 +8,18 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Observable } from 'rxjs';
 import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
+import type { RequestOptions } from '../../core/events/results/reply.ts';
 import type { PluginHealth } from '../../core/hooks/plugin-hooks.ts';
 import type { EventLogAccess } from '../../core/hooks/steps.ts';
-import { type EventInitOf, type TopicRef, topicName, writeEvents } from '../../core/hooks/topic-definition.ts';
+import {
+  type EventInitOf,
+  type ReplyOf,
+  readReply,
+  type TopicRef,
+  topicName,
+  writeEvent,
+  writeEvents,
+} from '../../core/hooks/topic-definition.ts';
 import { type PeerId, toPeerId } from '../../core/kit/ids.ts';
 import type { ClientOptions, ObservableClient, ZnodeState } from '../client/index.ts';
 import { lastingClient } from '../client/lasting-client.ts';
@@ -227,6 +236,21 @@ export class Runtime {
     if (this.#pipelines?.hasTopic(name) === true) return await this.#pipelines.publish(name, written);
     await (await this.eventLog()).publish(name, written);
     this.#warnOfJson(name, written);
+  }
+
+  /**
+   * Publishes one event, and resolves with its handler's `reply` once that is committed; with undefined if it returns none.
+   * @throws RequestError with the cause if there is no reply; RangeError if no pipeline handles the topic, or several do and `pipeline`
+   *   is missing; as `publish`
+   */
+  async request<Topic extends TopicRef>(
+    topic: Topic,
+    event: EventInitOf<Topic>,
+    options: RequestOptions = {},
+  ): Promise<ReplyOf<Topic>> {
+    const writing = writeEvent(topic, event);
+    const written = writing instanceof Promise ? await writing : writing;
+    return await readReply(topic, await this.pipelines.request(topicName(topic), written, options));
   }
 
   /**

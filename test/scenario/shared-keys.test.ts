@@ -81,4 +81,12 @@ t('both read the same committed state of every key, and observe its changes', as
   );
 });
 
+t('each gets the replies to its requests, whichever of them runs the handler', async () => {
+  for (const runtime of [first, second]) {
+    const replies = await Promise.all(KEYS.map((key) => runtime.request('in', visit(key), { timeoutMs: 60_000 })));
+    assert.equal(replies, await statesOf(runtime));
+    assert.equal(new Set(replies.map((reply) => Object(reply).worker)), new Set(['first', 'second']));
+  }
+});
+
 t.run();

@@ -52,7 +52,7 @@ export function parseKeyRecord(text: string | null): KeyRecord {
 export function keyRecordText({ state, timers, dead }: KeyRecord): string | null {
   if (state === undefined && timers.length + dead.length === 0) return null;
   const parts = [timers[0]?.atMs ?? null, state ?? null, timers.map(rowOf), dead.map(rowOf)];
-  const text = JSON.stringify(parts.slice(0, dead.length > 0 ? 4 : timers.length > 0 ? 3 : 2), refuseLoss);
+  const text = losslessJson(parts.slice(0, dead.length > 0 ? 4 : timers.length > 0 ? 3 : 2), 'state and timers');
   if (text.length <= KEY_RECORD_MAX) return text;
   throw new RangeError(`the state and timers of one key take ${text.length} characters, more than ${KEY_RECORD_MAX}`);
 }
@@ -132,12 +132,15 @@ function millisecondsOf(at: unknown): number {
   }
 }
 
-/** JSON would turn these into `{}` or null, and the handler would find that with the next event. */
-function refuseLoss(name: string, value: unknown): unknown {
-  const isLost = value instanceof Map || value instanceof Set || (typeof value === 'number' && !Number.isFinite(value));
-  if (!isLost) return value;
-  const found = typeof value === 'number' ? String(value) : `a ${value.constructor.name}`;
-  throw new TypeError(`state and timers hold JSON, and ${/^\d+$/.test(name) ? 'a value' : name} is ${found}`);
+/** @throws TypeError for values that JSON would turn into `{}` or null. @param what  for the message, in the plural */
+export function losslessJson(whole: unknown, what: string): string {
+  return JSON.stringify(whole, (name, value: unknown) => {
+    const isLost =
+      value instanceof Map || value instanceof Set || (typeof value === 'number' && !Number.isFinite(value));
+    if (!isLost) return value;
+    const found = typeof value === 'number' ? String(value) : `a ${value.constructor.name}`;
+    throw new TypeError(`${what} hold JSON, and ${/^\d*$/.test(name) ? 'a value' : name} is ${found}`);
+  });
 }
 
 function withTimer(timers: readonly KeyTimer[], timer: KeyTimer): readonly KeyTimer[] {

@@ -13,9 +13,10 @@ import { type AttributeRules, Attributes } from './attributes.ts';
 import { Bodies, type BodyLimits } from './bodies.ts';
 import type { IngestQueue, Outcome } from './ingest-queue.ts';
 import { noRoom, Refusal, refuse } from './refusal.ts';
+import { Replies, type ReplyRules } from './replies.ts';
 import { checkSignature, type SignatureRules } from './signature.ts';
 
-interface GateRules extends BodyLimits, AttributeRules {
+interface GateRules extends BodyLimits, AttributeRules, ReplyRules {
   readonly path: string;
   readonly type: string;
   readonly token: string | null;
@@ -36,8 +37,11 @@ export class Gate {
   readonly #attributes: Attributes;
   readonly #faultsOf: StepContext['faultsOf'];
   readonly #secret: Buffer | null;
+  readonly #replies: Replies | null;
 
-  constructor(rules: GateRules, queue: IngestQueue, { faultsOf, log }: StepContext) {
+  constructor(rules: GateRules, queue: IngestQueue, context: StepContext) {
+    const { faultsOf, log } = context;
+    this.#replies = rules.reply ? new Replies(rules, context) : null;
     this.#rules = rules;
     this.#queue = queue;
     this.#bodies = new Bodies(rules);
@@ -60,18 +64,24 @@ export class Gate {
       const body = this.#bodies.unpack(request, sent);
       const events = this.#attributes.addTo(readHttpEvents(request.headers, body, { type }), request.headers);
       const bytes = body.length + events.length * EVENT_BYTES;
-      if ((await this.#queue.within(bytes, () => this.#publish(events))) === 'refused') throw noRoom(NOT_TAKEN);
+      const replies = this.#replies;
+      if (replies !== null) {
+        const asking = () => replies.ask(events, (request) => this.#publish(request));
+        return replies.send(response, await this.#queue.within(bytes, asking));
+      }
+      await this.#queue.within(bytes, () => this.#publish(events));
       response.writeHead(204).end();
     } catch (error) {
       refuse(request, response, refusalOf(error));
     }
   }
 
-  async #publish(events: readonly EventInit[]): Promise<Outcome> {
+  async #publish(events: readonly EventInit[]): Promise<void> {
     const faults = (await this.#faultsOf?.(events)) ?? [];
     const wrong = faults.findIndex((fault) => fault !== null);
     if (wrong !== -1) throw new Refusal(400, `event ${wrong + 1}: ${faults[wrong]}`);
-    return await new Promise((answer) => this.#queue.add({ events, answer }));
+    const outcome = await new Promise<Outcome>((answer) => this.#queue.add({ events, answer }));
+    if (outcome === 'refused') throw noRoom(NOT_TAKEN);
   }
 
   #checkPath({ url = '' }: IncomingMessage): void {

@@ -21,6 +21,8 @@
  * | 413 | the body is larger than `bodyBytesMax` |
  * | 503 | requests exceed `waitingMax` or `bufferBytesMax`, the pipeline is paused, the disk is full, or the process is stopping: send again after `retry-after` |
  *
+ * With `reply`, a request holds one event, and its response is the handler's reply: see [Requests](requests.md#over-http).
+ *
  * At most 4,096 connections stay open beside those whose requests wait for the topic: a further one closes the one that was idle longest.
  *
  * A sender that gets no answer sends again, so give events ids of your own and let the topic drop repetitions (`dedupeMs`).
@@ -37,6 +39,7 @@ import {
   checked,
   defineGenerator,
   fields,
+  flag,
   number,
   optional,
   type StepContext,
@@ -73,6 +76,12 @@ const options = fields({
   key: optional(text()),
   /** Part that becomes the id of events without one, such as `data.id` or `xgithubdelivery`. */
   id: optional(text()),
+  /** Respond with the handler's `reply`, once it is committed. */
+  reply: flag(false),
+  /** The pipeline that replies, if this one has no handler and several others handle the topic. */
+  replyFrom: optional(text()),
+  /** How long to wait for the reply, in milliseconds; then the response is 504. */
+  replyTimeoutMs: number({ min: 1, max: 3_600_000, whole: true, otherwise: 30_000 }),
   /** Largest body in bytes, after unpacking. */
   bodyBytesMax: number({ min: 1, max: 64 * 1024 * 1024, whole: true, otherwise: 1024 * 1024 }),
   /** Requests that may wait for room in the topic. */
@@ -174,6 +183,8 @@ class EventServer implements AsyncIterable<AnsweredEvents> {
     this.#queue.close();
     this.#server.close();
     this.#server.closeIdleConnections();
-    setTimeout(() => this.#server.closeAllConnections(), FAREWELL_MS).unref();
+    // Handlers outlive the generator, and may still reply.
+    const { reply, replyTimeoutMs } = this.#options;
+    setTimeout(() => this.#server.closeAllConnections(), FAREWELL_MS + (reply ? replyTimeoutMs : 0)).unref();
   }
 }

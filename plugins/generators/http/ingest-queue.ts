@@ -51,7 +51,7 @@ export class IngestQueue {
   }
 
   /** Counts a request against the limits while `work` checks it, adds it and waits for its outcome. */
-  async within(bytes: number, work: () => Promise<Outcome>): Promise<Outcome> {
+  async within<Result>(bytes: number, work: () => Promise<Result>): Promise<Result> {
     this.#count += 1;
     this.#bytes += bytes;
     try {

@@ -25,6 +25,10 @@ const KEPT = {
   events: {},
   letters: { settings: { 'cleanup.policy': 'delete' } },
   state: { partitions: 1, settings: { 'cleanup.policy': 'compact' } },
+  replies: {
+    partitions: 1,
+    settings: { 'cleanup.policy': 'delete', 'retention.ms': '3600000', 'segment.ms': '600000' },
+  },
 } as const;
 
 /** Resolves once the topic is there, or the first attempt has failed for the moment. @throws KafkaRefusal */

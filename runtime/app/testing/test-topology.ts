@@ -10,6 +10,15 @@ import { fileURLToPath } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
 import type { DeadLetter } from '../../../core/events/contracts.ts';
 import type { CloudEvent, EventInit } from '../../../core/events/envelope/envelope.ts';
+import type { RequestOptions } from '../../../core/events/results/reply.ts';
+import {
+  type EventInitOf,
+  type ReplyOf,
+  readReply,
+  type TopicRef,
+  topicName,
+  writeEvent,
+} from '../../../core/hooks/topic-definition.ts';
 import type { Config } from '../../events/pipeline/config/pipeline-config.ts';
 import type { PipelinesStatus } from '../../events/pipeline/pipeline-status.ts';
 import { type Pipelines, startPipelines } from '../../events/pipeline/pipelines.ts';
@@ -273,6 +282,28 @@ export class TestTopology {
    */
   deadLetters(pipeline?: string): readonly DeadLetter[] {
     return this.#parts.pipelines.deadLetters(pipeline);
+  }
+
+  /**
+   * As `runtime.request`. Advances the clock until the reply comes, or the request times out.
+   *
+   * @example
+   * topology.fail('ship', { at: 'handler' });
+   * await topology.request('orders', { type: 'order' }); // → undefined
+   * topology.events('shipped').map(({ atMs }) => atMs); // → [100]
+   */
+  async request<Topic extends TopicRef>(
+    topic: Topic,
+    event: EventInitOf<Topic>,
+    options: RequestOptions = {},
+  ): Promise<ReplyOf<Topic>> {
+    const reply = this.#parts.pipelines.request(topicName(topic), await writeEvent(topic, event), options);
+    let isOver = false;
+    void Promise.allSettled([reply]).then(() => {
+      isOver = true;
+    });
+    await this.clock.advance(Number.MAX_SAFE_INTEGER, () => isOver);
+    return await readReply(topic, await reply);
   }
 
   /**

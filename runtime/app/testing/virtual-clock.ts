@@ -165,6 +165,7 @@ export class VirtualClock implements Clock {
   /**
    * Advances by `ms`, and stops at every wait that is due on the way. Resolves once everything caused by that is done. Concurrent calls
    * run one after another.
+   * @param isDone  stops it early, at the first moment at which it returns true
    * @throws RangeError for a time that is negative or not finite; the clock does not move then. Error if something never becomes idle
    *   (1,000 turns of the event loop, or 10,000 waits that end at one moment); the clock stays at that moment
    *
@@ -178,10 +179,10 @@ export class VirtualClock implements Clock {
    * topology.events('ticks').map(({ atMs }) => atMs); // → [1000, 2000, 3000]
    * await topology.close();
    */
-  async advance(ms: number): Promise<void> {
+  async advance(ms: number, isDone: () => boolean = () => false): Promise<void> {
     if (!Number.isFinite(ms) || ms < 0)
       throw new RangeError(`expected 0 or more milliseconds to advance a clock, found ${ms}`);
-    const moved = this.#moving.then(() => this.#moveTo(this.#elapsedMs + ms));
+    const moved = this.#moving.then(() => this.#moveTo(this.#elapsedMs + ms, isDone));
     this.#moving = moved.catch(() => {});
     await moved;
   }
@@ -205,10 +206,10 @@ export class VirtualClock implements Clock {
     return () => this.#followers.delete(follower);
   }
 
-  async #moveTo(endMs: number): Promise<void> {
+  async #moveTo(endMs: number, isDone: () => boolean): Promise<void> {
     await untilIdle();
     let stops = 0;
-    for (let next = this.#nextWait(); next !== null && next.dueMs <= endMs; next = this.#nextWait()) {
+    for (let next = this.#nextWait(); next !== null && next.dueMs <= endMs && !isDone(); next = this.#nextWait()) {
       stops = next.dueMs > this.#elapsedMs ? 1 : stops + 1;
       if (stops > STOPS_MAX) {
         throw new Error(`${STOPS_MAX} waits have ended at one moment: something repeatedly waits for 0 ms`);
@@ -218,7 +219,7 @@ export class VirtualClock implements Clock {
       if (this.#waits.delete(next)) next.end();
       await untilIdle();
     }
-    await this.#bringTo(endMs);
+    if (!isDone()) await this.#bringTo(endMs);
   }
 
   async #bringTo(elapsedMs: number): Promise<void> {

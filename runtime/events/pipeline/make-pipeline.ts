@@ -8,6 +8,7 @@
 import type { EventInit } from '../../../core/events/envelope/envelope.ts';
 import { isReader } from '../../../core/events/plan/config-shape.ts';
 import { deadLetterTopicOf } from '../../../core/events/results/dead-letter.ts';
+import type { RequestOptions } from '../../../core/events/results/reply.ts';
 import { CREDITS_PER_SLOT } from '../../../core/events/scheduling/store-plan.ts';
 import { stateTopicOf } from '../../../core/events/state/state-log.ts';
 import type { HookTable } from '../../../core/hooks/plugin-hooks.ts';
@@ -26,9 +27,11 @@ import type { StepName } from './handler/outcome.ts';
 import { makeOperatorRunner } from './operators/operator-runner.ts';
 import { OwnTopic } from './own-topic.ts';
 import { Pipeline, type SinkStage, type SourceStage } from './pipeline.ts';
+import { type Requests, replyTopicFor } from './requests.ts';
 import { fenceOf, type GeneratorLease, placeOf, runsHere, type Sharing } from './sharing.ts';
 import { GroupMembership } from './sink/group-membership.ts';
 import { Sink } from './sink/sink.ts';
+import type { SinkReplies } from './sink/sink-parts.ts';
 import { Checkpoint, checkpointPath, readCheckpoint } from './source/checkpoint.ts';
 import { GeneratorHealth, Source } from './source/source.ts';
 import { KeyStates } from './state/key-states.ts';
@@ -60,6 +63,7 @@ export interface PipelineServices {
   readonly topics: Topics;
   /** Opens one more topic with a pipeline's propagator, or finds it open. */
   readonly openTopic: (pipeline: CheckedPipeline, name: string, purpose: 'letters' | 'state') => Promise<Topic>;
+  readonly requests: Requests;
   /** Of the pipelines whose handler has state, by name. */
   readonly keyStates: Map<string, KeyStates>;
   /** Distinguishes this run of the process from earlier ones, and new stages from those that they replaced. */
@@ -217,6 +221,10 @@ async function makeSource(
     batchSize: batchSizeFor(topic, checked.config),
     ...(lease === null ? {} : { standbySince: lease.standbySince }),
     faultsOf: (events: readonly EventInit[]) => topics.faultsFor(topic, events),
+    request: async (event: EventInit, options: RequestOptions, send: (event: EventInit) => Promise<void>) => {
+      const { name } = services.requests.replierOf(topic.name, options.pipeline, pipeline).config;
+      return await services.requests.ask(event, { ...options, pipeline: name, topic: topic.name, send });
+    },
   };
   const writer = writerOf(pipeline, services, { part: `generator${place}`, lease });
   const gone = sharedAbort();
@@ -293,6 +301,7 @@ async function makeSink(
     writer: writerOf(pipeline, services, { part: null, subscription }),
     topics,
     letters,
+    replies: repliesOf(checked, topic, services),
     hooks,
     seams,
   });
@@ -303,6 +312,28 @@ async function makeSink(
     });
   };
   return { sink, membership, states: known, ready };
+}
+
+function repliesOf(
+  checked: CheckedPipeline,
+  { canPrepare }: Topic,
+  { requests, seams, closing }: PipelineServices,
+): SinkReplies {
+  const name = replyTopicFor(checked);
+  let hasWarned = false;
+  const open = async (): Promise<Topic | null> => {
+    try {
+      const topic = canPrepare ? await requests.topicOf(checked) : null;
+      return topic?.canPrepare === true ? topic : null;
+    } catch (error) {
+      // Otherwise one request would stop the pipeline.
+      if (!hasWarned && !closing.aborted)
+        seams.log.warn(`replies reach only this process, because topic ${name} cannot be created: ${String(error)}`);
+      hasWarned = true;
+      return null;
+    }
+  };
+  return { topic: name, open, deliver: (reply) => requests.deliver(reply) };
 }
 
 /** Lets programs read the keys of the new sink. */

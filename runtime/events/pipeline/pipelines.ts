@@ -24,6 +24,7 @@ import type { DeadLetter, Delivery } from '../../../core/events/contracts.ts';
 import { type CloudEvent, EventFormatError, type EventInit } from '../../../core/events/envelope/envelope.ts';
 import { handlerPipelineOf } from '../../../core/events/plan/config-shape.ts';
 import type { Plan } from '../../../core/events/plan/plan.ts';
+import type { RequestOptions } from '../../../core/events/results/reply.ts';
 import type { ParkedSelection } from '../../../core/events/scheduling/parked-lines.ts';
 import type { PluginHealth } from '../../../core/hooks/plugin-hooks.ts';
 import type { BrokerGroups, EventLogAccess, GeneratorInstances } from '../../../core/hooks/steps.ts';
@@ -44,6 +45,7 @@ import type { Pipeline } from './pipeline.ts';
 import type { ParkedEvent, PipelinesStatus } from './pipeline-status.ts';
 import { mainThreadLoader, type PluginLoader } from './plugins/plugin-loader.ts';
 import type { ReloadOptions, ReloadOutcome } from './reload/reload.ts';
+import { Requests } from './requests.ts';
 import { schemasOf } from './schemas/schemas.ts';
 import type { TopicSchema } from './schemas/topic-schema.ts';
 import { type GeneratorLease, runsHere, type SharingNames } from './sharing.ts';
@@ -147,6 +149,7 @@ export class Pipelines {
     this.#observeFeed = observeFeed;
     const run = Math.floor(seams.random() * 2 ** 48).toString(36);
     const { directory, znodes, eventLog = null, brokerGroups = null, tree = null, config, sharing = null } = options;
+    const topics = new Topics({ run, clock: seams.clock });
     this.#services = {
       directory,
       znodes,
@@ -157,7 +160,16 @@ export class Pipelines {
       hooks: loader.hooks,
       seams,
       openTopic: (of, name, purpose) => openOwnTopic({ of, name, purpose }, this.#services, options.onPublished),
-      topics: new Topics({ run, clock: seams.clock }),
+      topics,
+      requests: new Requests({
+        pipelines: () => this.#checked,
+        openTopic: (of, name) => openOwnTopic({ of, name, purpose: 'replies' }, this.#services, options.onPublished),
+        topics,
+        isShared: sharing !== null,
+        run,
+        seams,
+        signal: this.#closing.signal,
+      }),
       discards: new Map(),
       keyStates: new Map(),
       run,
@@ -184,6 +196,12 @@ export class Pipelines {
     const faults = await target.faultsOf(complete);
     if (faults !== null) throw new EventFormatError(faultTexts(topic, complete, faults));
     await target.publish(complete, this.#draining.signal);
+  }
+
+  /** Publishes one event, and resolves with its handler's reply once that is committed. @throws RequestError, and as `publish` */
+  async request(topic: string, event: EventInit, options: RequestOptions = {}): Promise<unknown> {
+    const send = (request: EventInit): Promise<void> => this.publish(topic, [request]);
+    return await this.#services.requests.ask(event, { ...options, topic, send });
   }
 
   hasTopic(topic: string): boolean {

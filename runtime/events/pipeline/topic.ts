@@ -7,7 +7,7 @@
 
 import type { Delivery } from '../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
-import type { Propagator, TransactionPart } from '../../../core/hooks/steps.ts';
+import type { OnDuplicates, Propagator, TransactionPart } from '../../../core/hooks/steps.ts';
 import { isRetryable, pauseAfter } from '../../kit/retry.ts';
 import { publishInSlices } from '../shared/publish-refused-error.ts';
 import type { Seams } from '../shared/seams.ts';
@@ -18,6 +18,8 @@ export class Topic {
   readonly name: string;
   readonly propagator: Propagator;
   readonly feed = new EventFeed();
+  /** Gets the events that `publish` has dropped as duplicates. Set by the first request. */
+  onDuplicates: OnDuplicates | undefined;
   #schema: TopicSchema | null = null;
   /** What `faultsOf` has encoded, by the event that was given. */
   readonly #encoded = new WeakMap<CloudEvent, CloudEvent>();
@@ -78,7 +80,11 @@ export class Topic {
         const result = schema.read(delivery.event, delivery.timeMs);
         const event = result instanceof Promise ? await result : result;
         if (typeof event !== 'string') read.push(event === delivery.event ? delivery : { ...delivery, event });
-        else read.push({ ...delivery, schemaFault: `the record does not match the schema of topic ${this.name}: ${event}` });
+        else
+          read.push({
+            ...delivery,
+            schemaFault: `the record does not match the schema of topic ${this.name}: ${event}`,
+          });
       }
       return read;
     });
@@ -123,7 +129,7 @@ export class Topic {
   async #publishSlice(slice: readonly CloudEvent[], signal: AbortSignal): Promise<void> {
     const stored = this.#schema === null ? slice : await this.#encode(slice);
     try {
-      await this.propagator.publish(stored, signal);
+      await this.propagator.publish(stored, signal, this.onDuplicates);
     } catch (error) {
       const refused = refusedIn(error);
       if (refused === null) throw error;

@@ -162,7 +162,7 @@ export class EventLog implements EventLogAccess {
     return {
       guarantee: topic.guarantee,
       batchMax: topic.batchMax,
-      publish: (events, signal) => topic.publish(events, signal),
+      publish: (events, signal, onDuplicates) => topic.publish(events, signal, onDuplicates),
       prepare: (events, signal) => topic.prepare(events, signal),
       faultOf: (event) => topic.faultOf(event),
       scan: (signal) => scanTopic(topic.partitions, signal),

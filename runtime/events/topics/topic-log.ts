@@ -14,7 +14,7 @@ import { type CloudEvent, keyOf } from '../../../core/events/envelope/envelope.t
 import { Partitioner, partitionOfKey, partitionWantedBy } from '../../../core/events/envelope/partitioner.ts';
 import { identityOf } from '../../../core/events/topics/dedupe-window.ts';
 import type { TopicSettings } from '../../../core/events/topics/topic-settings.ts';
-import type { Clock, Propagator, Subscription, TransactionPart } from '../../../core/hooks/steps.ts';
+import type { Clock, OnDuplicates, Propagator, Subscription, TransactionPart } from '../../../core/hooks/steps.ts';
 import type { EventLogReport } from '../../ensemble/admin/metrics/runtime-report.ts';
 import { OwnerError } from '../shared/owner-errors.ts';
 import { PublishRefusedError } from '../shared/publish-refused-error.ts';
@@ -120,7 +120,7 @@ export class TopicLog implements Propagator {
    * @throws the signal's reason: nothing was published. OwnerError: a partition's owner refused its share, for example because an event is
    * too large. PublishRefusedError: it refused them for the moment, for example because the disk is full
    */
-  async publish(events: readonly CloudEvent[], signal: AbortSignal): Promise<void> {
+  async publish(events: readonly CloudEvent[], signal: AbortSignal, onDuplicates?: OnDuplicates): Promise<void> {
     const routed = this.#route(events);
     const bytes = totalBytes(routed);
     await this.#options.budget.take(bytes, signal);
@@ -133,6 +133,9 @@ export class TopicLog implements Propagator {
         const missing = shares.filter((share) => refused.has(share));
         throw this.#failureOf([...missing.map((share) => refused.get(share)), ...others], missing, events);
       }
+      if (onDuplicates === undefined || !this.#looksForRepetitions) return;
+      const fresh = new Set(shares.flatMap((share) => share.events));
+      onDuplicates(events.filter((event) => !fresh.has(event)));
     } finally {
       this.#options.budget.release(bytes);
     }

@@ -11,6 +11,7 @@ import { type DeliveredRecord, recordOf } from '../../../../core/events/envelope
 import { withTraceOf } from '../../../../core/events/envelope/trace-context.ts';
 import { NonRetryableError } from '../../../../core/events/results/failure.ts';
 import { parseHandlerResult } from '../../../../core/events/results/handler-result.ts';
+import { type RepliedResult, withEmptyReplies, withReply } from '../../../../core/events/results/reply.ts';
 import {
   type KeyRecord,
   keyRecordText,
@@ -34,7 +35,7 @@ export interface LoadedHandler {
 }
 
 export interface CallResult {
-  readonly result: HandlerResult;
+  readonly result: RepliedResult;
   /** Undefined: unchanged. */
   readonly record?: string | null | undefined;
 }
@@ -91,15 +92,19 @@ export function unitOf({ handler, state }: LoadedHandler): 'event' | 'batch' {
 /** Throws or rejects with what the handler does. */
 export function callBatch({ handler }: LoadedHandler, handlings: readonly Handling[]): Maybe<CallResult> {
   const events = handlings.map(({ event }) => event);
-  return whenReturned(handler.handleBatch?.(events, handlings), (value) => ({ result: portable(value, null) }));
+  return whenReturned(handler.handleBatch?.(events, handlings), (value) => ({
+    result: withEmptyReplies(portable(value, null), handlings),
+  }));
 }
 
 /** Throws or rejects with what the handler does. */
 export function callEvent(loaded: LoadedHandler, handling: Handling, record: string | null): Maybe<CallResult> {
   if (loaded.state !== null) return callWithState(loaded, handling, record);
   const value = handle(loaded.handler, handling);
-  if (value === undefined) return NO_EFFECT;
-  return whenReturned(value, (returned) => ({ result: portable(returned, handling.event) }));
+  if (value === undefined && handling.replyId === undefined) return NO_EFFECT;
+  return whenReturned(value, (returned) => ({
+    result: withReply(portable(returned, handling.event), handling, returned),
+  }));
 }
 
 const NO_EFFECT: CallResult = Object.freeze({ result: Object.freeze({}) });
@@ -124,7 +129,7 @@ function callWithState(loaded: LoadedHandler, handling: Handling, text: string |
       throw new NonRetryableError(`timer ${timer.name} is due, and the handler has no onTimer`);
     const value = timer === null ? handle(handler, own) : handler.onTimer?.({ ...timer, key, data: timer.data }, own);
     return whenReturned(value, (returned) => {
-      const result = portable(returned, event);
+      const result = withReply(portable(returned, event), handling, returned);
       const after = withChange(
         timer === null ? before : withoutTimer(before, timer, 'over'),
         Object(returned),

@@ -1,7 +1,8 @@
 /** What comes back from a handler: plain facts about attempts, never a throw. The outcomes of one key come in order. */
 
-import type { DeadLetter, HandlerResult } from '../../../../core/events/contracts.ts';
+import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import type { Failure } from '../../../../core/events/results/failure.ts';
+import type { RepliedResult } from '../../../../core/events/results/reply.ts';
 import type { Attempt } from '../../../../core/events/scheduling/attempt.ts';
 
 export type Outcome =
@@ -16,7 +17,7 @@ export type Outcome =
 export interface DoneOutcome {
   readonly status: 'done';
   readonly attempts: readonly Attempt[];
-  readonly result: HandlerResult;
+  readonly result: RepliedResult;
   /** The key's state and timers after the event: see key-record.ts. Undefined: unchanged. */
   readonly record?: string | null | undefined;
   /** Operator state that is committed or rolled back with the result. */
@@ -55,11 +56,12 @@ interface StagedState {
 }
 
 /** One result with the effects of all. */
-export function joined(results: readonly HandlerResult[]): HandlerResult {
+export function joined(results: readonly RepliedResult[]): RepliedResult {
   const [only] = results;
   if (only !== undefined && results.length === 1) return only;
   return {
     znodes: results.flatMap(({ znodes }) => znodes ?? []),
     events: results.flatMap(({ events }) => events ?? []),
+    replies: results.flatMap(({ replies }) => replies ?? []),
   };
 }

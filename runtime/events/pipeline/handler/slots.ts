@@ -239,7 +239,8 @@ export class Slots {
 
   #succeed(run: SlotRun, { result, record }: CallResult, nowMs: number): number {
     const { cell } = run;
-    const isPlain = record === undefined && (result.znodes?.length ?? 0) + (result.events?.length ?? 0) === 0;
+    const effects = (result.znodes?.length ?? 0) + (result.events?.length ?? 0);
+    const isPlain = record === undefined && effects === 0 && result.replies === undefined;
     this.#add(isPlain ? cell : { type: 'done', cell, result, record }, nowMs);
     if (record !== undefined) run.record = record;
     if (!isPlain) run.dueIn = this.#reports;

@@ -8,8 +8,9 @@
  * Bound: one batch at a time. With `order: 'key'` the handler is a pipeline of its own instead.
  */
 
-import type { DeadLetter, Delivery, HandlerResult } from '../../../../core/events/contracts.ts';
+import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { type RepliedResult, refusal } from '../../../../core/events/results/reply.ts';
 import type { Attempt } from '../../../../core/events/scheduling/attempt.ts';
 import { KeyedOrder } from '../../../../core/events/scheduling/ordering.ts';
 import { decideAfterFailure } from '../../../../core/events/scheduling/poison.ts';
@@ -30,7 +31,7 @@ interface HandlerStageOptions {
 }
 
 export interface StageResult {
-  readonly result: HandlerResult;
+  readonly result: RepliedResult;
   readonly letters: readonly DeadLetter[];
   /** Events given up without a dead letter. */
   readonly skipped: number;
@@ -45,7 +46,7 @@ const BATCH_MS = 250;
 export class HandlerStage {
   readonly #options: HandlerStageOptions;
   readonly #order = new KeyedOrder({ hasTimes: false });
-  #work = { results: [] as HandlerResult[], letters: [] as DeadLetter[], skipped: 0, givenUp: [] as Delivery[] };
+  #work = { results: [] as RepliedResult[], letters: [] as DeadLetter[], skipped: 0, givenUp: [] as Delivery[] };
   #retried = 0;
   #away: string | null = null;
   #isAborted = false;
@@ -152,6 +153,7 @@ export class HandlerStage {
     const { delivery, number } = attempt;
     const marked = { ...delivery, event: { ...delivery.event, [PAST]: true } };
     this.#work.givenUp.push(delivery);
+    this.#work.results.push(refusal(delivery, decision.type === 'skip' ? 'skipped' : 'dead-letter', failure.message));
     if (decision.type === 'skip') this.#work.skipped += 1;
     else
       this.#work.letters.push(letterOf(marked, { pipeline, attempts: number, failure, by: step, nowMs: now.wallMs }));

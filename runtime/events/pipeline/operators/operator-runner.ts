@@ -15,6 +15,7 @@
 import type { Delivery, EmittedEvent } from '../../../../core/events/contracts.ts';
 import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
+import { asRequest, type Reply, replyTopicOf } from '../../../../core/events/results/reply.ts';
 import type { Attempt } from '../../../../core/events/scheduling/attempt.ts';
 import type { PartitionState } from '../../../../core/events/state/partition-state.ts';
 import { stateTopicOf } from '../../../../core/events/state/state-log.ts';
@@ -69,12 +70,16 @@ interface BatchOutput {
   readonly emitted: EmittedEvent[];
   /** Events for the handler. */
   readonly passed: Delivery[];
+  /** For requests that no operator output carries on. */
+  readonly replies: Reply[];
 }
 
 interface ApplyOptions {
   /** The timestamp of the input's record. */
   readonly timeMs?: number | undefined;
   readonly topicId?: string | undefined;
+  /** Of the input, if it is a request. */
+  readonly replyId?: string | undefined;
   readonly state: PartitionState;
   readonly offset: number;
   readonly output: BatchOutput;
@@ -203,8 +208,8 @@ class OperatorRunner implements HandlerRunner {
         continue;
       }
       const roomMax = done.length === 0 ? Number.POSITIVE_INFINITY : this.#options.changesMax;
-      const { event, offset, timeMs, topicId } = delivery;
-      const options = { state, offset, timeMs, topicId, output, roomMax };
+      const { event, offset, timeMs, topicId, replyId } = delivery;
+      const options = { state, offset, timeMs, topicId, replyId, output, roomMax };
       const outcome = this.#apply(() => this.#outputsOf(event, state), options);
       if (outcome === 'applied') done.push(attempt);
       else if (outcome === 'no room') {
@@ -226,7 +231,7 @@ class OperatorRunner implements HandlerRunner {
 
   /** Applies one event or tick, completely or not at all. */
   #apply(act: () => readonly ChainOutput[], options: ApplyOptions) {
-    const { state, output, roomMax } = options;
+    const { state, replyId, output, roomMax } = options;
     const undo = state.mark();
     const changedBefore = state.changedKeys;
     try {
@@ -237,6 +242,7 @@ class OperatorRunner implements HandlerRunner {
         return 'no room';
       }
       if (outputs.length > 0 || state.changedKeys > changedBefore) this.#take(outputs, options);
+      if (replyId !== undefined && !outputs.some(isPassed)) output.replies.push(filtered(replyId, outputs));
       return 'applied';
     } catch (error) {
       undo();
@@ -245,7 +251,7 @@ class OperatorRunner implements HandlerRunner {
   }
 
   /** Takes all outputs or none. @throws RangeError for an output without a destination */
-  #take(outputs: readonly ChainOutput[], { state, offset, timeMs, topicId, output }: ApplyOptions): void {
+  #take(outputs: readonly ChainOutput[], { state, offset, timeMs, topicId, replyId, output }: ApplyOptions): void {
     const { states, emitted, passed, discards } = output;
     const first = passed.length;
     const { stage, to } = this.#options;
@@ -255,15 +261,24 @@ class OperatorRunner implements HandlerRunner {
     states.set(state.partition, state);
     if (offset >= 0 && outputs.some(({ discard }) => discard !== undefined))
       output.unhandled.add(`${state.partition}/${offset}`);
-    for (const { event, topic, discard } of outputs) {
+    // The first output that reaches the handler gets the reply.
+    const request = replyId === undefined ? undefined : outputs.find(isPassed);
+    for (const one of outputs) {
+      const { event, topic, discard } = one;
+      const id = one === request ? replyId : undefined;
       if (discard !== undefined) discards.push(discard);
       if (discard !== undefined && topic === null) continue;
       const target = topic ?? (stage === null ? to : null);
-      if (target !== null) emitted.push({ topic: target, event });
+      if (target !== null)
+        emitted.push({
+          topic: target,
+          event: id === undefined ? event : asRequest(event, replyTopicOf(this.#options.pipeline), id),
+        });
       else {
         const { partition } = state;
         const [key, outputIndex] = [keyOf(event), passed.length - first];
-        passed.push({ topic: this.#options.topic, partition, offset, key, event, timeMs, topicId, outputIndex });
+        const delivery = { topic: this.#options.topic, partition, offset, key, event, timeMs, topicId, outputIndex };
+        passed.push(id === undefined ? delivery : { ...delivery, replyId: id });
       }
     }
   }
@@ -283,7 +298,7 @@ class OperatorRunner implements HandlerRunner {
     return {
       status: 'done',
       attempts,
-      result: { ...result, events },
+      result: { ...result, events, replies: [...output.replies, ...(result.replies ?? [])] },
       staged: this.#staged([...states.values()], output.discards),
       unhandled: output.unhandled.size,
       letters,
@@ -323,7 +338,20 @@ class OperatorRunner implements HandlerRunner {
 }
 
 function emptyOutput(): BatchOutput {
-  return { states: new Map(), emitted: [], passed: [], discards: [], unhandled: new Set() };
+  return { states: new Map(), emitted: [], passed: [], replies: [], discards: [], unhandled: new Set() };
+}
+
+function isPassed({ topic, discard }: ChainOutput): boolean {
+  return topic === null && discard === undefined;
+}
+
+function filtered(id: string, outputs: readonly ChainOutput[]): Reply {
+  const { discard } = outputs.find((one) => one.discard !== undefined) ?? {};
+  const message =
+    discard === undefined
+      ? 'the operators dropped it, kept it, or sent it to another topic'
+      : `operator ${discard.operator} discarded it (${discard.cause}): ${discard.detail}`;
+  return { id, error: { reason: 'filtered', message } };
 }
 
 function sizeOf({ states, emitted, passed, discards }: BatchOutput): number {

@@ -12,6 +12,7 @@
 
 import { type Plan, type PlanStep, plan } from '../../../../core/events/plan/plan.ts';
 import { deadLetterTopicOf } from '../../../../core/events/results/dead-letter.ts';
+import { replyTopicOf } from '../../../../core/events/results/reply.ts';
 import { stateTopicOf } from '../../../../core/events/state/state-log.ts';
 import { ConfigError, type ConfigProblem } from '../../../../core/kit/errors.ts';
 import { sharedSignal } from '../../../kit/shared-abort.ts';
@@ -208,7 +209,11 @@ export class Reload {
     }
     const wanted = new Set([
       ...topicsToOpen(checked).map(({ name }) => name),
-      ...checked.flatMap(({ config }) => [stateTopicOf(config.name), deadLetterTopicOf(config.name)]),
+      ...checked.flatMap(({ config }) => [
+        stateTopicOf(config.name),
+        deadLetterTopicOf(config.name),
+        replyTopicOf(config.name),
+      ]),
     ]);
     for (const { name } of services.topics.all()) {
       if (!wanted.has(name)) await this.#attempt(`closing topic ${name}`, () => services.topics.remove(name));

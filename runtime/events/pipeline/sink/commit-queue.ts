@@ -1,7 +1,7 @@
 /**
  * Commits results in the order in which they came, as many in one transaction as have gathered during the one before.
  *
- * A transaction holds znodes, events for topics that can prepare, state, timers, dead letters, and the offsets if the
+ * A transaction holds znodes, events for topics that can prepare, state, timers, dead letters, replies, and the offsets if the
  * subscription has `progress`. What cannot join it follows: first events to other topics, then the offsets. So this is what a
  * crash can do, by propagator:
  *
@@ -13,14 +13,9 @@
  * A group that is refused is halved until the step at fault is alone. Later results of its keys are then void (E83).
  */
 
-import type {
-  DeadLetter,
-  Delivery,
-  EmittedEvent,
-  HandlerResult,
-  ZnodeEffect,
-} from '../../../../core/events/contracts.ts';
+import type { DeadLetter, Delivery, EmittedEvent, ZnodeEffect } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { type RepliedResult, replyEvent } from '../../../../core/events/results/reply.ts';
 import type { Attempt } from '../../../../core/events/scheduling/attempt.ts';
 import { Fifo } from '../../../../core/kit/fifo.ts';
 import { deadLetterEventFor, writeDeadLetters } from '../dead-letters/dead-letters.ts';
@@ -39,7 +34,7 @@ const MIB = 1024 * 1024;
 export interface Step {
   readonly attempts: readonly Attempt[];
   readonly fate: 'handled' | 'skipped' | 'expired' | 'dead-letter' | 'nothing';
-  readonly result: HandlerResult;
+  readonly result: RepliedResult;
   /** The record of the one attempt's key. Undefined: unchanged. */
   readonly record?: string | null | undefined;
   readonly staged?: DoneOutcome['staged'];
@@ -116,7 +111,7 @@ export class CommitQueue {
 
   /** As many steps as fit into one transaction. */
   #takeGroup(): readonly Step[] {
-    const { topics, letters, store } = this.#parts;
+    const { topics, letters, store, replies } = this.#parts;
     const group: Step[] = [];
     const rooms = new Map<string, number>();
     const fits = (topic: string, count: number): boolean => {
@@ -135,6 +130,7 @@ export class CommitQueue {
       for (const { topic } of step.result.events ?? []) isFitting &&= fits(topic, 1);
       if (step.letters !== undefined && letters.topic !== null)
         isFitting &&= fits(letters.topic.name, step.letters.length);
+      if (step.result.replies !== undefined) isFitting &&= fits(replies.topic, step.result.replies.length);
       if (!isFitting && group.length > 0) break;
       group.push(step);
       this.#steps.shift();
@@ -218,7 +214,16 @@ export class CommitQueue {
     const publishes = [...emission.publishes];
     if (lost.length > 0 && letters.topic !== null) publishes.push({ topic: letters.topic, events: lost });
     if (stored.length > 0) publishes.push({ topic: await store.topic.create(), events: stored });
+    if (group.some(hasReplies)) publishes.push(...(await this.#repliesOf(group)));
     return { znodes, publishes, later: emission.later };
+  }
+
+  async #repliesOf(group: readonly Step[]): Promise<readonly TopicEvents[]> {
+    const { replies, topics, pipeline } = this.#parts;
+    const topic = await replies.open();
+    if (topic === null) return [];
+    const events = group.flatMap(({ result }) => result.replies ?? []).map(replyEvent);
+    return [{ topic, events: topics.completeAll(events, `/pipelines/${pipeline}`) }];
   }
 
   /** Of several records of one key, only the last is written. */
@@ -303,6 +308,10 @@ export class CommitQueue {
 
 export function addressOf({ attempts: [attempt] }: Pick<Step, 'attempts'>): { partition: number; key: string } {
   return { partition: attempt?.partition ?? 0, key: attempt?.delivery.key ?? '' };
+}
+
+function hasReplies({ result }: Step): boolean {
+  return result.replies !== undefined && result.replies.length > 0;
 }
 
 function isVoid({ attempts }: Step): boolean {

@@ -6,6 +6,7 @@
 
 import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts';
 import { type Failure, FencedError, failureOf } from '../../../../core/events/results/failure.ts';
+import { type RefusalReason, refusal } from '../../../../core/events/results/reply.ts';
 import type { Attempt } from '../../../../core/events/scheduling/attempt.ts';
 import { decideAfterFailure } from '../../../../core/events/scheduling/poison.ts';
 import { LONG_WAIT_MS } from '../../../../core/events/scheduling/store-plan.ts';
@@ -80,8 +81,9 @@ export class Settlement implements StepListener {
       }
       this.counts.expired += 1;
       const message = `it expired at ${attempt.delivery.event.expiresat}, before ${now}`;
-      if (handler.onExpired === 'drop') this.#end({ attempts: [attempt], fate: 'expired', result: NOTHING });
-      else void this.giveUp(attempt, this.#letterOf(attempt, { message }));
+      if (handler.onExpired === 'drop')
+        this.#end({ attempts: [attempt], fate: 'expired', result: refusal(attempt.delivery, 'expired', message) });
+      else void this.giveUp(attempt, this.#letterOf(attempt, { message }), { reason: 'expired' });
     }
   }
 
@@ -93,9 +95,14 @@ export class Settlement implements StepListener {
   /**
    * Gives an event up for good. Its key waits until that is committed, because the event would be lost without its dead letter.
    * @param letter  null: it is only counted
+   * @param why  for the caller of a request. Default: what the letter says
    * @returns resolves once that is over
    */
-  async giveUp(attempt: Attempt, letter: DeadLetter | null): Promise<void> {
+  async giveUp(
+    attempt: Attempt,
+    letter: DeadLetter | null,
+    why: { readonly reason?: RefusalReason; readonly message?: string } = {},
+  ): Promise<void> {
     const { order, letters } = this.#parts;
     const release = this.#hold([attempt]);
     const record = this.#withoutTimer(attempt, letter === null ? 'over' : 'dead');
@@ -108,7 +115,7 @@ export class Settlement implements StepListener {
       this.#end({
         attempts: [attempt],
         fate,
-        result: NOTHING,
+        result: refusal(attempt.delivery, why.reason ?? fate, why.message ?? letter?.cause.message ?? ''),
         record,
         letters: letter === null ? undefined : [letter],
         onOver,
@@ -128,7 +135,10 @@ export class Settlement implements StepListener {
       }
     }
     this.#finish(all, { isSettled, handled });
-    for (const { onOver } of steps) onOver?.(true);
+    for (const { onOver, result } of steps) {
+      if (result.replies !== undefined) for (const reply of result.replies) this.#parts.replies.deliver(reply);
+      onOver?.(true);
+    }
   }
 
   onVoid(step: Step): void {
@@ -247,7 +257,10 @@ export class Settlement implements StepListener {
         if (isPartial && atMs - outage.sinceMs > LONG_WAIT_MS) order.storeLineOf(attempt);
       } else if (decision.type === 'park' || decision.type === 'stop') {
         this.#park(attempt, decision.type, this.#letterOf(attempt, failure, by));
-      } else void this.giveUp(attempt, decision.type === 'skip' ? null : this.#letterOf(attempt, failure, by));
+      } else
+        void this.giveUp(attempt, decision.type === 'skip' ? null : this.#letterOf(attempt, failure, by), {
+          message: failure.message,
+        });
     }
   }
 

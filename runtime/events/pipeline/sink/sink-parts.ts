@@ -1,5 +1,6 @@
 /** What the parts of a sink share. */
 
+import type { Reply } from '../../../../core/events/results/reply.ts';
 import type { KeyedOrder } from '../../../../core/events/scheduling/ordering.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import type { Subscription } from '../../../../core/hooks/steps.ts';
@@ -10,7 +11,17 @@ import type { EffectWriter } from '../effects/effect-writer.ts';
 import type { HandlerRunner } from '../handler/handler-runner.ts';
 import type { StepName } from '../handler/outcome.ts';
 import type { PipelineStore } from '../state/pipeline-store.ts';
+import type { Topic } from '../topic.ts';
 import type { Topics } from '../topics.ts';
+
+export interface SinkReplies {
+  /** The name by which requests address this pipeline. */
+  readonly topic: string;
+  /** Null: replies stay in this process. Never rejects. */
+  open(): Promise<Topic | null>;
+  /** Hands a committed reply to its caller, if that is in this process. */
+  deliver(reply: Reply): void;
+}
 
 export interface SinkOptions {
   readonly pipeline: string;
@@ -27,6 +38,7 @@ export interface SinkOptions {
   readonly writer: EffectWriter;
   readonly topics: Topics;
   readonly letters: DeadLetters;
+  readonly replies: SinkReplies;
   readonly hooks: HookTable;
   readonly seams: Seams;
 }

@@ -14,6 +14,7 @@ import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promi
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { Moment } from '../../../../core/events/envelope/event-times.ts';
 import { deliveryFor } from '../../../../core/events/results/redrive.ts';
+import { takeRequest } from '../../../../core/events/results/reply.ts';
 import { KeyedOrder } from '../../../../core/events/scheduling/ordering.ts';
 import type { ParkedKey, ParkedSelection } from '../../../../core/events/scheduling/parked-lines.ts';
 import { type Stall, stallOf } from '../../../../core/events/scheduling/stall.ts';
@@ -234,10 +235,12 @@ export class Sink {
     const count = mode === 'retry' ? this.#order.release(selection) : taken.length;
     let left = taken.length;
     for (const { attempt, letter } of taken) {
-      void this.#settlement.giveUp(attempt, mode === 'skip' ? null : letter).then(() => {
-        left -= 1;
-        this.#wake();
-      });
+      void this.#settlement
+        .giveUp(attempt, mode === 'skip' ? null : letter, { message: letter.cause.message })
+        .then(() => {
+          left -= 1;
+          this.#wake();
+        });
     }
     this.#step();
     await this.#until(() => left === 0);
@@ -389,17 +392,18 @@ export class Sink {
     return this.#order.isOverdue(wallMs) || (timerMs ?? Infinity) <= wallMs;
   }
 
-  /** Settles deliveries that were redriven for other pipelines, and returns the rest. */
+  /** Settles deliveries that were redriven for other pipelines, and returns the rest, with their requests noted. */
   #forThisPipeline(deliveries: readonly Delivery[]): readonly Delivery[] {
-    if (deliveries.every(({ event }) => event.redrivefor === undefined)) return deliveries;
-    const { pipeline, subscription, seams } = this.#parts;
+    if (deliveries.every(({ event }) => event.redrivefor === undefined && event.replytopic === undefined))
+      return deliveries;
+    const { pipeline, subscription, seams, replies } = this.#parts;
     const others = deliveries.filter((delivery) => deliveryFor(pipeline, delivery) === null);
     if (others.length > 0) {
       subscription.settle(others).catch((error: unknown) => {
         seams.log.warn(new PluginError(pipeline, 'propagator settle', error).message);
       });
     }
-    return deliveries.flatMap((delivery) => deliveryFor(pipeline, delivery) ?? []);
+    return deliveries.flatMap((delivery) => deliveryFor(pipeline, takeRequest(delivery, replies.topic)) ?? []);
   }
 
   /** Does everything that can be done now. Every change ends here. */

@@ -1,0 +1,111 @@
+/**
+ * Requests and their replies.
+ *
+ * A request is an event with two attributes: `replytopic` names the pipeline that answers, as `<pipeline>.replies`, and `replyid`
+ * identifies the request. A pipeline takes both off before its operators and its handler see the event, so nothing that they emit
+ * inherits them. The reply is an event of that topic, with the same `replyid` and one of these as its data:
+ *
+ *     { "reply": … }     { }: the handler returned none     { "error": { "reason", "message" } }
+ */
+
+import type { Delivery, HandlerResult } from '../contracts.ts';
+import { type CloudEvent, type EventInit, isRecord } from '../envelope/envelope.ts';
+import { losslessJson } from '../state/key-record.ts';
+
+/** Characters of a reply as JSON. */
+export const REPLY_MAX = 256 * 1024;
+const MESSAGE_MAX = 2000;
+const ID_MAX = 200;
+const SUFFIX = '.replies';
+const REPLY_EVENT = 'threadkeeper.reply';
+
+const REFUSALS = ['dead-letter', 'skipped', 'expired', 'filtered', 'duplicate'] as const;
+/** Why an event was not handled, and never will be. */
+export type RefusalReason = (typeof REFUSALS)[number];
+
+export interface Reply {
+  readonly id: string;
+  /** The value as JSON, so that it is the same over every propagator. Absent: there is none. */
+  readonly json?: string | undefined;
+  readonly error?: { readonly reason: RefusalReason; readonly message: string };
+}
+
+/** A checked result, with the replies to its requests. */
+export interface RepliedResult extends HandlerResult {
+  readonly replies?: readonly Reply[];
+}
+
+export interface RequestOptions {
+  /** Which pipeline replies. Required if several pipelines handle the topic. */
+  readonly pipeline?: string | undefined;
+  /** How long to wait for the reply. The event is still handled after that. Default 30,000. */
+  readonly timeoutMs?: number | undefined;
+  /** Ends the wait like a timeout, and rejects with its reason. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** A request has no reply. After `timeout` and `closed` its event may still be handled; after the other reasons it was not. */
+export class RequestError extends Error {
+  readonly reason: RefusalReason | 'timeout' | 'closed';
+
+  constructor(reason: RequestError['reason'], message: string) {
+    super(message);
+    this.name = 'RequestError';
+    this.reason = reason;
+  }
+}
+
+export function replyTopicOf(pipeline: string): string {
+  return `${pipeline}${SUFFIX}`;
+}
+
+export function asRequest<Event extends EventInit>(event: Event, replytopic: string, replyid: string): Event {
+  return { ...event, replytopic, replyid };
+}
+
+/** The delivery without the attributes of a request; with `replyId` if the reply has to go to this topic. */
+export function takeRequest(delivery: Delivery, replyTopic: string): Delivery {
+  if (delivery.event.replytopic === undefined) return delivery;
+  const { replytopic, replyid, ...event } = delivery.event;
+  const isId = typeof replyid === 'string' && replyid.length <= ID_MAX;
+  if (!isId || !String(replytopic).endsWith(SUFFIX)) return delivery;
+  return replytopic === replyTopic ? { ...delivery, event, replyId: replyid } : { ...delivery, event };
+}
+
+/**
+ * Adds the reply, if the event is a request.
+ * @param returned  by the handler  @throws RangeError if the reply is too large; TypeError if JSON cannot express it
+ */
+export function withReply(result: HandlerResult, { replyId: id }: Delivery, returned: unknown): RepliedResult {
+  if (id === undefined) return result;
+  const reply = isRecord(returned) ? returned.reply : undefined;
+  const json = reply === undefined ? undefined : losslessJson(reply, 'replies');
+  if (json !== undefined && json.length > REPLY_MAX)
+    throw new RangeError(`the reply takes ${json.length} characters, more than ${REPLY_MAX}`);
+  return { ...result, replies: [{ id, json }] };
+}
+
+/** A batch has no reply for each event, so its requests get one without a value. */
+export function withEmptyReplies(result: HandlerResult, deliveries: readonly Delivery[]): RepliedResult {
+  if (deliveries.every(({ replyId }) => replyId === undefined)) return result;
+  return { ...result, replies: deliveries.flatMap(({ replyId: id }) => (id === undefined ? [] : { id })) };
+}
+
+/** The result for an event that is not handled: empty, unless it is a request. */
+export function refusal({ replyId: id }: Delivery, reason: RefusalReason, message: string): RepliedResult {
+  return id === undefined ? {} : { replies: [{ id, error: { reason, message: message.slice(0, MESSAGE_MAX) } }] };
+}
+
+export function replyEvent({ id, json, error }: Reply): EventInit {
+  const data = error !== undefined ? { error } : json === undefined ? {} : { reply: JSON.parse(json) };
+  return { type: REPLY_EVENT, replyid: id, data };
+}
+
+/** Null for any other event. */
+export function readReply({ type, replyid: id, data }: CloudEvent): Reply | null {
+  if (type !== REPLY_EVENT || typeof id !== 'string' || !isRecord(data)) return null;
+  const { reply, error } = data;
+  if (!isRecord(error)) return { id, json: JSON.stringify(reply) };
+  const reason = REFUSALS.find((known) => known === error.reason) ?? 'skipped';
+  return { id, error: { reason, message: String(error.message) } };
+}

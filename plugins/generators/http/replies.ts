@@ -1,0 +1,65 @@
+/** Answers a sender with the handler's reply to its event. */
+
+import type { ServerResponse } from 'node:http';
+import { type EventInit, RequestError, type StepContext } from 'threadkeeper/plugin';
+import { Refusal } from './refusal.ts';
+
+export interface ReplyRules {
+  readonly reply: boolean;
+  readonly replyFrom: string | null;
+  readonly replyTimeoutMs: number;
+}
+
+/** Never 503, which tells the sender that the event was not taken. */
+const STATUS: Readonly<Record<RequestError['reason'], number>> = {
+  'dead-letter': 422,
+  skipped: 422,
+  expired: 422,
+  filtered: 422,
+  duplicate: 409,
+  timeout: 504,
+  closed: 504,
+};
+
+export class Replies {
+  readonly #rules: ReplyRules;
+  readonly #request: NonNullable<StepContext['request']>;
+  readonly #signal: AbortSignal;
+
+  constructor(rules: ReplyRules, { request, signal }: StepContext) {
+    if (request === undefined) throw new Error('the option reply needs a pipeline with a handler');
+    this.#rules = rules;
+    this.#request = request;
+    this.#signal = signal;
+  }
+
+  /** @param publish  resolves once the event is in the topic  @throws Refusal */
+  async ask(events: readonly EventInit[], publish: (events: readonly EventInit[]) => Promise<void>): Promise<unknown> {
+    const [event] = events;
+    if (event === undefined || events.length > 1)
+      throw new Refusal(400, `expected one event to reply to, found ${events.length}`);
+    const { replyFrom, replyTimeoutMs: timeoutMs } = this.#rules;
+    let sending = Promise.resolve();
+    const send = (request: EventInit): Promise<void> => {
+      sending = publish([request]);
+      return sending;
+    };
+    try {
+      return await this.#request(event, { pipeline: replyFrom ?? undefined, timeoutMs }, send);
+    } catch (error) {
+      // An event that still waits for room counts against the limits, and may yet be refused.
+      await sending;
+      throw error instanceof RequestError ? new Refusal(STATUS[error.reason], error.message) : error;
+    }
+  }
+
+  send(response: ServerResponse, reply: unknown): void {
+    // The server has closed its idle connections already.
+    if (this.#signal.aborted) response.setHeader('connection', 'close');
+    if (reply === undefined) return void response.writeHead(204).end();
+    const text = `${JSON.stringify(reply)}\n`;
+    response
+      .writeHead(200, { 'content-type': 'application/json', 'content-length': Buffer.byteLength(text) })
+      .end(text);
+  }
+}

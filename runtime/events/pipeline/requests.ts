@@ -1,0 +1,196 @@
+/**
+ * The requests of this process that wait for their replies.
+ *
+ * A reply is written to the pipeline's reply topic by the transaction of its event. The process that committed it also hands it
+ * over directly, after the state is visible. So the topic is read only where several processes share the pipeline.
+ */
+
+import type { CloudEvent, EventInit } from '../../../core/events/envelope/envelope.ts';
+import { handlerPipelineOf } from '../../../core/events/plan/config-shape.ts';
+import {
+  asRequest,
+  type Reply,
+  RequestError,
+  type RequestOptions,
+  readReply,
+  replyTopicOf,
+} from '../../../core/events/results/reply.ts';
+import type { TopicCursor } from '../../../core/hooks/steps.ts';
+import { CountedIds } from '../../../core/kit/counted-ids.ts';
+import { type Seams, systemTimer } from '../shared/seams.ts';
+import type { CheckedPipeline } from './config/check-pipelines.ts';
+import type { Topic } from './topic.ts';
+import type { Topics } from './topics.ts';
+
+const TIMEOUT_MS = 30_000;
+/** The longest wait of a timer. */
+const TIMEOUT_MAX_MS = 2 ** 31 - 1;
+
+const REFUSED = {
+  'dead-letter': 'became a dead letter',
+  skipped: 'was skipped',
+  expired: 'was not handled in time',
+  filtered: 'did not reach the handler',
+  duplicate: 'is a duplicate',
+} as const;
+
+interface RequestsOptions {
+  readonly pipelines: () => readonly CheckedPipeline[];
+  readonly openTopic: (pipeline: CheckedPipeline, name: string) => Promise<Topic>;
+  readonly topics: Topics;
+  /** Whether other processes run the same pipelines. */
+  readonly isShared: boolean;
+  readonly run: string;
+  readonly seams: Seams;
+  readonly signal: AbortSignal;
+}
+
+interface Sending extends RequestOptions {
+  readonly topic: string;
+  /** Publishes the event, with the attributes of a request. */
+  readonly send: (event: EventInit) => Promise<void>;
+}
+
+interface Pending {
+  readonly pipeline: string;
+  resolve(value: unknown): void;
+  reject(error: unknown): void;
+}
+
+export class Requests {
+  readonly #options: RequestsOptions;
+  readonly #ids: CountedIds;
+  readonly #pending = new Map<string, Pending>();
+  readonly #opening = new Map<string, Promise<Topic>>();
+  /** By reply topic: resolves once it is followed. */
+  readonly #following = new WeakMap<Topic, Promise<void>>();
+
+  constructor(options: RequestsOptions) {
+    this.#options = options;
+    this.#ids = new CountedIds(`${options.run}-${options.seams.clock.now().toString(36)}-`);
+    options.signal.addEventListener('abort', () => this.#onClose(), { once: true });
+  }
+
+  /**
+   * The pipeline that replies for a topic.
+   * @param preferred  is chosen if it is one of several  @throws RangeError if there is none, or it is not clear which
+   */
+  replierOf(topic: string, wanted: string | undefined, preferred?: string): CheckedPipeline {
+    const all = this.#options.pipelines();
+    const handling = all.filter(
+      ({ config: { name, topic: own, to }, handler }) =>
+        own === topic && (handler !== null || to === handlerPipelineOf(name)),
+    );
+    const named = handling.find(({ config }) => config.name === (wanted ?? preferred));
+    const found = named ?? (wanted === undefined && handling.length === 1 ? handling[0] : undefined);
+    if (found !== undefined) return found;
+    const names = handling.map(({ config }) => config.name).join(', ');
+    if (handling.length === 0) throw new RangeError(`no pipeline handles topic ${topic}, so nothing can reply`);
+    if (wanted !== undefined) throw new RangeError(`pipeline ${wanted} does not handle topic ${topic} (${names} do)`);
+    throw new RangeError(`several pipelines handle topic ${topic} (${names}): choose one with the option pipeline`);
+  }
+
+  /** @throws RequestError; RangeError for invalid options; what `send` does */
+  async ask(event: EventInit, { topic, send, pipeline: wanted, timeoutMs = TIMEOUT_MS, signal }: Sending) {
+    if (!(timeoutMs > 0 && timeoutMs <= TIMEOUT_MAX_MS))
+      throw new RangeError(`expected a timeoutMs above 0 and up to ${TIMEOUT_MAX_MS}, found ${timeoutMs}`);
+    if (Array.isArray(event)) throw new TypeError('a request is one event, not a list');
+    if (this.#options.signal.aborted) throw new RequestError('closed', 'the pipelines are closed');
+    signal?.throwIfAborted();
+    const replier = this.replierOf(topic, wanted);
+    const pipeline = replier.config.name;
+    const id = this.#ids.next();
+    const { startTimer = systemTimer } = this.#options.seams;
+    const reply = new Promise<unknown>((resolve, reject) => this.#pending.set(id, { pipeline, resolve, reject }));
+    const fail = (error: unknown): void => this.#pending.get(id)?.reject(error);
+    const onAbort = (): void => fail(signal?.reason);
+    const stopTimer = startTimer(timeoutMs, () => {
+      const message = `pipeline ${pipeline} did not reply within ${timeoutMs} ms; it may still handle the event`;
+      fail(new RequestError('timeout', message));
+    });
+    signal?.addEventListener('abort', onAbort, { once: true });
+    this.#options.topics.named(topic).onDuplicates = this.#onDuplicates;
+    this.#send(replier, () => send(asRequest(event, replyTopicOf(pipeline), id))).catch(fail);
+    try {
+      return await reply;
+    } finally {
+      stopTimer();
+      signal?.removeEventListener('abort', onAbort);
+      this.#pending.delete(id);
+    }
+  }
+
+  /** Takes a committed reply. Ignores those that nobody here waits for. */
+  deliver({ id, json, error }: Reply): void {
+    const pending = this.#pending.get(id);
+    if (pending === undefined) return;
+    if (error === undefined) return pending.resolve(json === undefined ? undefined : JSON.parse(json));
+    const { reason, message } = error;
+    pending.reject(new RequestError(reason, `the request to ${pending.pipeline} ${REFUSED[reason]}: ${message}`));
+  }
+
+  /** Opens the reply topic of a pipeline, or finds it open. @throws what the propagator does */
+  async topicOf(pipeline: CheckedPipeline): Promise<Topic> {
+    const name = replyTopicFor(pipeline);
+    const opening = this.#opening.get(name) ?? this.#options.openTopic(pipeline, name);
+    this.#opening.set(name, opening);
+    return await opening.finally(() => this.#opening.delete(name));
+  }
+
+  async #send(replier: CheckedPipeline, send: () => Promise<void>): Promise<void> {
+    const { isShared, topics } = this.#options;
+    // Before the request is sent, or its reply could pass unseen.
+    if (isShared && topics.named(replier.config.topic).propagator.cursor !== undefined)
+      await this.#follow(await this.topicOf(replier));
+    await send();
+  }
+
+  #follow(topic: Topic): Promise<void> {
+    const known = this.#following.get(topic);
+    if (known !== undefined) return known;
+    const { signal, seams, topics } = this.#options;
+    const opening = topic.propagator.cursor?.('end', signal) ?? Promise.resolve(null);
+    opening
+      .then((cursor) => cursor && this.#read(cursor))
+      .catch((error: unknown) => {
+        this.#following.delete(topic);
+        if (!signal.aborted && topics.get(topic.name) === topic)
+          seams.log.warn(`cannot read replies from topic ${topic.name}; the next request tries again: ${error}`);
+      });
+    const following = opening.then(() => {});
+    this.#following.set(topic, following);
+    return following;
+  }
+
+  async #read(cursor: TopicCursor): Promise<never> {
+    const { signal } = this.#options;
+    for (;;) {
+      await cursor.untilMore(signal);
+      for await (const events of cursor.rest(signal)) {
+        for (const event of events) {
+          const reply = this.#pending.has(String(event.replyid)) ? readReply(event) : null;
+          if (reply !== null) this.deliver(reply);
+        }
+      }
+    }
+  }
+
+  readonly #onDuplicates = (events: readonly CloudEvent[]): void => {
+    for (const { replyid, id, source } of events) {
+      const message = `its topic already has event ${id} from ${source}`;
+      if (typeof replyid === 'string') this.deliver({ id: replyid, error: { reason: 'duplicate', message } });
+    }
+  };
+
+  #onClose(): void {
+    for (const { pipeline, reject } of this.#pending.values())
+      reject(new RequestError('closed', `pipeline ${pipeline} was closed before it replied`));
+  }
+}
+
+/** The handler of `order: 'key'` replies in the name of the pipeline that it was split from. */
+export function replyTopicFor({ config: { name, topic }, handler }: CheckedPipeline): string {
+  const written = name.slice(0, name.lastIndexOf('.'));
+  const isSplit = handler?.config.order === 'key' && topic === name && handlerPipelineOf(written) === name;
+  return replyTopicOf(isSplit ? written : name);
+}

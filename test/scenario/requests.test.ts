@@ -1,0 +1,63 @@
+/** Requests to a real runtime: from the program and over HTTP, with a handler on the pool. */
+
+import { RequestError, type Runtime } from '../../runtime/app/index.ts';
+import { eventually } from '../support/eventually.ts';
+import { testPlugin } from '../support/pipelines.ts';
+import { start } from '../support/start-runtime.ts';
+import { assert, suite } from '../support/suite.ts';
+
+const t = suite('scenario/requests');
+let runtime: Runtime;
+let url = '';
+
+const reasonOf = (error: unknown): unknown => (error instanceof RequestError ? error.reason : error);
+
+t.before(async () => {
+  const lines: string[] = [];
+  const pipeline = {
+    name: 'visits',
+    topic: 'in',
+    generator: { use: 'http', options: { port: 0, reply: true, key: 'data.user', id: 'data.id' } },
+    propagator: { use: 'log', options: { partitions: 2, dedupeMs: 600_000 } },
+    handler: { use: testPlugin('counting-handler'), threads: 1 },
+  };
+  const config = { ensemble: { inMemory: true, clientPort: 0, replicas: 1 }, pipelines: [pipeline] };
+  runtime = await start({ config, log: (_, text) => lines.push(text) });
+  await eventually(() => {
+    url = /events at (\S+)/.exec(lines.join('\n'))?.[1] ?? '';
+    return url !== '';
+  });
+});
+t.after(() => runtime.close());
+
+t('requests at once get their own replies in order, and the state is committed by then', async () => {
+  const counts = Array.from({ length: 50 }, (_, index) => index + 1);
+  const replies = await Promise.all(counts.map(() => runtime.request('in', { type: 'visit', partitionkey: 'ada' })));
+  assert.equal([replies, await runtime.stateOf('visits', 'ada')], [counts, 50]);
+});
+
+t('the sender over HTTP gets the reply, or why there is none', async () => {
+  const post = async (body: unknown): Promise<string> => {
+    const headers = { 'content-type': 'application/json' };
+    const response = await fetch(url, { method: 'POST', headers, body: JSON.stringify(body) });
+    return `${response.status} ${(await response.text()).trim()}`;
+  };
+  assert.is(await post({ user: 'bob', id: 'a' }), '200 1');
+  assert.match(await post({ user: 'bob', id: 'a' }), /^409 .*is a duplicate/);
+  assert.match(await post({ id: 'b' }), /^422 .*each event needs a key/);
+  assert.match(await post([{ user: 'bob' }, { user: 'bob' }]), /^400 .*expected one event/);
+});
+
+t('a request that waits ends with its signal, and when the runtime closes', async () => {
+  await runtime.pipelines.pause('visits');
+  const stop = new AbortController();
+  const event = { type: 'visit', partitionkey: 'cy' };
+  const aborted = runtime.request('in', event, { signal: stop.signal }).catch(reasonOf);
+  const closed = runtime.request('in', event).catch(reasonOf);
+  await eventually(async () => (await runtime.pipelines.lag('visits')) === 2);
+  stop.abort('enough');
+  await runtime.close();
+  assert.equal([await aborted, await closed], ['enough', 'closed']);
+});
+
+t.run();
