@@ -13,6 +13,7 @@ import type {
   Generator,
   GeneratorInstances,
   Handler,
+  HandlerContext,
   PluginLog,
   Propagator,
   StepContext,
@@ -118,7 +119,7 @@ export interface HandlerDefinition<
   readonly state?: StandardSchema<unknown, State> | true;
   create(
     options: Options,
-    context: StepContext,
+    context: HandlerContext,
   ):
     | TypedHandler<NoInfer<Topic>, State, OfEvent, OfTimer, OfBatch>
     | Promise<TypedHandler<NoInfer<Topic>, State, OfEvent, OfTimer, OfBatch>>;
@@ -174,7 +175,7 @@ export function defineHandler<
   const recipe = {
     ...recipeOf<Options, Handler>(definition, (options, context) => {
       // `withTopic` makes the events what their type says, and the runtime checks every result.
-      const made = definition.create(options, context) as Handler | Promise<Handler>;
+      const made = definition.create(options, { watch: noWatch, ...context }) as Handler | Promise<Handler>;
       return isTopicDefinition(topic) ? andThen(made, (handler) => withTopic(handler, topic)) : made;
     }),
     concurrency,
@@ -191,6 +192,10 @@ export function defineOperator<Options = undefined>(definition: OperatorDefiniti
     stateless,
   };
   return { name: definition.name, apply: (host) => host.hooks.operator.for(definition.name).tap(() => recipe) };
+}
+
+function noWatch(): never {
+  throw new Error('watch needs the runtime with its ensemble');
 }
 
 function recipeOf<Options, Step>(

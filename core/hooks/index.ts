@@ -134,6 +134,7 @@ export type {
   Generator,
   GeneratorInstances,
   Handler,
+  HandlerContext,
   Handling,
   HealthReport,
   Neighbours,
@@ -169,5 +170,6 @@ export type {
   TreeChange,
   TreeCommit,
   TreePlace,
+  WatchedZnode,
 } from './tree-access.ts';
 export type { HandlingOf, TypedHandler, TypedResult } from './typed-handler.ts';

@@ -14,7 +14,7 @@ import type { ZnodeOp } from '../events/results/znode-op.ts';
 import type { NamedSettings } from '../events/topics/topic-settings.ts';
 import type { StandardSchema } from '../kit/standard-schema.ts';
 import type { TopicReader } from './topic-access.ts';
-import type { TreeAccess } from './tree-access.ts';
+import type { TreeAccess, WatchZnode } from './tree-access.ts';
 
 export interface Clock {
   /** Wall time, milliseconds since 1970: for timestamps and calendars. It jumps when somebody sets the machine's clock. */
@@ -67,6 +67,8 @@ export interface StepContext {
   readonly brokerGroups?: () => Promise<BrokerGroups>;
   /** The tree, for generators; absent on handler threads and where pipelines run without an ensemble. */
   readonly tree?: TreeAccess;
+  /** See `HandlerContext`. Absent where pipelines run without an ensemble. */
+  readonly watch?: WatchZnode;
   /**
    * For generators whose senders wait for an answer: what keeps each of these events out of the topic for good, by its schema for
    * instance; null for one that may come in. Those that are yielded all the same become dead letters. Absent for other steps.
@@ -102,6 +104,15 @@ export interface StepContext {
    * into `overflowMax` where that applies. Absent for other steps.
    */
   readonly batchSize?: number;
+}
+
+/** What a handler's `create` is given. */
+export interface HandlerContext extends StepContext {
+  /**
+   * As `runtime.watch`, on pool threads too. No event is handled before the subscriptions made in `create` have their first value.
+   * It outlives sessions, never errors, and completes when the handler closes. @throws RangeError for an invalid path
+   */
+  readonly watch: WatchZnode;
 }
 
 /** For propagators whose brokers learn later than the runtime that a process has died. */

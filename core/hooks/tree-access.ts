@@ -6,6 +6,21 @@
  * for itself, `/zookeeper` and `/threadkeeper`, is on neither: a pipeline that heard of its own offsets would never rest.
  */
 
+import type { Observable } from 'rxjs';
+
+/** A znode's data, or that it does not exist. */
+export type WatchedZnode =
+  | {
+      readonly type: 'present';
+      readonly path: string;
+      readonly data: Buffer | null;
+      readonly stat: { readonly version: number };
+    }
+  | { readonly type: 'absent'; readonly path: string; readonly data: null; readonly stat: null };
+
+/** The present state of a znode, then later ones. Of changes in quick succession some are skipped, but never the last. Cold. */
+export type WatchZnode = (path: string) => Observable<WatchedZnode>;
+
 /** What became of one znode. */
 export interface TreeChange {
   readonly type: 'created' | 'changed' | 'deleted';

@@ -442,6 +442,7 @@ export class Runtime {
         return openBrokerGroups(znodes, seams, signal);
       },
       tree: clientTree({ connect: () => this.client() }),
+      watch: (path) => this.watch(path),
       sharing: processes?.names ?? null,
       onPublished: this.#warnOfJson,
       onPause: async (...change) => await processes?.onPause(...change),

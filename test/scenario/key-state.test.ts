@@ -10,7 +10,9 @@ import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 const t = suite('scenario/key state');
 
 const open: Runtime[] = [];
+const { error } = console;
 t.after.each(async () => {
+  console.error = error;
   for (const runtime of open.splice(0)) await runtime.close();
 });
 
@@ -32,16 +34,15 @@ const pipelineOf = (settings: object = {}) => {
 };
 
 async function startCounter(dataDir?: string) {
-  const lines: string[] = [];
   const ensemble = { clientPort: 0, replicas: 1, ...(dataDir === undefined ? { inMemory: true } : { dataDir }) };
-  const runtime = await start({ config: { ensemble, pipelines: [pipelineOf()] }, log: (_, text) => lines.push(text) });
+  const runtime = await start({ config: { ensemble, pipelines: [pipelineOf()] }, log: () => {} });
   open.push(runtime);
   const send = async (type: string, partitionkey: string, more: object = {}): Promise<void> => {
     await runtime.publish('in', [{ type, partitionkey, ...more }]);
     await runtime.pipelines.drain('visits');
     await runtime.pipelines.resume('visits');
   };
-  return { runtime, lines, send };
+  return { runtime, send };
 }
 
 t('stateOf$ emits the present state and each change, across a reload, and completes with its pipeline', async () => {
@@ -83,7 +84,9 @@ t('right after a restart, stateOf has the state and the timers are listed by due
 });
 
 t('a seek clears the delayed events, says so, and keeps state and timers', async () => {
-  const { runtime, lines, send } = await startCounter();
+  const { runtime, send } = await startCounter();
+  const lines: string[] = [];
+  console.error = (text) => void lines.push(String(text));
   const status = () => runtime.pipelines.status().pipelines[0];
   await send('visit', 'ada');
   await send('remind', 'ada', { data: 3_600_000 });

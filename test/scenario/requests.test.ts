@@ -2,6 +2,7 @@
 
 import { RequestError, type Runtime } from '../../runtime/app/index.ts';
 import { eventually } from '../support/eventually.ts';
+import { findFreePorts } from '../support/free-ports.ts';
 import { testPlugin } from '../support/pipelines.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -13,20 +14,17 @@ let url = '';
 const reasonOf = (error: unknown): unknown => (error instanceof RequestError ? error.reason : error);
 
 t.before(async () => {
-  const lines: string[] = [];
+  const [port] = await findFreePorts(1);
+  url = `http://127.0.0.1:${port}/`;
   const pipeline = {
     name: 'visits',
     topic: 'in',
-    generator: { use: 'http', options: { port: 0, reply: true, key: 'data.user', id: 'data.id' } },
+    generator: { use: 'http', options: { port, reply: true, key: 'data.user', id: 'data.id' } },
     propagator: { use: 'log', options: { partitions: 2, dedupeMs: 600_000 } },
     handler: { use: testPlugin('counting-handler'), threads: 1 },
   };
   const config = { ensemble: { inMemory: true, clientPort: 0, replicas: 1 }, pipelines: [pipeline] };
-  runtime = await start({ config, log: (_, text) => lines.push(text) });
-  await eventually(() => {
-    url = /events at (\S+)/.exec(lines.join('\n'))?.[1] ?? '';
-    return url !== '';
-  });
+  runtime = await start({ config, log: () => {} });
 });
 t.after(() => runtime.close());
 

@@ -4,6 +4,8 @@
  */
 
 import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';
+import type { WatchedZnode } from '../../../core/hooks/tree-access.ts';
+import { Observable } from '../../kit/rxjs.ts';
 
 interface MapZnode {
   readonly data: Uint8Array;
@@ -40,6 +42,7 @@ class LostConnection extends Error {
 export class MapZnodes {
   #tree = new Map<string, MapZnode>();
   readonly #faults = new Set<FaultOfCommit>();
+  readonly #watchers = new Set<() => void>();
   /** Decides the fate of each commit from its number, which starts at 1. */
   faultOf: (commit: number) => CommitFault = () => 'none';
   /** Runs before each commit, and may change the tree. */
@@ -136,6 +139,7 @@ export class MapZnodes {
   put(path: string, text: string): void {
     const version = (this.#tree.get(path)?.version ?? -1) + 1;
     this.#tree.set(path, { data: Buffer.from(text), version });
+    this.#notify();
   }
 
   /**
@@ -149,6 +153,7 @@ export class MapZnodes {
    */
   remove(path: string): void {
     this.#tree.delete(path);
+    this.#notify();
   }
 
   /**
@@ -180,6 +185,37 @@ export class MapZnodes {
     return [...this.#tree.keys()].sort();
   }
 
+  /**
+   * The present state of a znode, then each later one. Handlers of a test topology get it as `watch`.
+   *
+   * @example
+   * const znodes = new MapZnodes();
+   * const seen = [];
+   * znodes.watch('/flag').subscribe(({ type }) => seen.push(type));
+   * znodes.put('/flag', 'on');
+   * seen; // → ['absent', 'present']
+   */
+  watch(path: string): Observable<WatchedZnode> {
+    return new Observable((subscriber) => {
+      let last: MapZnode | undefined | null = null;
+      const look = (): void => {
+        const found = this.#tree.get(path);
+        if (found === last) return;
+        last = found;
+        if (found === undefined) subscriber.next({ type: 'absent', path, data: null, stat: null });
+        else
+          subscriber.next({ type: 'present', path, data: Buffer.from(found.data), stat: { version: found.version } });
+      };
+      this.#watchers.add(look);
+      look();
+      return () => this.#watchers.delete(look);
+    });
+  }
+
+  #notify(): void {
+    for (const look of this.#watchers) look();
+  }
+
   #faultOfCommit(ops: readonly ZnodeOp[]): CommitFault {
     const first = this.faultOf(this.commits);
     if (first !== 'none') return first;
@@ -206,6 +242,7 @@ export class MapZnodes {
       }
     }
     this.#tree = next;
+    this.#notify();
     for (const op of ops) {
       if (op.type === 'delete' || op.type === 'check') continue;
       const texts = this.history.get(op.path) ?? [];

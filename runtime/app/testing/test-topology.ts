@@ -81,6 +81,7 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
       ...config,
       origin: 'the test',
       znodes,
+      watch: (path) => znodes.watch(path),
       eventLog: new MemoryEventLog(znodes, clock),
       seams: { clock, random, log: record.log, startTimer: (ms, onTime) => clock.startTimer(ms, onTime) },
       onPublished: (topic, events) => record.take(topic, events, clock.elapsedMs() - startMs),

@@ -13,7 +13,7 @@ import { CREDITS_PER_SLOT } from '../../../core/events/scheduling/store-plan.ts'
 import { stateTopicOf } from '../../../core/events/state/state-log.ts';
 import type { HookTable } from '../../../core/hooks/plugin-hooks.ts';
 import type { BrokerGroups, EventLogAccess, StepContext, Subscription } from '../../../core/hooks/steps.ts';
-import type { TreeAccess } from '../../../core/hooks/tree-access.ts';
+import type { TreeAccess, WatchZnode } from '../../../core/hooks/tree-access.ts';
 import { PluginError } from '../../../core/kit/errors.ts';
 import { sharedAbort, sharedSignal } from '../../kit/shared-abort.ts';
 import { namedLog } from '../shared/pipeline-log.ts';
@@ -57,6 +57,8 @@ export interface PipelineServices {
   readonly brokerGroups: (() => Promise<BrokerGroups>) | null;
   /** For generators that watch znodes; null without an ensemble. */
   readonly tree: TreeAccess | null;
+  /** For handlers; null without an ensemble. */
+  readonly watch: WatchZnode | null;
   readonly frameBytesMax: number;
   readonly hooks: HookTable;
   readonly seams: Seams;
@@ -154,7 +156,7 @@ export function logsFor(pipeline: string, services: PipelineServices): PipelineS
 export function contextOf(
   pipeline: string,
   topic: string,
-  { directory, seams, draining, eventLog, brokerGroups, tree, sharing }: PipelineServices,
+  { directory, seams, draining, eventLog, brokerGroups, tree, watch, sharing }: PipelineServices,
 ): StepContext {
   const { log, clock } = seams;
   return {
@@ -168,6 +170,7 @@ export function contextOf(
     ...(eventLog === null ? {} : { eventLog }),
     ...(brokerGroups === null ? {} : { brokerGroups }),
     ...(tree === null ? {} : { tree }),
+    ...(watch === null ? {} : { watch }),
     ...(sharing === null ? {} : { neighbours: sharing.neighbours }),
   };
 }

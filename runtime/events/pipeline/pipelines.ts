@@ -28,7 +28,7 @@ import type { RequestOptions } from '../../../core/events/results/reply.ts';
 import type { ParkedSelection } from '../../../core/events/scheduling/parked-lines.ts';
 import type { PluginHealth } from '../../../core/hooks/plugin-hooks.ts';
 import type { BrokerGroups, EventLogAccess, GeneratorInstances } from '../../../core/hooks/steps.ts';
-import type { TreeAccess } from '../../../core/hooks/tree-access.ts';
+import type { TreeAccess, WatchZnode } from '../../../core/hooks/tree-access.ts';
 import { sharedAbort, sharedSignal } from '../../kit/shared-abort.ts';
 import type { RegistryApi } from '../registry/registry-api.ts';
 import { type Seams, SYSTEM_SEAMS } from '../shared/seams.ts';
@@ -69,6 +69,8 @@ interface PipelinesOptions {
   readonly brokerGroups?: OpenBrokerGroups;
   /** For generators that watch znodes. */
   readonly tree?: TreeAccess;
+  /** For handlers that watch znodes. */
+  readonly watch?: WatchZnode;
   readonly seams?: Seams;
   /** What this process is called among those that run the same configuration. Default: it is alone. */
   readonly sharing?: SharingNames | null;
@@ -156,6 +158,7 @@ export class Pipelines {
       eventLog,
       brokerGroups: brokerGroups === null ? null : () => brokerGroups(seams, this.#closing.signal),
       tree,
+      watch: options.watch ?? null,
       frameBytesMax: config.ensemble.maxFrameBytes,
       hooks: loader.hooks,
       seams,

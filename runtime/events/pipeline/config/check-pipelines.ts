@@ -17,6 +17,7 @@ import { openHandlerPool } from '../handler/handler-pool.ts';
 import type { HandlerRunner } from '../handler/handler-runner.ts';
 import { InlineHost } from '../handler/inline-host.ts';
 import { type HandlerHost, SlotRunner } from '../handler/slot-runner.ts';
+import { HandlerWatches } from '../handler/watches.ts';
 import { builtInNames } from '../plugins/built-in.ts';
 import { checkOptions } from '../plugins/check-options.ts';
 import type { PluginLoader } from '../plugins/plugin-loader.ts';
@@ -181,14 +182,16 @@ async function checkHandler(
     const { pipeline, topic, log } = context;
     if (threads > 0) {
       const place = { pipeline, topic, directory, concurrency, timeoutMs, memoryMiB };
-      return await openHandlerPool(
-        { source, name, options: config.options, ...place },
-        threads,
-        namedLog(log, `handler ${name}`),
-      );
+      return await openHandlerPool({ source, name, options: config.options, ...place }, threads, {
+        log: namedLog(log, `handler ${name}`),
+        watch: context.watch,
+      });
     }
-    const handler = wrapHandler(pipeline, await makeStep(step, 'handler', context));
-    return new InlineHost({ loaded: { handler, state, clock }, concurrency, timeoutMs, startTimer });
+    const watches = new HandlerWatches(context.watch, { log: namedLog(log, `handler ${name}`), clock });
+    const create: typeof recipe.create = (options, own) =>
+      watches.load((watch) => recipe.create(options, { ...own, watch }));
+    const handler = wrapHandler(pipeline, await makeStep({ ...step, recipe: { create } }, 'handler', context));
+    return new InlineHost({ loaded: { handler, state, clock }, concurrency, timeoutMs, startTimer, watches });
   };
   const facts = { concurrency, hasState: state !== null };
   const open = async (context: StepContext): Promise<HandlerRunner> =>

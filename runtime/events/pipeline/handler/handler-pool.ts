@@ -13,6 +13,7 @@ import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:wor
 import type { Piscina } from 'piscina';
 import { packRecords, unpackRecords } from '../../../../core/events/envelope/carried-record.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
+import type { WatchZnode } from '../../../../core/hooks/tree-access.ts';
 import {
   EXIT_OUT_OF_DESCRIPTORS,
   type HandlerOrigin,
@@ -25,6 +26,7 @@ import {
 import { emittedIn, type SlotBoard, type SlotMessage } from './slot-board.ts';
 import type { ThreadEnd } from './slot-ledger.ts';
 import type { HandlerHost, HandlerThread, ThreadEvents } from './slot-runner.ts';
+import { serveWatches } from './watches.ts';
 
 /** A thread that takes longer to load its handler is ended. */
 const LOAD_TIMEOUT_MS = 20_000;
@@ -34,13 +36,18 @@ interface PoolParts {
   readonly pool: Piscina<HandlerTask, never>;
   readonly origin: HandlerOrigin;
   readonly log: PluginLog;
+  readonly watch: WatchZnode | undefined;
   /** Threads that failed for lack of file descriptors. */
   shortages: number;
   isClosed: boolean;
 }
 
 /** Opens a pool for one handler. Its threads start at once, and load the handler with their task. */
-export async function openHandlerPool(origin: HandlerOrigin, threads: number, log: PluginLog): Promise<HandlerHost> {
+export async function openHandlerPool(
+  origin: HandlerOrigin,
+  threads: number,
+  { log, watch }: Pick<PoolParts, 'log' | 'watch'>,
+): Promise<HandlerHost> {
   const { Piscina } = await import('piscina');
   const pool: Piscina<HandlerTask, never> = new Piscina({
     filename: THREAD_MODULE,
@@ -52,7 +59,7 @@ export async function openHandlerPool(origin: HandlerOrigin, threads: number, lo
     resourceLimits: { maxOldGenerationSizeMb: origin.memoryMiB },
     recordTiming: false,
   });
-  const parts: PoolParts = { pool, origin, log, shortages: 0, isClosed: false };
+  const parts: PoolParts = { pool, origin, log, watch, shortages: 0, isClosed: false };
   pool.on('error', (error: unknown) => {
     if (!parts.isClosed) log.warn(`an idle handler thread ended: ${describe(error, origin)}`);
   });
@@ -114,6 +121,8 @@ class PoolThread implements HandlerThread {
       case 'lines':
         for (const { level, text, stack } of message.lines) log[level](text, stack);
         return;
+      case 'watches':
+        return serveWatches(message.port, this.#parts.watch);
       case 'loaded':
         this.#isLoaded = true;
         this.#watchPulse();

@@ -10,6 +10,7 @@ import { type MessagePort, workerData } from 'node:worker_threads';
 import { type PackedRecords, packRecords, unpackRecords } from '../../../../core/events/envelope/carried-record.ts';
 import { failureOf } from '../../../../core/events/results/failure.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
+import type { WatchZnode } from '../../../../core/hooks/tree-access.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { CauseLog, logPluginErrors } from '../../shared/pipeline-log.ts';
 import { systemClock, systemTimer } from '../../shared/seams.ts';
@@ -19,6 +20,7 @@ import { type EnterContexts, loadCallContexts } from './call-contexts.ts';
 import type { LoadedHandler } from './call-handler.ts';
 import { emittedIn, SlotBoard, type SlotMessage, type SlotReport } from './slot-board.ts';
 import { Slots } from './slots.ts';
+import { HandlerWatches, relayedWatch } from './watches.ts';
 
 /** Everything that a thread needs to create its handler. Plain data. */
 export interface HandlerOrigin {
@@ -53,6 +55,8 @@ export type ThreadMessage =
   | { readonly type: 'not loaded'; readonly error: string }
   | { readonly type: 'report'; readonly report: SlotReport; readonly carried: PackedRecords }
   | { readonly type: 'lines'; readonly lines: readonly HandlerLine[] }
+  /** The port through which it watches znodes. */
+  | { readonly type: 'watches'; readonly port: MessagePort }
   /** A call has outlasted its timeout twice. */
   | { readonly type: 'overdue' }
   /** It uses too much memory outside its heap. */
@@ -88,7 +92,10 @@ export default async function run({ port, memory }: HandlerTask): Promise<never>
   });
   try {
     const origin = originIn(workerData);
-    const loaded = await loadHandler(origin, outbox.log);
+    const watch = relayedWatch((own) =>
+      port.postMessage({ type: 'watches', port: own } satisfies ThreadMessage, [own]),
+    );
+    const loaded = await loadHandler(origin, outbox.log, watch);
     // After the handler, which may set up what these modules look for.
     const enter = await loadCallContexts(origin.contextModules ?? [], outbox.log);
     serve(loaded, { origin, enter, port, outbox, board: new SlotBoard(memory) });
@@ -130,7 +137,7 @@ function serve(loaded: LoadedHandler, { origin, enter, port, outbox, board }: Se
   });
 }
 
-async function loadHandler(origin: HandlerOrigin, log: PluginLog): Promise<LoadedHandler> {
+async function loadHandler(origin: HandlerOrigin, log: PluginLog, relayed: WatchZnode): Promise<LoadedHandler> {
   const { source, name, options, pipeline, topic, directory } = origin;
   const loader = new PluginLoader({ directory, thread: 'handler', log, report: logPluginErrors(log) });
   await loader.loadSource(name, source);
@@ -141,7 +148,10 @@ async function loadHandler(origin: HandlerOrigin, log: PluginLog): Promise<Loade
   // A pool thread is ended from outside: this signal is never aborted.
   const { signal } = sharedAbort();
   const context = { pipeline, topic, directory, log, clock: systemClock, signal, checkpoint: null };
-  return { handler: await recipe.create(checked, context), state: recipe.state ?? null, clock: systemClock };
+  const handler = await new HandlerWatches(relayed, context).load((watch) =>
+    recipe.create(checked, { ...context, watch }),
+  );
+  return { handler, state: recipe.state ?? null, clock: systemClock };
 }
 
 function originIn(data: unknown): HandlerOrigin {

@@ -9,6 +9,7 @@ import type { LoadedHandler } from './call-handler.ts';
 import type { SlotBoard, SlotMessage } from './slot-board.ts';
 import type { HandlerHost, HandlerThread, ThreadEvents } from './slot-runner.ts';
 import { Slots } from './slots.ts';
+import type { HandlerWatches } from './watches.ts';
 
 /** After so many messages the event loop gets a turn, in case nothing ever waits: timers that set themselves, for instance. */
 const MESSAGES_PER_TURN = 64;
@@ -19,6 +20,7 @@ interface InlineOptions {
   readonly concurrency: number;
   readonly timeoutMs: number;
   readonly startTimer: StartTimer;
+  readonly watches?: HandlerWatches;
 }
 
 export class InlineHost implements HandlerHost {
@@ -40,6 +42,7 @@ export class InlineHost implements HandlerHost {
 
   async close(): Promise<void> {
     this.#slots?.close();
+    this.#options.watches?.close();
     await this.#options.loaded.handler.close?.();
   }
 
