@@ -42,3 +42,5 @@ export type { EntryHead } from './live-config/config-entry.ts';
 export type { AppliedConfig, Applying, ConfigPlan, ConfigSource, LiveConfig } from './live-config/live-config.ts';
 export { Runtime, type RuntimeClientOptions, type RuntimeStatus } from './runtime.ts';
 export { type ReadyReport, type StartOptions, start } from './start-runtime.ts';
+export type { ConsumerOptions, DeliveryOf, EventConsumer } from '../events/topics/consume/consumer.ts';
+export type { EventsOptions, Gap } from './observers/typed-events.ts';

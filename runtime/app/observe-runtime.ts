@@ -18,3 +18,6 @@ export function observeEnsemble(ensemble: Pick<Ensemble, 'state' | 'onChange'>):
     },
   };
 }
+
+export { LogObservers } from './observers/log-observers.ts';
+export { typedEvents } from './observers/typed-events.ts';

@@ -7,12 +7,11 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Observable } from 'rxjs';
-import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
 import type { RequestOptions } from '../../core/events/results/reply.ts';
 import type { PluginHealth } from '../../core/hooks/plugin-hooks.ts';
 import type { EventLogAccess } from '../../core/hooks/steps.ts';
 import {
-  type EventInitOf,
+  type EventInitOf, type EventOf,
   type ReplyOf,
   readReply,
   type TopicRef,
@@ -33,7 +32,7 @@ import type { PipelinesStatus } from '../events/pipeline/pipeline-status.ts';
 import type { Pipelines } from '../events/pipeline/pipelines.ts';
 import type { RegistryServer } from '../events/registry/registry-server.ts';
 import type { ZnodesWithChildren } from '../events/shared/event-znodes.ts';
-import type { ConsumerOptions, EventConsumer } from '../events/topics/consume/consumer.ts';
+import type { ConsumerOptions, DeliveryOf, EventConsumer } from '../events/topics/consume/consumer.ts';
 import type { EventLog, TopicSummary } from '../events/topics/event-log.ts';
 import type { Log } from '../kit/logger.ts';
 import { sharedAbort } from '../kit/shared-abort.ts';
@@ -46,6 +45,8 @@ import type { Connection } from './connection.ts';
 import type { Ensemble, EnsembleState, ReplicaConnections } from './ensemble.ts';
 import { jsonWarnings } from './json-warnings.ts';
 import type { LiveConfig } from './live-config/live-config.ts';
+import type { LogObservers } from './observers/log-observers.ts';
+import type { EventsOptions } from './observers/typed-events.ts';
 import type { ProcessStatus } from './processes/process-reports.ts';
 import type { Processes } from './processes/processes.ts';
 
@@ -139,6 +140,8 @@ export class Runtime {
   readonly #log: Log;
   readonly #page: RuntimeParts['page'];
   readonly #keepsBacklog: boolean;
+  readonly #observe: RuntimeParts['observe'];
+  readonly #logObservers: LogObservers;
   readonly #warnOfJson: ReturnType<typeof jsonWarnings>;
   #closing: Promise<boolean> | null = null;
   readonly #endState: () => void;
@@ -149,6 +152,8 @@ export class Runtime {
     this.#log = log;
     this.#page = page;
     this.#keepsBacklog = !inMemory;
+    this.#observe = observe;
+    this.#logObservers = new observe.LogObservers();
     this.#warnOfJson = jsonWarnings(log, (topic) => this.#storesJson(topic));
     this.#own = new OwnZnodes({ owners, client: () => this.#ownClient(), signal: this.#ending.signal, log });
     this.#openEventLog = async (replicas) => {
@@ -216,9 +221,25 @@ export class Runtime {
     return this.#liveConfig;
   }
 
-  /** New events of a topic. Hot, bounded, without replay. @throws RangeError for an unknown topic */
-  events(topic: string): Observable<CloudEvent> {
-    return this.pipelines.events(topic);
+  /**
+   * The events that a pipeline's topic takes from now on, in order within each partition. Hot, without replay; completes on close.
+   * Whatever a subscriber misses is reported as a gap. @throws RangeError for an unknown topic
+   */
+  events<Topic extends TopicRef>(topic: Topic, options: EventsOptions = {}): Observable<EventOf<Topic>> {
+    const { pipelines } = this;
+    const name = topicName(topic);
+    const published$ = pipelines.events(name);
+    const logged = this.#logObservers.topic(name);
+    const source =
+      logged === undefined || (logged.settings.dedupeMs === 0 && pipelines.config.ensemble.kafkaPort === null)
+        ? published$
+        : this.#logObservers.observe({
+            topic: logged,
+            open: async () => await (await this.eventLog()).openTopic(name),
+            decode: (deliveries) => pipelines.decode(name, deliveries),
+            life$: published$,
+          });
+    return this.#observe.typedEvents(source, { ...options, topic, warn: (text) => this.#log('warn', text) });
   }
 
   /**
@@ -287,6 +308,11 @@ export class Runtime {
     return isHere(this.#ensemble);
   }
 
+  /** Whether `publish` sends this topic's events to the event log. */
+  isInEventLog(topic: string): boolean {
+    return this.#pipelines?.hasTopic(topic) === true ? this.#logObservers.topic(topic) !== undefined : this.hasEventLog;
+  }
+
   /** The topics of the durable event log, by name. */
   async topics(): Promise<readonly TopicSummary[]> {
     return this.hasEventLog ? await (await this.eventLog()).topics() : [];
@@ -296,12 +322,16 @@ export class Runtime {
    * Reads a topic of the event log as a member of a group: an async iterable and an observable. Members share the partitions. Delivery is
    * at least once: see `EventConsumer`. @throws RangeError for an unknown topic
    */
-  async consumer(topic: string, options: ConsumerOptions): Promise<EventConsumer> {
-    const [log, { openConsumer }] = await Promise.all([
+  async consumer<Topic extends TopicRef, Ack extends 'auto' | 'manual' = 'auto'>(topic: Topic, options: ConsumerOptions & { readonly ack?: Ack }): Promise<EventConsumer<DeliveryOf<Topic, Ack>>> {
+    const [log, { checkConsumerOptions, EventConsumer }, { joinAsSource }] = await Promise.all([
       this.eventLog(),
       import('../events/topics/consume/consumer.ts'),
+      import('../events/topics/consume/member-source.ts'),
     ]);
-    return await openConsumer(log, topic, options, (pulled) => this.#pipelines?.decode(topic, pulled) ?? pulled);
+    checkConsumerOptions(options);
+    const name = topicName(topic);
+    const source = await joinAsSource(log, name, options, (pulled) => this.#pipelines?.decode(name, pulled) ?? pulled);
+    return new EventConsumer({ source, topic, options, warn: (text) => this.#log('warn', text) });
   }
 
   async status(): Promise<RuntimeStatus> {
@@ -427,7 +457,11 @@ export class Runtime {
     ]);
     const config = wantsPipelines ? whole : { ...whole, pipelines: [] };
     const eventLog: EventLogAccess = {
-      topic: async (...asked) => await (await this.eventLog()).topic(...asked),
+      topic: async (name, ...asked) => {
+        const log = await this.eventLog();
+        const propagator = await log.topic(name, ...asked);
+        return this.#logObservers.track(await log.openTopic(name), propagator);
+      },
       reader: async (topic) => await (await this.eventLog()).reader(topic),
     };
     const processes = wantsPipelines ? await this.#joinOthers(config.ensemble.name) : null;
@@ -550,6 +584,7 @@ export class Runtime {
     const eventLog = hasBegun ? await this.#eventLog?.catch(() => null) : this.#openLog;
     eventLog?.endGroups();
     await this.#pipelines?.close();
+    await this.#logObservers.finish();
     await eventLog?.close();
     await Promise.all([...this.#clients].map((client) => client.close()));
     await this.#ensemble.close();

@@ -1,8 +1,8 @@
 /**
- * Shows the events of a topic to observers. Each has a bounded buffer, which is served between turns of the event loop.
+ * Shows the events of a topic to observers. Each has a buffer, which is served between turns of the event loop.
  *
- * Observers never slow a pipeline down: a buffer holds `BUFFER_MAX` events, and slow observers miss the oldest, which are
- * counted. An observer gets at most `TURN_MAX` events per turn, so that sockets and timers are served too.
+ * An observer gets `TURN_MAX` events per turn, so that sockets and timers are served too. It misses none: what exceeds
+ * `BUFFER_MAX` is delivered right after the publish, so a slow observer slows its publishers.
  */
 
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
@@ -22,15 +22,12 @@ interface Listening {
 }
 
 export class EventFeed {
+  /** For programs that read it in the status: no listener misses an event. */
+  readonly dropped = 0;
   readonly #listeners = new Set<Listening>();
   #turn: NodeJS.Immediate | null = null;
   #closed = false;
-  #dropped = 0;
-
-  /** Events that slow listeners missed, in all. */
-  get dropped(): number {
-    return this.#dropped;
-  }
+  #isOverfull = false;
 
   /** @returns a function that ends listening; idempotent */
   listen(listener: FeedListener): () => void {
@@ -46,11 +43,11 @@ export class EventFeed {
   publish(events: readonly CloudEvent[]): void {
     if (this.#listeners.size === 0) return;
     for (const entry of this.#listeners) {
-      entry.buffer.push(...events);
-      const excess = entry.buffer.length - BUFFER_MAX;
-      if (excess <= 0) continue;
-      entry.buffer.splice(0, excess);
-      this.#dropped += excess;
+      for (const event of events) entry.buffer.push(event);
+      if (entry.buffer.length <= BUFFER_MAX || this.#isOverfull) continue;
+      this.#isOverfull = true;
+      // Not at once, because the publisher may be in the middle of a commit.
+      queueMicrotask(() => this.#serveExcess());
     }
     this.#turn ??= setImmediate(() => this.#serve());
   }
@@ -71,14 +68,22 @@ export class EventFeed {
     this.#turn = null;
     let left = false;
     for (const entry of this.#listeners) {
-      const turn = entry.buffer.splice(0, TURN_MAX);
+      this.#give(entry, TURN_MAX);
       left ||= entry.buffer.length > 0;
-      for (const event of turn) {
-        // A listener may leave while it is being served.
-        if (!this.#listeners.has(entry)) break;
-        entry.listener.next(event);
-      }
     }
-    if (left && !this.#closed) this.#turn = setImmediate(() => this.#serve());
+    if (left && !this.#closed) this.#turn ??= setImmediate(() => this.#serve());
+  }
+
+  #serveExcess(): void {
+    this.#isOverfull = false;
+    for (const entry of this.#listeners) this.#give(entry, entry.buffer.length - BUFFER_MAX);
+  }
+
+  #give(entry: Listening, count: number): void {
+    for (const event of entry.buffer.splice(0, count)) {
+      // A listener may leave while it is being served.
+      if (!this.#listeners.has(entry)) break;
+      entry.listener.next(event);
+    }
   }
 }

@@ -11,8 +11,7 @@ import type { EventFeed } from './event-feed.ts';
 /**
  * Events of one topic, in the order in which they were published.
  *
- * Hot, without replay: subscribers see what is published after they subscribed. Bounded: a subscriber that falls more than
- * 1,024 events behind loses the oldest (`status().topics[…].dropped` counts them), and never slows the pipeline. Completes
+ * Hot, without replay: subscribers see what is published after they subscribed. They miss nothing. Completes
  * when the pipelines close; never errors. Unsubscribing frees the subscriber's buffer.
  */
 export function observeFeed(feed: EventFeed): Observable<CloudEvent> {

@@ -86,7 +86,7 @@ export interface TopicStatus {
   /** Whether events that handlers emit to it join their transactions. */
   readonly transactional: boolean;
   readonly published: number;
-  /** Events that slow observers missed. */
+  /** Always 0, for programs that read it: slow observers no longer miss events. */
   readonly dropped: number;
   /** Why its events wait for the schema registry. Absent: they do not. */
   readonly registryProblem?: string;

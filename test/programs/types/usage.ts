@@ -59,4 +59,8 @@ export async function program(runtime: Runtime): Promise<void> {
   await runtime.publish(orders, { type: 'order', data: { kind: 'placed', items: ['tea'], at: 'today' } });
   await runtime.publish(orders, [{ type: 'order', partitionkey: 'ada', data: { kind: 'paid' } }]);
   await runtime.publish('plain', { type: 'anything' });
+  runtime.events(mail).subscribe(({ data }) => data.to.trim());
+  const manual = await runtime.consumer(audit, { group: 'report', ack: 'manual' });
+  manual.deliveries$.subscribe(({ event, ack }) => event.data.count > 0 && ack());
+  for await (const { event } of await runtime.consumer(mail, { group: 'post' })) event.data.tone.trim();
 }

@@ -1,106 +1,171 @@
 /**
- * A consumer of the program itself: one member of a group, as an async iterable and as an observable.
+ * A consumer in your program: one member of a group, as an async iterable and as an observable. Delivery is at least once, and in the
+ * order of offsets within a partition.
  *
- *     const consumer = await runtime.consumer('orders', { group: 'billing', from: 'start' });
- *     for await (const { event } of consumer) await bill(event);
+ *     const consumer = await runtime.consumer('orders', { group: 'billing', ack: 'manual' });
+ *     for await (const { event, ack } of consumer) await bill(event).then(ack);
  *
- * At least once. An event is settled when the loop asks for the next one. If you leave the loop while you handle an event, that event
- * comes first in the next loop, or at the next member if its partition moves. After a crash, events come again if their settling was not
- * committed yet. Within a partition, events come in the order of their offsets. At most `PULL_MAX` events are unsettled at once.
+ * With `ack: 'manual'`, only acknowledged deliveries are committed, and the others come first in the next loop or subscription.
+ * Otherwise an event is settled when the loop asks for the next one, so only the event at which a loop was left comes again.
  */
 
 import type { Observable } from 'rxjs';
 import type { Delivery } from '../../../../core/events/contracts.ts';
-import type { EventLog } from '../event-log.ts';
-import type { MembershipOptions } from '../groups/consumer-group.ts';
-import type { Member } from '../groups/member.ts';
-import type { Place } from '../groups/place.ts';
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { EventDataError, type EventOf, readEvent, type TopicRef, topicName } from '../../../../core/hooks/topic-definition.ts';
+import type { TopicPlace } from '../../../../core/hooks/topic-access.ts';
+import { from } from '../../../kit/rxjs.ts';
 
 const PULL_MAX = 256;
+export const UNACKED_MAX = 100_000;
+/** A consumer that has waited this long for an acknowledgment says so. */
+const STALL_MS = 30_000;
 
-export interface ConsumerOptions extends Partial<MembershipOptions> {
+export interface ConsumerOptions {
   /** Members of one group share the partitions; every group sees every event. */
   readonly group: string;
+  /** Where the group begins if it has never committed anything. Default `start`. */
+  readonly from?: TopicPlace;
+  /** Bytes to read ahead. */
+  readonly prefetchBytes?: number;
+  /** `manual`: a delivery is committed when you call its `ack`. Default `auto`: when you take the next one. */
+  readonly ack?: 'auto' | 'manual';
+  /** With `ack: 'manual'`, delivery pauses while this many are not acknowledged. Default 256. */
+  readonly unackedMax?: number;
+  /** Gets an event that does not match the topic's definition, which is then skipped. Default: the consumer throws at that event. */
+  readonly onInvalid?: (error: EventDataError, delivery: Delivery) => unknown;
 }
 
-/** Gives pulled events the data that their schema decodes. */
-type Decode = (deliveries: readonly Delivery[]) => readonly Delivery[] | Promise<readonly Delivery[]>;
+export interface Acknowledgeable {
+  /** Marks the delivery as done. Idempotent. You need not await it; it resolves after the commit. */
+  readonly ack: () => Promise<void>;
+}
 
-export async function openConsumer(
-  log: EventLog,
-  topic: string,
-  options: ConsumerOptions,
-  decode: Decode = (same) => same,
-): Promise<EventConsumer> {
-  const { group, ...membership } = options;
-  const [member, { observeDeliveries }] = await Promise.all([
-    log.join(topic, group, membership),
-    import('./observe-deliveries.ts'),
-  ]);
-  return new EventConsumer({ log, member, topic, group, decode, observe: observeDeliveries });
+/** What a consumer of a topic delivers. */
+export type DeliveryOf<Topic, Ack = 'auto'> = Delivery & { readonly event: EventOf<Topic> } & (Ack extends 'manual' ? Acknowledgeable : unknown);
+
+/** A member of a group, in this process or in another. */
+export interface DeliverySource {
+  partitions(): readonly number[];
+  lag(): number;
+  /** At least one, once there is one; null once closed. One call at a time. */
+  pull(max: number): Promise<readonly Delivery[] | null>;
+  /** False once it is settled, its partition has moved, or the group continues at another place. */
+  isOut(delivery: Delivery): boolean;
+  settle(deliveries: readonly Delivery[]): Promise<void>;
+  seek(to: TopicPlace, partition?: number): Promise<void>;
+  close(): Promise<void>;
+  /** Resolves once `pull` will only return null. */
+  readonly ended: Promise<unknown>;
+}
+
+/** @throws TypeError, RangeError. A misspelled `ack` would otherwise commit events that were never handled. */
+export function checkConsumerOptions({ ack = 'auto', unackedMax = PULL_MAX }: ConsumerOptions): void {
+  if (ack !== 'auto' && ack !== 'manual') throw new TypeError(`ack: expected "auto" or "manual", found ${JSON.stringify(ack)}`);
+  if (!Number.isInteger(unackedMax) || unackedMax < 1 || unackedMax > UNACKED_MAX)
+    throw new RangeError(`unackedMax: expected a whole number from 1 to ${UNACKED_MAX}, found ${unackedMax}`);
 }
 
 interface ConsumerParts {
-  readonly log: EventLog;
-  readonly member: Member;
-  readonly topic: string;
-  readonly group: string;
-  readonly decode: Decode;
-  readonly observe: (deliveries: AsyncIterable<Delivery>) => Observable<Delivery>;
+  readonly source: DeliverySource;
+  readonly topic: TopicRef;
+  readonly options: ConsumerOptions;
+  readonly warn: (text: string) => void;
 }
 
-export class EventConsumer implements AsyncIterable<Delivery> {
+export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIterable<Item> {
   readonly topic: string;
   readonly group: string;
-  readonly #log: EventLog;
-  readonly #member: Member;
-  readonly #decode: Decode;
-  /** Events that a loop has pulled, and was left before it reached them. */
-  #left: readonly Delivery[] = [];
-  /** The same as the iterable: cold, for one subscriber. An event is settled when the subscriber takes the next one. */
-  readonly deliveries$: Observable<Delivery>;
+  /**
+   * The same as the iterable: cold, for one subscriber at a time. An observable cannot wait for its subscriber, so use
+   * `ack: 'manual'` whenever the work is asynchronous: `auto` commits an event as soon as `next` returns.
+   */
+  readonly deliveries$: Observable<Item>;
+  readonly #parts: ConsumerParts;
+  readonly #source: DeliverySource;
+  /** Pulled, and not checked against the topic's definition yet. */
+  #unread: Delivery[] = [];
+  /** Ready to be delivered. */
+  #left: Item[] = [];
+  #filling: Promise<boolean> | null = null;
+  /** In the order of delivery. */
+  readonly #unacked = new Set<Delivery>();
+  #onRoom: (() => void) | null = null;
+  #lastCommit: Promise<unknown> = Promise.resolve();
+  #loops = 0;
+  #hasEnded = false;
 
   /** Use `runtime.consumer`. */
-  constructor({ log, member, topic, group, decode, observe }: ConsumerParts) {
-    this.topic = topic;
-    this.group = group;
-    this.#log = log;
-    this.#member = member;
-    this.#decode = decode;
-    this.deliveries$ = observe(this);
+  constructor(parts: ConsumerParts) {
+    this.topic = topicName(parts.topic);
+    this.group = parts.options.group;
+    this.#parts = parts;
+    this.#source = parts.source;
+    this.deliveries$ = from(this);
+    void parts.source.ended.then(() => {
+      this.#hasEnded = true;
+      this.#onRoom?.();
+    });
   }
 
   /** The present partitions of this member. */
   get partitions(): readonly number[] {
-    return this.#member.partitions;
+    return this.#source.partitions();
   }
 
   /** Events of the group that are visible and not settled. */
   get lag(): number {
-    return this.#member.lag();
+    return this.#source.lag();
   }
 
   /** The next events, at least one and at most `max`; null once closed. Settle them yourself. */
-  async pull(max: number = PULL_MAX): Promise<readonly Delivery[] | null> {
-    const left = this.#left.filter((delivery) => this.#member.isOut(delivery));
-    this.#left = left.slice(max);
-    if (left.length > 0) return left.slice(0, max);
-    const pulled = await this.#member.pull(max);
-    return pulled === null ? null : await this.#decode(pulled);
+  async pull(max: number = PULL_MAX): Promise<readonly Item[] | null> {
+    while (await this.#ready(max)) {
+      const pulled = this.#left.splice(0, max).filter((delivery) => this.#isOut(delivery));
+      if (pulled.length > 0) return pulled;
+    }
+    return null;
   }
 
   /** Resolves once these are committed as consumed. */
   settle(deliveries: readonly Delivery[]): Promise<void> {
-    this.#member.hurry();
-    return this.#member.settle(deliveries);
+    for (const delivery of deliveries) this.#unacked.delete(delivery);
+    this.#onRoom?.();
+    const commit = this.#source.settle(deliveries);
+    this.#lastCommit = commit.catch(() => {}); // the caller gets the error
+    return commit;
   }
 
   /** Continues at another place, in all partitions of the topic or in one. */
-  seek(to: Place, partition?: number): Promise<void> {
-    return this.#log.seek(this.topic, this.group, to, partition);
+  seek(to: TopicPlace, partition?: number): Promise<void> {
+    return this.#source.seek(to, partition);
   }
 
-  async *[Symbol.asyncIterator](): AsyncGenerator<Delivery> {
+  [Symbol.asyncIterator](): AsyncGenerator<Item> {
+    return this.#isManual ? this.#untilAcked() : this.#settling();
+  }
+
+  /** Commits what was acknowledged, and leaves the group. Unsettled events go to the other members. Idempotent. */
+  async close(): Promise<void> {
+    if (this.#isManual) await this.#lastCommit;
+    await this.#source.close();
+  }
+
+  get #isManual(): boolean {
+    return this.#parts.options.ack === 'manual';
+  }
+
+  async *#untilAcked(): AsyncGenerator<Item> {
+    // An earlier loop may still wait here although its subscriber has gone.
+    const loop = ++this.#loops;
+    this.#left = [...this.#unacked] as Item[]; // `#deliver` made them
+    while ((await this.#ready(PULL_MAX)) && loop === this.#loops) {
+      const delivery = this.#left.shift();
+      if (delivery !== undefined && this.#isOut(delivery)) yield delivery;
+    }
+  }
+
+  async *#settling(): AsyncGenerator<Item> {
     for (let pulled = await this.pull(); pulled !== null; pulled = await this.pull()) {
       let handled = 0;
       let settled = 0;
@@ -109,13 +174,11 @@ export class EventConsumer implements AsyncIterable<Delivery> {
       const settle = (): void => {
         turn = undefined;
         settling = this.settle(pulled.slice(settled, handled));
-        settling.catch(() => {}); // awaited below, or settled with later ones
         settled = handled;
       };
       try {
         for (const delivery of pulled) {
-          // Not if its partition has moved to another member meanwhile, or the group continues at another place.
-          if (this.#member.isOut(delivery)) yield delivery;
+          if (this.#isOut(delivery)) yield delivery;
           handled += 1;
           // A loop that awaits nothing has handled all events before the next turn, and settles them at once.
           turn ??= setImmediate(settle);
@@ -129,8 +192,83 @@ export class EventConsumer implements AsyncIterable<Delivery> {
     }
   }
 
-  /** Leaves the group. Unsettled events go to the other members. Idempotent. */
-  close(): Promise<void> {
-    return this.#member.close();
+  /** A delivery that is skipped frees its room. */
+  #isOut(delivery: Delivery): boolean {
+    if (this.#source.isOut(delivery)) return true;
+    if (this.#unacked.delete(delivery)) this.#onRoom?.();
+    return false;
+  }
+
+  /** Waits until something can be delivered. @returns false once closed */
+  async #ready(max: number): Promise<boolean> {
+    while (this.#left.length === 0) {
+      this.#filling ??= this.#fill(max).finally(() => {
+        this.#filling = null;
+      });
+      if (!(await this.#filling)) return false;
+    }
+    return true;
+  }
+
+  async #fill(max: number): Promise<boolean> {
+    if (this.#unread.length === 0) {
+      const room = this.#isManual ? await this.#room() : max;
+      const pulled = room === 0 ? null : await this.#source.pull(Math.min(max, room));
+      if (pulled === null) return false;
+      this.#unread = [...pulled];
+    }
+    const { topic, options } = this.#parts;
+    const unread = this.#unread;
+    let read = 0;
+    try {
+      for (const delivery of unread) {
+        const reading = typeof topic === 'string' ? delivery.event : readEvent(topic, delivery.event);
+        const event = reading instanceof Promise ? await reading : reading;
+        if (!(event instanceof EventDataError)) this.#deliver(delivery, event);
+        // The events before it come first.
+        else if (this.#left.length > 0) break;
+        else if (this.#source.isOut(delivery)) await this.#skip(delivery, event, options);
+        read += 1;
+      }
+    } finally {
+      this.#unread = unread.slice(read);
+    }
+    return true;
+  }
+
+  async #skip(delivery: Delivery, error: EventDataError, { onInvalid }: ConsumerOptions): Promise<void> {
+    error.message = `the event at offset ${delivery.offset} of partition ${delivery.partition} ${error.message}`;
+    if (onInvalid === undefined) throw Object.assign(error, { message: `${error.message} (set onInvalid to skip it)` });
+    await onInvalid(error, delivery);
+    void this.settle([delivery]);
+  }
+
+  #deliver(delivery: Delivery, event: CloudEvent): void {
+    let item = event === delivery.event ? delivery : { ...delivery, event };
+    if (this.#isManual) {
+      let commit: Promise<void> | undefined;
+      const ack = (): Promise<void> => {
+        commit ??= this.settle([item]);
+        return commit;
+      };
+      item = Object.assign({ ack }, item);
+      this.#unacked.add(item);
+    }
+    // `runtime.consumer` derives `Item` from the same topic and options.
+    this.#left.push(item as Item);
+  }
+
+  /** Waits until more may be delivered. @returns how many; 0 once closed */
+  async #room(): Promise<number> {
+    const { unackedMax = PULL_MAX } = this.#parts.options;
+    while (this.#unacked.size >= unackedMax && !this.#hasEnded) {
+      const text = `consumer ${this.group} of topic ${this.topic} has waited ${STALL_MS / 1000} s for an ack`;
+      const stall = setTimeout(() => this.#parts.warn(`${text}: ${unackedMax} deliveries are open (unackedMax)`), STALL_MS).unref();
+      await new Promise<void>((resolve) => {
+        this.#onRoom = resolve;
+      });
+      clearTimeout(stall);
+    }
+    return this.#hasEnded ? 0 : unackedMax - this.#unacked.size;
   }
 }

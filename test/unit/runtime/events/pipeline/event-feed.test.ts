@@ -26,14 +26,15 @@ feed('a subscriber gets later events in order, and the end', async () => {
   assert.equal(seen, ['1', '2', '3', 'end']);
 });
 
-feed('a slow subscriber misses the oldest events, and they are counted', async () => {
+feed('a burst beyond the buffer is delivered before the next turn, and nothing is missed', async () => {
   const source = new EventFeed();
   const seen: string[] = [];
   observeFeed(source).subscribe(({ id }) => seen.push(id));
   source.publish(events(BUFFER_MAX + 10));
-  assert.is(source.dropped, 10);
-  while (seen.length < BUFFER_MAX) await nextTurn();
-  assert.is(seen[0], '10');
+  await Promise.resolve();
+  assert.is(seen.length, 10);
+  source.close();
+  assert.equal(seen, events(BUFFER_MAX + 10).map(({ id }) => id));
 });
 
 feed('a subscriber that unsubscribes gets no more events, even within the same turn', async () => {

@@ -1,0 +1,115 @@
+/**
+ * Follows a topic of the event log from a place on, without a group. Each piece says where it ends, so a reader can resume there.
+ * Whatever is missing between two pieces is named as a gap. Events are in order within each partition.
+ */
+
+import type { Delivery } from '../../../../core/events/contracts.ts';
+import { keyOf } from '../../../../core/events/envelope/envelope.ts';
+import type { Partition } from '../partition.ts';
+import type { TopicLog } from '../topic-log.ts';
+import { readPiece } from './topic-reader.ts';
+
+/** Bytes of one round of reads, for all partitions together. */
+const READ_BYTES = 1 << 20;
+const READ_BYTES_MIN = 16 << 10;
+
+export interface FollowPlace {
+  readonly topicId: string;
+  /** By partition, the next offset to read. */
+  readonly offsets: readonly number[];
+}
+
+export interface FollowedPiece {
+  readonly deliveries: readonly Delivery[];
+  readonly gaps: readonly string[];
+  readonly place: FollowPlace;
+}
+
+export interface FollowOptions {
+  /** The topic as it is now: it is opened again when it grows. */
+  readonly open: () => Promise<TopicLog>;
+  readonly from: FollowPlace;
+  /** Ends the reading once everything visible has been read. */
+  readonly signal: AbortSignal;
+}
+
+export async function* followTopic({ open, from, signal }: FollowOptions): AsyncGenerator<FollowedPiece> {
+  let topic: TopicLog | null = null;
+  let place = from;
+  let ends: readonly number[] | null = null;
+  const stopped = new Set<Partition>();
+  for (;;) {
+    if (topic === null || topic.partitions.some(({ isClosed }) => isClosed)) {
+      const opened = await open();
+      if (opened === topic) throw new Error(`topic ${opened.name} was closed`);
+      topic = opened;
+      const fitted = await fit(place, topic);
+      place = fitted.place;
+      yield fitted;
+    }
+    const stops = topic.partitions.filter((one) => one.stoppedFor !== null && !stopped.has(one));
+    for (const one of stops) stopped.add(one);
+    const gaps = stops.map(({ index, stoppedFor }) => `partition ${index} is stopped: ${stoppedFor}`);
+    if (gaps.length > 0) yield { deliveries: [], gaps, place };
+    if (signal.aborted) ends ??= await Promise.all(topic.partitions.map(endOf));
+    const isBehind = ({ index, highWater, stoppedFor }: Partition): boolean =>
+      stoppedFor === null && (place.offsets[index] ?? 0) < (ends?.[index] ?? highWater);
+    const behind = topic.partitions.filter(isBehind);
+    if (behind.length > 0) {
+      const piece = await readRound(behind, place);
+      place = piece.place;
+      yield piece;
+    } else if (ends !== null) return;
+    else await untilChange(topic.partitions, signal);
+  }
+}
+
+async function endOf(partition: Partition): Promise<number> {
+  return (partition.stoppedFor === null ? await partition.visibleEnd() : null) ?? partition.highWater;
+}
+
+/** Makes a place one of this topic, which may have grown, lost its end, or been created again. */
+async function fit({ topicId, offsets }: FollowPlace, topic: TopicLog): Promise<FollowedPiece> {
+  const ends = await Promise.all(topic.partitions.map(endOf));
+  const isSame = topicId === topic.id;
+  const gaps = isSame ? [] : ['the topic was created again'];
+  const fitted = ends.map((end, index) => {
+    const offset = isSame ? (offsets[index] ?? 0) : 0;
+    if (offset <= end || topic.partition(index).stoppedFor !== null) return offset;
+    gaps.push(`partition ${index} now ends at offset ${end}, before offset ${offset}`);
+    return end;
+  });
+  return { deliveries: [], gaps, place: { topicId: topic.id, offsets: fitted } };
+}
+
+async function readRound(partitions: readonly Partition[], place: FollowPlace): Promise<FollowedPiece> {
+  const bytesMax = Math.max(READ_BYTES_MIN, Math.floor(READ_BYTES / partitions.length));
+  const offsets = [...place.offsets];
+  const gaps: string[] = [];
+  const reads = partitions.map(async (one) => {
+    const { topic, index: partition } = one;
+    const from = offsets[partition] ?? 0;
+    const { events, next, problems } = await readPiece(one, { from, bytesMax }, (logged): Delivery => {
+      const event = logged.event();
+      return { topic, partition, offset: logged.offset, key: keyOf(event), event, timeMs: logged.timeMs };
+    });
+    const kept = Math.min(one.start, events[0]?.offset ?? next);
+    if (kept > from) gaps.push(`retention removed offsets ${from} to ${kept - 1} of partition ${partition}`);
+    gaps.push(...problems);
+    offsets[partition] = next;
+    return events;
+  });
+  return { deliveries: (await Promise.all(reads)).flat(), gaps, place: { ...place, offsets } };
+}
+
+function untilChange(partitions: readonly Partition[], signal: AbortSignal): Promise<void> {
+  return new Promise((resolve) => {
+    const wake = (): void => {
+      for (const stop of stops) stop();
+      signal.removeEventListener('abort', wake);
+      resolve();
+    };
+    const stops = partitions.map((partition) => partition.watch(wake));
+    signal.addEventListener('abort', wake);
+  });
+}
