@@ -29,6 +29,7 @@ export type { RedriveOptions, RedriveReport } from '../events/pipeline/dead-lett
 export type { ParkedEvent, PipelineStatus, PipelinesStatus } from '../events/pipeline/pipeline-status.ts';
 export type { Pipelines, ReleaseOptions } from '../events/pipeline/pipelines.ts';
 export { PublishRefusedError } from '../events/shared/publish-refused-error.ts';
+export type { ConsumerOptions, DeliveryOf, EventConsumer } from '../events/topics/consume/consumer.ts';
 export {
   type Configuration,
   defineConfig,
@@ -40,7 +41,6 @@ export {
 export type { EnsembleState } from './ensemble.ts';
 export type { EntryHead } from './live-config/config-entry.ts';
 export type { AppliedConfig, Applying, ConfigPlan, ConfigSource, LiveConfig } from './live-config/live-config.ts';
+export type { EventsOptions, Gap } from './observers/typed-events.ts';
 export { Runtime, type RuntimeClientOptions, type RuntimeStatus } from './runtime.ts';
 export { type ReadyReport, type StartOptions, start } from './start-runtime.ts';
-export type { ConsumerOptions, DeliveryOf, EventConsumer } from '../events/topics/consume/consumer.ts';
-export type { EventsOptions, Gap } from './observers/typed-events.ts';

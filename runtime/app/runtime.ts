@@ -11,7 +11,8 @@ import type { RequestOptions } from '../../core/events/results/reply.ts';
 import type { PluginHealth } from '../../core/hooks/plugin-hooks.ts';
 import type { EventLogAccess } from '../../core/hooks/steps.ts';
 import {
-  type EventInitOf, type EventOf,
+  type EventInitOf,
+  type EventOf,
   type ReplyOf,
   readReply,
   type TopicRef,
@@ -278,16 +279,17 @@ export class Runtime {
    * The committed state of a key; undefined if it has none. Any process that runs the pipeline can read any key.
    * @throws RangeError for an unknown pipeline, or one whose handler has no state
    */
-  async stateOf(pipeline: string, key: string): Promise<unknown> {
-    return await this.pipelines.keysOf(pipeline).stateOf(key);
+  async stateOf<State = unknown>(pipeline: string, key: string): Promise<State | undefined> {
+    // Nothing checks `State`: it is the caller's word for the JSON that the handler returned.
+    return (await this.pipelines.keysOf(pipeline).stateOf(key)) as State | undefined;
   }
 
   /**
    * The state of a key: the present one, then each change that is committed. Cold; it continues across reloads, and completes when
    * the pipeline is removed or closed. @throws as `stateOf`
    */
-  stateOf$(pipeline: string, key: string): Observable<unknown> {
-    return this.pipelines.keysOf(pipeline).stateOf$(key);
+  stateOf$<State = unknown>(pipeline: string, key: string): Observable<State | undefined> {
+    return this.pipelines.keysOf(pipeline).stateOf$(key) as Observable<State | undefined>;
   }
 
   /**
@@ -322,7 +324,10 @@ export class Runtime {
    * Reads a topic of the event log as a member of a group: an async iterable and an observable. Members share the partitions. Delivery is
    * at least once: see `EventConsumer`. @throws RangeError for an unknown topic
    */
-  async consumer<Topic extends TopicRef, Ack extends 'auto' | 'manual' = 'auto'>(topic: Topic, options: ConsumerOptions & { readonly ack?: Ack }): Promise<EventConsumer<DeliveryOf<Topic, Ack>>> {
+  async consumer<Topic extends TopicRef, Ack extends 'auto' | 'manual' = 'auto'>(
+    topic: Topic,
+    options: ConsumerOptions & { readonly ack?: Ack },
+  ): Promise<EventConsumer<DeliveryOf<Topic, Ack>>> {
     const [log, { checkConsumerOptions, EventConsumer }, { joinAsSource }] = await Promise.all([
       this.eventLog(),
       import('../events/topics/consume/consumer.ts'),

@@ -25,7 +25,10 @@ for (const use of ['memory', 'log']) {
     const all = lastValueFrom(runtime.events('orders').pipe(toArray()));
     await runtime.publish('orders', numbered(5000));
     await runtime.close();
-    assert.equal((await all).map(({ data }) => data), range(5000));
+    assert.equal(
+      (await all).map(({ data }) => data),
+      range(5000),
+    );
   });
 }
 
@@ -43,28 +46,39 @@ observables('a typed subscriber gets the output in order, and a gap for an event
   const seen: unknown[] = [];
   const orders = defineTopic('orders', ASYNC_PAYMENT);
   runtime.events(orders, { onGap: ({ reason }) => seen.push(reason) }).subscribe(({ data }) => seen.push(data.euros));
-  await runtime.publish('orders', [100, 'x', 300].map((cents) => ({ type: 'order', id: `${cents}`, data: { cents } })));
+  await runtime.publish(
+    'orders',
+    [100, 'x', 300].map((cents) => ({ type: 'order', id: `${cents}`, data: { cents } })),
+  );
   await eventually(() => seen.length === 3);
   assert.equal(seen, [1, 'event x does not match the definition of topic orders: data.cents: expected a number', 3]);
 });
 
-observables('with manual acks, only what was acknowledged is committed, in any order, and the rest is bounded', async () => {
-  await run('log', { partitions: 1 });
-  await runtime.publish('orders', numbered(100));
-  const first = await runtime.consumer('orders', { group: 'report', ack: 'manual', unackedMax: 10 });
-  const got: { readonly ack: () => Promise<void> }[] = [];
-  const ended = new Promise<void>((complete) => first.deliveries$.subscribe({ next: (one) => got.push(one), complete }));
-  await eventually(() => got.length >= 10);
-  await Promise.all([7, 2, 2].map((at) => got[at]?.ack()));
-  await eventually(() => got.length >= 12);
-  void got[11]?.ack();
-  await first.close();
-  await ended;
-  assert.ok(got.length <= 13);
-  const second = await runtime.consumer('orders', { group: 'report' });
-  const rest = await firstValueFrom(second.deliveries$.pipe(take(97), toArray()));
-  assert.equal(rest.map(({ event }) => event.data), range(100).filter((at) => ![2, 7, 11].includes(at)));
-});
+observables(
+  'with manual acks, only what was acknowledged is committed, in any order, and the rest is bounded',
+  async () => {
+    await run('log', { partitions: 1 });
+    await runtime.publish('orders', numbered(100));
+    const first = await runtime.consumer('orders', { group: 'report', ack: 'manual', unackedMax: 10 });
+    const got: { readonly ack: () => Promise<void> }[] = [];
+    const ended = new Promise<void>((complete) =>
+      first.deliveries$.subscribe({ next: (one) => got.push(one), complete }),
+    );
+    await eventually(() => got.length >= 10);
+    await Promise.all([7, 2, 2].map((at) => got[at]?.ack()));
+    await eventually(() => got.length >= 12);
+    void got[11]?.ack();
+    await first.close();
+    await ended;
+    assert.ok(got.length <= 13);
+    const second = await runtime.consumer('orders', { group: 'report' });
+    const rest = await firstValueFrom(second.deliveries$.pipe(take(97), toArray()));
+    assert.equal(
+      rest.map(({ event }) => event.data),
+      range(100).filter((at) => ![2, 7, 11].includes(at)),
+    );
+  },
+);
 
 observables('after a failed save, a new subscription starts with what was not acknowledged', async () => {
   await run('log', { partitions: 1 });
@@ -86,14 +100,22 @@ observables('after a failed save, a new subscription starts with what was not ac
 observables('a typed consumer stops at an event that does not match, unless onInvalid takes it', async () => {
   await run('log', { partitions: 1 });
   const orders = defineTopic('orders', PAYMENT);
-  await runtime.publish('orders', [100, 'x', 300].map((cents) => ({ type: 'order', data: { cents } })));
+  await runtime.publish(
+    'orders',
+    [100, 'x', 300].map((cents) => ({ type: 'order', data: { cents } })),
+  );
   const seen: unknown[] = [];
   const strict = await runtime.consumer(orders, { group: 'report' });
-  const error = await strict.deliveries$.forEach(({ event }) => void seen.push(event.data.euros)).catch((thrown: unknown) => thrown);
+  const error = await strict.deliveries$
+    .forEach(({ event }) => void seen.push(event.data.euros))
+    .catch((thrown: unknown) => thrown);
   assert.ok(error instanceof EventDataError);
   assert.match(error.message, /offset 1 of partition 0 .* \(set onInvalid to skip it\)$/);
   await strict.close();
-  const lenient = await runtime.consumer(orders, { group: 'report', onInvalid: (_, { event }) => seen.push(event.data) });
+  const lenient = await runtime.consumer(orders, {
+    group: 'report',
+    onInvalid: (_, { event }) => seen.push(event.data),
+  });
   seen.push((await firstValueFrom(lenient.deliveries$)).event.data.euros);
   assert.equal(seen, [1, { cents: 'x' }, 3]);
 });

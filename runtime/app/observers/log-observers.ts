@@ -48,7 +48,10 @@ export class LogObservers {
       const ending = new AbortController();
       subscriber.add(life$.subscribe({ complete: () => ending.abort() }));
       const read = async (): Promise<void> => {
-        const [from, { followTopic }] = await Promise.all([endOf(topic), import('../../events/topics/consume/topic-follow.ts')]);
+        const [from, { followTopic }] = await Promise.all([
+          endOf(topic),
+          import('../../events/topics/consume/topic-follow.ts'),
+        ]);
         for await (const { deliveries, gaps } of followTopic({ open, from, signal: ending.signal })) {
           if (subscriber.closed) return;
           for (const gap of gaps) subscriber.next(gap);
@@ -56,7 +59,8 @@ export class LogObservers {
         }
       };
       const fail = (error: unknown): void => {
-        if (ending.signal.aborted) subscriber.next(`the topic closed before its last events were read: ${String(error)}`);
+        if (ending.signal.aborted)
+          subscriber.next(`the topic closed before its last events were read: ${String(error)}`);
         else subscriber.error(error);
       };
       if (ending.signal.aborted) return subscriber.complete();
@@ -73,12 +77,15 @@ export class LogObservers {
 
   /** Call it after the pipelines have closed, and before the event log does. */
   async finish(): Promise<void> {
-    if (this.#reading.size > 0) await Promise.race([Promise.all(this.#reading), pause(FINISH_WITHIN_MS, null, { ref: false })]);
+    if (this.#reading.size > 0)
+      await Promise.race([Promise.all(this.#reading), pause(FINISH_WITHIN_MS, null, { ref: false })]);
   }
 }
 
 /** The end of a topic at the moment of the call. Only a partition that knows of no events yet has to ask its owner. */
 export async function endOf({ id, partitions }: TopicLog): Promise<FollowPlace> {
-  const ends = partitions.map((one) => (one.highWater > 0 || one.stoppedFor !== null ? one.highWater : one.visibleEnd()));
+  const ends = partitions.map((one) =>
+    one.highWater > 0 || one.stoppedFor !== null ? one.highWater : one.visibleEnd(),
+  );
   return { topicId: id, offsets: (await Promise.all(ends)).map((end) => end ?? 0) };
 }

@@ -1,8 +1,14 @@
 /** What `events` does in this process and in a remote one alike: it applies a topic's definition, and reports gaps. */
 
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
+import {
+  EventDataError,
+  type EventOf,
+  readEvent,
+  type TopicRef,
+  topicName,
+} from '../../../core/hooks/topic-definition.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
-import { EventDataError, type EventOf, readEvent, type TopicRef, topicName } from '../../../core/hooks/topic-definition.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import { Observable } from '../../kit/rxjs.ts';
 

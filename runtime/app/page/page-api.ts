@@ -31,6 +31,10 @@ const READS: ReadonlySet<string> = new Set([
   'pipelines.parked',
   'pipelines.state',
   'pipelines.timers',
+  'runtime.events',
+  'runtime.hello',
+  'runtime.stateChanges',
+  'runtime.stateOf',
   'schedules',
   'sessions.list',
   'status',
@@ -65,8 +69,11 @@ export function apiRefusal(name: string, method: string, { readOnly, hasPassword
   return null;
 }
 
-export function isChange(name: string): boolean {
-  return !READS.has(name);
+/** What programs send for each event would flood the log. */
+const UNLOGGED: ReadonlySet<string> = new Set(['runtime.ack', 'runtime.publish', 'runtime.request']);
+
+export function isLogged(name: string): boolean {
+  return !READS.has(name) && !UNLOGGED.has(name);
 }
 
 export interface ApiCall {

@@ -17,10 +17,10 @@ import type { EnsembleConfig, UiSettings } from '../../ensemble/replica/ensemble
 import type { Log } from '../../kit/logger.ts';
 import type { Runtime } from '../runtime.ts';
 import { type Admission, admit, type PageHead, type Refusal } from './page-access.ts';
-import { answerCall, apiRefusal, describeProblem, isChange, openApi, statusOf } from './page-api.ts';
+import { answerCall, apiRefusal, describeProblem, isLogged, openApi, statusOf } from './page-api.ts';
 import { CONTENT_POLICY, pageFile } from './page-files.ts';
 
-const CONNECTIONS_MAX = 128;
+const CONNECTIONS_MAX = 1024;
 const BODY_BYTES_MAX = 8 << 20;
 /** For all bodies that are arriving. */
 const BODIES_BYTES_MAX = 32 << 20;
@@ -127,7 +127,7 @@ class Page {
     if (why !== null) return refuse(response, { status: 403, text: why });
     const params =
       method === 'POST' ? await readBody(request, this.#bodies) : parseParams(url.searchParams.get('params') ?? '{}');
-    if (isChange(name)) this.#tellChange(name, params, { user: admission.user, address: request.socket.remoteAddress });
+    if (isLogged(name)) this.#tellChange(name, params, { user: admission.user, address: request.socket.remoteAddress });
     const gone = new AbortController();
     response.once('close', () => gone.abort(new Error('the client has gone')));
     const wantsEvents = (headers.accept ?? '').includes('text/event-stream');

@@ -60,7 +60,7 @@ export const letterFilter: Field<RedriveFilter> = {
   },
 };
 
-const eventInit: Field<EventInit> = {
+export const eventInit: Field<EventInit> = {
   expected: 'an event with a type',
   schema: () => ({ type: 'object', properties: { type: { type: 'string' } }, required: ['type'] }),
   read(value, path, issues) {

@@ -7,6 +7,7 @@ import { CONFIG_REQUESTS } from './config-requests.ts';
 import { EVENT_REQUESTS } from './event-requests.ts';
 import { PIPELINE_REQUESTS } from './pipeline-requests.ts';
 import { PROCESS_REQUESTS, REPLICA_REQUESTS } from './process-requests.ts';
+import { REMOTE_REQUESTS } from './remote-requests.ts';
 import { ZNODE_REQUESTS } from './znode-requests.ts';
 
 export { REPLICA_REQUESTS };
@@ -20,5 +21,6 @@ export function adminRequests(): AdminRequests<Runtime> {
     PIPELINE_REQUESTS,
     CONFIG_REQUESTS,
     BACKUP_REQUESTS,
+    REMOTE_REQUESTS,
   ]);
 }

@@ -20,6 +20,8 @@ const MISTAKES: Readonly<Record<string, readonly [string, string]>> = {
   'events-unknown-field': ['data.to.trim()', 'data.from.trim()'],
   'consumer-unknown-field': ['data.tone.trim()', 'data.mood.trim()'],
   'consumer-ack-without-manual': [", ack: 'manual'", ''],
+  'request-wrong-data': ["'ask', data: { kind: 'paid' }", "'ask', data: { kind: 'lost' }"],
+  'request-unknown-reply': ['.price.toFixed()', '.cost.toFixed()'],
   'state-read': ['state.open > 9', 'state.closed > 9'],
   'state-returned': ['open: state.open + 1', "open: 'many'"],
   'reply-returned': ['reply: { price: 3 }', "reply: { price: '3' }"],

@@ -1,5 +1,6 @@
 /** Correct use of typed topics, compiled with everything else. `types.test.ts` puts one mistake at a time into it. */
 import { defineTopic, type Runtime } from 'threadkeeper';
+import type { RemoteRuntime } from 'threadkeeper/client';
 import { defineHandler, type StandardSchema } from 'threadkeeper/plugin';
 
 type Order = { kind: 'placed'; items: string[]; at: string } | { kind: 'paid' };
@@ -59,8 +60,17 @@ export async function program(runtime: Runtime): Promise<void> {
   await runtime.publish(orders, { type: 'order', data: { kind: 'placed', items: ['tea'], at: 'today' } });
   await runtime.publish(orders, [{ type: 'order', partitionkey: 'ada', data: { kind: 'paid' } }]);
   await runtime.publish('plain', { type: 'anything' });
+  (await runtime.stateOf<{ open: number }>('customers', 'ada'))?.open.toFixed();
+  (await runtime.request(orders, { type: 'ask', data: { kind: 'paid' } })).price.toFixed();
   runtime.events(mail).subscribe(({ data }) => data.to.trim());
   const manual = await runtime.consumer(audit, { group: 'report', ack: 'manual' });
   manual.deliveries$.subscribe(({ event, ack }) => event.data.count > 0 && ack());
   for await (const { event } of await runtime.consumer(mail, { group: 'post' })) event.data.tone.trim();
+}
+
+/** Compiles only while both have the same signatures. */
+export function remotely(
+  remote: RemoteRuntime,
+): Pick<Runtime, 'publish' | 'request' | 'events' | 'consumer' | 'stateOf' | 'stateOf$'> {
+  return remote;
 }

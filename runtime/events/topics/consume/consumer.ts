@@ -12,8 +12,14 @@
 import type { Observable } from 'rxjs';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
-import { EventDataError, type EventOf, readEvent, type TopicRef, topicName } from '../../../../core/hooks/topic-definition.ts';
 import type { TopicPlace } from '../../../../core/hooks/topic-access.ts';
+import {
+  EventDataError,
+  type EventOf,
+  readEvent,
+  type TopicRef,
+  topicName,
+} from '../../../../core/hooks/topic-definition.ts';
 import { from } from '../../../kit/rxjs.ts';
 
 const PULL_MAX = 256;
@@ -42,7 +48,9 @@ export interface Acknowledgeable {
 }
 
 /** What a consumer of a topic delivers. */
-export type DeliveryOf<Topic, Ack = 'auto'> = Delivery & { readonly event: EventOf<Topic> } & (Ack extends 'manual' ? Acknowledgeable : unknown);
+export type DeliveryOf<Topic, Ack = 'auto'> = Delivery & { readonly event: EventOf<Topic> } & (Ack extends 'manual'
+    ? Acknowledgeable
+    : unknown);
 
 /** A member of a group, in this process or in another. */
 export interface DeliverySource {
@@ -61,7 +69,8 @@ export interface DeliverySource {
 
 /** @throws TypeError, RangeError. A misspelled `ack` would otherwise commit events that were never handled. */
 export function checkConsumerOptions({ ack = 'auto', unackedMax = PULL_MAX }: ConsumerOptions): void {
-  if (ack !== 'auto' && ack !== 'manual') throw new TypeError(`ack: expected "auto" or "manual", found ${JSON.stringify(ack)}`);
+  if (ack !== 'auto' && ack !== 'manual')
+    throw new TypeError(`ack: expected "auto" or "manual", found ${JSON.stringify(ack)}`);
   if (!Number.isInteger(unackedMax) || unackedMax < 1 || unackedMax > UNACKED_MAX)
     throw new RangeError(`unackedMax: expected a whole number from 1 to ${UNACKED_MAX}, found ${unackedMax}`);
 }
@@ -263,7 +272,10 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
     const { unackedMax = PULL_MAX } = this.#parts.options;
     while (this.#unacked.size >= unackedMax && !this.#hasEnded) {
       const text = `consumer ${this.group} of topic ${this.topic} has waited ${STALL_MS / 1000} s for an ack`;
-      const stall = setTimeout(() => this.#parts.warn(`${text}: ${unackedMax} deliveries are open (unackedMax)`), STALL_MS).unref();
+      const stall = setTimeout(
+        () => this.#parts.warn(`${text}: ${unackedMax} deliveries are open (unackedMax)`),
+        STALL_MS,
+      ).unref();
       await new Promise<void>((resolve) => {
         this.#onRoom = resolve;
       });

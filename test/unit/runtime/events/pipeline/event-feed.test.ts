@@ -34,7 +34,10 @@ feed('a burst beyond the buffer is delivered before the next turn, and nothing i
   await Promise.resolve();
   assert.is(seen.length, 10);
   source.close();
-  assert.equal(seen, events(BUFFER_MAX + 10).map(({ id }) => id));
+  assert.equal(
+    seen,
+    events(BUFFER_MAX + 10).map(({ id }) => id),
+  );
 });
 
 feed('a subscriber that unsubscribes gets no more events, even within the same turn', async () => {

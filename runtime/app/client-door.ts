@@ -1,0 +1,9 @@
+/** Entry point `threadkeeper/client`: the ZooKeeper client, and `connectRuntime` for the events of a running process. */
+
+export { EventFormatError } from '../../core/events/envelope/envelope.ts';
+export { RequestError } from '../../core/events/results/reply.ts';
+export { defineTopic, EventDataError } from '../../core/hooks/topic-definition.ts';
+export * from '../client/index.ts';
+export { PublishRefusedError } from '../events/shared/publish-refused-error.ts';
+export { RuntimeConnectionError } from './remote/http-link.ts';
+export { type ConnectRuntimeOptions, connectRuntime, type RemoteRuntime } from './remote/remote-runtime.ts';

@@ -1,0 +1,68 @@
+/** What `connectRuntime` and a running process send each other over the HTTP API, and how errors keep their class on the way. */
+
+import type { Delivery } from '../../../core/events/contracts.ts';
+import { type CloudEvent, EventFormatError } from '../../../core/events/envelope/envelope.ts';
+import { RequestError } from '../../../core/events/results/reply.ts';
+import { OwnerError } from '../../events/shared/owner-errors.ts';
+import { PublishRefusedError } from '../../events/shared/publish-refused-error.ts';
+import type { FollowPlace } from '../../events/topics/consume/topic-follow.ts';
+
+/** A stream with nothing to say sends a heartbeat this often. */
+export const HEARTBEAT_MS = 5000;
+
+/** An error's name, message and other fields. */
+export interface Failure {
+  readonly name: string;
+  readonly message: string;
+  readonly [field: string]: unknown;
+}
+
+export type Outcome<Value = unknown> = { readonly value?: Value } | { readonly failure: Failure };
+
+export type StreamPiece<Piece> = { readonly piece?: Piece } | { readonly failure: Failure };
+
+/** The first one is sent once the subscription has begun. */
+export interface EventsPiece {
+  readonly events: readonly CloudEvent[];
+  readonly gaps: readonly string[];
+  /** Where to resume. Null: the topic is not in the event log. */
+  readonly place: FollowPlace | null;
+}
+
+export interface MemberStatus {
+  readonly partitions: readonly number[];
+  readonly lag: number;
+}
+
+/** The first one is sent once the member has joined. Deliveries are numbered from 0 in the order of the stream. */
+export interface DeliveriesPiece extends MemberStatus {
+  readonly member: string;
+  readonly deliveries: readonly Delivery[];
+}
+
+export interface StatePiece<State = unknown> {
+  readonly state?: State;
+}
+
+export function failureOf(error: unknown): Failure {
+  if (!(error instanceof Error)) return { name: 'Error', message: String(error) };
+  return { ...error, cause: undefined, name: error.name, message: error.message };
+}
+
+const ERRORS: ReadonlyMap<string, () => Error> = new Map<string, () => Error>([
+  ['RangeError', () => new RangeError()],
+  ['RequestError', () => new RequestError('closed', '')],
+  ['TypeError', () => new TypeError()],
+  ['EventFormatError', () => new EventFormatError([])],
+  ['PublishRefusedError', () => new PublishRefusedError(new OwnerError('', ''), [])],
+]);
+
+export function errorOf(failure: Failure): Error {
+  return Object.assign(ERRORS.get(failure.name)?.() ?? new Error(), { cause: undefined }, failure);
+}
+
+/** @throws the error that the other process threw */
+export function valueIn<Value>(outcome: Outcome<Value>): Value | undefined {
+  if ('failure' in outcome) throw errorOf(outcome.failure);
+  return outcome.value;
+}

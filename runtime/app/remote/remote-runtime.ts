@@ -1,0 +1,217 @@
+/** A running process as another program sees it: the methods of `Runtime` for events and state, over its HTTP API. */
+
+import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
+import type { RequestOptions } from '../../../core/events/results/reply.ts';
+import {
+  type EventInitOf,
+  type EventOf,
+  type ReplyOf,
+  readReply,
+  type TopicRef,
+  topicName,
+  writeEvent,
+  writeEvents,
+} from '../../../core/hooks/topic-definition.ts';
+import {
+  type ConsumerOptions,
+  checkConsumerOptions,
+  type DeliveryOf,
+  EventConsumer,
+} from '../../events/topics/consume/consumer.ts';
+import { createLog, type Log } from '../../kit/logger.ts';
+import { Observable } from '../../kit/rxjs.ts';
+import { jsonWarnings } from '../json-warnings.ts';
+import { type EventsOptions, typedEvents } from '../observers/typed-events.ts';
+import { type Following, HttpLink } from './http-link.ts';
+import { type EventsPiece, type Outcome, type StatePiece, valueIn } from './messages.ts';
+import { RemoteMember } from './remote-member.ts';
+import { RemotePublisher } from './remote-publisher.ts';
+
+export interface ConnectRuntimeOptions {
+  /** `ensemble.ui.password` of the process. */
+  readonly password?: string | undefined;
+  /** For an `https` address: the certificate authority to trust, as PEM. Default: those of Node.js. */
+  readonly ca?: string | Buffer | undefined;
+  /** How long a call waits for a process that is away. Default 30,000. Observables wait without a limit. */
+  readonly connectTimeoutMs?: number | undefined;
+  /** Where warnings go. Default: stderr. */
+  readonly log?: Log | undefined;
+}
+
+/**
+ * Connects to a running process by the address of its web page (`ensemble.ui`).
+ * @throws RuntimeConnectionError if it cannot be reached within `connectTimeoutMs`, or refuses the password
+ */
+export async function connectRuntime(
+  address: string | URL,
+  options: ConnectRuntimeOptions = {},
+): Promise<RemoteRuntime> {
+  const { password, ca, connectTimeoutMs = 30_000, log = createLog('client') } = options;
+  const url = URL.canParse(String(address)) ? new URL(address) : null;
+  if (url === null || !['http:', 'https:'].includes(url.protocol))
+    throw new TypeError("expected the address of a process's web page, such as http://127.0.0.1:8088");
+  if (!url.pathname.endsWith('/')) url.pathname += '/';
+  const link = new HttpLink({ url, password, ca, connectTimeoutMs, warn: (text) => log('warn', text) });
+  try {
+    await link.call('runtime.hello', '{}');
+  } catch (error) {
+    link.close();
+    throw error;
+  }
+  return new RemoteRuntime(link, log);
+}
+
+export class RemoteRuntime {
+  readonly #link: HttpLink;
+  readonly #publisher: RemotePublisher;
+  readonly #warn: (text: string) => void;
+  readonly #warnOfJson: ReturnType<typeof jsonWarnings>;
+  /** Subscriptions that the process does not know yet. */
+  readonly #subscribing = new Set<Promise<void>>();
+  readonly #publishing = new Set<Promise<unknown>>();
+  readonly #members = new Set<RemoteMember>();
+
+  /** Use `connectRuntime`. */
+  constructor(link: HttpLink, log: Log) {
+    this.#link = link;
+    this.#publisher = new RemotePublisher(link);
+    this.#warn = (text) => log('warn', text);
+    this.#warnOfJson = jsonWarnings(log, () => true);
+  }
+
+  /** As `Runtime.publish`. @throws RuntimeConnectionError too, whose `applied` says whether the events may be in the topic */
+  publish<Topic extends TopicRef>(
+    topic: Topic,
+    events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
+  ): Promise<void> {
+    return this.#send(async () => {
+      const [written] = await Promise.all([writeEvents(topic, events), this.#subscribed()]);
+      this.#warnOfJson(topicName(topic), written);
+      await this.#publisher.publish(topicName(topic), written);
+    });
+  }
+
+  /** As `Runtime.request`. @throws RuntimeConnectionError too, whose `applied` says whether the event may be in the topic */
+  async request<Topic extends TopicRef>(
+    topic: Topic,
+    event: EventInitOf<Topic>,
+    { signal, ...options }: RequestOptions = {},
+  ): Promise<ReplyOf<Topic>> {
+    const [written] = await Promise.all([writeEvent(topic, event), this.#subscribed()]);
+    const body = JSON.stringify({ ...options, topic: topicName(topic), event: written });
+    const outcome = await this.#link.call<Outcome>('runtime.request', body, { lane: 'requests', signal });
+    return await readReply(topic, valueIn(outcome));
+  }
+
+  /** As `Runtime.events`. After a lost connection it resumes where it was if the topic is in the event log, and reports a gap if not. */
+  events<Topic extends TopicRef>(topic: Topic, options: EventsOptions = {}): Observable<EventOf<Topic>> {
+    const name = topicName(topic);
+    const source = new Observable<CloudEvent | string>((subscriber) => {
+      let place: EventsPiece['place'] = null;
+      let hasMissed = false;
+      return this.#follow<EventsPiece>('runtime.events', subscriber, {
+        subject: `events of topic ${name}`,
+        params: () => ({ topic: name, ...place }),
+        onBreak: () => {
+          hasMissed = place === null;
+        },
+        onPiece: (piece) => {
+          if (hasMissed) subscriber.next('there was no connection, and no place in the event log to resume from');
+          [place, hasMissed] = [piece.place, false];
+          for (const item of [...piece.gaps, ...piece.events]) subscriber.next(item);
+        },
+      });
+    });
+    return typedEvents(source, { ...options, topic, warn: this.#warn });
+  }
+
+  /** As `Runtime.consumer`. After a lost connection it joins again, and gets what was not committed. */
+  async consumer<Topic extends TopicRef, Ack extends 'auto' | 'manual' = 'auto'>(
+    topic: Topic,
+    options: ConsumerOptions & { readonly ack?: Ack },
+  ): Promise<EventConsumer<DeliveryOf<Topic, Ack>>> {
+    checkConsumerOptions(options);
+    await this.#link.call('runtime.hello', '{}');
+    const source = new RemoteMember(this.#link, topicName(topic), options);
+    this.#members.add(source);
+    void source.ended.then(() => this.#members.delete(source));
+    await source.joined;
+    return new EventConsumer({ source, topic, options, warn: this.#warn });
+  }
+
+  /** As `Runtime.stateOf`. */
+  async stateOf<State = unknown>(pipeline: string, key: string): Promise<State | undefined> {
+    return valueIn(await this.#link.call<Outcome<State>>('runtime.stateOf', JSON.stringify({ pipeline, key })));
+  }
+
+  /** As `Runtime.stateOf$`. After a lost connection it emits the present state, if that has changed. */
+  stateOf$<State = unknown>(pipeline: string, key: string): Observable<State | undefined> {
+    return new Observable((subscriber) => {
+      let last: string | null = null;
+      let isResumed = false;
+      return this.#follow<StatePiece<State>>('runtime.stateChanges', subscriber, {
+        subject: `state of pipeline ${pipeline}`,
+        params: () => ({ pipeline, key }),
+        onBreak: () => {
+          isResumed = true;
+        },
+        onPiece: (piece) => {
+          const json = JSON.stringify(piece);
+          const isKnown = isResumed && json === last;
+          [last, isResumed] = [json, false];
+          if (!isKnown) subscriber.next(piece.state);
+        },
+      });
+    });
+  }
+
+  /** Waits for publishes that are under way, closes the consumers, and completes the observables. The process runs on. Idempotent. */
+  async close(): Promise<void> {
+    await Promise.allSettled([...this.#publishing, ...Array.from(this.#members, (member) => member.close())]);
+    this.#link.close();
+  }
+
+  #send<Value>(send: () => Promise<Value>): Promise<Value> {
+    const sending: Promise<Value> = send().finally(() => this.#publishing.delete(sending));
+    this.#publishing.add(sending);
+    return sending;
+  }
+
+  /** As in the process itself, a subscriber sees what its own program publishes next. */
+  #subscribed(): Promise<unknown> {
+    return Promise.all(this.#subscribing);
+  }
+
+  /** Feeds a subscriber from a stream. @returns how to stop that */
+  #follow<Piece>(
+    name: string,
+    subscriber: { error(error: unknown): void; complete(): void },
+    following: Omit<Following<Piece>, 'signal'>,
+  ): () => void {
+    const leaving = new AbortController();
+    let begin = (): void => {};
+    const subscribing = new Promise<void>((resolve) => {
+      begin = () => {
+        this.#subscribing.delete(subscribing);
+        resolve();
+      };
+    });
+    this.#subscribing.add(subscribing);
+    const onPiece = (piece: Piece): void => {
+      begin();
+      following.onPiece(piece);
+    };
+    const onBreak = (): void => {
+      begin();
+      following.onBreak();
+    };
+    void this.#link
+      .follow(name, { ...following, onPiece, onBreak, signal: leaving.signal })
+      .then(
+        () => subscriber.complete(),
+        (error: unknown) => subscriber.error(error),
+      )
+      .finally(begin);
+    return () => leaving.abort();
+  }
+}

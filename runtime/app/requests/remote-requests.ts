@@ -1,0 +1,208 @@
+/** The requests of `connectRuntime`. Errors travel inside the answers, so that they keep their class and their fields. */
+
+import { randomUUID } from 'node:crypto';
+import { type CloudEvent, EventFormatError } from '../../../core/events/envelope/envelope.ts';
+import { derived, json, list, number, optional, text } from '../../../core/kit/fields.ts';
+import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
+import {
+  type ConsumerOptions,
+  type DeliveryOf,
+  type EventConsumer,
+  UNACKED_MAX,
+} from '../../events/topics/consume/consumer.ts';
+import { type FollowPlace, followTopic } from '../../events/topics/consume/topic-follow.ts';
+import { Observable } from '../../kit/rxjs.ts';
+import { endOf } from '../observers/log-observers.ts';
+import {
+  type DeliveriesPiece,
+  type EventsPiece,
+  failureOf,
+  HEARTBEAT_MS,
+  type Outcome,
+  type StatePiece,
+  type StreamPiece,
+} from '../remote/messages.ts';
+import type { Runtime } from '../runtime.ts';
+import { count, eventInit, events, place } from './request-fields.ts';
+
+/** How much an observable may have emitted that its reader has not taken. Beyond that the stream ends, and the client reports a gap. */
+const WAITING_MAX = 100_000;
+const PIECE_MAX = 256;
+
+interface RemoteConsumer {
+  readonly consumer: EventConsumer<DeliveryOf<string, 'manual'>>;
+  /** Deliveries that are not acknowledged, by their number. */
+  readonly out: Map<number, DeliveryOf<string, 'manual'>>;
+}
+
+/** By a random id that only its client knows. */
+const CONSUMERS = new Map<string, RemoteConsumer>();
+
+const topic = text();
+const member = text();
+const stateKey = { pipeline: text(), key: text() };
+
+export const REMOTE_REQUESTS: AdminRequestGroup<Runtime> = {
+  'runtime.hello': answered({}, () => ({})),
+  'runtime.publish': answered({ topic, calls: list(json()) }, (params, { host }) =>
+    Promise.all(params.calls.map((call) => outcomeOf(async () => await host.publish(params.topic, eventsIn(call))))),
+  ),
+  'runtime.request': answered(
+    { topic, event: eventInit, pipeline: derived(text()), timeoutMs: derived(number({ min: 0 })) },
+    ({ topic: name, event, ...options }, { host, signal }) =>
+      outcomeOf(() => host.request(name, event, { ...options, signal })),
+  ),
+  'runtime.events': streamed(
+    { topic, topicId: optional(text()), offsets: list(count()) },
+    (params, { host, signal }) => {
+      const { topicId, offsets } = params;
+      return withHeartbeats(eventsOf(host, params.topic, topicId === null ? null : { topicId, offsets }, signal));
+    },
+  ),
+  'runtime.consume': streamed(
+    {
+      topic,
+      group: text(),
+      from: derived(place),
+      prefetchBytes: derived(number({ min: 1, max: 64 << 20, whole: true })),
+      unackedMax: derived(number({ min: 1, max: UNACKED_MAX, whole: true })),
+    },
+    ({ topic: name, group, ...given }, { host, signal }) => {
+      const set = Object.entries(given).filter(([, value]) => value !== undefined);
+      return withHeartbeats(deliveriesOf(host, name, { ...Object.fromEntries(set), group }, signal));
+    },
+  ),
+  'runtime.ack': answered({ member, numbers: list(count()) }, (params) =>
+    outcomeOf(async () => {
+      const found = CONSUMERS.get(params.member);
+      const deliveries = params.numbers.flatMap((one) => found?.out.get(one) ?? []);
+      for (const one of params.numbers) found?.out.delete(one);
+      await found?.consumer.settle(deliveries);
+    }),
+  ),
+  'runtime.stateOf': answered(stateKey, ({ pipeline, key }, { host }) => outcomeOf(() => host.stateOf(pipeline, key))),
+  'runtime.stateChanges': streamed(stateKey, ({ pipeline, key }, { host, signal }) => {
+    async function* states(): AsyncGenerator<StatePiece> {
+      for await (const some of batchesOf(host.stateOf$(pipeline, key), signal)) yield* some.map((state) => ({ state }));
+    }
+    return withHeartbeats(states());
+  }),
+  'runtime.leave': answered({ member }, (params) => CONSUMERS.get(params.member)?.consumer.close()),
+};
+
+/** Checked for each call, so that one wrong event does not fail the calls that came with it. */
+function eventsIn(call: unknown) {
+  const read = events.read(call, [], []);
+  if (read === undefined || !Array.isArray(call) || read.length !== call.length)
+    throw new EventFormatError(['expected an object with a type']);
+  return read;
+}
+
+async function outcomeOf(act: () => Promise<unknown>): Promise<Outcome> {
+  try {
+    return { value: await act() };
+  } catch (error) {
+    return { failure: failureOf(error) };
+  }
+}
+
+async function* eventsOf(
+  host: Runtime,
+  name: string,
+  resumed: FollowPlace | null,
+  signal: AbortSignal,
+): AsyncGenerator<EventsPiece> {
+  if (!host.isInEventLog(name)) {
+    const items = new Observable<CloudEvent | string>((subscriber) =>
+      host.events(name, { onGap: ({ reason }) => subscriber.next(reason) }).subscribe(subscriber),
+    );
+    for await (const some of batchesOf(items, signal)) {
+      const gaps = some.filter((item) => typeof item === 'string');
+      yield { events: some.filter((item) => typeof item !== 'string'), gaps, place: null };
+    }
+    return;
+  }
+  const open = async () => await (await host.eventLog()).openTopic(name);
+  const from = resumed ?? (await endOf(await open()));
+  for await (const { deliveries, gaps, place: reached } of followTopic({ open, from, signal })) {
+    const decoded = await host.pipelines.decode(name, deliveries);
+    yield { events: decoded.map(({ event }) => event), gaps, place: reached };
+  }
+}
+
+async function* deliveriesOf(
+  host: Runtime,
+  name: string,
+  options: ConsumerOptions,
+  signal: AbortSignal,
+): AsyncGenerator<DeliveriesPiece> {
+  const consumer = await host.consumer(name, { ...options, ack: 'manual' });
+  const id = randomUUID();
+  const out: RemoteConsumer['out'] = new Map();
+  const close = (): Promise<void> => consumer.close().catch(() => {}); // the event log has closed
+  CONSUMERS.set(id, { consumer, out });
+  signal.addEventListener('abort', close, { once: true });
+  try {
+    let sent = 0;
+    for (
+      let pulled: Awaited<ReturnType<typeof consumer.pull>> = [];
+      pulled !== null && !signal.aborted;
+      pulled = await consumer.pull()
+    ) {
+      for (const delivery of pulled) out.set(sent++, delivery);
+      yield { member: id, partitions: consumer.partitions, lag: consumer.lag, deliveries: pulled };
+    }
+  } finally {
+    await close();
+    CONSUMERS.delete(id);
+  }
+}
+
+/** What an observable emits, as fast as it is asked for. The first batch comes right after subscribing, and may be empty. */
+async function* batchesOf<Item>(source: Observable<Item>, signal: AbortSignal): AsyncGenerator<readonly Item[]> {
+  const waiting: Item[] = [];
+  const end: { error?: unknown; isReached: boolean } = { isReached: signal.aborted };
+  let wake = (): void => {};
+  const finish = (error?: unknown): void => {
+    if (!end.isReached) Object.assign(end, { error, isReached: true });
+    wake();
+  };
+  const next = (item: Item): void => {
+    if (waiting.length === WAITING_MAX) finish(new Error(`the reader is ${WAITING_MAX} events behind`));
+    if (!end.isReached) waiting.push(item);
+    wake();
+  };
+  const subscription = source.subscribe({ next, error: finish, complete: finish });
+  signal.addEventListener('abort', () => finish(), { once: true });
+  try {
+    yield [];
+    while (waiting.length > 0 || !end.isReached) {
+      if (waiting.length > 0) yield waiting.splice(0, PIECE_MAX);
+      else await new Promise<void>((resolve) => (wake = resolve));
+    }
+    if (end.error !== undefined) throw end.error;
+  } finally {
+    subscription.unsubscribe();
+  }
+}
+
+/** Lets a client tell a quiet stream from a dead connection, and ends a stream that fails with the failure. */
+async function* withHeartbeats<Piece>(pieces: AsyncGenerator<Piece>): AsyncGenerator<StreamPiece<Piece>> {
+  try {
+    for (let next = pieces.next(); ; ) {
+      let timer: NodeJS.Timeout | undefined;
+      const result = await new Promise<IteratorResult<Piece> | null>((resolve, reject) => {
+        timer = setTimeout(resolve, HEARTBEAT_MS, null).unref();
+        next.then(resolve, reject);
+      }).finally(() => clearTimeout(timer));
+      if (result?.done === true) return;
+      yield result === null ? {} : { piece: result.value };
+      if (result !== null) next = pieces.next();
+    }
+  } catch (error) {
+    yield { failure: failureOf(error) };
+  } finally {
+    // Not awaited: it may be waiting for the signal that the end of this stream aborts.
+    pieces.return(undefined).catch(() => {});
+  }
+}
