@@ -5,11 +5,12 @@
  *
  * A published event is on disk before its publisher gets an answer, and survives the process. Order holds within a partition, and so for
  * each key. Readers get events at least once; a handler's znodes, the events that it emits to other `log` topics and its offsets are one
- * transaction, and so exactly once. Topics, their marks and offsets are znodes below `/threadkeeper`.
+ * transaction, and so exactly once. An option that you leave out stays as the topic has it; its default is for a new topic. Topics, their marks and offsets are znodes below `/threadkeeper`.
  */
 
 import {
   definePropagator,
+  type Field,
   fields,
   flag,
   number,
@@ -17,35 +18,39 @@ import {
   optional,
   type Propagator,
   type StepContext,
-  TOPIC_DEFAULTS,
   TOPIC_PARTITIONS_MAX,
 } from 'threadkeeper/plugin';
 
 const count = { min: 1, whole: true };
 
+/** A setting of the topic, which others may have chosen: it has no default here. */
+function setting<Value>(field: Field<Value>): Field<Value | undefined> {
+  return { ...field, otherwise: { value: undefined } };
+}
+
 const options = fields({
-  /** Fixed once the topic exists; `growTopic` adds more. */
-  partitions: number({ ...count, max: TOPIC_PARTITIONS_MAX, otherwise: TOPIC_DEFAULTS.partitions }),
-  /** Which replica owns which partition: by a hash ring, or by partition modulo replicas. */
-  placement: oneOf(['ring', 'modulo'], TOPIC_DEFAULTS.placement),
-  /** Sync the disk before answering; without it, a crash of the machine may lose answered events. */
-  fsync: flag(TOPIC_DEFAULTS.fsync),
-  /** Remove events older than this many milliseconds; without it, never. */
-  retentionMs: optional(number(count)),
-  /** Remove the oldest events of a partition above this size in bytes; without it, never. */
-  retentionBytes: optional(number(count)),
-  /** `delete` old events, `compact` to the last event of each key, or `both`. */
-  cleanup: oneOf(['delete', 'compact', 'both'], TOPIC_DEFAULTS.cleanup),
-  /** Of the segment files. */
-  compression: oneOf(['none', 'gzip', 'snappy'], TOPIC_DEFAULTS.compression),
-  /** Size in bytes at which a new segment file begins; cleanup removes whole files. */
-  segmentBytes: number({ ...count, min: 4096, otherwise: TOPIC_DEFAULTS.segmentBytes }),
-  /** Age in milliseconds at which a new segment file begins. */
-  segmentMs: number({ ...count, otherwise: TOPIC_DEFAULTS.segmentMs ?? 1 }),
-  /** Drop an event whose `source` and `id` came within this many milliseconds before; 0: keep all. */
-  dedupeMs: number({ min: 0, whole: true, otherwise: TOPIC_DEFAULTS.dedupeMs }),
-  /** Ids that each partition remembers for that. */
-  dedupeCount: number({ ...count, max: 1_000_000, otherwise: TOPIC_DEFAULTS.dedupeCount }),
+  /** Fixed once the topic exists; `growTopic` adds more. A new topic has 1. */
+  partitions: setting(number({ ...count, max: TOPIC_PARTITIONS_MAX })),
+  /** Which replica owns which partition: by a hash `ring`, as in a new topic, or by partition `modulo` replicas. */
+  placement: setting(oneOf(['ring', 'modulo'])),
+  /** Sync the disk before answering, as a new topic does; without it, a crash of the machine may lose answered events. */
+  fsync: setting(flag()),
+  /** Remove events older than this many milliseconds. `null`: never, as in a new topic. */
+  retentionMs: setting(optional(number(count))),
+  /** Remove the oldest events of a partition as long as this many bytes stay. `null`: never, as in a new topic. */
+  retentionBytes: setting(optional(number(count))),
+  /** `delete` old events, as a new topic does, `compact` to the last event of each key, or `both`. */
+  cleanup: setting(oneOf(['delete', 'compact', 'both'])),
+  /** Of the segment files. A new topic has `none`. */
+  compression: setting(oneOf(['none', 'gzip', 'snappy'])),
+  /** Size in bytes at which a new segment file begins; cleanup removes whole files. A new topic has 64 MiB. */
+  segmentBytes: setting(number({ ...count, min: 4096 })),
+  /** Age in milliseconds at which a new segment file begins. A new topic has 7 days. */
+  segmentMs: setting(number(count)),
+  /** Drop an event whose `source` and `id` came within this many milliseconds before. 0: keep all, as a new topic does. */
+  dedupeMs: setting(number({ min: 0, whole: true })),
+  /** Ids that each partition remembers for that. A new topic has 100,000. */
+  dedupeCount: setting(number({ ...count, max: 1_000_000 })),
   /** Where a new consumer group begins. */
   from: oneOf(['start', 'end'], 'start'),
   /** Bytes to read ahead for each member of a group. */

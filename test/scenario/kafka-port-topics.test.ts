@@ -1,5 +1,8 @@
 /** Topics and groups on the Kafka port of a whole runtime, beside its pipelines. */
 
+import { mkdtemp, rm } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { apis } from '../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../core/events/kafka/error-code.ts';
 import { encodeSubscription } from '../../core/events/kafka/groups/consumer-protocol.ts';
@@ -79,6 +82,21 @@ t(
     );
   },
 );
+
+t('a pipeline changes only the settings of its topic that it names', async () => {
+  const dataDir = await mkdtemp(join(tmpdir(), 'threadkeeper-test-'));
+  opened.push({ close: () => rm(dataDir, { recursive: true, force: true }) });
+  const { runtime, log } = await begin([], dataDir);
+  const chosen = { partitions: 3, cleanup: 'compact', retentionMs: 3_600_000, retentionBytes: 1 << 20 } as const;
+  const { settings } = await log.openTopic('table', chosen);
+  await runtime.close();
+  const propagator = { use: 'log', options: { segmentMs: 5000, retentionBytes: null } };
+  const next = await begin(
+    [{ name: 'read', topic: 'table', propagator, handler: { use: 'log', threads: 0 } }],
+    dataDir,
+  );
+  assert.equal((await next.log.openTopic('table')).settings, { ...settings, segmentMs: 5000, retentionBytes: null });
+});
 
 t('partitions are added to a compacted topic while a client writes and a group lags', async () => {
   const { client, address, log } = await begin();
