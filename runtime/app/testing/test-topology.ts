@@ -1,7 +1,7 @@
 /**
  * Runs pipelines in a test: the runtime's own code on a virtual clock, with handlers on this thread and znodes in a Map. Time passes only
- * in `advance`, for retries, windows, cron, delays and timeouts. Propagator `log` keeps its topics in memory, with the same transactions
- * as on disk. The same configuration, seed and calls give the same events at the same times.
+ * in `advance`, for retries, windows, cron, delays and timeouts. The propagators `log` and `kafka` keep their topics in memory, with
+ * the same transactions as on disk. The same configuration, seed and calls give the same events at the same times.
  *
  * The clock waits for files that plugins read and write, but not for their sockets and timers (virtual-clock.ts).
  */
@@ -18,16 +18,19 @@ import {
   type TopicRef,
   topicName,
   writeEvent,
+  writeEvents,
 } from '../../../core/hooks/topic-definition.ts';
 import type { Config } from '../../events/pipeline/config/pipeline-config.ts';
 import type { PipelinesStatus } from '../../events/pipeline/pipeline-status.ts';
 import { type Pipelines, startPipelines } from '../../events/pipeline/pipelines.ts';
+import { parentsOf } from '../../events/shared/znodes.ts';
 import { withoutSettings } from '../config/environment.ts';
 import { loadConfig } from '../config/load.ts';
 import { type InjectedFault, InjectedFaults, type TopologyFault } from './injected-faults.ts';
 import { MapZnodes } from './map-znodes.ts';
 import { MemoryEventLog } from './memory-event-log.ts';
 import { seededChance } from './seeded-chance.ts';
+import { withStandIns } from './stand-ins.ts';
 import { type SeenEvent, TopologyRecord } from './topology-record.ts';
 import { VirtualClock } from './virtual-clock.ts';
 
@@ -35,7 +38,7 @@ export interface TestTopologyOptions {
   /** As in the configuration. For a plugin beside the test, use `new URL('./own.js', import.meta.url).href`. */
   readonly plugins?: readonly unknown[];
   /** As in the configuration, except that `threads` of handlers is always 0. */
-  readonly pipelines: readonly unknown[];
+  readonly pipelines?: readonly unknown[] | undefined;
   /** As in the configuration. Default: none. */
   readonly schemas?: Readonly<Record<string, unknown>>;
   /** Seed for all random numbers: jitter and the ids of events. A whole number; default 1. */
@@ -46,8 +49,11 @@ export interface TestTopologyOptions {
   readonly frameMs?: number;
   /** Topologies and ensembles may share a clock. Default: a new one that starts on 1 January 2024. */
   readonly clock?: VirtualClock;
-  /** Pass the znodes of an earlier topology to continue it, with its topics of propagator `log`, as after a restart. Default: none. */
-  readonly znodes?: MapZnodes;
+  /**
+   * Texts by path, as in the configuration. Or pass the znodes of an earlier topology to continue it, with its durable topics, as after
+   * a restart. Default: none.
+   */
+  readonly znodes?: MapZnodes | Readonly<Record<string, unknown>>;
   /** How many events of each topic are kept for `events` and `expect`; with more, these throw. Default 100,000. */
   readonly eventsMax?: number;
 }
@@ -66,14 +72,19 @@ export interface TestTopologyOptions {
  * await topology.close();
  */
 export async function testTopology(options: TestTopologyOptions): Promise<TestTopology> {
-  const { clock = new VirtualClock(), znodes = new MapZnodes(), seed = 1, frameMs = 10, directory } = options;
+  const { clock = new VirtualClock(), seed = 1, frameMs = 10, directory } = options;
   if (!Number.isSafeInteger(frameMs) || frameMs < 1)
     throw new RangeError(`expected a whole number from 1 as frameMs, found ${frameMs}`);
   const record = new TopologyRecord(options.eventsMax);
   const faults = new InjectedFaults();
   const startMs = clock.elapsedMs();
   const random = seededChance(seed);
+  const znodes = options.znodes instanceof MapZnodes ? options.znodes : new MapZnodes();
   const config = await readConfig(options, directory ?? process.cwd());
+  for (const [path, text] of Object.entries(config.config.znodes)) {
+    for (const parent of parentsOf(path)) if (znodes.text(parent) === null) znodes.put(parent, '');
+    znodes.put(path, text);
+  }
   const stop = znodes.interfere((ops) => faults.ofCommit(ops));
   let pipelines: Pipelines | null = null;
   try {
@@ -150,8 +161,11 @@ export class TestTopology {
    * await topology.publish('orders', [{ type: 'order', data: { cups: 2 } }]);
    * topology.events('shipped').map(({ event }) => event.data); // → [{ cups: 2 }]
    */
-  async publish(topic: string, events: readonly EventInit[]): Promise<void> {
-    await this.#parts.pipelines.publish(topic, events);
+  async publish<Topic extends TopicRef>(
+    topic: Topic,
+    events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
+  ): Promise<void> {
+    await this.#parts.pipelines.publish(topicName(topic), await writeEvents(topic, events));
     await this.clock.advance(0);
   }
 
@@ -246,14 +260,15 @@ export class TestTopology {
   }
 
   /**
-   * All events of a topic since the start, or since `forget`, in order.
+   * All events of a topic since the start, or since `forget`, in order, with their data as it was published.
    * @throws RangeError for a topic without a pipeline, or with more than `eventsMax` (100,000) events
    *
    * @example
    * await topology.publish('orders', [{ type: 'order', id: 'a' }]);
    * topology.events('orders').map(({ atMs, event }) => [atMs, event.id]); // → [[0, 'a']]
    */
-  events(topic: string): readonly SeenEvent[] {
+  events(ref: TopicRef): readonly SeenEvent[] {
+    const topic = topicName(ref);
     const { pipelines, record } = this.#parts;
     if (!pipelines.hasTopic(topic)) throw new RangeError(`no pipeline uses topic ${topic}`);
     return record.eventsOf(topic);
@@ -349,12 +364,13 @@ export class TestTopology {
 }
 
 async function readConfig(
-  { plugins = [], pipelines, schemas = {} }: TestTopologyOptions,
+  { plugins = [], pipelines = [], schemas = {}, znodes = {} }: TestTopologyOptions,
   directory: string,
 ): Promise<{ readonly config: Config; readonly directory: string }> {
   const cwd = directory.startsWith('file:') ? fileURLToPath(directory) : directory;
-  const loaded = await loadConfig({ inline: { plugins, pipelines, schemas }, env: withoutSettings(process.env), cwd });
-  return { config: withoutThreads(loaded.config), directory: loaded.directory };
+  const inline = { plugins, pipelines, schemas, znodes: znodes instanceof MapZnodes ? {} : znodes };
+  const loaded = await loadConfig({ inline, env: withoutSettings(process.env), cwd });
+  return { config: await withStandIns(loaded.config), directory: loaded.directory };
 }
 
 function marbleOf(event: CloudEvent, values: Readonly<Record<string, Partial<EventInit>>>): string {
@@ -364,13 +380,6 @@ function marbleOf(event: CloudEvent, values: Readonly<Record<string, Partial<Eve
   });
   if (found !== undefined) return found[0];
   return /^\w$/.test(event.type) && !Object.hasOwn(values, event.type) ? event.type : '?';
-}
-
-function withoutThreads(config: Config): Config {
-  const pipelines = config.pipelines.map((pipeline) => {
-    return pipeline.handler === null ? pipeline : { ...pipeline, handler: { ...pipeline.handler, threads: 0 } };
-  });
-  return { ...config, pipelines };
 }
 
 /**

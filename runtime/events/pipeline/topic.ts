@@ -128,8 +128,12 @@ export class Topic {
 
   async #publishSlice(slice: readonly CloudEvent[], signal: AbortSignal): Promise<void> {
     const stored = this.#schema === null ? slice : await this.#encode(slice);
+    const dropped = new Set<CloudEvent | undefined>();
     try {
-      await this.propagator.publish(stored, signal, this.onDuplicates);
+      await this.propagator.publish(stored, signal, (duplicates) => {
+        for (const event of duplicates) dropped.add(event);
+        this.onDuplicates?.(duplicates);
+      });
     } catch (error) {
       const refused = refusedIn(error);
       if (refused === null) throw error;
@@ -140,7 +144,7 @@ export class Topic {
         ? error
         : Object.assign(Object(error), { refused: slice.filter((_, at) => isRefused[at]) });
     }
-    this.#show(slice);
+    this.#show(dropped.size === 0 ? slice : slice.filter((_, at) => !dropped.has(stored[at])));
   }
 
   /** A redrive has not asked for faults. What it sends stays as it is if the schema refuses it, and is refused again when it is read. */
