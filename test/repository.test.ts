@@ -34,6 +34,10 @@ interface PackageJson {
 }
 const packageJson: PackageJson = JSON.parse(read('package.json'));
 
+/** A project of its own, which test/install/shop.test.ts installs and tests. */
+const SHOP = 'examples/shop/';
+const shopDependencies = Object.keys(JSON.parse(read(`${SHOP}package.json`)).dependencies);
+
 /** What package.json promises beside the compiled sources of the doors. */
 const doors = [
   ...Object.values(packageJson.bin),
@@ -115,7 +119,8 @@ repository('imports run one way: core <- runtime <- cli; plugins and examples co
   const runtimeDependencies = Object.keys({ ...packageJson.dependencies, ...packageJson.peerDependencies });
   assertNone(
     [...sources.values()].flatMap(({ path, imports }) => {
-      const available = path.startsWith('test/') ? dependencies : runtimeDependencies;
+      const own = path.startsWith(SHOP) ? shopDependencies : runtimeDependencies;
+      const available = path.startsWith('test/') ? dependencies : own;
       return imports.flatMap((statement) => importProblem(path, statement, available) ?? []);
     }),
   );
@@ -208,7 +213,9 @@ repository('every test file is run, by npm test, by a stage of .ci/run or by a s
   // Those of the package to copy are run by its own `npm test`.
   const template = 'examples/threadkeeper-plugin-template/test/';
   assert.match(read('test/programs/plugin-template.test.ts'), /'npm', \['test', .*\], \{ cwd: copy/);
-  const shown = looksLikeTest.filter((path) => ofRunners.includes(path) || path.startsWith(template));
+  const shown = looksLikeTest.filter(
+    (path) => ofRunners.includes(path) || path.startsWith(template) || path.startsWith(SHOP),
+  );
   assert.equal([...new Set(run)].sort(), looksLikeTest.filter((path) => !shown.includes(path)).sort());
   assertNone(run.filter((path) => !fileExists(root, `dist/${path.replace(/\.ts$/, '.js')}`)));
   const ci = read('.ci/run');

@@ -74,6 +74,7 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   events('registry', ['shared']),
   ...ROOMS.filter((room) => room !== 'events').map(runtime),
   { from: 'plugins/', areas: ['core/hooks/index.ts'], packages: 'dependencies', node: true },
+  { from: 'examples/shop/', areas: ['examples/shop/'], packages: 'dependencies', node: true },
   { from: 'examples/', areas: [], packages: 'dependencies', node: true },
   { from: 'test/support/', areas: ['core/', 'runtime/', 'test/support/'], packages: ['uvu', 'uvu/assert'], node: true },
   { from: 'test/', areas: ['core/', 'runtime/', 'plugins/', 'test/'], packages: 'dependencies', node: true },

@@ -1,0 +1,21 @@
+/** The configuration, which the shop and its test share. */
+
+import { defineConfig } from 'threadkeeper';
+import { mail, orders } from './topics.ts';
+
+export function shopConfig(options: { readonly paymentsUrl: string; readonly unpaidMs: number }) {
+  const customers = { use: new URL('./customers.ts', import.meta.url).href, options };
+  return defineConfig({
+    ensemble: { replicas: 1, clientPort: 0, dataDir: './data' },
+    pipelines: [
+      {
+        name: 'customers',
+        topic: orders.name,
+        propagator: { use: 'log', options: { partitions: 4 } },
+        handler: customers,
+      },
+      { name: 'mail', topic: mail.name, propagator: { use: 'log' }, handler: { use: 'log', threads: 0 } },
+    ],
+    znodes: { '/flags/discount': '0' },
+  });
+}
