@@ -70,10 +70,10 @@ export interface HandlerResult {
   readonly events?: readonly EmittedEvent[];
 }
 
-/** When a timer fires: after so many milliseconds, or at a time. `onTimer` gets its `data`, which is JSON. */
+/** When a timer fires: after so many milliseconds, or at a time (a date, RFC 3339, or milliseconds since 1970). `onTimer` gets its `data`, which is JSON. */
 export type TimerSetting =
   | { readonly afterMs: number; readonly data?: unknown }
-  | { readonly at: Date | string | number; readonly data?: unknown };
+  | { readonly at: { getTime(): number } | string | number; readonly data?: unknown };
 
 /** The result of a handler whose plugin declares `state`. State and timers are committed with everything else. */
 export interface StatefulResult<State = unknown> extends HandlerResult {

@@ -123,7 +123,7 @@ class World {
       if (isLost) this.#order.putBack(attempt);
       else this.#fail(attempt);
     }
-    this.#storing = this.#order.plan.take(1 + this.#below(8), 0);
+    this.#storing = this.#order.plan.take(1 + this.#below(8), this.#now);
   }
 
   #store(one: ToStore): void {

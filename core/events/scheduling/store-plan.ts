@@ -8,6 +8,7 @@
  */
 
 import { Fifo } from '../../kit/fifo.ts';
+import type { Moment } from '../envelope/event-times.ts';
 import { AS_DELAYED, type Attempt } from './attempt.ts';
 import type { KeyLine } from './key-line.ts';
 
@@ -82,11 +83,9 @@ export class StorePlan {
     }
   }
 
-  /**
-   * The next events to store, at most `max`; each line's in order.
-   * @param wallOffsetMs  wall time minus elapsed time
-   */
-  take(max: number, wallOffsetMs: number): readonly ToStore[] {
+  /** The next events to store, at most `max`; each line's in order. Only wall time means something after a restart. */
+  take(max: number, now: Moment): readonly ToStore[] {
+    const wallOffsetMs = now.wallMs - now.elapsedMs;
     const taken: ToStore[] = [];
     for (const line of this.#wanted) {
       if (taken.length >= max) break;

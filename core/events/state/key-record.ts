@@ -7,6 +7,7 @@
  * place changes nothing. Null stands for a key without state and timers.
  */
 
+import { isoTime } from '../../kit/iso-time.ts';
 import { parseTime } from '../../kit/written-time.ts';
 import type { Delivery, TimerSetting } from '../contracts.ts';
 import { type CloudEvent, isRecord } from '../envelope/envelope.ts';
@@ -97,7 +98,7 @@ export function timerDelivery({ topic, partition, key }: Delivery, pipeline: str
     id: `${key}/${timer.name}/${timer.atMs}`,
     source: `/pipelines/${pipeline}`,
     type: TIMER_EVENT,
-    time: new Date(timer.atMs).toISOString(),
+    time: isoTime(timer.atMs),
     partitionkey: key ?? '',
     data: timer,
   };

@@ -9,6 +9,7 @@ import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import { AS_DELAYED } from '../../../../core/events/scheduling/attempt.ts';
 import type { ToStore } from '../../../../core/events/scheduling/store-plan.ts';
+import { momentOf } from '../../shared/seams.ts';
 import type { Encoded } from '../state/pipeline-store.ts';
 import type { SinkParts } from './sink-parts.ts';
 
@@ -52,7 +53,7 @@ export class IndexWriter {
     // An event that was stored as delayed has two records.
     const max = Math.min(EVENTS_MAX, Math.ceil((store.topic.current?.batchMax ?? Infinity) / 2));
     const cleared = store.cleared.slice(-max);
-    const moves = this.#encode(cleared.length > 0 ? [] : order.plan.take(max, clock.now() - clock.elapsedMs()));
+    const moves = this.#encode(cleared.length > 0 ? [] : order.plan.take(max, momentOf(clock)));
     if (moves.size + cleared.length === 0) return;
     try {
       const events = [

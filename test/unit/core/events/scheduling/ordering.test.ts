@@ -61,7 +61,7 @@ const retryAt = (atMs: number) => ({ atMs, attempt: 2, isAlone: false, outage: n
 
 /** Stores what the plan wants. @returns the offsets */
 function store(order: KeyedOrder): number[] {
-  const wanted = order.plan.take(100, 0);
+  const wanted = order.plan.take(100, at(0));
   for (const [id, one] of wanted.entries()) order.markStored(one, { id, as: one.as, text: null, bytes: 10 });
   return offsets(wanted.map(({ attempt }) => attempt));
 }
