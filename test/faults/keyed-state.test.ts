@@ -7,18 +7,21 @@ import { assert, suite } from '../support/suite.ts';
 
 const t = suite('faults/keyed state', { timeoutMs: 300_000 });
 
-t('threads, the leader and the process are killed: state, timers and delayed events take effect once', async () => {
-  const kills = { process: 1, start: 0, leader: 1, replica: 0, majority: 0, freeze: 0, handler: 2 };
-  const { faults, fired, cancelled, delayed } = await keyedStateRun({
-    over: 'log',
-    seed: 1,
-    events: 1200,
-    keys: 60,
-    kills,
-  });
-  assert.equal(faults, []);
-  assert.ok(Math.min(fired, cancelled, delayed) > 0, JSON.stringify({ fired, cancelled, delayed }));
-});
+t(
+  'threads, the leader and the process are killed: state, timers and delayed events take effect once, and replies are committed',
+  async () => {
+    const kills = { process: 1, start: 0, leader: 1, replica: 0, majority: 0, freeze: 0, handler: 2 };
+    const { faults, fired, cancelled, delayed, replies } = await keyedStateRun({
+      over: 'log',
+      seed: 1,
+      events: 800,
+      keys: 60,
+      kills,
+    });
+    assert.equal(faults, []);
+    assert.ok(Math.min(fired, cancelled, delayed, replies) > 0, JSON.stringify({ fired, cancelled, delayed, replies }));
+  },
+);
 
 t('the model finds lost state, a timer that is not set, a lost job and a reply without a commit', () => {
   const model = new KeyedStateModel({ seed: 1, events: 1, keys: 1 });

@@ -1,7 +1,8 @@
 /**
  * State and timers, exactly once, whatever is killed: seeded jobs go to a handler on pool threads (support/plugins/keyed-work.ts)
  * while threads, replicas and processes are killed by a plan. Then all processes are killed, and a new runtime sends each key an
- * audit, which shows the stored state. A sequential model checks the journal of every step.
+ * audit, which shows the stored state. A sequential model checks the journal of every step, and the replies to the requests that
+ * were sent meanwhile.
  */
 
 import { writeFileSync } from 'node:fs';
@@ -10,6 +11,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { defineHandler } from '../../core/hooks/index.ts';
 import { start } from '../../runtime/app/index.ts';
 import { eventually } from '../support/eventually.ts';
+import { findFreePorts } from '../support/free-ports.ts';
 import { type JournalEntry, planOf, type Workload } from '../support/plugins/keyed-work.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { KeyedStateModel } from './keyed-state-model.ts';
@@ -36,6 +38,8 @@ export interface KeyedStateReport {
   readonly fired: number;
   readonly cancelled: number;
   readonly delayed: number;
+  /** Requests that got a reply. */
+  readonly replies: number;
 }
 
 export async function keyedStateRun(options: KeyedStateOptions): Promise<KeyedStateReport> {
@@ -44,12 +48,15 @@ export async function keyedStateRun(options: KeyedStateOptions): Promise<KeyedSt
   const directory = makeTemporaryDirectory('keyed-state');
   const allow = (jobs: number): void => writeFileSync(join(directory.path, 'allowed'), String(jobs));
   const plan = planKills({ seed, events, counts: kills });
+  const [requestPort = 0] = await findFreePorts(1);
+  const asking = new AbortController();
   let site: Site | null = null;
   try {
-    site = await (over === 'log' ? overLog : overKafka)(directory.path, workload);
+    site = await (over === 'log' ? overLog : overKafka)(directory.path, { workload, requestPort });
     allow(0);
     await site.start();
     const startMs = performance.now();
+    const replying = keepAsking(requestPort, workload, asking.signal);
     for (const [index, kill] of plan.entries()) {
       // Enough that the kill meets running handlers, and too few to reach the one after the next.
       allow(plan[index + 1]?.atEvents ?? events);
@@ -62,12 +69,44 @@ export async function keyedStateRun(options: KeyedStateOptions): Promise<KeyedSt
     await untilProgress(site, ({ jobs, timers }) => jobs >= events && timers <= 0);
     const seconds = Math.round((performance.now() - startMs) / 1000);
     await site.killProcesses();
+    asking.abort();
+    const replies = await replying;
     const model = await audit(site, workload, directory.path);
-    return { faults: model.faults(new Map()), kills: plan.length, seconds, ...model.counts };
+    return { faults: model.faults(replies), kills: plan.length, seconds, replies: replies.size, ...model.counts };
   } finally {
+    asking.abort();
     await site?.close();
     directory.remove();
   }
+}
+
+/** Sends each request once, to a key that has jobs. @returns the replies that arrived, by request */
+async function keepAsking(
+  port: number,
+  workload: Workload,
+  signal: AbortSignal,
+): Promise<ReadonlyMap<number, unknown>> {
+  const replies = new Map<number, unknown>();
+  const ask = async (n: number): Promise<void> => {
+    const { key } = planOf(1 + (-n % workload.events), workload);
+    const [headers, body] = [{ 'content-type': 'application/json' }, JSON.stringify({ n, key })];
+    const response = await fetch(`http://127.0.0.1:${port}/`, { method: 'POST', headers, body });
+    const text = await response.text();
+    // After 503 and 504 the request may be committed or not. Other failures match no state, so the model reports them.
+    if (response.status !== 503 && response.status !== 504)
+      replies.set(n, response.status === 200 ? JSON.parse(text) : text);
+  };
+  const open = new Set<Promise<unknown>>();
+  for (let n = -1; !signal.aborted; n -= 1) {
+    // A kill cuts the connection.
+    const asked: Promise<unknown> = ask(n)
+      .catch(() => {})
+      .then(() => open.delete(asked));
+    open.add(asked);
+    await delay(LOOK_EVERY_MS);
+  }
+  await Promise.all(open);
+  return replies;
 }
 
 /** Jobs that are committed, and timers that are set. */

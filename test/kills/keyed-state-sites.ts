@@ -22,6 +22,12 @@ export const PIPELINE = 'work';
 
 type Propagator = { readonly use: string; readonly options: Readonly<Record<string, unknown>> };
 
+interface Load {
+  readonly workload: Workload;
+  /** Where it takes requests over HTTP. */
+  readonly requestPort: number;
+}
+
 export interface Site {
   /** For one more runtime on the same data, once the processes are gone. */
   readonly ensemble: NonNullable<Configuration['ensemble']>;
@@ -38,11 +44,21 @@ export interface Site {
   close(): Promise<void>;
 }
 
-/** @param workload  null: no generator */
-export function configOf({ ensemble, propagator }: Pick<Site, 'ensemble' | 'propagator'>, workload: Workload | null) {
+/** @param load  null: no generators */
+export function configOf({ ensemble, propagator }: Pick<Site, 'ensemble' | 'propagator'>, load: Load | null) {
   // An event whose thread is killed has had an attempt, and is not to blame.
   const retry = { attempts: 50, delayMs: 5, maxDelayMs: 50 };
-  const generator = workload === null ? {} : { generator: { use: 'keyed-jobs', options: workload } };
+  const generator = load === null ? {} : { generator: { use: 'keyed-jobs', options: load.workload } };
+  // Of several processes one gets the port, and another one takes it after a kill.
+  const options = {
+    port: load?.requestPort,
+    key: 'data.key',
+    reply: true,
+    replyFrom: PIPELINE,
+    replyTimeoutMs: 10_000,
+  };
+  const asking =
+    load === null ? [] : [{ name: 'asking', topic: 'jobs', propagator, generator: { use: 'http', options } }];
   const handler = { use: 'keyed-work', threads: 2, timeoutMs: 1000, retry };
   return {
     ensemble,
@@ -50,14 +66,15 @@ export function configOf({ ensemble, propagator }: Pick<Site, 'ensemble' | 'prop
     pipelines: [
       { name: PIPELINE, topic: 'jobs', propagator, ...generator, handler },
       { name: 'journal', topic: 'journal', propagator },
+      ...asking,
     ],
   };
 }
 
-export function overLog(directory: string, workload: Workload): Site {
+export function overLog(directory: string, load: Load): Site {
   const ensemble = { clientPort: 0, replicas: 3, dataDir: join(directory, 'data'), snapCount: 2000 };
   const propagator = { use: 'log', options: { partitions: PARTITIONS, segmentBytes: 1 << 20 } };
-  const service = new KilledService({ directory, config: configOf({ ensemble, propagator }, workload) });
+  const service = new KilledService({ directory, config: configOf({ ensemble, propagator }, load) });
   return {
     ensemble,
     propagator,
@@ -76,12 +93,12 @@ export function overLog(directory: string, workload: Workload): Site {
 }
 
 /** `process` is SIGKILL and `start` is SIGTERM, each for one of the processes: its partitions move away, and some come back. */
-export async function overKafka(directory: string, workload: Workload): Promise<Site> {
+export async function overKafka(directory: string, load: Load): Promise<Site> {
   const [kafka, servers] = await Promise.all([startApacheKafka(), startTestEnsemble({ replicas: 3 })]);
   const ensemble = { connect: `${servers.connectString}/shared` };
   const propagator = { use: 'kafka', options: { brokers: kafka.address, partitions: PARTITIONS } };
   const file = join(directory, 'threadkeeper.json');
-  writeFileSync(file, JSON.stringify(configOf({ ensemble, propagator }, workload)));
+  writeFileSync(file, JSON.stringify(configOf({ ensemble, propagator }, load)));
   const names = ['one', 'two', 'three'];
   const running = new Map<string, ThreadkeeperProcess>();
   const start = async (name: string): Promise<void> => {

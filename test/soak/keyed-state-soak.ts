@@ -11,7 +11,7 @@ export async function keyedStateSoak(over: 'log' | 'kafka', { events, seed }: So
   const rounds = Math.ceil(events / EVENTS_PER_ROUND);
   const ofLog = over === 'log' ? rounds : 0;
   const often = { process: 2 * rounds, handler: 3 * rounds };
-  const { faults, kills, seconds, fired, cancelled, delayed } = await keyedStateRun({
+  const { faults, kills, seconds, fired, cancelled, delayed, replies } = await keyedStateRun({
     over,
     seed,
     events,
@@ -20,7 +20,7 @@ export async function keyedStateSoak(over: 'log' | 'kafka', { events, seed }: So
     onKill: (kind, jobs) => process.stdout.write(`${jobs} of ${events} events, kill: ${kind}\n`),
   });
   process.stdout.write(
-    `${kills} kills in ${seconds} s; ${delayed} events were delayed, ${fired} timers fired, ${cancelled} were cancelled or replaced\n`,
+    `${kills} kills in ${seconds} s; ${delayed} events were delayed, ${fired} timers fired, ${cancelled} were cancelled or replaced, ${replies} requests got a reply\n`,
   );
   if (faults.length > 0) return faults.join('\n');
   process.stdout.write(`exact: ${events} events took effect once each, and every key's state is the model's\n`);
