@@ -3,13 +3,14 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { isMainThread } from 'node:worker_threads';
 import type * as Api from '@opentelemetry/api';
+import type { EnterContext } from 'threadkeeper/plugin';
 
 /** A span cannot cross threads, so pool threads get its identity. */
-export type CarriedSpan =
+type CarriedSpan =
   | { readonly span: Api.Span }
   | (Omit<Api.SpanContext, 'traceState'> & { readonly state: string | undefined });
 
-export default async function create(): Promise<<Result>(value: unknown, call: () => Result) => Result> {
+export default async function create(): Promise<EnterContext> {
   const { context, trace, createContextKey, createTraceState, ROOT_CONTEXT } = await import('@opentelemetry/api');
   const probe = ROOT_CONTEXT.setValue(createContextKey('threadkeeper probe'), true);
   // The SDK of the main thread is not on pool threads, and without a manager no context is ever active.

@@ -10,7 +10,6 @@
 
 import type * as Api from '@opentelemetry/api';
 import { type BatchInfo, type CloudEvent, type DeadLetter, definePlugin, fields } from 'threadkeeper/plugin';
-import type { CarriedSpan } from './opentelemetry-context.ts';
 
 const API = '@opentelemetry/api';
 const SCOPE = 'threadkeeper';
@@ -106,8 +105,11 @@ class Telemetry {
     }
   }
 
-  /** What operators give to a handler has no span of its own, and continues the trace that it names. */
-  carry(event: CloudEvent, thread: 'main' | 'handler'): CarriedSpan | undefined {
+  /**
+   * What operators give to a handler has no span of its own, and continues the trace that it names.
+   * @returns a `CarriedSpan` for opentelemetry-context.ts
+   */
+  carry(event: CloudEvent, thread: 'main' | 'handler'): unknown {
     const span = this.#processing.get(event)?.span ?? this.#api.trace.getSpan(this.#traceOf(event));
     if (span === undefined) return undefined;
     if (thread === 'main') return { span };

@@ -122,7 +122,15 @@ export {
   warnOnce,
 } from './keyed-operators.ts';
 export type { Discard, Operator, OperatorOutput, OperatorScope, TickScope } from './operator.ts';
-export type { BatchInfo, LifecycleInfo, PluginHooks, StepTaps, Tap } from './plugin-hooks.ts';
+export type {
+  BatchInfo,
+  CallContext,
+  EnterContext,
+  LifecycleInfo,
+  PluginHooks,
+  StepTaps,
+  Tap,
+} from './plugin-hooks.ts';
 export type {
   AnsweredEvents,
   BrokerGroups,

@@ -44,7 +44,10 @@ export async function runStart(options: StartOptions, threads: StandbyThreads | 
   });
   try {
     const { runtime, begun } = await opening;
-    const hasBegun = await Promise.race([begun.then(() => true), stopped.then(() => false)]);
+    const [hasBegun] = await Promise.all([
+      Promise.race([begun.then(() => true), stopped.then(() => false)]),
+      pipelines && import('../../events/pipeline/plugins/stray-rejections.ts').then((strays) => strays.declareNoHost()),
+    ]);
     const { startReloads } = await loadForCommands();
     const reloads = hasBegun ? startReloads(() => runtime.liveConfig, { isDue: hangUp.handOver(), watches }) : null;
     await stopped;

@@ -44,6 +44,7 @@ import type { DiscardsByPipeline } from './operators/discards.ts';
 import type { Pipeline } from './pipeline.ts';
 import type { ParkedEvent, PipelinesStatus } from './pipeline-status.ts';
 import { mainThreadLoader, type PluginLoader } from './plugins/plugin-loader.ts';
+import { watchStrayRejections } from './plugins/stray-rejections.ts';
 import type { ReloadOptions, ReloadOutcome } from './reload/reload.ts';
 import { Requests } from './requests.ts';
 import { schemasOf } from './schemas/schemas.ts';
@@ -142,12 +143,14 @@ export class Pipelines {
   /** Reads the dead letters of earlier runs. Never rejects. */
   #recalling: Promise<unknown> = Promise.resolve();
   #closed: Promise<void> | null = null;
+  readonly #stopWatchingStrays: () => void;
 
   /** Use `startPipelines`. */
   constructor(options: PipelinesOptions, seams: Seams, loader: PluginLoader, observeFeed: ObserveFeed) {
     this.#options = options;
     this.#config = options.config;
     this.#loader = loader;
+    this.#stopWatchingStrays = watchStrayRejections(loader, seams.log);
     this.#observeFeed = observeFeed;
     const run = Math.floor(seams.random() * 2 ** 48).toString(36);
     const { directory, znodes, eventLog = null, brokerGroups = null, tree = null, config, sharing = null } = options;
@@ -550,6 +553,8 @@ export class Pipelines {
     for (const pipeline of this.#pipelines.values()) await pipeline.close();
     await this.#services.topics.close();
     await this.#loader.hooks.run('stop', this.#info());
+    // Node.js reports what the stop has rejected at the end of this turn.
+    setImmediate(this.#stopWatchingStrays);
   }
 
   #info(): { readonly pipelines: readonly string[] } {

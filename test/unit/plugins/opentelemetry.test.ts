@@ -1,6 +1,6 @@
 /** The plugin with OpenTelemetry's own SDK, which keeps in memory what it would send. */
 
-import { metrics, SpanStatusCode, trace } from '@opentelemetry/api';
+import { context, metrics, ROOT_CONTEXT, SpanStatusCode, trace } from '@opentelemetry/api';
 import {
   AggregationTemporality,
   InMemoryMetricExporter,
@@ -14,6 +14,7 @@ import {
   SimpleSpanProcessor,
 } from '@opentelemetry/sdk-trace-base';
 import { defineGenerator, defineHandler, type EventInit } from '../../../core/hooks/index.ts';
+import { contextManager } from '../../../plugins/opentelemetry-context.ts';
 import { eventually } from '../../support/eventually.ts';
 import { start } from '../../support/start-runtime.ts';
 import { assert, suite } from '../../support/suite.ts';
@@ -28,6 +29,7 @@ metrics.setGlobalMeterProvider(meters);
 
 telemetry.before.each(() => spans.reset());
 
+const SPAN_HANDLER = new URL('../../support/span-handler.js', import.meta.url).href;
 const SENDER = '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01';
 
 /** Passes events on to `out`, and gives up those that are bad. */
@@ -117,5 +119,38 @@ telemetry('metrics count what was sent, handled and given up', async () => {
     'messaging.process.duration out  1',
   ]);
 });
+
+for (const threads of [0, 1]) {
+  telemetry(`with ${threads} threads, each of several overlapping calls has its own event's span active`, async () => {
+    // As an SDK does on the main thread.
+    context.setGlobalContextManager(contextManager(ROOT_CONTEXT));
+    const seen = new Map<unknown, unknown>();
+    const runtime = await start({
+      config: {
+        ensemble: { replicas: 1, clientPort: 0, inMemory: true },
+        plugins: ['threadkeeper/opentelemetry'],
+        pipelines: [
+          { name: 'in', topic: 'in', handler: { use: SPAN_HANDLER, threads } },
+          { name: 'seen', topic: 'seen', handler: { use: ({ subject, data }) => void seen.set(subject, data) } },
+        ],
+      },
+      log: () => undefined,
+    });
+    try {
+      await runtime.publish(
+        'in',
+        Array.from({ length: 12 }, (_, n) => ({ type: 'order', id: `e${n}`, partitionkey: `k${n % 4}` })),
+      );
+      await eventually(() => seen.size === 12);
+    } finally {
+      await runtime.close();
+      context.disable();
+    }
+    const processed = spans.getFinishedSpans().filter(({ name }) => name === 'process in');
+    const ids = processed.map((span) => [span.attributes['messaging.message.id'], span.spanContext().spanId]);
+    assert.equal(Object.fromEntries(seen), Object.fromEntries(ids));
+    if (threads === 0) assert.ok(processed.every(({ attributes }) => attributes['shop.seen'] === true));
+  });
+}
 
 telemetry.run();

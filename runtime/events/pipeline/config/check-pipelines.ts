@@ -5,6 +5,7 @@
  * `PluginError` with its name.
  */
 
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { handlerPipelineOf } from '../../../../core/events/plan/config-shape.ts';
 import type { Operator } from '../../../../core/hooks/operator.ts';
 import type { StepKind, StepTable } from '../../../../core/hooks/plugin-hooks.ts';
@@ -13,6 +14,7 @@ import { ConfigError, type ConfigProblem, PluginError } from '../../../../core/k
 import { nearestName } from '../../../../core/kit/nearest-name.ts';
 import { namedLog } from '../../shared/pipeline-log.ts';
 import { type Seams, systemTimer } from '../../shared/seams.ts';
+import { loadCallContexts } from '../handler/call-contexts.ts';
 import { openHandlerPool } from '../handler/handler-pool.ts';
 import type { HandlerRunner } from '../handler/handler-runner.ts';
 import { InlineHost } from '../handler/inline-host.ts';
@@ -178,10 +180,10 @@ async function checkHandler(
       found: 'a function or another value that cannot be sent',
     });
   }
-  const openHost = async (context: StepContext): Promise<HandlerHost> => {
+  const openHost = async (context: StepContext, contextModules: readonly string[]): Promise<HandlerHost> => {
     const { pipeline, topic, log } = context;
     if (threads > 0) {
-      const place = { pipeline, topic, directory, concurrency, timeoutMs, memoryMiB };
+      const place = { pipeline, topic, directory, concurrency, timeoutMs, memoryMiB, contextModules };
       return await openHandlerPool({ source, name, options: config.options, ...place }, threads, {
         log: namedLog(log, `handler ${name}`),
         watch: context.watch,
@@ -191,11 +193,22 @@ async function checkHandler(
     const create: typeof recipe.create = (options, own) =>
       watches.load((watch) => recipe.create(options, { ...own, watch }));
     const handler = wrapHandler(pipeline, await makeStep({ ...step, recipe: { create } }, 'handler', context));
-    return new InlineHost({ loaded: { handler, state, clock }, concurrency, timeoutMs, startTimer, watches });
+    const enter = await loadCallContexts(contextModules, log);
+    return new InlineHost({ loaded: { handler, state, clock }, enter, concurrency, timeoutMs, startTimer, watches });
   };
   const facts = { concurrency, hasState: state !== null };
-  const open = async (context: StepContext): Promise<HandlerRunner> =>
-    new SlotRunner({ ...config, ...facts, host: await openHost(context), threads: Math.max(1, threads), startTimer });
+  const open = async (context: StepContext): Promise<HandlerRunner> => {
+    const contexts = loader.hooks.callContexts();
+    const contextsOf =
+      contexts.length === 0
+        ? undefined
+        : (event: CloudEvent) => contexts.map(({ valueFor }) => valueFor(event, threads > 0 ? 'handler' : 'main'));
+    const host = await openHost(
+      context,
+      contexts.map(({ module }) => module),
+    );
+    return new SlotRunner({ ...config, ...facts, host, contextsOf, threads: Math.max(1, threads), startTimer });
+  };
   return { name, plugin, config, ...facts, open };
 }
 
