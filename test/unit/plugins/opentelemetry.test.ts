@@ -29,7 +29,7 @@ metrics.setGlobalMeterProvider(meters);
 
 telemetry.before.each(() => spans.reset());
 
-const SPAN_HANDLER = new URL('../../support/span-handler.js', import.meta.url).href;
+const SPAN_HANDLER = new URL('./span-handler.js', import.meta.url).href;
 const SENDER = '00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01';
 
 /** Passes events on to `out`, and gives up those that are bad. */

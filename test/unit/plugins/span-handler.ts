@@ -2,7 +2,7 @@
 
 import { setTimeout as delay } from 'node:timers/promises';
 import { trace } from '@opentelemetry/api';
-import { defineHandler } from '../../core/hooks/index.ts';
+import { defineHandler } from '../../../core/hooks/index.ts';
 
 export default defineHandler({
   name: 'span',
