@@ -316,6 +316,8 @@ export interface BrokerGroups {
   join(membership: BrokerMembership): BrokerMember;
   /** For what a propagator keeps itself. Waits while the ensemble is away. */
   readonly znodes: ZnodeAccess;
+  /** Unpacks the records of a Kafka batch, also where Node.js lacks the codec. @throws Error if they are corrupt or too large */
+  decompress(codec: 'snappy' | 'zstd', bytes: Uint8Array): Uint8Array;
 }
 
 export interface ZnodeAccess {

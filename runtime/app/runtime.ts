@@ -35,6 +35,7 @@ import type { RegistryServer } from '../events/registry/registry-server.ts';
 import type { ZnodesWithChildren } from '../events/shared/event-znodes.ts';
 import type { ConsumerOptions, DeliveryOf, EventConsumer } from '../events/topics/consume/consumer.ts';
 import type { EventLog, TopicSummary } from '../events/topics/event-log.ts';
+import type { BrokerLags } from '../events/topics/groups/broker-lags.ts';
 import type { Log } from '../kit/logger.ts';
 import { sharedAbort } from '../kit/shared-abort.ts';
 import type { Owners } from './access/exposure.ts';
@@ -128,6 +129,7 @@ export class Runtime {
   readonly #own: OwnZnodes;
   readonly #openEventLog: (ensemble: Ensemble) => Promise<EventLog>;
   #eventLog: Promise<EventLog> | null = null;
+  #brokerLags: BrokerLags | null = null;
   #openLog: EventLog | null = null;
   #kafka: KafkaController | null = null;
   #registry: RegistryServer | null = null;
@@ -478,7 +480,9 @@ export class Runtime {
       ...(this.hasEventLog ? { eventLog } : {}),
       brokerGroups: async (seams, signal) => {
         const { openBrokerGroups } = await import('../events/topics/groups/broker-member.ts');
-        return openBrokerGroups(znodes, seams, signal);
+        const { BrokerLags } = await import('../events/topics/groups/broker-lags.ts');
+        this.#brokerLags ??= new BrokerLags();
+        return this.#brokerLags.watch(openBrokerGroups(znodes, seams, signal), seams.clock);
       },
       tree: clientTree({ connect: () => this.client() }),
       watch: (path) => this.watch(path),
@@ -501,7 +505,11 @@ export class Runtime {
     this.#pipelines = pipelines;
     this.#ensemble.describePipelines(() => {
       const eventLog = this.#openLog?.report();
-      return { ...pipelines.status(), ...(eventLog === undefined ? {} : { eventLog }) };
+      return {
+        ...pipelines.status(),
+        brokerLags: this.#brokerLags?.report() ?? [],
+        ...(eventLog === undefined ? {} : { eventLog }),
+      };
     });
   }
 

@@ -2,12 +2,22 @@
  * A connection to a Kafka cluster, for one topic: finds leaders and coordinators, and waits while brokers are away.
  *
  * `@platformatic/kafka` speaks the protocol. Its own retries are off: they are bounded, silent, and cannot be cancelled. Here a
- * temporary failure is retried until it succeeds (`withRetries`), and logged once. A permanent one, such as a wrong password, is an error
- * with the next step.
+ * failure is retried until it succeeds (`withRetries`), and logged once. That includes refusals, such as a missing ACL: somebody can lift
+ * them, and they are no event's fault. Only at the start is a refusal an error, with the next step.
  */
 
-import { Admin, type API, type BaseOptions, type Connection, kGetApi, kGetConnection } from '@platformatic/kafka';
+import { isIP } from 'node:net';
+import {
+  Admin,
+  type API,
+  type BaseOptions,
+  type Connection,
+  kGetApi,
+  kGetConnection,
+  parseBroker,
+} from '@platformatic/kafka';
 import type { StepContext } from 'threadkeeper/plugin';
+import { adapt } from './client.ts';
 import { readFetchResponse } from './fetch-response.ts';
 import { type KafkaOptions, saslOptions, tlsOptions } from './options.ts';
 
@@ -15,16 +25,16 @@ const CONNECT_TIMEOUT_MS = 5000;
 const REQUEST_TIMEOUT_MS = 30_000;
 const PAUSE_MIN_MS = 5;
 const PAUSE_MAX_MS = 2000;
-/** The pause before which waiting is news: a leader that moves is ordinary. */
-const NEWS_PAUSE_MS = 800;
+/** Shorter waits are not reported: a leader that moves is ordinary. */
+const REPORT_MS = 1000;
 const METADATA_AGE_MS = 10_000;
 
-/** Permanent failures by Kafka's error, with the next step. */
+/** Refusals by Kafka's error, with the next step. */
 const REFUSALS: Readonly<Record<string, string>> = {
-  SASL_AUTHENTICATION_FAILED: 'check username and password in the option sasl',
+  SASL_AUTHENTICATION_FAILED: 'check username and password, or the token, in the option sasl',
   UNSUPPORTED_SASL_MECHANISM: 'choose another mechanism in the option sasl',
   ILLEGAL_SASL_STATE: 'the brokers expect no authentication: remove the option sasl',
-  TOPIC_AUTHORIZATION_FAILED: 'allow the user to read, write and describe the topic',
+  TOPIC_AUTHORIZATION_FAILED: 'allow the user to read and write the topic, and to create it if it is missing',
   GROUP_AUTHORIZATION_FAILED: 'allow the user to read with this consumer group',
   CLUSTER_AUTHORIZATION_FAILED: 'allow the user idempotent writes',
   TRANSACTIONAL_ID_AUTHORIZATION_FAILED: 'allow the user transactional ids that begin with threadkeeper',
@@ -32,7 +42,6 @@ const REFUSALS: Readonly<Record<string, string>> = {
   INVALID_REPLICATION_FACTOR: 'set the option replicas to the number of brokers or less',
   INVALID_CONFIG: 'check the option settings',
   POLICY_VIOLATION: 'ask the administrator of the brokers for the policy',
-  MESSAGE_TOO_LARGE: "set the option eventBytesMax to the topic's max.message.bytes or less",
 };
 
 export interface TopicLayout {
@@ -70,17 +79,23 @@ export class KafkaRefusal extends Error {
 
 export class KafkaCluster {
   readonly topic: string;
-  readonly clientOptions: BaseOptions;
+  readonly clientOptions: BaseOptions & { readonly bootstrapBrokers: string[] };
   readonly context: StepContext;
   readonly #client: Admin;
   readonly #brokers: string;
   readonly #closing = new AbortController();
   /** By transactional id, until something fails. */
   readonly #coordinators = new Map<string, number>();
-  #isWaiting = false;
+  /** What the log has said waits, with Kafka's error. */
+  readonly #reported = new Map<string, string | null>();
+  #hasStarted = false;
+  /** As last seen. */
+  topicId = '';
 
   constructor({ brokers: written, tls, sasl }: KafkaOptions, context: StepContext) {
     const brokers = written.flatMap((text) => text.split(',')).map((address) => address.trim());
+    // Managed clusters route by the server name. TLS does not allow an IP address there.
+    const tlsServerName = brokers.some((address) => isIP(parseBroker(address).host.replace(/^\[|\]$/g, '')) === 0);
     this.topic = context.topic;
     this.context = context;
     this.#brokers = brokers.join(', ');
@@ -93,10 +108,10 @@ export class KafkaCluster {
       retries: 0,
       metadataMaxAge: METADATA_AGE_MS,
       autocreateTopics: false,
-      ...(tls === null ? {} : { tls: tlsOptions(tls, context.directory) }),
+      ...(tls === null ? {} : { tls: tlsOptions(tls, context.directory), tlsServerName }),
       ...(sasl === null ? {} : { sasl: saslOptions(sasl, context.directory) }),
     };
-    this.#client = new Admin(this.clientOptions);
+    this.#client = adapt(new Admin(this.clientOptions), brokers);
   }
 
   /** Aborted when the topic closes. */
@@ -110,6 +125,7 @@ export class KafkaCluster {
     const metadata = await this.#client.metadata({ topics: [topic] });
     const found = metadata.topics.get(topic);
     if (found === undefined) throw new Error(`Kafka returned nothing about topic ${topic}`);
+    this.topicId = found.id;
     return { cluster: metadata.id, topicId: found.id, partitions: found.partitions };
   }
 
@@ -141,15 +157,14 @@ export class KafkaCluster {
   }
 
   /**
-   * Repeats `act` until it succeeds, however long the brokers are unreachable.
+   * Repeats `act` until it succeeds, however long the brokers are unreachable or refuse it.
    * @param what  what waits, for the log
-   * @param onFailure  called with each temporary failure
-   * @throws KafkaRefusal for a permanent failure; the signal's reason
+   * @throws KafkaRefusal if `act` throws one, or the brokers refuse the first attempt to open the topic; the signal's reason
    */
   async withRetries<Result>(
     what: string,
     act: () => Promise<Result>,
-    { signal = this.signal, onFailure = () => {} }: RetryOptions = {},
+    { signal = this.signal, onFailure = () => {}, onWait = () => {} }: RetryOptions = {},
   ): Promise<Result> {
     const { clock, log } = this.context;
     const throwIfAborted = (): void => {
@@ -158,26 +173,30 @@ export class KafkaCluster {
     };
     // Only made after a failure: both signals keep an entry for it as long as they live.
     let either = signal === this.signal ? signal : null;
+    const startMs = clock.elapsedMs();
     for (let pauseMs = PAUSE_MIN_MS; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MAX_MS)) {
       throwIfAborted();
+      const isStart = !this.#hasStarted;
+      this.#hasStarted = true;
       try {
         const result = await act();
-        if (this.#isWaiting) log.info(`topic ${this.topic}: Kafka answers again`);
-        this.#isWaiting = false;
+        if (pauseMs > PAUSE_MIN_MS && this.#reported.delete(what)) log.info(`topic ${this.topic}: Kafka answers again`);
         return result;
       } catch (error) {
         throwIfAborted();
-        const refusal = this.refusalOf(error);
-        if (refusal !== null) throw refusal;
+        if (error instanceof KafkaRefusal) throw error;
+        const code = kafkaCode(error);
+        const isRefused = code !== null && Object.hasOwn(REFUSALS, code);
+        if (isStart && error instanceof TypeError) throw error;
+        if (isStart && isRefused) throw this.refusal(this.explain(error));
         onFailure(error);
         // The previous transaction is still ending: leaders and coordinators have not moved.
-        if (kafkaCode(error) !== 'CONCURRENT_TRANSACTIONS') {
-          this.#client.clearMetadata();
-          this.#coordinators.clear();
-        }
-        if (pauseMs >= NEWS_PAUSE_MS && !this.#isWaiting) {
-          this.#isWaiting = true;
-          log.warn(`topic ${this.topic}: ${what} waits for Kafka at ${this.#brokers}: ${reasonOf(error)}`);
+        if (code !== 'CONCURRENT_TRANSACTIONS') this.forgetLeaders();
+        if (isRefused || clock.elapsedMs() - startMs >= REPORT_MS) {
+          const text = `${what} waits for Kafka at ${this.#brokers}: ${this.explain(error)}`;
+          if (this.#reported.get(what) !== code) log.warn(`topic ${this.topic}: ${text}`);
+          this.#reported.set(what, code);
+          onWait(text);
         }
       }
       either ??= AbortSignal.any([signal, this.signal]);
@@ -185,12 +204,16 @@ export class KafkaCluster {
     }
   }
 
-  /** The error for a permanent failure; null for a temporary one. */
-  refusalOf(error: unknown): Error | null {
-    if (error instanceof KafkaRefusal || error instanceof TypeError) return error;
+  /** The next request looks up leaders and coordinators again. */
+  forgetLeaders(): void {
+    this.#client.clearMetadata();
+    this.#coordinators.clear();
+  }
+
+  /** The cause of a failure, with the next step if the brokers refuse. */
+  explain(error: unknown): string {
     const code = kafkaCode(error);
-    const advice = code === null || !Object.hasOwn(REFUSALS, code) ? undefined : REFUSALS[code];
-    return advice === undefined ? null : this.refusal(`it refuses (${code}): ${advice}`);
+    return code !== null && Object.hasOwn(REFUSALS, code) ? `it refuses (${code}): ${REFUSALS[code]}` : reasonOf(error);
   }
 
   refusal(text: string): KafkaRefusal {
@@ -205,21 +228,30 @@ export class KafkaCluster {
 
 interface RetryOptions {
   readonly signal?: AbortSignal;
+  /** Called with each failure that is retried. */
   readonly onFailure?: (error: unknown) => void;
+  /** Called with the cause, once the wait is worth reporting. */
+  readonly onWait?: (text: string) => void;
 }
 
 const TRANSACTION = 1;
+/** Errors that come with another one, which names the cause. */
+const VAGUE = new Set(['UNKNOWN_SERVER_ERROR', 'OPERATION_NOT_ATTEMPTED']);
 
 /** @throws the client's error; Error for a broker that no longer exists */
 export async function callBroker<Request extends unknown[], Response>(
-  client: Pick<Admin, 'metadata' | typeof kGetApi | typeof kGetConnection>,
+  client: Pick<Admin, 'metadata' | 'clearMetadata' | typeof kGetApi | typeof kGetConnection>,
   name: string,
   node: number,
   request: Request,
 ): Promise<Response> {
   const { brokers } = await client.metadata({ topics: [] });
   const broker = brokers.get(node);
-  if (broker === undefined) throw new Error(`there is no broker ${node}`);
+  if (broker === undefined) {
+    // A broker may have joined since the client last asked.
+    if (node >= 0) client.clearMetadata();
+    throw new Error(node < 0 ? 'the partition has no leader' : `there is no broker ${node}`);
+  }
   const connection = await new Promise<Connection>((resolve, reject) => {
     client[kGetConnection](broker, (error, found) => (found === undefined ? reject(error) : resolve(found)));
   });
@@ -241,11 +273,8 @@ export function kafkaCode(error: unknown): string | null {
   if (typeof error !== 'object' || error === null) return null;
   if ('apiId' in error && typeof error.apiId === 'string') return error.apiId;
   const inner: readonly unknown[] = 'errors' in error && Array.isArray(error.errors) ? error.errors : [];
-  for (const one of ['cause' in error ? error.cause : null, ...inner]) {
-    const code = kafkaCode(one);
-    if (code !== null) return code;
-  }
-  return null;
+  const codes = ['cause' in error ? error.cause : null, ...inner].flatMap((one) => kafkaCode(one) ?? []);
+  return codes.find((code) => !VAGUE.has(code)) ?? codes[0] ?? null;
 }
 
 function reasonOf(error: unknown): string {

@@ -13,6 +13,7 @@ const UNPACKED_BYTES_MAX = 8 << 20;
 const PART_BYTES = 128;
 /** The offset of a batch and its length. */
 const BATCH_PREFIX_BYTES = 12;
+const CORRUPT_MESSAGE = 2;
 
 /** @throws ResponseError if the response or one of its partitions has an error code */
 export function readFetchResponse(_id: number, key: number, version: number, input: Reader): fetchV17.FetchResponse {
@@ -52,7 +53,14 @@ function readPartition(input: Reader, budget: { bytes: number }): fetchV17.Fetch
   for (let at = input.position; budget.bytes > 0 && at + BATCH_PREFIX_BYTES <= end; ) {
     const next = at + BATCH_PREFIX_BYTES + input.peekInt32(at + 8);
     if (next > end) break;
-    const batch = readRecordsBatch(Reader.from(input.buffer.subarray(at, next)));
+    let batch: RecordsBatch;
+    try {
+      batch = readRecordsBatch(Reader.from(input.buffer.subarray(at, next)));
+    } catch {
+      // The batches before it, and other partitions, are still delivered.
+      if (records.length === 0) partition.errorCode = CORRUPT_MESSAGE;
+      break;
+    }
     records.push(batch);
     for (const record of batch.records) budget.bytes -= recordBytes(record);
     at = next;

@@ -5,15 +5,14 @@
 
 import { Consumer, type describeGroupsV5, type offsetCommitV9, type offsetFetchV9 } from '@platformatic/kafka';
 import type { BrokerGroups, BrokerMember, Subscription } from 'threadkeeper/plugin';
-import { type Call, callBroker, type KafkaCluster, kafkaCode, type TopicLayout } from './cluster.ts';
+import { adapt } from './client.ts';
+import { callBroker, type KafkaCluster, type TopicLayout } from './cluster.ts';
 import type { KafkaOptions } from './options.ts';
-import { eventsIn, fetchBatches, offsetsAt } from './reading.ts';
+import { PartitionReader } from './partition-reader.ts';
+import { offsetsAt } from './reading.ts';
 
 const HEARTBEAT_MS = 2000;
 const REBALANCE_TIMEOUT_MS = 60_000;
-/** How long a broker may wait for the first event; shorter while a partition is left out that may have room again soon. */
-const WAIT_MS = 250;
-const SHORT_WAIT_MS = 20;
 /** Metadata of our commits: offsets without it were set by another program. */
 const OURS = 'threadkeeper';
 /** Pause between two commits for Kafka's tools. */
@@ -42,6 +41,13 @@ class GroupSupply {
   readonly #cluster: KafkaCluster;
   readonly #options: GroupOptions;
   readonly #closing = new AbortController();
+  readonly #reader: PartitionReader;
+  /** Why requests wait, by request. */
+  readonly #waits = new Map<unknown, string>();
+  /** Lets the reading loop look for work. */
+  #wake = (): void => {};
+  /** Whether the topic was deleted and created again while this member read it. */
+  #isRecreated = false;
   /** Ids of cluster and topic. */
   #data = '';
   /** How many there were when it joined. */
@@ -49,13 +55,14 @@ class GroupSupply {
   /** Null until it has joined. */
   #consumer: Consumer | null = null;
   #joining: Promise<void> | null = null;
+  #telling: Promise<void> | null = null;
   /** Offsets that are committed, but not copied to Kafka yet. */
   #untold = new Map<number, number>();
 
   constructor(cluster: KafkaCluster, groups: BrokerGroups, options: GroupOptions) {
     this.#cluster = cluster;
     this.#options = options;
-    const { group, from, whenOpen } = options;
+    const { group, whenOpen } = options;
     this.member = groups.join({
       broker: () => this.#data,
       topic: cluster.topic,
@@ -65,19 +72,19 @@ class GroupSupply {
         return new Map(committed.flatMap(({ partition, offset, isOurs }) => (isOurs ? [] : [[partition, offset]])));
       },
       confirm: (offsets) => this.#withRetries(() => this.#commit(offsets)),
-      // If the ensemble has no offset yet, the group begins at Kafka's.
-      begin: (partitions) =>
-        this.#withRetries(async () => {
-          const committed = await this.#committed(partitions);
-          const places = await offsetsAt(cluster, partitions, from);
-          return new Map([...places, ...committed.map(({ partition, offset }) => [partition, offset] as const)]);
-        }),
+      begin: (partitions) => this.#withRetries(() => this.#firstOffsets(partitions)),
       ends: (partitions) => offsetsAt(cluster, partitions, 'end'),
       onCommitted: (offsets) => {
         for (const [partition, offset] of offsets) this.#untold.set(partition, offset);
       },
       onClose: () => this.#close(),
     });
+    this.#reader = new PartitionReader(cluster, this.member, {
+      bytesMax: options.prefetchBytes,
+      signal: this.#closing.signal,
+      onFetched: () => this.#wake(),
+    });
+    this.member.problem = () => this.#waits.values().next().value ?? this.#reader.problem();
     this.member.limitUnsettled?.(options.unsettledBytesMax);
     whenOpen.then((layout) => this.#run(layout)).catch((error: unknown) => this.#onFailure(error));
   }
@@ -91,12 +98,30 @@ class GroupSupply {
     });
     this.#closing.signal.addEventListener('abort', () => stop?.(), { once: true });
     await this.#join();
-    await Promise.all([this.#read(), this.#keepTelling()]);
+    await Promise.all([this.#read(), this.#keepTelling(), this.#keepWaking()]);
   }
 
   /** Until the group is left. */
-  #withRetries<Result>(act: () => Promise<Result>): Promise<Result> {
-    return this.#cluster.withRetries(`group ${this.#options.group}`, act, { signal: this.#closing.signal });
+  async #withRetries<Result>(act: () => Promise<Result>): Promise<Result> {
+    const options = { signal: this.#closing.signal, onWait: (text: string) => void this.#waits.set(act, text) };
+    try {
+      return await this.#cluster.withRetries(`group ${this.#options.group}`, act, options);
+    } finally {
+      this.#waits.delete(act);
+    }
+  }
+
+  /** For partitions of which the ensemble has no offset yet: Kafka's offset of the group, or else by the option `from`. */
+  async #firstOffsets(partitions: readonly number[]): Promise<ReadonlyMap<number, number>> {
+    const first = new Map(partitions.map((partition) => [partition, 0]));
+    if (this.#isRecreated) return first;
+    const { from } = this.#options;
+    const committed = await this.#committed(partitions);
+    const layout = await this.#cluster.layout();
+    // A partition without a leader can start at 0 without holding up the others. Its end cannot be guessed.
+    const asked = partitions.filter((partition) => from === 'end' || layout.partitions[partition]?.leader !== -1);
+    const found = await offsetsAt(this.#cluster, asked, from);
+    return new Map([...first, ...found, ...committed.map(({ partition, offset }) => [partition, offset] as const)]);
   }
 
   #onFailure(error: unknown): void {
@@ -126,7 +151,7 @@ class GroupSupply {
       heartbeatInterval: Math.min(HEARTBEAT_MS, sessionTimeout / 3),
       rebalanceTimeout: REBALANCE_TIMEOUT_MS,
     });
-    this.#consumer = consumer;
+    this.#consumer = adapt(consumer, clientOptions.bootstrapBrokers);
     consumer.topics.track(topic);
     consumer.on('consumer:group:join', ({ assignments = [] }) => {
       const partitions = assignments.flatMap((one) => (one.topic === topic ? one.partitions : []));
@@ -136,9 +161,8 @@ class GroupSupply {
       if (this.#consumer === consumer) this.#join().catch((error: unknown) => this.#onFailure(error));
     };
     consumer.on('error', joinAgain);
-    consumer.on('consumer:heartbeat:error', ({ error }) => {
-      if (kafkaCode(error) === 'NOT_COORDINATOR') joinAgain();
-    });
+    // The client sends no more heartbeats after one has failed, whatever the error.
+    consumer.on('consumer:heartbeat:error', joinAgain);
     await consumer.joinGroup({});
     if (signal.aborted) await this.#leave();
   }
@@ -147,43 +171,34 @@ class GroupSupply {
     const { signal } = this.#closing;
     while (!signal.aborted) {
       if (this.#joining !== null) await this.#joining;
-      else if (this.member.wanted().size === 0) await this.member.change();
-      else await this.#withRetries(() => this.#readOnce());
+      else await this.#readOnce(await this.#withRetries(() => this.#cluster.layout()));
     }
   }
 
-  async #readOnce(): Promise<void> {
-    const wanted = this.member.wanted();
-    const consumer = this.#consumer;
-    if (wanted.size === 0 || consumer === null) return;
-    const isAll = wanted.size === this.member.assignments?.().size;
-    const limits = { maxWaitMs: isAll ? WAIT_MS : SHORT_WAIT_MS, bytesMax: this.#options.prefetchBytes };
-    const layout = await this.#cluster.layout();
-    if (layout.partitions.length !== this.#partitions) {
-      // Kafka assigns new partitions only when a member joins.
-      this.#partitions = layout.partitions.length;
-      return await this.#join();
+  async #readOnce(layout: TopicLayout): Promise<void> {
+    const data = `${layout.cluster}/${layout.topicId}`;
+    if (data !== this.#data) {
+      this.#cluster.context.log.warn(`topic ${this.#cluster.topic} was created again, and is read from its start`);
+      this.#isRecreated = true;
+      await this.member.assign([]);
+      this.#data = data;
+      this.#untold.clear();
+    } else if (layout.partitions.length === this.#partitions) {
+      const consumer = this.#consumer;
+      // Over the member's own connection, so that other requests do not wait for a slow answer.
+      if (consumer !== null) this.#reader.fetch((...request) => callBroker(consumer, ...request), layout);
+      if (!this.#closing.signal.aborted) await new Promise<void>((resolve) => (this.#wake = resolve));
+      return;
     }
-    // Over the member's own connection, so that other requests do not wait for a slow answer.
-    const call: Call = (name, node, request) => callBroker(consumer, name, node, request);
-    try {
-      for (const read of await fetchBatches(call, layout, wanted, limits))
-        this.member.offer(eventsIn(this.#cluster.topic, read));
-    } catch (error) {
-      if (kafkaCode(error) !== 'OFFSET_OUT_OF_RANGE') throw error;
-      await this.#passRemoved(wanted);
-    }
+    // Kafka assigns new partitions only when a member joins.
+    this.#partitions = layout.partitions.length;
+    await this.#join();
   }
 
-  /** What went by age or size before it was read. */
-  async #passRemoved(wanted: ReadonlyMap<number, number>): Promise<void> {
-    const { topic, context } = this.#cluster;
-    const starts = await offsetsAt(this.#cluster, [...wanted.keys()], 'start');
-    for (const [partition, from] of wanted) {
-      const next = starts.get(partition) ?? from;
-      if (next <= from) continue;
-      context.log.warn(`${topic}/${partition}: offsets ${from} to ${next - 1} were removed before they were read`);
-      this.member.offer({ partition, from, events: [], next });
+  async #keepWaking(): Promise<void> {
+    while (!this.#closing.signal.aborted) {
+      await this.member.change();
+      this.#wake();
     }
   }
 
@@ -191,7 +206,9 @@ class GroupSupply {
     const { signal } = this.#closing;
     while (!signal.aborted) {
       await this.#cluster.context.clock.wait(TELL_MS, signal).catch(() => {}); // closed
-      await this.#tell();
+      // Partitions that have failed are due again.
+      this.#wake();
+      this.#telling ??= this.#tell().finally(() => (this.#telling = null));
     }
   }
 

@@ -28,7 +28,9 @@ async function open(chosen: KafkaOptions, context: StepContext): Promise<Propaga
     if (!isMissing || !error.message.includes(CLIENT)) throw error;
     throw new Error(`the kafka propagator needs the package ${CLIENT}: npm install ${CLIENT}@1`, { cause: error });
   });
-  return await openKafkaTopic(chosen, context, await context.brokerGroups());
+  const groups = await context.brokerGroups();
+  (await import('./client.ts')).readAllCodecs(groups);
+  return await openKafkaTopic(chosen, context, groups);
 }
 
 export default definePropagator({ name: 'kafka', options, create: open });

@@ -34,13 +34,14 @@ export const options = fields({
       key: optional(text()),
     }),
   ),
-  /** If the brokers ask who you are: `username`, `password` or `passwordFile`, and `mechanism` (default `SCRAM-SHA-512`). */
+  /** If the brokers ask who you are: `mechanism` (default `SCRAM-SHA-512`), `username`, and `password` or `passwordFile`. `OAUTHBEARER` takes a `tokenFile` instead, which is read for each login. */
   sasl: optional(
     object({
-      mechanism: oneOf(['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512'], 'SCRAM-SHA-512'),
-      username: text(),
+      mechanism: oneOf(['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER'], 'SCRAM-SHA-512'),
+      username: optional(text()),
       password: optional(secret(text())),
       passwordFile: optional(text()),
+      tokenFile: optional(text()),
     }),
   ),
   /** Create the topic if it does not exist. */
@@ -51,7 +52,7 @@ export const options = fields({
   replicas: optional(number({ ...count, max: 1000 })),
   /** Settings of a new topic by Kafka's names, such as `{ "retention.ms": "604800000" }`. */
   settings: record(text()),
-  /** Of what is written here. */
+  /** Of what is written here. Before Node.js 22.15, `zstd` writes `gzip`. All are read. */
   compression: oneOf(['none', 'gzip', 'snappy', 'lz4', 'zstd'], 'none'),
   /** Largest event in bytes: what the topic's `max.message.bytes` allows. */
   eventBytesMax: number({ ...count, min: 1024, otherwise: 1_000_000 }),
@@ -82,24 +83,41 @@ export function tlsOptions(
   );
 }
 
-export function saslOptions(
-  { mechanism, username, password, passwordFile }: NonNullable<KafkaOptions['sasl']>,
-  directory: string,
-): { readonly mechanism: typeof mechanism; readonly username: string; readonly password: string } {
-  if (password !== null) return { mechanism, username, password };
-  if (passwordFile === null) throw new Error(`sasl: user ${username} has no password: set password or passwordFile`);
-  return { mechanism, username, password: passwordIn(resolve(directory, passwordFile)) };
+type Sasl = NonNullable<KafkaOptions['sasl']>;
+
+interface Login {
+  readonly mechanism: Sasl['mechanism'];
+  readonly username?: string;
+  readonly password?: string;
+  readonly token?: () => string;
 }
 
-function passwordIn(path: string): string {
+export function saslOptions(
+  { mechanism, username, password, passwordFile, tokenFile }: Sasl,
+  directory: string,
+): Login {
+  if (mechanism === 'OAUTHBEARER') {
+    if (tokenFile === null) throw new Error('sasl: OAUTHBEARER needs a token: set tokenFile');
+    // Tokens expire, and another program renews the file.
+    const token = (): string => secretIn(resolve(directory, tokenFile), 'token');
+    token();
+    return { mechanism, token };
+  }
+  if (username === null) throw new Error(`sasl: ${mechanism} needs a user: set username`);
+  if (password !== null) return { mechanism, username, password };
+  if (passwordFile === null) throw new Error(`sasl: user ${username} has no password: set password or passwordFile`);
+  return { mechanism, username, password: secretIn(resolve(directory, passwordFile), 'password') };
+}
+
+function secretIn(path: string, kind: 'password' | 'token'): string {
   let password: string;
   try {
     password = decodeText(readFileSync(path)).trim();
   } catch (error) {
-    throw new Error(`sasl.passwordFile: ${path}: ${error instanceof Error ? error.message : String(error)}`, {
+    throw new Error(`sasl.${kind}File: ${path}: ${error instanceof Error ? error.message : String(error)}`, {
       cause: error,
     });
   }
-  if (password === '') throw new Error(`sasl.passwordFile: expected a password, found an empty file: ${path}`);
+  if (password === '') throw new Error(`sasl.${kind}File: expected a ${kind}, found an empty file: ${path}`);
   return password;
 }

@@ -8,6 +8,7 @@
 
 import {
   type CompressionAlgorithmValue,
+  compressionsAlgorithms,
   type initProducerIdV5,
   type MessageRecord,
   NumericMap,
@@ -36,6 +37,9 @@ const LOST_COUNT = new Set([
   'TRANSACTION_ABORTABLE',
 ]);
 
+/** The broker will never take the batch, because of a record in it or because of its size. */
+const BAD_BATCH = new Set(['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE', 'INVALID_RECORD', 'INVALID_TIMESTAMP']);
+
 export interface ProducerIdentity {
   readonly producerId: bigint;
   readonly producerEpoch: number;
@@ -56,11 +60,13 @@ interface ProducerOptions {
 }
 
 /** A record with its partition. */
-export type PlacedRecord = MessageRecord & { readonly partition: number };
+export type PlacedRecord = MessageRecord & { readonly partition: number; readonly event?: CloudEvent };
 
 export class KafkaWriter {
   readonly #cluster: KafkaCluster;
   readonly #options: ProducerOptions;
+  /** Why the brokers have refused these events. */
+  readonly #faults = new WeakMap<CloudEvent, string>();
   #partitioner = new Partitioner(1);
 
   constructor(cluster: KafkaCluster, options: ProducerOptions) {
@@ -73,7 +79,7 @@ export class KafkaWriter {
     const { eventBytesMax } = this.#options;
     const bytes = bytesOf(this.#recordOf(event, 0, 0n));
     return bytes <= eventBytesMax
-      ? null
+      ? (this.#faults.get(event) ?? null)
       : `it has ${bytes} bytes, and the option eventBytesMax allows ${eventBytesMax}`;
   }
 
@@ -96,7 +102,7 @@ export class KafkaWriter {
   /**
    * Sends records that a broker takes as one batch each; again until all are answered.
    * @param sequences  the next number of each partition; moved on
-   * @throws LostCountError when sequence numbers have to start again
+   * @throws LostCountError when sequence numbers have to start again; RefusedRecordsError, once all other records are written
    */
   async write(
     records: readonly PlacedRecord[],
@@ -105,16 +111,29 @@ export class KafkaWriter {
     signal: AbortSignal,
   ): Promise<readonly Placed[]> {
     const placed: Placed[] = [];
-    for (const round of roundsOf(records, this.#options.eventBytesMax)) {
-      const answers = await this.#cluster.withRetries('an event', () => this.#send(round, identity, sequences), {
-        signal,
-      });
+    const refused: PlacedRecord[] = [];
+    const rounds = [...roundsOf(records, this.#options.eventBytesMax)];
+    let fault = '';
+    for (let round = rounds.shift(); round !== undefined; round = rounds.shift()) {
+      const send = () => this.#send(round, identity, sequences).catch(badBatchFault);
+      const answers = await this.#cluster.withRetries('an event', send, { signal });
+      if (typeof answers === 'string') {
+        const [record] = round;
+        if (record === undefined || round.length > 1) rounds.unshift(...split(round));
+        else {
+          fault = answers;
+          refused.push(record);
+          if (record.event !== undefined) this.#faults.set(record.event, fault);
+        }
+        continue;
+      }
       for (const { partition, offset } of answers) {
         const count = round.filter((record) => record.partition === partition).length;
         sequences.postIncrement(`${this.#cluster.topic}:${partition}`, count, 0);
         placed.push({ partition, offset, count });
       }
     }
+    if (refused.length > 0) throw new RefusedRecordsError(`topic ${this.#cluster.topic}: ${fault}`, refused);
     return placed;
   }
 
@@ -124,7 +143,10 @@ export class KafkaWriter {
     sequences: NumericMap,
   ): Promise<readonly { readonly partition: number; readonly offset: number }[]> {
     const layout = await this.#cluster.layout();
-    const { compression } = this.#options;
+    // Node.js writes zstd from 22.15 on. Each batch names its own codec.
+    const compression = compressionsAlgorithms[this.#options.compression].available
+      ? this.#options.compression
+      : 'gzip';
     const used = new Set(records.map(({ partition }) => partition));
     const answers = Array.from(leadersOf(layout, used), async ([leader, partitions]) => {
       // The client writes into the records that it sends.
@@ -144,7 +166,13 @@ export class KafkaWriter {
     const named = new Map(headers.map(([name, text]) => [Buffer.from(name), text]));
     // The client takes null for no value, although its types do not say so.
     const content = { key, value, headers: named } as unknown as Pick<MessageRecord, 'key' | 'value' | 'headers'>;
-    return { topic: this.#cluster.topic, partition, timestamp: timeMs === null ? now : BigInt(timeMs), ...content };
+    return {
+      topic: this.#cluster.topic,
+      partition,
+      timestamp: timeMs === null ? now : BigInt(timeMs),
+      event,
+      ...content,
+    };
   }
 }
 
@@ -152,6 +180,29 @@ type Produce = produceV11.ProduceRequest;
 
 /** The broker has forgotten this producer, or fenced it: only a new identity helps. */
 export class LostCountError extends KafkaRefusal {}
+
+class RefusedRecordsError extends KafkaRefusal {
+  readonly events: readonly CloudEvent[];
+
+  constructor(message: string, records: readonly PlacedRecord[]) {
+    super(message);
+    this.events = records.flatMap(({ event }) => event ?? []);
+  }
+}
+
+/** Why a batch is refused for good. @throws any other error */
+function badBatchFault(error: unknown): string {
+  const code = kafkaCode(error);
+  if (code === null || !BAD_BATCH.has(code)) throw error;
+  return `Kafka refuses the record (${code}): check its size, key and time against the topic's settings`;
+}
+
+/** By partition first, so that a batch that was stored is sent again unchanged and recognized. Then in halves. */
+function split(round: readonly PlacedRecord[]): readonly (readonly PlacedRecord[])[] {
+  const partitions = [...new Set(round.map(({ partition }) => partition))];
+  if (partitions.length > 1) return partitions.map((one) => round.filter(({ partition }) => partition === one));
+  return [round.slice(0, round.length >> 1), round.slice(round.length >> 1)];
+}
 
 /** @throws LostCountError in place of errors that mean it */
 export function rethrow(error: unknown): never {
@@ -180,6 +231,10 @@ export class IdempotentProducer {
         await this.#writer.write(records, this.#identity, this.#sequences, signal);
         return;
       } catch (error) {
+        if (error instanceof RefusedRecordsError) {
+          // The caller must not publish the others again. When it retries these, `faultOf` knows them.
+          throw Object.assign(new Error(error.message), { retryable: true, refused: error.events });
+        }
         // It is unknown which batches were stored, so a new producer begins.
         this.#identity = null;
         this.#sequences.clear();
@@ -191,7 +246,7 @@ export class IdempotentProducer {
   async #open(): Promise<ProducerIdentity> {
     const layout = await this.#cluster.layout();
     const request: initProducerIdV5.InitProducerIdRequest = [null, 0, NO_PRODUCER, -1];
-    const leader = layout.partitions[0]?.leader ?? -1;
+    const leader = layout.partitions.find((partition) => partition.leader >= 0)?.leader ?? -1;
     return await this.#cluster.call<typeof request, ProducerIdentity>('InitProducerId', leader, request);
   }
 }

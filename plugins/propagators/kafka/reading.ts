@@ -6,7 +6,13 @@
  * Source: Kafka `CompletedFetch`; KIP-98.
  */
 
-import type { fetchV17, listOffsetsV9, RecordsBatch } from '@platformatic/kafka';
+import {
+  type fetchV17,
+  type listOffsetsV9,
+  ProtocolError,
+  type RecordsBatch,
+  ResponseError,
+} from '@platformatic/kafka';
 import { eventOfRecord, type ReadEvents } from 'threadkeeper/plugin';
 import { type Call, type KafkaCluster, leadersOf, type TopicLayout } from './cluster.ts';
 import { recordBytes } from './fetch-response.ts';
@@ -25,6 +31,8 @@ interface FetchLimits {
   /** How long the broker may wait for the first event. */
   readonly maxWaitMs: number;
   readonly bytesMax: number;
+  /** Receives the errors of single partitions. Without it, one of them fails the whole fetch. */
+  readonly errors?: Map<number, unknown>;
 }
 
 export interface ReadBatches {
@@ -40,7 +48,7 @@ export async function fetchBatches(
   call: Call,
   layout: TopicLayout,
   wanted: ReadonlyMap<number, number>,
-  { maxWaitMs, bytesMax }: FetchLimits,
+  { maxWaitMs, bytesMax, errors }: FetchLimits,
 ): Promise<readonly ReadBatches[]> {
   const partitionMaxBytes = Math.max(64 << 10, Math.floor(bytesMax / Math.max(1, wanted.size)));
   const fetches = Array.from(leadersOf(layout, wanted.keys()), async ([leader, indexes]) => {
@@ -50,10 +58,18 @@ export async function fetchBatches(
     });
     const topics = [{ topicId: layout.topicId, partitions }];
     const request: fetchV17.FetchRequest = [maxWaitMs, 1, bytesMax, READ_COMMITTED, 0, -1, topics, [], ''];
-    const { responses } = await call<fetchV17.FetchRequest, fetchV17.FetchResponse>('Fetch', leader, request);
-    return responses.flatMap(({ partitions: answers }) =>
-      answers.map((answer) => readCommitted(answer, wanted.get(answer.partitionIndex) ?? 0)),
+    const { responses } = await call<fetchV17.FetchRequest, fetchV17.FetchResponse>('Fetch', leader, request).catch(
+      (error: unknown): fetchV17.FetchResponse => {
+        if (errors === undefined || !(error instanceof ResponseError) || error.response.errorCode !== 0) throw error;
+        return error.response;
+      },
     );
+    const answers = responses.flatMap((response) => response.partitions);
+    return answers.flatMap((answer) => {
+      if (answer.errorCode === 0) return [readCommitted(answer, wanted.get(answer.partitionIndex) ?? 0)];
+      errors?.set(answer.partitionIndex, new ProtocolError(answer.errorCode));
+      return [];
+    });
   });
   return (await Promise.all(fetches)).flat();
 }

@@ -169,7 +169,10 @@ export class KafkaTransactions {
         await this.#addPartitions(identity, records, signal);
         return { ...identity, batches: await this.#writer.write(records, identity, new NumericMap(), signal) };
       } catch (error) {
-        if (!(error instanceof LostCountError)) throw error;
+        if (error instanceof LostCountError) continue;
+        // Readers would wait for the open transaction until Kafka aborts it.
+        if (!signal.aborted) await this.#end(identity, 'abort');
+        throw error;
       }
     }
   }

@@ -101,7 +101,8 @@ function* ownFamilies(view: ReplicaView, runtime: RuntimeReport | null): Generat
   yield* threadFamilies(view);
   yield* processFamilies();
   if (runtime !== null) yield* runtimeFamilies(runtime);
-  if (runtime?.eventLog !== undefined) yield* eventLogFamilies(runtime.eventLog);
+  if (runtime?.eventLog !== undefined) yield* eventLogFamilies(runtime.eventLog, runtime.brokerLags);
+  else if (runtime?.brokerLags?.length) yield* lagFamilies(runtime.brokerLags);
 }
 
 /** Those of a process without replicas. @param isConnected  whether it reaches its ensemble */
@@ -109,6 +110,7 @@ export function* connectedFamilies(runtime: PipelinesReport, isConnected: boolea
   yield gauge('threadkeeper_connected', 'Whether a server of the ensemble elsewhere is reached', isConnected ? 1 : 0);
   yield* processFamilies();
   yield* runtimeFamilies({ replicas: [], ...runtime });
+  if (runtime.brokerLags?.length) yield* lagFamilies(runtime.brokerLags);
 }
 
 function gauge(name: string, help: string, value: number | readonly Sample[]): Family {
@@ -288,7 +290,6 @@ const DAMAGED: Table<EventLogReport['damaged'][number]> = [
 
 const GROUPS: Table<EventLogReport['groups'][number]> = [
   ['gauge', 'group_members', 'Members of the consumer group', ({ members }) => members],
-  ['gauge', 'group_lag', 'Visible events that are not settled yet', ({ lag }) => lag],
   ['counter', 'group_rebalances_total', 'Rebalances', ({ rebalances }) => rebalances],
   ['counter', 'group_moved_partitions_total', 'Partitions that changed members', (group) => group.movedPartitions],
   [
@@ -331,9 +332,19 @@ function* runtimeFamilies({ replicas, pipelines, topics }: RuntimeReport): Gener
   yield* familiesOf(TOPICS, topics, ({ name }) => ({ topic: name }));
 }
 
-export function* eventLogFamilies(report: EventLogReport): Generator<Family, void, undefined> {
+export function* eventLogFamilies(report: EventLogReport, brokerLags: Lags = []): Generator<Family, void, undefined> {
   yield* familiesOf(EVENT_LOG, [report], () => ({}));
   yield* familiesOf(LOG_TOPICS, report.topics, ({ name }) => ({ topic: name }));
   yield* familiesOf(DAMAGED, report.damaged, ({ topic, partition }) => ({ topic, partition: String(partition) }));
   yield* familiesOf(GROUPS, report.groups, ({ group, topic }) => ({ group, topic }));
+  yield* lagFamilies([...report.groups, ...brokerLags]);
+}
+
+type Lags = NonNullable<RuntimeReport['brokerLags']>;
+
+function lagFamilies(lags: Lags): Generator<Family, void, undefined> {
+  const table: Table<Lags[number]> = [
+    ['gauge', 'group_lag', 'Visible events that are not settled yet', ({ lag }) => lag],
+  ];
+  return familiesOf(table, lags, ({ group, topic }) => ({ group, topic }));
 }

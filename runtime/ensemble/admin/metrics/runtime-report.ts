@@ -55,12 +55,14 @@ export interface RuntimeReport {
     readonly published: number;
     readonly dropped: number;
   }[];
+  /** Of groups at external brokers, for the partitions that this process reads. */
+  readonly brokerLags?: readonly { readonly group: string; readonly topic: string; readonly lag: number }[];
   /** Absent until something uses the event log. */
   readonly eventLog?: EventLogReport;
 }
 
 /** The part of the pipelines; empty while none run. */
-export type PipelinesReport = Pick<RuntimeReport, 'pipelines' | 'topics' | 'eventLog'>;
+export type PipelinesReport = Pick<RuntimeReport, 'pipelines' | 'topics' | 'brokerLags' | 'eventLog'>;
 
 export const NO_PIPELINES: PipelinesReport = Object.freeze({ pipelines: [], topics: [] });
 

@@ -27,6 +27,7 @@ import { unpackZstd } from './zstd-frames.ts';
 
 /** Speed before size: a batch waits for this. */
 const GZIP_LEVEL = 1;
+const FOREIGN_BYTES_MAX = 256 << 20;
 const SNAPPY_BLOCK_BYTES = 32 << 10;
 const SNAPPY_MAGIC = Buffer.from('\x82SNAPPY\0', 'latin1');
 /** Its version, and the oldest that can read it. */
@@ -80,6 +81,11 @@ export function decompress(codec: Codec, bytes: Buffer, bytesMax: number): Buffe
     const reason = `its records do not unpack, ${codec}: ${error instanceof Error ? error.message : error}`;
     throw isTooLarge ? new OversizedBatchError(reason) : new CorruptBatchError(reason);
   }
+}
+
+/** For batches of another broker, which its own limits have let in. @throws CorruptBatchError */
+export function decompressForeign(codec: Codec, bytes: Uint8Array): Buffer {
+  return decompress(codec, Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length), FOREIGN_BYTES_MAX);
 }
 
 /**

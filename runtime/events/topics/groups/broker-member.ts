@@ -17,6 +17,7 @@ import type { BrokerGroups, BrokerMember, BrokerMembership, ReadEvents } from '.
 import { Fifo } from '../../../../core/kit/fifo.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../shared/event-znodes.ts';
 import type { Seams } from '../../shared/seams.ts';
+import { decompressForeign } from '../../storage/records/batch-compression.ts';
 import { GroupMember } from './group-member.ts';
 import { GroupOffsets } from './group-offsets.ts';
 import { OffsetCommits } from './offset-commits.ts';
@@ -103,6 +104,7 @@ export function openBrokerGroups(store: ZnodesWithChildren, seams: Seams, signal
   let members = 0;
   return {
     znodes,
+    decompress: decompressForeign,
     join: (membership) => {
       members += 1;
       const { broker, group, topic } = membership;

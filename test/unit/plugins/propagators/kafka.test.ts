@@ -66,7 +66,13 @@ propagator('certificates and passwords are read as they were saved, and unusable
   const put = (name: string, content: string | Uint8Array) => writeFileSync(join(directory.path, name), content);
   const { cert } = makeAuthority();
   const tls = { ca: 'ca', cert: null, key: null };
-  const sasl = { mechanism: 'PLAIN', username: 'ada', password: null, passwordFile: 'password' } as const;
+  const sasl = {
+    mechanism: 'PLAIN',
+    username: 'ada',
+    password: null,
+    passwordFile: 'password',
+    tokenFile: null,
+  } as const;
   for (const saved of [cert, cert.replace(/^/gm, '  '), Buffer.from(`\ufeff${cert}`, 'utf16le')]) {
     put('ca', saved);
     assert.is(tlsOptions(tls, directory.path).ca, cert);

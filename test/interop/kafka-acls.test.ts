@@ -1,0 +1,209 @@
+/** The `kafka` propagator against Apache Kafka with its authorizer: the least rights, rights that come and go, and refused records. */
+
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { type Acl, Admin } from '@platformatic/kafka';
+import { type Runtime, start } from '../../runtime/app/index.ts';
+import { withBench } from '../../runtime/app/testing/propagator-checks.ts';
+import { type ApacheKafka, SHORT_SESSION, startApacheKafka } from '../support/apache-kafka.ts';
+import { eventually } from '../support/eventually.ts';
+import { testPlugin } from '../support/pipelines.ts';
+import { resetScript, script } from '../support/plugins/scripted-handler.ts';
+import { assert, suite } from '../support/suite.ts';
+import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+
+const acls = suite('interop/kafka with ACLs');
+
+const NEVER = new AbortController().signal;
+const RESOURCES = { topic: 2, group: 3, transactionalId: 5 } as const;
+const OPERATIONS = { read: 3, write: 4 } as const;
+const [LITERAL, PREFIXED, ALLOW] = [3, 4, 3] as const;
+
+let broker: ApacheKafka;
+let admin: Admin;
+let runtime: Runtime | null = null;
+const lines: string[] = [];
+const { error: tell } = console;
+
+function right(operation: keyof typeof OPERATIONS, resource: keyof typeof RESOURCES, name: string): Acl {
+  return {
+    resourceType: RESOURCES[resource],
+    resourceName: name.replace('*', ''),
+    resourcePatternType: name.endsWith('*') ? PREFIXED : LITERAL,
+    principal: 'User:ada',
+    host: '*',
+    operation: OPERATIONS[operation],
+    permissionType: ALLOW,
+  };
+}
+
+const grant = (...creations: Acl[]) => admin.createAcls({ creations });
+
+/** Waits until the broker has applied it. */
+async function withdraw(filter: Acl): Promise<void> {
+  await admin.deleteAcls({ filters: [filter] });
+  await eventually(async () => (await admin.describeAcls({ filter })).length === 0);
+}
+
+const event = (id: string) => ({ specversion: '1.0', id, source: '/t', type: 't', partitionkey: id }) as const;
+const status = () => JSON.stringify(runtime?.pipelines.status());
+
+function propagator(username = 'ada', more: object = {}) {
+  const sasl = { mechanism: 'PLAIN', username, password: username };
+  return { use: 'kafka', options: { brokers: broker.address, sasl, ...more } };
+}
+
+/** A pipeline whose user may read and write its topic, and nothing else. */
+async function begin(topic: string): Promise<Runtime> {
+  await grant(right('read', 'topic', topic), right('write', 'topic', topic), right('read', 'group', topic));
+  await admin.createTopics({ topics: [topic], partitions: 2 });
+  await eventually(async () => (await admin.listTopics()).includes(topic));
+  const handler = { use: testPlugin('scripted-handler'), threads: 0 };
+  const pipelines = [{ name: topic, topic, propagator: propagator(), handler }];
+  const config = { ensemble: { inMemory: true, clientPort: 0, replicas: 1 }, pipelines };
+  runtime = await start({ config, log: (line: unknown) => void lines.push(JSON.stringify(line)) });
+  await runtime.publish(topic, [event('first')]);
+  await eventually(() => script.calls.includes('first'));
+  return runtime;
+}
+
+acls.before(async () => {
+  console.error = (line: string) => void lines.push(line);
+  const config = {
+    'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
+    ...SHORT_SESSION,
+    'sasl.enabled.mechanisms': 'PLAIN,OAUTHBEARER',
+    'listener.name.clients.oauthbearer.sasl.jaas.config':
+      'org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required unsecuredLoginStringClaim_sub="broker";',
+    'super.users': 'User:broker;User:ANONYMOUS',
+  };
+  broker = await startApacheKafka({ users: { ada: 'ada' }, config });
+  const sasl = { mechanism: 'PLAIN', username: 'broker', password: 'broker' } as const;
+  admin = new Admin({ clientId: 'admin', bootstrapBrokers: [broker.address], sasl });
+  await grant(right('write', 'transactionalId', 'threadkeeper-*'));
+});
+acls.before.each(() => {
+  resetScript();
+  lines.length = 0;
+});
+acls.after.each(async () => {
+  await runtime?.close();
+  runtime = null;
+});
+acls.after(async () => {
+  console.error = tell;
+  await admin.close();
+  await broker.stop();
+});
+
+acls('a handler emits with the least rights, and its events wait while it may not write', async () => {
+  const one = await begin('emitting');
+  script.act = ({ id }) => (id.endsWith('!') ? {} : { events: [{ topic: 'emitting', event: event(`${id}!`) }] });
+  await one.publish('emitting', [event('a')]);
+  await eventually(() => script.calls.includes('a!'));
+  await withdraw(right('write', 'transactionalId', 'threadkeeper-*'));
+  await one.publish('emitting', [event('b')]);
+  await eventually(() => lines.some((line) => line.includes('TRANSACTIONAL_ID_AUTHORIZATION_FAILED')));
+  await grant(right('write', 'transactionalId', 'threadkeeper-*'));
+  await eventually(() => script.calls.includes('b!'));
+  assert.equal(script.calls, ['first', 'a', 'a!', 'b', 'b!']);
+});
+
+acls('status says why a pipeline may not read, and it resumes when it may', async () => {
+  const one = await begin('denied');
+  for (const resource of ['topic', 'group'] as const) {
+    await withdraw(right('read', resource, 'denied'));
+    await eventually(() => status().includes(`${resource.toUpperCase()}_AUTHORIZATION_FAILED`));
+    await one.publish('denied', [event(resource)]);
+    await grant(right('read', resource, 'denied'));
+    await eventually(() => script.calls.includes(resource) && !status().includes('AUTHORIZATION_FAILED'));
+  }
+  assert.equal(script.calls, ['first', 'topic', 'group']);
+});
+
+acls('a topic that is created again is read from its start', async () => {
+  const one = await begin('again');
+  await one.publish('again', ['a', 'b', 'c', 'd'].map(event));
+  await eventually(() => script.calls.length === 5);
+  await admin.deleteTopics({ topics: ['again'] });
+  await admin.createTopics({ topics: ['again'], partitions: 2 });
+  await one.publish('again', ['e', 'f', 'g', 'h'].map(event));
+  await eventually(() => script.calls.length >= 9);
+  assert.equal(script.calls.slice(5).sort(), ['e', 'f', 'g', 'h']);
+});
+
+acls('a record that is refused for good holds up no other, and none is stored twice', async () => {
+  const compacted = propagator('broker', { partitions: 2, settings: { 'cleanup.policy': 'compact' } });
+  await withBench(compacted, async ({ open }) => {
+    const topic = await open();
+    const keyless = { specversion: '1.0', id: 'keyless', source: '/t', type: 't' } as const;
+    const events = [...['a', 'b', 'c'].map(event), keyless, ...['d', 'e', 'f'].map(event)];
+    const failure = await topic.publish(events, NEVER).catch((error) => error);
+    assert.equal(failure.refused, [keyless]);
+    assert.match(topic.faultOf?.(keyless) ?? '', /INVALID_RECORD/);
+    await assert.rejects(Promise.resolve(topic.prepare?.([event('x'), { ...keyless }], NEVER)), /INVALID_RECORD/);
+    await topic.publish([event('g')], NEVER);
+    const ids: string[] = [];
+    for await (const piece of topic.scan?.(NEVER) ?? []) ids.push(...piece.map(({ id }) => id));
+    assert.equal(ids.sort(), [...'abcdefg']);
+  });
+});
+
+acls('a pipeline that may not create its dead-letter topic warns and continues', async () => {
+  const one = await begin('letters');
+  script.act = ({ id }) => {
+    if (id === 'bad') throw Object.assign(new Error('no good'), { retryable: false });
+    return {};
+  };
+  await one.publish('letters', [
+    { ...event('bad'), partitionkey: 'k' },
+    { ...event('good'), partitionkey: 'k' },
+  ]);
+  await eventually(() => lines.some((line) => /letters\.dead-letters.*TOPIC_AUTHORIZATION_FAILED/.test(line)));
+  await eventually(() => script.calls.includes('good'));
+});
+
+acls('every codec is read as Java writes it', async () => {
+  // The broker compresses what it stores with the codec of the topic.
+  for (const codec of ['gzip', 'snappy', 'lz4', 'zstd']) {
+    const options = { compression: codec === 'gzip' ? 'zstd' : 'none', settings: { 'compression.type': codec } };
+    await withBench(propagator('broker', options), async ({ open }) => {
+      const topic = await open();
+      const data = codec.repeat(30_000);
+      await topic.publish([{ ...event('a'), data }], NEVER);
+      assert.is((await topic.subscribe(codec).pull(1))?.[0]?.event.data, data);
+    });
+  }
+});
+
+acls('OAUTHBEARER logs in with the token in a file', async () => {
+  const directory = makeTemporaryDirectory('token');
+  const tokenFile = join(directory.path, 'token');
+  const parts = [{ alg: 'none' }, { sub: 'broker', exp: Math.floor(Date.now() / 1000) + 3600 }];
+  writeFileSync(
+    tokenFile,
+    `${parts.map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.')}.\n`,
+  );
+  await withBench(propagator('', { sasl: { mechanism: 'OAUTHBEARER', tokenFile } }), async ({ open }) => {
+    const topic = await open();
+    await topic.publish([event('a')], NEVER);
+    assert.is((await topic.subscribe('token').pull(1))?.[0]?.event.id, 'a');
+  });
+  directory.remove();
+});
+
+acls('a member still shares its partitions after the coordinator was killed', async () => {
+  await withBench(propagator('broker', { partitions: 2, sessionTimeoutMs: 6000 }), async ({ open }) => {
+    const first = (await open()).subscribe('rejoining');
+    await first.joined?.();
+    await broker.kill();
+    await eventually(() => first.problem?.());
+    await broker.restart();
+    const second = (await open()).subscribe('rejoining');
+    await eventually(() => first.assignments?.().size === 1 && second.assignments?.().size === 1);
+    await second.close();
+    await eventually(() => first.assignments?.().size === 2);
+  });
+});
+
+acls.run();
