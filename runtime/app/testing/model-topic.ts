@@ -328,9 +328,14 @@ export class ModelSubscription implements Subscription {
   }
 
   async settle(deliveries: readonly Delivery[]): Promise<void> {
-    const part = this.progress(deliveries);
-    if ((await this.#topic.znodes.commit(part.ops)) === 'committed') part.committed();
-    else part.aborted();
+    for (;;) {
+      const part = this.progress(deliveries);
+      if ((await this.#topic.znodes.commit(part.ops)) === 'committed') return part.committed();
+      // Another commit has moved the same offsets meanwhile.
+      part.aborted();
+      await nextTurn();
+      if (this.isClosed) return;
+    }
   }
 
   progress(deliveries: readonly Delivery[], guarded: readonly number[] = []): TransactionPart {

@@ -75,6 +75,14 @@ t('a reply to an event that is no request is ignored, and a batch replies with u
   assert.is(await batches.topology.request('in', { type: 'job' }), undefined);
 });
 
+t('a request that its topic drops as a duplicate is rejected', async () => {
+  const propagator = { use: 'log', options: { dedupeMs: 60_000 } };
+  const { topology } = await HandlerRig.start({ ...ECHO, pipeline: { propagator } });
+  const ask = () => topology.request('in', { type: 'job', id: 'a', data: 1 });
+  assert.is(await ask(), 1);
+  await assert.rejects(ask, refused('duplicate', /already has event a/));
+});
+
 t('of several pipelines, the one that the request names replies', async () => {
   const use = defineHandler({ name: 'who', create: (_, { pipeline }) => ({ handle: () => ({ reply: pipeline }) }) });
   const pipelines = [...['a', 'b'].map((name) => ({ name, topic: 'in', handler: { use } })), { name: 'c', topic: 'c' }];
