@@ -5,7 +5,7 @@
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Producer } from '@platformatic/kafka';
+import { Admin, Producer } from '@platformatic/kafka';
 import { AdminClient } from '../../runtime/ensemble/admin/admin-client.ts';
 import type { MoveProgress, MoveReport } from '../../runtime/events/move/move-topic.ts';
 import type { GroupSummary } from '../../runtime/events/topics/admin/summaries.ts';
@@ -61,8 +61,8 @@ function startAgain(...args: readonly string[]): Promise<ThreadkeeperProcess> {
 const port = (): number => running.clientPorts[0] ?? 0;
 
 /** @returns what it printed; an exit code other than the expected one fails the test */
-async function move(topic: string, flag: '--to' | '--from', { fails = false } = {}): Promise<string> {
-  const args = ['events', 'move', topic, flag, `kafka://${kafka.address}`, '--client-port', String(port())];
+async function move(topic: string, flag: '--to' | '--from', { fails = false, path = '' } = {}): Promise<string> {
+  const args = ['events', 'move', topic, flag, `kafka://${kafka.address}${path}`, '--client-port', String(port())];
   const command = new ThreadkeeperProcess(args, {});
   const exitCode = await command.ended;
   const { stdout, stderr } = command;
@@ -207,6 +207,17 @@ t('back comes what was published there, and the group behind it', async () => {
     billing?.partitions.map(({ lag }) => lag),
     [0, 1, 0],
   );
+});
+
+t('the cluster decides on max.message.bytes, and a move that exceeds it names the setting', async () => {
+  const admin = new Admin({ clientId: 'test', bootstrapBrokers: [kafka.address] });
+  const resources = [{ resourceType: 2 as const, resourceName: 'orders', configurationKeys: ['max.message.bytes'] }];
+  const [described] = await admin.describeConfigs({ resources });
+  const configs = [{ name: 'max.message.bytes', value: '1024' }];
+  await admin.createTopics({ topics: ['narrow'], partitions: PARTITIONS, configs });
+  await admin.close();
+  assert.is(described?.configs[0]?.value, '1048588');
+  assert.match(await move('orders', '--to', { fails: true, path: '/narrow' }), /raise its max\.message\.bytes/);
 });
 
 t.run();

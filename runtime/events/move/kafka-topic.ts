@@ -12,7 +12,6 @@ import { parseOffset } from '../../../core/events/groups/group-state.ts';
 import { CommittedBatches } from '../../../core/events/move/committed-batches.ts';
 import { isSameRecord, type PlacedRecord } from '../../../core/events/move/moved-records.ts';
 import type { EventZnodes } from '../shared/event-znodes.ts';
-import { BATCH_BYTES_MAX } from '../topics/batches.ts';
 import { brokerGroupsPath } from '../topics/groups/broker-member.ts';
 import type { KafkaAddress } from './kafka-address.ts';
 import { type CopiedRecords, HAS_MEMBERS, type MovedGroup, type MoveSide, type MoveTarget } from './move-sides.ts';
@@ -125,8 +124,6 @@ export class KafkaTopic implements MoveSide {
       'retention.ms': String(retentionMs ?? -1),
       'retention.bytes': String(retentionBytes ?? -1),
       'message.timestamp.type': 'CreateTime',
-      // An event that our log took must find room there.
-      'max.message.bytes': String(2 * BATCH_BYTES_MAX),
     };
     await this.#admin.createTopics({
       topics: [this.topic],
@@ -339,7 +336,10 @@ export class KafkaTarget extends KafkaTopic implements MoveTarget {
       }
     } catch (error) {
       await transaction.abort().catch(() => undefined); // Kafka does so itself, later
-      throw error;
+      if (!isTooLarge(error)) throw error;
+      throw new Error(`${this.name} refuses records of this size: raise its max.message.bytes and repeat the move`, {
+        cause: error,
+      });
     }
   }
 
@@ -375,6 +375,12 @@ export class KafkaTarget extends KafkaTopic implements MoveTarget {
     const what = `partition ${partition} has a record that is not from here at offset ${last.offset}`;
     throw new RangeError(`${this.name} has other data: ${what}. Name another topic, or delete it there`);
   }
+}
+
+/** The client wraps Kafka's error in lists of its own. */
+function isTooLarge(error: unknown): boolean {
+  if (error instanceof AggregateError) return error.errors.some(isTooLarge);
+  return error instanceof Error && 'apiId' in error && error.apiId === 'MESSAGE_TOO_LARGE';
 }
 
 async function firstOf(pieces: AsyncIterable<readonly PlacedRecord[]>): Promise<readonly PlacedRecord[]> {
