@@ -26,7 +26,10 @@ doorExamples(
       const uses = (name: string) => new RegExp(`(?<!const )\\b${name}\\.`).test(code);
       const ensemble =
         uses('ensemble') || uses('client')
-          ? await door.startTestEnsemble({ kafka: /\.kafka\.|KafkaRequest/.test(code), registry: code.includes('.registry.') })
+          ? await door.startTestEnsemble({
+              kafka: /\.kafka\.|KafkaRequest/.test(code),
+              registry: code.includes('.registry.'),
+            })
           : undefined;
       const topology = uses('topology') ? await door.testTopology({ pipelines: PIPELINES }) : undefined;
       const close = async (): Promise<void> => {
