@@ -52,11 +52,11 @@ export async function runStart(options: StartOptions, threads: StandbyThreads | 
     const reloads = hasBegun ? startReloads(() => runtime.liveConfig, { isDue: hangUp.handOver(), watches }) : null;
     await stopped;
     await reloads?.close();
-    const isInTime = await runtime.stop();
+    const code = (await runtime.stop()) ? ExitCode.ok : ExitCode.failure;
     leaveClosedTerminal();
     // Pipelines may still wait for space on a full disk, which must not delay the exit.
-    if (!hasBegun) process.exit(ExitCode.ok);
-    return isInTime ? ExitCode.ok : ExitCode.failure;
+    if (!hasBegun) process.exit(code);
+    return code;
   } catch (error) {
     printFailure(error);
     return exitCodeOf(error);
