@@ -37,7 +37,8 @@ async function printed<Line>(words: readonly string[], input?: string): Promise<
   const { exitCode, stdout, stderr } = await (input === undefined
     ? typeCommand(words)
     : runThreadkeeper(words, { input }));
-  assert.equal([exitCode, stderr], [0, '']);
+  // A busy machine skips ticks, and says so.
+  assert.equal([exitCode, stderr.replace(/^interval: skipped .*\n/, '')], [0, '']);
   return linesOf<Line>(stdout);
 }
 

@@ -85,6 +85,13 @@ function variablesOf({ env }: Container): Readonly<Record<string, string>> {
   return Object.fromEntries(env.map(({ name, value }) => [name, value]));
 }
 
+/** Reads the body too: an unread one keeps its socket open. */
+async function statusOf(url: string): Promise<number> {
+  const response = await fetch(url);
+  await response.arrayBuffer();
+  return response.status;
+}
+
 function manifest(kind: string): Manifest {
   const documents = read('kubernetes.yaml').split(/^---$/m);
   const parsed = documents.map((text) => defaultLoaders['.yaml']('kubernetes.yaml', text) as Manifest);
@@ -126,10 +133,10 @@ t(
       for (const probe of ['startupProbe', 'livenessProbe', 'readinessProbe'] as const) {
         const { path, port } = containers[0][probe]?.httpGet ?? { path: 'no probe', port: '' };
         assert.is(port, 'admin');
-        assert.is((await fetch(`http://127.0.0.1:${adminPort}${path}`)).status, 200, path);
+        assert.is(await statusOf(`http://127.0.0.1:${adminPort}${path}`), 200, path);
       }
       const metrics = /prometheus\.io\/path: ([^ ]+)/.exec(read('kubernetes.yaml'))?.[1];
-      assert.is((await fetch(`http://127.0.0.1:${adminPort}${metrics}`)).status, 200);
+      assert.is(await statusOf(`http://127.0.0.1:${adminPort}${metrics}`), 200);
     } finally {
       const since = performance.now();
       assert.is(await running.signal('SIGTERM'), 0);

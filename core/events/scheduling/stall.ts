@@ -37,6 +37,8 @@ export interface StallFacts {
   readonly away: string | null;
   /** Since a call last started or ended. */
   readonly quietMs: number;
+  /** Since events last moved to the index, which makes room. */
+  readonly unmovedMs: number;
   readonly slots: number;
   readonly running: number;
   /** Keys that wait for a slot. */
@@ -64,7 +66,8 @@ export function stallOf(facts: StallFacts): Stall | null {
     return { cause: 'slots-busy', detail: `${which} waited for the handler for ${seconds(quietMs)}` };
   }
   const isStuck = running === 0 && ready === 0 && committingMs === 0 && facts.indexProblem !== null;
-  return hasRoom || !(isStuck || (running < slots && ready === 0 && quietMs >= STALL_MS)) ? null : noRoom(facts);
+  const isStill = running < slots && ready === 0 && Math.min(quietMs, facts.unmovedMs) >= STALL_MS;
+  return !hasRoom && (isStuck || isStill) ? noRoom(facts) : null;
 }
 
 function noRoom({ counts: { retrying, delayed, parked }, indexProblem }: StallFacts): Stall {

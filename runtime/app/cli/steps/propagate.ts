@@ -6,7 +6,7 @@
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { Partitioner } from '../../../../core/events/envelope/partitioner.ts';
-import type { TopicSettings } from '../../../../core/events/topics/topic-settings.ts';
+import { type NamedSettings, TOPIC_DEFAULTS, withNamed } from '../../../../core/events/topics/topic-settings.ts';
 import type { EventLogAccess, Propagator, Subscription } from '../../../../core/hooks/steps.ts';
 import type { TopicReader } from '../../../../core/hooks/topic-access.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
@@ -121,7 +121,8 @@ export class DryEventLog implements EventLogAccess {
     this.#replicas = Array.from({ length: replicas }, (_, index) => String(index + 1));
   }
 
-  async topic(topic: string, { partitions, placement }: TopicSettings): Promise<Propagator> {
+  async topic(topic: string, named: NamedSettings): Promise<Propagator> {
+    const { partitions, placement } = withNamed(TOPIC_DEFAULTS, named);
     const propagator = new DryTopic(topic, partitions);
     const noOwners = new Array<null>(partitions).fill(null);
     const live = this.#replicas;

@@ -74,7 +74,7 @@ export const HANDLING_SETTINGS = {
   /** Parked or delayed events outside the index of waiting events that do not count as `inFlightMax`. Further ones do. */
   setAsideMax: whole(0, SET_ASIDE_MAX, 1000),
   /** Memory for the state, timers and waiting events of this process. Beyond it, state cannot grow, and events wait in their topic. */
-  stateMiB: whole(1, 65_536, 512),
+  stateMiB: whole(1, 65_536, 1024),
   /** How long a stop waits for running events before it aborts their signals. */
   stopTimeoutMs: whole(0, 2 ** 31 - 1, 10_000),
 };

@@ -22,6 +22,8 @@ const MIB = 1024 * 1024;
 export class IndexWriter {
   /** Why events cannot move to the index; null: they can. */
   problem: string | null;
+  /** Elapsed time at which events last moved. */
+  movedMs = 0;
   readonly #parts: SinkParts;
   readonly #logged = new Set<string>();
   #isOpening = false;
@@ -63,6 +65,7 @@ export class IndexWriter {
       await this.#commit([...moves.keys()], events, cleared);
       if (cleared.length > 0 && store.cleared.at(-1) === cleared.at(-1)) store.cleared.length -= cleared.length;
       for (const [one, { stored }] of moves) order.markStored(one, stored);
+      this.movedMs = clock.elapsedMs();
       if (store.kind === 'memory') this.#warnOfLoss([...moves.keys()]);
     } catch (error) {
       for (const one of moves.keys()) order.markNotStored(one, 'later');

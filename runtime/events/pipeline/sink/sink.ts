@@ -180,6 +180,7 @@ export class Sink {
       committingMs: nowMs - (commits.busySinceMs ?? this.#settlement.committingSinceMs ?? nowMs),
       away: inner?.away ?? (order.retrying + order.out + order.ready > 0 ? away : null),
       quietMs: nowMs - Math.max(this.#outcomeMs, this.#dispatcher.startedMs),
+      unmovedMs: nowMs - commits.index.movedMs,
       slots,
       running,
       ready: order.ready,
