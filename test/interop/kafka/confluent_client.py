@@ -2,7 +2,7 @@
 
 from cases import TIME, arguments, tell, until
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer, TopicPartition
-from confluent_kafka.admin import AdminClient, ConfigResource, NewPartitions, NewTopic
+from confluent_kafka.admin import AdminClient, ConfigResource, NewPartitions, NewTopic, OffsetSpec
 
 ADDRESS, PREFIX = arguments()
 SERVERS = {"bootstrap.servers": ADDRESS, "log_level": 0}
@@ -13,7 +13,15 @@ def create(name, partitions=1):
     topic = PREFIX + name
     admin.create_topics([NewTopic(topic, partitions)])[topic].result()
     until(lambda: len(partitions_of(topic)) == partitions)
+    # Apache Kafka lists a partition before it leads it. An idempotent producer that writes in between can get stuck out of order.
+    for index in range(partitions):
+        until(lambda: is_led(TopicPartition(topic, index)))
     return topic
+
+
+def is_led(partition):
+    (offset,) = admin.list_offsets({partition: OffsetSpec.earliest()}, request_timeout=10).values()
+    return offset.exception() is None
 
 
 def partitions_of(topic):
