@@ -14,6 +14,7 @@ import { BATCH_HEADER_SIZE, readBatchHeader, writeBatchHeader } from '../../core
 import { connect as connectClient } from '../../runtime/client/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
+import { statusOf } from '../support/http-status.ts';
 import { KafkaClient } from '../support/kafka-client.ts';
 import { IS_LONG_RUN } from '../support/long-run.ts';
 import { batch } from '../support/partition-records.ts';
@@ -232,9 +233,9 @@ t('unfinished bodies at the page and the admin server leave both working', async
   const [port = 0, adminPort = 0] = await findFreePorts(2);
   const { server } = await begin({ replicas: 1, ui: { port }, adminPort });
   await flood(port, 100 * SCALE, ...unfinishedPost('/api/status', 8_000_000));
-  assert.is((await fetch(`http://127.0.0.1:${port}/api`)).status, 200);
+  assert.is(await statusOf(`http://127.0.0.1:${port}/api`), 200);
   await flood(adminPort, 6 * SCALE, ...unfinishedPost('/commands/ruok', 8_000_000));
-  assert.is((await fetch(`http://127.0.0.1:${adminPort}/livez`)).status, 200);
+  assert.is(await statusOf(`http://127.0.0.1:${adminPort}/livez`), 200);
   checkPeak(server, `${100 * SCALE} unfinished bodies of 8 MB at the page, ${6 * SCALE} at the admin server`);
 });
 

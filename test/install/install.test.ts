@@ -11,6 +11,7 @@ import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { connect } from '../../runtime/client/index.ts';
 import { eventually } from '../support/eventually.ts';
+import { statusOf } from '../support/http-status.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { startThreadkeeper } from '../support/threadkeeper-process.ts';
@@ -91,7 +92,7 @@ t('the package type-checks at every door, and runs what init writes', async () =
     const page = / page=(\S+)/.exec(running.stdout)?.[1] ?? 'no page';
     const files = [...(await (await fetch(page)).text()).matchAll(/ (?:href|src)="\.\/([^"]+)"/g)];
     assert.ok(files.length > 5);
-    for (const [, path] of files) assert.is((await fetch(`${page}${path}`)).status, 200, path);
+    for (const [, path] of files) assert.is(await statusOf(`${page}${path}`), 200, path);
   } finally {
     await client.close();
     assert.is(await running.signal('SIGTERM'), 0);

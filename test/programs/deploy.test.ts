@@ -13,6 +13,7 @@ import { ENSEMBLE_SETTINGS } from '../../runtime/ensemble/replica/ensemble-confi
 import { DRAIN_TIMEOUT_MS } from '../../runtime/events/pipeline/pipelines.ts';
 import { PLUGIN_DEADLINES_MS } from '../../runtime/events/pipeline/plugins/plugin-loader.ts';
 import { findFreePortRun } from '../support/free-ports.ts';
+import { statusOf } from '../support/http-status.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper, startThreadkeeper } from '../support/threadkeeper-process.ts';
@@ -83,13 +84,6 @@ interface Manifest {
 
 function variablesOf({ env }: Container): Readonly<Record<string, string>> {
   return Object.fromEntries(env.map(({ name, value }) => [name, value]));
-}
-
-/** Reads the body too: an unread one keeps its socket open. */
-async function statusOf(url: string): Promise<number> {
-  const response = await fetch(url);
-  await response.arrayBuffer();
-  return response.status;
 }
 
 function manifest(kind: string): Manifest {
