@@ -204,7 +204,7 @@ function textOfKind(value: Buffer, kind: string, contentType: string | undefined
   return textIn(value, kind === 'json' && contentType !== undefined && !value.includes(0) ? undefined : contentType);
 }
 
-/** The value as text, without a byte order mark; null if it is none. UTF-16 is never guessed: small binary numbers look like it. */
+/** The value as text, without a byte order mark; null if it is binary. UTF-16 is never guessed: small binary numbers look like it. */
 function textIn(value: Buffer, contentType?: string): string | null {
   const encoding = utf16Of(value, contentType);
   if (encoding === null) return utf8In(value)?.replace(/^\ufeff/, '') ?? null;

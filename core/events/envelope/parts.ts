@@ -3,7 +3,7 @@
 import type { CloudEvent, EventInit } from './envelope.ts';
 
 /**
- * A part of an event by its dotted path, for instance `data.place`; undefined if there is none. Names may contain dots:
+ * A part of an event by its dotted path, for instance `data.place`; undefined if it is missing. Names may contain dots:
  * `data.log.level` finds `{ log: { level } }` and, if that is absent, `{ "log.level" }`.
  */
 export function partOf(event: CloudEvent | EventInit, path: string): unknown {

@@ -68,7 +68,7 @@ export function membersOf(names: readonly string[], assignment: Assignment): Gro
   return members;
 }
 
-/** `{"offset":7,"generation":2,"member":"a","ahead":[[9,12]],"client":{…},"seek":4}`; without the last three where there is none. */
+/** `{"offset":7,"generation":2,"member":"a","ahead":[[9,12]],"client":{…},"seek":4}`; the last three are optional. */
 export function encodeOffset({ offset, generation, member, ahead, client, seek }: CommittedOffset): Uint8Array {
   return jsonBytes({ offset, generation, member, ...(ahead.length === 0 ? {} : { ahead }), client, seek });
 }

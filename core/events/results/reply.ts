@@ -25,7 +25,7 @@ export type RefusalReason = (typeof REFUSALS)[number];
 
 export interface Reply {
   readonly id: string;
-  /** The value as JSON, so that it is the same over every propagator. Absent: there is none. */
+  /** The value as JSON, so that it is the same over every propagator. Absent if no value was given. */
   readonly json?: string | undefined;
   readonly error?: { readonly reason: RefusalReason; readonly message: string };
 }

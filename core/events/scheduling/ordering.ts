@@ -164,7 +164,7 @@ export class KeyedOrder {
     return waitMs === Infinity ? null : Math.max(0, waitMs);
   }
 
-  /** How long the oldest event that is due has been here; null if there is none. Visits every line. */
+  /** How long the oldest event that is due has been here; null if no event is due. Visits every line. */
   oldestMs(elapsedMs: number): number | null {
     let sinceMs = Infinity;
     for (let line = this.#newest; line !== null; line = line.older) {

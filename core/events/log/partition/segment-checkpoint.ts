@@ -30,7 +30,7 @@ export interface SegmentFacts {
   readonly atMs: number;
   /** Everything below this offset was compacted; -1: never. */
   readonly cleanTo: number;
-  /** Of its `.txnindex`, which counts as empty if there is none. Absent: not known. */
+  /** Of its `.txnindex`, which counts as empty if it is missing. Absent: not known. */
   readonly abortedChecksum?: number;
   /** Of its `.index` and `.timeindex`. Absent: not known. */
   readonly indexChecksum?: number;
