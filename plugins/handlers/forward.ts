@@ -4,7 +4,7 @@
  *     { "use": "forward", "options": { "topic": "shipments", "type": "shipped" } }
  *
  * From `log` topic to `log` topic exactly once: the event there and the offset here are one transaction. A
- * [record](records.md#what-is-passed-on-stays-as-it-came) keeps its key, value and headers, except for what the options change.
+ * [record](records.md#forwarded-records) keeps its key, value and headers, except for what the options change.
  */
 
 import {
