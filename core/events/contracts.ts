@@ -10,36 +10,45 @@
 import type { CloudEvent, EventInit } from './envelope/envelope.ts';
 import type { RecordJson } from './envelope/record-json.ts';
 
-/** One event as a propagator delivers it. Offsets of a partition ascend; a key belongs to one partition. */
+/** An event as a propagator delivers it. Offsets increase within a partition, and each key belongs to one partition. */
 export interface Delivery {
   readonly topic: string;
   readonly partition: number;
-  /** Place within the partition, from 0. -1 for events that operators emit because time has passed. */
+  /** The position in the partition, starting at 0. It is -1 for events that operators emit because time has passed. */
   readonly offset: number;
   readonly key: string | null;
   readonly event: CloudEvent;
-  /** The timestamp of its record, milliseconds since 1970. Absent if the topic stores no records. */
+  /** The timestamp of its record, in milliseconds since 1970. Absent if the topic stores no records. */
   readonly timeMs?: number | undefined;
-  /** Why the topic's schema refuses it. Only consumers of the program get such a delivery: in a pipeline it is a dead letter. */
+  /**
+   * Why the event does not match the topic's schema. Only your program's consumers see such deliveries; a pipeline
+   * turns them into dead letters.
+   */
   readonly schemaFault?: string | undefined;
   /** Set if the event is a request to this pipeline: its caller waits for the handler's `reply`. */
   readonly replyId?: string | undefined;
-  /** The number of the partition's assignment (`Subscription.assignments`) by which it came. Absent: partitions never move. */
+  /**
+   * The assignment number (`Subscription.assignments`) that the partition had at delivery. Absent if partitions never
+   * move.
+   */
   readonly assignment?: number | undefined;
   /**
-   * Identifies the data that `offset` belongs to. It changes when offsets start over: the topic is created again or moves to Kafka,
-   * or a `memory` topic restarts (its ids begin with `memory-`). Absent: the propagator has none.
+   * Identifies the data that `offset` refers to. It changes when offsets start over: the topic is recreated or moves to
+   * Kafka, or a `memory` topic restarts (its ids begin with `memory-`). Absent if the propagator has no topic ids.
    */
   readonly topicId?: string | undefined;
-  /** After operators, which may turn one event into several: its index among those of the same offset. Absent: 0. */
+  /**
+   * Operators can turn one event into several. This is the event's index among those with the same offset. Absent means
+   * 0.
+   */
   readonly outputIndex?: number | undefined;
 }
 
-/** A change to the tree that a handler asks for. Missing parents are created. */
+/** A znode change that a handler returns. Missing parents are created. */
 export type ZnodeEffect =
-  /** Writes the value, whatever was there. */
+  /** Creates or overwrites the znode. */
   | { readonly type: 'put'; readonly path: string; readonly data: string }
-  /** Deletes the znode if it is there. */
+  /** Deletes the znode if it exists. */
   | { readonly type: 'delete'; readonly path: string }
   /** Combines fields with the JSON object that the znode holds; a missing znode counts as an empty object. */
   | { readonly type: 'combine'; readonly path: string; readonly fields: CombineFields };
@@ -51,8 +60,8 @@ export type Combination =
   | { readonly by: 'max'; readonly value: number }
   | { readonly by: 'last'; readonly value: string | number | boolean | null }
   /**
-   * Computed last, from two fields of the same object, and rounded: for instance a mean. The divisor may be a difference such as
-   * `count - missing`, whose second field counts as 0 while it is absent.
+   * The rounded ratio of two fields of the same object, such as a mean. It is computed last. The divisor can be a
+   * difference such as `count - missing`; an absent second field counts as 0.
    */
   | { readonly by: 'ratio'; readonly of: readonly [string, string]; readonly decimals: number };
 
@@ -64,13 +73,16 @@ export interface EmittedEvent {
   readonly event: EventInit;
 }
 
-/** A handler's result. Applied completely or not at all, and only once, even if replies are lost. */
+/** A handler's result. It is applied atomically and only once, even if a response from the ensemble is lost. */
 export interface HandlerResult {
   readonly znodes?: readonly ZnodeEffect[];
   readonly events?: readonly EmittedEvent[];
 }
 
-/** When a timer fires: after so many milliseconds, or at a time (a date, RFC 3339, or milliseconds since 1970). `onTimer` gets its `data`, which is JSON. */
+/**
+ * When a timer fires: after a delay in milliseconds, or at a time (a Date, an RFC 3339 string, or milliseconds since
+ * 1970). `data` must be JSON and is passed to `onTimer`.
+ */
 export type TimerSetting =
   | { readonly afterMs: number; readonly data?: unknown }
   | { readonly at: { getTime(): number } | string | number; readonly data?: unknown };
@@ -79,9 +91,12 @@ export type TimerSetting =
 export interface StatefulResult<State = unknown> extends HandlerResult {
   /** The response to `runtime.request`, as JSON. It needs no `state`, and is ignored if the event is not a request. */
   readonly reply?: unknown;
-  /** The key's new state, as JSON. Absent keeps it, and `null` deletes it. */
+  /** The key's new state, as JSON. Omit it to keep the state, or return `null` to delete it. */
   readonly state?: State | null | undefined;
-  /** The key's timers by name. Setting one replaces it, and `null` cancels it. Others stay as they are. */
+  /**
+   * The key's timers by name. A setting replaces the timer of that name, and `null` cancels it. Other timers are
+   * unchanged.
+   */
   readonly timers?: Readonly<Record<string, TimerSetting | null | undefined>> | undefined;
 }
 
@@ -89,15 +104,15 @@ export interface StatefulResult<State = unknown> extends HandlerResult {
 export interface DeadLetter {
   readonly pipeline: string;
   readonly topic: string;
-  /** Null for data that never became an event of the topic. */
+  /** Null if the data never reached the topic. */
   readonly partition: number | null;
   readonly offset: number | null;
-  /** The event, or what the generator yielded instead of one. */
+  /** The event, or the invalid value that the generator yielded. */
   readonly event: unknown;
-  /** In a topic of dead letters: the record that the event was read from, if another program wrote it. */
+  /** In a dead-letter topic: the event's original record, if another program wrote it. */
   readonly record?: RecordJson;
   readonly attempts: number;
-  /** When it was given up, RFC 3339. */
+  /** When the event became a dead letter, in RFC 3339 format. */
   readonly time: string;
   readonly cause: FailureCause;
 }
@@ -106,6 +121,9 @@ export interface FailureCause {
   readonly plugin: string;
   readonly hook: string;
   readonly message: string;
-  /** Of the plugin's error and its causes. Absent if no plugin threw, and in dead letters of earlier releases. */
+  /**
+   * The stack trace of the plugin's error and its causes. Absent if no plugin threw, and in dead letters from earlier
+   * releases.
+   */
   readonly stack?: string;
 }

@@ -1,8 +1,9 @@
 /**
- * Conditions on events, as options say them: `{ "part": "data.mag", "atLeast": 3 }`, joined by `all`, `any` and `not`.
+ * Conditions on events, written in options as `{ "part": "data.mag", "atLeast": 3 }` and combined with `all`, `any` and
+ * `not`.
  *
- * A comparison holds for values of its own kind only: `atLeast: 3` never for a text, `is: "3"` never for a number. What is
- * absent meets `exists: false`, `isNot` and nothing else.
+ * Comparisons don't convert types: `atLeast: 3` never matches a string, and `is: "3"` never matches a number. An absent
+ * part matches only `exists: false` and `isNot`.
  */
 
 import type { CloudEvent } from '../events/envelope/envelope.ts';

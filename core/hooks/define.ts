@@ -1,9 +1,9 @@
 /**
- * The plugin itself: a name and `apply(host)`, written out or made by one of the `define…` functions.
+ * Defines plugins. A plugin is a name and `apply(host)`; write it by hand or use one of the `define…` functions.
  *
- * A plugin module exports a plugin as its default, or a function from the options of the configuration to one. The same
- * module is loaded on the main thread and, for a handler on the pool, once more on each handler thread: keep its top
- * level free of side effects.
+ * A plugin module's default export is a plugin, or a function that takes the configured options and returns one. The
+ * module is loaded on the main thread and, for pool handlers, again on each handler thread, so avoid top-level side
+ * effects.
  */
 
 import type { StandardSchema } from '../kit/standard-schema.ts';
@@ -29,43 +29,49 @@ import {
 } from './typed-handler.ts';
 
 export interface Plugin {
-  /** What errors and logs call it: letters, digits, and `- _ . / @`. */
+  /** The name used in errors and logs. It may contain letters, digits and `- _ . / @`. */
   readonly name: string;
-  /** Its own version, for those that require it. */
+  /** The plugin's version, which other plugins can check with `requires`. */
   readonly version?: string;
-  /** Range of Threadkeeper's versions that it works with (`^0.1.0`), in npm's notation. Another version refuses to load it. */
+  /** The supported Threadkeeper versions, as an npm range (`^0.1.0`). Other versions refuse to load the plugin. */
   readonly engine?: string;
-  /** Plugins that must have been loaded before it: name to range of versions, `*` for any. Their hooks are called before its. */
+  /**
+   * Plugins that must be loaded first, as a map from name to version range (`*` for any). Their hooks run before this
+   * plugin's.
+   */
   readonly requires?: Readonly<Record<string, string>>;
-  /** Taps hooks. Called once per thread that loads the plugin; must not start anything by itself (that is `hooks.start`). */
+  /** Taps hooks. Called once on each thread that loads the plugin. Don't start any work here: use `hooks.start`. */
   apply(host: PluginHost): void;
 }
 
-/** What a plugin may reach. */
+/** The API that a plugin's `apply` receives. */
 export interface PluginHost {
   readonly hooks: PluginHooks;
-  /** 'main', or 'handler' on a pool thread, where only the `handler` hook is ever called. */
+  /** 'main', or 'handler' on a pool thread. Pool threads call only the `handler` hook. */
   readonly thread: 'main' | 'handler';
   readonly log: PluginLog;
 }
 
-/** A plugin module's default export: a plugin, one that takes options, or a plain function from options to a plugin. */
+/**
+ * A plugin module's default export: a plugin, a plugin with options, or a function that takes options and returns a
+ * plugin.
+ */
 export type PluginExport = Plugin | ConfiguredPlugin | ((options: unknown) => Plugin);
 
-/** A plugin with options of its own: the runtime checks them by the schema before `apply` sees them. */
+/** A plugin with its own options. The runtime validates them with the schema before it calls `apply`. */
 export interface ConfiguredPlugin extends Omit<Plugin, 'apply'> {
   readonly options: StandardSchema;
   apply(host: PluginHost, options: unknown): void;
 }
 
 export interface PluginDefinition<Options> extends Omit<Plugin, 'apply'> {
-  /** Checks `options` of the configuration's `plugins` entry, and fills in defaults. */
+  /** Validates the `options` of the plugin's entry in `plugins`, and fills in defaults. */
   readonly options: StandardSchema<unknown, Options>;
   apply(host: PluginHost, options: Options): void;
 }
 
 /**
- * A plugin that taps several hooks and takes options, for the list `plugins` of the configuration.
+ * Defines a plugin that takes options and taps hooks. Add it to `plugins` in the configuration.
  *
  *     export default definePlugin({
  *       name: 'audit',
@@ -74,32 +80,36 @@ export interface PluginDefinition<Options> extends Omit<Plugin, 'apply'> {
  *     });
  */
 export function definePlugin<Options>(definition: PluginDefinition<Options>): ConfiguredPlugin {
-  // The runtime hands over what the schema of this same definition returned, so the type is the schema's.
+  // The runtime passes the output of this definition's schema, so the cast is safe.
   return { ...definition, apply: (host, options) => definition.apply(host, options as Options) };
 }
 
 interface StepDefinition<Options> {
-  /** Name of the plugin and of the step, as `use` in the configuration says it. */
+  /** The name of the plugin and its step. The configuration refers to it with `use`. */
   readonly name: string;
-  /** Checks the options and fills in defaults. Without one, options are not accepted. */
+  /** Validates the options and fills in defaults. Without a schema, the step accepts no options. */
   readonly options?: StandardSchema<unknown, Options>;
 }
 
 export interface GeneratorDefinition<Options> extends StepDefinition<Options> {
-  /** How many run where several processes share the pipeline. Default `one`. */
+  /** How many instances run when several processes share the pipeline. Default `one`. */
   readonly instances?: GeneratorInstances;
   /**
-   * Lets the runtime ask for more while earlier events are still being stored, and store single events in batches. Being asked for more
-   * then no longer means that they are stored, and a yielded event must not be changed. Default false.
+   * Lets the runtime ask for more events while it is still storing earlier ones, and batch single events. Returning
+   * from `yield` then no longer means that the events are stored, and you must not modify an event after yielding it.
+   * Default false.
    */
   readonly readAhead?: boolean;
-  /** E = G(t): usually an `async *generate`. A promise is awaited before any event flows. */
+  /**
+   * Produces the events, usually as `async *generate`. If it returns a promise, the runtime awaits it before any event
+   * flows.
+   */
   generate(options: Options, context: StepContext): Generator | Promise<Generator>;
 }
 
 export interface PropagatorDefinition<Options> extends StepDefinition<Options> {
   create(options: Options, context: StepContext): Propagator | Promise<Propagator>;
-  /** Has the topic go on with other options, while it carries events. Absent: other options need a restart. */
+  /** Applies new options to a running topic. If absent, changing the options requires a restart. */
   change?(options: Options, context: StepContext): void | Promise<void>;
 }
 
@@ -111,11 +121,19 @@ export interface HandlerDefinition<
   OfTimer = TypedResult<State>,
   OfBatch = TypedBatchResult,
 > extends StepDefinition<Options> {
-  /** From `defineTopic`: `event.data` is the output of its schema, and other data fails without a retry. Default: any data. */
+  /**
+   * A topic from `defineTopic`. `event.data` is its schema's output, and invalid data fails without a retry. Default:
+   * any data.
+   */
   readonly topic?: Topic;
-  /** How many events of different keys run at once on each thread, unless the configuration says otherwise. Default 1. */
+  /**
+   * How many events with different keys run concurrently on each thread. The configuration can override it. Default 1.
+   */
   readonly concurrency?: number;
-  /** Gives each key a state and timers: a Standard Schema of the state, or `true` for any JSON. Default: none. */
+  /**
+   * Enables state and timers for each key. Pass a Standard Schema for the state, or `true` for any JSON. Default: no
+   * state.
+   */
   readonly state?: StandardSchema<unknown, State> | true;
   create(
     options: Options,
@@ -126,12 +144,15 @@ export interface HandlerDefinition<
 }
 
 export interface OperatorDefinition<Options> extends StepDefinition<Options> {
-  /** It keeps nothing in its state, and may not: a pipeline of such operators needs no change log. Default false. */
+  /**
+   * True if the operator keeps no state; it then must not write any. A pipeline with only stateless operators needs no
+   * change log. Default false.
+   */
   readonly stateless?: boolean;
   create(options: Options, context: StepContext): Operator;
 }
 
-/** A plugin that makes one generator, used under the plugin's own name. */
+/** Defines a plugin that provides one generator under the plugin's name. */
 export function defineGenerator<Options = undefined>(definition: GeneratorDefinition<Options>): Plugin {
   const { instances = 'one', readAhead = false } = definition;
   const create = (options: Options, context: StepContext) => {
@@ -142,7 +163,7 @@ export function defineGenerator<Options = undefined>(definition: GeneratorDefini
   return { name: definition.name, apply: (host) => host.hooks.generator.for(definition.name).tap(() => recipe) };
 }
 
-/** A plugin that makes one propagator, used under the plugin's own name. */
+/** Defines a plugin that provides one propagator under the plugin's name. */
 export function definePropagator<Options = undefined>(definition: PropagatorDefinition<Options>): Plugin {
   const { change } = definition;
   const recipe = {
@@ -155,7 +176,7 @@ export function definePropagator<Options = undefined>(definition: PropagatorDefi
   return { name: definition.name, apply: (host) => host.hooks.propagator.for(definition.name).tap(() => recipe) };
 }
 
-/** A plugin that makes one handler, used under the plugin's own name. */
+/** Defines a plugin that provides one handler under the plugin's name. */
 export function defineHandler<
   Options = undefined,
   State = unknown,
@@ -174,7 +195,7 @@ export function defineHandler<
     throw new RangeError(`handler ${name}: expected a concurrency from 1 to 10000, found ${concurrency}`);
   const recipe = {
     ...recipeOf<Options, Handler>(definition, (options, context) => {
-      // `withTopic` makes the events what their type says, and the runtime checks every result.
+      // `withTopic` validates the events against their type, and the runtime checks every result.
       const made = definition.create(options, { watch: noWatch, ...context }) as Handler | Promise<Handler>;
       return isTopicDefinition(topic) ? andThen(made, (handler) => withTopic(handler, topic)) : made;
     }),
@@ -184,7 +205,7 @@ export function defineHandler<
   return { name: definition.name, apply: (host) => host.hooks.handler.for(definition.name).tap(() => recipe) };
 }
 
-/** A plugin that makes one operator, used under the plugin's own name. */
+/** Defines a plugin that provides one operator under the plugin's name. */
 export function defineOperator<Options = undefined>(definition: OperatorDefinition<Options>): Plugin {
   const { stateless = false } = definition;
   const recipe = {
@@ -204,7 +225,7 @@ function recipeOf<Options, Step>(
 ): StepRecipe<Step> {
   return {
     options: schema,
-    // The runtime hands over what the schema of this same definition returned, so the type is the schema's.
+    // The runtime passes the output of this definition's schema, so the cast is safe.
     create: (options, context) => create(options as Options, context),
   };
 }

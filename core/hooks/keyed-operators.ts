@@ -1,13 +1,15 @@
-/** For operators that keep state by key: outputs that discard an event for the usual causes, and warnings. */
+/**
+ * Helpers for operators with keyed state: discard outputs for common causes, and warnings.
+ */
 
 import type { CloudEvent } from '../events/envelope/envelope.ts';
 import type { OperatorOutput } from './operator.ts';
 import type { PluginLog } from './steps.ts';
 
-/** How far ahead of the machine's clock an event may be by default: an hour, as Kafka allows for timestamps. */
+/** How far in the future an event's time may be by default: one hour, like Kafka's limit for timestamps. */
 export const DEFAULT_AHEAD_MS = 3_600_000;
 
-/** Where a discarded event goes; null: nowhere. */
+/** The topic for a discarded event, or null to drop it. */
 type Topic = string | null;
 
 export function discardWithoutKey(event: CloudEvent, part: string, topic: Topic): OperatorOutput {
@@ -25,7 +27,7 @@ export function discardLate(event: CloudEvent, watermarkMs: number, topic: Topic
   return { event, topic, discard: { cause: 'late', detail } };
 }
 
-/** A warning that is logged only the first time. */
+/** Returns a function that logs only its first warning. */
 export function warnOnce(log: PluginLog): (text: string) => void {
   let isLogged = false;
   return (text) => {
@@ -34,13 +36,13 @@ export function warnOnce(log: PluginLog): (text: string) => void {
   };
 }
 
-/** How many recent keys are compared. Where keys are spread over partitions, a few show it. */
+/** How many recent keys are compared. A small sample is enough to notice keys that span partitions. */
 const KEYS_MAX = 4096;
 
 /**
  * Warns once if events with the same key are in different partitions. Each partition has its own state, so they never meet.
- * @param by  the part that is the key
- * @param effect  what goes wrong
+ * @param by  the part of the event that is used as the key
+ * @param effect  the consequence, for the warning
  */
 export function partitionCheck(log: PluginLog, by: string, effect: string): (key: string, partition: number) => void {
   const partitions = new Map<string, number>();

@@ -1,9 +1,9 @@
 /**
- * What an operator is: one step of P = T(E), between the topic that a pipeline reads and the topics that it writes.
+ * Operators: the transformation steps between a pipeline's input topic and its output topics.
  *
- * An operator is a function of the event, its state, and the time that it is told. It promises nothing and waits for nothing, so
- * that what it returns, what it changed in its state and the offset of its events can be committed together: events are then
- * transformed exactly once, whatever is killed. State belongs to one partition of the pipeline's topic and moves with it.
+ * An operator is a synchronous function of the event, its state and the time that it is given. Its output, its state
+ * changes and the input offset are committed together, so each event is transformed exactly once, even across crashes.
+ * State belongs to one partition of the pipeline's topic and moves with it.
  */
 
 import type { CloudEvent, EventInit } from '../events/envelope/envelope.ts';
@@ -11,30 +11,34 @@ import type { StateStore } from '../events/state/state-table.ts';
 
 export interface Operator {
   /**
-   * What comes of one event, in order. Called for the events of a partition one after another. A throw fails the event: what it
-   * changed in the state is undone.
+   * Returns the outputs for one event, in order. The events of a partition arrive one at a time. Throwing fails the
+   * event and rolls back its state changes.
    */
   apply(event: CloudEvent, scope: OperatorScope): Iterable<OperatorOutput>;
   /**
-   * What is due because time has passed without events. Called about once a second for each partition none of whose events
-   * waits, never in the middle of an `apply`; as much as fits into one transaction, the rest with the next call.
+   * Returns the outputs that are due because time has passed without events. Called about once per second for each
+   * partition with no waiting events, and never during `apply`. Return only what fits into one transaction, and leave
+   * the rest for the next call.
    */
   tick?(scope: TickScope): Iterable<OperatorOutput>;
 }
 
-/** Where to: the next operator of the pipeline (null), or straight to a topic, past those that follow. */
+/**
+ * An event and its destination: the next operator (`topic: null`), or a topic, which bypasses the remaining operators.
+ */
 export interface OperatorOutput {
   readonly event: EventInit;
   readonly topic: string | null;
   /**
-   * The operator could not use this event. It is counted under its cause and not as handled, and the first of each cause is logged.
-   * It goes to `topic`, with the cause in the attribute `discardcause`; with `topic: null` it goes nowhere.
+   * Set it if the operator could not use the event. The event is counted under its cause instead of as handled, and the
+   * first event of each cause is logged. It goes to `topic` with the cause in the `discardcause` attribute, or is
+   * dropped if `topic` is null.
    */
   readonly discard?: Discard;
 }
 
 export interface Discard {
-  /** One of a few fixed names, such as `late` or `no-key`: it becomes a label of a metric. */
+  /** A name such as `late` or `no-key`. It becomes a metric label, so use a small fixed set. */
   readonly cause: string;
   /** For the log: which event, why, and what to change. */
   readonly detail: string;
@@ -42,16 +46,16 @@ export interface Discard {
 
 export interface TickScope extends OperatorScope {
   /**
-   * How long the pipeline has run since it was started or resumed, in milliseconds. Silence before that says nothing: events may have
-   * been held up on their way to the topic.
+   * Milliseconds since the pipeline was started or resumed. Don't treat the time before that as idle: events may have
+   * been delayed on their way to the topic.
    */
   readonly runningMs: number;
 }
 
 export interface OperatorScope {
-  /** Of this operator in this partition, and nobody else's. */
+  /** The private state of this operator in this partition. */
   readonly state: StateStore;
   readonly partition: number;
-  /** Time of handling, milliseconds since 1970. Event time is in the event. */
+  /** Processing time, in milliseconds since 1970. For event time, use the event's `time`. */
   readonly nowMs: number;
 }

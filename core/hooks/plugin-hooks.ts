@@ -1,11 +1,11 @@
 /**
- * The hooks of the plugin API over tapable: one tap side per plugin, one call side for the runtime, sealed in between.
+ * The plugin API's hooks, built on tapable. Plugins tap them, and the runtime calls them.
  *
- * A plugin sees `PluginHooks`: taps that already carry its name. The runtime holds `HookTable`. Once `seal()` was called a
- * tap throws, because each tap makes tapable recompile the next call (0.4 ms) and because a hook that changes under way
- * cannot be reasoned about; a reload opens it again for the plugins that it adds, and drops them if it comes to nothing.
- * One that takes the place of another is heard once that one is retired. Whatever a tap throws comes out as a `PluginError`
- * with the plugin's and the hook's name. No hook lies on the path of a commit.
+ * A plugin sees `PluginHooks`, whose taps already carry its name. The runtime holds the `HookTable`. After `seal()`,
+ * tapping throws: each tap makes tapable recompile the next call (0.4 ms), and hooks that change at run time are hard
+ * to reason about. A reload unseals the table for the plugins that it adds, and drops them if it fails. A replacement
+ * plugin receives events only after the old one is retired. Anything that a tap throws is wrapped in a `PluginError`
+ * that names the plugin and the hook. No hook is on the commit path.
  */
 
 import { AsyncSeriesHook, HookMap, SyncBailHook, SyncHook, SyncWaterfallHook } from 'tapable';
@@ -15,71 +15,85 @@ import { PluginError } from '../kit/errors.ts';
 import type { Operator } from './operator.ts';
 import type { Generator, Handler, HealthReport, Propagator, StepRecipe } from './steps.ts';
 
-/** What a plugin may tap. Every hook says its kind, its order, whether it may mutate, and what a throw does. */
+/**
+ * The hooks that a plugin can tap. Each one documents its kind, call order, whether it may mutate, and what happens if
+ * it throws.
+ */
 export interface PluginHooks {
   /**
-   * Makes generators of a name. Kind: sync bail map, called when a pipeline of the configuration uses the name.
-   * Order: none, a name has one maker. A throw in `create` stops that pipeline's start.
+   * Registers a generator under a name. Sync bail map, called when a configured pipeline uses the name. Only one plugin
+   * can register each name. If `create` throws, that pipeline fails to start.
    */
   readonly generator: StepTaps<Generator>;
-  /** Makes propagators of a name; as `generator`. */
+  /** Registers a propagator under a name. See `generator`. */
   readonly propagator: StepTaps<Propagator>;
-  /** Makes operators of a name; as `generator`. */
+  /** Registers an operator under a name. See `generator`. */
   readonly operator: StepTaps<Operator>;
-  /** Makes handlers of a name; as `generator`, but on the thread that handles, once on each. */
+  /** Registers a handler under a name. Like `generator`, but called once on each thread that runs the handler. */
   readonly handler: StepTaps<Handler>;
 
   /**
-   * Before any pipeline is made; for a plugin that a reload adds, before the pipelines of the reload are. Once. Kind: async
-   * series, in load order. A throw stops the start, or the reload.
+   * Called once, before any pipeline is created. If a reload adds the plugin, called before that reload creates its
+   * pipelines. Async series, in load order. Throwing aborts the start or the reload.
    */
   readonly init: Tap<[LifecycleInfo], void | Promise<void>>;
-  /** Pipelines are made, nothing flows through them yet. Once, as `init`. Kind: async series, in load order. A throw as there. */
+  /**
+   * Called once, like `init`, after the pipelines are created and before events flow. Async series, in load order.
+   * Throwing aborts the start or the reload.
+   */
   readonly start: Tap<[LifecycleInfo], void | Promise<void>>;
-  /** Generators have stopped, what was under way is handled. Kind: async series. A throw is reported; the rest runs. */
+  /**
+   * Called after generators have stopped and in-flight events are handled. Async series. Errors are reported, and the
+   * other taps still run.
+   */
   readonly drain: Tap<[LifecycleInfo], void | Promise<void>>;
   /**
-   * Everything is closed, or the plugin's code was edited and the new one is in use; let go of what you hold. Kind: async
-   * series. A throw is reported; the rest runs.
+   * Called after everything has closed, or after a reload has replaced the plugin's code. Release your resources here.
+   * Async series. Errors are reported, and the other taps still run.
    */
   readonly stop: Tap<[LifecycleInfo], void | Promise<void>>;
-  /**
-   * How the plugin is, asked for `status`. Kind: async parallel, no order; read only. A throw, or no answer in time, is the
-   * answer `failing`.
-   */
+  /** Returns the plugin's health for `status`. Async parallel, read-only. An error or a timeout counts as `failing`. */
   readonly health: Tap<[], HealthReport | Promise<HealthReport>>;
 
   /**
-   * Once per generated batch, before it is published. Kind: sync waterfall, in load order: each tap returns the events
-   * that go on (fewer, others, the same); it must not mutate the array or the events it was given.
-   * A throw makes dead letters of the batch.
+   * Called for each generated batch before it is published. Sync waterfall, in load order: return the events to pass
+   * on, filtered, replaced or unchanged. Don't mutate the array or its events. Throwing turns the batch into dead
+   * letters.
    */
   readonly generated: Tap<[readonly CloudEvent[], BatchInfo], readonly CloudEvent[]>;
-  /** Once per batch, before its handler gets it, for each attempt. Kind: sync, in load order; read only. A throw is reported. */
+  /** Called before each attempt to handle a batch. Sync, in load order, read-only. Errors are reported. */
   readonly handling: Tap<[readonly CloudEvent[], BatchInfo], void>;
-  /** Once per handled batch, after its effects are applied. Kind: sync, in load order; read only. A throw is reported. */
+  /**
+   * Called for each handled batch after its effects are applied. Sync, in load order, read-only. Errors are reported.
+   */
   readonly handled: Tap<[readonly CloudEvent[], BatchInfo], void>;
-  /** Once per dead letter. Kind: sync, in load order; read only. A throw is reported. */
+  /** Called for each dead letter. Sync, in load order, read-only. Errors are reported. */
   readonly deadLettered: Tap<[DeadLetter], void>;
   /**
-   * Runs each call of `handle` and `onTimer` inside a context, such as a tracing span, on whichever thread. Called when a handler
-   * is created; one for each plugin, the first loaded outermost. A throw is reported.
+   * Wraps each call of `handle` and `onTimer` in a context, such as a tracing span, on any thread. Called when a
+   * handler is created. Each plugin can add one context; the first plugin loaded is outermost. Errors are reported.
    */
   readonly callContext: Tap<[], CallContext>;
 }
 
 export interface CallContext {
-  /** The URL of a module that each handler's thread imports. Its default export returns an `EnterContext`, or a promise of one. */
+  /**
+   * The URL of a module that each handler thread imports. Its default export is a function that returns an
+   * `EnterContext` or a promise of one.
+   */
   readonly module: string;
-  /** On the main thread, after `handling`: the value for the event's call. For a pool thread, it must be plain data. */
+  /**
+   * Returns the value to pass to `EnterContext` for this event. Called on the main thread, after `handling`. For a pool
+   * thread, the value must be plain data.
+   */
   valueFor(event: CloudEvent, thread: 'main' | 'handler'): unknown;
 }
 
-/** Calls `call` once, inside the context of the value, and returns its result. */
+/** Calls `call` once inside the context that `value` describes, and returns its result. */
 export type EnterContext = <Result>(value: unknown, call: () => Result) => Result;
 
 export interface Tap<Arguments extends readonly unknown[], Result> {
-  /** @throws Error once loading has ended */
+  /** @throws Error if called after plugins have finished loading */
   tap(fn: (...args: Arguments) => Result): void;
 }
 
@@ -102,25 +116,25 @@ export interface PluginHealth extends HealthReport {
 }
 
 /**
- * Bounds what a plugin may take: settles as `work` does, or rejects once the time that `hook` has is over. Time is the
- * runtime's, so it hands this in.
+ * Limits how long a plugin may take: settles like `work`, or rejects when the hook's timeout expires. The runtime
+ * supplies it, because the core has no timers.
  */
 export type Deadline = <Result>(work: Promise<Result>, hook: LifecycleName | 'health') => Promise<Result>;
 
 export type StepKind = 'generator' | 'propagator' | 'operator' | 'handler';
 export type LifecycleName = 'init' | 'start' | 'drain' | 'stop';
 
-/** The time that a plugin is loaded. */
+/** The state of a plugin while it is loaded. */
 interface PluginLife {
   isOver: boolean;
-  /** Puts the names of its steps into their tables. */
+  /** Functions that register its step names. */
   readonly claims: (() => void)[];
-  /** Null: it says nothing of itself. */
+  /** Null if it does not report its health. */
   health: (() => HealthReport | Promise<HealthReport>) | null;
   callContext: (() => CallContext) | null;
-  /** Stages that happen once, and have. */
+  /** The one-time stages that have already run. */
   readonly done: Set<LifecycleName>;
-  /** Its taps of `stop`; none of them throws. */
+  /** Its `stop` taps. They never throw. */
   readonly stops: ((info: LifecycleInfo) => Promise<void>)[];
 }
 
@@ -129,7 +143,7 @@ interface StepName {
   readonly name: string;
 }
 
-/** The makers of one kind of step, by the name that `use` in the configuration says. */
+/** The recipes for one kind of step, by the name that the configuration gives in `use`. */
 export class StepTable<Step> {
   readonly kind: StepKind;
   readonly #hooks = new HookMap((_name: string) => new SyncBailHook<[], StepRecipe<Step> | undefined>([]));
@@ -143,35 +157,35 @@ export class StepTable<Step> {
     return [...this.#plugins.keys()];
   }
 
-  /** The plugin that makes steps of the name; null when none does. */
+  /** The plugin that registered the name, or null. */
   pluginOf(name: string): string | null {
     return this.#plugins.get(name) ?? null;
   }
 
-  /** Null when no plugin makes steps of the name. @throws PluginError when the plugin's tap throws */
+  /** Returns null if no plugin registered the name. @throws PluginError if the plugin's tap throws */
   recipeOf(name: string): StepRecipe<Step> | null {
     return this.#hooks.get(name)?.call() ?? null;
   }
 
-  /** What the plugin makes is made by nobody any more. */
+  /** Unregisters all of the plugin's steps. */
   drop(plugin: string): void {
     for (const [name, maker] of this.#plugins) if (maker === plugin) this.#plugins.delete(name);
   }
 
-  /** @throws Error when the name is taken */
+  /** @throws Error if the name is taken */
   claim({ plugin, name }: StepName): void {
     const other = this.#plugins.get(name);
     if (other !== undefined) throw new Error(`${this.kind} ${name} is already made by plugin ${other}`);
     this.#plugins.set(name, plugin);
   }
 
-  /** For a name that was claimed. */
+  /** Adds the recipe for a name that has been claimed. */
   add({ plugin, name }: StepName, recipe: () => StepRecipe<Step> | undefined): void {
     this.#hooks.for(name).tap(plugin, () => attributed(plugin, `${this.kind} ${name}`, recipe));
   }
 }
 
-/** All hooks of one process (or of one handler thread), from the side that calls them. */
+/** The calling side of all hooks in one process or handler thread. */
 export class HookTable {
   readonly generator = new StepTable<Generator>('generator');
   readonly propagator = new StepTable<Propagator>('propagator');
@@ -190,13 +204,13 @@ export class HookTable {
   readonly #report: (error: PluginError) => void;
   readonly #deadline: Deadline;
   readonly #lives = new Map<string, PluginLife>();
-  /** Of plugins whose place others are taking. */
+  /** Plugins that are being replaced. */
   readonly #setAside = new Map<string, PluginLife>();
   #sealed = false;
 
   /**
-   * @param report    takes the failures that stop nothing
-   * @param deadline  default: a plugin may take for ever
+   * @param report    receives non-fatal errors
+   * @param deadline  default: no time limit
    */
   constructor(report: (error: PluginError) => void, deadline: Deadline = (work) => work) {
     this.#report = report;
@@ -208,19 +222,21 @@ export class HookTable {
     this.#sealed = true;
   }
 
-  /** Loading goes on, for a reload. Idempotent. */
+  /** Allows loading again, for a reload. Idempotent. */
   unseal(): void {
     this.#sealed = false;
   }
 
-  /** Stops the plugin. Nothing that it has tapped is called any more, and another one may have its names. Never rejects. */
+  /** Stops the plugin, disables its taps and frees its names. Never rejects. */
   async drop(plugin: string, info: LifecycleInfo): Promise<void> {
     const life = this.#lives.get(plugin);
     this.#forget(plugin);
     await end(life, info);
   }
 
-  /** Another plugin may have its names. It goes on until it is retired, and hears of events in place of the other one. */
+  /**
+   * Frees the plugin's names for a replacement. The old plugin keeps running and receiving events until it is retired.
+   */
   setAside(plugin: string): void {
     const life = this.#lives.get(plugin);
     this.#forget(plugin);
@@ -242,7 +258,7 @@ export class HookTable {
     this.#setAside.delete(plugin);
   }
 
-  /** The tap side for one plugin. */
+  /** Creates the hooks that one plugin taps. */
   tapsFor(plugin: string): PluginHooks {
     const life: PluginLife = { isOver: false, claims: [], health: null, callContext: null, done: new Set(), stops: [] };
     this.#lives.set(plugin, life);
@@ -279,19 +295,19 @@ export class HookTable {
     };
   }
 
-  /** @throws PluginError when a tap of `init` or `start` fails */
+  /** @throws PluginError if an `init` or `start` tap fails */
   async run(stage: LifecycleName, info: LifecycleInfo): Promise<void> {
     await this.#lifecycle[stage].promise(info);
     for (const life of this.#lives.values()) life.done.add(stage);
   }
 
-  /** Of the plugins that say something of themselves, in load order. Never rejects. */
+  /** The health of each plugin that reports it, in load order. Never rejects. */
   health(): Promise<readonly PluginHealth[]> {
     const asked = [...this.#lives].flatMap(([plugin, { health }]) => (health === null ? [] : { plugin, health }));
     return Promise.all(asked.map(({ plugin, health }) => this.#askHealth(plugin, health)));
   }
 
-  /** In load order. Their `valueFor` does not throw. */
+  /** The plugins' call contexts, in load order. Their `valueFor` never throws. */
   callContexts(): readonly CallContext[] {
     return [...this.#lives].flatMap(([plugin, { callContext }]) => {
       const context = callContext === null ? undefined : this.#reported(plugin, 'callContext', callContext);
@@ -307,7 +323,7 @@ export class HookTable {
     for (const table of [this.generator, this.propagator, this.operator, this.handler]) table.drop(plugin);
   }
 
-  /** Of two plugins of a name, only the older one hears of events. */
+  /** If two plugins have the same name, only the older one receives events. */
   #hears(plugin: string, life: PluginLife): boolean {
     return !life.isOver && (this.#setAside.get(plugin) ?? life) === life;
   }
@@ -350,7 +366,7 @@ export class HookTable {
     life: PluginLife,
     { stage, failure }: { readonly stage: LifecycleName; readonly failure: 'fatal' | 'reported' },
   ): Tap<[LifecycleInfo], void | Promise<void>> {
-    // Every tap of a plugin that was there when the stage happened has been called by its end.
+    // When a stage ends, it has called the taps of every plugin that was loaded at the time.
     const isOnce = failure === 'fatal';
     return this.#tap(plugin, stage, (fn) => {
       const call = async (info: LifecycleInfo): Promise<void> => {

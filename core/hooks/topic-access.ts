@@ -1,42 +1,44 @@
 /**
- * Reading a topic of the event log from outside of all consumer groups: for whoever plays it again, copies or inspects it.
+ * Reads a topic of the event log without a consumer group, to replay, copy or inspect it.
  *
- * Nothing is moved by it and nothing is kept for it: what the retention or a compaction takes away meanwhile is passed over.
+ * Reading commits no offsets and does not delay retention. Events that retention or compaction removes in the meantime
+ * are skipped.
  */
 
 import type { CloudEvent } from '../events/envelope/envelope.ts';
 
-/** Where the log begins, what is published from now on, an offset, or a time (ms since 1970). */
+/** A position in a topic: its start, its current end, an offset, or a time in milliseconds since 1970. */
 export type TopicPlace = 'start' | 'end' | { readonly offset: number } | { readonly timeMs: number };
 
-/** An event as it stands in a partition. */
+/** An event and its position in a partition. */
 export interface RecordedEvent {
   readonly offset: number;
-  /** When it was appended, milliseconds since 1970. Not the event's own time. */
+  /** When it was appended, in milliseconds since 1970. This is not the event's `time`. */
   readonly timeMs: number;
   readonly event: CloudEvent;
 }
 
 export interface RecordedEvents {
-  /** Ascending; empty where nothing is visible yet, or nothing of the piece is left. */
+  /** In offset order. Empty if nothing is visible yet, or if all events in the range were removed. */
   readonly events: readonly RecordedEvent[];
-  /** The offset to go on from; the one that was asked for where nothing is visible beyond it. */
+  /** The next offset to read. Equals the requested offset if nothing is visible from there on. */
   readonly next: number;
-  /** What of the piece cannot be read any more, in words. */
+  /** Describes any data in the range that is no longer readable. */
   readonly problems: readonly string[];
 }
 
-/** All methods wait while a partition has no owner. @throws RangeError for a partition that is none */
+/** All methods wait while a partition has no owner. @throws RangeError if the partition does not exist */
 export interface TopicReader {
   readonly partitions: number;
   /**
-   * The offset that a place means in a partition at the moment, never beyond what is visible. Of a time: the first offset
-   * that was appended then or later.
+   * Resolves a position to an offset, never past the visible end. For a time, returns the first offset appended at or
+   * after it.
    */
   offsetAt(partition: number, place: TopicPlace): Promise<number>;
   /**
-   * What is visible from an offset on, about `bytesMax` bytes and at least one batch of the log, if there is any.
-   * @throws Error once the event log closes
+   * Reads about `bytesMax` bytes of visible events from an offset. Returns at least one record batch if any is
+   * available.
+   * @throws Error if the event log closes
    */
   read(partition: number, from: number, bytesMax: number): Promise<RecordedEvents>;
 }

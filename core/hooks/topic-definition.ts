@@ -11,23 +11,23 @@ import type { StandardIssue, StandardSchema } from '../kit/standard-schema.ts';
 
 export interface TopicDefinition<Input = unknown, Output = Input, ReplyInput = unknown, Reply = ReplyInput> {
   readonly name: string;
-  /** Of an event's `data`. */
+  /** The schema of an event's `data`. */
   readonly schema: StandardSchema<Input, Output>;
-  /** Of what its handler replies to a request. */
+  /** The schema of the handler's reply to a request. */
   readonly reply?: StandardSchema<ReplyInput, Reply> | undefined;
 }
 
 /** A topic's name or its definition. */
 export type TopicRef = string | TopicDefinition;
 
-/** Nothing changes what you pass in, so constants and read-only arrays are accepted too. */
+/** Inputs are never modified, so constants and read-only arrays are accepted too. */
 export type Frozen<Value> = Value extends string | number | boolean | { toJSON(): unknown }
   ? Value
   : Value extends object
     ? { readonly [Key in keyof Value]: Frozen<Value[Key]> }
     : Value;
 
-/** A schema that declares no input type is taken to accept its output. */
+/** If a schema declares no input type, its output type is used. */
 type Accepted<Input, Output> = Frozen<unknown extends Input ? Output : Input>;
 
 /** An event whose `data` has a type. */
@@ -54,7 +54,7 @@ export type ReplyOf<Topic> = Topic extends TopicDefinition<unknown, unknown, unk
 export type ReplyInitOf<Topic> =
   Topic extends TopicDefinition<unknown, unknown, infer Input, infer Reply> ? Accepted<Input, Reply> : unknown;
 
-/** Data does not fit the definition of its topic. */
+/** The data does not match its topic's schema. */
 export class EventDataError extends EventFormatError {
   readonly topic: string;
 
@@ -67,8 +67,8 @@ export class EventDataError extends EventFormatError {
 }
 
 /**
- * Defines a topic by its name and a Standard Schema (Zod, Valibot, ArkType and others) of its events' `data`. It creates nothing:
- * the configuration does that.
+ * Defines a typed topic from a name and a Standard Schema (Zod, Valibot, ArkType and others) for its events' `data`. It
+ * does not create the topic: the configuration does that.
  *
  *     export const orders = defineTopic('orders', Order, { reply: Receipt });
  */
@@ -99,7 +99,7 @@ export function topicName(topic: string | { readonly name: string }): string {
   throw new TypeError(`expected a topic's name or definition, found ${String(topic)}`);
 }
 
-/** Most schemas answer at once, and then no promise is created. */
+/** Most schemas validate synchronously, and then no promise is created. */
 export type Maybe<Value> = Value | Promise<Value>;
 
 export function andThen<Value, Next>(
@@ -132,7 +132,7 @@ export function mapInTurn<Item, Next>(items: readonly Item[], map: (item: Item) 
   }
 }
 
-/** The event with the schema's output as its data, or why it has none. */
+/** Returns the event with the schema's output as its data, or the validation error. */
 export function readEvent({ name, schema }: TopicDefinition, event: CloudEvent): Maybe<CloudEvent | EventDataError> {
   return andThen(schema['~standard'].validate(event.data), (checked) => {
     if (checked.issues !== undefined) return new EventDataError(name, faultsOf('data', checked.issues));
@@ -142,7 +142,7 @@ export function readEvent({ name, schema }: TopicDefinition, event: CloudEvent):
 
 /** The event as the topic stores it. @throws EventDataError */
 export function writeEvent<Event extends { readonly data?: unknown }>(topic: TopicRef, event: Event): Maybe<Event> {
-  // What is not an object is refused later, as on every topic.
+  // Non-objects are rejected later, as on every topic.
   if (!isTopicDefinition(topic) || !isRecord(event)) return event;
   const { data: given } = event;
   return andThen(writeValue(topic.name, topic.schema, 'data', given), (data) =>
@@ -166,7 +166,7 @@ export async function readReply<Topic extends TopicRef>(topic: Topic, reply: unk
   const schema = isTopicDefinition(topic) ? topic.reply : undefined;
   const checked = schema === undefined ? { value: reply } : await schema['~standard'].validate(reply);
   if (checked.issues !== undefined) throw new EventDataError(topicName(topic), faultsOf('reply', checked.issues));
-  // It is what the schema of this same definition returned.
+  // The value is the output of this definition's schema, so the cast is safe.
   return checked.value as ReplyOf<Topic>;
 }
 

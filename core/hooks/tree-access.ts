@@ -1,14 +1,15 @@
 /**
- * The tree as generators may see it: what is there, and every commit that changes it, from a zxid on.
+ * Lets generators list the znode tree and follow every commit after a zxid.
  *
- * Two roads that fit together: `list` shows no state older than `reached` said before, and `follow` from that zxid on tells
- * every commit after it; what a listing has shown already is told apart by the zxids of its znodes. What the system keeps
- * for itself, `/zookeeper` and `/threadkeeper`, is on neither: a pipeline that heard of its own offsets would never rest.
+ * The methods fit together: `list` never shows a state older than an earlier result of `reached`, and `follow` from
+ * that zxid reports every later commit. Compare znode zxids to skip commits that the listing already included. Both
+ * hide the reserved paths `/zookeeper` and `/threadkeeper`: a pipeline that saw its own offset commits would loop
+ * forever.
  */
 
 import type { Observable } from 'rxjs';
 
-/** A znode's data, or that it does not exist. */
+/** A znode's data, or `absent` if it does not exist. */
 export type WatchedZnode =
   | {
       readonly type: 'present';
@@ -18,72 +19,81 @@ export type WatchedZnode =
     }
   | { readonly type: 'absent'; readonly path: string; readonly data: null; readonly stat: null };
 
-/** The present state of a znode, then later ones. Of changes in quick succession some are skipped, but never the last. Cold. */
+/**
+ * Emits a znode's current state, then its changes. Rapid changes may be skipped, but the latest state always arrives.
+ * Cold.
+ */
 export type WatchZnode = (path: string) => Observable<WatchedZnode>;
 
-/** What became of one znode. */
+/** A change to one znode. */
 export interface TreeChange {
   readonly type: 'created' | 'changed' | 'deleted';
   readonly path: string;
-  /** As of this commit; null where there are none, and for `deleted`. */
+  /** The data after this commit. Null if the znode has no data or was deleted. */
   readonly data: Uint8Array | null;
-  /** Of the data; null for `deleted`. */
+  /** The data version. Null for `deleted`. */
   readonly version: number | null;
 }
 
-/** One commit as far as it concerns the place, a transaction as a whole; or, without changes, how far everything is told. */
+/**
+ * The changes that one commit made under the followed path. A transaction is never split. Without changes, it only
+ * reports progress.
+ */
 export interface TreeCommit {
-  /** All that concerns the place up to here has been told with this one. A `since` to go on from. */
+  /** All relevant changes up to this zxid have been reported. Pass it as `since` to resume. */
   readonly zxid: number;
-  /** The leader's clock, milliseconds since 1970; null where there is no change. */
+  /** The commit time on the leader's clock, in milliseconds since 1970. Null if there are no changes. */
   readonly timeMs: number | null;
-  /** In the order in which they were made. */
+  /** In the order in which they were applied. */
   readonly changes: readonly TreeChange[];
 }
 
-/** A znode as a listing finds it. */
+/** A znode returned by `list`. */
 export interface ListedZnode {
   readonly path: string;
   readonly data: Uint8Array | null;
   readonly version: number;
-  /** Of the commit that made its data, or it. */
+  /** The zxid of the commit that created the znode or last set its data. */
   readonly mzxid: number;
-  /** Of the last commit that gave it a child or took one away, or made it. */
+  /** The zxid of the commit that created the znode or last added or removed a child. */
   readonly pzxid: number;
-  /** Their names, in no order. */
+  /** The children's names, unordered. */
   readonly children: readonly string[];
 }
 
 export interface TreePlace {
-  /** Need not exist. @throws RangeError, from every method, for one that is no path or belongs to the system */
+  /** The znode does not have to exist. Every method throws a RangeError for an invalid or reserved path. */
   readonly path: string;
 }
 
 export interface FollowedPlace extends TreePlace {
-  /** A zxid, whose own commit is not told. */
+  /** Report commits after this zxid (exclusive). */
   readonly since: number;
 }
 
 export interface ListedPlace extends TreePlace {
-  /** Whether what is below the znode is listed too. */
+  /** Whether to list descendants too. */
   readonly recursive: boolean;
 }
 
-/** Waits while the ensemble is away, and outlives sessions. Ends, or rejects with its reason, when the signal is aborted. */
+/**
+ * Calls wait while the ensemble is unavailable, and survive session expiry. When the signal aborts, they end or reject
+ * with its reason.
+ */
 export interface TreeAccess {
-  /** The zxid that the ensemble has reached: every commit that was answered before the call is at or below it. */
+  /** The ensemble's current zxid. It covers every commit acknowledged before the call. */
   reached(signal: AbortSignal): Promise<number>;
   /**
-   * Every commit that changes the znode or anything below it and may be read, once and in order, whatever becomes of
-   * connections, replicas and leaders. Yields what has gathered since the last pull, at least one; from time to time one
-   * without changes, so that the place of who hears little does not fall behind.
-   * Bound: about 1,024 commits or 8 MiB wait here, and the rest with the replica.
-   * Throws CompactedError when what comes after the place reached is not all remembered any more: list, and go on from there.
+   * Yields every readable commit that changes the znode or its descendants, exactly once and in order, across
+   * reconnects and failovers. Each batch holds the commits since the last pull, at least one. An occasional commit
+   * without changes keeps the position current on a quiet path. Up to about 1,024 commits or 8 MiB are buffered here;
+   * the rest wait on the replica.
+   * @throws CompactedError if the history no longer has the next commits. Call `list` and resume from there.
    */
   follow(place: FollowedPlace, signal: AbortSignal): AsyncIterable<readonly TreeCommit[]>;
   /**
-   * The znode and all below it that may be read, parents before children, in pieces. Each is as it is at some moment after
-   * the call. Nothing for a znode that is not there.
+   * Yields the znode and its readable descendants in chunks, parents first. Each znode is read at some point after the
+   * call, so the result is not a snapshot. Yields nothing if the znode does not exist.
    */
   list(place: ListedPlace, signal: AbortSignal): AsyncIterable<readonly ListedZnode[]>;
 }

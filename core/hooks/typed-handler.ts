@@ -34,7 +34,7 @@ interface Emitting {
 export interface TypedResult<State = unknown, Topic = string>
   extends Omit<StatefulResult<State | Frozen<State>>, 'events' | 'reply'>,
     Emitting {
-  /** What a request for this event resolves with. */
+  /** The value that a request for this event resolves with. */
   readonly reply?: ReplyInitOf<Topic> | undefined;
 }
 
@@ -43,10 +43,10 @@ export interface TypedBatchResult extends Omit<HandlerResult, 'events' | 'reply'
 // biome-ignore lint/suspicious/noConfusingVoidType: a function without a return statement returns void, not undefined
 type Returned<Result> = Result | undefined | void | Promise<Result | undefined | void>;
 
-/** `Handling` whose event has the data of a topic. */
+/** A `Handling` whose event is typed by a topic. */
 export type HandlingOf<Topic, State = unknown> = Handling<State> & { readonly event: EventOf<Topic> };
 
-/** A `Handler` whose events have the data of a topic. The last three parameters are what its methods return. */
+/** A `Handler` whose events are typed by a topic. The last three type parameters are its methods' return types. */
 export interface TypedHandler<
   Topic = string,
   State = unknown,
@@ -54,11 +54,14 @@ export interface TypedHandler<
   OfTimer = TypedResult<State>,
   OfBatch = TypedBatchResult,
 > extends Pick<Handler, 'close'> {
-  /** Handles one event. Events of one key come one after another. A throw fails this event alone. */
+  /** Handles one event. Events with the same key run one at a time, in order. Throwing fails only this event. */
   handle?(event: EventOf<Topic>, handling: HandlingOf<Topic, State>): Returned<OfEvent>;
-  /** Handles a batch. A throw fails the batch, and its events come again one by one. Events of one key are in order. */
+  /**
+   * Handles a batch. Events with the same key are in order. Throwing fails the batch, and its events are retried one by
+   * one.
+   */
   handleBatch?(events: readonly EventOf<Topic>[], handlings: readonly HandlingOf<Topic>[]): Returned<OfBatch>;
-  /** Handles a timer of a key, in turn with the key's events and with the same retries. */
+  /** Handles a key's timer. It never overlaps with that key's events, and is retried like them. */
   onTimer?(timer: Timer, handling: Handling<State>): Returned<OfTimer>;
 }
 
@@ -71,12 +74,12 @@ type Mismatch<One> = One extends { readonly topic: infer Topic extends TopicDefi
     : { readonly expected: EventInitOf<Topic>['data']; readonly found: Event }
   : never;
 
-/** Demands a property that no definition has, so that the compiler's message shows the mismatch. */
+/** Requires a property that no definition has, so that the compiler's error shows the mismatch. */
 export type EmitsMatch<Result> = [Mismatch<Emitted<Result>>] extends [never]
   ? unknown
   : { readonly 'an emitted event does not match its topic': Mismatch<Emitted<Result>> };
 
-/** Gives a handler the schema's output, and checks its replies. Data that the schema refuses is not retried. */
+/** Gives a handler the schema's output, and checks its replies. Data that the schema rejects is not retried. */
 export function withTopic(handler: Handler, topic: TopicDefinition): Handler {
   const read = (event: CloudEvent): Maybe<CloudEvent> =>
     andThen(readEvent(topic, event), (typed) => {
@@ -123,7 +126,7 @@ function isTyped(emitted: unknown): emitted is Pick<EmittedEvent, 'event'> & { r
   return isRecord(emitted) && isTopicDefinition(emitted.topic);
 }
 
-/** Names what was refused: otherwise the failure would read as if the handled event were at fault. */
+/** Names what was rejected: otherwise the failure would read as if the handled event were at fault. */
 function refusing<Value>(what: string, check: () => Maybe<Value>): Maybe<Value> {
   const refuse = (error: unknown): never => {
     throw error instanceof EventDataError ? new TypeError(`${what} ${error.message}`) : error;

@@ -1,6 +1,6 @@
 /**
- * The outcomes that a caller may meet, one class each: a stable `code`, ZooKeeper's number (`zkCode`), whether a retry
- * can help (`retryable`), and whether the write may have happened (`applied`): a lost connection is not a failed write.
+ * The errors that callers can get. Each has a stable `code`, ZooKeeper's number (`zkCode`), whether a retry can help
+ * (`retryable`), and whether the write may have happened (`applied`): a lost connection is not a failed write.
  *
  * Errors cross threads as plain objects (`toPlain`, `fromPlain`), because structured clone keeps a message and loses
  * class, code and fields.
@@ -8,7 +8,9 @@
 
 import { formatZxid } from './zxid.ts';
 
-/** 'no': nothing happened. 'unknown': the connection was lost before the answer came. */
+/**
+ * 'no': nothing was written. 'unknown': the write may have happened, as when the connection drops before the response.
+ */
 export type Applied = 'no' | 'unknown';
 
 interface OutcomeDefinition {
@@ -67,25 +69,25 @@ const OUTCOMES = {
   },
   QUOTA_EXCEEDED: { zkCode: -125, retryable: false, applied: 'no', text: 'the quota would be exceeded' },
   THROTTLED_OP: { zkCode: -127, retryable: true, applied: 'no', text: 'too many requests are already waiting' },
-  // Ours: no server of ZooKeeper's sends it.
+  // Threadkeeper only: Apache ZooKeeper never sends it.
   COMPACTED: { zkCode: -1000, retryable: false, applied: 'no', text: 'the history does not go back that far' },
   REPLY_TOO_LARGE: { zkCode: -1001, retryable: false, applied: 'unknown', text: 'the reply is too large' },
 } as const satisfies Record<string, Omit<OutcomeDefinition, 'code'>>;
 
 export type OutcomeCode = keyof typeof OUTCOMES;
 
-/** Every code that an EnsembleError may have. */
+/** All error codes of `EnsembleError`. */
 export const OUTCOME_CODES: readonly OutcomeCode[] = Object.keys(OUTCOMES) as OutcomeCode[];
 
 const CODE_BY_NUMBER = new Map<number, OutcomeCode>(OUTCOME_CODES.map((code) => [OUTCOMES[code].zkCode, code]));
 
-/** ZooKeeper's number for an outcome. */
+/** ZooKeeper's number for an error code. */
 export function zkCodeOf(code: OutcomeCode): number {
   return OUTCOMES[code].zkCode;
 }
 
 /**
- * An operation did not succeed; `code` says why.
+ * An operation failed. `code` says why.
  *
  * @example
  * const error = await client.getData('/none').catch((thrown) => thrown);
@@ -94,18 +96,18 @@ export function zkCodeOf(code: OutcomeCode): number {
  */
 export class EnsembleError extends Error {
   readonly code: OutcomeCode;
-  /** ZooKeeper's number (`KeeperException.Code`), below 0. */
+  /** ZooKeeper's error number (`KeeperException.Code`), always negative. */
   readonly zkCode: number;
-  /** Whether the same call may succeed if it is repeated later. */
+  /** Whether a retry may succeed. */
   readonly retryable: boolean;
-  /** Whether the write may have been applied. Means nothing for a read. */
+  /** Whether the write may have been applied. Irrelevant for reads. */
   readonly applied: Applied;
-  /** The path of the znode that it is about; null: none. */
+  /** The path of the affected znode, or null. */
   readonly path: string | null;
-  /** More than the code says; null: nothing. Part of the message. */
+  /** Additional detail, or null. The message includes it. */
   readonly detail: string | null;
 
-  /** @param applied  for this call, if it differs from the default of the code */
+  /** @param applied  overrides the code's default */
   constructor(
     code: OutcomeCode,
     path: string | null = null,
@@ -129,12 +131,12 @@ export function isOutcome(error: unknown, ...codes: readonly OutcomeCode[]): err
   return error instanceof EnsembleError && codes.includes(error.code);
 }
 
-/** Also for an error of another realm, such as Jest's sandbox. */
+/** Also recognizes errors from another realm, such as Jest's sandbox. */
 export function isError(value: unknown): value is Error {
   return value instanceof Error || Object.prototype.toString.call(value) === '[object Error]';
 }
 
-/** The message of a thrown value, also of one that is not an Error. */
+/** The message of any thrown value, even if it is not an Error. */
 export function messageOf(error: unknown): string {
   return isError(error) ? error.message : String(error);
 }
@@ -144,11 +146,11 @@ export function isPassingLoss(error: unknown): boolean {
   return isOutcome(error, 'CONNECTION_LOSS') && error.retryable;
 }
 
-/** The requested moment is older than the history that a replica still has in memory or on its disk. */
+/** The requested point in time is older than the history that the replica keeps in memory or on disk. */
 export class CompactedError extends EnsembleError {
   /** The oldest zxid that the replica could have served. Later ones remain available for a while. */
   readonly oldestZxid: number;
-  /** Its time, milliseconds since 1970 by the leader's clock; null if unknown. */
+  /** Its time on the leader's clock, in milliseconds since 1970. Null if unknown. */
   readonly oldestTime: number | null;
 
   constructor(path: string | null, { since, oldestZxid, oldestTime = null }: CompactedAt) {
@@ -162,7 +164,7 @@ export class CompactedError extends EnsembleError {
 }
 
 export interface CompactedAt {
-  /** Where the requested commits begin; left out if the request was for a state. */
+  /** Where the requested commits begin. Absent if the request was for a state. */
   readonly since?: number;
   readonly oldestZxid: number;
   readonly oldestTime?: number | null;
@@ -177,7 +179,7 @@ export function errorFromZkCode(zkCode: number, path: string | null, detail: str
 }
 
 /**
- * The configuration cannot be used. Holds every problem at once.
+ * The configuration is invalid. `problems` lists everything that is wrong.
  *
  * @example
  * try {
@@ -197,9 +199,9 @@ export class ConfigError extends Error {
 }
 
 export interface ConfigProblem {
-  /** File, environment variable or flag that holds the value. */
+  /** The file, environment variable or flag that set the value. */
   readonly origin: string;
-  /** Dotted path of the key, for instance `ensemble.replicas`. */
+  /** The dotted path of the key, such as `ensemble.replicas`. */
   readonly key: string;
   readonly expected: string;
   readonly found: string | null;
@@ -209,7 +211,7 @@ function formatProblem({ origin, key, expected, found }: ConfigProblem): string 
   return `${origin}: ${key}: expected ${expected}${found === null ? '' : `, found ${found}`}`;
 }
 
-/** A plugin failed; names the plugin and the hook. */
+/** A plugin failed. The error names the plugin and the hook. */
 export class PluginError extends Error {
   readonly plugin: string;
   readonly hook: string;

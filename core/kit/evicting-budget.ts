@@ -12,18 +12,18 @@ export class EvictingBudget<Holder> {
   readonly #held = new Map<Holder, number>();
   #total = 0;
 
-  /** @param evict  must free what the holder has; it no longer counts */
+  /** @param evict  must free the holder's memory, which no longer counts toward the budget */
   constructor(max: number, evict: (holder: Holder) => void) {
     this.#max = max;
     this.#evict = evict;
   }
 
-  /** What all holders have together. */
+  /** The total of all holders. */
   get total(): number {
     return this.#total;
   }
 
-  /** The holder was active, and now has `amount` in all. Evicts others until the budget holds. */
+  /** Marks the holder as active and sets its total to `amount`. Evicts others until the budget is met. */
   hold(holder: Holder, amount: number): void {
     this.release(holder);
     if (amount === 0) return;

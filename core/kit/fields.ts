@@ -1,10 +1,10 @@
 /**
- * Fields: what a value may be, and what stands in where it is left out. Settings of the configuration and options of plugins are
- * described by them and nowhere else; checks, types, defaults and JSON Schemas come from the description.
+ * Fields describe valid values and their defaults. They are the only definition of configuration settings and plugin
+ * options: validation, types, defaults and JSON Schemas are all derived from them.
  *
  *     const options = fields({ file: text(), speed: number({ min: 0.001, otherwise: 1 }), loop: flag(false) });
  *
- * Every fault is reported at once, with its path; an unknown key is a fault.
+ * All errors are reported at once, each with its path. An unknown key is an error.
  */
 
 import { nearestName } from './nearest-name.ts';
@@ -13,20 +13,20 @@ import { isEncoding } from './saved-text.ts';
 import type { StandardIssue, StandardSchema } from './standard-schema.ts';
 
 export type JsonSchema = Readonly<Record<string, unknown>>;
-/** What a JSON Schema says of a field beside its form, for instance `{ description }`. */
+/** Returns a field's JSON Schema annotations, such as `{ description }`. */
 export type Annotate = (field: Field<unknown>) => JsonSchema;
 
-/** One field: its check, and what stands in when it is absent (undefined: it must be there). */
+/** Describes one value: how to validate it, and its default (`otherwise`). A field without a default is required. */
 export interface Field<Value> {
   readonly expected: string;
   readonly otherwise?: { readonly value: Value };
-  /** The same for editors, as JSON Schema (draft-07). Default: anything goes. */
+  /** The field's JSON Schema (draft-07), for editors. Default: any value. */
   readonly schema?: (annotate: Annotate) => JsonSchema;
-  /** Of a file or a directory: a relative one starts where the configuration is. */
+  /** The value is a file or directory path. Relative paths are resolved against the configuration's directory. */
   readonly isPath?: true;
-  /** No message and no printed configuration shows it. */
+  /** The value is hidden in messages and printed configurations. */
   readonly isSecret?: true;
-  /** Adds issues for what is wrong, under the path, and returns the value otherwise. */
+  /** Validates and returns the value. Adds any problems to `issues` under `path`. */
   read(value: unknown, path: readonly PropertyKey[], issues: StandardIssue[]): Value | undefined;
 }
 
@@ -34,7 +34,7 @@ export type Fields = Readonly<Record<string, Field<unknown>>>;
 export type ValuesOf<Shape extends Fields> = {
   readonly [Name in keyof Shape]: Shape[Name] extends Field<infer Value> ? Value : never;
 };
-/** The same with keys left out, as people write them. */
+/** The values as users write them, with every key optional. */
 export type Written<Shape extends Fields> = { readonly [Name in keyof Shape]?: ValuesOf<Shape>[Name] };
 
 export function text(otherwise?: string): Field<string> {
@@ -84,7 +84,7 @@ export function flag(otherwise?: boolean): Field<boolean> {
 export interface NumberBounds {
   readonly min?: number;
   readonly max?: number;
-  /** Whole numbers only. */
+  /** Accept only integers. */
   readonly whole?: boolean;
   readonly otherwise?: number;
 }
@@ -118,7 +118,7 @@ export function oneOf<const Choice extends string>(choices: readonly Choice[], o
   return field(`one of ${choices.join(', ')}`, { form: { enum: choices }, isValue: isChoice, otherwise });
 }
 
-/** The field may be left out, and is null then. */
+/** Makes a field optional, with null as its default. */
 export function optional<Value>(inner: Field<Value>): Field<Value | null> {
   return {
     ...inner,
@@ -135,11 +135,11 @@ export function derived<Value>(inner: Field<Value>): Field<Value> {
 }
 
 /**
- * A field with an additional check: of one value, or of several that depend on each other.
+ * Adds a custom check to a field. On an object, it can check values that depend on each other.
  *
  *     checked(text(), (zone) => (isTimeZone(zone) ? null : 'a time zone'))
  *
- * @param fault  says what is expected instead; null for a value that will do
+ * @param fault  returns what was expected, or null if the value is valid
  */
 export function checked<Value>(inner: Field<Value>, fault: (value: Value) => string | null): Field<Value> {
   return {
@@ -157,7 +157,7 @@ export function checked<Value>(inner: Field<Value>, fault: (value: Value) => str
   };
 }
 
-/** The path of a znode. */
+/** A znode path. */
 export function znodePath(): Field<string> {
   return checked(text(), (path) => {
     const reason = validatePath(path);
@@ -165,12 +165,12 @@ export function znodePath(): Field<string> {
   });
 }
 
-/** A text encoding by its name in the Encoding Standard, for what is neither UTF-8 nor UTF-16. */
+/** An encoding name from the Encoding Standard, for text that is neither UTF-8 nor UTF-16. */
 export function textEncoding(): Field<string> {
   return checked(text(), (name) => (isEncoding(name) ? null : 'a text encoding such as windows-1252'));
 }
 
-/** An object of named fields; `fields` makes a whole schema of them. */
+/** An object with named fields. Use `fields` for the top-level schema. */
 export function object<Shape extends Fields>(shape: Shape): Field<ValuesOf<Shape>> {
   return {
     expected: 'an object',
@@ -201,7 +201,7 @@ export function complete<Shape extends Fields>(shape: Shape, given: Written<Shap
   return Object.fromEntries(values) as ValuesOf<Shape>;
 }
 
-/** An object with any keys, or those that `name` takes, whose values are all of one kind. */
+/** An object whose values all match `inner`. If you pass `name`, the keys must match it. */
 export function record<Value>(inner: Field<Value>, name?: Field<string>): Field<Readonly<Record<string, Value>>> {
   return {
     expected: 'an object',
@@ -225,7 +225,7 @@ export function record<Value>(inner: Field<Value>, name?: Field<string>): Field<
   };
 }
 
-/** A list whose elements are all of one kind. */
+/** An array whose elements all match `inner`. */
 export function list<Value>(inner: Field<Value>, otherwise: readonly Value[] = []): Field<readonly Value[]> {
   return {
     expected: `a list, each element ${inner.expected}`,
@@ -244,7 +244,7 @@ export function list<Value>(inner: Field<Value>, otherwise: readonly Value[] = [
   };
 }
 
-/** One text or a list of them, read as a list of at least one. */
+/** A string or an array of strings, returned as a non-empty array. */
 export function textOrList(): Field<readonly string[]> {
   const texts = list(text());
   return {
@@ -263,14 +263,14 @@ export function json(otherwise: unknown = null): Field<unknown> {
   return { expected: 'JSON', otherwise: { value: otherwise }, read: (value) => value };
 }
 
-/** The Standard Schema of an object of fields, with its fields to look into. */
+/** The Standard Schema for an object of fields. `shape` exposes the fields. */
 export interface FieldsSchema<Shape extends Fields> extends StandardSchema<unknown, ValuesOf<Shape>> {
   readonly shape: Shape;
 }
 
 /**
- * The Standard Schema of an object of fields. No options at all count as an empty object.
- * @param fault  as of `checked`, for options that have to go together
+ * Creates a Standard Schema for an object of fields. Missing options count as an empty object.
+ * @param fault  checks options that depend on each other, as in `checked`
  */
 export function fields<Shape extends Fields>(
   shape: Shape,

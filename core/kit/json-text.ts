@@ -1,8 +1,8 @@
 /**
- * Reads JSON from outside: numbers keep all their digits, and errors name line and column.
+ * Parses external JSON: numbers keep all their digits, and errors name the line and column.
  *
- * Whole numbers that would lose digits as a number (64-bit ids) become texts with all of them. A configuration may have
- * comments and commas at the end of lists, as editors accept them.
+ * Integers that are too large for a number (64-bit ids) become strings. A configuration may have comments and trailing
+ * commas, as editors allow.
  */
 
 const STRING = '"[^"\\\\]*(?:\\\\.[^"\\\\]*)*"';
@@ -14,8 +14,10 @@ const LAST_COMMA = new RegExp(`${STRING}|(?<=[^\\s,[{:]\\s*),(?=\\s*[\\]}])`, 'g
 export const JSON_LEVELS_MAX = 1000;
 
 /**
- * @param line  where the text begins in its file
- * @throws SyntaxError, also for more than `JSON_LEVELS_MAX` levels, such as `line 3, column 12: expected a value, found NaN`; of a single line, the column alone
+ * Parses JSON, and returns integers that are too large for a number as strings.
+ * @param line  the line at which the text starts in its file
+ * @throws SyntaxError such as `line 3, column 12: expected a value, found NaN`, without the line for single-line input.
+ * Also thrown for nesting deeper than `JSON_LEVELS_MAX`.
  */
 export function parseJson(text: string, line?: number): unknown {
   let cause: unknown;

@@ -1,10 +1,12 @@
-/** Keys and certificates in PEM as people save them, in the form that OpenSSL reads. */
+/**
+ * Normalizes PEM keys and certificates to the form that OpenSSL reads.
+ */
 
 import { decodeText } from './saved-text.ts';
 
 /**
  * OpenSSL needs lines that begin with the dashes, but text from YAML is indented, and text from an old Mac is one line.
- * @returns null for a file without PEM
+ * Normalizes the encoding, line endings and indentation of a PEM file. @returns null if the file contains no PEM
  */
 export function pemText(bytes: Buffer): string | null {
   const text = textOf(bytes);

@@ -1,8 +1,8 @@
 /**
- * Text as people and their programs save it: UTF-8 and UTF-16, with or without a byte-order mark.
+ * Decodes text files in UTF-8 or UTF-16, with or without a byte order mark.
  *
- * In: bytes. Out: text without marks. No other encoding is guessed, because one code page looks like any other: it is named by
- * a setting, or refused.
+ * Takes bytes and returns text without the mark. No other encoding is guessed, because code pages all look alike: a
+ * setting must name it, or the text is rejected.
  */
 
 export type TextEncoding = 'utf-8' | 'utf-16le' | 'utf-16be';
@@ -11,8 +11,8 @@ export type TextEncoding = 'utf-8' | 'utf-16le' | 'utf-16be';
 const WINDOWS_1252 = '€\x81‚ƒ„…†‡ˆ‰Š‹Œ\x8dŽ\x8f\x90‘’“”•–—˜™š›œ\x9džŸ';
 
 /**
- * Without a mark, the zero beside its first letter shows UTF-16: no text in UTF-8 has one.
- * @param start  of the text, two bytes if it has as many
+ * Detects UTF-8 or UTF-16. Without a byte order mark, a zero byte in the first character means UTF-16.
+ * @param start  the first two bytes of the text, or fewer if it is shorter
  */
 export function encodingOf([first, second]: Uint8Array): TextEncoding {
   if (first === 0xff && (second ?? 0xfe) === 0xfe) return 'utf-16le';
@@ -22,9 +22,9 @@ export function encodingOf([first, second]: Uint8Array): TextEncoding {
 }
 
 /**
- * The encoding of text that comes in pieces: the one that its start shows, else the one that a setting names.
- * @param start  of the text, three bytes if it has as many
- * @returns its name in lower case, as the Encoding Standard has it
+ * Returns the encoding of streamed text: the one that its first bytes indicate, or else `named`.
+ * @param start  the first three bytes of the text, or fewer if it is shorter
+ * @returns the lowercase name from the Encoding Standard
  */
 export function encodingFrom(start: Uint8Array, named: string | undefined): string {
   const found = encodingOf(start);
@@ -32,8 +32,10 @@ export function encodingFrom(start: Uint8Array, named: string | undefined): stri
 }
 
 /**
- * @param encoding  of text that is neither UTF-8 nor UTF-16, by its name in the Encoding Standard; a mark says more
- * @throws TypeError for bytes that are not such text, with the line
+ * Decodes bytes as text.
+ * @param encoding  the Encoding Standard name to use if the text is neither UTF-8 nor UTF-16. A byte order mark
+ * overrides it.
+ * @throws TypeError for invalid bytes, with the line number
  */
 export function decodeText(bytes: Uint8Array, encoding?: string): string {
   const decode = decoderOf(isMarked(bytes) || encoding === undefined ? encodingOf(bytes) : encoding);

@@ -1,5 +1,5 @@
 /**
- * The Standard Schema interface, version 1: how a plugin hands over a validator without our depending on its library.
+ * The Standard Schema interface, version 1. It lets a plugin pass a validator without making us depend on its library.
  *
  * Types only. Zod, Valibot, ArkType and others implement it; a plugin can also write the one function by hand.
  * Source: standardschema.dev, specification 1.0.

@@ -6,7 +6,7 @@ import { checked, type Field, text } from './fields.ts';
 export function timeZone(): Field<string> {
   return checked(text('UTC'), (name) => {
     try {
-      // Loading the zones takes some 20 ms, which the default need not pay.
+      // Loading the zones takes about 20 ms, so skip it for the default.
       if (name !== 'UTC') new Intl.DateTimeFormat('en', { timeZone: name });
       return null;
     } catch {
@@ -17,7 +17,7 @@ export function timeZone(): Field<string> {
 
 const OFFSET = /GMT([-+−])(\d+):(\d+)(?::(\d+))?/;
 
-/** @returns a function from a time to what the zone's clocks show then, both in milliseconds since 1970 */
+/** Returns a function that converts a UTC time to the zone's local time, both in milliseconds since 1970. */
 export function localTimeIn(zone: string): (timeMs: number) => number {
   if (zone === 'UTC') return (timeMs) => timeMs;
   const format = new Intl.DateTimeFormat('en', { timeZone: zone, timeZoneName: 'longOffset' });

@@ -1,10 +1,10 @@
 /**
- * Times as people and programs write them: ISO 8601 in all its forms, other dates with the year first or a month's name, Unix
- * time in seconds to nanoseconds.
+ * Parses common time formats: all forms of ISO 8601, other dates with the year first or a month name, and Unix time in
+ * seconds to nanoseconds.
  *
- * In: a text. Out: milliseconds since 1970; a text without an offset is in UTC, so that it is the same moment on every machine.
- * Nothing is guessed: `01.02.2024` is refused with both of its readings unless the caller knows the order, and years of two
- * digits and names of time zones are refused too.
+ * Returns milliseconds since 1970. A time without an offset is in UTC, so it means the same on every machine. Nothing
+ * is guessed: unless the caller gives the order, `01.02.2024` is rejected with both interpretations. Two-digit years
+ * and time zone names are rejected too.
  */
 
 export type DateOrder = 'day-first' | 'month-first';
@@ -18,7 +18,7 @@ const DAY_MS = 24 * HOUR_MS;
 /** What an RFC 3339 time can say: the years 0000 to 9999. */
 const OLDEST_MS = Date.parse('0000-01-01');
 const NEWEST_MS = Date.parse('9999-12-31T23:59:59.999Z');
-/** Unix time in seconds from 1973 on. Smaller numbers usually mean something else. */
+/** The smallest number that is treated as Unix time: 1973, in seconds. Smaller numbers usually mean something else. */
 export const UNIX_TIME_MIN = 1e8;
 
 const MONTHS =
@@ -52,8 +52,9 @@ const NO_CLOCK = /^(?:z|(?<offset>[-+]\d\d:\d\d))?$/i;
 type Parts = Readonly<Record<string, string | undefined>>;
 
 /**
- * @param order  of the two numbers in 01.02.2024, where it is known
- * @throws RangeError that says what was expected, or how the text can be read
+ * Parses a date or time into milliseconds since 1970. Without an offset, it is in UTC.
+ * @param order  the order of day and month in dates like 01.02.2024, if you know it
+ * @throws RangeError that names the expected format, or the possible interpretations
  */
 export function parseTime(text: string, order?: DateOrder): number {
   const written = text.length > CHARS_MAX ? '' : tidy(text);
@@ -72,8 +73,9 @@ export function parseTime(text: string, order?: DateOrder): number {
 }
 
 /**
- * Unix time in seconds, milliseconds, microseconds or nanoseconds: the size tells the unit from 1973 to 5138.
- * @param largest  of the numbers that have the same unit
+ * Converts Unix time in seconds, milliseconds, microseconds or nanoseconds to milliseconds. The unit is inferred from
+ * the magnitude, which works from 1973 to 5138.
+ * @param largest  the largest of the values that share this unit
  */
 export function unixTimeMs(value: number, largest: number = value): number {
   const size = Math.abs(largest);

@@ -1,8 +1,8 @@
 /**
- * A running process in one object: ensemble, pipelines and everything that can be asked of them.
+ * The running process as one object: its ensemble, its pipelines and their API.
  *
- * `begin` makes the znodes of the configuration and the pipelines. `close` drains the pipelines, closes the clients' sessions, and then
- * the replicas sync and end.
+ * `begin` creates the configured znodes and pipelines. `close` drains the pipelines, closes the clients' sessions, and
+ * then syncs and stops the replicas.
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
@@ -52,26 +52,32 @@ import type { EventsOptions } from './observers/typed-events.ts';
 import type { ProcessStatus } from './processes/process-reports.ts';
 import type { Processes } from './processes/processes.ts';
 
-/** null: not configured, or not open now. */
+/** A replica's ports. Null means not configured or not currently open. */
 interface ReplicaPorts
   extends Pick<SupervisedReplica, 'clientPort' | 'secureClientPort' | 'adminPort' | 'metricsPort'> {
   readonly kafkaPort: number | null;
 }
 
-/** The options of a client, and where its reads are answered. */
+/** Client options, plus where reads are served. */
 export interface RuntimeClientOptions extends ClientOptions {
-  /** `replica`: by the replica that holds the session. `local`: in the calling thread. Default `replica`. */
+  /**
+   * `replica` reads from the replica that holds the session. `local` reads from a copy in the calling thread. Default
+   * `replica`.
+   */
   readonly reads?: 'replica' | 'local' | undefined;
 }
 
 export interface RuntimeStatus {
-  /** The connection to an ensemble elsewhere; missing if the replicas are in this process. */
+  /** The connection to an external ensemble. Absent if the replicas run in this process. */
   readonly connection?: Connection;
   readonly replicas: readonly (ReplicaStatus & ReplicaPorts)[];
   readonly pipelines: PipelinesStatus;
-  /** With an ensemble elsewhere: all processes with the same configuration, including this one. Empty while it cannot be reached. */
+  /**
+   * With an external ensemble: all processes with the same configuration, including this one. Empty while the ensemble
+   * is unreachable.
+   */
   readonly processes?: readonly ProcessStatus[];
-  /** Partitions that are stopped or have lost offsets; missing if there are none. */
+  /** Partitions that are stopped or have lost offsets. Absent if there are none. */
   readonly damaged?: readonly DamagedPartition[];
   /** The health of plugins that report it. */
   readonly plugins: readonly PluginHealth[];
@@ -81,23 +87,23 @@ export type Connect = (options: ClientOptions) => ObservableClient;
 
 interface RuntimeParts {
   readonly ensemble: Ensemble | ConnectedEnsemble;
-  /** Makes clients: over the bus, or over TCP. */
+  /** Creates clients that connect over the bus or TCP. */
   readonly connect: Connect;
   readonly connectString: string;
   readonly observe: typeof import('./observe-runtime.ts');
   readonly inMemory: boolean;
   readonly log: Log;
-  /** Who may use the runtime's own znodes; null: every client. */
+  /** The identities that may use the runtime's own znodes. Null allows every client. */
   readonly owners: Owners | null;
   /** The web page and the control socket, closed before everything else. */
   readonly page: { close(): Promise<void> };
 }
 
-/** Ports that open after the ensemble serves. */
+/** Ports that open after the ensemble is ready. */
 export interface RunningPorts {
-  /** Of the replicas that listen for Kafka clients, in order. */
+  /** The replicas' Kafka ports, in replica order. */
   readonly kafkaPorts: readonly number[];
-  /** Of the schema registry. Absent: it has no port. */
+  /** The URL of the schema registry. Absent if it has no port. */
   readonly registryUrl?: string;
 }
 
@@ -120,7 +126,7 @@ interface Begin {
 export class Runtime {
   /** `host:port,…` of all replicas, for any ZooKeeper client. */
   readonly connectString: string;
-  /** The state of the ensemble: the current one first, then each change. Hot; completes on close; never errors. */
+  /** Emits the ensemble's current state, then each change. Hot. Completes on close and never errors. */
   readonly state$: Observable<EnsembleState>;
   readonly #ensemble: Ensemble | ConnectedEnsemble;
   readonly #connect: Connect;
@@ -179,7 +185,7 @@ export class Runtime {
     return this.#ensemble.clientPorts;
   }
 
-  /** The URL of the schema registry, for Confluent's clients; null without `ensemble.registryPort`. */
+  /** The URL of the schema registry, for Confluent clients. Null unless `ensemble.registryPort` is set. */
   get registryUrl(): string | null {
     return this.#registry?.url ?? null;
   }
@@ -189,9 +195,10 @@ export class Runtime {
   }
 
   /**
-   * Makes a client with its own session, connected over the bus, or over TCP to an ensemble elsewhere, and closed with the runtime. With
-   * `reads: 'local'`, reads are answered in this thread, synchronously by `peek`; runtime/client/local/local-client.ts describes the
-   * guarantees. The first such client starts an observer, and the promise resolves once that has the tree.
+   * Creates a client with its own session. It connects over the in-process bus, or over TCP to an external ensemble,
+   * and closes with the runtime. With `reads: 'local'`, reads are served in this thread, and `peek` reads
+   * synchronously; see `LocalClient` for the guarantees. The first local client starts an observer, and the promise
+   * resolves once the observer has the tree.
    */
   client(options: RuntimeClientOptions & { readonly reads: 'local' }): Promise<LocalClient>;
   client(options?: RuntimeClientOptions & { readonly reads?: 'replica' | undefined }): ObservableClient;
@@ -201,14 +208,14 @@ export class Runtime {
     return this.#closedAtEnd(this.#connect(options));
   }
 
-  /** The data of a znode as an observable: see `ObservableClient.watch$`. */
+  /** Observes a znode's data. See `ObservableClient.watch$`. */
   watch(path: string): Observable<ZnodeState> {
     return this.#ownClient().watch$(path);
   }
 
   /**
    * The running pipelines: pause, resume, drain, parked events, dead letters, redrive.
-   * @throws RangeError before they have started
+   * @throws RangeError if the pipelines have not started
    */
   get pipelines(): Pipelines {
     if (this.#pipelines === null) throw new RangeError('the runtime was started without pipelines');
@@ -225,8 +232,9 @@ export class Runtime {
   }
 
   /**
-   * The events that a pipeline's topic takes from now on, in order within each partition. Hot, without replay; completes on close.
-   * Whatever a subscriber misses is reported as a gap. @throws RangeError for an unknown topic
+   * Observes the events published to a pipeline's topic from now on, in order within each partition. Hot, without
+   * replay. Completes on close. Missed events are reported as a gap.
+   * @throws RangeError for an unknown topic
    */
   events<Topic extends TopicRef>(topic: Topic, options: EventsOptions = {}): Observable<EventOf<Topic>> {
     const { pipelines } = this;
@@ -246,9 +254,11 @@ export class Runtime {
   }
 
   /**
-   * Publishes one event or several, and resolves once the topic's propagator has accepted them. A topic of the event log needs no pipeline.
-   * @throws RangeError for an unknown topic; PublishRefusedError if the disk of a durable topic is full, with the events to send again;
-   *   EventDataError, before anything is published, for data that does not fit the topic's definition
+   * Publishes one or more events, and resolves once the topic's propagator has accepted them. A topic in the event log
+   * needs no pipeline.
+   * @throws RangeError for an unknown topic
+   * @throws PublishRefusedError if a durable topic's disk is full. The error lists the events to resend.
+   * @throws EventDataError if data does not match the topic's definition. Nothing is published.
    */
   async publish<Topic extends TopicRef>(
     topic: Topic,
@@ -263,9 +273,10 @@ export class Runtime {
   }
 
   /**
-   * Publishes one event, and resolves with its handler's `reply` once that is committed; with undefined if it returns none.
-   * @throws RequestError with the cause if there is no reply; RangeError if no pipeline handles the topic, or several do and `pipeline`
-   *   is missing; as `publish`
+   * Publishes one event, and resolves with the handler's `reply` once it is committed. Resolves with undefined if the
+   * handler returns no reply. It can also throw the errors of `publish`.
+   * @throws RequestError, with the reason, if there is no reply
+   * @throws RangeError if no pipeline handles the topic, or if several do and `pipeline` is not set
    */
   async request<Topic extends TopicRef>(
     topic: Topic,
@@ -278,25 +289,26 @@ export class Runtime {
   }
 
   /**
-   * The committed state of a key; undefined if it has none. Any process that runs the pipeline can read any key.
+   * Returns a key's committed state, or undefined if it has none. Any process that runs the pipeline can read any key.
    * @throws RangeError for an unknown pipeline, or one whose handler has no state
    */
   async stateOf<State = unknown>(pipeline: string, key: string): Promise<State | undefined> {
-    // Nothing checks `State`: it is the caller's word for the JSON that the handler returned.
+    // `State` is not checked: it is the caller's claim about the JSON that the handler returned.
     return (await this.pipelines.keysOf(pipeline).stateOf(key)) as State | undefined;
   }
 
   /**
-   * The state of a key: the present one, then each change that is committed. Cold; it continues across reloads, and completes when
-   * the pipeline is removed or closed. @throws as `stateOf`
+   * Emits a key's current state, then each committed change. Cold. Continues across reloads, and completes when the
+   * pipeline is removed or closed.
+   * @throws RangeError for an unknown pipeline, or one whose handler has no state
    */
   stateOf$<State = unknown>(pipeline: string, key: string): Observable<State | undefined> {
     return this.pipelines.keysOf(pipeline).stateOf$(key) as Observable<State | undefined>;
   }
 
   /**
-   * The durable event log: its topics, groups and placement. Loaded at the first call; closed with the runtime.
-   * @throws RangeError with an ensemble elsewhere (`ensemble.connect`)
+   * The durable event log, with its topics, groups and placement. It loads on first use and closes with the runtime.
+   * @throws RangeError with an external ensemble (`ensemble.connect`)
    */
   async eventLog(): Promise<EventLog> {
     const replicas = this.#replicas;
@@ -323,8 +335,9 @@ export class Runtime {
   }
 
   /**
-   * Reads a topic of the event log as a member of a group: an async iterable and an observable. Members share the partitions. Delivery is
-   * at least once: see `EventConsumer`. @throws RangeError for an unknown topic
+   * Consumes a topic of the event log as a member of a group, as an async iterable or an observable. Members share the
+   * partitions. Delivery is at least once: see `EventConsumer`.
+   * @throws RangeError for an unknown topic
    */
   async consumer<Topic extends TopicRef, Ack extends 'auto' | 'manual' = 'auto'>(
     topic: Topic,
@@ -362,27 +375,27 @@ export class Runtime {
     return isHere(this.#ensemble) ? await this.#ensemble.connections(max) : [];
   }
 
-  /** The sessions that watch a znode or its children, as far as replicas of this process know. */
+  /** The sessions that watch a znode or its children on the replicas in this process. */
   async watchers(path: string): Promise<readonly string[]> {
     return isHere(this.#ensemble) ? await this.#ensemble.watchers(path) : [];
   }
 
   /**
-   * The status of all processes with the same configuration on an ensemble elsewhere, including this one. Empty with replicas in this
-   * process, and while the ensemble cannot be reached.
+   * The status of all processes that share this configuration on an external ensemble, including this one. Empty if the
+   * replicas run in this process, or while the ensemble is unreachable.
    */
   async processes(): Promise<readonly ProcessStatus[]> {
     return (await this.#processes?.ask().catch(() => null)) ?? [];
   }
 
-  /** For `threadkeeper backup`. @throws RangeError with an external ensemble; BackupError for one in memory */
+  /** Used by `threadkeeper backup`. @throws RangeError with an external ensemble; BackupError with an in-memory one */
   async momentKeeper(): Promise<MomentKeeper> {
     const { config, supervisor } = this.#replicas;
     const [{ MomentKeeper }, eventLog] = await Promise.all([import('./backup/moment.ts'), this.eventLog()]);
     return new MomentKeeper({ config, supervisor, eventLog, connect: () => this.client() });
   }
 
-  /** Fault injection: kills the thread of a replica, like a crash. @returns its number */
+  /** Fault injection: kills a replica's thread to simulate a crash. @returns the replica's number */
   async killReplica(which: number | 'leader'): Promise<number> {
     const replica = this.#replicaOf(which);
     await this.#replicas.kill(replica);
@@ -401,7 +414,7 @@ export class Runtime {
   }
 
   /**
-   * Closes everything like `close`, but starts nothing new: durable topics keep their backlog for the next start. Use it on SIGTERM.
+   * Like `close`, but starts no new events: durable topics keep their backlog for the next start. Use it on SIGTERM.
    * @returns false if an event or a generator did not finish within `stopTimeoutMs`
    */
   stop(): Promise<boolean> {
@@ -409,7 +422,7 @@ export class Runtime {
     return this.#closing;
   }
 
-  /** Makes the configured znodes and pipelines. Called once, by `openOn`. A failure stops everything. */
+  /** Creates the configured znodes and pipelines. `openOn` calls it once. A failure closes the runtime. */
   async begin(loaded: LoadedConfig, options: Begin): Promise<void> {
     const beginning = this.#begin(loaded, options);
     this.#beginning = Promise.allSettled([beginning]).then(() => true);

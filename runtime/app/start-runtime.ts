@@ -21,43 +21,46 @@ import { startEnsemble } from './ensemble.ts';
 import type { Connect, RunningPorts, Runtime } from './runtime.ts';
 
 export interface StartOptions {
-  /** Configuration file, or the zoo.cfg of each server. Default: search as described in docs/configuration.md. */
+  /**
+   * The configuration file, or each server's zoo.cfg. By default, it is searched for as docs/configuration.md
+   * describes.
+   */
   readonly file?: string | readonly string[];
-  /** The configuration itself instead of a file. */
+  /** An inline configuration, instead of a file. */
   readonly config?: Configuration;
-  /** Settings of `ensemble` that override all other sources. */
+  /** `ensemble` settings that override all other sources. */
   readonly flags?: Readonly<Record<string, unknown>>;
   readonly env?: Readonly<Record<string, string | undefined>>;
   readonly cwd?: string;
-  /** False: run only the ensemble. Default true. */
+  /** Set it to false to run only the ensemble. Default true. */
   readonly pipelines?: boolean;
   /** Where log lines go. Default: stderr. */
   readonly log?: Log;
-  /** Called once the ensemble serves. Pipelines start after it resolves. */
+  /** Called once the ensemble is ready. Pipelines start after it resolves. */
   readonly onReady?: (ready: ReadyReport) => void | Promise<void>;
-  /** Called once everything is made and listens, right before the first event. */
+  /** Called once all pipelines are created and all ports are open, right before the first event. */
   readonly onRunning?: (config: Config, ports: RunningPorts) => void | Promise<void>;
 }
 
 export interface ReadyReport {
   readonly clientPorts: readonly number[];
-  /** TLS client ports; empty without TLS. */
+  /** The TLS client ports. Empty without TLS. */
   readonly secureClientPorts: readonly number[];
   readonly connectString: string;
-  /** Milliseconds from the call of `start` until every replica served. */
+  /** Milliseconds from calling `start` until every replica was ready. */
   readonly startMs: number;
-  /** The address of the web page; null: it is off, or could not be opened. */
+  /** The URL of the web page, or null if it is disabled or could not be opened. */
   readonly page: string | null;
-  /** The configuration file; null: none was found. */
+  /** The configuration file, or null if none was found. */
   readonly file: string | null;
-  /** Whether the start is complete: there are no znodes, plugins or pipelines to make, and no ports to open. */
+  /** Whether startup is already complete, with no znodes, plugins or pipelines to create and no more ports to open. */
   readonly isWhole: boolean;
 }
 
 /**
  * Starts the configured ensemble and pipelines.
- * @throws ConfigError, DataDirectoryError or another storage error: nothing was started. PluginError: a plugin failed, and everything was
- *   stopped again
+ * @throws ConfigError, DataDirectoryError or another storage error, before anything has started
+ * @throws PluginError if a plugin fails. Everything that had started is stopped.
  */
 export async function start(options: StartOptions = {}): Promise<Runtime> {
   return await startOn(new StandbyThreads({ count: 0, storage: 'files' }), options);

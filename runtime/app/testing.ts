@@ -1,6 +1,7 @@
 /**
- * Entry point `threadkeeper/testing`: real ensembles for the tests of programs that use ZooKeeper. They start in milliseconds on free
- * ports, in memory by default, and can inject faults. They run the same code as `threadkeeper start`.
+ * Entry point `threadkeeper/testing`: real ensembles for testing programs that use ZooKeeper. They start in
+ * milliseconds on free ports, in memory by default, and can inject faults. They run the same code as
+ * `threadkeeper start`.
  *
  *     const ensemble = await startTestEnsemble();
  *     const client = ensemble.client();
@@ -9,8 +10,8 @@
  *     await client.getData('/leader'); // the session survives
  *     await ensemble.close();
  *
- * `testTopology` runs pipelines for the tests of plugins, without an ensemble or threads, on a clock that the test moves. Both can share
- * a `VirtualClock`.
+ * `testTopology` runs pipelines for plugin tests, without an ensemble or threads, on a clock that the test advances.
+ * Both can share a `VirtualClock`.
  */
 
 export type { LocalClient } from '../client/local/local-client.ts';

@@ -13,28 +13,31 @@ export interface CloudEvent {
   readonly specversion: '1.0';
   /** Unique within its source. */
   readonly id: string;
-  /** URI reference of the event's origin. */
+  /** A URI reference that identifies where the event came from. */
   readonly source: string;
   readonly type: string;
-  /** When it happened, RFC 3339. */
+  /** When it happened, in RFC 3339 format. */
   readonly time?: string;
   readonly subject?: string;
   readonly datacontenttype?: string;
   readonly dataschema?: string;
   readonly data?: unknown;
-  /** Bytes in base 64, instead of `data`. */
+  /** Base64-encoded binary data, instead of `data`. */
   readonly data_base64?: string;
-  /** The key. Events with the same key are handled in order, one after another; events without one in any order. */
+  /**
+   * The key. Events with the same key are handled one at a time, in order. Events without a key are handled in any
+   * order.
+   */
   readonly partitionkey?: string;
-  /** RFC 3339: the event is not handled before this time. Other events of its key that are due earlier go first. */
+  /** An RFC 3339 time before which the event is not handled. Events with the same key that are due earlier go first. */
   readonly notbefore?: string;
-  /** RFC 3339: from this time on the event is dropped instead of handled. */
+  /** An RFC 3339 time at which the event expires. An expired event is dropped instead of handled. */
   readonly expiresat?: string;
-  /** Extension attributes: names of a-z and 0-9; values are strings, booleans or 32-bit integers. */
+  /** Extension attributes. Names consist of a-z and 0-9; values are strings, booleans or 32-bit integers. */
   readonly [extension: string]: unknown;
 }
 
-/** What a generator yields: an event whose missing attributes the runtime adds. */
+/** An event as you publish or yield it. The runtime adds missing attributes. */
 export interface EventInit {
   readonly type: string;
   readonly id?: string;
@@ -46,9 +49,9 @@ export interface EventInit {
   readonly [extension: string]: unknown;
 }
 
-/** Yielded instead of an event that could not be created. It becomes a dead letter with the reason as its cause. */
+/** Yield this for input that you cannot turn into an event. It becomes a dead letter with `reason` as its cause. */
 export class UndecodedEvent {
-  /** What was there instead, for instance a line. */
+  /** The raw input, such as a line of a file. */
   readonly value: unknown;
   readonly reason: string;
 
@@ -65,7 +68,7 @@ interface EventDefaults {
   readonly time: string;
 }
 
-/** The value is not a CloudEvent. Lists all problems. */
+/** The value is not a valid CloudEvent. `faults` lists all problems. */
 export class EventFormatError extends Error {
   readonly faults: readonly string[];
 
@@ -95,13 +98,13 @@ const RFC_3339 = /^\d{4}-\d{2}-\d{2}[Tt]\d{2}:\d{2}:\d{2}(\.\d+)?([Zz]|[+-]\d{2}
 const USUAL_TIME = /^\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|1\d|2[0-8])T(?:[01]\d|2[0-3]):[0-5]\d:[0-5]\d(?:\.\d+)?Z$/;
 const INT32_MAX = 2 ** 31 - 1;
 
-/** @throws EventFormatError unless the value is a CloudEvent 1.0 in its JSON form */
+/** Validates a value as a CloudEvent 1.0 in JSON format. @throws EventFormatError if it is invalid */
 export function parseEvent(value: unknown): CloudEvent {
   if (!isRecord(value)) throw new EventFormatError([`expected an object, found ${describe(value)}`]);
   return checked(value, value);
 }
 
-/** Removes attributes that are null, which is how JSON may express missing ones. `data` may be null. */
+/** Removes null attributes, which JSON may use for missing ones. Keeps `data` even if it is null. */
 export function withoutNulls<Value extends object>(event: Value): Value {
   const entries = Object.entries(event);
   const set = entries.filter(([name, value]) => value !== null || name === 'data');
@@ -117,7 +120,7 @@ export function completeEvent(value: unknown, { id, source, time }: EventDefault
   return checked({ specversion: '1.0', id, source, time, ...value }, value);
 }
 
-/** The key whose order the event keeps; null if it has none. */
+/** The event's partition key, or null. */
 export function keyOf(event: CloudEvent): string | null {
   return event.partitionkey ?? null;
 }

@@ -12,7 +12,7 @@ import { decodeText, isEncoding, utf8In } from '../../kit/saved-text.ts';
 import { type CloudEvent, EventFormatError, isRecord, parseEvent, withoutNulls } from './envelope.ts';
 import { traceOf } from './trace-context.ts';
 
-/** Names in lower case, as node:http provides them. */
+/** Header names are lowercase, as node:http provides them. */
 export type HttpHeaders = Readonly<Record<string, string | readonly string[] | undefined>>;
 
 export interface HttpMessage {
@@ -25,9 +25,9 @@ interface PlainEvent {
   readonly data: unknown;
 }
 
-/** The message holds no valid events. */
+/** The HTTP message does not contain valid events. */
 export class HttpEventError extends Error {
-  /** 400: it is malformed; 415: its content type is not supported. */
+  /** 400 if the message is malformed, 415 if its content type is not supported. */
   readonly status: 400 | 415;
 
   constructor(status: 400 | 415, message: string) {
@@ -51,9 +51,9 @@ const PREFIX = 'ce-';
 const CHARSET = /;\s*charset\s*=\s*(?:"([^"]*)"|([^;\s]*))/i;
 
 /**
- * The events of a message, in order. Those without a trace get that of the headers.
- * @returns complete, checked CloudEvents; for anything else `{ type, data }`, one for each element or line
- * @throws HttpEventError; with the number of the element or line if there are several
+ * Parses the events in an HTTP message, in order. Events without a trace context inherit the one in the headers.
+ * @returns validated CloudEvents, or `{ type, data }` for each element or line of any other content
+ * @throws HttpEventError, which names the element or line if there are several
  */
 export function readHttpEvents(
   headers: HttpHeaders,
@@ -132,13 +132,16 @@ function traceHeaders(event: CloudEvent): Record<string, string> {
   return Object.fromEntries(Object.entries(traceOf(event) ?? {}).filter(([, value]) => /^[ -~]*$/.test(value)));
 }
 
-/** The event as a structured message. */
+/** Encodes the event as an HTTP message in structured mode. */
 export function writeStructured(event: CloudEvent): HttpMessage {
   const headers = { 'content-type': `${STRUCTURED}; charset=utf-8`, ...traceHeaders(event) };
   return { headers, body: Buffer.from(JSON.stringify(event)) };
 }
 
-/** The event as a binary message: receivers that do not know CloudEvents find only the data in the body. */
+/**
+ * Encodes the event as an HTTP message in binary mode. The body is just the data, so the receiver does not need to know
+ * CloudEvents.
+ */
 export function writeBinary(event: CloudEvent): HttpMessage {
   const { data, data_base64: base64, datacontenttype, ...attributes } = event;
   const headers = traceHeaders(event);

@@ -1,11 +1,11 @@
 /**
  * Events in Kafka records, by the CloudEvents Kafka protocol binding: other programs read and write the same topics.
  *
- * An event is written in binary mode: attributes are headers (`ce_id`), the data is the value as it is. Both modes are read, and
- * every record becomes an event: one without CloudEvents headers, or with faulty ones, gets what is missing from its place in the
- * topic. An event reads back exactly as it was written. Where headers and content type cannot tell, because a binary header has
- * no type, the header `threadkeeper-types` does; other programs may ignore it. An event does not keep all of a record that another
- * program wrote: `passed-record.ts` does.
+ * Events are written in binary mode: attributes are headers (`ce_id`), and the data is the value. Both modes can be
+ * read, and every record becomes an event: missing or invalid CloudEvents headers are filled in from the record's
+ * position in the topic. An event reads back exactly as it was written. Binary headers have no type, so the
+ * `threadkeeper-types` header records types that would be ambiguous; other programs may ignore it. An event alone does
+ * not preserve everything in another program's record: `passed-record.ts` does that.
  * Source: CloudEvents specification 1.0.2, "Kafka Protocol Binding".
  */
 
@@ -14,19 +14,19 @@ import { encodingOf, utf8In } from '../../kit/saved-text.ts';
 import { type CloudEvent, parseEvent, withoutNulls } from './envelope.ts';
 
 export interface KafkaRecord {
-  /** Decides the partition. Null: any. */
+  /** Determines the partition. Null means any partition. */
   readonly key: Buffer | null;
-  /** Null: no data, which deletes the key in a compacted topic. */
+  /** Null means no data, which deletes the key in a compacted topic. */
   readonly value: Buffer | null;
   readonly headers: ReadonlyMap<string, Buffer>;
 }
 
-/** Where a record stands. */
+/** A record's position in a topic. */
 export interface KafkaPlace {
   readonly topic: string;
   readonly partition: number;
   readonly offset: number | bigint;
-  /** The record's timestamp, RFC 3339. Retention goes by it, so it is when the record was written, not when the event happened. */
+  /** The record's timestamp, in RFC 3339 format. Retention uses it, so it is the time of writing, not of the event. */
   readonly time: string;
 }
 
@@ -47,7 +47,7 @@ export const TRACE_HEADERS: readonly string[] = ['traceparent', 'tracestate'];
 /** Every event that the runtime has completed begins with these. */
 export const LEADING_ATTRIBUTES: readonly string[] = ['specversion', 'id', 'source', 'time'];
 
-/** The event in binary mode. */
+/** Encodes the event as a Kafka record in binary mode. */
 export function writeKafkaRecord(event: CloudEvent): KafkaRecord {
   const value = recordValue(event, kindOf(event, usualKindOf(event.datacontenttype)));
   const texts = headerTextsOf(event, value === null ? null : dataTypeOf(event));
@@ -91,7 +91,10 @@ export function dataTypeOf(event: CloudEvent, usual = usualKindOf(event.datacont
   return kind === usual || (event.data === undefined && event.data_base64 === undefined) ? null : kind;
 }
 
-/** The event of a record, in either mode. Never throws: a record that is no valid CloudEvent becomes one. */
+/**
+ * Decodes a record in binary or structured mode. Never throws: a record that is not a valid CloudEvent is converted to
+ * one.
+ */
 export function readKafkaRecord(record: KafkaRecord, place: KafkaPlace): CloudEvent {
   const contentType = record.headers.get(CONTENT_TYPE)?.toString();
   const isWhole = contentType !== undefined && STRUCTURED.test(contentType);

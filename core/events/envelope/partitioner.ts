@@ -10,7 +10,7 @@ import { carriedBy, isBuilt, placeOf, unpack } from './carried-record.ts';
 import type { CloudEvent } from './envelope.ts';
 import { keyText } from './kafka-binding.ts';
 
-/** @returns 0 … partitions-1 */
+/** Returns the key's partition, from 0 to `partitions - 1`, as Kafka's default partitioner does. */
 export function partitionOfKey(key: string, partitions: number): number {
   // Like Kafka, removes the sign bit instead of taking the absolute value: they differ for negative hashes.
   return (murmur2OfText(key) & 0x7fffffff) % partitions;
@@ -23,12 +23,12 @@ export function partitionWantedBy(event: CloudEvent): number | null {
   return partition < 0 ? null : partition;
 }
 
-/** Assigns events to partitions: by key, or in turn without one. */
+/** Assigns events to partitions by key, or round-robin if they have no key. */
 export class Partitioner {
   readonly partitions: number;
   #turn = 0;
 
-  /** @throws RangeError unless partitions is 1 … 65,536 */
+  /** @throws RangeError unless `partitions` is from 1 to 65,536 */
   constructor(partitions: number) {
     if (!Number.isInteger(partitions) || partitions < 1 || partitions > 65_536) {
       throw new RangeError(`${partitions} partitions are outside 1 … 65536`);
@@ -37,7 +37,7 @@ export class Partitioner {
   }
 
   /**
-   * As `partitionOf` the event's key, but a record's key counts with its bytes, which need not be text.
+   * Like `partitionOf`, but hashes the raw bytes of a record's key, which need not be text.
    * @throws RangeError if the event asks for a partition that does not exist
    */
   partitionOfEvent(event: CloudEvent): number {
@@ -54,7 +54,7 @@ export class Partitioner {
     return isKept ? (murmur2(key) & 0x7fffffff) % this.partitions : this.partitionOf(partitionkey);
   }
 
-  /** Why the event has no partition here; null: it has one. */
+  /** Returns why the event cannot be assigned a partition, or null if it can. */
   faultOf(event: CloudEvent): string | null {
     const wanted = partitionWantedBy(event) ?? 0;
     if (wanted < this.partitions) return null;

@@ -1,10 +1,12 @@
-/** Reads parts of an event by their paths: as they are, as keys, or as numbers. An absent part is never a value. */
+/**
+ * Reads parts of an event by path: as raw values, keys or numbers. An absent part never counts as a value.
+ */
 
 import type { CloudEvent, EventInit } from './envelope.ts';
 
 /**
- * A part of an event by its dotted path, for instance `data.place`; undefined if it is missing. Names may contain dots:
- * `data.log.level` finds `{ log: { level } }` and, if that is absent, `{ "log.level" }`.
+ * Returns the part of an event at a dotted path such as `data.place`, or undefined. Names can contain dots:
+ * `data.log.level` matches `{ log: { level } }` first, then `{ "log.level" }`.
  */
 export function partOf(event: CloudEvent | EventInit, path: string): unknown {
   return partBelow(event, path, 0);
@@ -21,7 +23,7 @@ function partBelow(value: unknown, path: string, from: number): unknown {
   }
 }
 
-/** A part as a key; null if it is absent, null or empty. An object becomes JSON, the same for any order of its fields. */
+/** Returns a part as a key, or null if it is absent, null or empty. An object becomes JSON with its fields sorted. */
 export function keyAt(event: CloudEvent | EventInit, path: string): string | null {
   const value = partOf(event, path);
   if (value === undefined || value === null) return null;
@@ -41,13 +43,13 @@ function sortedFields(_name: string, value: unknown): unknown {
 /** What spreadsheets, R and databases write into a column of numbers where they have none. */
 const MISSING = /^(?:n\/?a|nan|null|none|\\n|[-?]|#(?:n\/a|div\/0!|value!|ref!|name\?|num!|null!))?$/i;
 
-/** Whether a value stands for a missing number: absent, null, an empty cell, `NA` and the like. */
+/** Whether a value represents a missing number: undefined, null, an empty cell, `NA` and the like. */
 export function isMissing(value: unknown): boolean {
   if (typeof value === 'string') return MISSING.test(value.trim());
   return value === undefined || value === null || Number.isNaN(value);
 }
 
-/** A part as a number; null if it is missing. @throws TypeError for any other value */
+/** Returns a part as a number, or null if it is missing. @throws TypeError for any other value */
 export function numberAt(event: CloudEvent, path: string): number | null {
   const value = partOf(event, path);
   if (typeof value === 'number' && Number.isFinite(value)) return value;

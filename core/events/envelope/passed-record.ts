@@ -4,7 +4,7 @@
  * The record is read as an event again, and compared with the event. That also finds changes that were made in place.
  * - Nothing differs: the record as it came, with its timestamp.
  * - Only the trace differs: the same, with new trace headers.
- * - Otherwise the differing parts are written anew, and all others keep their bytes. A plain record gets all attributes as
+ * - Otherwise the differing parts are rewritten, and all others keep their bytes. A plain record gets all attributes as
  *   headers, so that it reads back as this event.
  */
 
@@ -41,7 +41,7 @@ import {
 
 /** A record that is about to be written. */
 export interface OutgoingRecord extends RawRecord {
-  /** Null: the time of writing. */
+  /** Null means the time of writing. */
   readonly timeMs: number | null;
 }
 
@@ -50,7 +50,10 @@ const DATA = 'data';
 /** The type of an event that stands for a record which a program has built. */
 const BUILT_TYPE = 'record';
 
-/** The event of a record. It carries the record, unless writing the event gives the same one. Never throws. */
+/**
+ * Converts a record to an event. The event carries the record, unless writing it would produce the same bytes. Never
+ * throws.
+ */
 export function eventOfRecord(record: RawRecord, place: RecordPlace): CloudEvent {
   const event = viewOf(record, place);
   return isWrittenAs(event, record) ? event : carry(event, pack(record, place));

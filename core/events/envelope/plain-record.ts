@@ -5,7 +5,7 @@ import { carriedBy, carry, pack, type RawRecord, type RecordHeader, unpack } fro
 import { type CloudEvent, type EventInit, isRecord } from './envelope.ts';
 import { ownRecordOf, viewOf } from './passed-record.ts';
 
-/** A record as its topic has it. The bytes are copies: changing them changes nothing else. */
+/** A record as it is stored in its topic. The buffers are copies, so you can modify them safely. */
 export interface DeliveredRecord extends RawRecord {
   /** The headers as UTF-8 strings, by name. A repeated header has its last value, and null values are left out. */
   readonly textHeaders: Readonly<Record<string, string>>;
@@ -17,11 +17,11 @@ export interface DeliveredRecord extends RawRecord {
 type Bytes = string | Uint8Array | null;
 
 export interface PlainRecordInit {
-  /** Chooses the partition, as in Kafka's Java client. Default: null. */
+  /** Determines the partition, as in Kafka's Java client. Default: null. */
   readonly key?: Bytes | undefined;
   /** Null writes a tombstone. */
   readonly value: Bytes;
-  /** Pairs of name and value, or an object, in which a list repeats a header and undefined leaves it out. */
+  /** Name-value pairs, or an object. In an object, an array repeats the header and undefined omits it. */
   readonly headers?:
     | Iterable<readonly [name: string, value: Bytes]>
     | Readonly<Record<string, Bytes | readonly Bytes[] | undefined>>
@@ -34,7 +34,8 @@ export interface PlainRecordInit {
 
 /**
  * The record that the event was read from.
- * @param timeMs  the record's timestamp, if the caller knows it. Without one, an event that we wrote gives its own time
+ * @param timeMs  the record's timestamp, if you know it. Otherwise an event that Threadkeeper wrote uses its own
+ * `time`.
  */
 export function recordOf(event: CloudEvent, timeMs?: number): DeliveredRecord {
   const carried = carriedBy(event);
@@ -46,7 +47,8 @@ export function recordOf(event: CloudEvent, timeMs?: number): DeliveredRecord {
 }
 
 /**
- * An event that is written as exactly this record, without CloudEvents headers. Emit, yield or publish it like any other.
+ * Creates an event that is written as exactly this record, without CloudEvents headers. Emit, yield or publish it like
+ * any other event.
  * @throws TypeError that names the invalid part
  */
 export function plainRecord(init: PlainRecordInit): EventInit {

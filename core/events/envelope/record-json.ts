@@ -1,15 +1,17 @@
-/** The record that an event carries, as JSON: for dead letters, and for other events that are nested in data. */
+/**
+ * Converts an event's original record to JSON, for dead letters and other events that are nested in data.
+ */
 
 import { carriedBy, carry, pack, type RecordPlace, unpack } from './carried-record.ts';
 import { type CloudEvent, isRecord } from './envelope.ts';
 import { viewOf } from './passed-record.ts';
 
-/** Key, value and the values of headers are in base 64. This form is stored. */
+/** A Kafka record as JSON. The key, the value and header values are base64-encoded. This is a stored format. */
 export interface RecordJson extends RecordPlace {
   readonly key: string | null;
   readonly value: string | null;
   readonly headers: readonly (readonly [name: string, value: string | null])[];
-  /** The JSON of the data that a schema has decoded from the value. */
+  /** The data that a schema decoded from the value, as JSON. */
   readonly decoded?: string;
 }
 

@@ -12,18 +12,18 @@ import type { CloudEvent, EventInit } from './envelope.ts';
 const TRACE_PARENT = /^(?!ff)[0-9a-f]{2}-(?!0{32})[0-9a-f]{32}-(?!0{16})[0-9a-f]{16}-[0-9a-f]{2}(-.*)?$/;
 const TRACE_STATE_LENGTH_MAX = 512;
 
-/** The event's trace attributes; null if there are none, or they are invalid. */
+/** The event's trace attributes, or null if they are missing or invalid. */
 export function traceOf(
   event: Readonly<Record<string, unknown>>,
 ): { readonly traceparent: string; readonly tracestate?: string } | null {
   const { traceparent, tracestate } = event;
   if (typeof traceparent !== 'string' || !TRACE_PARENT.test(traceparent)) return null;
-  // Without a tracestate that is too long, the trace is still valid.
+  // An oversized tracestate is dropped; the trace is still valid without it.
   const hasState = typeof tracestate === 'string' && tracestate !== '' && tracestate.length <= TRACE_STATE_LENGTH_MAX;
   return hasState ? { traceparent, tracestate } : { traceparent };
 }
 
-/** The event with the trace of the event that caused it, unless it has its own. */
+/** Returns the event with the trace context of `cause`, unless it already has one. */
 export function withTraceOf(cause: CloudEvent, event: EventInit): EventInit {
   if (event.traceparent !== undefined) return event;
   const trace = traceOf(cause);

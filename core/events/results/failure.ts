@@ -1,13 +1,15 @@
 /**
  * Describes a failure: its message, whether a retry can help, and its stack.
  *
- * Errors become text between threads, so `failureOf` reads these facts where the error is caught, and they travel as data.
- * Any thrown object with `retryable: false` is treated like a `NonRetryableError`.
+ * Errors lose their fields between threads, so `failureOf` extracts them as plain data where the error is caught. Any
+ * thrown object with `retryable: false` is treated like a `NonRetryableError`.
  */
 
 import { isError } from '../../kit/errors.ts';
 
-/** Thrown by a handler for an event that can never be handled: the pipeline's poison policy applies at once. */
+/**
+ * Throw this from a handler if the event can never succeed. The pipeline skips retries and applies its poison policy.
+ */
 export class NonRetryableError extends Error {
   readonly retryable = false;
 
@@ -17,7 +19,7 @@ export class NonRetryableError extends Error {
   }
 }
 
-/** Thrown by a handler to ask for a retry after `retryAfterMs` at the earliest. */
+/** Throw this from a handler to delay the next attempt by at least `retryAfterMs`. */
 export class RetryLaterError extends Error {
   readonly retryAfterMs: number;
 
@@ -29,12 +31,12 @@ export class RetryLaterError extends Error {
 }
 
 /**
- * Thrown by a handler whose target is away, such as a database that restarts. It is not the event's fault, so it uses no attempt:
- * the event is retried with growing pauses for up to `retry.unavailableMs`, and `status` says that the target is away.
+ * Throw this from a handler if a dependency is down, such as a restarting database. It does not count as an attempt.
+ * The event is retried with backoff for up to `retry.unavailableMs`, and `status` reports the outage.
  */
 export class UnavailableError extends Error {
   readonly unavailable = true;
-  /** The least pause before the next call. */
+  /** The minimum delay before the next call. */
   readonly retryAfterMs: number;
 
   constructor(message: string, options?: ErrorOptions & { readonly retryAfterMs?: number | undefined }) {
@@ -45,8 +47,8 @@ export class UnavailableError extends Error {
 }
 
 /**
- * Thrown by a propagator if another member has the deliveries now. Their effects must not be applied, because they are
- * delivered there again.
+ * A propagator throws this if the deliveries now belong to another member. That member receives them again, so their
+ * effects must not be applied here.
  */
 export class FencedError extends Error {
   readonly retryable = false;
@@ -57,20 +59,20 @@ export class FencedError extends Error {
   }
 }
 
-/** A failure in the form in which it crosses threads. */
+/** A failure as plain data that can cross threads. */
 export interface Failure {
   readonly message: string;
-  /** False: another attempt would fail as well. */
+  /** False if another attempt would also fail. */
   readonly retryable: boolean;
-  /** Least delay before the next attempt. Absent: only the pipeline's retry policy applies. */
+  /** The minimum delay before the next attempt. If absent, only the pipeline's retry policy applies. */
   readonly retryAfterMs?: number;
-  /** Stack of the error and its causes: see `stackOf`. Absent: no error was thrown. */
+  /** The stack trace of the error and its causes (see `stackOf`). Absent if no error was thrown. */
   readonly stack?: string | undefined;
-  /** The handler's target is away. */
+  /** A dependency of the handler is down. */
   readonly isUnavailable?: true;
 }
 
-/** Longest delay that a handler can ask for. */
+/** The longest delay that a handler can request. */
 const RETRY_AFTER_MS_MAX = 3_600_000;
 
 export function failureOf(error: unknown): Failure {
@@ -116,7 +118,7 @@ function contentOf(object: object): string {
   }
 }
 
-/** Most errors in one stack: the one thrown, and its causes. */
+/** The maximum number of errors in one stack trace, including causes. */
 const ERRORS_MAX = 6;
 /** Characters kept of each error: from its start, with the message, and from its end, with the last frames. */
 const HEAD_MAX = 500;

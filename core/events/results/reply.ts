@@ -1,9 +1,10 @@
 /**
  * Requests and their replies.
  *
- * A request is an event with two attributes: `replytopic` names the pipeline that answers, as `<pipeline>.replies`, and `replyid`
- * identifies the request. A pipeline takes both off before its operators and its handler see the event, so nothing that they emit
- * inherits them. The reply is an event of that topic, with the same `replyid` and one of these as its data:
+ * A request is an event with two attributes: `replytopic` names the pipeline that replies, as `<pipeline>.replies`, and
+ * `replyid` identifies the request. A pipeline removes both before its operators and its handler see the event, so
+ * nothing that they emit inherits them. The reply is an event of that topic, with the same `replyid` and one of these
+ * as its data:
  *
  *     { "reply": … }     { }: the handler returned none     { "error": { "reason", "message" } }
  */
@@ -12,7 +13,7 @@ import type { Delivery, HandlerResult } from '../contracts.ts';
 import { type CloudEvent, type EventInit, isRecord } from '../envelope/envelope.ts';
 import { losslessJson } from '../state/key-record.ts';
 
-/** Characters of a reply as JSON. */
+/** The maximum length of a reply's JSON, in characters. */
 export const REPLY_MAX = 256 * 1024;
 const MESSAGE_MAX = 2000;
 const ID_MAX = 200;
@@ -36,15 +37,18 @@ export interface RepliedResult extends HandlerResult {
 }
 
 export interface RequestOptions {
-  /** Which pipeline replies. Required if several pipelines handle the topic. */
+  /** The pipeline that replies. Required if several pipelines handle the topic. */
   readonly pipeline?: string | undefined;
-  /** How long to wait for the reply. The event is still handled after that. Default 30,000. */
+  /** How long to wait for the reply. A timeout does not cancel the event. Default 30,000. */
   readonly timeoutMs?: number | undefined;
-  /** Ends the wait like a timeout, and rejects with its reason. */
+  /** Stops waiting and rejects with the signal's reason. Like a timeout, it does not cancel the event. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** A request has no reply. After `timeout` and `closed` its event may still be handled; after the other reasons it was not. */
+/**
+ * A request got no reply. After `timeout` or `closed`, the event may still be handled. Any other reason means that it
+ * was not.
+ */
 export class RequestError extends Error {
   readonly reason: RefusalReason | 'timeout' | 'closed';
 
@@ -63,7 +67,7 @@ export function asRequest<Event extends EventInit>(event: Event, replytopic: str
   return { ...event, replytopic, replyid };
 }
 
-/** The delivery without the attributes of a request; with `replyId` if the reply has to go to this topic. */
+/** Removes the request attributes from a delivery, and sets `replyId` if the reply goes to this topic. */
 export function takeRequest(delivery: Delivery, replyTopic: string): Delivery {
   if (delivery.event.replytopic === undefined) return delivery;
   const { replytopic, replyid, ...event } = delivery.event;
@@ -74,7 +78,8 @@ export function takeRequest(delivery: Delivery, replyTopic: string): Delivery {
 
 /**
  * Adds the reply, if the event is a request.
- * @param returned  by the handler  @throws RangeError if the reply is too large; TypeError if JSON cannot express it
+ * @param returned  what the handler returned
+ * @throws RangeError if the reply is too large; TypeError if JSON cannot express it
  */
 export function withReply(result: HandlerResult, { replyId: id }: Delivery, returned: unknown): RepliedResult {
   if (id === undefined) return result;

@@ -1,6 +1,6 @@
 /**
- * One operation of a ZooKeeper transaction, as data. Pipelines, propagators and handlers collect them, and the runtime
- * commits all of them or none. A version of -1 means any.
+ * One operation of a ZooKeeper transaction. Pipelines, propagators and handlers collect operations, and the runtime
+ * commits them atomically. Version -1 matches any version.
  */
 
 export type ZnodeOp =

@@ -1,13 +1,13 @@
 /**
  * Event time and its progress: the watermark, kept in an operator's state.
  *
- * The watermark says that no older events are expected. It follows the newest event at a distance (`outOfOrderMs`). While a
- * partition is idle, ticks can advance it with the clock (`idleMs`), so that the last windows close. Events never do that: one
- * that has waited in the topic is as punctual as it was when it arrived.
+ * The watermark says that no older events are expected. It trails the newest event by `outOfOrderMs`. While a partition
+ * is idle, ticks can advance it with the clock (`idleMs`), so that the last windows close. Events never do that, so
+ * waiting in the topic does not make an event late.
  *
- * An event far ahead of the machine's clock is too early, and does not move the watermark. The exception is a stream that has
- * been in the future from its first event, such as a forecast. If an event of the present follows, the first one came from a
- * wrong clock, and event time starts again. Only then does the watermark go back.
+ * An event far ahead of the system clock is too early, and does not move the watermark. The exception is a stream that
+ * has been in the future since its first event, such as a forecast. If a present-day event follows, the first one came
+ * from a wrong clock, and event time restarts. Only then does the watermark move back.
  * Source: Akidau et al., "The Dataflow Model" (VLDB 2015).
  */
 
@@ -15,9 +15,9 @@ import type { CloudEvent } from '../envelope/envelope.ts';
 import type { StateStore } from './state-table.ts';
 
 export interface EventClockRules {
-  /** How much older than the newest event others may be and still count as in time. */
+  /** How much older than the newest event an event can be and still count as on time. */
   readonly outOfOrderMs: number;
-  /** Idle time after which the watermark advances with the clock; null: never. */
+  /** The idle time after which the watermark advances with the clock. Null means never. */
   readonly idleMs: number | null;
 }
 
@@ -31,19 +31,19 @@ interface Seen {
 /** Sorts before all keys that operators use for entries by time. */
 const KEY = '!clock';
 
-/** When the event happened; without a `time`, when it is handled. */
+/** The event's `time` in milliseconds, or `nowMs` if it has none. */
 export function eventTimeMs(event: CloudEvent, nowMs: number): number {
   return event.time === undefined ? nowMs : Date.parse(event.time);
 }
 
 interface EventClockOptions extends EventClockRules {
-  /** How far an event may be ahead of the machine's clock and of the newest event. */
+  /** How far an event can be ahead of both the system clock and the newest event. */
   readonly aheadMs: number;
-  /** Called when event time starts again, with a message for the log. */
+  /** Called with a log message when event time restarts. */
   readonly onRestart: (text: string) => void;
 }
 
-/** The watermark of an operator. It holds only rules; each partition's progress is in that partition's state. */
+/** Tracks an operator's watermark. The object holds only the rules; each partition's progress is in its state. */
 export class EventClock {
   readonly #options: EventClockOptions;
 
@@ -51,7 +51,7 @@ export class EventClock {
     this.#options = options;
   }
 
-  /** Takes the time of an event. @returns the watermark after it; null if the event is too early, which changes nothing */
+  /** Records an event's time. @returns the new watermark, or null if the event is too early and was ignored */
   observe(state: StateStore, timeMs: number, nowMs: number): number | null {
     const { aheadMs, outOfOrderMs, idleMs, onRestart } = this.#options;
     let seen = seenIn(state);
@@ -71,7 +71,7 @@ export class EventClock {
     return Math.max(floorMs, newestMs - outOfOrderMs);
   }
 
-  /** The watermark for a tick, with idle time. It lasts only as far as the tick then calls `keep`. */
+  /** Returns the watermark for a tick, advanced by idle time. The advance is temporary unless you call `keep`. */
   atTick({ state, nowMs, runningMs }: { state: StateStore; nowMs: number; runningMs: number }): number {
     const { outOfOrderMs, idleMs } = this.#options;
     const seen = seenIn(state);
@@ -83,7 +83,10 @@ export class EventClock {
     return Math.max(seen.floorMs, seen.newestMs + (isIdle ? silentMs : 0) - outOfOrderMs);
   }
 
-  /** Keeps the watermark at this time or later, because results up to it are out. Silence beyond it makes no event late. */
+  /**
+   * Keeps the watermark at or after this time. Call it once you have emitted results up to that time. Idle time beyond
+   * it makes no event late.
+   */
   keep(state: StateStore, watermarkMs: number): void {
     const seen = seenIn(state);
     if (seen !== null && watermarkMs > seen.floorMs) store(state, { ...seen, floorMs: watermarkMs });
@@ -92,7 +95,7 @@ export class EventClock {
 
 /**
  * Updates the watermark with an event's time. @returns the watermark, -Infinity before the first event
- * @deprecated Use `EventClock`. This takes a backlog for idle time, and trusts every sender's clock.
+ * @deprecated Use `EventClock`. This function mistakes a backlog for idle time, and trusts every sender's clock.
  */
 export function observeTime(state: StateStore, timeMs: number, nowMs: number, rules: EventClockRules): number {
   const before = seenIn(state);
@@ -105,7 +108,7 @@ export function observeTime(state: StateStore, timeMs: number, nowMs: number, ru
   return watermark(state, nowMs, rules);
 }
 
-/** The present watermark. @deprecated Use `EventClock`. */
+/** The current watermark. @deprecated Use `EventClock`. */
 export function watermark(state: StateStore, nowMs: number, { outOfOrderMs, idleMs }: EventClockRules): number {
   const seen = seenIn(state);
   if (seen === null) return Number.NEGATIVE_INFINITY;
@@ -129,7 +132,9 @@ function seenIn(state: StateStore): Seen | null {
   return isSeen ? { newestMs, atMs, floorMs } : null;
 }
 
-/** A time as part of a key that sorts like the time itself, from long before 1970 until 9999-12-31. */
+/**
+ * Encodes a time as a string that sorts chronologically, for use in keys. Works from long before 1970 until 9999-12-31.
+ */
 export function timeKey(ms: number): string {
   // Shifted to be positive, because negative numbers sort in the wrong order as text.
   return Math.max(0, Math.round(ms) + 1e15)
@@ -137,7 +142,7 @@ export function timeKey(ms: number): string {
     .padStart(16, '0');
 }
 
-/** The time in a key that `timeKey` created. */
+/** Decodes a string from `timeKey`. */
 export function timeOfKey(text: string): number {
   return Number(text) - 1e15;
 }

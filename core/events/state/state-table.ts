@@ -11,15 +11,18 @@
 import { SortedKeys } from './sorted-keys.ts';
 
 export interface StateStore {
-  /** The value, or undefined. Do not modify it in place. */
+  /** Returns the value, or undefined. Don't mutate it. */
   get(key: string): unknown;
-  /** @param value  JSON, not undefined  @throws RangeError if the table is full */
+  /**
+   * @param value  any JSON value, not undefined
+   * @throws RangeError if the table is full
+   */
   put(key: string, value: unknown): void;
   /** Does nothing if there is no such key. */
   delete(key: string): void;
   /**
-   * Entries from `from` to before `below`, ascending by UTF-16 code units, as they are at the time of the call.
-   * @param max  most entries; default: all
+   * Returns a snapshot of the entries from `from` (inclusive) to `below` (exclusive), sorted by UTF-16 code units.
+   * @param max  the maximum number of entries. Default: all
    */
   range(from: string, below: string, max?: number): readonly (readonly [key: string, value: unknown])[];
 }

@@ -8,36 +8,44 @@
 import { EventZnodeError, type JsonFields, jsonBytes, parseJsonZnode, wholeNumber } from './json-znode.ts';
 
 export interface TopicSettings {
-  /** 1 … 1,024. Default 1. */
+  /** From 1 to 1,024. Default 1. */
   readonly partitions: number;
-  /** How partitions are assigned to replicas: `ring`, a hash ring; or `modulo`, h(x) = (x mod p) + 1. Default ring. */
+  /**
+   * How partitions are assigned to replicas: by a hash `ring`, or by `modulo`, h(x) = (x mod p) + 1. Default `ring`.
+   */
   readonly placement: 'ring' | 'modulo';
-  /** Whether events are synced to disk before the producer is answered. Without it, a machine crash loses events. Default true. */
+  /**
+   * Whether events are synced to disk before they are acknowledged. If false, a machine crash can lose events. Default
+   * true.
+   */
   readonly fsync: boolean;
-  /** Age after which events are deleted, by whole segments; null: never. Default null. */
+  /** The age after which events are deleted, a segment at a time. Default null: never. */
   readonly retentionMs: number | null;
-  /** Size of a partition above which its oldest segments are deleted; null: never. Default null. */
+  /** The partition size above which the oldest segments are deleted. Default null: no limit. */
   readonly retentionBytes: number | null;
-  /** `delete`: by age and size; `compact`: keep only the last event of each key; or both. Default delete. */
+  /**
+   * `delete` removes events by age and size, `compact` keeps only the last event of each key, and `both` does both.
+   * Default `delete`.
+   */
   readonly cleanup: 'delete' | 'compact' | 'both';
-  /** Default none. */
+  /** Default `none`. */
   readonly compression: 'none' | 'gzip' | 'snappy';
-  /** Size at which a new segment file begins. Default 64 MiB. */
+  /** The size at which a new segment file starts. Default 64 MiB. */
   readonly segmentBytes: number;
-  /** Age at which a new segment file begins; null: never. Default 7 days. */
+  /** The age at which a new segment file starts, or null for never. Default 7 days. */
   readonly segmentMs: number | null;
-  /** How long events with the same source and id count as duplicates; 0: no deduplication. Default 0. */
+  /** How long events with the same source and id count as duplicates. Default 0: no deduplication. */
   readonly dedupeMs: number;
-  /** Most ids remembered for each partition. Default 100,000. */
+  /** The maximum number of ids remembered per partition. Default 100,000. */
   readonly dedupeCount: number;
   /**
-   * Kafka's configs of the topic that no other setting stands for, by their names there: clients read them back. See
-   * core/events/kafka/door/configs.ts. Missing: none, or those that the topic has.
+   * Kafka topic configs that have no equivalent setting, by their Kafka names. Clients can read them back (see
+   * core/events/kafka/door/configs.ts). If omitted, the topic keeps the ones that it has.
    */
   readonly kafkaConfigs?: Readonly<Record<string, string>>;
 }
 
-/** Settings that are left out stay as the topic has them; a new topic gets their defaults. */
+/** Topic settings to change. Omitted settings keep their values, or get their defaults in a new topic. */
 export type NamedSettings = { readonly [Key in keyof TopicSettings]?: TopicSettings[Key] | undefined };
 
 export function withNamed(settings: TopicSettings, named: NamedSettings): TopicSettings {

@@ -1,5 +1,6 @@
 /**
- * Consistent hashing with bounded loads: the ring's owner, unless that member is full, and then the next one round.
+ * Consistent hashing with bounded loads: a key goes to its owner on the ring or, if that member is full, to the next
+ * one.
  *
  * No member gets more than `ceil(slack × keys / members)` keys, however unlucky the hashes. The result depends on the
  * set of keys and of members alone, never on the order in which they are listed.
@@ -8,10 +9,13 @@
 
 import { type HashRing, ringHash } from './hash-ring.ts';
 
-/** A member may hold this many times the mean. Nearer to 1 is more even and moves more keys at a change. */
+/**
+ * A member can hold this multiple of the mean load. Values closer to 1 balance better but move more keys when members
+ * change.
+ */
 export const LOAD_SLACK = 1.25;
 
-/** Most keys that one member may get. */
+/** The maximum number of keys per member. */
 export function loadLimit({ keys, members, slack = LOAD_SLACK }: LoadQuestion): number {
   if (slack < 1) throw new RangeError(`slack ${slack} is below 1: the keys would not fit`);
   return members === 0 ? 0 : Math.ceil((slack * keys) / members);
@@ -24,10 +28,10 @@ export interface LoadQuestion {
 }
 
 /**
- * Owner of each key.
- * @param keys   without repetition
+ * Assigns each key to a member.
+ * @param keys   must be unique
  * @param slack  1 or more, default `LOAD_SLACK`
- * @returns one entry for each key; empty when the ring is
+ * @returns the owner of each key, or an empty map if the ring is empty
  */
 export function assignBounded(
   ring: HashRing,

@@ -1,25 +1,28 @@
 /**
- * A consistent hash ring: who owns a key, so that a member's coming or leaving moves only the keys it owns.
+ * A consistent hash ring. When a member joins or leaves, only its own keys move.
  *
- * Each member stands at many points of the ring (virtual nodes), which evens out the shares; a key belongs to the member
- * at the first point at or after the key's hash. A ring is a value: adding or removing a member makes another ring.
+ * Each member has many points on the ring (virtual nodes), which evens out the load. A key belongs to the member with
+ * the first point at or after the key's hash. Rings are immutable: adding or removing a member returns a new ring.
  * Source: Karger et al., "Consistent Hashing and Random Trees" (STOC 1997).
  */
 
 import { murmur2OfText } from '../murmur2.ts';
 
-/** Points of one member on the ring. With 128 the largest share of 3 to 10 members stays within about 1.3 of the mean. */
+/**
+ * The number of points per member. With 128 points and 3 to 10 members, the largest share stays within about 1.3 times
+ * the mean.
+ */
 export const VIRTUAL_NODES = 128;
 
 export class HashRing {
-  /** In the order given, without repetition. */
+  /** In the order given, without duplicates. */
   readonly members: readonly string[];
   readonly #virtualNodes: number;
   /** Hashes of the points, ascending, and the member (index into `members`) at each. */
   readonly #points: Uint32Array;
   readonly #owners: Uint16Array;
 
-  /** @throws RangeError without a virtual node, or with more members than 65,535 */
+  /** @throws RangeError if there are no virtual nodes, or more than 65,535 members */
   constructor(members: readonly string[], virtualNodes: number = VIRTUAL_NODES) {
     if (!Number.isInteger(virtualNodes) || virtualNodes < 1) throw new RangeError(`${virtualNodes} virtual nodes`);
     this.members = [...new Set(members)];
@@ -36,13 +39,13 @@ export class HashRing {
     this.#owners = Uint16Array.from(points, (point) => point.owner);
   }
 
-  /** Member that owns the key; null on an empty ring. */
+  /** The member that owns the key, or null if the ring is empty. */
   ownerOf(key: string): string | null {
     for (const member of this.walkFrom(key)) return member;
     return null;
   }
 
-  /** Every member once, in the order in which the ring passes a key on when owners are full or gone. */
+  /** Yields each member once, in the key's fallback order: its owner first, then the next members on the ring. */
   *walkFrom(key: string): IterableIterator<string> {
     const count = this.#points.length;
     const start = this.#firstAtOrAfter(ringHash(key));
@@ -79,7 +82,7 @@ export class HashRing {
   }
 }
 
-/** Place of a text on the ring, 0 … 2^32-1. */
+/** A string's position on the ring, from 0 to 2^32-1. */
 export function ringHash(text: string): number {
   return murmur2OfText(text) >>> 0;
 }

@@ -1,16 +1,16 @@
 /**
- * The seed's placement: h(x) = (x mod p) + 1.
+ * Placement by modulo: h(x) = (x mod p) + 1.
  *
- * Simple and even, and it moves almost every key when p changes; the hash ring beside it exists for that reason.
- * Selectable, and the yardstick that the ring is measured against.
+ * It is simple and even, but moves almost every key when p changes, which the hash ring avoids. You can select it, and
+ * it is the baseline that the ring is measured against.
  */
 
 /**
- * Place of the number x among p places.
- * @param x  a whole number, 0 or more
- * @param p  how many places there are, 1 or more
- * @returns  1 … p
- * @throws RangeError when x or p is outside its range
+ * Maps the number x to one of p slots.
+ * @param x  a non-negative integer
+ * @param p  the number of slots, at least 1
+ * @returns a slot from 1 to p
+ * @throws RangeError if x or p is out of range
  */
 export function placeByModulo({ x, p }: { readonly x: number; readonly p: number }): number {
   if (!Number.isSafeInteger(x) || x < 0) throw new RangeError(`x is ${x}, not a whole number of 0 or more`);

@@ -12,17 +12,20 @@ import { placeByModulo } from './modulo.ts';
 
 export interface OwnersQuestion {
   readonly placement: 'ring' | 'modulo';
-  /** Set apart the partitions of different topics: the ring's keys are `<topic>/<partition>`. */
+  /** Keeps the partitions of different topics apart: the ring's keys are `<topic>/<partition>`. */
   readonly topic: string;
-  /** The current owner of each partition; null: none yet. */
+  /** The current owner of each partition, or null if it has none yet. */
   readonly owners: readonly (string | null)[];
   /** Replicas that can own partitions. */
   readonly live: readonly string[];
-  /** Of those, the ones that have just come (back). */
+  /** The live replicas that have just joined or rejoined. */
   readonly returning: ReadonlySet<string>;
 }
 
-/** @returns an owner for each partition; the previous ones if no replica is live */
+/**
+ * Assigns partitions to live replicas. @returns an owner for each partition, or the previous owners if no replica is
+ * live
+ */
 export function planOwners(question: OwnersQuestion): readonly (string | null)[] {
   const { placement, owners, live } = question;
   if (live.length === 0) return owners;

@@ -65,13 +65,13 @@ export const SECTIONS = {
   schemas: record(written(TOPIC_SCHEMA_SETTINGS), plainName()),
 };
 
-/** The checked content of a file, without defaults. */
+/** The validated content of a file, without defaults. */
 export type Sections = NonNullable<ReturnType<typeof CONFIGURATION.read>>;
 export const CONFIGURATION = written(SECTIONS);
 
 /**
- * The same type with every key optional, at every depth. Enumerated values may be any string for the compiler, because TypeScript widens
- * them in a separate object literal; the start checks them.
+ * Makes every key optional, at every depth. The compiler accepts any string for an enum value, because TypeScript
+ * widens literals in a separate object; they are validated at startup.
  */
 type Loose<Value> = Value extends string
   ? Value | (string & Record<never, never>)
@@ -81,7 +81,7 @@ type Loose<Value> = Value extends string
       ? { readonly [Key in keyof Value]?: Loose<Value[Key]> | undefined }
       : Value;
 
-/** One key of a section, with its comment but another type. */
+/** One key of a section, with its doc comment but a different type. */
 type Key<Shape extends Fields, Name extends keyof Shape, Value> = {
   readonly [Same in keyof Pick<Shape, Name>]?: Value | undefined;
 };
@@ -128,8 +128,8 @@ export interface Configuration
     > {}
 
 /**
- * Returns the configuration unchanged, and gives an editor its type: `export default defineConfig({ … })` in a `threadkeeper.config.js`
- * or `.ts`.
+ * Returns the configuration unchanged, so that your editor knows its type. Use `export default defineConfig({ … })` in
+ * `threadkeeper.config.js` or `.ts`.
  */
 export function defineConfig(config: Configuration): Configuration {
   return config;

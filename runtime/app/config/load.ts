@@ -25,15 +25,15 @@ import { fillVariables, type Placeholders } from './variables.ts';
 
 export interface LoadOptions {
   /**
-   * The file to read. Default, also for an empty list: the one in `THREADKEEPER_CONFIG`, or a search in `cwd`. A list contains the zoo.cfg
-   * of each server of an ensemble.
+   * The file to read, or a list with each server's zoo.cfg. If omitted or empty, `THREADKEEPER_CONFIG` names the file,
+   * or `cwd` is searched.
    */
   readonly file?: string | readonly string[] | undefined;
-  /** The content instead of a file, for programs. Relative paths start in `directory`. */
+  /** An inline configuration, instead of a file. Relative paths are resolved against `directory`. */
   readonly inline?: unknown;
-  /** For `inline`: where relative paths start. Default `cwd`. */
+  /** For `inline`: the base of relative paths. Default `cwd`. */
   readonly directory?: string;
-  /** For `inline`: its name in problems. Default `the program`. */
+  /** For `inline`: its name in error messages. Default `the program`. */
   readonly origin?: string;
   /** Ensemble settings from flags, for example `{ replicas: 5 }`. Undefined values are ignored. */
   readonly flags?: Readonly<Record<string, unknown>>;
@@ -43,17 +43,20 @@ export interface LoadOptions {
 
 export interface LoadedConfig {
   readonly config: Config;
-  /** The sections other than `ensemble`, as written: without defaults, and without the values of variables. */
+  /** The sections other than `ensemble`, as written: no defaults are added, and variables are not expanded. */
   readonly sections: Omit<Sections, '$schema' | 'ensemble'>;
-  /** The strings of `config` that have values of variables, as they were written. */
+  /** The original form of the strings in `config` that contain variables. */
   readonly placeholders: Placeholders;
-  /** A flag, a variable, a file or `default`, by key: `ensemble.clientPort` and so on for the ensemble, otherwise the section. */
+  /**
+   * Where each value came from: a flag, a variable, a file or `default`. Ensemble settings have keys like
+   * `ensemble.clientPort`; other keys name a section.
+   */
   readonly origins: Readonly<Record<string, string>>;
-  /** Settings that have no effect here, reduce security, or were probably meant differently, one line each. */
+  /** One line for each setting that has no effect, reduces security, or is probably a mistake. */
   readonly warnings: readonly string[];
-  /** Absolute path of the configuration file; null: none. */
+  /** The absolute path of the configuration file, or null. */
   readonly file: string | null;
-  /** Where relative paths of plugins and their options start. */
+  /** The base of relative paths in plugins and their options. */
   readonly directory: string;
 }
 

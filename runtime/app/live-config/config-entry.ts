@@ -26,9 +26,9 @@ export interface ConfigEntry {
   /** SHA-256 of `config` and `checksums`, in hexadecimal. */
   readonly digest: string;
   readonly config: unknown;
-  /** Paths of values that are left out. */
+  /** The paths of the omitted values. */
   readonly hidden: readonly Path[];
-  /** Of the URLs and headers among them; missing if there are none. */
+  /** Checksums of the omitted URLs and headers. Absent if there are none. */
   readonly checksums?: Readonly<Record<string, number>>;
 }
 

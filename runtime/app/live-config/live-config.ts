@@ -3,8 +3,9 @@
  *
  *     file, content or history entry ─▶ checked as at a start ─▶ plan ─▶ reload, which also records it
  *
- * Only one change runs at a time. A second one is refused, and so is one that was planned against an older configuration. Relative paths
- * start where they do for the process's own file, whatever file is applied. Changes that need a restart are reported, not made.
+ * Only one change runs at a time. A concurrent change is rejected, and so is one that was planned against an older
+ * configuration. Relative paths always resolve against the process's own configuration file. Changes that need a
+ * restart are reported, not applied.
  *
  * If several processes share the configuration, the others follow the one that applies a change (`follow`). One that cannot, for example
  * because a plugin is missing on its machine, keeps its configuration and logs the reason. Where authentication is configured, a stored
@@ -50,14 +51,14 @@ interface LiveConfigOptions {
   readonly pipelines: Pipelines;
   readonly znodes: EventZnodes;
   readonly own: Pick<OwnZnodes, 'claim' | 'readTrusted'>;
-  /** The configuration at the start of the process. */
+  /** The configuration that the process started with. */
   readonly loaded: LoadedConfig;
-  /** Flags, environment and directory of the start, which apply to every file. */
+  /** The flags, environment and working directory at startup. They apply to every file. */
   readonly start: Pick<LoadOptions, 'flags' | 'env' | 'cwd'>;
-  /** Creates missing znodes of the configuration. */
+  /** Creates the configured znodes that don't exist yet. */
   readonly seed: (znodes: Config['znodes']) => Promise<void>;
   readonly log: Log;
-  /** The default author: the user of the process. */
+  /** The default author: the user who runs the process. */
   readonly author: string;
   /** Milliseconds since 1970. */
   readonly nowMs: () => number;
@@ -69,36 +70,39 @@ interface LiveConfigOptions {
 
 /** The configuration that a process runs. */
 export interface ConfigCondition {
-  /** Its number; 0: none was recorded. */
+  /** The configuration's number, or 0 if none was recorded. */
   readonly number: number;
-  /** Why it could not follow to a later one; null: no problem. */
+  /** Why the process could not apply a newer configuration, or null. */
   readonly problem: string | null;
 }
 
-/** A file, its content, or neither: the file that the process was started with. */
+/** A configuration file or its content. With neither, the file that the process started with is used. */
 export interface ConfigSource {
   readonly file?: string;
   readonly content?: unknown;
 }
 
 export interface Applying {
-  /** The number that the plan was made against: another running configuration is a conflict. Default: any. */
+  /**
+   * The configuration number that you planned against. If another one is running, the change fails with a conflict.
+   * Default: no check.
+   */
   readonly expected?: number;
-  /** At most 100 characters. Default: the user of the process. */
+  /** At most 100 characters. Default: the user who runs the process. */
   readonly author?: string;
   /** At most 500 characters. Default: none. */
   readonly comment?: string;
 }
 
 export interface ConfigPlan extends Plan {
-  /** Number of the running configuration; 0: none was recorded. */
+  /** The number of the running configuration, or 0 if none was recorded. */
   readonly number: number;
-  /** The file, or another name for what was planned. */
+  /** The planned configuration's file, or another name for its source. */
   readonly origin: string;
 }
 
 export interface AppliedConfig extends ConfigPlan {
-  /** False: there was nothing to do. `number` is that of the running configuration. */
+  /** False if there was nothing to change. `number` then identifies the running configuration. */
   readonly changed: boolean;
 }
 
@@ -133,12 +137,12 @@ export class LiveConfig {
     this.#placeholders = new Map(options.loaded.placeholders);
   }
 
-  /** The file that the process was started with; null: none. */
+  /** The file that the process started with, or null. */
   get file(): string | null {
     return this.#options.loaded.file;
   }
 
-  /** What runs, as it may be shown, and where each setting comes from. */
+  /** The running configuration without secrets, and the origin of each setting. */
   get inForce() {
     const { loaded, pipelines } = this.#options;
     const config = shownConfig(pipelines.config, this.#placeholders);
@@ -146,7 +150,7 @@ export class LiveConfig {
     return { file: loaded.file, config, origins: loaded.origins, said: shown(this.#sections), hidden };
   }
 
-  /** One that was applied, without its secrets. @throws RangeError for a number that is not kept */
+  /** Returns an applied configuration, without its secrets. @throws RangeError if the number is not in the history */
   async entry(number: number): Promise<ConfigEntry> {
     const entry = await this.#history.entry(number);
     // Earlier releases stored URLs and headers.
@@ -157,28 +161,34 @@ export class LiveConfig {
     return this.#condition;
   }
 
-  /** What `apply` would do. Changes nothing. @throws ConfigError, PluginError like a start */
+  /** Returns what `apply` would do, without changing anything. @throws ConfigError or PluginError, as at startup */
   async plan(source: ConfigSource = {}): Promise<ConfigPlan> {
     return await this.#planOf(await this.#load(source));
   }
 
   /**
-   * Applies a configuration as a whole or not at all. Resolves once it is recorded and its events flow.
-   * @throws ConfigError, PluginError, ConfigConflictError, Error: everything continues as before
+   * Applies a configuration atomically. Resolves once it is recorded and events are flowing.
+   * @throws ConfigError, PluginError, ConfigConflictError or Error, with the old configuration still running
    */
   async apply(source: ConfigSource = {}, applying: Applying = {}): Promise<AppliedConfig> {
     const apply = async (last: Applied) => await this.#apply(await this.#load(source), last, applying);
     return await this.#alone(apply, applying.expected);
   }
 
-  /** Applies an earlier configuration again, as a new one. @throws RangeError for one that is not kept; as `apply` */
+  /**
+   * Reapplies an earlier configuration under a new number.
+   * @throws RangeError if the number is not in the history, or the errors of `apply`
+   */
   async rollback(number: number, applying: Applying = {}): Promise<AppliedConfig> {
     const comment = applying.comment ?? `rollback to ${number}`;
     const apply = async (last: Applied) => await this.#apply(await this.#entry(number), last, { ...applying, comment });
     return await this.#alone(apply, applying.expected);
   }
 
-  /** What a rollback would do. Changes nothing. @throws as `plan`; RangeError for a number that is not kept */
+  /**
+   * Returns what `rollback` would do, without changing anything.
+   * @throws RangeError if the number is not in the history, or the errors of `plan`
+   */
   async planRollback(number: number): Promise<ConfigPlan> {
     return await this.#planOf(await this.#entry(number));
   }
@@ -190,7 +200,7 @@ export class LiveConfig {
 
   /**
    * Applies the configuration that another process has applied. Never rejects: `condition` and the log show the outcome.
-   * @param data  the data of the znode with the last configuration; null: none
+   * @param data  the data of the znode that holds the latest configuration, or null
    */
   async follow(data: Uint8Array | null): Promise<void> {
     if (data === null || data.length === 0) return;
@@ -202,8 +212,9 @@ export class LiveConfig {
   }
 
   /**
-   * At a start the file wins: it is recorded if it differs from the last applied configuration. With other processes it wins only if it
-   * was never applied before: a machine that returns with an old file must not undo later changes. Never rejects.
+   * Records the startup configuration if it differs from the last applied one. With other processes, it does so only if
+   * that configuration was never applied before: a machine that returns with an old file must not undo later changes.
+   * Never rejects.
    */
   async recordStart(): Promise<void> {
     const { log, loaded, isShared, own } = this.#options;

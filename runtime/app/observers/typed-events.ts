@@ -1,4 +1,6 @@
-/** What `events` does in this process and in a remote one alike: it applies a topic's definition, and reports gaps. */
+/**
+ * The part of `events` that local and remote runtimes share: it applies a topic's definition and reports gaps.
+ */
 
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import {
@@ -15,7 +17,7 @@ import { Observable } from '../../kit/rxjs.ts';
 /** A subscriber without `onGap` logs at most one gap in this time, and then how many more there were. */
 const WARN_EVERY_MS = 10_000;
 
-/** Events that a subscriber does not get. */
+/** Describes events that a subscriber missed. */
 export interface Gap {
   readonly topic: string;
   readonly reason: string;

@@ -1,6 +1,6 @@
 /**
- * Calls the HTTP API of a running process. A call waits for a process that is away, but is never sent twice: it may have been carried
- * out. A stream is opened again and again until its reader leaves.
+ * Calls the HTTP API of a running process. A call waits while the process is unreachable, but is never sent twice,
+ * because it may already have been executed. A stream reconnects until its reader leaves.
  */
 
 import { once } from 'node:events';
@@ -17,13 +17,13 @@ const PAUSE_MS = { first: 50, max: 1000 };
 const SILENCE_MS = 4 * HEARTBEAT_MS;
 /** Below the 5 s after which the server closes an idle connection, so that no call meets that moment. */
 const IDLE_MS = 3000;
-/** Connections for calls. Requests wait for handlers, so they have their own and hold up nothing else. */
+/** Connection pool sizes. Requests wait for handlers, so they get a separate pool and don't block other calls. */
 const SOCKETS = { calls: 32, requests: 256 };
 
-/** The process cannot be reached, or refuses this client. */
+/** The process is unreachable or rejects this client. */
 export class RuntimeConnectionError extends Error {
   readonly code: 'UNREACHABLE' | 'CONNECTION_LOST' | 'REFUSED' | 'CLOSED';
-  /** `unknown`: the process may have carried out the call. */
+  /** `unknown` means that the process may have executed the call. */
   readonly applied: 'no' | 'unknown';
 
   constructor(code: RuntimeConnectionError['code'], message: string) {
@@ -71,7 +71,10 @@ export class HttpLink {
     this.#agents = { calls: agent(SOCKETS.calls), requests: agent(SOCKETS.requests), streams: new this.#http.Agent() };
   }
 
-  /** @param body  JSON @throws RuntimeConnectionError; TypeError for parameters that the process refuses */
+  /**
+   * @param body  JSON
+   * @throws RuntimeConnectionError; TypeError if the process rejects the parameters
+   */
   async call<Answer>(name: string, body: string, { lane = 'calls', signal }: Sending = {}): Promise<Answer> {
     const startedMs = monotonicMs();
     return await withAnySignal([this.#closing.signal, ...(signal === undefined ? [] : [signal])], async (until) => {
@@ -92,7 +95,8 @@ export class HttpLink {
 
   /**
    * Reads a stream until the signal is aborted or the link closes.
-   * @throws what the process answers before the first piece, unless it is only away. Later, a restart may be the cause, so it retries
+   * @throws any error response before the first chunk, unless the process is just unreachable. Later errors may come
+   * from a restart, so they are retried.
    */
   async follow<Piece>(name: string, following: Following<Piece>): Promise<void> {
     await withAnySignal([this.#closing.signal, following.signal], async (signal) => {

@@ -1,4 +1,6 @@
-/** A running process as another program sees it: the methods of `Runtime` for events and state, over its HTTP API. */
+/**
+ * A client for a running process: the event and state methods of `Runtime`, over its HTTP API.
+ */
 
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import type { RequestOptions } from '../../../core/events/results/reply.ts';
@@ -28,19 +30,19 @@ import { RemoteMember } from './remote-member.ts';
 import { RemotePublisher } from './remote-publisher.ts';
 
 export interface ConnectRuntimeOptions {
-  /** `ensemble.ui.password` of the process. */
+  /** The process's `ensemble.ui.password`. */
   readonly password?: string | undefined;
-  /** For an `https` address: the certificate authority to trust, as PEM. Default: those of Node.js. */
+  /** For an `https` address: the certificate authority to trust, as PEM. Default: Node.js's root certificates. */
   readonly ca?: string | Buffer | undefined;
-  /** How long a call waits for a process that is away. Default 30,000. Observables wait without a limit. */
+  /** How long a call waits for an unreachable process. Default 30,000. Observables wait indefinitely. */
   readonly connectTimeoutMs?: number | undefined;
   /** Where warnings go. Default: stderr. */
   readonly log?: Log | undefined;
 }
 
 /**
- * Connects to a running process by the address of its web page (`ensemble.ui`).
- * @throws RuntimeConnectionError if it cannot be reached within `connectTimeoutMs`, or refuses the password
+ * Connects to a running process at the address of its web page (`ensemble.ui`).
+ * @throws RuntimeConnectionError if it cannot be reached within `connectTimeoutMs`, or rejects the password
  */
 export async function connectRuntime(
   address: string | URL,
@@ -79,7 +81,10 @@ export class RemoteRuntime {
     this.#warnOfJson = jsonWarnings(log, () => true);
   }
 
-  /** As `Runtime.publish`. @throws RuntimeConnectionError too, whose `applied` says whether the events may be in the topic */
+  /**
+   * Like `Runtime.publish`.
+   * @throws RuntimeConnectionError, whose `applied` says whether the events may have been published
+   */
   publish<Topic extends TopicRef>(
     topic: Topic,
     events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
@@ -91,7 +96,10 @@ export class RemoteRuntime {
     });
   }
 
-  /** As `Runtime.request`. @throws RuntimeConnectionError too, whose `applied` says whether the event may be in the topic */
+  /**
+   * Like `Runtime.request`.
+   * @throws RuntimeConnectionError, whose `applied` says whether the event may have been published
+   */
   async request<Topic extends TopicRef>(
     topic: Topic,
     event: EventInitOf<Topic>,
@@ -103,7 +111,10 @@ export class RemoteRuntime {
     return await readReply(topic, valueIn(outcome));
   }
 
-  /** As `Runtime.events`. After a lost connection it resumes where it was if the topic is in the event log, and reports a gap if not. */
+  /**
+   * Like `Runtime.events`. After a reconnect, it resumes where it left off if the topic is in the event log, and
+   * otherwise reports a gap.
+   */
   events<Topic extends TopicRef>(topic: Topic, options: EventsOptions = {}): Observable<EventOf<Topic>> {
     const name = topicName(topic);
     const source = new Observable<CloudEvent | string>((subscriber) => {
@@ -125,7 +136,7 @@ export class RemoteRuntime {
     return typedEvents(source, { ...options, topic, warn: this.#warn });
   }
 
-  /** As `Runtime.consumer`. After a lost connection it joins again, and gets what was not committed. */
+  /** Like `Runtime.consumer`. After a reconnect, it rejoins the group and receives the uncommitted events again. */
   async consumer<Topic extends TopicRef, Ack extends 'auto' | 'manual' = 'auto'>(
     topic: Topic,
     options: ConsumerOptions & { readonly ack?: Ack },
@@ -139,12 +150,12 @@ export class RemoteRuntime {
     return new EventConsumer({ source, topic, options, warn: this.#warn });
   }
 
-  /** As `Runtime.stateOf`. */
+  /** Like `Runtime.stateOf`. */
   async stateOf<State = unknown>(pipeline: string, key: string): Promise<State | undefined> {
     return valueIn(await this.#link.call<Outcome<State>>('runtime.stateOf', JSON.stringify({ pipeline, key })));
   }
 
-  /** As `Runtime.stateOf$`. After a lost connection it emits the present state, if that has changed. */
+  /** Like `Runtime.stateOf$`. After a reconnect, it emits the current state if it has changed. */
   stateOf$<State = unknown>(pipeline: string, key: string): Observable<State | undefined> {
     return new Observable((subscriber) => {
       let last: string | null = null;
@@ -165,7 +176,10 @@ export class RemoteRuntime {
     });
   }
 
-  /** Waits for publishes that are under way, closes the consumers, and completes the observables. The process runs on. Idempotent. */
+  /**
+   * Waits for pending publishes, closes the consumers, and completes the observables. The remote process keeps running.
+   * Idempotent.
+   */
   async close(): Promise<void> {
     await Promise.allSettled([...this.#publishing, ...Array.from(this.#members, (member) => member.close())]);
     this.#link.close();

@@ -1,6 +1,6 @@
 /**
- * Faults that a test injects into one pipeline, each a given number of times: a handler that throws or hangs, a transaction whose
- * request or reply is lost. `hits` counts how often a fault occurred, so that no test passes because nothing went wrong.
+ * Faults that a test injects into a pipeline a given number of times: a handler that throws or hangs, or a transaction
+ * whose request or reply is lost. `hits` counts how often a fault fired, so a test can check that it really did.
  */
 
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
@@ -14,23 +14,25 @@ export const FAULTS_MAX = 1000;
 /** The pipeline's handler throws or hangs. */
 export interface HandlerFault {
   readonly at: 'handler';
-  /** How often. Default 1. */
+  /** How many times the fault fires. Default 1. */
   readonly times?: number;
-  /** The error that it throws, or `hang`: it never answers, until `timeoutMs` ends it. Default: an error that is retried. */
+  /** The error to throw, or `hang` to block until `timeoutMs`. Default: a retryable error. */
   readonly with?: Error | 'hang';
-  /** The events on which it fails. A batch fails if one of its events matches. Default: all. */
+  /** Selects the events that fail. A batch fails if any of its events matches. Default: all. */
   readonly when?: (event: CloudEvent) => boolean;
 }
 
-/** The request of a transaction is lost, so that nothing is applied, or its reply, so that everything is. */
+/** Drops a transaction's request (nothing is applied) or its reply (everything is applied). */
 export interface LostTransaction {
   /**
-   * `commit`: the effects of a handler with its offsets. `publish`: events from outside, or from a generator without a checkpoint, over
-   * propagator `log`. `checkpoint`: events of a generator together with its checkpoint.
+   * Which transaction fails.
+   * - `commit`: a handler's effects and offsets.
+   * - `publish`: events published to a `log` topic by your program, or by a generator without a checkpoint.
+   * - `checkpoint`: a generator's events and checkpoint.
    */
   readonly at: 'commit' | 'publish' | 'checkpoint';
   readonly lost: 'request' | 'reply';
-  /** How often. Default 1. */
+  /** How many times the fault fires. Default 1. */
   readonly times?: number;
 }
 
@@ -38,11 +40,11 @@ export type TopologyFault = HandlerFault | LostTransaction;
 
 /** The state of an injected fault. */
 export interface InjectedFault {
-  /** How often it has occurred. */
+  /** How many times it has fired. */
   readonly hits: number;
-  /** How often it will still occur. */
+  /** How many more times it will fire. */
   readonly left: number;
-  /** Stops it from occurring. Idempotent. */
+  /** Cancels the fault. Idempotent. */
   cancel(): void;
 }
 
@@ -60,7 +62,7 @@ interface Pending extends Target {
 export class InjectedFaults {
   readonly #pending = new Set<Pending>();
 
-  /** @throws RangeError unless `times` is a whole number from 1, and for more than `FAULTS_MAX` faults */
+  /** @throws RangeError if `times` is not a positive integer, or there are more than `FAULTS_MAX` faults */
   add(target: Target, fault: TopologyFault): InjectedFault {
     const { times = 1 } = fault;
     if (!Number.isSafeInteger(times) || times < 1)
@@ -110,7 +112,7 @@ export class InjectedFaults {
     };
   }
 
-  /** Decides the fate of a transaction. */
+  /** Returns the fault to apply to a transaction. */
   ofCommit(ops: readonly ZnodeOp[]): CommitFault {
     for (const pending of this.#pending) {
       const { fault } = pending;

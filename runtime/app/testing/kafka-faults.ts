@@ -1,4 +1,6 @@
-/** Lets the next Kafka requests of a kind fail or wait, in a test ensemble. A request that fails has no effect. */
+/**
+ * Fails or holds the next Kafka requests of a kind in a test ensemble. A failed request has no effect.
+ */
 
 import { type ApiName, apis } from '../../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../../core/events/kafka/error-code.ts';
@@ -23,7 +25,7 @@ interface Fault {
 export class KafkaFaults {
   #faults: Fault[] = [];
 
-  /** Wraps what serves the requests of a broker. */
+  /** Wraps a broker's request handler. */
   readonly intercept =
     (serve: ServeRequest): ServeRequest =>
     (request, context) => {
@@ -70,7 +72,7 @@ export class KafkaFaults {
     return { arrived, release };
   }
 
-  /** Forgets the faults that no request has met. */
+  /** Removes all pending faults. */
   clear(): void {
     this.#faults = [];
   }

@@ -10,57 +10,63 @@ import type { Log } from '../../kit/logger.ts';
 import type { RuntimeClientOptions } from '../runtime.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
-/** All settings of the configuration's `ensemble`, with the same defaults except for these. */
+/** Accepts every `ensemble` setting. The defaults are the usual ones, except for those listed here. */
 export interface TestEnsembleOptions extends Partial<EnsembleConfig> {
   /** Default 3. */
   readonly replicas?: number;
-  /** Default true. False: on disk, in `dataDir` or a temporary directory that `close` removes. */
+  /** Default true. If false, data is stored in `dataDir`, or in a temporary directory that `close` removes. */
   readonly inMemory?: boolean;
-  /** Port of the first replica. Default 0: a free port for each. */
+  /** The first replica's port. Default 0: each replica picks a free port. */
   readonly clientPort?: number;
-  /** Whether the replicas are Kafka brokers too, each on a free port or as `kafkaPort` says: see `TestEnsemble.kafka`. Default false. */
+  /**
+   * Also runs a Kafka broker in each replica, on a free port unless you set `kafkaPort`. See `TestEnsemble.kafka`.
+   * Default false.
+   */
   readonly kafka?: boolean;
-  /** Whether it has a schema registry too, on a free port or on `registryPort`: see `TestEnsemble.registry`. Implies `kafka`. Default false. */
+  /**
+   * Also runs a schema registry, on a free port unless you set `registryPort`. See `TestEnsemble.registry`. Implies
+   * `kafka`. Default false.
+   */
   readonly registry?: boolean;
-  /** Kafka topics that exist from the start, by name; those that `from` has stay as they are. Implies `kafka`. */
+  /** Kafka topics to create at startup, by name. Topics that already exist in `from` are unchanged. Implies `kafka`. */
   readonly topics?: Readonly<Record<string, TestTopic>>;
-  /** The initial tree, from another ensemble. Its sessions and their ephemerals exist until they expire. */
+  /** A snapshot of another ensemble to start from. Its sessions and ephemeral znodes exist until they expire. */
   readonly from?: TestSnapshot;
   /**
-   * The clock for sessions and znodes, which test topologies can share. Time then passes only with this clock, also for clients that
-   * decide whether their session has expired. Sockets, retries of clients and elections use real time. Default: real time, which
-   * `TestEnsemble.clock` can advance.
+   * A virtual clock for sessions and znodes, which test topologies can share. Time then passes only on this clock,
+   * including when clients check for session expiry. Sockets, client retries and elections still use real time.
+   * Default: real time, which `TestEnsemble.clock` can advance.
    */
   readonly clock?: VirtualClock;
-  /** Receives messages about replicas that go down. Default: none are logged. */
+  /** Receives messages about replica failures. Default: no logging. */
   readonly log?: Log;
 }
 
 export interface TestClientOptions extends RuntimeClientOptions {
-  /** Connect only to this replica. Default: to any, in a random order. */
+  /** Connect only to this replica. Default: any replica, in random order. */
   readonly replica?: number;
-  /** `bus` connects within the process, without a socket. Clients with local reads always do. Default `tcp`. */
+  /** `bus` connects in-process, without a socket. Clients with local reads always use it. Default `tcp`. */
   readonly carrier?: 'tcp' | 'bus';
-  /** Path of the znode that the client sees as the root. Default: none. */
+  /** The path that the client sees as the root. Default: none. */
   readonly chroot?: string;
 }
 
 /** The whole tree at one zxid, with all Stats and sessions. */
 export interface TestSnapshot extends MemoryHistory {
-  /** The files of Kafka's topics, by path. Only an ensemble in memory with brokers has them. */
+  /** The files of the Kafka topics, by path. Present only for an in-memory ensemble with brokers. */
   readonly kafkaFiles?: Readonly<Record<string, Uint8Array>>;
 }
 
 /** A Kafka topic that a test ensemble starts with. */
 export interface TestTopic {
-  /** Default: the setting `kafkaPartitions`. */
+  /** Default: the `kafkaPartitions` setting. */
   readonly partitions?: number;
-  /** By their names in Kafka, such as `cleanup.policy`. */
+  /** Topic configs by their Kafka names, such as `cleanup.policy`. */
   readonly configs?: Readonly<Record<string, string | number>>;
   readonly records?: readonly PlainRecordInit[];
 }
 
-/** The name of a Kafka API, with a small first letter: `produce`, `fetch`, `offsetCommit`, `joinGroup` and so on. */
+/** The name of a Kafka API in camel case: `produce`, `fetch`, `offsetCommit`, `joinGroup` and so on. */
 export type KafkaRequestKind = ApiName;
 
 export interface KafkaFailure {
@@ -71,13 +77,13 @@ export interface KafkaFailure {
 }
 
 export interface HeldRequest {
-  /** Resolves once a request waits. */
+  /** Resolves once a request has arrived and is being held. */
   readonly arrived: Promise<void>;
-  /** Lets the broker serve it. */
+  /** Lets the broker process the request. */
   release(): void;
 }
 
-/** The link between two replicas, or the connections of one client to all replicas or to one. */
+/** The link between two replicas, or a client's connections to one replica or all of them. */
 export type TestLink =
   | { readonly replicas: readonly [number, number] }
   | { readonly client: ObservableClient; readonly replica?: number };

@@ -1,8 +1,8 @@
 /**
- * The contract of propagators as checks, for any test runner: what pipelines rely on. Our own propagators
- * must pass them too. Each check starts its own runtime in memory, and uses its own topic.
+ * Contract tests for propagators, for any test runner. They check what pipelines rely on, and the built-in propagators
+ * must pass them too. Each check starts its own in-memory runtime and uses its own topic.
  *
- * What a propagator may leave out (`prepare`, `progress`, `scan`) is checked where it is there.
+ * Optional methods (`prepare`, `progress`, `scan`) are checked if they are present.
  */
 
 import assert from 'node:assert/strict';
@@ -20,9 +20,9 @@ import { commitOnce } from '../../events/shared/znodes.ts';
 import { type Runtime, start } from '../index.ts';
 
 export interface PropagatorCheck {
-  /** What has to hold. */
+  /** Describes the expected behavior. Use it as the test's title. */
   readonly name: string;
-  /** Rejects where it does not. Takes seconds, or as long as the propagator waits for its broker. */
+  /** Rejects if the check fails. Takes a few seconds, or longer if the propagator waits for its broker. */
   readonly run: () => Promise<void>;
 }
 
@@ -34,7 +34,7 @@ export interface CheckedPropagator {
 }
 
 /**
- * The checks of a propagator.
+ * Returns the contract tests for a propagator.
  *
  * @example
  * const [first] = propagatorChecks({ use: 'memory', options: { partitions: 2 } });

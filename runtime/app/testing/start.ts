@@ -1,6 +1,6 @@
 /**
- * Starts test ensembles. Closed ensembles leave their threads to the next ones: a thread that has loaded and warmed up serves
- * within milliseconds.
+ * Starts test ensembles. New ensembles reuse the threads of closed ones, because a warm thread is ready within
+ * milliseconds.
  */
 
 import { mkdtemp, rm } from 'node:fs/promises';
@@ -24,9 +24,8 @@ const SPARE_MAX = 6;
 const IDLE_MS = 10_000;
 
 /**
- * Starts an ensemble, and resolves once every replica serves. A process may have many test ensembles.
- * @throws ConfigError that names the key of an unknown option or wrong value; any other error of the start. Nothing is left running
- *   then
+ * Starts an ensemble, and resolves once every replica is ready. A process can run many test ensembles.
+ * @throws ConfigError for an unknown option or invalid value, or any other startup error. Nothing is left running.
  *
  * @example
  * const ensemble = await startTestEnsemble({ replicas: 1 });

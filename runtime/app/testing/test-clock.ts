@@ -1,7 +1,8 @@
 /**
- * The time of a test ensemble's sessions and znodes, which a test can advance: sessions without a client expire, unused containers and
- * TTL znodes are removed, and mtimes follow. By default it also runs in real time; with a `VirtualClock` it moves only with that clock.
- * The pings and retries of clients, and the heartbeats of replicas, always use real time.
+ * The clock for a test ensemble's sessions and znodes. When a test advances it, sessions without a client expire,
+ * unused containers and TTL znodes are removed, and mtimes move forward. By default it also runs in real time; with a
+ * `VirtualClock`, it moves only with that clock. Client pings, client retries and replica heartbeats always use real
+ * time.
  */
 
 import type { SessionId } from '../../../core/kit/ids.ts';
@@ -40,7 +41,7 @@ export class TestClock {
   }
 
   /**
-   * Milliseconds since 1970: the mtime of a write now.
+   * The current time in milliseconds since 1970, which a write would get as its mtime.
    *
    * @example
    * const before = ensemble.clock.now();
@@ -52,7 +53,7 @@ export class TestClock {
   }
 
   /**
-   * How far it has been advanced so far, in milliseconds.
+   * The total milliseconds by which the clock has been advanced.
    *
    * @example
    * await ensemble.clock.advance(60_000);
@@ -63,8 +64,9 @@ export class TestClock {
   }
 
   /**
-   * Advances the time of all running replicas. Sessions with a connected client stay alive; the others age. Resolves once the leader has
-   * committed the consequences; a follower may show them a moment later. With a `VirtualClock`, everything on that clock moves.
+   * Advances the time on all running replicas. Sessions with a connected client stay alive, and the others age.
+   * Resolves once the leader has committed the resulting changes; followers may lag briefly. With a `VirtualClock`,
+   * everything on that clock advances.
    * @param ms  a whole number of milliseconds, up to 31 days
    * @throws RangeError for any other value
    *

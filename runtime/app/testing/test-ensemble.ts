@@ -21,7 +21,7 @@ import { TestClock } from './test-clock.ts';
 import type { TestBrokers, TestKafka } from './test-kafka.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
-/** What `startTestEnsemble` passes on. */
+/** What `startTestEnsemble` passes to the constructor. */
 interface StartedWith {
   readonly removeDataDir: () => Promise<void>;
   readonly fork: (snapshot: TestSnapshot) => Promise<TestEnsemble>;
@@ -39,13 +39,13 @@ const ATTEMPTS_MAX = 10_000;
 export class TestEnsemble {
   /** `host:port` of each replica, in order. */
   readonly servers: readonly string[];
-  /** The same for TLS (setting `secureClientPort`); empty without TLS. */
+  /** The TLS addresses (see `secureClientPort`). Empty without TLS. */
   readonly secureServers: readonly string[];
-  /** All servers, for any ZooKeeper client. */
+  /** The connect string with all servers, for any ZooKeeper client. */
   readonly connectString: string;
-  /** An absolute path. For an ensemble in memory, nothing is stored there. */
+  /** An absolute path. An in-memory ensemble stores nothing there. */
   readonly dataDir: string;
-  /** The time of sessions and znodes. */
+  /** The clock for sessions and znodes. */
   readonly clock: TestClock;
   readonly #ensemble: Ensemble;
   readonly #isInMemory: boolean;
@@ -75,7 +75,7 @@ export class TestEnsemble {
   }
 
   /**
-   * Its Kafka brokers, one in each replica, for any Kafka client: start it with `kafka: true`.
+   * The Kafka brokers, one per replica, for any Kafka client. Requires the option `kafka: true`.
    * @throws Error without that option
    *
    * @example
@@ -88,8 +88,10 @@ export class TestEnsemble {
   }
 
   /**
-   * Lets the next Kafka request of a kind fail at whichever broker gets it. The request has no effect. `restore` forgets the failure.
-   * @throws RangeError for an unknown kind or error, or a kind whose response takes no error; Error without brokers in memory
+   * Fails the next Kafka request of this kind, on whichever broker receives it. The request has no effect. `restore`
+   * clears pending failures.
+   * @throws RangeError for an unknown kind or error, or a kind whose response has no error code
+   * @throws Error unless the ensemble is in memory and has brokers
    *
    * @example
    * ensemble.failKafkaRequest('produce', { error: 'notLeaderOrFollower', times: 2 });
@@ -100,8 +102,9 @@ export class TestEnsemble {
   }
 
   /**
-   * Lets the next Kafka request of a kind wait until you release it. Later responses on its connection wait behind it.
-   * @throws RangeError for an unknown kind; Error without brokers in memory
+   * Holds the next Kafka request of this kind until you release it. Later responses on the same connection wait too.
+   * @throws RangeError for an unknown kind
+   * @throws Error unless the ensemble is in memory and has brokers
    *
    * @example
    * const held = ensemble.holdKafkaRequest('produce');
@@ -119,7 +122,8 @@ export class TestEnsemble {
   }
 
   /**
-   * Its schema registry, for Confluent's clients: start it with `registry: true`. The schemas are znodes, so snapshots have them.
+   * The schema registry, for Confluent clients. Requires the option `registry: true`. Schemas are stored in znodes, so
+   * snapshots include them.
    * @throws Error without that option
    *
    * @example
@@ -132,7 +136,7 @@ export class TestEnsemble {
   }
 
   /**
-   * The replicas and their roles at this moment, as plain data that does not change.
+   * A snapshot of the replicas and their current roles.
    *
    * @example
    * ensemble.state.replicas.map(({ id, isAlive }) => [id, isAlive]); // → [[1, true], [2, true], [3, true]]
@@ -142,7 +146,7 @@ export class TestEnsemble {
   }
 
   /**
-   * The number of the leading replica; null without a leader.
+   * The leader's replica number, or null if there is no leader.
    *
    * @example
    * await ensemble.settled();
@@ -153,9 +157,10 @@ export class TestEnsemble {
   }
 
   /**
-   * Makes a client with its own session, which is closed with the ensemble. It connects in the background; `connected()` waits for that.
-   * With the option `tls` it uses the TLS ports. With `reads: 'local'` it is the same as from `Runtime.client`: connected over the bus,
-   * with reads answered in this thread, and returned once it has the tree.
+   * Creates a client with its own session, which closes with the ensemble. It connects in the background; await
+   * `connected()` if you need to. With the `tls` option, it uses the TLS ports. With `reads: 'local'`, it works as in
+   * `Runtime.client`: it connects over the bus and serves reads in this thread, and the promise resolves once it has
+   * the tree.
    * @throws RangeError for an unknown replica; Error if the ensemble is closed
    *
    * @example
@@ -170,13 +175,13 @@ export class TestEnsemble {
   client(options: TestClientOptions & { readonly reads: 'local' }): Promise<LocalClient>;
   client(options?: TestClientOptions & { readonly reads?: 'replica' | undefined }): ObservableClient;
   client({ reads, ...options }: TestClientOptions = {}): ObservableClient | Promise<LocalClient> {
-    // A client made now would retry forever and keep the test process alive.
+    // A client created now would retry forever and keep the test process alive.
     if (this.#closing !== null) throw new Error('the test ensemble is closed');
     return reads === 'local' ? this.#clients.connectLocal(options) : this.#clients.connect(options);
   }
 
   /**
-   * The status of each running replica: role, zxid, and numbers of znodes, sessions, connections and watches.
+   * The status of each running replica: role, zxid, and counts of znodes, sessions, connections and watches.
    *
    * @example
    * (await ensemble.inspect()).map(({ role }) => role.state).toSorted(); // → ['following', 'following', 'leading']
@@ -186,10 +191,10 @@ export class TestEnsemble {
   }
 
   /**
-   * Kills a replica's thread, like a crash. A new thread replaces it automatically. In memory, the new one has lost its data and fetches
-   * the tree from the others: do not kill a majority at once.
-   * @returns the replica's number, once its thread has ended
-   * @throws Error for `leader` if there is none; RangeError for an unknown replica
+   * Kills a replica's thread to simulate a crash. A new thread replaces it automatically. An in-memory replica loses
+   * its data and fetches the tree from the others, so don't kill a majority at once.
+   * @returns the replica's number, once its thread has exited
+   * @throws Error if you pass `leader` and there is no leader; RangeError for an unknown replica
    *
    * @example
    * await client.create('/lock', null, { mode: 'ephemeral' });
@@ -205,10 +210,11 @@ export class TestEnsemble {
   }
 
   /**
-   * Blocks a replica's thread, like an endless loop. After `heartbeatTimeoutMs` it is replaced, if the others have a quorum.
+   * Blocks a replica's thread to simulate an endless loop. It is replaced after `heartbeatTimeoutMs` if the others have
+   * a quorum.
    * @param ms  milliseconds of real time
-   * @returns the replica's number, once its thread continues or has been replaced
-   * @throws Error for `leader` if there is none; RangeError for an unknown replica
+   * @returns the replica's number, once its thread resumes or has been replaced
+   * @throws Error if you pass `leader` and there is no leader; RangeError for an unknown replica
    *
    * @example
    * await ensemble.freeze(2, 50); // → 2
@@ -220,10 +226,10 @@ export class TestEnsemble {
   }
 
   /**
-   * Stops a replica cleanly and starts it again, like an upgrade: it syncs its data and disconnects its clients. In memory it starts empty
-   * and fetches the tree from the others.
-   * @returns the replica's number, once it serves again
-   * @throws Error for `leader` if there is none; RangeError for an unknown replica
+   * Stops a replica cleanly and starts it again, as in a rolling upgrade. It syncs its data and disconnects its
+   * clients. An in-memory replica restarts empty and fetches the tree from the others.
+   * @returns the replica's number, once it is ready again
+   * @throws Error if you pass `leader` and there is no leader; RangeError for an unknown replica
    *
    * @example
    * await client.create('/app', 'v1');
@@ -240,8 +246,9 @@ export class TestEnsemble {
   }
 
   /**
-   * The whole tree of the leader, with every acknowledged write, as plain data. In memory it has the records of Kafka's topics too.
-   * @throws Error without a leader
+   * Takes a snapshot of the leader's tree, with every acknowledged write, as plain data. For an in-memory ensemble, it
+   * includes the records of Kafka topics.
+   * @throws Error if there is no leader
    *
    * @example
    * await client.create('/app', 'v1');
@@ -259,9 +266,9 @@ export class TestEnsemble {
   }
 
   /**
-   * Restores a snapshot of this or another ensemble within milliseconds, for `beforeEach`. The ports stay the same; Stats and zxids are
-   * those of the snapshot, as are Kafka's records and offsets; Kafka consumers join their groups again.
-   * Clients are disconnected: sessions in the snapshot continue, and later ones have expired.
+   * Restores a snapshot of this or another ensemble within milliseconds, which suits `beforeEach`. The ports stay the
+   * same. Stats, zxids, Kafka records and offsets all come from the snapshot, and Kafka consumers rejoin their groups.
+   * Clients are disconnected: sessions in the snapshot continue, and newer ones expire.
    * @throws Error for an ensemble on disk
    *
    * @example
@@ -279,9 +286,10 @@ export class TestEnsemble {
   }
 
   /**
-   * Starts another ensemble in memory with the same tree and settings, which you close yourself. It has no clients yet; the sessions and
-   * ephemerals of this ensemble exist there until they expire. It shares the `VirtualClock`, if there is one.
-   * @throws Error without a leader
+   * Starts another in-memory ensemble with the same tree and settings. You must close it yourself. It has no clients
+   * yet, but this ensemble's sessions and ephemeral znodes exist there until they expire. It shares the `VirtualClock`,
+   * if there is one.
+   * @throws Error if there is no leader
    *
    * @example
    * await client.create('/app', 'v1');
@@ -295,9 +303,9 @@ export class TestEnsemble {
   }
 
   /**
-   * Expires a session, whether its client is connected or not. Resolves once its ephemerals are gone on every serving replica, and a
-   * connected client that was passed is `lost`.
-   * @throws Error without a leader, or if the leader does not know the session
+   * Expires a session, whether or not its client is connected. Resolves once its ephemeral znodes are gone from every
+   * serving replica and, if you passed a connected client, its state is `lost`.
+   * @throws Error if there is no leader, or the leader does not know the session
    *
    * @example
    * const worker = ensemble.client();
@@ -318,8 +326,8 @@ export class TestEnsemble {
   }
 
   /**
-   * Cuts a link until `heal`. Resolves once both ends have noticed, as if the connection had been reset: nothing sent before arrives later.
-   * Only clients made by `client()` can be cut off.
+   * Cuts a link until you call `heal`, like a connection reset. Resolves once both ends have noticed; nothing sent
+   * earlier arrives after that. Works only for clients created with `client()`.
    * @throws RangeError for an unknown replica, or a client of another ensemble
    *
    * @example
@@ -336,7 +344,8 @@ export class TestEnsemble {
   }
 
   /**
-   * Restores a link, or all of them. Returns immediately; `settled` waits for the replicas. Without a cut it does nothing.
+   * Restores one link, or all of them. Returns immediately; use `settled` to wait for the replicas. Does nothing if the
+   * link is not cut.
    * @throws RangeError for an unknown replica, or a client of another ensemble
    *
    * @example
@@ -356,8 +365,8 @@ export class TestEnsemble {
   }
 
   /**
-   * Resolves once there is a leader and every replica serves, for example after a kill. While replicas are cut off from each other, it may
-   * never resolve.
+   * Resolves once there is a leader and every replica is ready, for example after a kill. It may never resolve while
+   * links between replicas are cut.
    *
    * @example
    * await ensemble.kill('leader');

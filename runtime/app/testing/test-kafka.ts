@@ -1,4 +1,6 @@
-/** The Kafka brokers of a test ensemble: real ones, over an event log of its own. */
+/**
+ * A test ensemble's Kafka brokers. They are the real implementation, with their own event log.
+ */
 
 import { plainRecord } from '../../../core/events/envelope/plain-record.ts';
 import { changeTopicConfigs, topicConfigFault } from '../../../core/events/kafka/door/configs.ts';
@@ -28,7 +30,7 @@ interface TestBrokersOptions {
 export interface TestKafka {
   /** `host:port` of each broker, in order. */
   readonly brokers: readonly string[];
-  /** The same in one text, as in `bootstrap.servers` of a Java client. */
+  /** The same addresses as one string, for a Java client's `bootstrap.servers`. */
   readonly bootstrapServers: string;
 }
 
@@ -52,12 +54,12 @@ export class TestBrokers {
     return { brokers, bootstrapServers: brokers.join(',') };
   }
 
-  /** Null: there is no schema registry. */
+  /** Null if there is no schema registry. */
   get registryUrl(): string | null {
     return this.#registry?.url ?? null;
   }
 
-  /** The files of all topics, of an ensemble in memory. */
+  /** The files of all topics in an in-memory ensemble. */
   image(): FileImage {
     return this.#files.image();
   }
@@ -78,7 +80,7 @@ export class TestBrokers {
     }
   }
 
-  /** Opens the ports: the first time as configured, later the same again. @param image  what the topics contain */
+  /** Opens the configured ports, or the same ports as before when reopening. @param image  the topics' initial files */
   async open(image: FileImage = {}): Promise<void> {
     this.#files = filesFromImage(image);
     this.faults.clear();

@@ -11,7 +11,7 @@ import type { PluginLog } from '../../../core/hooks/steps.ts';
 export const EVENTS_MAX = 100_000;
 export const LINES_MAX = 10_000;
 
-/** An event in a topic, and its time in milliseconds since the start of the topology. */
+/** An event in a topic, with its time in milliseconds since the topology started. */
 export interface SeenEvent {
   readonly atMs: number;
   readonly event: CloudEvent;
@@ -29,7 +29,7 @@ export class TopologyRecord {
   readonly #eventsMax: number;
   readonly #topics = new Map<string, SeenTopic>();
 
-  /** @throws RangeError unless `eventsMax` is a whole number from 1 */
+  /** @throws RangeError unless `eventsMax` is a positive integer */
   constructor(eventsMax = EVENTS_MAX) {
     if (!Number.isSafeInteger(eventsMax) || eventsMax < 1) {
       throw new RangeError(`expected a whole number from 1 as eventsMax, found ${eventsMax}`);

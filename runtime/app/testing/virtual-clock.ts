@@ -1,10 +1,11 @@
 /**
- * A clock that stands still until a test moves it. Everything that uses it (topologies, test ensembles, plugins) moves together.
+ * A clock that only moves when a test advances it. Everything that uses it (topologies, test ensembles, plugins) moves
+ * together.
  *
- * It stops at every moment when a wait is due. There it first brings its followers to that moment (in ensembles, sessions and TTL
- * znodes expire), and then ends the waits in the order in which they began, each after everything caused by the one before is done.
- * At most `WAITS_MAX` waits may be open, and at most `STOPS_MAX` may end at one moment. Its wall time can be set, as on a machine;
- * waits depend on elapsed time only.
+ * It stops whenever a wait is due. It first advances its followers to that time, so ensembles expire sessions and TTL
+ * znodes. Then it resolves the due waits in the order in which they began, letting the effects of each one finish
+ * first. At most `WAITS_MAX` waits can be pending, and at most `STOPS_MAX` can be due at the same time. You can set its
+ * wall time, like a system clock; waits depend only on elapsed time.
  */
 
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
@@ -25,7 +26,7 @@ interface Wait {
   readonly end: () => void;
 }
 
-/** Follows the clock by `ms`. Resolves once everything that happens in that time is done. */
+/** Advances by `ms` along with the clock. Resolves once everything due in that time has finished. */
 export type ClockFollower = (ms: number) => Promise<void>;
 
 /**
@@ -47,7 +48,7 @@ export class VirtualClock implements Clock {
   /** The calls of `advance` so far, one after another. Never rejects. */
   #moving: Promise<unknown> = Promise.resolve();
 
-  /** @param startMs  milliseconds since 1970; default the first moment of 2024 */
+  /** @param startMs  milliseconds since 1970. Default: midnight UTC on 1 January 2024. */
   constructor(startMs = Date.UTC(2024, 0, 1)) {
     if (!Number.isFinite(startMs))
       throw new RangeError(`expected milliseconds since 1970 as the start of a clock, found ${startMs}`);
@@ -67,7 +68,7 @@ export class VirtualClock implements Clock {
   }
 
   /**
-   * Milliseconds since the clock was made.
+   * Milliseconds since the clock was created.
    *
    * @example
    * const clock = new VirtualClock();
@@ -79,8 +80,8 @@ export class VirtualClock implements Clock {
   }
 
   /**
-   * Sets the wall time, forward or back, as a time server does, while no time passes. Test ensembles on this clock keep their own wall
-   * time.
+   * Sets the wall time forward or back, as a time server would. Elapsed time does not change. Test ensembles on this
+   * clock keep their own wall time.
    * @param wallMs  milliseconds since 1970
    * @throws RangeError unless it is a finite number
    *
@@ -97,8 +98,9 @@ export class VirtualClock implements Clock {
   }
 
   /**
-   * Resolves once the clock has advanced by `ms`. For 0 or less that is the next `advance`, even by 0.
-   * @throws the signal's reason once it is aborted; RangeError if 100,000 waits are open
+   * Resolves once the clock has advanced by `ms`. If `ms` is 0 or less, resolves on the next `advance`, even
+   * `advance(0)`.
+   * @throws the signal's reason on abort; RangeError if 100,000 waits are pending
    *
    * @example
    * const clock = new VirtualClock();
@@ -125,9 +127,9 @@ export class VirtualClock implements Clock {
   }
 
   /**
-   * Calls back once after `ms`, like `setTimeout`.
+   * Calls `onTime` once after `ms`, like `setTimeout`.
    * @returns a function that cancels it; idempotent
-   * @throws RangeError if 100,000 waits are open
+   * @throws RangeError if 100,000 waits are pending
    *
    * @example
    * const clock = new VirtualClock();
@@ -148,7 +150,7 @@ export class VirtualClock implements Clock {
   }
 
   /**
-   * Resolves once something waits for the clock, however long real work (such as reading a file) takes before that.
+   * Resolves once something is waiting on the clock. Use it when real work, such as reading a file, comes first.
    *
    * @example
    * const clock = new VirtualClock();
@@ -158,16 +160,17 @@ export class VirtualClock implements Clock {
    * await waited;
    */
   async untilWaiting(): Promise<void> {
-    // A socket or another thread may have to answer first, so let the event loop run.
+    // A socket or another thread may have to respond first, so let the event loop run.
     while (this.#waits.size === 0) await new Promise((resolve) => setImmediate(resolve));
   }
 
   /**
-   * Advances by `ms`, and stops at every wait that is due on the way. Resolves once everything caused by that is done. Concurrent calls
-   * run one after another.
-   * @param isDone  stops it early, at the first moment at which it returns true
-   * @throws RangeError for a time that is negative or not finite; the clock does not move then. Error if something never becomes idle
-   *   (1,000 turns of the event loop, or 10,000 waits that end at one moment); the clock stays at that moment
+   * Advances the clock by `ms`, stopping at each wait that is due on the way. Resolves once all resulting work is done.
+   * Concurrent calls run one after another.
+   * @param isDone  stops the clock early, as soon as it returns true
+   * @throws RangeError if `ms` is negative or not finite. The clock does not move.
+   * @throws Error if something never becomes idle (1,000 event loop turns, or 10,000 waits due at once). The clock
+   * stays at that time.
    *
    * @example
    * const clock = new VirtualClock();
@@ -188,9 +191,9 @@ export class VirtualClock implements Clock {
   }
 
   /**
-   * Adds a follower, for anything that uses this clock without waits. Test ensembles add themselves.
-   * @param follower  called whenever the clock stops, with the milliseconds since the last stop (more than 0); if it rejects, so does
-   *   `advance`
+   * Adds a follower, for code that tracks this clock without waiting on it. Test ensembles add themselves.
+   * @param follower  called at each stop with the milliseconds since the previous one (always positive). If it rejects,
+   * so does `advance`.
    * @returns a function that removes it; idempotent
    *
    * @example

@@ -11,33 +11,36 @@ import type { GeneratorState } from '../../ensemble/admin/metrics/runtime-report
  */
 export type FlowState = 'running' | 'paused' | 'draining' | 'drained' | 'closed';
 
-/** What a pipeline holds at the moment. */
+/** A pipeline's current workload. */
 export interface SinkStatus {
-  /** Events in progress, without parked and delayed ones. */
+  /** Events in flight, excluding parked and delayed ones. */
   readonly inFlight: number;
-  /** How many events (with `handleBatch` or operators alone: batches) can run at once, and how many do. */
+  /**
+   * How many events can run concurrently (`slots`), and how many are `running`. With `handleBatch` or only operators,
+   * these count batches.
+   */
   readonly slots: number;
   readonly running: number;
-  /** Events that pause after a failure. */
+  /** Events waiting for a retry. */
   readonly retrying: number;
   /** Events that are not due yet. */
   readonly delayed: number;
-  /** Events that wait behind poison events, those included; and the number of poison events. */
+  /** `parked` counts poison events and the events blocked behind them. `parkedKeys` counts only the poison events. */
   readonly parked: number;
   readonly parkedKeys: number;
   readonly stoppedPartitions: readonly number[];
   /** Events in the index of waiting events. */
   readonly stored: number;
-  /** Keys that have state or timers, and keys that have timers. */
+  /** `keys` counts the keys that have state or timers. `timers` counts those that have timers. */
   readonly keys: number;
   readonly timers: number;
-  /** An estimate of the memory that all these take; `stateMiB` bounds it. */
+  /** The estimated memory used by stored events, state and timers. `stateMiB` limits it. */
   readonly storeBytes: number;
-  /** How long the oldest event that is due has been in this process; null if there is none. */
+  /** How long the oldest due event has been in this process, or null if no event is due. */
   readonly oldestMs: number | null;
-  /** The recent mean duration of a handler's call; null before the first. */
+  /** The mean duration of recent handler calls. Null before the first call. */
   readonly handlerMs: number | null;
-  /** Why the pipeline is not moving; null if it is, or is paused, or has nothing to do. */
+  /** Why the pipeline is stalled. Null if it is making progress, paused or idle. */
   readonly stall: Stall | null;
 }
 
@@ -51,12 +54,12 @@ export interface PipelineStatus extends SinkStatus {
   readonly topic: string;
   readonly state: FlowState;
   readonly generator: GeneratorState;
-  /** Why the generator is degraded, failing or failed; otherwise null. */
+  /** Why the generator is degraded, failing or failed, or null if it is not. */
   readonly generatorProblem: string | null;
   readonly generated: number;
   /** Generated events dropped by the overflow policy. */
   readonly dropped: number;
-  /** Generated events that wait for room in the topic; at most `overflowMax`. */
+  /** Generated events waiting for space in the topic, up to `overflowMax`. */
   readonly waiting: number;
   /** Events and timers whose results are committed. */
   readonly handled: number;
@@ -67,28 +70,28 @@ export interface PipelineStatus extends SinkStatus {
    * handled. Absent without operators.
    */
   readonly discarded?: Readonly<Record<string, number>>;
-  /** Poison events given up without a dead letter. */
+  /** Poison events dropped without a dead letter. */
   readonly skipped: number;
   /** Events that expired before they started. */
   readonly expired: number;
-  /** Events whose partition had moved to another member by the time they were handled: their effects were discarded. */
+  /** Events whose effects were discarded because their partition moved to another member while they were handled. */
   readonly fenced: number;
-  /** Calls of the handler that have ended, and their total duration. */
+  /** The number of finished handler calls, and their total duration. */
   readonly calls: number;
   readonly callsMs: number;
-  /** Handler threads that ended and were replaced. */
+  /** Handler threads that exited and were replaced. */
   readonly threadRestarts: number;
 }
 
 export interface TopicStatus {
   readonly name: string;
   readonly guarantee: 'at-most-once' | 'at-least-once';
-  /** Whether events that handlers emit to it join their transactions. */
+  /** Whether events that a handler emits to this topic are part of the handler's transaction. */
   readonly transactional: boolean;
   readonly published: number;
-  /** Always 0, for programs that read it: slow observers no longer miss events. */
+  /** Always 0, and kept for compatibility: slow observers no longer miss events. */
   readonly dropped: number;
-  /** Why its events wait for the schema registry. Absent: they do not. */
+  /** Why the topic's events are waiting for the schema registry. Absent if they are not. */
   readonly registryProblem?: string;
 }
 

@@ -72,7 +72,7 @@ export interface EventLogOptions {
   readonly run: string;
 }
 
-/** What members of this process and Kafka clients share, so that they can be in one group. */
+/** Services that in-process members and Kafka clients share, so that both can join the same group. */
 export interface GroupServices {
   readonly coordinator: GroupCoordinator;
   readonly offsets: OffsetsOfGroups;
@@ -83,7 +83,7 @@ export interface GroupServices {
 
 export class EventLog implements EventLogAccess {
   readonly groupServices: GroupServices;
-  /** Those of Kafka clients. */
+  /** Coordinates the transactions of Kafka clients. */
   readonly clientTransactions: TransactionCoordinator;
   readonly #options: EventLogOptions;
   readonly #closing = sharedAbort();
@@ -146,13 +146,13 @@ export class EventLog implements EventLogAccess {
     return this.#options.hosts;
   }
 
-  /** A number that no other producer has or will have. */
+  /** Allocates a producer id that is never reused. */
   async newProducerId(): Promise<number> {
     await this.#producerIds.ready();
     return this.#producerIds.next();
   }
 
-  /** For propagators: a topic whose subscriptions read in this manner. */
+  /** For propagators: opens a topic whose subscriptions use the given `reading` options. */
   async topic(name: string, settings: NamedSettings, reading: TopicReading): Promise<Propagator> {
     const release = this.#uses.begin(name);
     const topic = await this.openTopic(name, settings).catch((error: unknown) => {
@@ -182,13 +182,13 @@ export class EventLog implements EventLogAccess {
   }
 
   /**
-   * Opens a topic. Without settings it must exist. With settings it is created if it does not exist, and changed if it has others than those named:
-   * then its partitions are opened again, and unanswered events are sent again. Only deduplication is not switched on or off before
-   * the next start.
-   * @throws RangeError for an invalid name, an unknown topic, or another number of partitions than it has
+   * Opens a topic. Without settings, the topic must exist. With settings, it is created or updated as needed. An update
+   * reopens its partitions and resends unacknowledged events. Turning deduplication on or off takes effect only at the
+   * next start.
+   * @throws RangeError for an invalid name, an unknown topic, or a partition count that differs from the topic's
    */
   openTopic(name: string, settings?: NamedSettings): Promise<TopicLog> {
-    // The failure of the call before is not this one's.
+    // A failure of the previous call must not fail this one.
     const open = (): Promise<TopicLog> => this.#open(name, settings, this.#topics.get(name) ?? null);
     const opening = (this.#opening.get(name) ?? Promise.resolve(null)).then(open, open);
     this.#opening.set(name, opening);
@@ -198,7 +198,7 @@ export class EventLog implements EventLogAccess {
     return opening;
   }
 
-  /** Opens a topic. Null if there is none, also if it is deleted meanwhile. */
+  /** Opens a topic. Returns null if it does not exist, or is deleted while opening. */
   async findTopic(name: string): Promise<TopicLog | null> {
     try {
       return await this.openTopic(name);
@@ -209,20 +209,23 @@ export class EventLog implements EventLogAccess {
   }
 
   /**
-   * Deletes a topic: its events, the offsets of its groups, its znodes. Waiting producers are rejected; a later topic of the same
-   * name begins empty. Resolves once nothing is left. After a crash, the next call completes the deletion, and so does creating the topic
-   * again. Waits for replicas that hang.
-   * @throws TopicInUseError, with nothing changed, while a pipeline uses it or a group has members; RangeError for an unknown topic
+   * Deletes a topic with its events, group offsets and znodes. Waiting producers are rejected, and a new topic with the
+   * same name starts empty. Resolves once everything is gone, waiting for unresponsive replicas if necessary. After a
+   * crash, deleting or recreating the topic completes the deletion.
+   * @throws TopicInUseError if a pipeline uses the topic or a group has members. Nothing is changed.
+   * @throws RangeError for an unknown topic
    */
   async deleteTopic(name: string): Promise<void> {
     await this.#alone(name, (open) => this.#delete(name, open));
   }
 
   /**
-   * Gives a topic more partitions, which moves keys between partitions. Groups of pipelines and programs must have read all of it, because
-   * the order of a key would be lost otherwise; Kafka clients may lag and write. Waiting producers of this process are rejected.
-   * @throws TopicInUseError, with nothing changed, while a pipeline uses it, such a group has members or has not read everything, or
-   *   a pipeline keeps state by its partitions; RangeError for an unknown topic or an invalid number
+   * Adds partitions to a topic, which moves keys between partitions. To preserve key order, the groups of pipelines and
+   * programs must have consumed the whole topic. Kafka clients can lag and keep writing. Waiting producers in this
+   * process are rejected.
+   * @throws TopicInUseError if a pipeline uses the topic or keeps state for its partitions, or if such a group has
+   * members or lags. Nothing is changed.
+   * @throws RangeError for an unknown topic or an invalid count
    */
   async growTopic(name: string, partitions: number): Promise<void> {
     await this.#alone(name, (open) => this.#grow(name, open, partitions));
@@ -242,8 +245,8 @@ export class EventLog implements EventLogAccess {
 
   /**
    * Publishes to an existing topic, and fills in missing attributes. Resolves once the events are durable and visible.
-   * @throws EventFormatError before anything is published; RangeError for an unknown topic; PublishRefusedError, with the events
-   * to send again, while a disk is full
+   * @throws EventFormatError before anything is published; RangeError for an unknown topic
+   * @throws PublishRefusedError while a disk is full. The error lists the events to resend.
    */
   async publish(topic: string, events: readonly EventInit[]): Promise<void> {
     const opened = await this.openTopic(topic);
@@ -263,9 +266,9 @@ export class EventLog implements EventLogAccess {
   }
 
   /**
-   * Opens a topic for a copy from another log, and creates it if it does not exist. Close it at the end.
-   * @throws TopicInUseError while a pipeline uses it or a group has members, and if it has other events; RangeError for another
-   *   number of partitions than it has
+   * Opens a topic to receive a copy from another log, and creates it if necessary. Close the result when you are done.
+   * @throws TopicInUseError if a pipeline uses the topic, a group has members, or the topic holds other events
+   * @throws RangeError if the partition count differs from the topic's
    */
   async intake(name: string, from: IntakeSource): Promise<TopicIntake> {
     this.#checkUnused(name);
@@ -279,7 +282,7 @@ export class EventLog implements EventLogAccess {
     }
   }
 
-  /** The groups of a topic, or of all of them, by topic and name, with their offsets and lag. */
+  /** The groups of one topic or of all topics, with their offsets and lag, sorted by topic and name. */
   async groups(topic?: string): Promise<readonly GroupSummary[]> {
     const { coordinator } = this.groupServices;
     const groups = await this.#findGroups(topic === undefined ? null : [(await this.openTopic(topic)).name]);
@@ -288,7 +291,9 @@ export class EventLog implements EventLogAccess {
     );
   }
 
-  /** Updates what `report` says about groups without members in this process, such as those of Kafka clients. */
+  /**
+   * Refreshes the figures in `report` for groups that have no members in this process, such as those of Kafka clients.
+   */
   async measureGroups(): Promise<void> {
     const found = new Set(await this.#findGroups(null));
     // Tools make groups with a new name each time, which would pile up here.
@@ -311,17 +316,19 @@ export class EventLog implements EventLogAccess {
     return (await Promise.all(found)).flat();
   }
 
-  /** Whether there is a topic of this name, opened or not. */
+  /** Whether the topic exists, even if it is not open. */
   async hasTopic(name: string): Promise<boolean> {
     return (await this.#znodes.children(TOPICS_PATH)).includes(name) && !(await isMarkedDeleted(this.#znodes, name));
   }
 
-  /** Sets where a group continues, in all partitions of a topic or in one. Its members continue there at once. */
+  /**
+   * Moves a group to another position, in one partition or in all of them. Its members continue from there immediately.
+   */
   async seek(topic: string, group: string, to: Place, partition?: number): Promise<void> {
     await this.#groupOf(checkName('group', group), await this.openTopic(topic)).seek(to, partition);
   }
 
-  /** For metrics: what has happened since the start. */
+  /** Metrics since the start. */
   report(): EventLogReport {
     const { transactions, marks } = this.#transactions.counts;
     const { moveRounds, movedPartitions, movePauseMs } = this.#placement.totals;
@@ -348,22 +355,22 @@ export class EventLog implements EventLogAccess {
     });
   }
 
-  /** Partitions of open topics that are stopped, or in which damage was found. */
+  /** The stopped or damaged partitions of open topics. */
   damaged(): readonly DamagedPartition[] {
     return damageIn(this.#topics.values());
   }
 
-  /** The last moves of partitions, oldest first. */
+  /** The most recent partition moves, oldest first. */
   get moves(): readonly MoveReport[] {
     return this.#placement.reports;
   }
 
-  /** Numbers of committed handlers' transactions, and of markers written for them. */
+  /** The number of committed handler transactions, and of the markers written for them. */
   get commits(): { readonly transactions: number; readonly marks: number } {
     return this.#transactions.counts;
   }
 
-  /** Takes a replica's partitions away, even if it is busy or hangs. It gets none until `readmit`. */
+  /** Moves all partitions off a replica, even if it is busy or unresponsive. It gets no new ones until `readmit`. */
   evacuate(replica: number): Promise<void> {
     return this.#placement.evacuate(replica);
   }
@@ -373,8 +380,8 @@ export class EventLog implements EventLogAccess {
   }
 
   /**
-   * The process is about to end: members get no more events. They do not leave their groups, because that could wait for an ensemble that
-   * can no longer write. Idempotent.
+   * Stops delivering events to members, because the process is about to exit. They don't leave their groups, since that
+   * could block on an ensemble that can no longer write. Idempotent.
    */
   endGroups(): void {
     for (const group of this.#groups.values()) group.end();

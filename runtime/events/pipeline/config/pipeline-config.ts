@@ -166,7 +166,7 @@ export interface Config {
 
 export interface StepConfig {
   readonly use: string;
-  /** The plugin itself, where a program wrote it in place of a name or a path; `use` is its name then. */
+  /** The plugin itself, if a program passed it instead of a name or path. `use` is then its name. */
   readonly inline?: Plugin;
   readonly options: unknown;
 }
@@ -190,7 +190,7 @@ export interface PipelineConfig extends Pick<ValuesOf<typeof PIPELINE_SETTINGS>,
   readonly propagator: StepConfig;
   readonly operators: readonly StepConfig[];
   readonly handler: HandlerConfig | null;
-  /** As the handler has it; where operators stand alone, as `handling` in the configuration says. */
+  /** The handler's settings or, for operators without a handler, the configuration's `handling`. */
   readonly handling: HandlingConfig;
 }
 

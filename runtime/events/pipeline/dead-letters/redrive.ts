@@ -31,21 +31,21 @@ const JOIN_MS = 120_000;
 
 export interface RedriveOptions {
   readonly pipeline: string;
-  /** Default: every letter. */
+  /** Selects the dead letters. Default: all. */
   readonly filter?: RedriveFilter;
-  /** Only counts and reports matching letters. Default false. */
+  /** Only count and report the matching dead letters. Default false. */
   readonly dryRun?: boolean;
-  /** Removes matching letters without sending their events. Default false. */
+  /** Remove the matching dead letters without resending their events. Default false. */
   readonly discards?: boolean;
   /** Events per second. Default: as fast as the topic accepts them. */
   readonly perSecond?: number;
-  /** Most matching letters. Default: all. */
+  /** The maximum number of dead letters to match. Default: no limit. */
   readonly limit?: number;
-  /** Topic to send to. Default: the one that the event came from. */
+  /** The topic to send to. Default: the event's original topic. */
   readonly to?: string;
-  /** Most letters in the report, up to `LETTERS_SHOWN_MAX`. Default 100. */
+  /** The maximum number of dead letters in the report, up to `LETTERS_SHOWN_MAX`. Default 100. */
   readonly shownMax?: number;
-  /** Aborted to stop early: letters not sent by then stay where they are. */
+  /** Abort it to stop early. Unsent dead letters stay where they are. */
   readonly signal?: AbortSignal;
 }
 
@@ -54,9 +54,11 @@ export interface RedriveReport {
   readonly examined: number;
   readonly matched: number;
   readonly redriven: number;
-  /** Matching letters that cannot be sent: they hold no valid event, or no pipeline has their topic any more. */
+  /**
+   * Matching dead letters that cannot be sent, because their event is invalid or no pipeline uses their topic any more.
+   */
   readonly unfit: number;
-  /** The first matching letters. */
+  /** The first matching dead letters. */
   readonly letters: readonly DeadLetter[];
 }
 

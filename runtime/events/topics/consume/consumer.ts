@@ -5,8 +5,9 @@
  *     const consumer = await runtime.consumer('orders', { group: 'billing', ack: 'manual' });
  *     for await (const { event, ack } of consumer) await bill(event).then(ack);
  *
- * With `ack: 'manual'`, only acknowledged deliveries are committed, and the others come first in the next loop or subscription.
- * Otherwise an event is settled when the loop asks for the next one, so only the event at which a loop was left comes again.
+ * With `ack: 'manual'`, only acknowledged deliveries are committed, and the next loop or subscription gets the others
+ * first. Otherwise an event is settled when the loop asks for the next one, so only the event at which you left the
+ * loop is redelivered.
  */
 
 import type { Observable } from 'rxjs';
@@ -30,20 +31,25 @@ const STALL_MS = 30_000;
 export interface ConsumerOptions {
   /** Members of one group share the partitions; every group sees every event. */
   readonly group: string;
-  /** Where the group begins if it has never committed anything. Default `start`. */
+  /** Where the group starts if it has never committed an offset. Default `start`. */
   readonly from?: TopicPlace;
-  /** Bytes to read ahead. */
+  /** How many bytes to prefetch. */
   readonly prefetchBytes?: number;
-  /** `manual`: a delivery is committed when you call its `ack`. Default `auto`: when you take the next one. */
+  /**
+   * `manual` commits a delivery when you call its `ack`. `auto` commits it when you take the next one. Default `auto`.
+   */
   readonly ack?: 'auto' | 'manual';
-  /** With `ack: 'manual'`, delivery pauses while this many are not acknowledged. Default 256. */
+  /** With `ack: 'manual'`, delivery pauses while this many events are unacknowledged. Default 256. */
   readonly unackedMax?: number;
-  /** Gets an event that does not match the topic's definition, which is then skipped. Default: the consumer throws at that event. */
+  /**
+   * Called for an event that does not match the topic's definition; the event is then skipped. By default, the consumer
+   * throws at that event.
+   */
   readonly onInvalid?: (error: EventDataError, delivery: Delivery) => unknown;
 }
 
 export interface Acknowledgeable {
-  /** Marks the delivery as done. Idempotent. You need not await it; it resolves after the commit. */
+  /** Marks the delivery as done, and resolves after the commit. You don't have to await it. Idempotent. */
   readonly ack: () => Promise<void>;
 }
 
@@ -56,9 +62,11 @@ export type DeliveryOf<Topic, Ack = 'auto'> = Delivery & { readonly event: Event
 export interface DeliverySource {
   partitions(): readonly number[];
   lag(): number;
-  /** At least one, once there is one; null once closed. One call at a time. */
+  /** Waits for at least one delivery. Returns null once closed. Calls must not overlap. */
   pull(max: number): Promise<readonly Delivery[] | null>;
-  /** False once it is settled, its partition has moved, or the group continues at another place. */
+  /**
+   * Whether the delivery is outstanding. False once it is settled, its partition has moved, or the group has seeked.
+   */
   isOut(delivery: Delivery): boolean;
   settle(deliveries: readonly Delivery[]): Promise<void>;
   seek(to: TopicPlace, partition?: number): Promise<void>;
@@ -86,8 +94,8 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
   readonly topic: string;
   readonly group: string;
   /**
-   * The same as the iterable: cold, for one subscriber at a time. An observable cannot wait for its subscriber, so use
-   * `ack: 'manual'` whenever the work is asynchronous: `auto` commits an event as soon as `next` returns.
+   * The deliveries as a cold observable, for one subscriber at a time. An observable cannot wait for its subscriber, so
+   * use `ack: 'manual'` for asynchronous work: `auto` commits an event as soon as `next` returns.
    */
   readonly deliveries$: Observable<Item>;
   readonly #parts: ConsumerParts;
@@ -117,17 +125,17 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
     });
   }
 
-  /** The present partitions of this member. */
+  /** This member's current partitions. */
   get partitions(): readonly number[] {
     return this.#source.partitions();
   }
 
-  /** Events of the group that are visible and not settled. */
+  /** The number of visible events that the group has not settled. */
   get lag(): number {
     return this.#source.lag();
   }
 
-  /** The next events, at least one and at most `max`; null once closed. Settle them yourself. */
+  /** Waits for events and returns 1 to `max` of them, or null once closed. You must `settle` them yourself. */
   async pull(max: number = PULL_MAX): Promise<readonly Item[] | null> {
     while (await this.#ready(max)) {
       const pulled = this.#left.splice(0, max).filter((delivery) => this.#isOut(delivery));
@@ -136,7 +144,7 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
     return null;
   }
 
-  /** Resolves once these are committed as consumed. */
+  /** Commits these deliveries as consumed. */
   settle(deliveries: readonly Delivery[]): Promise<void> {
     for (const delivery of deliveries) this.#unacked.delete(delivery);
     this.#onRoom?.();
@@ -145,7 +153,7 @@ export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIte
     return commit;
   }
 
-  /** Continues at another place, in all partitions of the topic or in one. */
+  /** Moves the group to another position, in one partition or in all of them. */
   seek(to: TopicPlace, partition?: number): Promise<void> {
     return this.#source.seek(to, partition);
   }
