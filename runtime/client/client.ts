@@ -44,26 +44,25 @@ import { PastHandle } from './watches/past.ts';
 import type { WatchListener } from './watches/watches.ts';
 
 /**
- * A session with an ensemble, and all operations of ZooKeeper. Create it with `connect`.
+ * A session with an ensemble, with all ZooKeeper operations. Create it with `connect`.
  *
- * - Requests are sent in the order of the calls, and answered in it. Without a connection they wait until the session
- *   must have expired, and before the first connection for the session timeout. Then they fail with CONNECTION_LOSS,
- *   `applied: 'no'`.
- * - If the connection is lost before the answer, the request fails with CONNECTION_LOSS, `applied: 'unknown'`. It is sent
- *   again only with a retry policy (option `retry`).
- * - After `lost` (expired) and `closed` every call fails with SESSION_EXPIRED: call `connect` again.
- * - The client checks paths and the size of a request before it sends it (BAD_ARGUMENTS). If a reply is longer than
- *   `frameBytesMax`, only its own call fails (REPLY_TOO_LARGE).
- * - If more than `requestsMax` requests or `bytesMax` bytes wait for an answer, a new call fails at once (THROTTLED_OP).
+ * - Requests are sent and completed in call order. While disconnected, they wait until the session must have expired
+ *   (before the first connection, for the session timeout). Then they fail with CONNECTION_LOSS and `applied: 'no'`.
+ * - If the connection drops before the response, the request fails with CONNECTION_LOSS and `applied: 'unknown'`. It is
+ *   retried only if you set the `retry` option.
+ * - Once the session is `lost` (expired) or `closed`, every call fails with SESSION_EXPIRED. Call `connect` again.
+ * - The client validates a request's paths and size before sending it (BAD_ARGUMENTS). If a response exceeds
+ *   `frameBytesMax`, only that call fails (REPLY_TOO_LARGE).
+ * - If more than `requestsMax` requests or `bytesMax` bytes are pending, new calls fail immediately (THROTTLED_OP).
  *
- * Every call can fail with these errors, and with those that its own description names. All are EnsembleErrors, with
- * `code`, ZooKeeper's number `zkCode`, `retryable`, `applied` and `path`.
+ * Any call can fail with these errors, in addition to those that it documents. All are EnsembleErrors, with `code`,
+ * ZooKeeper's number `zkCode`, `retryable`, `applied` and `path`.
  */
 export class Client extends PastHandle {
   readonly #pathReply: ReplyShape<string>;
   readonly #createdReply: ReplyShape<CreatedZnode>;
 
-  /** @throws ConfigError for a connect string or an option that cannot be used */
+  /** @throws ConfigError for an invalid connect string or option */
   constructor(connectString: string, options: ClientOptions = {}) {
     super(connectString, options);
     this.#pathReply = pathReply(this.requester.chroot);
@@ -72,8 +71,9 @@ export class Client extends PastHandle {
 
   /**
    * Creates a znode.
-   * @param data  at most about 1 MB; text is sent as UTF-8; null, the default, means no data, which differs from empty data
-   * @returns the path of the new znode, with its number where the mode is sequential
+   * @param data  up to about 1 MB. Strings are sent as UTF-8. The default, null, means no data, which differs from
+   * empty data.
+   * @returns the path of the new znode, including the sequence number in sequential modes
    * @throws EnsembleError NODE_EXISTS, NO_NODE (the parent), NO_CHILDREN_FOR_EPHEMERALS, NO_AUTH, INVALID_ACL,
    *   QUOTA_EXCEEDED. After an unknown outcome it is retried only with `idempotent`
    * @example
@@ -88,7 +88,7 @@ export class Client extends PastHandle {
 
   /**
    * Like `create`, but also returns the Stat of the new znode.
-   * @throws EnsembleError as `create`
+   * @throws EnsembleError like `create`
    * @example
    * const { path, stat } = await client.create2('/app', 'v1');
    * path; // → '/app'
@@ -101,9 +101,9 @@ export class Client extends PastHandle {
   }
 
   /**
-   * Removes a znode without children.
+   * Deletes a znode that has no children.
    * @throws EnsembleError NO_NODE, NOT_EMPTY, BAD_VERSION, NO_AUTH. After an unknown outcome it is retried only with
-   *   `idempotent`, even if `version` is given: a znode that is created again starts with version 0
+   * `idempotent`, even if you pass `version`, because a recreated znode starts at version 0 again.
    * @example
    * await client.create('/old');
    * await client.delete('/old', { version: 0 });
@@ -114,7 +114,7 @@ export class Client extends PastHandle {
   }
 
   /**
-   * @returns the Stat of a znode; null if it does not exist: then the option `watch` waits for its creation
+   * Returns a znode's Stat, or null if it does not exist. In that case, the `watch` option waits for its creation.
    * @example
    * await client.exists('/nobody'); // → null
    * (await client.exists('/')).numChildren; // → 0
@@ -124,7 +124,7 @@ export class Client extends PastHandle {
   }
 
   /**
-   * The data of a znode and its Stat.
+   * Returns a znode's data and Stat.
    * @throws EnsembleError NO_NODE, NO_AUTH
    * @example
    * await client.create('/app', 'v1');
@@ -139,8 +139,9 @@ export class Client extends PastHandle {
   /**
    * Replaces the data of a znode.
    * @returns the new Stat
-   * @throws EnsembleError NO_NODE, BAD_VERSION, NO_AUTH, QUOTA_EXCEEDED. After an unknown outcome it is retried with `version`
-   *   or `idempotent`; BAD_VERSION with `applied: 'unknown'` may then be the answer to its own first attempt
+   * @throws EnsembleError NO_NODE, BAD_VERSION, NO_AUTH, QUOTA_EXCEEDED. After an unknown outcome it is retried only
+   * with `version` or `idempotent`. BAD_VERSION with `applied: 'unknown'` can then mean that the first attempt
+   * succeeded.
    * @example
    * await client.create('/app', 'v1');
    * (await client.setData('/app', 'v2', { version: 0 })).version; // → 1
@@ -153,7 +154,7 @@ export class Client extends PastHandle {
   }
 
   /**
-   * The names of a znode's children, without its path and in any order, and its Stat.
+   * Returns the names of a znode's children (unordered, without the parent path) and its Stat.
    * @throws EnsembleError NO_NODE, NO_AUTH
    * @example
    * await client.create('/a');
@@ -165,8 +166,8 @@ export class Client extends PastHandle {
   }
 
   /**
-   * Resolves when the server has caught up with the leader: later reads are at least as new as this call. The option
-   * `linearizable` of a read does both in one call.
+   * Resolves once the server has caught up with the leader, so later reads are at least as recent as this call. A read
+   * with the `linearizable` option does both in one call.
    * @example
    * await client.sync('/');
    */
@@ -175,10 +176,10 @@ export class Client extends PastHandle {
   }
 
   /**
-   * Applies several writes together, or none of them.
-   * @returns the result of each, in the same order
-   * @throws TransactionError with the code of the operation that was refused; nothing was applied then. After an unknown
-   *   outcome it is retried only with `idempotent`, or if a setData names its version
+   * Applies several writes atomically.
+   * @returns one result per operation, in order
+   * @throws TransactionError with the code of the failed operation; nothing was applied. After an unknown outcome it is
+   * retried only with `idempotent`, or if a setData specifies a version.
    * @example
    * const results = await client.multi([
    *   { type: 'create', path: '/app', data: 'v1' },
@@ -193,7 +194,8 @@ export class Client extends PastHandle {
   }
 
   /**
-   * Several reads in one request, each with its own result or error (ZooKeeper 3.6 and newer). They set no watches.
+   * Runs several reads in one request, each with its own result or error (ZooKeeper 3.6 and newer). They set no
+   * watches.
    * @example
    * await client.create('/app', 'v1');
    * const [data, none] = await client.multiRead([
@@ -208,7 +210,7 @@ export class Client extends PastHandle {
   }
 
   /**
-   * A znode's ACL: who may do what with it.
+   * Returns a znode's ACL and Stat.
    * @throws EnsembleError NO_NODE, NO_AUTH
    * @example
    * await client.create('/app');
@@ -219,10 +221,10 @@ export class Client extends PastHandle {
   }
 
   /**
-   * Replaces the ACL of a znode, but not of those below it.
+   * Replaces a znode's ACL. Its descendants are not affected.
    * @param options.version  the expected aversion
    * @returns the new Stat
-   * @throws EnsembleError NO_NODE, BAD_VERSION, NO_AUTH, INVALID_ACL. Retried as setData is
+   * @throws EnsembleError NO_NODE, BAD_VERSION, NO_AUTH, INVALID_ACL. Retried like `setData`.
    * @example
    * await client.create('/app', 'fixed');
    * await client.setAcl('/app', [{ perms: Permission.read, scheme: 'world', id: 'anyone' }]);
@@ -247,7 +249,7 @@ export class Client extends PastHandle {
   }
 
   /**
-   * The paths of this session's ephemerals that begin with `prefix`, in any order (ZooKeeper 3.6 and newer).
+   * Returns the paths of this session's ephemeral znodes that start with `prefix`, unordered (ZooKeeper 3.6 and newer).
    * @example
    * await client.create('/mine', null, { mode: 'ephemeral' });
    * await client.getEphemerals(); // → ['/mine']
@@ -257,7 +259,7 @@ export class Client extends PastHandle {
   }
 
   /**
-   * The number of all znodes below a path (ZooKeeper 3.6 and newer).
+   * Counts a znode's descendants (ZooKeeper 3.6 and newer).
    * @throws EnsembleError NO_NODE
    * @example
    * await client.create('/a');
@@ -271,8 +273,8 @@ export class Client extends PastHandle {
   }
 
   /**
-   * The ensemble's configuration: its servers and the version (/zookeeper/config, whatever the chroot). Changes can be
-   * watched. The option `followsConfig` does that, and updates the list of servers.
+   * Returns the ensemble's configuration, with its servers and version. It reads /zookeeper/config regardless of the
+   * chroot. You can watch it for changes; the `followsConfig` option does that and updates the server list.
    * @throws EnsembleError NO_AUTH
    * @example
    * const { members } = await client.getConfig();
@@ -286,9 +288,9 @@ export class Client extends PastHandle {
    * Changes the ensemble's membership. Servers allow it only if reconfiguration is enabled and the client may write
    * /zookeeper/config.
    * @returns the new configuration
-   * @throws EnsembleError BAD_VERSION if `fromVersion` is no longer the version, RECONFIG_IN_PROGRESS,
-   *   NEW_CONFIG_NO_QUORUM, RECONFIG_DISABLED, BAD_ARGUMENTS, NO_AUTH, or UNIMPLEMENTED by a standalone server. After an
-   *   unknown outcome it is retried with `fromVersion` or `idempotent`
+   * @throws EnsembleError BAD_VERSION if `fromVersion` is out of date, RECONFIG_IN_PROGRESS, NEW_CONFIG_NO_QUORUM,
+   * RECONFIG_DISABLED, BAD_ARGUMENTS, NO_AUTH, or UNIMPLEMENTED from a standalone server. After an unknown outcome it
+   * is retried only with `fromVersion` or `idempotent`.
    * @example
    * const { version } = await client.getConfig();
    * const outcome = await client.reconfig({ leaving: [3], fromVersion: version }).catch((error) => error);
@@ -301,9 +303,9 @@ export class Client extends PastHandle {
   }
 
   /**
-   * Watches a znode until the watch is removed (ZooKeeper 3.6 and newer), by default with everything below it. The znode
-   * need not exist. The watch is set when the promise resolves. After a lost connection it is set again, but changes in
-   * between cause no events: read again when the state becomes `reconnected`.
+   * Adds a persistent watch on a znode and, by default, its descendants (ZooKeeper 3.6 and newer). The znode does not
+   * have to exist. The watch is active once the promise resolves. It is restored after a reconnect, but changes during
+   * the outage fire no events, so read again when the state becomes `reconnected`.
    * @example
    * const events = [];
    * await client.addWatch('/', ({ type, path }) => events.push(`${type} ${path}`));
@@ -316,7 +318,7 @@ export class Client extends PastHandle {
   }
 
   /**
-   * Resolves if the server has such a watch for this connection.
+   * Resolves if the server has a watch of this type at the path for this connection.
    * @throws EnsembleError NO_WATCHER if not
    * @example
    * await client.getData('/', { watch: () => undefined });
@@ -327,8 +329,10 @@ export class Client extends PastHandle {
   }
 
   /**
-   * Removes all watches of a kind at a path, here and at the server; their listeners get an event (`dataWatchRemoved` …).
-   * @throws EnsembleError NO_WATCHER if there was no such watch; MARSHALLING_ERROR from servers that do not know the kind
+   * Removes all watches of a type at a path, on the client and the server. Their listeners get an event such as
+   * `dataWatchRemoved`.
+   * @throws EnsembleError NO_WATCHER if there was no such watch; MARSHALLING_ERROR from servers that don't support the
+   * type
    * @example
    * const events = [];
    * await client.getData('/', { watch: ({ type }) => events.push(type) });
@@ -354,8 +358,8 @@ export class Client extends PastHandle {
   }
 
   /**
-   * Whether the connected server supports an extension of ZooKeeper's protocol. Threadkeeper's replicas do, Apache's
-   * servers do not. False without a connection.
+   * Whether the connected server supports an extension of ZooKeeper's protocol. Threadkeeper does; Apache ZooKeeper
+   * does not. False while disconnected.
    * @example
    * await client.connected();
    * client.supports('follow'); // → true
@@ -365,11 +369,11 @@ export class Client extends PastHandle {
   }
 
   /**
-   * Reports every commit that concerns a place, once and in order, across lost connections and changes of leader (servers
-   * of Threadkeeper only: `supports('follow')`). The listener is called in the order of the commits, and before any promise
-   * is fulfilled by a reply that shows the commit. As observables, and on every server: `watch$`, `watchChildren$` and
-   * `watchTree$` with `since`.
-   * @returns a function that ends it
+   * Reports every commit that affects a path, exactly once and in order, across reconnects and leader changes. Needs a
+   * Threadkeeper server: see `supports('follow')`. The listener gets each commit before any call resolves with a result
+   * that reflects it. For observables that work with any server, use `watch$`, `watchChildren$` or `watchTree$` with
+   * `since`.
+   * @returns a function that stops following
    * @throws EnsembleError BAD_ARGUMENTS for an invalid path or zxid; SESSION_EXPIRED when the session has ended
    * @example
    * await client.sync('/');

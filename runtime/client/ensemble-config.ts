@@ -5,7 +5,7 @@
  *     server.1=host:2888:3888:participant;0.0.0.0:2181
  *     version=100000000
  *
- * A standalone server holds an empty text: no servers, and version null.
+ * On a standalone server it is empty, with no servers and a null version.
  */
 
 import { OpCode } from '../../core/ensemble/jute/op-code.ts';
@@ -27,18 +27,18 @@ export interface EnsembleMember {
   /** `host:quorumPort:electionPort`; several addresses of one server are separated by `|`. */
   readonly quorumAddress: string;
   readonly role: 'participant' | 'observer';
-  /** Where clients connect; null where the line does not say. */
+  /** Where clients connect, or null if the configuration does not say. */
   readonly clientAddress: ServerAddress | null;
 }
 
 export interface EnsembleConfig {
-  /** As in the znode. */
+  /** The raw content of the znode. */
   readonly text: string;
-  /** In the order of their lines. */
+  /** In the order in which they are listed. */
   readonly members: readonly EnsembleMember[];
-  /** Of the configuration; null where it has none. */
+  /** The configuration's version, or null if it has none. */
   readonly version: number | null;
-  /** Of /zookeeper/config. */
+  /** The Stat of /zookeeper/config. */
   readonly stat: Stat;
 }
 
@@ -53,7 +53,7 @@ export function parseEnsembleConfig(data: Uint8Array | null, stat: Stat): Ensemb
 }
 
 /**
- * A connect string of all servers that name a client address, as their lines do; empty where none does.
+ * Builds a connect string from the members' client addresses. Empty if no member has one.
  *
  * @example
  * const config = await client.getConfig();
@@ -73,14 +73,14 @@ function parseClientAddress(text: string): ServerAddress | null {
 }
 
 /**
- * What is to change: servers that join and leave, or the whole new membership. A server is a line of the configuration,
- * `server.4=host:2888:3888:participant;2181`, with its client part.
+ * A membership change: servers that join and leave, or the complete new list of members. Give each server as a
+ * configuration line with its client port, such as `server.4=host:2888:3888:participant;2181`.
  */
 export type Reconfiguration = { readonly fromVersion?: number | undefined } & (
   | {
-      /** A server that is there already is replaced. */
+      /** An existing server with the same id is replaced. */
       readonly joining?: readonly string[] | undefined;
-      /** Ids; unknown ones are ignored. */
+      /** Server ids. Unknown ones are ignored. */
       readonly leaving?: readonly (number | string)[] | undefined;
       readonly members?: undefined;
     }

@@ -1,5 +1,5 @@
 /**
- * Door `./client`: a client for every ZooKeeper-compatible ensemble.
+ * A client for any ZooKeeper-compatible ensemble, exported by `threadkeeper/client`.
  *
  *     const client = connect('localhost:2181,localhost:2182/app');
  *     await client.create('/greeting', 'hello');
@@ -26,16 +26,16 @@ import { watchCommits } from './watches/observe-commits.ts';
 import type { LastingWatchKind } from './watches/watches.ts';
 
 export interface SinceOptions {
-  /** Of a Stat (`mzxid` of a znode, `pzxid` of its children), of the last emission, or `client.lastZxid`. */
+  /** A zxid: from a Stat (`mzxid` for data, `pzxid` for children), from the last emission, or `client.lastZxid`. */
   readonly since: number;
 }
 
-/** The client, with its znodes and its session as observables (cold; see each). */
+/** A client that also exposes znodes and its session as cold observables. */
 export class ObservableClient extends Client {
   /**
-   * The data of a znode: the present state first, then each later one, `absent` while it does not exist. States that
-   * follow each other faster than they can be read are skipped, the last one never is. Cold; completes on close, errors
-   * with SESSION_EXPIRED when the session is lost, and with what a read is refused for. Unsubscribing takes the watch back.
+   * Emits a znode's current state, then each change, with `absent` while it does not exist. Rapid changes may be
+   * skipped, but the latest state always arrives. Cold. Completes on close. Errors with SESSION_EXPIRED if the session
+   * is lost, or with the error of a failed read. Unsubscribing removes the watch.
    * @example
    * import { firstValueFrom, map, take, toArray } from 'rxjs';
    * await client.create('/greeting', 'hello');
@@ -47,10 +47,10 @@ export class ObservableClient extends Client {
    */
   watch$(path: string): Observable<ZnodeState>;
   /**
-   * With `since`, a zxid: every commit after it that created, changed or deleted the znode, once and in order, across lost
-   * connections and changes of leader. Errors with COMPACTED (`CompactedError.oldestZxid`) where they are not all
-   * remembered. On servers of Apache ZooKeeper: the states that can be read, as steps, `coalesced` where commits may have
-   * been skipped; the last one never is.
+   * Emits every commit after the zxid `since` that created, changed or deleted the znode, exactly once and in order,
+   * across reconnects and leader changes. Errors with COMPACTED (see `CompactedError.oldestZxid`) if the history no
+   * longer has them all. With Apache ZooKeeper, it emits the differences between the states that it can read, and sets
+   * `coalesced` if commits may have been skipped. The latest state always arrives.
    */
   watch$(path: string, options: SinceOptions): Observable<ZnodeCommit>;
   watch$(path: string, options?: SinceOptions): Observable<ZnodeState | ZnodeCommit> {
@@ -59,7 +59,7 @@ export class ObservableClient extends Client {
   }
 
   /**
-   * The names of a znode's children, sorted; otherwise as `watch$`.
+   * Like `watch$`, but emits the sorted names of a znode's children.
    * @example
    * import { firstValueFrom, map, take, toArray } from 'rxjs';
    * const names = client.watchChildren$('/').pipe(map(({ children }) => children));
@@ -69,7 +69,10 @@ export class ObservableClient extends Client {
    * await two; // → [[], ['a']]
    */
   watchChildren$(path: string): Observable<ChildrenState>;
-  /** With `since`: every commit that created or deleted a child, or the znode itself; names only. Otherwise as `watch$`. */
+  /**
+   * Like `watch$` with `since`, but emits every commit that created or deleted the znode or one of its children. The
+   * changes carry no data.
+   */
   watchChildren$(path: string, options: SinceOptions): Observable<ZnodeCommit>;
   watchChildren$(path: string, options?: SinceOptions): Observable<ChildrenState | ZnodeCommit> {
     if (options === undefined) return watchChildren(this, path);
@@ -77,8 +80,8 @@ export class ObservableClient extends Client {
   }
 
   /**
-   * Every commit that created, changed or deleted a znode or anything below it, after `since` (`watch$`), or from now on
-   * without it. On servers of Apache ZooKeeper with `since`, the first emission lists everything that is there.
+   * Emits every commit that created, changed or deleted a znode or its descendants. Starts after `since` (see
+   * `watch$`), or now if you omit it. With Apache ZooKeeper and `since`, the first emission lists all existing znodes.
    * @example
    * import { firstValueFrom } from 'rxjs';
    * await client.sync('/');
@@ -91,8 +94,8 @@ export class ObservableClient extends Client {
   }
 
   /**
-   * What changes at a path and below it (mode `persistent`: at the path and its children's names), event by event. Cold;
-   * ends as `watch$` does; `reconnected` means that events may be missing.
+   * Emits each watch event for a path and its descendants or, in `persistent` mode, for the path and its list of
+   * children. Cold, and ends like `watch$`. A `reconnected` event means that you may have missed events.
    * @example
    * const seen = [];
    * const subscription = client.watchEvents$('/').subscribe(({ type, path }) => seen.push(`${type} ${path}`));
@@ -106,8 +109,8 @@ export class ObservableClient extends Client {
   }
 
   /**
-   * The state of the session: the present one first, then every later one, also to a subscriber that comes late or works
-   * slowly (`concatMap`). Completes after `lost` and `closed`; never errors.
+   * Emits the session's current state, then every change. Late and slow subscribers (`concatMap`) get the same.
+   * Completes after `lost` or `closed`, and never errors.
    * @example
    * const seen = [];
    * client.state$.subscribe((state) => seen.push(state));
@@ -121,22 +124,22 @@ export class ObservableClient extends Client {
 }
 
 /**
- * Starts a session: connects in the background, to one server after the other until one answers. The order of the
- * servers is chance's; names are resolved at each attempt, and all their addresses tried.
- * @param connectString  `host[:port][,host[:port]…][/chroot]`; the port is 2181 where it is left out
- * @throws ConfigError for a connect string or an option that cannot be used
+ * Starts a session. The client connects in the background, trying the servers in random order until one responds. On
+ * each attempt, it resolves the host name again and tries all of its addresses.
+ * @param connectString  `host[:port][,host[:port]…][/chroot]`. The default port is 2181.
+ * @throws ConfigError for an invalid connect string or option
  * @example
  * const client = connect('localhost:2181,localhost:2182/app', { sessionTimeoutMs: 10_000 });
  * await client.create('/greeting', 'hello'); // → '/greeting'
  * await client.close();
  * @example
- * // Calls that failed for a passing reason are repeated, four times at most, and it is shown.
+ * // Retry transient failures up to four times, and log each retry.
  * const client = connect('localhost:2181', { retry: { type: 'boundedExponential', attemptsMax: 5 } });
  * client.onRetry(({ operation, attempt, delayMs, error }) => console.warn(operation, attempt, delayMs, error.code));
  * await client.exists('/greeting'); // → null
  * await client.close();
  * @example
- * // Known to every server as anna, from the first request on.
+ * // Authenticate as anna on every connection, before the first request.
  * const credentials = [{ scheme: 'digest', auth: Buffer.from('anna:secret') }];
  * const client = connect('localhost:2181', { credentials });
  * (await client.whoAmI()).some(({ scheme, user }) => scheme === 'digest' && user === 'anna'); // → true
@@ -147,13 +150,13 @@ export class ObservableClient extends Client {
  * (await client.whoAmI()).some(({ scheme, user }) => scheme === 'sasl' && user === 'bob'); // → true
  * await client.close();
  * @example
- * // Over TLS, to a port that speaks it; known by a certificate. All three are PEM, as node:tls takes them.
+ * // Connect to a TLS port, and authenticate with a client certificate. All three files are PEM.
  * const tls = { ca: readFileSync('ca.pem'), cert: readFileSync('anna.crt'), key: readFileSync('anna.key') };
  * const client = connect('localhost:2281', { tls });
  * (await client.whoAmI()).some(({ scheme, user }) => scheme === 'x509' && user === 'CN=anna'); // → true
  * await client.close();
  * @example
- * // A call waits no longer than its signal allows.
+ * // Use a signal to set a timeout on a call.
  * const client = connect('localhost:1');
  * const call = client.exists('/greeting', { signal: AbortSignal.timeout(50) });
  * (await call.catch((error) => error)).name; // → 'TimeoutError'

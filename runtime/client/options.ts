@@ -16,61 +16,67 @@ import type { SessionOptions } from './session/session.ts';
 import type { SessionTicket } from './session/session-link.ts';
 
 export interface ClientOptions {
-  /** Requested session timeout in milliseconds; the server may change it to fit its own limits. Default 30 000. */
+  /** The requested session timeout in milliseconds. The server may adjust it to its own limits. Default 30,000. */
   readonly sessionTimeoutMs?: number | undefined;
   /**
-   * Longest time for one attempt with one server, in milliseconds. Default: the session timeout divided by the number of
-   * servers, at most 5000.
+   * The timeout for one connection attempt, in milliseconds. Default: the session timeout divided by the number of
+   * servers, up to 5000.
    */
   readonly attemptTimeoutMs?: number | undefined;
   /**
-   * Longest request and, with 1024 bytes more, longest reply: `jute.maxbuffer` of the servers. Default 1 048 575 bytes.
-   * Only the call that exceeds it fails, with BAD_ARGUMENTS or REPLY_TOO_LARGE. Threadkeeper's replicas send long lists
-   * in parts, so those have no limit.
+   * The maximum request size, which should match the servers' `jute.maxbuffer`. Responses can be 1024 bytes larger.
+   * Only the call that exceeds the limit fails, with BAD_ARGUMENTS or REPLY_TOO_LARGE. Threadkeeper sends long lists in
+   * parts, so they are not limited. Default 1,048,575 bytes.
    */
   readonly frameBytesMax?: number | undefined;
-  /** Most requests without an answer. Default 65 536. */
+  /** The maximum number of pending requests. Default 65,536. */
   readonly requestsMax?: number | undefined;
-  /** Most bytes of requests without an answer; the request that exceeds it is still accepted. Default 64 MiB. */
+  /**
+   * The maximum total size of pending requests. The request that crosses the limit is still accepted. Default 64 MiB.
+   */
   readonly bytesMax?: number | undefined;
-  /** Identities, as for `addAuth`. Every server gets them before anything else. */
+  /** Credentials, as for `addAuth`. They are sent first on every connection. */
   readonly credentials?: readonly Credential[] | undefined;
-  /** A user for SASL DIGEST-MD5, on every connection. If refused, the session ends, and calls fail with AUTH_FAILED. */
+  /**
+   * Credentials for SASL DIGEST-MD5, used on every connection. If they are rejected, the session ends and calls fail
+   * with AUTH_FAILED.
+   */
   readonly sasl?: SaslCredentials | undefined;
   /**
-   * Returns the ACL for a znode that is created without one, also by a recipe, as Curator's `ACLProvider` does. Default, and for
-   * undefined: every client may do everything.
+   * Returns the ACL for znodes that you or a recipe create without one, like Curator's `ACLProvider`. By default, or if
+   * it returns undefined, the znode is open to everyone.
    */
   readonly aclProvider?: ((path: string) => readonly Acl[] | undefined) | undefined;
-  /** A session to take over, instead of a new one. The client that holds it now loses its connection. */
+  /** An existing session to take over. The client that currently holds it is disconnected. */
   readonly session?: SessionTicket | undefined;
   /**
-   * Accept a server without a quorum if there is no better one. It answers reads from its own data and refuses writes
-   * (`client.isReadOnly`). Once another server accepts writes, the client moves there with a new session. Default false.
+   * Accept a server without a quorum if no other is available. It serves reads from its own data and rejects writes
+   * (`client.isReadOnly`). Once another server accepts writes, the client moves there with a new session. Default
+   * false.
    */
   readonly allowsReadOnly?: boolean | undefined;
-  /** Connect with TLS, by these options of node:tls. Default: plain TCP. */
+  /** Connect over TLS with these node:tls options. Default: plain TCP. */
   readonly tls?: ClientTls | undefined;
   /**
-   * Returns all IP addresses of a host name; called at each attempt to connect. Default: the resolver of this machine.
-   * The client tries them one after the other until one answers.
+   * Resolves a host name to all of its IP addresses, which the client tries in turn. Called on each connection attempt.
+   * Default: the system resolver.
    */
   readonly lookUp?: LookUp | undefined;
-  /** What carries the bytes. Default TCP, or TLS over it. */
+  /** A custom transport. Default: TCP, or TLS if `tls` is set. */
   readonly openTransport?: OpenTransport | undefined;
   /**
-   * Repeats calls that failed but may succeed later. Each call documents when it is repeated, and `onRetry` reports each
-   * retry. At most `requestsMax` calls are repeated at a time; others fail at once. Default: no retries.
+   * Retries calls after transient failures. Each method documents when it is retried, and `onRetry` reports each retry.
+   * At most `requestsMax` calls are retried at a time; others fail immediately. Default: no retries.
    */
   readonly retry?: RetryPolicy | undefined;
   /**
-   * Keep the list of servers up to date with the ensemble's configuration (/zookeeper/config), as `updateServers` does.
-   * This client must be able to use the client addresses in it: with `tls`, they must be TLS ports. An address of the
-   * connect string that the configuration does not name (a relay, the name of a service) stays on the list, and clients
-   * connected to it stay there. Default false. Not needed over the bus, where all replicas are known.
+   * Keeps the server list in sync with the ensemble's configuration (/zookeeper/config), as if by `updateServers`. The
+   * client addresses there must be usable by this client: with `tls`, they must be TLS ports. An address in the connect
+   * string that the configuration does not list (a proxy or a service name) stays on the list, and clients connected to
+   * it don't move. Not needed over the bus, where all replicas are known. Default false.
    */
   readonly followsConfig?: boolean | undefined;
-  /** Clock and random numbers; for tests. */
+  /** The source of time and randomness, for tests. */
   readonly clock?: SessionClock | undefined;
 }
 

@@ -1,8 +1,8 @@
 /**
  * The connect string of every ZooKeeper client: `host:port,host:port/chroot`.
  *
- * Text in, servers and chroot out. The default port is 2181, an IPv6 address is in brackets, spaces around servers
- * are ignored, the chroot (if any) follows the last server. Anything else is a ConfigError that names it.
+ * Parses a string into servers and a chroot. The default port is 2181, IPv6 addresses are in brackets, spaces around
+ * servers are ignored, and an optional chroot follows the last server. Anything else throws a ConfigError.
  */
 
 import { ConfigError } from '../../../core/kit/errors.ts';

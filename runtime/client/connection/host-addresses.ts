@@ -1,16 +1,16 @@
 /**
- * The addresses of a server's name at this moment. Names are resolved at each attempt to connect, because servers move
- * to other addresses behind the same name; an address is taken as it is.
+ * Resolves a server's host name. Names are resolved on each connection attempt, because a server can move to another
+ * address. IP addresses are used as they are.
  *
- * All addresses of a name are tried in one attempt, one after the other: the first of them by chance, so that clients
- * spread, and at each later attempt the next one, so that an address that swallows packets does not hide the others.
+ * One attempt tries all addresses of a name in turn. The first attempt starts at a random address to spread clients
+ * out. Each later one starts at the next, so an address that drops packets does not hide the others.
  */
 
 import { isIP } from 'node:net';
 import { chance } from '../../kit/random.ts';
 import type { ServerAddress } from './connect-string.ts';
 
-/** Every IP address of a host name, in any order. Rejects, or is empty, if the name has no address. */
+/** Returns all IP addresses of a host name, in any order. Rejects or returns an empty array if it has none. */
 export type LookUp = (host: string) => Promise<readonly string[]>;
 
 /** Far more than a name has addresses. */

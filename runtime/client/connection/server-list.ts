@@ -13,7 +13,7 @@ import type { SessionClock } from '../session/clock.ts';
 import { formatServer, type ServerAddress } from './connect-string.ts';
 
 export interface ListOptions {
-  /** The present server is on the new list, and is not to be left for another, however many there are. Default false. */
+  /** Stay with the current server if it is on the new list, instead of rebalancing. Default false. */
   readonly stays?: boolean;
 }
 

@@ -1,6 +1,6 @@
 /**
- * A socket as the carrier of the client protocol, plain or through TLS: finds an address of the server that answers,
- * then carries bytes until one side ends it.
+ * Carries the client protocol over a TCP or TLS socket. It finds a server address that responds, then moves bytes until
+ * either side closes.
  *
  *     resolving ──▶ connecting to one address after the other ──first that answers──▶ open ──▶ closed (reported once)
  *                                   └──none──▶ closed, with what each of them said
@@ -12,7 +12,7 @@ import { formatServer, type ServerAddress } from './connect-string.ts';
 import type { HostAddresses } from './host-addresses.ts';
 import type { OpenTransport, Transport, TransportListener } from './transport.ts';
 
-/** Options of node:tls, as `tls.connect` takes them. */
+/** Options for `tls.connect` from node:tls. */
 export type ClientTls = Pick<
   ConnectionOptions,
   | 'ca'

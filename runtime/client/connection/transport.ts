@@ -1,7 +1,8 @@
 /**
- * The seam between the client and what carries its bytes: a TCP port, or a message port to a replica of this process.
+ * The interface between the client and its transport: a TCP socket, or a message port to a replica in this process.
  *
- * Bytes out, chunks in, an opened and a closed event; the frames inside are the same on every carrier.
+ * A transport sends bytes, receives chunks, and reports when it opens and closes. The frames are the same on every
+ * transport.
  */
 
 import type { ServerAddress } from './connect-string.ts';
@@ -11,18 +12,21 @@ export interface TransportListener {
   onOpen(): void;
   /** The chunk belongs to the listener: the transport does not write to it again. */
   onChunk(chunk: Uint8Array): void;
-  /** @param cause  why, in one line for people; also when opening failed */
+  /** @param cause  a readable one-line reason. Also called if opening fails. */
   onClose(cause: Error): void;
 }
 
 export interface Transport {
-  /** The end of the other side is reported at once, so silence means nothing. Default false: only silence shows it. */
+  /**
+   * True if the transport reports a dead peer immediately, so silence is harmless. Default false: only a timeout
+   * detects it.
+   */
   readonly tellsEnd?: boolean;
-  /** Takes the bytes over: the caller does not write to them again. Bytes written after `onClose` are dropped. */
+  /** Takes ownership of the bytes, so don't modify them afterwards. Bytes written after `onClose` are dropped. */
   write(bytes: Uint8Array): void;
-  /** Ends the transport at once; the listener is not called afterwards, not even `onClose`. Idempotent. */
+  /** Closes the transport immediately. The listener gets no more calls, not even `onClose`. Idempotent. */
   close(): void;
 }
 
-/** Starts to open a transport. Must not call the listener before it has returned. */
+/** Starts opening a transport. Must not call the listener synchronously. */
 export type OpenTransport = (server: ServerAddress, listener: TransportListener) => Transport;

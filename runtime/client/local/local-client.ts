@@ -1,15 +1,14 @@
 /**
- * A client whose reads are answered in the calling thread, from the tree of an observer that lives there
- * (local-observer.ts). Its session is held by a replica in another thread, over the bus, so it does not expire if this
- * thread is blocked.
+ * A client that serves reads in the calling thread, from the tree of a local observer (local-observer.ts). A replica in
+ * another thread holds its session, over the bus, so the session does not expire if this thread blocks.
  *
- * The guarantees are those of any client of an observer: reads never go back in time, they show the client's own writes
- * once those are answered, and they may lag behind the leader until a `sync`. `peek`, `peekStat` and `peekChildren`
- * answer synchronously from the commits that the observer has applied, and do not wait for open writes.
+ * The guarantees are the same as for any client of an observer. Reads never go back in time, show the client's own
+ * acknowledged writes, and may lag behind the leader until a `sync`. `peek`, `peekStat` and `peekChildren` read
+ * synchronously from the commits that the observer has applied, and don't wait for pending writes.
  *
- * In these cases a read goes to the replica instead, after a sync so that it is not older than earlier local reads: an
- * earlier request has no answer yet; the read sets a watch or is linearizable; this thread does not know enough about the
- * session's identities to check the ACL; or the observer has no leader.
+ * A read goes to the replica instead if an earlier request is still pending, the read sets a watch or is linearizable,
+ * this thread knows too little about the session's identities to check the ACL, or the observer has no leader. It then
+ * syncs first, so that it is not older than earlier local reads.
  */
 
 import { digestId } from '../../../core/ensemble/auth/hash.ts';
@@ -54,8 +53,8 @@ export class LocalClient extends ObservableClient {
   }
 
   /**
-   * Reads the data of a znode synchronously. Returns the caller's own copy, null if the znode has no data, undefined if
-   * it does not exist.
+   * Reads a znode's data synchronously. Returns a copy, null if the znode has no data, or undefined if it does not
+   * exist.
    * @throws EnsembleError NO_AUTH; CONNECTION_LOSS before the observer has a tree; SESSION_EXPIRED after the session has
    *   ended; BAD_ARGUMENTS for an invalid path
    * @example
@@ -71,7 +70,7 @@ export class LocalClient extends ObservableClient {
   }
 
   /**
-   * Reads the Stat of a znode synchronously; null if it does not exist. Throws like `peek`.
+   * Reads a znode's Stat synchronously, or returns null if it does not exist. Throws like `peek`.
    * @example
    * const local = await ensemble.client({ reads: 'local' });
    * await local.create('/app', 'v1');
@@ -85,8 +84,8 @@ export class LocalClient extends ObservableClient {
   }
 
   /**
-   * Reads the names of a znode's children synchronously, in any order; null if the znode does not exist. Throws like
-   * `peek`.
+   * Reads the names of a znode's children synchronously, unordered. Returns null if the znode does not exist. Throws
+   * like `peek`.
    * @example
    * const local = await ensemble.client({ reads: 'local' });
    * await local.create('/app');

@@ -69,22 +69,24 @@ export class LocalObserver {
     for (const [peer, port] of early) this.#addPeer(peer, port);
   }
 
-  /** What is committed, as far as it has come; null before it is whole for the first time, and when it is over. */
+  /**
+   * The committed tree, as far as it has arrived. Null before the first sync completes, and after the observer ends.
+   */
   get tree(): DataTree | null {
     return this.#wasActive && !this.#isOver ? this.#host.replica.tree : null;
   }
 
-  /** It follows a leader at present. */
+  /** Whether it is currently following a leader. */
   get isActive(): boolean {
     return !this.#isOver && this.#host.replica.role.active;
   }
 
-  /** By which the servers make ids of digests; null: they take none. */
+  /** The algorithm that the servers use for digest ids, or null if they don't accept digests. */
   get digestAlgorithm(): HashAlgorithm | null {
     return this.#membership.identity.settings.auth.digestAlgorithm;
   }
 
-  /** The servers ask no ACLs. */
+  /** Whether the servers skip ACL checks. */
   get skipsAcl(): boolean {
     return this.#membership.identity.settings.skipAcl;
   }
@@ -97,12 +99,12 @@ export class LocalObserver {
     });
   }
 
-  /** Whether what is read now shows the txn of this zxid. True after the end, when nothing is read here. */
+  /** Whether local reads reflect this zxid. Always true after the end, when nothing is read locally. */
   hasShown(zxid: number): boolean {
     return this.#isOver || (this.tree?.lastProcessedZxid ?? -1) >= zxid;
   }
 
-  /** Calls as soon as `hasShown`; never within this call. */
+  /** Calls `proceed` once `hasShown` is true, but never synchronously. */
   whenShown(zxid: number, proceed: () => void): void {
     this.#waiters.push({ zxid, proceed });
   }

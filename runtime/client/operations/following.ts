@@ -1,7 +1,6 @@
 /**
- * Every commit that concerns a place, reported once and in order, over all connections of the session: only
- * Threadkeeper's replicas can do this (`supports('follow')`). core/ensemble/tree/commit-followers.ts defines which
- * commits concern a place.
+ * Reports every commit that affects a path, exactly once and in order, across reconnects. Only Threadkeeper supports
+ * this (`supports('follow')`). core/ensemble/tree/commit-followers.ts defines which commits affect a path.
  */
 
 import { type FollowedChange, FollowMode, SINCE_NOW } from '../../../core/ensemble/jute/follow.ts';
@@ -12,31 +11,34 @@ import type { Requester } from '../requests/requester.ts';
 import type { ReportedCommit } from '../watches/follows.ts';
 import type { Tagged } from '../watches/watches.ts';
 
-/** `data`: a znode. `children`: a znode and the names of its children. `tree`: a znode and everything below it. */
+/**
+ * What to follow: a znode (`data`), a znode and its list of children (`children`), or a znode and all descendants
+ * (`tree`).
+ */
 export type FollowedPlace = keyof typeof FollowMode;
 
 interface ZnodeContent {
   readonly path: string;
-  /** As of this commit, the caller's own copy; null if the znode has none, or if only names are followed. */
+  /** A copy of the data after this commit. Null if the znode has no data, or if you follow only names. */
   readonly data: Buffer | null;
-  /** Of the data, after this commit; null where only names are followed. */
+  /** The data version after this commit. Null if you follow only names. */
   readonly version: number | null;
 }
 
-/** What became of one znode. */
+/** A change to one znode. */
 export type ZnodeChange =
   | Tagged<'created' | 'changed', ZnodeContent>
   | Tagged<'deleted', { path: string; data: null; version: null }>;
 
-/** One commit, as far as it concerns a place: a multi is one commit, with its changes in order. */
+/** The changes that one commit made to what you follow. A multi is one commit, with its changes in order. */
 export interface ZnodeCommit {
-  /** Use it as `since` to continue from here. */
+  /** Pass it as `since` to resume from here. */
   readonly zxid: number;
-  /** The leader's clock, milliseconds since 1970; null if the server does not report it. */
+  /** The commit time on the leader's clock, in milliseconds since 1970. Null if the server does not report it. */
   readonly timeMs: number | null;
   /**
-   * False: this is the next commit that concerns the place. True (servers of Apache ZooKeeper only): others may have been
-   * skipped before it; the changes lead from what was reported last to the present state.
+   * True if earlier commits may have been skipped, which happens only with Apache ZooKeeper. `changes` then leads from
+   * the last reported state to the current one.
    */
   readonly coalesced: boolean;
   readonly changes: readonly ZnodeChange[];
@@ -45,14 +47,15 @@ export interface ZnodeCommit {
 export interface CommitListener {
   /**
    * Called once, before `followCommits` returns.
-   * @param reached  returns the zxid up to which everything has been reported: use it as the next `since`; it advances
-   *   even if nothing changes here. -1 before the first answer; the last value after the end
+   * @param reached  returns the zxid up to which everything has been reported, for use as the next `since`. It advances
+   * even if nothing changes at this path. It is -1 before the first response, and keeps its last value after the end.
    */
   onBegin?(reached: () => number): void;
   onCommit(commit: ZnodeCommit): void;
   /**
-   * No more commits are reported. null: the client was closed. COMPACTED (`CompactedError`): the servers no longer have
-   * all commits after `since`. UNIMPLEMENTED: the server does not support this. SESSION_EXPIRED: the session is lost.
+   * Called when no more commits will be reported. The error is null if the client was closed, COMPACTED
+   * (`CompactedError`) if the servers no longer have all commits after `since`, UNIMPLEMENTED if the server does not
+   * support following, or SESSION_EXPIRED.
    */
   onEnd(error: EnsembleError | null): void;
 }
@@ -60,7 +63,7 @@ export interface CommitListener {
 export interface FollowOptions {
   /** Default `data`. */
   readonly place?: FollowedPlace | undefined;
-  /** A zxid: commits after it are reported. Default: from the moment at which the request reaches the server. */
+  /** Report commits after this zxid. Default: start when the server receives the request. */
   readonly since?: number | undefined;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Lasting watches (addWatch), and the removal of watches of every kind. As with reads, a watch is registered when the
- * server answers.
+ * Persistent watches (addWatch), and the removal of watches of every kind. As with reads, a watch is registered when
+ * the server answers.
  */
 
 import { OpCode } from '../../../core/ensemble/jute/op-code.ts';
@@ -19,8 +19,8 @@ import type { LastingWatchKind, WatchKind, WatchListener } from '../watches/watc
 
 export interface AddWatchOptions extends CallOptions {
   /**
-   * `persistent`: the znode and the names of its children, as data and child watches together. `persistentRecursive`
-   * (default): the znode and everything below it, each change with the path of the znode that changed.
+   * `persistent` watches the znode's data and its list of children. `persistentRecursive` (the default) watches the
+   * znode and all descendants; each event has the path of the znode that changed.
    */
   readonly mode?: LastingWatchKind | undefined;
 }
@@ -31,7 +31,10 @@ export type WatchSelection = keyof typeof WatcherType;
 export interface RemoveWatchesOptions extends CallOptions {
   /** Default `any`. */
   readonly type?: WatchSelection | undefined;
-  /** Without a connection, remove them only here; the next server will not get them. Default false: wait for a connection. */
+  /**
+   * While disconnected, remove the watches on the client only, so they are not restored on reconnect. Default false:
+   * wait for a connection.
+   */
   readonly local?: boolean | undefined;
 }
 

@@ -4,41 +4,41 @@ import type { WatchListener } from '../watches/watches.ts';
 
 export interface CallOptions {
   /**
-   * Aborts the call: its promise rejects with the signal's reason. A request that has not been sent is never sent. One that
-   * was sent cannot be taken back: a write may still be applied, as after CONNECTION_LOSS (`applied: 'unknown'`).
-   * `AbortSignal.timeout(ms)` bounds a call in time.
+   * Aborts the call, which rejects with the signal's reason. An unsent request is never sent. A sent one cannot be
+   * recalled, so a write may still be applied, as after CONNECTION_LOSS (`applied: 'unknown'`). Use
+   * `AbortSignal.timeout(ms)` for a timeout.
    */
   readonly signal?: AbortSignal | undefined;
 }
 
 export interface ReadOptions extends CallOptions {
   /**
-   * Called once: at the next change of what was read, or when the watch ends without one (`WatchedEvent`). Not registered
-   * if the read fails, except by `exists`, which can wait for a znode to be created.
+   * Called once, at the next change or when the watch ends without one (see `WatchedEvent`). A failed read sets no
+   * watch, but `exists` can watch for a znode to be created.
    */
   readonly watch?: WatchListener | undefined;
 }
 
 export interface ZnodeReadOptions extends ReadOptions {
   /**
-   * The read shows every write that was acknowledged to any client before the call. For this a sync is sent before it,
-   * which takes one round trip to the leader. The exception is the same as in ZooKeeper: an old leader that has not
-   * noticed its replacement may still answer. Servers without a quorum refuse it (NOT_READ_ONLY). Default false: the read
-   * shows this session's own writes, but perhaps not the latest ones of other clients.
+   * Makes the read reflect every write that was acknowledged to any client before the call. It sends a sync first,
+   * which costs one round trip to the leader. As in ZooKeeper, a deposed leader that has not noticed yet may still
+   * respond. Servers without a quorum reject it (NOT_READ_ONLY). Default false: the read reflects this session's
+   * writes, but may miss the latest ones of other clients.
    */
   readonly linearizable?: boolean | undefined;
 }
 
 export interface WriteOptions extends CallOptions {
   /**
-   * It does no harm to apply this write twice, so a retry policy may repeat it after an unknown outcome. Default false.
-   * Has no effect without a policy (option `retry` of `connect`).
+   * Declares that applying this write twice is harmless, so it can be retried after an unknown outcome. Has no effect
+   * without the `retry` option of `connect`. Default false.
    */
   readonly idempotent?: boolean | undefined;
 }
 
 export interface VersionOptions extends WriteOptions {
-  /** The write is refused (BAD_VERSION) unless the znode has this version. Default -1: any. */
+  /** The write fails with BAD_VERSION unless the znode has this version. Default -1: any version. */
   readonly version?: number | undefined;
 }
 

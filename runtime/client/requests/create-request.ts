@@ -1,6 +1,6 @@
 /**
- * How a znode is asked for. The op decides its kind, the flag only whether it is ephemeral and sequential:
- * containers and TTL znodes have ops of their own.
+ * Builds create requests. The op determines the kind of znode, and the flag only whether it is ephemeral and
+ * sequential: containers and TTL znodes have their own ops.
  */
 
 import { type Acl, OPEN_ACL } from '../../../core/ensemble/jute/acl.ts';
@@ -18,18 +18,23 @@ import { type Data, toBytes } from './data.ts';
 import { type Chroot, checkPath } from './path.ts';
 
 /**
- * `ephemeral…` znodes end with the session. `…Sequential` ones get a number of ten digits at the end of their name. A
- * `container` goes some time after its last child, `…WithTtl` when nothing changed it for its time to live and it has no
- * children (the servers must have that switched on).
+ * The kind of znode to create.
+ * - `ephemeral…`: deleted when the session ends.
+ * - `…Sequential`: gets a ten-digit number appended to its name.
+ * - `container`: deleted some time after its last child.
+ * - `…WithTtl`: deleted once it has no children and has been unchanged for its TTL. The servers must have TTLs enabled.
  */
 export type CreateMode = keyof typeof CreateFlag;
 
 export interface CreateOptions {
   /** Default `persistent`. */
   readonly mode?: CreateMode | undefined;
-  /** Default: every client may do everything. */
+  /** Default: open to everyone. */
   readonly acl?: readonly Acl[] | undefined;
-  /** Time to live in milliseconds, 1 … 2^40 - 1: required for the modes `…WithTtl`, and only for them. */
+  /**
+   * The time to live in milliseconds, from 1 to 2^40 - 1. Required for the `…WithTtl` modes, and not allowed for
+   * others.
+   */
   readonly ttlMs?: number | undefined;
 }
 

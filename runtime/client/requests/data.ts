@@ -1,4 +1,6 @@
-/** What callers may hand in as a znode's data: bytes, text (sent as UTF-8), or null, which differs from empty. */
+/**
+ * The data that you can write to a znode: bytes, a string (sent as UTF-8), or null, which differs from empty data.
+ */
 
 import { EnsembleError } from '../../../core/kit/errors.ts';
 

@@ -1,8 +1,8 @@
 /**
- * Paths on the client's side: what is refused before it is sent, their parts, and the chroot, which exists only here.
+ * Client-side paths: validation, splitting, and the chroot, which servers know nothing about.
  *
- * The syntax is ZooKeeper's (PathUtils), and so are the words of the complaint: a server checks some
- * operations late or not at all, so a mistyped path would come back as "no znode" or read the root.
+ * The syntax and the error messages are ZooKeeper's (PathUtils). Servers check some operations late or never, so
+ * without this a mistyped path would fail with "no znode" or read the root.
  */
 
 import { EnsembleError } from '../../../core/kit/errors.ts';
@@ -46,11 +46,11 @@ export function childOf(path: string, name: string): string {
   return path === '/' ? `/${name}` : `${path}/${name}`;
 }
 
-/** Adds and takes away the prefix that the connect string names. */
+/** Adds and removes the connect string's path prefix. */
 export class Chroot {
   readonly #prefix: string;
 
-  /** @param prefix  a valid path without a slash at its end, or empty */
+  /** @param prefix  a valid path without a trailing slash, or an empty string */
   constructor(prefix: string) {
     this.#prefix = prefix;
   }
@@ -60,12 +60,12 @@ export class Chroot {
     return path === '/' ? this.#prefix : this.#prefix + path;
   }
 
-  /** For a name that the server completes: what `path` and its number make together is below the chroot, also for `/`. */
+  /** For a sequential name: `path` plus the server's number ends up below the chroot, even for `/`. */
   toServerPrefix(path: string): string {
     return this.#prefix + path;
   }
 
-  /** Whether a path of the server's is the chroot, or below it. */
+  /** Whether a server path is the chroot or below it. */
   holds(serverPath: string): boolean {
     return this.toClient(serverPath) !== serverPath || this.#prefix === '';
   }

@@ -14,13 +14,13 @@ import type { ReplyShape } from '../session/pending-request.ts';
 import type { Chroot } from './path.ts';
 
 export interface ZnodeData {
-  /** The caller's own copy. Null if the znode has no data, which is not the same as empty data. */
+  /** A copy that you can modify. Null if the znode has no data, which differs from empty data. */
   readonly data: Buffer | null;
   readonly stat: Stat;
 }
 
 export interface ZnodeChildren {
-  /** Names without the parent's path, in any order. */
+  /** The children's names, unordered and without the parent path. */
   readonly children: readonly string[];
   readonly stat: Stat;
 }

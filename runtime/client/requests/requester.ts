@@ -1,6 +1,6 @@
 /**
- * How an operation reaches the session: its paths are checked and put below the chroot, its promise is settled by the
- * session. The operations themselves stand in `operations/`, by kind.
+ * Passes operations to the session. It validates paths, prefixes the chroot, and lets the session settle the promise.
+ * The operations themselves are in `operations/`.
  */
 
 import type { Acl } from '../../../core/ensemble/jute/acl.ts';
@@ -31,7 +31,7 @@ export class Requester {
     return acl === undefined ? options : { ...options, acl };
   }
 
-  /** Sends a request; a path that no server would accept is refused here (BAD_ARGUMENTS). */
+  /** Sends a request. An invalid path is rejected locally (BAD_ARGUMENTS). */
   request<Body, Value>(spec: RequestSpec<Body, Value>, { signal }: CallOptions): Promise<Value> {
     return new Promise((resolve, reject) => {
       if (spec.path !== null) checkPath(spec.path);
@@ -39,12 +39,12 @@ export class Requester {
     });
   }
 
-  /** A request whose body is a path and nothing else. */
+  /** Sends a request whose body is just a path. */
   askPath<Value>(op: number, path: string, shape: ReplyShape<Value>, options: CallOptions): Promise<Value> {
     return this.request({ op, writeBody: writePath, body: this.chroot.toServer(path), path, shape }, options);
   }
 
-  /** A request about the ensemble and no znode. */
+  /** Sends a request that has no path. */
   ask<Body, Value>(
     op: number,
     { writeBody, body }: { readonly writeBody: WriteBody<Body>; readonly body: Body },

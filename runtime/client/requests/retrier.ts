@@ -15,20 +15,20 @@ import { elapsedMsMax, mayRetry, pausesOf, type Repetition, type RetryPolicy } f
 import { TransactionError } from './transaction.ts';
 
 export interface RetriedCall {
-  /** The client's method. */
+  /** The name of the client method. */
   readonly operation: string;
   readonly path: string | null;
   readonly repetition: Repetition;
   readonly signal: AbortSignal | undefined;
 }
 
-/** A call has failed and is about to be repeated. */
+/** A call has failed and is about to be retried. */
 export interface RetryEvent {
   readonly operation: string;
   readonly path: string | null;
-  /** Which retry, from 1. */
+  /** The retry number, starting at 1. */
   readonly attempt: number;
-  /** The pause before it, milliseconds. */
+  /** The delay before the retry, in milliseconds. */
   readonly delayMs: number;
   /** Why the last attempt failed. */
   readonly error: EnsembleError;

@@ -1,5 +1,5 @@
 /**
- * Which calls a client repeats by itself, how often and after which pauses. Decisions only; retrier.ts carries them out.
+ * Decides which calls a client retries, how often, and after what delays. retrier.ts runs the retries.
  *
  * An error is retried if it is `retryable`, and if repeating it cannot apply a write twice: nothing was applied, or the
  * call reads, or it names the version that it changes (setData, setAcl, reconfig, a transaction with such a setData), or
@@ -10,11 +10,14 @@
 import { type ConfigProblem, EnsembleError } from '../../../core/kit/errors.ts';
 import type { RetryPolicy as Pauses } from '../../../core/kit/retry.ts';
 
-/** How long to pause: `firstDelayMs`, doubled each time up to `delayMsMax`, each shortened by a random half at most. */
+/**
+ * Exponential backoff: the delay starts at `firstDelayMs` and doubles up to `delayMsMax`. Jitter shortens each delay by
+ * up to half.
+ */
 export interface RetryDelays {
   /** Milliseconds. Default 100. */
   readonly firstDelayMs?: number | undefined;
-  /** Milliseconds. Default 10 000. */
+  /** Milliseconds. Default 10,000. */
   readonly delayMsMax?: number | undefined;
 }
 
@@ -22,19 +25,19 @@ export type RetryPolicy = RetryDelays &
   (
     | {
         readonly type: 'boundedExponential';
-        /** The first included. Default 5. */
+        /** Includes the first attempt. Default 5. */
         readonly attemptsMax?: number | undefined;
       }
     | {
         readonly type: 'untilElapsed';
-        /** No attempt begins later than so many milliseconds after the call. */
+        /** No attempt starts later than this many milliseconds after the call. */
         readonly elapsedMsMax: number;
       }
-    /** Until it succeeds, is refused for good, is aborted, or the session ends. */
+    /** Retries until the call succeeds, fails permanently or is aborted, or the session ends. */
     | { readonly type: 'forever' }
   );
 
-/** What another attempt of a call could do: nothing but read, no harm, or the same write a second time. */
+/** Whether a call is safe to retry: it only reads, it is harmless to repeat, or it must be applied only once. */
 export type Repetition = 'read' | 'repeatable' | 'once';
 
 const DEFAULTS = Object.freeze({ firstDelayMs: 100, delayMsMax: 10_000, attemptsMax: 5 });

@@ -17,15 +17,15 @@ export type TransactionOp =
   | ({ readonly type: 'create'; readonly path: string; readonly data?: Data | undefined } & CreateOptions)
   | { readonly type: 'delete'; readonly path: string; readonly version?: number | undefined }
   | { readonly type: 'setData'; readonly path: string; readonly data: Data; readonly version?: number | undefined }
-  /** The transaction is refused unless the znode exists and has this version. */
+  /** The transaction fails unless the znode exists and has this version. */
   | { readonly type: 'check'; readonly path: string; readonly version: number };
 
 /** The result of one operation. `stat` of a create is null on servers before 3.8.2. */
 export type TransactionResult = Exclude<MultiResult, { readonly type: 'error' }>;
 
 /**
- * The transaction was refused, so nothing of it was applied (unless `applied` says that an earlier attempt may have
- * been). Code and path are those of the operation that was refused.
+ * A transaction failed, so none of it was applied, unless `applied` says that an earlier attempt may have been. `code`
+ * and `path` come from the operation that failed.
  *
  * @example
  * const refused = await client.multi([{ type: 'check', path: '/none', version: 0 }]).catch((error) => error);
@@ -33,7 +33,7 @@ export type TransactionResult = Exclude<MultiResult, { readonly type: 'error' }>
  * refused.index; // → 0
  */
 export class TransactionError extends EnsembleError {
-  /** The index of that operation, from 0. */
+  /** The zero-based index of the failed operation. */
   readonly index: number;
 
   constructor(code: OutcomeCode, path: string, index: number, detail: string | null = null, applied: Applied = 'no') {

@@ -1,4 +1,6 @@
-/** Time and chance as the client's session sees them; tests hand in their own. */
+/**
+ * The session's source of time and randomness. Tests can supply their own.
+ */
 
 import { monotonicMs } from '../../kit/clock.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
@@ -6,13 +8,13 @@ import { chance } from '../../kit/random.ts';
 import type { RetryTime } from '../../kit/retry.ts';
 
 export interface SessionClock {
-  /** Milliseconds on a clock that never goes back. */
+  /** Monotonic time in milliseconds. */
   nowMs(): number;
-  /** Calls once after `delayMs`; returns what cancels it. */
+  /** Calls `onTime` once after `delayMs`. Returns a function that cancels the timer. */
   startTimer(delayMs: number, onTime: () => void): () => void;
   /**
-   * When a server last answered. From this the client decides that its session has expired while no server could be reached.
-   * Default: `lastHeardMs` itself. A test whose sessions have a clock of their own answers in the time of that clock.
+   * When a server last responded. While no server is reachable, the client uses this to decide that its session has
+   * expired. Default: `lastHeardMs`. A test with a separate session clock returns the time on that clock.
    */
   heardMs?(lastHeardMs: number): number;
   /** A number in [0, 1). */

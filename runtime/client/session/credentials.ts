@@ -1,7 +1,6 @@
 /**
- * The identities of a session (addauth). A server knows them per connection, so they are sent again on each new connection,
- * before anything else. They are sent with an xid of their own and answered in the order in which they were sent, but
- * possibly ahead of other replies: so they do not queue with the requests.
+ * A session's credentials (addauth). Servers keep them per connection, so they are sent first on each new one. They
+ * have their own xid and are answered in order, but possibly ahead of other replies, so they bypass the request queue.
  */
 
 import { writeAuthPacket } from '../../../core/ensemble/jute/acl.ts';

@@ -1,26 +1,26 @@
 /**
- * A request that has no answer yet: how it is settled by whatever ends it (a reply, a lost connection, the end of
- * the session, its caller's AbortSignal). It is settled once; what comes later is ignored.
+ * A pending request. A reply, a lost connection, the end of the session or the caller's AbortSignal settles it. It
+ * settles once, and later outcomes are ignored.
  */
 
 import { type Applied, EnsembleError, errorFromZkCode, zkCodeOf } from '../../../core/kit/errors.ts';
 import type { JuteReader } from '../../../core/kit/jute-reader.ts';
 
-/** How the body of a reply becomes a value. */
+/** Converts the body of a reply to a value. */
 export interface ReplyShape<Value> {
-  /** Keeps nothing of the reader's bytes: they are lent. */
+  /** Must not keep the reader's bytes, which are only valid during the call. */
   readonly decode: (reader: JuteReader) => Value;
-  /** Present where NO_NODE is an answer (exists) and not a failure. */
+  /** Set if NO_NODE is a normal result, as for `exists`. */
   readonly whenNoNode?: { readonly value: Value };
 }
 
-/** Called when a request has ended: settles a caller's promise, or serves the session itself. */
+/** Receives a request's outcome, for a caller's promise or for the session itself. */
 export interface Settlement<Value> {
   resolve(value: Value): void;
   reject(error: unknown): void;
 }
 
-/** The outcomes that the client itself may give to a request. */
+/** The errors that the client itself can fail a request with. */
 export type ClientFailure = 'CONNECTION_LOSS' | 'SESSION_EXPIRED' | 'AUTH_FAILED' | 'BAD_ARGUMENTS' | 'REPLY_TOO_LARGE';
 
 /** The connection ends over a reply that does not decode. Asked again, the server would say the same. */
@@ -32,7 +32,7 @@ class UnreadableReplyError extends EnsembleError {
   }
 }
 
-/** What the session's queue knows of a request: everything but the type of its value. */
+/** A request as the session's queue sees it, without the type of its value. */
 export interface PendingRequest {
   readonly xid: number;
   /** Size of the frame, prefix included. */
@@ -41,7 +41,7 @@ export interface PendingRequest {
   readonly isSettled: boolean;
   /** Settles with a reply: `error` is the number in its header, the reader is at its body. @throws JuteError */
   onReply(reader: JuteReader, error: number): void;
-  /** Settles with one of the client's own outcomes. `applied` is 'no' if the request has not left this process. */
+  /** Fails the request with a client-side error. `applied` is 'no' if the request was never sent. */
   fail(code: ClientFailure, detail: string | null, applied?: Applied): void;
 }
 

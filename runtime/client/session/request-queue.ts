@@ -1,13 +1,12 @@
 /**
- * The requests of a session in order: first those on the wire, then those that wait to be sent.
+ * A session's requests in order: first those in flight, then those waiting to be sent.
  *
- * A request is encoded once, into the outbox, at the moment of the call; all that gathers there during one turn of the
- * event loop leaves as one buffer. Frames stay in the outbox while there is no connection, which is safe because a
- * request's bytes do not depend on the connection that carries them. What was sent and not answered when a connection
- * ends cannot be sent again, because it may have been applied.
+ * A request is encoded once, into the outbox, when it is made. Everything from one turn of the event loop is sent as
+ * one buffer. Frames stay in the outbox while disconnected, which is safe because their bytes don't depend on the
+ * connection. A request that is in flight when a connection ends cannot be resent, because it may have been applied.
  *
- * Bound: `requestsMax` requests and `bytesMax` bytes of frames without an answer. `hasRoom` is false at the bound, and
- * the session then refuses new requests.
+ * At most `requestsMax` requests and `bytesMax` bytes can be pending. At the limit, `hasRoom` is false and the session
+ * rejects new requests.
  */
 
 import { JUTE_MAX_BUFFER } from '../../../core/ensemble/jute/frame.ts';
@@ -54,12 +53,12 @@ export class RequestQueue {
     return count < this.#bounds.requestsMax && this.#pendingBytes < this.#bounds.bytesMax;
   }
 
-  /** Nothing waits, on the wire or for it. */
+  /** Whether nothing is in flight or waiting to be sent. */
   get isEmpty(): boolean {
     return this.#sent.size + this.#waiting.size === 0;
   }
 
-  /** Whether something is on the wire and has no answer. */
+  /** Whether any request is in flight. */
   get hasSent(): boolean {
     return this.#sent.size > 0;
   }
@@ -69,7 +68,7 @@ export class RequestQueue {
     return this.#outbox.length;
   }
 
-  /** Of the last request that left the outbox; 0 before the first. */
+  /** The xid of the last request sent, or 0 before the first. */
   get lastXidSent(): number {
     return this.#lastXidSent;
   }
@@ -81,9 +80,9 @@ export class RequestQueue {
   }
 
   /**
-   * Encodes a request at the outbox's end; `push` or `takeBack` follows before another is encoded.
+   * Encodes a request at the end of the outbox. Call `push` or `takeBack` before you encode another.
    * @returns the size of the frame, prefix included
-   * @throws the error of a body whose value does not match its type; the outbox is unchanged then
+   * @throws if a value in the body has the wrong type. The outbox is left unchanged.
    */
   encode<Body>(frame: RequestFrame<Body>): number {
     const { length } = this.#outbox;
@@ -111,7 +110,10 @@ export class RequestQueue {
     this.#pendingBytes += request.frameBytes;
   }
 
-  /** Everything that waits, as one buffer that the caller owns; null if nothing does. Its requests are sent from now on. */
+  /**
+   * Takes all waiting frames as one buffer that the caller owns, or returns null if there are none. Their requests now
+   * count as sent.
+   */
   takeOutbox(): Uint8Array | null {
     const last = this.#sift(this.#sent);
     const size = this.#outbox.length;
@@ -128,7 +130,7 @@ export class RequestQueue {
     this.#takeSent(xid).onReply(reader, error);
   }
 
-  /** The same, where the client has no use for the reply. @throws JuteError if it is out of order */
+  /** Fails the oldest request on the wire, whose reply is unusable. @throws JuteError if the reply is out of order */
   failReply(xid: number, code: ClientFailure, detail: string): void {
     this.#takeSent(xid).fail(code, detail);
   }
@@ -158,7 +160,7 @@ export class RequestQueue {
     this.#suspectBytes = bytes;
   }
 
-  /** Fails what was sent and has no answer. */
+  /** Fails all requests in flight. */
   failSent(code: ClientFailure, detail: string | null): void {
     for (const request of this.#sent.drain()) {
       this.#pendingBytes -= request.frameBytes;
@@ -166,12 +168,15 @@ export class RequestQueue {
     }
   }
 
-  /** Fails what waits since `queuedAtMs` or longer, and forgets what its caller gave up. */
+  /** Fails the requests queued at or before `queuedAtMs`, and drops aborted ones. */
   failWaitingSince(queuedAtMs: number, code: ClientFailure, detail: string | null): void {
     this.#failWaiting((request) => (request.queuedAtMs <= queuedAtMs ? { code, detail } : null));
   }
 
-  /** Fails what waits and is refused. @param refuse  why a payload of so many bytes cannot be sent, or null */
+  /**
+   * Fails waiting requests that are too large. @param refuse  returns why a payload of this size cannot be sent, or
+   * null
+   */
   failWaitingBySize(refuse: (payloadBytes: number) => string | null): void {
     this.#failWaiting(({ frameBytes }) => {
       const detail = refuse(frameBytes - FRAME_PREFIX_SIZE);

@@ -1,5 +1,5 @@
 /**
- * Proves a user to a new connection by SASL DIGEST-MD5, before anything else is said on it.
+ * Authenticates a new connection with SASL DIGEST-MD5, before anything else is sent.
  *
  *     empty token ──▶ challenge ──▶ response ──▶ the server's proof
  */

@@ -18,26 +18,26 @@ import type { SessionTicket } from './session-link.ts';
 import type { SessionState } from './session-states.ts';
 
 /**
- * A session with an ensemble. It connects by itself, and again after a lost connection.
+ * A session with an ensemble. It connects and reconnects automatically.
  *
  * | state | meaning |
  * |---|---|
- * | `connecting` | no server has answered yet |
- * | `connected` | the session exists, a server holds it |
- * | `suspended` | the connection is lost; the session may live on, so may others believe |
- * | `reconnected` | a server holds it again, with its ephemerals and watches |
- * | `lost` | it expired: a server said so, or no server could be reached for 4/3 of the timeout; or the user of option `sasl` was refused. Final |
- * | `closed` | `close` or `detach` was called. Final |
+ * | `connecting` | no server has responded yet |
+ * | `connected` | the session is established on a server |
+ * | `suspended` | the connection is lost; the session may still be alive, or may have expired |
+ * | `reconnected` | the session is established again, with its ephemeral znodes and watches |
+ * | `lost` | final: a server reported expiry, none was reachable for 4/3 of the timeout, or SASL login failed |
+ * | `closed` | final: you called `close` or `detach` |
  */
 export class SessionHandle {
-  /** Time and chance as this session knows them: what builds on a session (the recipes) measures by its clock. */
+  /** The session's source of time and randomness. Recipes use it too. */
   readonly clock: SessionClock;
   readonly #session: Session;
   readonly #retrier: Retrier | null;
   readonly #configFollower: ConfigFollower | null;
   protected readonly requester: Requester;
 
-  /** @throws ConfigError for a connect string or an option that cannot be used */
+  /** @throws ConfigError for an invalid connect string or option */
   constructor(connectString: string, options: ClientOptions = {}) {
     const resolved = resolveOptions(connectString, options);
     const { retry: policy, clock, bounds } = resolved;
@@ -63,7 +63,7 @@ export class SessionHandle {
   }
 
   /**
-   * The session timeout in milliseconds: the requested one until a server has answered, then the one that it granted.
+   * The session timeout in milliseconds: the requested value until a server responds, then the negotiated one.
    * @example
    * await client.connected();
    * client.sessionTimeoutMs; // → 30_000
@@ -73,8 +73,8 @@ export class SessionHandle {
   }
 
   /**
-   * Milliseconds on `clock`: the time at which the last answered request was sent. The ensemble keeps the session for at
-   * least `sessionTimeoutMs` from then on, even if this connection is lost. -Infinity before the first answer.
+   * When the last acknowledged request was sent, in milliseconds on `clock`. The ensemble keeps the session for at
+   * least `sessionTimeoutMs` after that, even if the connection drops. -Infinity before the first response.
    * @example
    * client.confirmedMs; // → -Infinity
    * await client.sync('/');
@@ -85,8 +85,8 @@ export class SessionHandle {
   }
 
   /**
-   * The highest zxid that this session has seen in a reply; 0 before the first one. Later reads are never older. Use it
-   * as `since` to follow what happens from now on.
+   * The highest zxid that this session has seen in a response, or 0 before the first one. Later reads are never older.
+   * Pass it as `since` to follow changes from now on.
    * @example
    * const { stat } = await client.create2('/a');
    * client.lastZxid; // → stat.czxid
@@ -96,7 +96,7 @@ export class SessionHandle {
   }
 
   /**
-   * Whether all requests have been answered.
+   * Whether no requests are pending.
    * @example
    * await client.sync('/');
    * client.isIdle; // → true
@@ -106,7 +106,7 @@ export class SessionHandle {
   }
 
   /**
-   * The session id, as in `ephemeralOwner`: 64 bits in two halves. Null before there is a session.
+   * The 64-bit session id in two halves, as in `ephemeralOwner`. Null until the session is established.
    * @example
    * await client.create('/mine', null, { mode: 'ephemeral' });
    * (await client.exists('/mine')).ephemeralOwner; // → client.sessionId
@@ -116,8 +116,8 @@ export class SessionHandle {
   }
 
   /**
-   * Another client can take over this session with it (option `session`). Keep it secret: it gives full access to the
-   * session. Null before there is one.
+   * A ticket that lets another client take over this session with the `session` option. Keep it secret: it gives full
+   * access to the session. Null until the session is established.
    * @example
    * await client.connected();
    * client.session?.id; // → client.sessionId
@@ -127,8 +127,8 @@ export class SessionHandle {
   }
 
   /**
-   * Whether the connected server has no quorum, so it answers reads but refuses writes (NOT_READ_ONLY). Only with the
-   * option `allowsReadOnly`.
+   * Whether the connected server has no quorum, so it serves reads but rejects writes (NOT_READ_ONLY). Possible only
+   * with the `allowsReadOnly` option.
    * @example
    * client.isReadOnly; // → false
    */
@@ -137,7 +137,7 @@ export class SessionHandle {
   }
 
   /**
-   * `host:port` of the connected server; null without a connection.
+   * The connected server's `host:port`, or null while disconnected.
    * @example
    * await client.connected();
    * client.server?.split(':').length; // → 2
@@ -158,9 +158,9 @@ export class SessionHandle {
   }
 
   /**
-   * Calls the listener with every later state, in order, but not with the current one. If it throws, that is an uncaught
-   * exception of the process; other listeners are still called.
-   * @returns a function that ends it
+   * Calls the listener with each state change, in order, but not with the current state. An error in a listener becomes
+   * an uncaught exception; other listeners are still called.
+   * @returns a function that removes the listener
    * @example
    * const states = [client.state];
    * const stop = client.onState((state) => states.push(state));
@@ -173,8 +173,8 @@ export class SessionHandle {
   }
 
   /**
-   * Calls the listener before each retry (option `retry`).
-   * @returns a function that ends it
+   * Calls the listener before each retry (see the `retry` option).
+   * @returns a function that removes the listener
    * @example
    * const stop = client.onRetry(({ operation, path, attempt, delayMs, error }) => {
    *   console.log(`${operation} ${path} failed (${error.code}), retry ${attempt} in ${delayMs} ms`);
@@ -186,8 +186,8 @@ export class SessionHandle {
   }
 
   /**
-   * Resolves once there is a connection.
-   * @throws EnsembleError SESSION_EXPIRED when the session has ended; the signal's reason
+   * Resolves once the client is connected.
+   * @throws EnsembleError SESSION_EXPIRED if the session has ended; the signal's reason on abort
    * @example
    * await client.connected({ signal: AbortSignal.timeout(10_000) });
    */
@@ -215,12 +215,11 @@ export class SessionHandle {
   }
 
   /**
-   * Replaces the list of servers, for example after the ensemble has changed. To keep clients spread evenly over all
-   * servers, this one may move to another server, with the same probability as ZooKeeper's clients (ZOOKEEPER-1355). It
-   * always moves if its server is no longer on the list. Open requests are answered first, and the session continues at
-   * the next server.
-   * @param connectString  as for `connect`; without a chroot, or with the same one
-   * @throws ConfigError for a connect string that cannot be used, or another chroot
+   * Replaces the server list, for example after the ensemble has changed. To balance the load, the client may move to
+   * another server, with the same probability as ZooKeeper's own clients (ZOOKEEPER-1355). It always moves if its
+   * server is no longer listed. Pending requests complete first, and the session continues on the new server.
+   * @param connectString  as for `connect`, with the same chroot or none
+   * @throws ConfigError for an invalid connect string, or a different chroot
    * @example
    * client.updateServers('localhost:2181');
    * await client.getChildren('/');
@@ -237,10 +236,10 @@ export class SessionHandle {
   }
 
   /**
-   * Adds an identity to this session, for instance scheme `digest` and auth `user:password`; later servers get it too.
-   * Servers accept every digest, so a wrong password only shows later, as NO_AUTH. Waits for a connection.
-   * @throws EnsembleError AUTH_FAILED if the server knows no such scheme (it then also closes the connection, which is
-   *   opened again without this identity)
+   * Adds credentials to this session, such as scheme `digest` with auth `user:password`. They are resent after each
+   * reconnect. Servers accept any digest, so a wrong password only shows up later, as NO_AUTH. Waits for a connection.
+   * @throws EnsembleError AUTH_FAILED if the server does not know the scheme. The server also closes the connection,
+   * and the client reconnects without these credentials.
    * @example
    * await client.addAuth('digest', 'anna:secret');
    * const acl = [{ perms: Permission.all, scheme: 'auth', id: '' }];
@@ -251,9 +250,9 @@ export class SessionHandle {
   }
 
   /**
-   * Ends the session. With a connection, its ephemerals are removed before the promise resolves; without one, when the
-   * session expires. Earlier requests are answered first. If the server does not answer, this waits for the session
-   * timeout, but at most 5 s. Idempotent, never rejects.
+   * Ends the session after earlier requests have completed. If the client is connected, its ephemeral znodes are
+   * removed before the promise resolves; otherwise they are removed when the session expires. Waits for an unresponsive
+   * server for the session timeout, up to 5 s. Idempotent, and never rejects.
    * @example
    * await client.close();
    * client.state; // → 'closed'
@@ -263,9 +262,9 @@ export class SessionHandle {
   }
 
   /**
-   * Closes this client but not its session. The ephemerals stay until the session expires; another client can take it
-   * over before (option `session`). Requests without an answer fail.
-   * @returns the session; null if there was none yet
+   * Closes this client but keeps its session. The ephemeral znodes stay until the session expires, and until then
+   * another client can take it over with the `session` option. Pending requests fail.
+   * @returns the session's ticket, or null if it was never established
    * @example
    * await client.create('/mine', null, { mode: 'ephemeral' });
    * const session = client.detach();
@@ -279,7 +278,7 @@ export class SessionHandle {
     return ticket;
   }
 
-  /** Makes a call, and repeats it as the retry policy allows. */
+  /** Runs a call, and retries it as the retry policy allows. */
   protected run<Value>(call: RetriedCall, start: () => Promise<Value>): Promise<Value> {
     return this.#retrier === null ? start() : this.#retrier.run(call, start);
   }

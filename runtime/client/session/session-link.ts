@@ -2,7 +2,7 @@
  * Keeps a session connected to one of the servers: opens one connection after the other, presents the session to each
  * server, observes all deadlines, and reports what happens. It does not deal with requests.
  *
- * There is always one timer, for the next duty, which session-timing.ts determines.
+ * There is always one timer, for the next action, which session-timing.ts determines.
  */
 
 import { type ConnectResponse, PASSWORD_SIZE } from '../../../core/ensemble/jute/connect.ts';
@@ -21,7 +21,7 @@ import type { SessionClock } from './clock.ts';
 import { SessionProof } from './session-proof.ts';
 import { attemptShareMs, dutyAt, type SessionTimes, uselessPauseMs } from './session-timing.ts';
 
-/** What proves a session to any server of the ensemble. */
+/** The id and password that resume a session on any server of the ensemble. */
 export interface SessionTicket {
   readonly id: SessionId;
   readonly password: Uint8Array;
@@ -30,11 +30,11 @@ export interface SessionTicket {
 export interface LinkOptions {
   readonly servers: readonly ServerAddress[];
   readonly sessionTimeoutMs: number;
-  /** Null: what the session timeout allows for each server (session-timing.ts). */
+  /** If null, it is derived from the session timeout (session-timing.ts). */
   readonly attemptTimeoutMs: number | null;
   readonly frameBytesMax: number;
   readonly ticket: SessionTicket | null;
-  /** A server that is cut off from the quorum is accepted while there is no session of the ensemble. */
+  /** Accept a server without a quorum, as long as no session with the ensemble exists. */
   readonly allowsReadOnly: boolean;
   readonly openTransport: OpenTransport;
   readonly clock: SessionClock;
@@ -43,9 +43,11 @@ export interface LinkOptions {
 interface LinkListener {
   /** A server holds the session. The first bytes written now are the first that the server reads. */
   onUp(): void;
-  /** The reader is at a ReplyHeader and is lent for the call. @throws JuteError to give the connection up */
+  /**
+   * The reader is positioned at a ReplyHeader and valid only during the call. @throws JuteError to drop the connection
+   */
   onFrame(reader: JuteReader): void;
-  /** A reply longer than this client takes, of which the reader holds the header. @throws JuteError alike */
+  /** A reply exceeds this client's limit. The reader holds only its header. @throws JuteError to drop the connection */
   onLongFrame(reader: JuteReader, claimedBytes: number): void;
   /** A connection ended, or an attempt failed. Another attempt follows, unless the link is closed here. */
   onDown(cause: Error): void;
@@ -63,7 +65,7 @@ const LATE_MS = 50;
 const PING_FRAME = encodePing();
 
 export class SessionLink {
-  /** Highest zxid seen in a reply: no server that is behind it may serve this session. */
+  /** The highest zxid seen in a reply. A server that is behind it must not serve this session. */
   lastZxidSeen = 0;
   readonly proof = new SessionProof();
   readonly #options: LinkOptions;
@@ -99,7 +101,7 @@ export class SessionLink {
     return this.#connection?.isEstablished === true;
   }
 
-  /** The server that holds the connection takes no writes, because it has lost the quorum. */
+  /** Whether the connected server has lost the quorum and rejects writes. */
   get isReadOnly(): boolean {
     return this.isUp && this.#isProvisional;
   }
@@ -108,17 +110,17 @@ export class SessionLink {
     return this.#ticket;
   }
 
-  /** Negotiated; before the first connection, what was asked for. */
+  /** The negotiated timeout, or the requested one before the first connection. */
   get timeoutMs(): number {
     return this.#timeoutMs;
   }
 
-  /** Bits of `Capability` that the server of the present connection has; 0 while there is none. */
+  /** The connected server's `Capability` bits, or 0 while disconnected. */
   get capabilities(): number {
     return this.isUp ? (this.#connection?.capabilities ?? 0) : 0;
   }
 
-  /** Longest payload that is taken from a server. */
+  /** The largest payload accepted from a server. */
   get replyBytesMax(): number {
     return this.#options.frameBytesMax + REPLY_SLACK_BYTES;
   }
@@ -165,7 +167,10 @@ export class SessionLink {
     this.#work();
   }
 
-  /** Why a request of this size is not to be sent, or null: it would end the connection, and all else in flight with it. */
+  /**
+   * Returns why a request of this size must not be sent, or null. It would close the connection and fail everything in
+   * flight.
+   */
   sizeProblem(payloadBytes: number): string | null {
     const { frameBytesMax } = this.#options;
     const serverBytesMax = this.#connection?.requestBytesMax ?? Number.POSITIVE_INFINITY;
@@ -176,32 +181,32 @@ export class SessionLink {
     return `the request has ${payloadBytes} bytes, the server takes ${serverBytesMax} (its maxFrameBytes)`;
   }
 
-  /** Takes the bytes over; dropped unless the link is up. */
+  /** Takes ownership of the bytes. They are dropped unless the link is up. */
   write(bytes: Uint8Array): void {
     if (this.isUp) this.#connection?.write(bytes);
   }
 
-  /** Takes an answer as proof that the session lives. @returns false when only a new connection can prove that */
+  /** Records a reply as proof that the session is alive. @returns false if only a new connection can prove that */
   isProof(xid: number): boolean {
     // A replica in this process keeps a session while the connection is open, even if the client is silent.
     const silenceMs = this.#connection?.tellsEnd === true ? Number.POSITIVE_INFINITY : this.#timeoutMs;
     return this.proof.onReply(xid, silenceMs);
   }
 
-  /** The server of the present connection has answered something. */
+  /** Records that the connected server has responded. */
   onUseful(): void {
     this.#uselessCount = 0;
   }
 
-  /** Ends the present connection; the next attempt follows. */
+  /** Closes the current connection and starts the next attempt. */
   drop(cause: Error): void {
     this.#connection?.fail(cause);
   }
 
   /**
    * Replaces the list of servers. If the client must leave a server that it is still trying, that attempt ends at once.
-   * @returns whether the client must leave its connection: call `drop` when no request would be lost, and the chosen
-   *   server is tried
+   * @returns whether the client must switch servers. If so, call `drop` once no request would be lost; the chosen
+   * server is tried next.
    */
   updateServers(servers: readonly ServerAddress[], options?: ListOptions): boolean {
     const moves = this.#servers.update(servers, this.#connection?.server ?? null, options);
@@ -210,7 +215,7 @@ export class SessionLink {
     return moves && this.isUp;
   }
 
-  /** Bounds the wait for the answer to a close. */
+  /** Limits the wait for the response to a close request. */
   startCloseTimeout(delayMs: number): void {
     this.#closeEndsMs = this.#options.clock.nowMs() + delayMs;
     this.#work();

@@ -10,7 +10,10 @@
  * the leader confirms it.
  */
 
-/** Part of the session timeout for which a proof holds. The rest is for clocks, ticks, and servers on their way to the leader. */
+/**
+ * The fraction of the session timeout for which a proof holds. The rest allows for clock drift, ticks, and the delay
+ * between server and leader.
+ */
 export const TRUSTED_SHARE = 2 / 3;
 
 export class SessionProof {
@@ -26,7 +29,7 @@ export class SessionProof {
     this.#followed ??= { xid, sentMs: nowMs };
   }
 
-  /** @returns false when the answer comes too late to prove anything: the session needs a new connection */
+  /** @returns false if the reply is too late to prove anything, so the session needs a new connection */
   onReply(xid: number, timeoutMs: number): boolean {
     if (this.#followed?.xid !== xid) return true;
     const { sentMs } = this.#followed;
@@ -36,13 +39,13 @@ export class SessionProof {
     return true;
   }
 
-  /** A server holds the session; that was asked for at this moment. */
+  /** A server has accepted the session, in response to a request sent at `askedMs`. */
   onAttached(askedMs: number): void {
     this.#confirmedMs = askedMs;
     this.#followed = null;
   }
 
-  /** What was sent will not be answered. */
+  /** The connection is gone, so sent requests get no reply. */
   onDown(): void {
     this.#followed = null;
   }

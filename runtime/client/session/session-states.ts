@@ -3,7 +3,7 @@
  * exactly once and in order, even if a listener causes the next one (for example by closing the client) before the others
  * have been called for the last. `current` is the newest state, which may not have been reported yet.
  *
- * Bound: listeners are called at once, so nothing queues but what they cause themselves.
+ * Listeners are called immediately, so only the transitions that they cause themselves are queued.
  */
 
 import { isOutcome } from '../../../core/kit/errors.ts';

@@ -44,7 +44,7 @@ export interface SessionOptions extends LinkOptions {
   readonly sasl: SaslCredentials | null;
 }
 
-/** One request as the session sends it. Paths in `body` are the server's, `path` is the one to name in errors. */
+/** A request as the session sends it. Paths in `body` include the chroot; `path` is for error messages. */
 export interface RequestSpec<Body, Value> {
   readonly op: number;
   readonly writeBody: WriteBody<Body>;
@@ -101,7 +101,7 @@ export class Session {
     return this.#states.current;
   }
 
-  /** No request is without an answer. */
+  /** Whether no requests are pending. */
   get isIdle(): boolean {
     return this.#queue.isEmpty;
   }
@@ -110,7 +110,7 @@ export class Session {
     return this.#states.onChange(listener);
   }
 
-  /** Calls once, when the session has ended; at once if it has already. */
+  /** Calls the listener once when the session ends, or immediately if it already has. */
   onEnd(listener: () => void): () => void {
     if (this.#states.isFinal) listener();
     return this.onState((state) => {
@@ -155,7 +155,7 @@ export class Session {
     });
   }
 
-  /** Takes another list of servers. If this server must be left for it, its open requests are answered first. */
+  /** Replaces the server list. If the client has to switch servers, pending requests complete first. */
   updateServers(servers: readonly ServerAddress[], options?: ListOptions): void {
     if (this.#states.isFinal || this.#closing !== null) return;
     this.#isMoving = this.link.updateServers(servers, options);
@@ -163,7 +163,10 @@ export class Session {
     else this.#flush();
   }
 
-  /** Reports every commit at a place, from now on or since a zxid, over all connections. @returns a function that ends it */
+  /**
+   * Reports every commit at a path, from now or since a zxid, across reconnects. @returns a function that stops
+   * following
+   */
   follow(place: FollowPlace, listener: FollowListener): () => void {
     const refusal = this.#refusal(place.shownPath, undefined);
     if (refusal !== null) throw refusal.reason;
@@ -174,7 +177,7 @@ export class Session {
     };
   }
 
-  /** Ends the session on the server if there is a connection, else only here. Idempotent; never rejects. */
+  /** Ends the session on the server if connected, otherwise only locally. Idempotent, and never rejects. */
   close(): Promise<void> {
     this.#closing ??= this.#startClosing();
     return this.#closing;
@@ -185,7 +188,7 @@ export class Session {
     this.#end(this.#closing === null ? 'lost' : 'closed');
   }
 
-  /** Ends this side only: the session lives on at the servers until it expires, or until another client takes it over. */
+  /** Closes only the client. The session lives on until it expires or another client takes it over. */
   detach(): void {
     this.#closing ??= Promise.resolve();
     this.#end('closed');

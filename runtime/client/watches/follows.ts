@@ -1,15 +1,16 @@
 /**
- * What a session follows, client side: the places, their progress, and their listeners. A server forgets this when the
- * connection ends; this table survives, and asks the next server to report each place from the right zxid on.
+ * The client side of following commits: the followed paths, their progress and their listeners. A server forgets them
+ * when the connection ends. This table survives, and asks the next server to resume each path from the right zxid.
  *
  *     waiting ──request sent──▶ catching up ──response──▶ live ──connection lost──▶ waiting (from where it was)
  *                                    └──compacted──▶ waiting, and another server is asked; over, if each was
  *
- * Every server remembers commits of its own: since its last snapshot after a restart, or since it was brought up to date by
- * one (SPEC G15). So what one has forgotten is asked of the others before the listener gets COMPACTED.
+ * Each server has its own commit history, which starts at the snapshot that it last loaded or was synced with (SPEC
+ * G15). So the other servers are tried before the listener gets COMPACTED.
  *
- * How far: to the zxid of the last commit reported; and while it is live, to that of the last reply on the connection,
- * because a server reports a commit before any reply that shows it. So a place that seldom changes does not fall behind.
+ * A path's position is the zxid of the last reported commit. While it is live, the position also advances with every
+ * reply on the connection, because a server reports a commit before any reply that reflects it. So a quiet path does
+ * not fall behind.
  */
 
 import { Capability, ExtensionOp } from '../../../core/ensemble/jute/extensions.ts';
@@ -32,29 +33,29 @@ import { type ReplyShape, TypedRequest } from '../session/pending-request.ts';
 import type { RequestQueue } from '../session/request-queue.ts';
 import { callListener } from '../session/session-states.ts';
 
-/** Paths are the server's; data are copies. */
+/** Paths include the chroot. The data is copied. */
 export interface ReportedCommit {
   readonly zxid: number;
-  /** The leader's clock, milliseconds since 1970. */
+  /** The commit time on the leader's clock, in milliseconds since 1970. */
   readonly timeMs: number;
   readonly changes: readonly FollowedChange[];
 }
 
 export interface FollowListener {
-  /** Once, before anything else. @param reached  see `CommitListener.onBegin` */
+  /** Called once, before anything else. @param reached  see `CommitListener.onBegin` */
   onBegin?(reached: () => number): void;
   onCommit(commit: ReportedCommit): void;
-  /** Nothing more comes. @param error  null: the client was closed */
+  /** No more commits follow. @param error  null if the client was closed */
   onEnd(error: EnsembleError | null): void;
 }
 
 export interface FollowPlace {
   readonly mode: FollowMode;
-  /** The server's. */
+  /** The server path, including the chroot. */
   readonly path: string;
-  /** The caller's, for errors. */
+  /** The caller's path, for error messages. */
   readonly shownPath: string;
-  /** Commits after this zxid are reported; -1: from the moment at which the server begins. */
+  /** Commits after this zxid are reported. -1 starts when the server receives the request. */
   readonly since: number;
 }
 

@@ -25,12 +25,12 @@ import {
   type ZnodeWatchedEvent,
 } from './watches.ts';
 
-/** A znode's data as they are now, or that it does not exist. */
+/** A znode's current data and Stat, or `absent` if it does not exist. */
 export type ZnodeState =
   | { readonly type: 'present'; readonly path: string; readonly data: Buffer | null; readonly stat: Stat }
   | { readonly type: 'absent'; readonly path: string; readonly data: null; readonly stat: null };
 
-/** The names of a znode's children, sorted, or that it does not exist. */
+/** The sorted names of a znode's children, or `absent` if it does not exist. */
 export type ChildrenState =
   | { readonly type: 'present'; readonly path: string; readonly children: readonly string[]; readonly stat: Stat }
   | { readonly type: 'absent'; readonly path: string; readonly children: null; readonly stat: null };
@@ -154,7 +154,7 @@ class Follower<State> {
 
 export type ZnodeEvent =
   | ZnodeWatchedEvent
-  /** The watch is set again after a lost connection; events of the time between may be missing. */
+  /** The watch was restored after a reconnect. Events during the outage may be missing. */
   | { readonly type: 'reconnected'; readonly path: string; readonly zxid: null };
 
 /**

@@ -1,7 +1,6 @@
 /**
- * Questions about the past that a session has asked and that are being looked up: the reply to the request was only a
- * receipt, the answer comes in a frame of its own. Each is settled once; a lost connection fails them all, since the server
- * then forgets them.
+ * A session's pending history requests. The reply to such a request is only a receipt, and the result comes in a
+ * separate frame. Each is settled once. A lost connection fails them all, because the server forgets them.
  */
 
 import {
@@ -22,7 +21,7 @@ import type { Settlement } from '../session/pending-request.ts';
 
 interface OpenQuestion {
   readonly question: HistoryQuestion;
-  /** To name in errors; null: none. */
+  /** The path for error messages, or null. */
   readonly path: string | null;
   readonly settlement: Settlement<PastAnswer>;
 }
@@ -38,7 +37,7 @@ export class PastQuestions {
     return id;
   }
 
-  /** Its caller has given up. */
+  /** Drops a request that its caller has aborted. */
   remove(id: number): void {
     this.#open.delete(id);
   }

@@ -23,28 +23,29 @@ import { unlessAbsent } from '../requests/unless-absent.ts';
 import { SessionHandle } from '../session/session-handle.ts';
 
 /**
- * A zxid means the state after that txn. A time means the state after the last txn with that timestamp or an earlier one.
+ * A point in history. A zxid means the state after that transaction. A Date means the state after the last transaction
+ * at or before that time.
  */
 export type When = number | Date;
 
-/** The znodes at one moment. Repeated reads always give the same result. */
+/** The znodes at a point in history. Repeated reads always return the same result. */
 export interface PastView {
-  /** The zxid of the moment. */
+  /** The zxid of this point in history. */
   zxid(options?: CallOptions): Promise<number>;
   getData(path: string, options?: CallOptions): Promise<ZnodeData>;
   getChildren(path: string, options?: CallOptions): Promise<ZnodeChildren>;
-  /** @returns null if there was no such znode */
+  /** @returns null if the znode did not exist */
   exists(path: string, options?: CallOptions): Promise<Stat | null>;
 }
 
 export interface DiffOptions extends CallOptions {
-  /** Only this znode and those below it. Default `/`: all. */
+  /** Limits the result to this znode and its descendants. Default `/`. */
   readonly path?: string | undefined;
 }
 
 export interface Past {
   at(when: When): PastView;
-  /** @param to  default: the present */
+  /** @param to  default: now */
   diff(from: When, to?: When, options?: DiffOptions): Promise<readonly PathChange[]>;
   blame(path: string, options?: CallOptions): Promise<Blame>;
 }
@@ -58,16 +59,16 @@ const UNSUPPORTED =
 /** The client's method that asks a question, to name in `onRetry`. */
 const OPERATIONS = { zxid: 'at', znode: 'at', diff: 'diff', blame: 'blame' } as const;
 
-/** The methods of a client that read the past. */
+/** The client's methods for reading history. */
 export class PastHandle extends SessionHandle implements Past {
   /**
-   * The znodes at an earlier moment: a zxid or a time (`When`). The connected replica answers from its files, without
-   * delaying other requests. It can go back as far as the oldest snapshot that it keeps (`autopurgeSnapRetainCount`).
-   * Reading the past of a znode needs the read permission of today and of that moment. The reads fail with:
-   * - CompactedError (COMPACTED) for a moment before the oldest snapshot; the error has the oldest zxid and time
-   * - EnsembleError BAD_ARGUMENTS for a zxid that has not happened, NO_NODE, NO_AUTH, CONNECTION_LOSS
-   * - THROTTLED_OP while the replica is answering 64 such questions
-   * - UNIMPLEMENTED by Apache's servers and by ensembles in memory (`supports('history')`)
+   * Returns a view of the znodes at an earlier zxid or time (`When`). The connected replica reads its files without
+   * delaying other requests, back to its oldest snapshot (`autopurgeSnapRetainCount`). You need read permission on a
+   * znode both now and at that time. Reads can fail with:
+   * - CompactedError (COMPACTED) if the time is before the oldest snapshot. The error has the oldest zxid and time.
+   * - EnsembleError BAD_ARGUMENTS for a future zxid, NO_NODE, NO_AUTH or CONNECTION_LOSS.
+   * - THROTTLED_OP if the replica is already serving 64 history requests.
+   * - UNIMPLEMENTED from Apache ZooKeeper and in-memory ensembles. See `supports('history')`.
    * @example
    * await client.connected();
    * const { stat } = await client.create2('/config', 'old');
@@ -109,10 +110,10 @@ export class PastHandle extends SessionHandle implements Past {
   }
 
   /**
-   * The znodes that differ between two moments, sorted by path, each with the last txn that changed it. Znodes that were
-   * created and deleted in between are left out. The whole result is held in memory; use `path` to limit it. Fails like
-   * the reads of `at`.
-   * @param last  default: the present
+   * Returns the znodes that differ between two points in history, sorted by path, each with the last transaction that
+   * changed it. Znodes that were both created and deleted in between are omitted. The whole result is held in memory;
+   * use `path` to limit it. Fails like the reads of `at`.
+   * @param last  default: now
    * @example
    * await client.connected();
    * const { stat } = await client.create2('/a');
@@ -141,9 +142,9 @@ export class PastHandle extends SessionHandle implements Past {
   }
 
   /**
-   * Who last changed a znode: the latest txns that created it, wrote its data, set its ACL, changed its children, or
-   * deleted it. For changes before the oldest log, only zxid and time are known, not session and request. Fails like the
-   * reads of `at`.
+   * Shows who last changed a znode: the latest transactions that created it, wrote its data, set its ACL, changed its
+   * children, or deleted it. For changes older than the oldest log, only the zxid and time are known, not the session
+   * and request. Fails like the reads of `at`.
    * @example
    * await client.connected();
    * await client.create('/config', 'v1');

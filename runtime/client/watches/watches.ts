@@ -24,17 +24,17 @@ import { TypedRequest } from '../session/pending-request.ts';
 import type { RequestQueue } from '../session/request-queue.ts';
 import { callListener } from '../session/session-states.ts';
 
-/** One member for each name, so that a `switch` on `type` narrows the whole event. */
+/** One union member per name, so that a `switch` on `type` narrows the whole event. */
 export type Tagged<Type extends string, Fields> = Type extends string
   ? { readonly type: Type } & Readonly<Fields>
   : never;
 
 export type WatchedEventType = 'nodeCreated' | 'nodeDeleted' | 'nodeDataChanged' | 'nodeChildrenChanged';
 
-/** By `removeWatches`, or because the server of a new connection does not know such watches. */
+/** The watch was removed by `removeWatches`, or because a new server does not support its type. */
 export type WatchRemovedType = 'dataWatchRemoved' | 'childWatchRemoved' | 'persistentWatchRemoved';
 
-/** The znode changed, by the txn `zxid`; null: the server did not say. */
+/** A znode changed. `zxid` identifies the transaction, or is null if the server did not send it. */
 export type ZnodeWatchedEvent = Tagged<WatchedEventType, { path: string; zxid: number | null }>;
 
 /** The znode changed, or no more events will come: the watch was removed, or the session ended. */
@@ -104,7 +104,7 @@ export class WatchTable {
     else listeners.add(listener);
   }
 
-  /** Takes the listeners that an event ends, and adds those that it leaves: all that must be called, each once. */
+  /** Returns the listeners to call for an event, without duplicates, and removes the one-time watches among them. */
   take(type: WatchedEventType, path: string): ReadonlySet<WatchListener> {
     const told = new Set<WatchListener>();
     for (const kind of ENDED_BY[type]) moveAll(this.#tables[kind], path, told);
@@ -113,7 +113,7 @@ export class WatchTable {
     return told;
   }
 
-  /** Removes the listeners of some kinds at a path. @returns them by the event that each must get, once each. */
+  /** Removes the listeners of these kinds at a path. @returns them without duplicates, grouped by the event to send */
   takeKinds(kinds: readonly WatchKind[], path: string): ReadonlyMap<WatchRemovedType, ReadonlySet<WatchListener>> {
     const taken = new Map<WatchRemovedType, Set<WatchListener>>();
     for (const kind of kinds) {
@@ -126,7 +126,7 @@ export class WatchTable {
 
   /**
    * Removes a listener, which is not called again for this path.
-   * @returns the lasting kinds that have no listener left at this path, but are still set at the server
+   * @returns the persistent kinds that have no listener left at this path, but are still set on the server
    */
   remove(path: string, listener: WatchListener): readonly LastingWatchKind[] {
     const idle: LastingWatchKind[] = [];
@@ -145,7 +145,7 @@ export class WatchTable {
     return this.#tables[kind].keys();
   }
 
-  /** Empties the table; each listener with the path that it waited for. */
+  /** Empties the table, and returns each listener with its path. */
   drain(): readonly (readonly [path: string, listener: WatchListener])[] {
     const all: (readonly [string, WatchListener])[] = [];
     for (const table of Object.values(this.#tables)) {
@@ -175,7 +175,7 @@ function addAll(target: Set<WatchListener>, listeners: ReadonlySet<WatchListener
   for (const listener of listeners) target.add(listener);
 }
 
-/** The same table with its listeners called: each once for an event, with the path as the client knows it. */
+/** A watch table that calls its listeners, once per event, with the chroot removed from the path. */
 export class SessionWatches extends WatchTable {
   readonly #chroot: Chroot;
 
@@ -192,7 +192,7 @@ export class SessionWatches extends WatchTable {
     for (const listener of this.take(type, serverPath)) callListener(() => listener(event));
   }
 
-  /** Removes all watches of some kinds at a path, here only. @returns how many */
+  /** Removes all watches of these kinds at a path, on the client only. @returns how many */
   end(kinds: readonly WatchKind[], serverPath: string): number {
     const path = this.#chroot.toClient(serverPath);
     let count = 0;
