@@ -1,6 +1,6 @@
 /**
- * The next step of a list of migrations: each is made once, in order, one step after the other. In: the list, and the marks
- * of what has been done. Out: the next step; or that nothing is left; or why list and marks do not belong together.
+ * Decides the next step of a list of migrations, which run once each, in order, one step at a time. Takes the list and
+ * the marks of completed work. Returns the next step, that nothing is left, or why the list and the marks don't match.
  *
  * M1: a step is carried out only when all before it have been, in this migration and in earlier ones.
  * M2: the marks are a prefix of the list: a program that knows less than what has been done, or knows it in another order, does

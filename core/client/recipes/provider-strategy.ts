@@ -1,8 +1,9 @@
 /**
- * Which instance of a service is used next (Curator's ProviderStrategy). In: the instances that are there, in a fixed
- * order, and the last choice. Out: one of them, or null if there are none.
+ * Chooses the next instance of a service (Curator's ProviderStrategy), from the available instances in a fixed order
+ * and the last choice. Returns null if there are none.
  *
- * Round robin: one after the other. Random: any. Sticky: the same one as long as it is there, then another.
+ * How a provider picks an instance. `roundRobin` takes each in turn, `random` takes any, and `sticky` keeps the same
+ * one until it disappears.
  */
 
 export type ProviderStrategy = 'roundRobin' | 'random' | 'sticky';

@@ -1,12 +1,12 @@
 /**
- * An instance of a service as Curator's x-discovery writes it, so that programs of both find each other: JSON in a znode
- * `<base>/<name>/<id>`. The data of other programs may be malicious: what is not an instance becomes null, and unknown
+ * A service instance in the format of Curator's x-discovery, so that programs using either can find each other: JSON in
+ * the znode `<base>/<name>/<id>`. Data from other programs is untrusted: anything invalid becomes null, and unknown
  * fields are dropped.
  *
  *     { "name", "id", "address", "port", "sslPort", "payload", "registrationTimeUTC", "serviceType", "uriSpec", "enabled" }
  */
 
-/** `DYNAMIC`: ephemeral, gone with the session. The others stay until they are unregistered. */
+/** `DYNAMIC` instances are ephemeral and disappear with the session. The others stay until you unregister them. */
 export type ServiceType = 'DYNAMIC' | 'STATIC' | 'PERMANENT';
 
 export interface ServiceInstance {
@@ -14,7 +14,7 @@ export interface ServiceInstance {
   /** Unique among the instances of the service. */
   readonly id: string;
   readonly address: string;
-  /** null: none. */
+  /** Null if it has no plain port. */
   readonly port: number | null;
   readonly sslPort: number | null;
   /** Any JSON value. */
@@ -22,9 +22,9 @@ export interface ServiceInstance {
   /** Milliseconds since 1970. */
   readonly registrationTimeUTC: number;
   readonly serviceType: ServiceType;
-  /** Curator's template of an address, unchanged; null: none. */
+  /** Curator's URI template, passed through unchanged, or null. */
   readonly uriSpec: unknown;
-  /** An instance that is not enabled is registered, but providers skip it. */
+  /** A disabled instance stays registered, but providers skip it. */
   readonly enabled: boolean;
 }
 

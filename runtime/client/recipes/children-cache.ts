@@ -11,6 +11,8 @@ import { type CacheOptions, MirrorCache } from './mirror-cache.ts';
 import type { CachedZnode, CacheEvent } from './znode-mirror.ts';
 
 /**
+ * Caches the children of a znode, with their data and Stats.
+ *
  *     const members = new ChildrenCache(client, '/members');
  *     members.events$.subscribe((event) => console.log(event.type));
  *     await members.start();
@@ -20,7 +22,7 @@ export class ChildrenCache {
   readonly path: string;
   readonly #cache: MirrorCache;
 
-  /** Reads nothing before `start`. The znode at `path` need not exist yet. */
+  /** Reads nothing until `start`. The znode does not have to exist yet. */
   constructor(client: Client, path: string, options: CacheOptions = {}) {
     this.path = path;
     this.#cache = new MirrorCache(client, path, { ...options, depth: 1 });
@@ -28,8 +30,8 @@ export class ChildrenCache {
 
   /**
    * Resolves once all children have been read. Idempotent.
-   * @throws EnsembleError SESSION_EXPIRED, also when the cache is closed before; NO_AUTH for the parent; BAD_ARGUMENTS for
-   *   a wrong path, or beyond `znodesMax`
+   * @throws EnsembleError SESSION_EXPIRED, also if the cache is closed first; NO_AUTH for the parent; BAD_ARGUMENTS for
+   * an invalid path or more than `znodesMax` znodes
    * @example
    * await client.create('/members');
    * await client.create('/members/anna', 'here');
@@ -43,7 +45,7 @@ export class ChildrenCache {
   }
 
   /**
-   * The children by name, as last read; empty before `start`. A copy.
+   * A copy of the cached children, by name. Empty before `start`.
    * @example
    * await client.create('/members');
    * await client.create('/members/anna', 'here');
@@ -62,7 +64,7 @@ export class ChildrenCache {
   }
 
   /**
-   * A child by its name; undefined if it does not exist.
+   * Returns a child by name, or undefined if it does not exist.
    * @example
    * await client.create('/members');
    * await client.create('/members/anna', 'here');

@@ -1,7 +1,7 @@
 /**
- * ConfigMap: the configuration of programs, with a znode for each key. Each key has a type, and a Standard Schema checks
- * its values before they are written and after they are read. An invalid value, for example from another program, is
- * reported, and the last valid one stays in force.
+ * ConfigMap: the configuration of programs, with a znode for each key. Each key has a type, and a Standard Schema
+ * checks its values before they are written and after they are read. An invalid value, for example from another
+ * program, is reported, and the last valid one stays in effect.
  *
  * Layout: `<path>/<key>`, persistent, JSON. Other znodes below the path are ignored.
  */
@@ -28,6 +28,8 @@ type AnyEntry = Pick<FollowedEntry<unknown>, 'onRead' | 'onEnd'> & {
 };
 
 /**
+ * Typed, validated configuration, with one znode per key.
+ *
  *     const config = new ConfigMap(client, '/config/app');
  *     const poolSize = config.node('poolSize', z.number().int()); // any Standard Schema
  *     await config.start();
@@ -45,7 +47,7 @@ export class ConfigMap {
   #checked: Promise<void> = Promise.resolve();
   #starting: Promise<void> | null = null;
 
-  /** Reads nothing before `start`. */
+  /** Reads nothing until `start`. */
   constructor(client: Client, path: string, { acl }: ConfigMapOptions = {}) {
     this.path = path;
     this.#client = client;
@@ -55,10 +57,10 @@ export class ConfigMap {
 
   /**
    * Declares a key with its type. Call it before `start`, once for each key.
-   * @throws EnsembleError BAD_ARGUMENTS for a key that is not a valid name, that has a node already, or after `start`
+   * @throws EnsembleError BAD_ARGUMENTS if the key is invalid or already declared, or the map has started
    * @example
    * const isNumber = (value) => (typeof value === 'number' ? { value } : { issues: [{ message: 'expected a number' }] });
-   * const schema = { '~standard': { version: 1, vendor: 'own', validate: isNumber } }; // or one of zod, valibot, arktype
+   * const schema = { '~standard': { version: 1, vendor: 'own', validate: isNumber } }; // or a Zod, Valibot or ArkType schema
    * const config = new ConfigMap(client, '/config');
    * const poolSize = config.node('poolSize', schema);
    * await poolSize.set(10); // → 0
@@ -75,10 +77,10 @@ export class ConfigMap {
   }
 
   /**
-   * Resolves once all keys have been read and checked. Idempotent. @throws as `ChildrenCache.start`
+   * Resolves once all keys have been read and validated. Idempotent. Throws like `ChildrenCache.start`.
    * @example
    * const isNumber = (value) => (typeof value === 'number' ? { value } : { issues: [{ message: 'expected a number' }] });
-   * const schema = { '~standard': { version: 1, vendor: 'own', validate: isNumber } }; // or one of zod, valibot, arktype
+   * const schema = { '~standard': { version: 1, vendor: 'own', validate: isNumber } }; // or a Zod, Valibot or ArkType schema
    * const config = new ConfigMap(client, '/config');
    * const poolSize = config.node('poolSize', schema);
    * await poolSize.set(10);
@@ -92,12 +94,12 @@ export class ConfigMap {
   }
 
   /**
-   * All keys with their valid values, once they have been read, and after each change. Hot, the current state first;
-   * completes on `close`, errors with SESSION_EXPIRED when the session is lost.
+   * Emits all keys with their valid values, once they have been read and after each change. Hot, and replays the
+   * current state. Completes on `close`, and errors with SESSION_EXPIRED if the session is lost.
    * @example
    * import { firstValueFrom } from 'rxjs';
    * const isNumber = (value) => (typeof value === 'number' ? { value } : { issues: [{ message: 'expected a number' }] });
-   * const schema = { '~standard': { version: 1, vendor: 'own', validate: isNumber } }; // or one of zod, valibot, arktype
+   * const schema = { '~standard': { version: 1, vendor: 'own', validate: isNumber } }; // or a Zod, Valibot or ArkType schema
    * const config = new ConfigMap(client, '/config');
    * const poolSize = config.node('poolSize', schema);
    * await config.start();
@@ -112,7 +114,7 @@ export class ConfigMap {
    * Removes the watches. The last values stay readable. Idempotent.
    * @example
    * const isNumber = (value) => (typeof value === 'number' ? { value } : { issues: [{ message: 'expected a number' }] });
-   * const schema = { '~standard': { version: 1, vendor: 'own', validate: isNumber } }; // or one of zod, valibot, arktype
+   * const schema = { '~standard': { version: 1, vendor: 'own', validate: isNumber } }; // or a Zod, Valibot or ArkType schema
    * const config = new ConfigMap(client, '/config');
    * const poolSize = config.node('poolSize', schema);
    * await config.start();

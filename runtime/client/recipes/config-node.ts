@@ -16,18 +16,18 @@ import { compareAndSet, removeReceipts } from './compare-and-set.ts';
 import type { Latest } from './latest.ts';
 import { contend, persist } from './persist.ts';
 
-/** A key as it was read last. */
+/** A key as last read. */
 export interface ConfigEntry<Value> {
-  /** The value in force: the last one that passed the schema; undefined if there is no znode, or no valid value yet. */
+  /** The last value that passed the schema. Undefined if the znode does not exist or has never had a valid value. */
   readonly value: Value | undefined;
-  /** The version of the znode, for `set`; -1 if there is no znode. */
+  /** The znode's version, for `set`. It is -1 if the znode does not exist. */
   readonly version: number;
-  /** Why the current data is not in force; null if it is. */
+  /** Why the znode's current data is invalid, or null if it is valid. */
   readonly problem: string | null;
 }
 
 export interface SetOptions extends CallOptions {
-  /** The expected version of the znode; -1: it must not exist. Default: any. */
+  /** The expected version of the znode, or -1 if it must not exist. Default: any version. */
   readonly version?: number | undefined;
 }
 
@@ -35,14 +35,14 @@ export interface SetOptions extends CallOptions {
 export interface PastValue<Value> {
   readonly value: Value;
   readonly version: number;
-  /** The txn that wrote it. */
+  /** The transaction that wrote it. */
   readonly zxid: number;
-  /** When, milliseconds since 1970 by the leader's clock. */
+  /** When it was written, in milliseconds since 1970 on the leader's clock. */
   readonly time: number;
 }
 
 export interface ConfigHistoryOptions extends CallOptions {
-  /** Most versions to return, including the current one. Default 100. */
+  /** The maximum number of versions to return, including the current one. Default 100. */
   readonly limit?: number | undefined;
 }
 
@@ -51,7 +51,7 @@ interface ConfigNodeParts<Value> {
   readonly path: string;
   readonly schema: StandardSchema<unknown, Value>;
   readonly acl: readonly Acl[] | undefined;
-  /** As the map reads it. */
+  /** The entry that the map keeps up to date. */
   readonly entry: Latest<ConfigEntry<Value>>;
 }
 
@@ -76,10 +76,10 @@ export class ConfigNode<Value> {
   }
 
   /**
-   * The value in force; undefined if there is none, and before the map is started.
+   * The current valid value. Undefined if there is none, or the map has not started.
    * @example
    * const isNumber = (value) => (typeof value === 'number' ? { value } : { issues: [{ message: 'expected a number' }] });
-   * const schema = { '~standard': { version: 1, vendor: 'own', validate: isNumber } }; // or one of zod, valibot, arktype
+   * const schema = { '~standard': { version: 1, vendor: 'own', validate: isNumber } }; // or a Zod, Valibot or ArkType schema
    * const config = new ConfigMap(client, '/config');
    * const poolSize = config.node('poolSize', schema);
    * await poolSize.set(10);
@@ -93,10 +93,10 @@ export class ConfigNode<Value> {
   }
 
   /**
-   * The value in force, with the version for `set`, and the reason if the current data is invalid.
+   * The current valid value, the version for `set`, and the reason if the znode's data is invalid.
    * @example
    * const isNumber = (value) => (typeof value === 'number' ? { value } : { issues: [{ message: 'expected a number' }] });
-   * const schema = { '~standard': { version: 1, vendor: 'own', validate: isNumber } }; // or one of zod, valibot, arktype
+   * const schema = { '~standard': { version: 1, vendor: 'own', validate: isNumber } }; // or a Zod, Valibot or ArkType schema
    * const config = new ConfigMap(client, '/config');
    * const poolSize = config.node('poolSize', schema);
    * await client.create('/config');
@@ -110,10 +110,10 @@ export class ConfigNode<Value> {
   }
 
   /**
-   * The entry, now and after each change. Hot; ends with the map.
+   * Emits the current entry, then each change. Hot; ends with the map.
    * @example
    * const isNumber = (value) => (typeof value === 'number' ? { value } : { issues: [{ message: 'expected a number' }] });
-   * const schema = { '~standard': { version: 1, vendor: 'own', validate: isNumber } }; // or one of zod, valibot, arktype
+   * const schema = { '~standard': { version: 1, vendor: 'own', validate: isNumber } }; // or a Zod, Valibot or ArkType schema
    * const config = new ConfigMap(client, '/config');
    * const poolSize = config.node('poolSize', schema);
    * await config.start();
@@ -127,13 +127,13 @@ export class ConfigNode<Value> {
   }
 
   /**
-   * Writes the key; with `version`, only if it has that one. The outcome is known even if the connection is lost.
-   * (For that, a write by version needs the permission to create below the key.)
+   * Writes the key. With `version`, it writes only if the version matches. The outcome is known even if the connection
+   * drops; for that, a write with `version` needs permission to create children of the key.
    * @returns the new version
-   * @throws EnsembleError BAD_VERSION, NODE_EXISTS (for -1), NO_NODE; BAD_ARGUMENTS for a value that the schema refuses
+   * @throws EnsembleError BAD_VERSION, NODE_EXISTS (for -1), NO_NODE; BAD_ARGUMENTS for a value that the schema rejects
    * @example
    * const isNumber = (value) => (typeof value === 'number' ? { value } : { issues: [{ message: 'expected a number' }] });
-   * const schema = { '~standard': { version: 1, vendor: 'own', validate: isNumber } }; // or one of zod, valibot, arktype
+   * const schema = { '~standard': { version: 1, vendor: 'own', validate: isNumber } }; // or a Zod, Valibot or ArkType schema
    * const config = new ConfigMap(client, '/config');
    * const poolSize = config.node('poolSize', schema);
    * await poolSize.set(10, { version: -1 }); // → 0
@@ -146,13 +146,13 @@ export class ConfigNode<Value> {
   }
 
   /**
-   * Reads the key, and writes what `change` returns. If another client was faster, it starts again.
+   * Reads the key, and writes what `change` returns. Retries if another client writes first.
    * @param change  gets undefined if there is no valid value
    * @returns the value written
-   * @throws as `set`; BAD_VERSION if other clients were faster a thousand times
+   * @throws the errors of `set`; BAD_VERSION after 1000 conflicts
    * @example
    * const isNumber = (value) => (typeof value === 'number' ? { value } : { issues: [{ message: 'expected a number' }] });
-   * const schema = { '~standard': { version: 1, vendor: 'own', validate: isNumber } }; // or one of zod, valibot, arktype
+   * const schema = { '~standard': { version: 1, vendor: 'own', validate: isNumber } }; // or a Zod, Valibot or ArkType schema
    * const config = new ConfigMap(client, '/config');
    * const poolSize = config.node('poolSize', schema);
    * await poolSize.update((size = 10) => size + 5); // → 15
@@ -170,11 +170,11 @@ export class ConfigNode<Value> {
   }
 
   /**
-   * Removes the key; with `version`, only if it has that one. Also resolves if there is none.
+   * Deletes the key. With `version`, it deletes only if the version matches. Does nothing if the key does not exist.
    * @throws EnsembleError BAD_VERSION, NO_AUTH
    * @example
    * const isNumber = (value) => (typeof value === 'number' ? { value } : { issues: [{ message: 'expected a number' }] });
-   * const schema = { '~standard': { version: 1, vendor: 'own', validate: isNumber } }; // or one of zod, valibot, arktype
+   * const schema = { '~standard': { version: 1, vendor: 'own', validate: isNumber } }; // or a Zod, Valibot or ArkType schema
    * const config = new ConfigMap(client, '/config');
    * const poolSize = config.node('poolSize', schema);
    * await poolSize.set(10);
@@ -194,12 +194,12 @@ export class ConfigNode<Value> {
   }
 
   /**
-   * The values since the znode was created, the current one first, as far back as the ensemble keeps its history
-   * (`client.at`). Values that the schema refuses are left out.
+   * Returns the values since the znode was created, newest first, as far back as the ensemble's history goes (see
+   * `client.at`). Values that fail the schema are omitted.
    * @throws EnsembleError UNIMPLEMENTED if the servers keep no readable history
    * @example
    * const isNumber = (value) => (typeof value === 'number' ? { value } : { issues: [{ message: 'expected a number' }] });
-   * const schema = { '~standard': { version: 1, vendor: 'own', validate: isNumber } }; // or one of zod, valibot, arktype
+   * const schema = { '~standard': { version: 1, vendor: 'own', validate: isNumber } }; // or a Zod, Valibot or ArkType schema
    * const config = new ConfigMap(client, '/config');
    * const poolSize = config.node('poolSize', schema);
    * for (const size of [10, 20, 30]) await poolSize.set(size);

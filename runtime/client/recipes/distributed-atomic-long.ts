@@ -1,6 +1,6 @@
 /**
- * DistributedAtomicLong: a counter for many clients. No increment is lost or applied twice, even if its answer is lost
- * (protected-value.ts).
+ * DistributedAtomicLong: a counter for many clients. No increment is lost or applied twice, even if its response is
+ * lost (protected-value.ts).
  *
  * Layout: eight bytes, big-endian, as in Curator; no data means 0. A change that would exceed 64 bits is refused; the
  * number never overflows.
@@ -15,7 +15,7 @@ import type { WaitOptions } from './wakeup.ts';
 const SIZE = 8;
 
 /**
- * A number of 64 bits.
+ * A 64-bit counter that many clients can update. No change is lost or applied twice.
  *
  *     const counter = new DistributedAtomicLong(client, '/orders/count');
  *     const { postValue } = await counter.increment();
@@ -25,15 +25,15 @@ export class DistributedAtomicLong {
   readonly path: string;
   readonly #value: ProtectedValue;
 
-  /** Sends nothing yet. The first change creates the znode, with 0. */
+  /** Sends no requests. The first change creates the znode with the value 0. */
   constructor(client: Client, path: string, { acl }: AtomicOptions = {}) {
     this.path = path;
     this.#value = new ProtectedValue(client, path, { initial: new Uint8Array(SIZE), acl });
   }
 
   /**
-   * The current number; 0 if the znode does not exist. @throws EnsembleError BAD_ARGUMENTS if the znode does not hold a
-   * number
+   * Returns the current value, or 0 if the znode does not exist.
+   * @throws EnsembleError BAD_ARGUMENTS if the znode does not hold a number
    * @example
    * const counter = new DistributedAtomicLong(client, '/orders/count');
    * await counter.get(); // → 0n
@@ -44,7 +44,7 @@ export class DistributedAtomicLong {
   }
 
   /**
-   * Adds 1. Errors as `add`.
+   * Adds 1. Throws like `add`.
    * @example
    * const counter = new DistributedAtomicLong(client, '/orders/count');
    * await counter.increment(); // → { preValue: 0n, postValue: 1n }
@@ -54,7 +54,7 @@ export class DistributedAtomicLong {
   }
 
   /**
-   * Subtracts 1. Errors as `add`.
+   * Subtracts 1. Throws like `add`.
    * @example
    * const counter = new DistributedAtomicLong(client, '/orders/count');
    * await counter.decrement(); // → { preValue: 0n, postValue: -1n }
@@ -64,10 +64,9 @@ export class DistributedAtomicLong {
   }
 
   /**
-   * Adds a whole number, which may be negative.
-   * @throws EnsembleError BAD_ARGUMENTS if the sum exceeds 64 bits or the znode does not hold a number; BAD_VERSION if
-   *   other clients were faster a thousand times; SESSION_EXPIRED if the session ends first: then it is unknown whether
-   *   the number was added
+   * Adds an integer, which can be negative.
+   * @throws EnsembleError BAD_ARGUMENTS if the sum exceeds 64 bits or the znode does not hold a number; BAD_VERSION
+   * after 1000 conflicts; SESSION_EXPIRED if the session ends first, in which case the outcome is unknown
    * @example
    * const counter = new DistributedAtomicLong(client, '/orders/count');
    * await counter.add(40n); // → { preValue: 0n, postValue: 40n }
@@ -78,7 +77,7 @@ export class DistributedAtomicLong {
   }
 
   /**
-   * Writes this number unconditionally. Errors as `add`.
+   * Sets the value unconditionally. Throws like `add`.
    * @example
    * const counter = new DistributedAtomicLong(client, '/orders/count');
    * await counter.set(42n); // → { preValue: 0n, postValue: 42n }
@@ -88,7 +87,7 @@ export class DistributedAtomicLong {
   }
 
   /**
-   * Writes if the number is still this one. @returns whether it was
+   * Sets the value if it equals `expected`. @returns whether it was set
    * @example
    * const counter = new DistributedAtomicLong(client, '/orders/count');
    * await counter.compareAndSet(0n, 1n); // → true
@@ -108,7 +107,7 @@ export class DistributedAtomicLong {
   }
 
   /**
-   * Waits for open changes, and removes everything except the number. Idempotent; never rejects.
+   * Waits for pending changes, and removes the helper znodes. The value stays. Idempotent, and never rejects.
    * @example
    * const counter = new DistributedAtomicLong(client, '/orders/count');
    * await counter.increment();

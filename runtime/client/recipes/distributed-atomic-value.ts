@@ -1,6 +1,6 @@
 /**
- * DistributedAtomicValue: bytes that many clients can change without losing each other's changes. Each change is applied
- * exactly once, even if its answer is lost (protected-value.ts).
+ * DistributedAtomicValue: bytes that many clients can change without losing each other's changes. Each change is
+ * applied exactly once, even if its response is lost (protected-value.ts).
  *
  * Layout: the bytes are the znode's data, as in Curator. While an object of this class is in use, the znode has an
  * ephemeral child `_receipt_<guid>`.
@@ -21,7 +21,7 @@ export interface AtomicChange<Value> {
 }
 
 /**
- * A value.
+ * Bytes that many clients can update atomically. Each change is applied exactly once.
  *
  *     const value = new DistributedAtomicValue(client, '/motd');
  *     await value.update((text) => `${text}!`);
@@ -31,14 +31,14 @@ export class DistributedAtomicValue {
   readonly path: string;
   readonly #value: ProtectedValue;
 
-  /** Sends nothing yet. The first change creates the znode, empty. */
+  /** Sends no requests. The first change creates the znode with empty data. */
   constructor(client: Client, path: string, { acl }: AtomicOptions = {}) {
     this.path = path;
     this.#value = new ProtectedValue(client, path, { initial: new Uint8Array(0), acl });
   }
 
   /**
-   * The current bytes; null if the znode does not exist.
+   * Returns the current bytes, or null if the znode does not exist.
    * @example
    * const value = new DistributedAtomicValue(client, '/motd');
    * await value.get(); // → null
@@ -48,8 +48,8 @@ export class DistributedAtomicValue {
   }
 
   /**
-   * Creates the znode with these bytes, if there is none.
-   * @returns whether this call certainly created it: false if it existed, also if the answer to the creation was lost
+   * Creates the znode with these bytes if it does not exist.
+   * @returns true if this call created it; false if it already existed, or the response was lost
    * @example
    * const value = new DistributedAtomicValue(client, '/motd');
    * await value.initialize('hello'); // → true
@@ -61,7 +61,7 @@ export class DistributedAtomicValue {
   }
 
   /**
-   * Writes if the bytes are still these. @returns whether they were
+   * Writes `data` if the current bytes equal `expected`. @returns whether it was written
    * @example
    * const value = new DistributedAtomicValue(client, '/motd');
    * await value.initialize('hello');
@@ -75,9 +75,8 @@ export class DistributedAtomicValue {
   }
 
   /**
-   * Writes what `compute` returns for the current bytes. It is called again if another client was faster.
-   * @throws EnsembleError BAD_VERSION if other clients were faster a thousand times; what `compute` throws; the signal's
-   *   reason
+   * Writes what `compute` returns for the current bytes. Calls it again if another client writes first.
+   * @throws EnsembleError BAD_VERSION after 1000 conflicts; any error from `compute`; the signal's reason
    * @example
    * const value = new DistributedAtomicValue(client, '/motd');
    * await value.initialize('hello');
@@ -92,7 +91,7 @@ export class DistributedAtomicValue {
   }
 
   /**
-   * Waits for open changes, and removes everything except the value. Idempotent; never rejects.
+   * Waits for pending changes, and removes the helper znodes. The value stays. Idempotent, and never rejects.
    * @example
    * const value = new DistributedAtomicValue(client, '/motd');
    * await value.update(() => 'hello');

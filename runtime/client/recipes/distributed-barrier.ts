@@ -12,7 +12,7 @@ import { persist } from './persist.ts';
 import { untilGone, type WaitOptions } from './wakeup.ts';
 
 /**
- * A barrier.
+ * A barrier that blocks clients while it is set. Any client can set or remove it.
  *
  *     const barrier = new DistributedBarrier(client, '/maintenance');
  *     await barrier.setBarrier();
@@ -31,7 +31,7 @@ export class DistributedBarrier {
   }
 
   /**
-   * From now on clients wait. Also resolves if it was set before.
+   * Sets the barrier, so that clients wait. Does nothing if it is already set.
    * @example
    * const barrier = new DistributedBarrier(client, '/maintenance');
    * await barrier.setBarrier();
@@ -42,7 +42,7 @@ export class DistributedBarrier {
   }
 
   /**
-   * Lets all clients continue. Also resolves if it was not set.
+   * Removes the barrier, so that waiting clients continue. Does nothing if it is not set.
    * @example
    * const barrier = new DistributedBarrier(client, '/maintenance');
    * await barrier.setBarrier();
@@ -54,8 +54,8 @@ export class DistributedBarrier {
   }
 
   /**
-   * Resolves when the barrier is removed, or at once if it is not set.
-   * @throws EnsembleError SESSION_EXPIRED when the session ends first; the signal's reason
+   * Resolves when the barrier is removed, or immediately if it is not set.
+   * @throws EnsembleError SESSION_EXPIRED if the session ends first; the signal's reason
    * @example
    * const barrier = new DistributedBarrier(client, '/maintenance');
    * await barrier.setBarrier();

@@ -29,7 +29,8 @@ import { untilGone, type WaitOptions, Wakeup } from './wakeup.ts';
 import { ZnodeWatch } from './znode-watch.ts';
 
 /**
- * One member of a double barrier. It can take part in any number of rounds, one after the other.
+ * A member of a double barrier, whose members start together and finish together. You can reuse it for any number of
+ * rounds.
  *
  *     const barrier = new DistributedDoubleBarrier(client, '/race', 2);
  *     await barrier.enter();
@@ -43,7 +44,7 @@ export class DistributedDoubleBarrier {
   readonly #acl: readonly Acl[] | undefined;
   #ownPath: string;
 
-  /** @throws EnsembleError BAD_ARGUMENTS for a member count that is not an integer from 1 */
+  /** @throws EnsembleError BAD_ARGUMENTS if `memberCount` is not a positive integer */
   constructor(client: Client, path: string, memberCount: number, { acl }: AclOptions = {}) {
     if (!Number.isInteger(memberCount) || memberCount < 1) {
       throw new EnsembleError('BAD_ARGUMENTS', path, `memberCount must be an integer from 1, not ${memberCount}`);
@@ -57,9 +58,9 @@ export class DistributedDoubleBarrier {
 
   /**
    * Enters, and resolves when enough members have entered.
-   * @throws EnsembleError SESSION_EXPIRED when the session ends first; NO_NODE if another client removed this member's
-   *   znode; the signal's reason. Then this member has not entered, and its znode is removed as soon as there is a
-   *   connection.
+   * @throws EnsembleError SESSION_EXPIRED if the session ends first; NO_NODE if another client removed this member's
+   * znode; the signal's reason. In each case the member has not entered, and its znode is removed as soon as the client
+   * is connected.
    * @example
    * const barriers = [1, 2].map(() => new DistributedDoubleBarrier(client, '/race', 2));
    * await Promise.all(barriers.map((barrier) => barrier.enter()));
@@ -97,9 +98,9 @@ export class DistributedDoubleBarrier {
   }
 
   /**
-   * Leaves, and resolves when all members have left. A member whose session ends has left too.
-   * @throws EnsembleError SESSION_EXPIRED when the session ends first; the signal's reason. This member has left in both
-   *   cases
+   * Leaves, and resolves when all members have left. A member whose session ends counts as having left.
+   * @throws EnsembleError SESSION_EXPIRED if the session ends first; the signal's reason. Either way, the member has
+   * left.
    * @example
    * const barriers = [1, 2].map(() => new DistributedDoubleBarrier(client, '/race', 2));
    * await Promise.all(barriers.map((barrier) => barrier.enter()));

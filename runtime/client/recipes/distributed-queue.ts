@@ -25,16 +25,17 @@ import { type WaitOptions, Wakeup } from './wakeup.ts';
 export type QueueOptions = AclOptions;
 
 /**
- * **For events, use the event log instead** (topics, `threadkeeper events`): it holds millions of events, keeps them for
- *   other readers and for replay, orders them by key, and commits offsets together with writes. This queue is for a few
- *   small messages between processes that already share an ensemble, also one of Apache ZooKeeper.
+ * A FIFO queue for a few small messages between processes that share an ensemble, including Apache ZooKeeper.
+ *
+ * **For events, use the event log instead** (topics, `threadkeeper events`). It holds millions of events, keeps them
+ * for other readers and for replay, orders them by key, and commits offsets together with writes.
  *
  *     const queue = new DistributedQueue(client, '/orders');
  *     await queue.offer('rebuild the index');
  *     console.log((await queue.take()).data?.toString());
  *
- * Each element is added exactly once, even if the connection is lost. It is also returned once, with one exception: if
- * the answer to its removal is lost, two clients may get it. So it must be safe to process an element twice.
+ * Each element is added exactly once, even if the connection drops. It is also returned once, unless the response to
+ * its removal is lost: then two clients may get it. Make sure that processing an element twice is safe.
  */
 export class DistributedQueue {
   readonly path: string;
@@ -43,7 +44,7 @@ export class DistributedQueue {
   readonly #pending = new PendingWork();
   #czxids: Czxids = NO_CZXIDS;
 
-  /** Creates nothing before the first `offer`. @param path  it and its missing parents are created as containers */
+  /** Creates nothing until the first `offer`. @param path  created as a container, along with any missing parents */
   constructor(client: Client, path: string, options: QueueOptions = {}) {
     this.path = path;
     this.#client = client;
@@ -81,7 +82,7 @@ export class DistributedQueue {
   }
 
   /**
-   * Removes the first element; waits for one if the queue is empty.
+   * Removes the first element, waiting for one if the queue is empty.
    * @example
    * const queue = new DistributedQueue(client, '/orders');
    * const taken = queue.take();
@@ -104,7 +105,7 @@ export class DistributedQueue {
   }
 
   /**
-   * The first element, without removing it. @returns null if the queue is empty
+   * Returns the first element without removing it, or null if the queue is empty.
    * @example
    * const queue = new DistributedQueue(client, '/orders');
    * await queue.offer('rebuild the index');
@@ -184,6 +185,6 @@ export class DistributedQueue {
 
 export interface QueueElement {
   readonly name: string;
-  /** The caller's own copy. */
+  /** A copy that you can modify. */
   readonly data: Buffer | null;
 }

@@ -23,7 +23,7 @@ import { PersistentNode } from './persistent-node.ts';
 import { type ClientSource, Sessions } from './sessions.ts';
 import { readOnChange, type WaitOptions } from './wakeup.ts';
 
-/** Each member's data by its id, in the order of the ids. */
+/** Each member's data by id, sorted by id. */
 export type GroupMembers = ReadonlyMap<string, Buffer>;
 
 export interface GroupMemberOptions {
@@ -33,7 +33,7 @@ export interface GroupMemberOptions {
 }
 
 /**
- * A member of a group.
+ * Registers a member in a group, and tracks the other members. Suits groups of up to a few hundred.
  *
  *     const member = new GroupMember(() => connect('localhost:2181'), '/workers', 'worker-1', { data: '10.0.0.7' });
  *     member.start();
@@ -49,7 +49,7 @@ export class GroupMember {
   readonly #closing = sharedAbort();
   #running: Promise<void> | null = null;
 
-  /** Sends nothing yet. @param id  the member's name, without a slash; unique in the group */
+  /** Sends no requests. @param id  the member's name: unique in the group, and without slashes */
   constructor(source: ClientSource, path: string, id: string, options: GroupMemberOptions = {}) {
     this.path = path;
     this.id = id;
@@ -58,7 +58,7 @@ export class GroupMember {
   }
 
   /**
-   * Joins, and follows the group. Idempotent.
+   * Joins the group and starts watching it. Idempotent.
    * @example
    * const member = new GroupMember(client, '/workers', 'worker-1', { data: '10.0.0.7' });
    * member.start();
@@ -71,7 +71,7 @@ export class GroupMember {
   }
 
   /**
-   * Resolves once this member is in the group. @throws as `PersistentNode.untilCreated`
+   * Resolves once this member is in the group. Throws like `PersistentNode.untilCreated`.
    * @example
    * const member = new GroupMember(client, '/workers', 'worker-1', { data: '10.0.0.7' });
    * member.start();
@@ -84,9 +84,9 @@ export class GroupMember {
   }
 
   /**
-   * The members of the group. Hot, from the first read on. It may skip states between fast changes, but never the last
-   * one. Completes when this or the client is closed; errors with SESSION_EXPIRED when the session ends and there is no
-   * next one, or with the server's refusal (NO_AUTH …).
+   * Emits the group's members, starting with the first read. Hot. Rapid changes may be skipped, but the latest state
+   * always arrives. Completes when the member or its client is closed. Errors with SESSION_EXPIRED if the session ends
+   * and is not replaced, or with a server error such as NO_AUTH.
    * @example
    * import { filter, firstValueFrom } from 'rxjs';
    * const member = new GroupMember(client, '/workers', 'worker-1', { data: '10.0.0.7' });
@@ -100,7 +100,7 @@ export class GroupMember {
   }
 
   /**
-   * The members of the group, read now.
+   * Reads the group's members from the server.
    * @example
    * const member = new GroupMember(client, '/workers', 'worker-1', { data: '10.0.0.7' });
    * member.start();
@@ -127,7 +127,7 @@ export class GroupMember {
   }
 
   /**
-   * Leaves. Idempotent; never rejects.
+   * Leaves the group. Idempotent, and never rejects.
    * @example
    * const member = new GroupMember(client, '/workers', 'worker-1', { data: '10.0.0.7' });
    * member.start();

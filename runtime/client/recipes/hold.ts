@@ -15,9 +15,9 @@ import { type Doubt, trustOf } from './session-trust.ts';
 import type { ZnodeWatch } from './znode-watch.ts';
 
 /**
- * Why a lock, a lease or leadership was lost:
- * - `SESSION_IN_DOUBT`: no server has confirmed the session for two thirds of its timeout. The session may continue, or
- *   expire now.
+ * Why a lock, lease or leadership was lost:
+ * - `SESSION_IN_DOUBT`: no server has confirmed the session for two thirds of its timeout. It may survive, or expire at
+ *   any moment.
  * - `SESSION_ENDED`: the session expired, or its client was closed.
  * - `ZNODE_REMOVED`: another client removed the holder's znode.
  * - `CLOSED`: its lock, latch or semaphore was closed before the hold was released.
@@ -31,7 +31,7 @@ const TEXTS: Readonly<Record<HoldLostCode, string>> = {
   CLOSED: 'its lock, latch or semaphore was closed',
 };
 
-/** The reason of the hold's signal, and of rejections. */
+/** A hold was lost. Used as the abort reason of its signal, and in rejections. */
 export class HoldLostError extends Error {
   readonly code: HoldLostCode;
   /** The znode of the hold that was lost. */
@@ -46,22 +46,21 @@ export class HoldLostError extends Error {
 }
 
 export interface Hold {
-  /** With it, others can refuse the writes of a holder that has not noticed that it has lost the hold: see `FencingToken`. */
+  /** Lets others reject writes from a holder that has not noticed losing the hold. See `FencingToken`. */
   readonly token: FencingToken;
   /**
-   * Aborted when the hold is lost, with a HoldLostError as the reason: stop at once. `release` does not abort it. A
-   * process that was blocked notices the loss late, perhaps after the next holder has started; only the token protects
-   * against that.
+   * Aborts with a HoldLostError when the hold is lost: stop working immediately. `release` does not abort it. A blocked
+   * process notices the loss late, possibly after the next holder has started. Only the token protects against that.
    */
   readonly signal: AbortSignal;
-  /** Whether it is neither released nor lost, and was confirmed recently enough by the current time. */
+  /** Whether the hold is neither released nor lost, and its session was confirmed recently enough. */
   readonly isHeld: boolean;
   /**
    * Releases the hold. Resolves once its znode or its session is gone; waits for a connection if necessary. Idempotent.
-   * @throws EnsembleError what the server refuses the removal for (NO_AUTH …)
+   * @throws EnsembleError if the server rejects the deletion, such as NO_AUTH
    */
   release(): Promise<void>;
-  /** `release`, for `await using`. */
+  /** Calls `release`, for `await using`. */
   [Symbol.asyncDispose](): Promise<void>;
 }
 
@@ -132,25 +131,25 @@ export class ZnodeHold implements Hold {
 /**
  * Proof of a hold that others can check: the czxid of the holder's znode, and its path.
  *
- * A holder cannot notice the loss of its lock while its process is blocked or the network is down. Then it may continue
- * and write although there is a next holder. So the protected resource itself must refuse such writes, in one of two
- * ways:
+ * A holder cannot notice losing its lock while its process is blocked or the network is down, so it may keep writing
+ * after another client has taken over. The protected resource must reject such writes, in one of two ways:
  *
- * - Write data of the ensemble in one transaction with `check()`. The transaction fails (NO_NODE, at the token's path)
- *   once the holder's znode is gone, and no other client can hold the lock before that.
- * - Send `zxid` to other systems with each write. They remember the greatest one and refuse smaller ones, because later
- *   holders always have greater ones. (They still accept a write of the old holder that arrives before the first write of
- *   the next one.)
+ * - For data in the ensemble, write in one transaction with `check()`. The transaction fails with NO_NODE at the
+ *   token's path once the holder's znode is gone, and no other client can hold the lock before that.
+ * - For other systems, send `zxid` with each write. Later holders always have higher zxids, so the system should
+ *   remember the highest and reject lower ones. It still accepts the old holder's writes until the new holder's first
+ *   write arrives.
  *
- * Without either, the lock does not protect anything when a process is blocked or a clock stops.
+ * Without fencing, the lock gives no protection when a process blocks or a clock stops.
  */
 export interface FencingToken {
-  /** The czxid of the holder's znode, which is greater for each later holder (with a read/write lock, for each later writer). */
+  /** The czxid of the holder's znode. It increases with each holder (for a read/write lock, with each writer). */
   readonly zxid: number;
-  /** The path of the holder's znode, without the chroot of its client. */
+  /** The path of the holder's znode, relative to its client's chroot. */
   readonly path: string;
   /**
-   * The first operation for a transaction that only the holder may perform. Any client with the same chroot may send it.
+   * Returns an operation that succeeds only while the hold lasts. Put it first in your transaction. Any client with the
+   * same chroot can send it.
    *
    *     await client.multi([hold.token.check(), { type: 'setData', path: '/ledger', data }]);
    */

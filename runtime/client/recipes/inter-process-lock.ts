@@ -19,24 +19,26 @@ import { type LineOptions, type TurnOptions, tryTurn, waitForTurn } from './plac
 import type { WaitOptions } from './wakeup.ts';
 
 export interface LockOptions extends AclOptions {
-  /** What the contender's znode holds: an id for people and tools. Default: nothing. */
+  /** The data for the contender's znode, such as an id for operators and tools. Default: none. */
   readonly data?: Data | undefined;
 }
 
 interface LineLockParts {
   readonly client: Client;
-  /** Of the lock's znode. */
+  /** The path of the lock's znode. */
   readonly path: string;
-  /** Of its contenders, before the number. */
+  /** The name of its contenders' znodes, before the sequence number. */
   readonly name: string;
   readonly options: LockOptions;
-  /** The path of a write lock that this flow holds, whose place a reader may share (lock-rule.ts). */
+  /**
+   * Returns the path of a write lock that this async flow holds. A reader can share its queue position (lock-rule.ts).
+   */
   readonly beside?: (() => string | undefined) | undefined;
-  /** Called before this joins the line. Throws if this flow would wait for itself. */
+  /** Called before joining the queue. Throws if this async flow would deadlock on itself. */
   readonly check?: (() => void) | undefined;
 }
 
-/** Any number of flows of a program may share one object: they wait in line like other clients. */
+/** A distributed lock. Concurrent tasks in your program can share one object: they queue like separate clients. */
 export class InterProcessLock {
   readonly path: string;
   readonly #client: Client;
@@ -47,7 +49,7 @@ export class InterProcessLock {
   readonly #inside = new AsyncLocalStorage<SharedHold>();
   readonly #holds = new Set<SharedHold>();
 
-  /** Made by the recipes. Sends nothing yet. */
+  /** Created by the lock recipes. Sends no requests. */
   constructor(parts: LineLockParts) {
     const { client, path, name, options } = parts;
     this.path = path;
@@ -57,10 +59,10 @@ export class InterProcessLock {
   }
 
   /**
-   * Waits for the lock. Inside `run` of this lock, it returns another use of the same hold.
-   * @returns the hold: release it
-   * @throws EnsembleError SESSION_EXPIRED when the client's session ends first, NO_AUTH …; the signal's reason; within
-   *   `run`, HoldLostError if that hold was lost
+   * Waits for the lock. Inside this lock's `run`, it re-enters the existing hold.
+   * @returns the hold, which you must release
+   * @throws EnsembleError SESSION_EXPIRED if the session ends first, or a server error such as NO_AUTH; the signal's
+   * reason; HoldLostError inside a `run` whose hold was lost
    * @example
    * const mutex = new InterProcessMutex(client, '/locks/ledger');
    * const hold = await mutex.acquire({ signal: AbortSignal.timeout(60_000) });
@@ -72,7 +74,7 @@ export class InterProcessLock {
   }
 
   /**
-   * Like `acquire`, but does not wait. @returns null if another client holds it or waits for it
+   * Like `acquire`, but does not wait. @returns null if another client holds the lock or is waiting for it
    * @example
    * const mutex = new InterProcessMutex(client, '/locks/ledger');
    * const hold = await mutex.tryAcquire();
@@ -90,8 +92,8 @@ export class InterProcessLock {
    * Acquires the lock, runs `work`, and releases the lock. This lock is re-entrant in `work` and in everything that it
    * calls and awaits.
    * @returns what `work` returned
-   * @throws HoldLostError if the hold was lost before `work` had ended, even if that succeeded; what `work` throws; and what
-   *   `acquire` throws
+   * @throws HoldLostError if the hold was lost before `work` finished, even if `work` succeeded; any error from `work`
+   * or `acquire`
    * @example
    * const mutex = new InterProcessMutex(client, '/locks/ledger');
    * await mutex.run(async (hold) => {
@@ -106,7 +108,7 @@ export class InterProcessLock {
   }
 
   /**
-   * The paths of the znodes of all holders and waiting clients, in the order of the line.
+   * The znode paths of all holders and waiters, in queue order.
    * @example
    * const mutex = new InterProcessMutex(client, '/locks/ledger');
    * const hold = await mutex.acquire();
@@ -118,8 +120,8 @@ export class InterProcessLock {
   }
 
   /**
-   * Ends all holds of this object and aborts their signals, aborts waiting calls (they reject with an AbortError), and
-   * waits until its znodes are gone. Idempotent; never rejects.
+   * Revokes this object's holds and aborts their signals. Waiting calls reject with an AbortError. Resolves once its
+   * znodes are gone. Idempotent, and never rejects.
    * @example
    * const mutex = new InterProcessMutex(client, '/locks/ledger');
    * await mutex.acquire();
@@ -133,7 +135,7 @@ export class InterProcessLock {
   }
 
   /**
-   * The hold of the `run` that this flow of the program is in; null outside.
+   * The hold of the enclosing `run` call, or null outside one.
    * @example
    * const mutex = new InterProcessMutex(client, '/locks/ledger');
    * mutex.held; // → null

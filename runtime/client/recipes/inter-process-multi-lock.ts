@@ -11,16 +11,19 @@ import { type Hold, runWithHold } from './hold.ts';
 import type { InterProcessLock } from './inter-process-lock.ts';
 import type { WaitOptions } from './wakeup.ts';
 
-/** The holds of several locks. Lost as soon as one of them is. */
+/** The combined hold of several locks. It is lost as soon as any of them is lost. */
 export interface MultiHold extends Pick<Hold, 'signal' | 'isHeld' | 'release'> {
-  /** One for each lock, in the order of their paths. */
+  /** One hold per lock, in path order. */
   readonly holds: readonly Hold[];
-  /** The first operations for a transaction that only the holder of all locks may perform: see `FencingToken`. */
+  /**
+   * Returns operations that succeed only while all locks are held. Put them first in your transaction. See
+   * `FencingToken`.
+   */
   checks(): readonly TransactionOp[];
 }
 
 /**
- * Several locks as one.
+ * Holds all of several locks, or none. It acquires them in path order, so multi-locks cannot deadlock each other.
  *
  *     const lock = new InterProcessMultiLock([new InterProcessMutex(client, '/from'), new InterProcessMutex(client, '/to')]);
  *     await lock.run((hold) => client.multi([...hold.checks(), ...transfer]));
@@ -28,7 +31,7 @@ export interface MultiHold extends Pick<Hold, 'signal' | 'isHeld' | 'release'> {
 export class InterProcessMultiLock {
   readonly #locks: readonly InterProcessLock[];
 
-  /** @throws EnsembleError BAD_ARGUMENTS for two locks of one path: the second would wait for the first */
+  /** @throws EnsembleError BAD_ARGUMENTS if two locks have the same path, which would deadlock */
   constructor(locks: readonly InterProcessLock[]) {
     this.#locks = locks.toSorted((a, b) => (a.path < b.path ? -1 : a.path > b.path ? 1 : 0));
     const twice = this.#locks.find(({ path }, index) => path === this.#locks[index + 1]?.path);
@@ -36,7 +39,7 @@ export class InterProcessMultiLock {
   }
 
   /**
-   * Acquires one after the other. @throws what `acquire` of one of them throws; the others are released then
+   * Acquires the locks one after another. If one fails, releases the others and throws its error.
    * @example
    * const locks = ['/from', '/to'].map((path) => new InterProcessMutex(client, path));
    * const lock = new InterProcessMultiLock(locks);

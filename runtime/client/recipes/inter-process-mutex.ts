@@ -11,17 +11,17 @@ import type { Client } from '../client.ts';
 import { InterProcessLock, type LockOptions } from './inter-process-lock.ts';
 
 /**
- * A mutex.
+ * A fair, distributed lock with one holder at a time. It is re-entrant inside `run`.
  *
  *     const mutex = new InterProcessMutex(client, '/locks/ledger');
  *     await mutex.run(async (hold) => {
  *       await client.multi([hold.token.check(), { type: 'setData', path: '/ledger', data: 'mine' }]);
  *     });
  *
- * A hold alone does not protect data; use its token for that: see `FencingToken`.
+ * A hold alone does not protect data. Use its token: see `FencingToken`.
  */
 export class InterProcessMutex extends InterProcessLock {
-  /** Sends nothing yet. @param path  of the lock's znode; it and its missing parents are created as containers */
+  /** Sends no requests. @param path  the lock's znode. It and any missing parents are created as containers. */
   constructor(client: Client, path: string, options: LockOptions = {}) {
     super({ client, path, name: 'lock-', options });
   }

@@ -12,7 +12,7 @@ import type { Client } from '../client.ts';
 import { InterProcessLock, type LockOptions } from './inter-process-lock.ts';
 
 /**
- * A read lock and a write lock that share one line.
+ * A fair lock for many readers or one writer. A writer can also take the read lock, but a reader cannot upgrade.
  *
  *     const lock = new InterProcessReadWriteLock(client, '/locks/catalogue');
  *     await lock.readLock.run(() => readCatalogue());
@@ -22,7 +22,7 @@ export class InterProcessReadWriteLock {
   readonly readLock: InterProcessLock;
   readonly writeLock: InterProcessLock;
 
-  /** Sends nothing yet. @param path  of the lock's znode; it and its missing parents are created as containers */
+  /** Sends no requests. @param path  the lock's znode. It and any missing parents are created as containers. */
   constructor(client: Client, path: string, options: LockOptions = {}) {
     const writeLock: InterProcessLock = new InterProcessLock({
       client,
@@ -40,7 +40,7 @@ export class InterProcessReadWriteLock {
   }
 
   /**
-   * Closes both. Idempotent; never rejects.
+   * Closes both locks. Idempotent, and never rejects.
    * @example
    * const lock = new InterProcessReadWriteLock(client, '/locks/catalogue');
    * await lock.readLock.acquire();

@@ -29,7 +29,7 @@ export interface LeaseOptions extends WaitOptions {
 }
 
 /**
- * A semaphore.
+ * A fair, distributed semaphore that grants a limited number of leases.
  *
  *     const semaphore = new InterProcessSemaphoreV2(client, '/limits/exports', 4);
  *     const [lease] = await semaphore.acquire();
@@ -46,9 +46,9 @@ export class InterProcessSemaphoreV2 {
   readonly #leases = new Set<SharedHold>();
 
   /**
-   * Sends nothing yet.
-   * @param leasesMax  from 1; all clients must use the same
-   * @throws EnsembleError BAD_ARGUMENTS for a maximum that is not an integer from 1
+   * Sends no requests.
+   * @param leasesMax  at least 1. All clients must use the same value.
+   * @throws EnsembleError BAD_ARGUMENTS if `leasesMax` is not a positive integer
    */
   constructor(client: Client, path: string, leasesMax: number, options: LockOptions = {}) {
     checkCount(path, 'leasesMax', leasesMax, Number.MAX_SAFE_INTEGER);
@@ -61,9 +61,9 @@ export class InterProcessSemaphoreV2 {
 
   /**
    * Waits for leases.
-   * @returns the requested number of leases, each with its own token and signal: release each of them
-   * @throws EnsembleError BAD_ARGUMENTS for a count above the maximum, SESSION_EXPIRED when the session ends first,
-   *   NO_AUTH …; the signal's reason. Then no lease is held.
+   * @returns the requested number of leases, each with its own token and signal. You must release each one.
+   * @throws EnsembleError BAD_ARGUMENTS for a count above the maximum, SESSION_EXPIRED if the session ends first, or a
+   * server error such as NO_AUTH; the signal's reason. No lease is held after an error.
    * @example
    * const semaphore = new InterProcessSemaphoreV2(client, '/limits/exports', 4);
    * const leases = await semaphore.acquire({ count: 2, signal: AbortSignal.timeout(60_000) });
@@ -98,8 +98,8 @@ export class InterProcessSemaphoreV2 {
   }
 
   /**
-   * Ends all leases of this object and aborts their signals, aborts waiting calls (AbortError), and waits until its
-   * znodes are gone. Idempotent; never rejects.
+   * Revokes this object's leases and aborts their signals. Waiting calls reject with an AbortError. Resolves once its
+   * znodes are gone. Idempotent, and never rejects.
    * @example
    * const semaphore = new InterProcessSemaphoreV2(client, '/limits/exports', 4);
    * await semaphore.acquire({ count: 2 });

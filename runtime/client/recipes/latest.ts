@@ -17,7 +17,7 @@ export class Latest<Value> {
     this.#subject = new BehaviorSubject(value);
   }
 
-  /** The last one, also after the end. */
+  /** The last value, even after the end. */
   get value(): Value {
     return this.#value;
   }
@@ -41,7 +41,7 @@ export class Latest<Value> {
 
   /**
    * @returns the current value if it matches, otherwise the first later one that does
-   * @throws the signal's reason; what the values ended with, or `ended` where they just ended
+   * @throws the signal's reason; the error that ended the values; or `ended()` if they completed
    */
   until<Wanted extends Value>(
     isWanted: (value: Value) => value is Wanted,

@@ -33,7 +33,7 @@ export interface LeaderLatchOptions extends AclOptions {
 }
 
 /**
- * A participant in the election at a path.
+ * A participant in a leader election. The leader keeps its role until it closes the latch or loses its session.
  *
  *     const latch = new LeaderLatch(client, '/election', { id: 'worker-1' });
  *     latch.start();
@@ -41,7 +41,7 @@ export interface LeaderLatchOptions extends AclOptions {
  *     await client.multi([leadership.token.check(), { type: 'setData', path: '/plan', data: 'mine' }]);
  *     await latch.close();
  *
- * Leadership alone does not protect data; use its token for that: see `FencingToken`.
+ * Leadership alone does not protect data. Use its token: see `FencingToken`.
  */
 export class LeaderLatch {
   readonly path: string;
@@ -53,7 +53,7 @@ export class LeaderLatch {
   readonly #leadership = new Latest<Hold | null>(null);
   #running: Promise<void> | null = null;
 
-  /** Sends nothing yet. @param path  of the election's znode; it and its missing parents are created as containers */
+  /** Sends no requests. @param path  the election's znode. It and any missing parents are created as containers. */
   constructor(client: Client, path: string, { id = '', acl }: LeaderLatchOptions = {}) {
     this.path = path;
     this.id = id;
@@ -74,7 +74,7 @@ export class LeaderLatch {
   }
 
   /**
-   * Whether this is the leader at the current time.
+   * Whether this participant is the leader right now.
    * @example
    * const latch = new LeaderLatch(client, '/election', { id: 'worker-1' });
    * latch.start();
@@ -88,9 +88,9 @@ export class LeaderLatch {
   }
 
   /**
-   * The leadership, or null while another client leads. Hot, the current one first, then each change. Do not release it;
-   * close the latch instead. Completes when the latch or its client is closed; errors with SESSION_EXPIRED when the
-   * session is lost, and with what the server refuses (NO_AUTH …).
+   * Emits this participant's hold while it leads, and null otherwise. Hot, and replays the current value. Don't release
+   * the hold: close the latch instead. Completes when the latch or its client is closed. Errors with SESSION_EXPIRED if
+   * the session is lost, or with a server error such as NO_AUTH.
    * @example
    * const log = [];
    * const latch = new LeaderLatch(client, '/election', { id: 'worker-1' });
@@ -105,8 +105,8 @@ export class LeaderLatch {
   }
 
   /**
-   * Waits until this is the leader.
-   * @throws EnsembleError SESSION_EXPIRED when the session ends or the latch is closed first; the signal's reason
+   * Waits until this participant is the leader.
+   * @throws EnsembleError SESSION_EXPIRED if the session ends or the latch is closed first; the signal's reason
    * @example
    * const latch = new LeaderLatch(client, '/election', { id: 'worker-1' });
    * latch.start();
@@ -133,7 +133,7 @@ export class LeaderLatch {
   }
 
   /**
-   * The current leader; null if there are no participants.
+   * The current leader, or null if there are no participants.
    * @example
    * const latch = new LeaderLatch(client, '/election', { id: 'worker-1' });
    * latch.start();

@@ -20,24 +20,24 @@ import { type WaitOptions, Wakeup } from './wakeup.ts';
 export interface LeaderSelectorOptions extends AclOptions {
   /** Shown to the other participants. Default: empty. */
   readonly id?: string | undefined;
-  /** Join the line again after each turn. Default false: only after `requeue`. */
+  /** Rejoin the election after each turn. Default false: call `requeue` to rejoin. */
   readonly autoRequeue?: boolean | undefined;
   /**
-   * Called with errors of the work, and with the error that ends the selector (SESSION_EXPIRED after a lost session,
-   * NO_AUTH …). Default: they are unhandled errors, so that the program notices them.
+   * Called with errors from the work, and with the error that ends the selector, such as SESSION_EXPIRED or NO_AUTH. By
+   * default they become unhandled errors, so that they don't go unnoticed.
    */
   readonly onError?: ((error: unknown) => void) | undefined;
 }
 
 /**
- * The work of a leader. Its leadership ends when the promise is settled.
- * @param leadership  with the token for fenced writes; released afterwards by the selector
- * @param signal  aborts when leadership is lost, when `interruptLeadership` is called, and on close: stop then
+ * The work that a leader does. Leadership ends when the promise settles.
+ * @param leadership  has the token for fenced writes. The selector releases it afterwards.
+ * @param signal  tells you to stop. It aborts when leadership is lost, on `interruptLeadership`, and on close.
  */
 export type LeaderWork = (leadership: Hold, signal: AbortSignal) => Promise<void> | void;
 
 /**
- * A participant that leads in turn.
+ * A participant in an election whose members take turns. Each one leads until its work finishes.
  *
  *     const selector = new LeaderSelector(client, '/rounds', async (leadership, signal) => {
  *       await compact(signal);
@@ -61,7 +61,7 @@ export class LeaderSelector {
   #isQueued = false;
   #running: Promise<void> | null = null;
 
-  /** Sends nothing yet. */
+  /** Sends no requests. */
   constructor(client: Client, path: string, work: LeaderWork, options: LeaderSelectorOptions = {}) {
     this.path = path;
     this.id = options.id ?? '';
@@ -71,7 +71,7 @@ export class LeaderSelector {
   }
 
   /**
-   * Joins the line. Idempotent.
+   * Joins the election. Idempotent.
    * @example
    * import { once } from 'node:events';
    * const selector = new LeaderSelector(client, '/rounds', (_, signal) => once(signal, 'abort'), { id: 'worker-1' });
@@ -85,7 +85,7 @@ export class LeaderSelector {
   }
 
   /**
-   * Joins the line again after the current turn. @returns false if this was already requested
+   * Rejoins the election after the current turn. @returns false if that was already requested
    * @example
    * import { once } from 'node:events';
    * const selector = new LeaderSelector(client, '/rounds', (_, signal) => once(signal, 'abort'), { id: 'worker-1' });
@@ -101,7 +101,7 @@ export class LeaderSelector {
   }
 
   /**
-   * Whether this is the leader at the current time.
+   * Whether this participant is the leader right now.
    * @example
    * import { once } from 'node:events';
    * const selector = new LeaderSelector(client, '/rounds', (_, signal) => once(signal, 'abort'), { id: 'worker-1' });
@@ -141,8 +141,8 @@ export class LeaderSelector {
   }
 
   /**
-   * Interrupts the work and waits for its end, leaves the line, and waits until its znode is gone. Idempotent; never
-   * rejects. The work itself may call it as its last step; then this does not wait for the work.
+   * Interrupts the work and waits for it to finish, then leaves the election and waits until its znode is gone. The
+   * work can call this as its last step, in which case it does not wait for the work. Idempotent, and never rejects.
    * @example
    * import { once } from 'node:events';
    * const selector = new LeaderSelector(client, '/rounds', (_, signal) => once(signal, 'abort'), { id: 'worker-1' });

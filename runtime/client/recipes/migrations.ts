@@ -22,25 +22,27 @@ import { persist } from './persist.ts';
 import type { WaitOptions } from './wakeup.ts';
 
 /**
- * Reads what it needs, and returns the writes, which are applied together with the mark. It must not write anything
- * itself, because it may be called again after a lost connection.
+ * Reads what it needs and returns the writes, which are committed together with the step's mark. It must not write
+ * anything itself, because it may run again after a lost connection.
  */
 export type MigrationStep = (client: Client) => Promise<readonly TransactionOp[]> | readonly TransactionOp[];
 
 export interface Migration {
-  /** A name without slashes that never changes: `2026-12-01-split-users`. */
+  /** A permanent name without slashes, such as `2026-12-01-split-users`. */
   readonly id: string;
-  /** At least one; several if the writes do not fit into one transaction. */
+  /** At least one step. Use several if the writes don't fit into one transaction. */
   readonly steps: readonly MigrationStep[];
 }
 
 export type MigrationsOptions = AclOptions;
 
 /**
+ * Applies changes to your data in the ensemble once and in order, even if several processes start together.
+ *
  *     const migrations = new Migrations(client, '/app/migrations', [
  *       { id: '001-make-users', steps: [() => [{ type: 'create', path: '/app/users' }]] },
  *     ]);
- *     await migrations.run(); // in every process, at its start
+ *     await migrations.run(); // in every process, at startup
  */
 export class Migrations {
   readonly path: string;
@@ -49,7 +51,7 @@ export class Migrations {
   readonly #acl: readonly Acl[] | undefined;
   readonly #mutex: InterProcessMutex;
 
-  /** @throws EnsembleError BAD_ARGUMENTS for an id that is not a valid name, and for a migration without steps */
+  /** @throws EnsembleError BAD_ARGUMENTS for an invalid id, or a migration without steps */
   constructor(client: Client, path: string, migrations: readonly Migration[], { acl }: MigrationsOptions = {}) {
     for (const { id, steps } of migrations) {
       const isName = id !== '' && !id.includes('/');
@@ -67,8 +69,9 @@ export class Migrations {
   /**
    * Applies the missing migrations. Resolves when all are done, by this program or others.
    * @returns the ids of the migrations that this call has finished, in order
-   * @throws EnsembleError BAD_ARGUMENTS if the list does not match the marks (an older release, another order); what a
-   *   step throws; HoldLostError when the lock is lost. Completed steps stay; the next `run` continues after them.
+   * @throws EnsembleError BAD_ARGUMENTS if the list does not match the marks (an older release, or a different order);
+   * any error from a step; HoldLostError if the lock is lost. Completed steps stay applied, and the next `run` resumes
+   * after them.
    * @example
    * const migrations = new Migrations(client, '/migrations', [
    *   { id: '001-make-users', steps: [() => [{ type: 'create', path: '/users' }]] },

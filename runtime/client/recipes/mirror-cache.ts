@@ -10,7 +10,7 @@ import type { Client } from '../client.ts';
 import { type CacheEvent, ZnodeMirror } from './znode-mirror.ts';
 
 export interface CacheOptions {
-  /** Most znodes that the cache keeps; with more, it ends with BAD_ARGUMENTS. Default 100,000. */
+  /** The maximum number of cached znodes. Above it, the cache fails with BAD_ARGUMENTS. Default 100,000. */
   readonly znodesMax?: number | undefined;
 }
 

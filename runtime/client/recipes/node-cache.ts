@@ -10,6 +10,8 @@ import { MirrorCache } from './mirror-cache.ts';
 import type { CachedZnode } from './znode-mirror.ts';
 
 /**
+ * Caches one znode, with its data and Stat.
+ *
  *     const cache = new NodeCache(client, '/config');
  *     await cache.start();
  *     console.log(cache.current?.data?.toString());
@@ -19,7 +21,7 @@ export class NodeCache {
   readonly path: string;
   readonly #cache: MirrorCache;
 
-  /** Reads nothing before `start`. */
+  /** Reads nothing until `start`. */
   constructor(client: Client, path: string) {
     this.path = path;
     this.#cache = new MirrorCache(client, path, { depth: 0 });
@@ -27,7 +29,8 @@ export class NodeCache {
 
   /**
    * Resolves once the znode has been read, or is known not to exist. Idempotent.
-   * @throws EnsembleError SESSION_EXPIRED, also when the cache is closed before; NO_AUTH; BAD_ARGUMENTS for a wrong path
+   * @throws EnsembleError SESSION_EXPIRED, also if the cache is closed first; NO_AUTH; BAD_ARGUMENTS for an invalid
+   * path
    * @example
    * await client.create('/config', 'v1');
    * const cache = new NodeCache(client, '/config');
@@ -40,7 +43,7 @@ export class NodeCache {
   }
 
   /**
-   * The znode as last read; undefined before `start`, and if it does not exist.
+   * The znode as last read. Undefined before `start`, or if it does not exist.
    * @example
    * await client.create('/config', 'v1');
    * const cache = new NodeCache(client, '/config');
@@ -54,9 +57,9 @@ export class NodeCache {
   }
 
   /**
-   * The znode, or null if it does not exist: the current state as soon as it is known, then each later one that is read.
-   * Hot; completes on `close` of cache or client; errors with SESSION_EXPIRED when the session is lost. Unsubscribing
-   * does not stop the cache.
+   * Emits the znode, or null if it does not exist: first as soon as it is known, then after each change that is read.
+   * Hot. Completes when the cache or its client is closed, and errors with SESSION_EXPIRED if the session is lost.
+   * Unsubscribing does not stop the cache.
    * @example
    * import { firstValueFrom, map, take, toArray } from 'rxjs';
    * await client.create('/config', 'v1');

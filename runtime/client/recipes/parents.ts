@@ -16,7 +16,7 @@ import { persist } from './persist.ts';
 const ATTEMPTS_MAX = 10;
 
 export interface AclOptions {
-  /** ACL of the created znodes. Default: every client may do everything. */
+  /** The ACL for the znodes that the recipe creates. Default: open to everyone. */
   readonly acl?: readonly Acl[] | undefined;
 }
 

@@ -9,11 +9,11 @@ import { persist } from './persist.ts';
 import type { WaitOptions } from './wakeup.ts';
 
 export interface Participant {
-  /** What its znode holds, as text. */
+  /** The data of its znode, as a string. */
   readonly id: string;
-  /** Whether it was the leader when the line was read. */
+  /** Whether it was the leader when the participants were read. */
   readonly isLeader: boolean;
-  /** Of its znode. */
+  /** The path of its znode. */
   readonly path: string;
 }
 

@@ -32,8 +32,8 @@ import { ZnodeWatch } from './znode-watch.ts';
 
 export interface PersistentNodeOptions {
   /**
-   * Default `ephemeral`. `ephemeralSequential`: the last part of the path stands between a GUID and the number, and each
-   * new znode has a new number. `persistent`: it remains if the process dies, and `close` removes it.
+   * Default `ephemeral`. With `ephemeralSequential`, the name is a GUID, the last part of the path, and a sequence
+   * number that changes each time the znode is created. A `persistent` znode survives a crash, and `close` deletes it.
    */
   readonly mode?: 'ephemeral' | 'ephemeralSequential' | 'persistent' | undefined;
   /** The initial data. Default: none. */
@@ -45,7 +45,7 @@ export interface PersistentNodeOptions {
 type NamedMode = 'ephemeral' | 'persistent';
 
 /**
- * A znode that is created again whenever it is missing.
+ * A znode that is recreated whenever it is missing.
  *
  *     const node = new PersistentNode(() => connect('localhost:2181'), '/services/mail/1', { data: '10.0.0.7:25' });
  *     node.start();
@@ -64,8 +64,8 @@ export class PersistentNode {
   #running: Promise<void> | null = null;
 
   /**
-   * Sends nothing yet. Missing parents are created as containers.
-   * @param source  a client, or a function that connects (other recipes pass their sessions)
+   * Sends no requests. Missing parents are created as containers.
+   * @param source  a client, or a function that creates one. Other recipes pass their sessions.
    */
   constructor(source: ClientSource | Sessions, path: string, options: PersistentNodeOptions = {}) {
     this.#requested = path;
@@ -75,7 +75,7 @@ export class PersistentNode {
   }
 
   /**
-   * Creates the znode, and creates it again whenever it is removed. Idempotent.
+   * Creates the znode, and recreates it whenever it is deleted. Idempotent.
    * @example
    * const node = new PersistentNode(client, '/services/mail', { data: '10.0.0.7:25' });
    * node.start();
@@ -87,7 +87,7 @@ export class PersistentNode {
   }
 
   /**
-   * The path of the znode; null while it does not exist.
+   * The znode's path, or null while it does not exist.
    * @example
    * const node = new PersistentNode(client, '/services/mail', { data: '10.0.0.7:25' });
    * node.start();
@@ -101,9 +101,9 @@ export class PersistentNode {
   }
 
   /**
-   * Emits the path each time the znode is created. Hot, the current one first. Completes when this or the client is
-   * closed; errors with SESSION_EXPIRED when the session is lost and there is no next one, or with the server's refusal
-   * (NO_AUTH …).
+   * Emits the path each time the znode is created. Hot, and replays the current path. Completes when the node or its
+   * client is closed. Errors with SESSION_EXPIRED if the session is lost and not replaced, or with a server error such
+   * as NO_AUTH.
    * @example
    * import { firstValueFrom } from 'rxjs';
    * const node = new PersistentNode(client, '/services/mail', { data: '10.0.0.7:25' });
@@ -116,7 +116,8 @@ export class PersistentNode {
   }
 
   /**
-   * @returns the path, once the znode is there. @throws as `created$`; SESSION_EXPIRED if it is closed first
+   * Resolves with the path once the znode exists.
+   * @throws the errors of `created$`; SESSION_EXPIRED if the node is closed first
    * @example
    * const node = new PersistentNode(client, '/services/mail', { data: '10.0.0.7:25' });
    * node.start();
@@ -129,8 +130,8 @@ export class PersistentNode {
   }
 
   /**
-   * Replaces the data of the znode, also for when it is created again. Resolves when the znode has the data, or at once
-   * if it does not exist.
+   * Replaces the znode's data, including for later recreations. Resolves once the data is written, or immediately if
+   * the znode does not exist.
    * @example
    * const node = new PersistentNode(client, '/services/mail', { data: '10.0.0.7:25' });
    * node.start();
@@ -146,7 +147,7 @@ export class PersistentNode {
   }
 
   /**
-   * Removes the znode, and closes the clients that the function made. Idempotent; never rejects.
+   * Deletes the znode, and closes any clients that it created. Idempotent, and never rejects.
    * @example
    * const node = new PersistentNode(client, '/services/mail', { data: '10.0.0.7:25' });
    * node.start();

@@ -29,20 +29,22 @@ export type DiscoveryOptions = AclOptions;
 /** An instance that this program has registered. */
 export interface Registration {
   readonly instance: ServiceInstance;
-  /** Changes its description: another payload, another address, not enabled. */
+  /** Updates the instance, for example its payload, address or `enabled` flag. */
   update(changes: Partial<Omit<ServiceInstance, 'name' | 'id' | 'serviceType'>>): Promise<void>;
   /** Unregisters the instance. Idempotent. */
   unregister(): Promise<void>;
 }
 
 /**
+ * Registers and finds service instances. Compatible with Curator's x-discovery.
+ *
  *     const discovery = new ServiceDiscovery(client, '/services');
  *     const registration = await discovery.register({ name: 'search', address: '10.0.0.5', port: 8080 });
  *     const provider = discovery.provider('search', { strategy: 'roundRobin' });
  *     await provider.start();
  *     console.log(provider.next()?.address);
  *
- * An instance exists as long as the client's session, so a new client has to register it again.
+ * An instance lives as long as the client's session, so a new client has to register it again.
  */
 export class ServiceDiscovery {
   readonly basePath: string;
@@ -57,8 +59,8 @@ export class ServiceDiscovery {
   }
 
   /**
-   * Registers an instance, and resolves once others can see it. It replaces a znode of that name, for example of an
-   * earlier session. If another client removes it, it is created again.
+   * Registers an instance, and resolves once others can see it. It replaces an existing znode with the same name, such
+   * as one from an earlier session. If another client deletes the znode, it is recreated.
    * @throws EnsembleError SESSION_EXPIRED, NO_AUTH, BAD_ARGUMENTS for a name or id with slashes
    * @example
    * const discovery = new ServiceDiscovery(client, '/services');
@@ -89,7 +91,7 @@ export class ServiceDiscovery {
   }
 
   /**
-   * All instances of a service by id, including disabled ones.
+   * All instances of a service, sorted by id, including disabled ones.
    * @example
    * const discovery = new ServiceDiscovery(client, '/services');
    * await discovery.register({ name: 'search', id: 'one', address: '10.0.0.5', port: 8080 });
@@ -120,7 +122,7 @@ export class ServiceDiscovery {
   }
 
   /**
-   * Unregisters all instances of this object. Idempotent.
+   * Unregisters all instances that this object registered. Idempotent.
    * @example
    * const discovery = new ServiceDiscovery(client, '/services');
    * await discovery.register({ name: 'search', id: 'one', address: '10.0.0.5', port: 8080 });

@@ -20,11 +20,14 @@ import type { Client } from '../client.ts';
 import { ChildrenCache } from './children-cache.ts';
 
 export interface ProviderOptions {
-  /** `roundRobin` (default): one after the other. `random`: any. `sticky`: the same one as long as it exists. */
+  /**
+   * `roundRobin` (the default) takes each instance in turn, `random` takes any, and `sticky` keeps the same one until
+   * it disappears.
+   */
   readonly strategy?: ProviderStrategy | undefined;
   /** Number of errors after which an instance is skipped. Default 2. */
   readonly failuresMax?: number | undefined;
-  /** Time in milliseconds in which these errors count, and for which the instance is skipped. Default 30,000. */
+  /** The window in milliseconds in which errors are counted, and for which the instance is skipped. Default 30,000. */
   readonly failureWindowMs?: number | undefined;
 }
 
@@ -39,7 +42,7 @@ export class ServiceProvider {
   readonly #failures = new Map<string, number[]>();
   #choice: Choice = NO_CHOICE;
 
-  /** Use `ServiceDiscovery.provider`. @throws EnsembleError BAD_ARGUMENTS for bounds below 1 */
+  /** Use `ServiceDiscovery.provider`. @throws EnsembleError BAD_ARGUMENTS if a limit is less than 1 */
   constructor(client: Client, path: string, options: ProviderOptions) {
     const { strategy = 'roundRobin', failuresMax = FAILURES_MAX, failureWindowMs = FAILURE_WINDOW_MS } = options;
     if (failuresMax < 1 || failureWindowMs < 1) {
@@ -51,7 +54,7 @@ export class ServiceProvider {
   }
 
   /**
-   * Resolves once the current instances are known. Idempotent. @throws as `ChildrenCache.start`
+   * Resolves once the current instances are known. Idempotent. Throws like `ChildrenCache.start`.
    * @example
    * const discovery = new ServiceDiscovery(client, '/services');
    * await discovery.register({ name: 'search', id: 'one', address: '10.0.0.5', port: 8080 });
@@ -65,7 +68,7 @@ export class ServiceProvider {
   }
 
   /**
-   * All enabled instances by id, including those with recent errors.
+   * All enabled instances, sorted by id, including those with recent errors.
    * @example
    * const discovery = new ServiceDiscovery(client, '/services');
    * await discovery.register({ name: 'search', id: 'one', address: '10.0.0.5', port: 8080 });
@@ -84,7 +87,7 @@ export class ServiceProvider {
   }
 
   /**
-   * `instances`, now and whenever one is added, removed or changed. Hot; ends like `NodeCache.znode$`.
+   * Emits `instances` now and whenever one is added, removed or changed. Hot; ends like `NodeCache.znode$`.
    * @example
    * import { firstValueFrom } from 'rxjs';
    * const discovery = new ServiceDiscovery(client, '/services');
@@ -99,7 +102,7 @@ export class ServiceProvider {
   }
 
   /**
-   * Chooses the next instance by the strategy; null if there is none.
+   * Picks the next instance using the strategy. Returns null if there are no instances.
    * @example
    * const discovery = new ServiceDiscovery(client, '/services');
    * await discovery.register({ name: 'search', id: 'one', address: '10.0.0.5', port: 8080 });

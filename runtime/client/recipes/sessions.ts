@@ -7,8 +7,8 @@ import { formatSessionId, type SessionId } from '../../../core/kit/ids.ts';
 import type { Client } from '../client.ts';
 
 /**
- * A client: then the recipe ends with its session. Or a function that connects, called at the start and after each lost
- * session: then the recipe continues in the next session, and closes these clients itself.
+ * A client, or a function that creates one. With a client, the recipe ends with its session. With a function, the
+ * recipe calls it at the start and after each lost session, keeps running, and closes those clients itself.
  */
 export type ClientSource = Client | (() => Client);
 
@@ -29,7 +29,7 @@ export class Sessions {
 
   /**
    * Replaces a client that has lost its session. Several callers may ask for the same one; it is replaced only once.
-   * @returns a client with a later session; null if there can be none
+   * @returns a client with a new session, or null if the source is a single client
    */
   after(lost: Client): Client | null {
     if (lost.sessionId !== null) this.#earlier.add(formatSessionId(lost.sessionId));
@@ -38,7 +38,7 @@ export class Sessions {
     return this.client;
   }
 
-  /** Whether this recipe had the session before. */
+  /** Whether this recipe used the session earlier. */
   isEarlier(session: SessionId): boolean {
     return this.#earlier.has(formatSessionId(session));
   }

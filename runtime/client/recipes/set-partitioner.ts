@@ -29,9 +29,9 @@ export interface SetPartitionerOptions extends AclOptions {
   /** Unique in the group. Default: a GUID. */
   readonly id?: string | undefined;
   /**
-   * Called with keys that will move to other members, while they are still held: end the work on them. They are released
-   * when the promise is settled. It is not called for lost keys (session in doubt); the signals of their holds abort
-   * instead.
+   * Called with the keys that are about to move to other members, while you still hold them. Finish your work on them:
+   * they are released when the promise settles. It is not called for keys that are lost because the session is in
+   * doubt; their holds' signals abort instead.
    */
   readonly onRelease?: ((keys: readonly string[]) => Promise<void> | void) | undefined;
 }
@@ -45,12 +45,13 @@ interface Claim {
 }
 
 /**
+ * Divides a set of keys among the members of a group, so that each key has one owner at a time.
+ *
  *     const partitioner = new SetPartitioner(client, '/shards', ['a', 'b', 'c'], { onRelease: (keys) => finish(keys) });
  *     partitioner.held$.subscribe((held) => workOn(held));
  *     await partitioner.start();
  *
- * All members must pass the same keys. A hold alone does not protect the data of a key; use its token for that: see
- * `FencingToken`.
+ * All members must pass the same keys. A hold alone does not protect a key's data. Use its token: see `FencingToken`.
  */
 export class SetPartitioner {
   readonly id: string;
@@ -67,7 +68,7 @@ export class SetPartitioner {
   #starting: Promise<void> | null = null;
   #knowsAll = false;
 
-  /** Sends nothing yet. @throws EnsembleError BAD_ARGUMENTS for an id that is not a valid name */
+  /** Sends no requests. @throws EnsembleError BAD_ARGUMENTS for an invalid id */
   constructor(client: Client, path: string, keys: readonly string[], options: SetPartitionerOptions = {}) {
     this.id = options.id ?? makeGuid(client.clock);
     if (this.id === '' || this.id.includes('/')) {
@@ -82,9 +83,9 @@ export class SetPartitioner {
   }
 
   /**
-   * Joins the group, and resolves once this member is in it. It gets its keys later, when the other members have released
-   * them. If there is already a member with this id, it waits until that one has left. Idempotent.
-   * @throws EnsembleError SESSION_EXPIRED, also when it is closed before; NO_AUTH …
+   * Joins the group, and resolves once this member is in it. Its keys arrive later, when the other members release
+   * them. If a member with this id already exists, it waits for that member to leave. Idempotent.
+   * @throws EnsembleError SESSION_EXPIRED, also if the partitioner is closed first; or a server error such as NO_AUTH
    * @example
    * const partitioner = new SetPartitioner(client, '/shards', ['a', 'b', 'c']);
    * await partitioner.start();
@@ -106,8 +107,8 @@ export class SetPartitioner {
   }
 
   /**
-   * The holds of this member, now and after each change. Hot; completes on `close`; errors with SESSION_EXPIRED when the
-   * session is lost.
+   * Emits this member's holds now and after each change. Hot. Completes on `close`, and errors with SESSION_EXPIRED if
+   * the session is lost.
    * @example
    * import { filter, firstValueFrom } from 'rxjs';
    * const partitioner = new SetPartitioner(client, '/shards', ['a', 'b', 'c']);

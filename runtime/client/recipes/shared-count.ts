@@ -1,5 +1,5 @@
 /**
- * SharedCount: a whole number that every client can set and observe. To count together, use DistributedAtomicLong.
+ * SharedCount: an integer that every client can set and observe. For concurrent increments, use DistributedAtomicLong.
  *
  * Layout: four bytes, big-endian, as in Curator. Each change is applied exactly once (protected-value.ts).
  */
@@ -26,7 +26,7 @@ export interface VersionedCount {
 const SIZE = 4;
 
 /**
- * A shared number.
+ * A 32-bit integer that every client can set and observe. For concurrent increments, use `DistributedAtomicLong`.
  *
  *     const limit = new SharedCount(client, '/limits/workers', 4);
  *     await limit.start();
@@ -42,7 +42,7 @@ export class SharedCount {
   readonly #closing = sharedAbort();
   #following: Promise<void> | null = null;
 
-  /** Sends nothing yet. @param seedValue  the initial count: from -2147483648 to 2147483647 */
+  /** Sends no requests. @param seedValue  the initial count, from -2147483648 to 2147483647 */
   constructor(client: Client, path: string, seedValue: number, { acl }: AtomicOptions = {}) {
     this.path = path;
     this.#client = client;
@@ -90,9 +90,9 @@ export class SharedCount {
   }
 
   /**
-   * The count. Hot, the current one first, then later ones. It may skip some of several fast changes, but never the last
-   * one. Completes when this or the client is closed; errors with SESSION_EXPIRED when the session is lost, NO_NODE if
-   * the znode is removed, BAD_ARGUMENTS if it holds no count.
+   * Emits the current count, then each change. Hot. Rapid changes may be skipped, but the latest value always arrives.
+   * Completes when the count or its client is closed. Errors with SESSION_EXPIRED if the session is lost, NO_NODE if
+   * the znode is deleted, or BAD_ARGUMENTS if it does not hold a count.
    * @example
    * import { filter, firstValueFrom } from 'rxjs';
    * const limit = new SharedCount(client, '/limits/workers', 4);
@@ -109,8 +109,9 @@ export class SharedCount {
   }
 
   /**
-   * Sets it unconditionally. @throws EnsembleError BAD_ARGUMENTS for a number that does not fit into 32 bits,
-   * SESSION_EXPIRED …
+   * Sets the count unconditionally.
+   * @throws EnsembleError BAD_ARGUMENTS if the number does not fit into 32 bits, or another error such as
+   * SESSION_EXPIRED
    * @example
    * const limit = new SharedCount(client, '/limits/workers', 4);
    * await limit.start();
@@ -124,7 +125,7 @@ export class SharedCount {
   }
 
   /**
-   * Sets it unless it was set since `previous` was read. @returns whether it was set
+   * Sets the count unless it was written after `previous` was read. @returns whether it was set
    * @example
    * const limit = new SharedCount(client, '/limits/workers', 4);
    * await limit.start();

@@ -11,11 +11,13 @@ import { type CacheOptions, MirrorCache } from './mirror-cache.ts';
 import type { CachedZnode, CacheEvent } from './znode-mirror.ts';
 
 export interface TreeCacheOptions extends CacheOptions {
-  /** Levels below the znode; 0: the znode alone. Default: all. */
+  /** How many levels of descendants to cache. 0 caches only the znode itself. Default: all. */
   readonly depthMax?: number | undefined;
 }
 
 /**
+ * Caches a znode and its descendants, with their data and Stats.
+ *
  *     const tree = new TreeCache(client, '/config');
  *     await tree.start();
  *     console.log(tree.get('/config/db')?.data?.toString(), tree.childNames('/config'));
@@ -24,7 +26,7 @@ export class TreeCache {
   readonly path: string;
   readonly #cache: MirrorCache;
 
-  /** Reads nothing before `start`. The znode at `path` need not exist yet. */
+  /** Reads nothing until `start`. The znode does not have to exist yet. */
   constructor(
     client: Client,
     path: string,
@@ -35,7 +37,7 @@ export class TreeCache {
   }
 
   /**
-   * Resolves once all znodes have been read. Idempotent. @throws as `ChildrenCache.start`
+   * Resolves once all znodes have been read. Idempotent. Throws like `ChildrenCache.start`.
    * @example
    * await client.create('/config');
    * await client.create('/config/db', 'here');
@@ -49,7 +51,7 @@ export class TreeCache {
   }
 
   /**
-   * A znode as last read; undefined if it does not exist or is not cached.
+   * Returns a znode as last read, or undefined if it does not exist or is not cached.
    * @example
    * await client.create('/config');
    * await client.create('/config/db', 'here');
@@ -63,7 +65,7 @@ export class TreeCache {
   }
 
   /**
-   * The sorted names of the cached children; undefined if the znode does not exist.
+   * Returns the sorted names of the cached children, or undefined if the znode does not exist.
    * @example
    * await client.create('/config');
    * await client.create('/config/db', 'here');

@@ -10,7 +10,7 @@ import type { WatchListener } from '../watches/watches.ts';
 import { persist } from './persist.ts';
 
 export interface WaitOptions {
-  /** Aborts the wait: its promise rejects with the signal's reason. */
+  /** Aborts the wait, which rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined;
 }
 

@@ -3,9 +3,9 @@
  * it. It reads each znode with a watch, and reports every difference from what it knew. It may skip states between fast
  * changes, but never the last one.
  *
- * Each place always has either an open read or a watch. After a lost connection the session sets the watches again, and
- * the server reports what has changed, so nothing else has to be read again. A deleted znode is forgotten; the watch on
- * its parent shows when it is created again. A znode that may not be read (NO_AUTH) is treated as missing.
+ * Each znode always has either a pending read or a watch. After a lost connection the session sets the watches again,
+ * and the server reports what has changed, so nothing else has to be read again. A deleted znode is forgotten; the
+ * watch on its parent shows when it is created again. A znode that may not be read (NO_AUTH) is treated as missing.
  *
  * Limits: `READS_MAX` reads at a time, while others wait; `znodesMax` znodes. With more, the mirror ends with
  * BAD_ARGUMENTS, because an incomplete copy would be worse than none.
@@ -22,7 +22,7 @@ import { persist } from './persist.ts';
 
 const READS_MAX = 64;
 
-/** A znode as last read. Do not change its data, which is not a copy. */
+/** A znode as last read. Don't modify its data: the buffer is shared. */
 export interface CachedZnode {
   readonly path: string;
   readonly data: Buffer | null;
