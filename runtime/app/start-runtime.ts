@@ -99,7 +99,7 @@ export async function openOn(threads: StandbyThreads, options: StartOptions): Pr
   return await openElsewhere({ loaded, start, log });
 }
 
-interface Opening {
+interface RuntimeOpenOptions {
   readonly loaded: LoadedConfig;
   readonly start: StartOptions & Required<Pick<StartOptions, 'env' | 'cwd'>>;
   readonly log: Log;
@@ -111,7 +111,7 @@ async function openHere({
   start,
   log,
   threads,
-}: Opening & { readonly threads: StandbyThreads }): Promise<OpenedRuntime> {
+}: RuntimeOpenOptions & { readonly threads: StandbyThreads }): Promise<OpenedRuntime> {
   const ensemble = await startEnsemble({ config: loaded.config.ensemble, log, threads });
   const { connectString, clientPorts, secureClientPorts, startMs } = ensemble;
   const address = { port: clientPorts[0] ?? 0, host: loaded.config.ensemble.servers[0]?.host ?? '' };
@@ -144,7 +144,7 @@ async function openHere({
 }
 
 /** With an ensemble elsewhere. Returns immediately; the runtime starts its work once the ensemble can be reached. */
-async function openElsewhere({ loaded, start, log }: Opening): Promise<OpenedRuntime> {
+async function openElsewhere({ loaded, start, log }: RuntimeOpenOptions): Promise<OpenedRuntime> {
   const startedAtMs = monotonicMs();
   const [{ Runtime }, observe, { connectEnsemble }] = await Promise.all([
     import('./runtime.ts'),

@@ -37,7 +37,7 @@ import {
   type ZnodeChildren,
   type ZnodeData,
 } from './requests/replies.ts';
-import type { Repetition } from './requests/retry-policy.ts';
+import type { RetrySafety } from './requests/retry-policy.ts';
 import { changesOnce, type TransactionOp, type TransactionResult } from './requests/transaction.ts';
 import type { ReplyShape } from './session/pending-request.ts';
 import { PastHandle } from './watches/past.ts';
@@ -398,7 +398,7 @@ export class Client extends PastHandle {
     operation: string,
     path: string | null,
     { signal, idempotent }: WriteOptions,
-    otherwise: Repetition,
+    otherwise: RetrySafety,
     start: () => Promise<Value>,
   ): Promise<Value> {
     return this.run({ operation, path, repetition: idempotent === true ? 'repeatable' : otherwise, signal }, start);
@@ -406,6 +406,6 @@ export class Client extends PastHandle {
 }
 
 /** A write with an expected version changes that version, so it cannot be applied twice. */
-function byVersion(version: number | undefined): Repetition {
+function byVersion(version: number | undefined): RetrySafety {
   return version !== undefined && version >= 0 ? 'repeatable' : 'once';
 }

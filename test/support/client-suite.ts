@@ -14,7 +14,7 @@ import {
   type AddTest,
   FAILOVER_SESSION_MS,
   type MortalServers,
-  type Place,
+  type SuiteContext,
   type SuiteServers,
   settle,
 } from './client-suite/place.ts';
@@ -33,7 +33,7 @@ export function clientSuite(name: string, startServers: () => Promise<SuiteServe
 }
 
 /** The same claims, for a suite that has others too. */
-export function addClientTests(add: AddTest<Place>): void {
+export function addClientTests(add: AddTest<SuiteContext>): void {
   addOperationTests(add);
   addLinearizableTests(add);
   addWatchTests(add);

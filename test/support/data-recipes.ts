@@ -3,7 +3,7 @@
  * checked against our own ensemble and against Apache ZooKeeper, whose servers die one after the other.
  */
 
-import { type AddTest, type MortalPlace, settle } from './client-suite/place.ts';
+import { type AddTest, type FailoverContext, settle } from './client-suite/place.ts';
 import type { MortalServers } from './client-suite.ts';
 import { addCacheTests } from './data-recipes/caches.ts';
 import { addConfigTests } from './data-recipes/config.ts';
@@ -20,7 +20,7 @@ export function dataRecipeSuite(name: string, startServers: () => Promise<Mortal
 }
 
 /** The same claims, for a suite that has others too. */
-export function addDataRecipeTests(add: AddTest<MortalPlace>): void {
+export function addDataRecipeTests(add: AddTest<FailoverContext>): void {
   addCacheTests(add);
   addConfigTests(add);
   addMigrationTests(add);

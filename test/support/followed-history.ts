@@ -7,7 +7,7 @@ import { FollowMode } from '../../core/ensemble/jute/follow.ts';
 import { OpCode } from '../../core/ensemble/jute/op-code.ts';
 import { EventType } from '../../core/ensemble/jute/request.ts';
 import { readEntry, type SingleTxn, type Txn } from '../../core/ensemble/jute/txn.ts';
-import type { Place } from '../../core/ensemble/tree/commit-followers.ts';
+import type { FollowTarget } from '../../core/ensemble/tree/commit-followers.ts';
 import type { LogEntry } from '../../core/ensemble/zab/peer.ts';
 import { JuteReader } from '../../core/kit/jute-reader.ts';
 
@@ -45,11 +45,11 @@ export class FollowedHistory {
 /** How far one follower of a place has come in the history; each commit is looked at once. */
 export class HistoryCursor {
   readonly #history: FollowedHistory;
-  readonly #place: Place;
+  readonly #place: FollowTarget;
   #index = 0;
   #passed = 0;
 
-  constructor(history: FollowedHistory, place: Place) {
+  constructor(history: FollowedHistory, place: FollowTarget) {
     this.#history = history;
     this.#place = place;
   }
@@ -70,7 +70,7 @@ export class HistoryCursor {
 }
 
 /** In the words in which a follower notes what it was told. */
-export function textOf({ mode }: Place, changes: readonly HistoricChange[]): string {
+export function textOf({ mode }: FollowTarget, changes: readonly HistoricChange[]): string {
   return changes
     .map(({ type, path, content }) => (mode === FollowMode.children ? `${type} ${path}` : `${type} ${path} ${content}`))
     .join(', ');
@@ -116,7 +116,7 @@ function deletionOf(path: string): HistoricChange {
 }
 
 /** Told once more by other means than in core/ensemble/tree/commit-followers.ts, so that a mistake there is not repeated by its judge. */
-function isAt({ mode, path }: Place, change: HistoricChange): boolean {
+function isAt({ mode, path }: FollowTarget, change: HistoricChange): boolean {
   const names = change.path.split('/').slice(1);
   const place = path === '/' ? [] : path.split('/').slice(1);
   const isSame = change.path === path;

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { FollowMode } from '../../core/ensemble/jute/follow.ts';
 import { EventType } from '../../core/ensemble/jute/request.ts';
-import type { Place } from '../../core/ensemble/tree/commit-followers.ts';
+import type { FollowTarget } from '../../core/ensemble/tree/commit-followers.ts';
 import type { LogEntry } from '../../core/ensemble/zab/options.ts';
 import { startTestEnsemble, type TestEnsemble } from '../../runtime/app/testing.ts';
 import {
@@ -51,7 +51,7 @@ const OUTSTANDING = 20;
 const REPLICAS = 3;
 const PROGRESS_EVERY = 10_000;
 const EVENT_OF = { created: EventType.nodeCreated, changed: EventType.nodeDataChanged, deleted: EventType.nodeDeleted };
-const PLACES: readonly Place[] = [
+const PLACES: readonly FollowTarget[] = [
   { mode: FollowMode.data, path: '/w/hot' },
   { mode: FollowMode.children, path: '/w' },
   { mode: FollowMode.tree, path: '/w' },
@@ -59,14 +59,14 @@ const PLACES: readonly Place[] = [
 
 /** One place, followed by one client through a proxy of its own. */
 class Watcher {
-  readonly place: Place;
+  readonly place: FollowTarget;
   readonly commits: ZnodeCommit[] = [];
   readonly #client: ObservableClient;
   readonly #proxies: readonly TcpProxy[];
   #failure: unknown = null;
   reconnects = 0;
 
-  constructor(place: Place, client: ObservableClient, proxies: readonly TcpProxy[], since: number) {
+  constructor(place: FollowTarget, client: ObservableClient, proxies: readonly TcpProxy[], since: number) {
     this.place = place;
     this.#client = client;
     this.#proxies = proxies;
@@ -280,7 +280,7 @@ async function runAt(ensemble: TestEnsemble, { commits, kills, cuts, onProgress 
   };
 }
 
-async function openWatcher(ensemble: TestEnsemble, place: Place, since: number): Promise<Watcher> {
+async function openWatcher(ensemble: TestEnsemble, place: FollowTarget, since: number): Promise<Watcher> {
   const proxies = await Promise.all(
     ensemble.servers.map((server) => startTcpProxy(Number(server.slice(server.lastIndexOf(':') + 1)))),
   );

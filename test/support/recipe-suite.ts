@@ -7,7 +7,7 @@ import {
   type AddTest,
   FAILOVER_SESSION_MS,
   type MortalServers,
-  type Place,
+  type SuiteContext,
   type SuiteServers,
   settle,
 } from './client-suite/place.ts';
@@ -27,7 +27,7 @@ export function recipeSuite(name: string, startServers: () => Promise<SuiteServe
 }
 
 /** The same claims, for a suite that has others too. */
-export function addRecipeTests(add: AddTest<Place>): void {
+export function addRecipeTests(add: AddTest<SuiteContext>): void {
   addLockTests(add);
   addSharingTests(add);
   addLeaderTests(add);

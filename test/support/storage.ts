@@ -10,7 +10,7 @@ import { ENSEMBLE_DEFAULTS } from '../../runtime/ensemble/replica/ensemble-confi
 import type { LogFencedError } from '../../runtime/ensemble/storage/errors.ts';
 import { type FileStorageOptions, openFileStorage } from '../../runtime/ensemble/storage/file-storage.ts';
 import { type FileSystem, nodeFileSystem } from '../../runtime/ensemble/storage/file-system.ts';
-import type { HistoryPlace } from '../../runtime/ensemble/storage/replica-place.ts';
+import type { HistoryDirectories } from '../../runtime/ensemble/storage/replica-place.ts';
 import type { RecoveredState, ReplicaStorage } from '../../runtime/ensemble/storage/replica-storage.ts';
 import type { StorageSettings } from '../../runtime/ensemble/storage/storage-settings.ts';
 import { createEntry } from './txn-entries.ts';
@@ -160,6 +160,6 @@ export class TestReplica {
 }
 
 /** Snapshots and logs in one version-2 directory. */
-export function historyIn(directory: string): HistoryPlace {
+export function historyIn(directory: string): HistoryDirectories {
   return { snapshots: directory, logs: directory };
 }

@@ -17,14 +17,14 @@ export const READY = 'ready';
 /** `open`: enough members are here, so create the mark. `wait`: another member will. */
 type EnterStep = 'open' | 'wait' | 'absent';
 
-interface EnterQuestion {
+interface EnterInput {
   readonly names: readonly string[];
   readonly own: string;
   readonly memberCount: number;
 }
 
 /** For a member whose znode exists and that has not seen the barrier open. */
-export function enterStep({ names, own, memberCount }: EnterQuestion): EnterStep {
+export function enterStep({ names, own, memberCount }: EnterInput): EnterStep {
   const members = membersOf(names);
   if (!members.includes(own)) return 'absent';
   return members.length >= memberCount ? 'open' : 'wait';
@@ -38,14 +38,14 @@ type LeaveStep =
   /** Look again when this member is gone. */
   | { readonly type: 'wait'; readonly behind: string };
 
-interface LeaveQuestion {
+interface LeaveInput {
   readonly names: readonly string[];
   readonly own: string;
   /** Those that were there when this member began to leave. */
   readonly together: readonly string[];
 }
 
-export function leaveStep({ names, own, together }: LeaveQuestion): LeaveStep {
+export function leaveStep({ names, own, together }: LeaveInput): LeaveStep {
   const members = membersOf(names).filter((name) => together.includes(name));
   const [first] = members;
   const last = members.at(-1);
@@ -55,7 +55,7 @@ export function leaveStep({ names, own, together }: LeaveQuestion): LeaveStep {
 }
 
 /** What is below the barrier, with how often that changed: cversion, one more for each znode that came or went. */
-export interface Below {
+export interface BarrierChildren {
   readonly names: readonly string[];
   readonly cversion: number;
 }
@@ -66,7 +66,7 @@ export interface Below {
  * Members of kazoo's do so first, and then wait for the end of the last znode below the barrier, which may be a late mark,
  * while the maker of the mark waits for them. A late mark is therefore removed: the first one has woken all that waited.
  */
-export function isLateMark(before: Below, after: Below): boolean {
+export function isLateMark(before: BarrierChildren, after: BarrierChildren): boolean {
   const left = before.names.filter((name) => !after.names.includes(name)).length;
   const came = after.names.filter((name) => !before.names.includes(name)).length;
   // The count of changes is an int of 32 bits, and goes round.

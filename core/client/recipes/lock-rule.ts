@@ -33,13 +33,13 @@ export type LockVerdict =
   /** It is not in the line: another client removed it, or it is not a contender. */
   | { readonly type: 'absent' };
 
-interface LockQuestion extends Line {
+interface LockInput extends Line {
   readonly own: string;
   /** The writer whose number this reader shares, and for which it does not wait. */
   readonly alsoOwn?: string | undefined;
 }
 
-export function lockVerdict({ names, czxids, own, alsoOwn }: LockQuestion): LockVerdict {
+export function lockVerdict({ names, czxids, own, alsoOwn }: LockInput): LockVerdict {
   const line = lineOf(names, czxids);
   const index = line.findIndex(({ name }) => name === own);
   const contender = line[index];
@@ -53,7 +53,7 @@ function blocks(earlier: Contender, later: Contender): boolean {
   return earlier.kind === 'write' || later.kind === 'write';
 }
 
-interface LeaseQuestion extends Line {
+interface LeaseInput extends Line {
   /** The names of the leases that are acquired together. */
   readonly own: readonly string[];
   readonly leasesMax: number;
@@ -63,7 +63,7 @@ interface LeaseQuestion extends Line {
  * One client at a time acquires leases (under a lock), so the newest ones are always those that are being acquired. Processes
  * of Curator's InterProcessSemaphoreV2 may share the line: they count, and we look at ranks, which gives the same answer.
  */
-export function leaseVerdict({ names, czxids, own, leasesMax }: LeaseQuestion): 'held' | 'waits' | 'absent' {
+export function leaseVerdict({ names, czxids, own, leasesMax }: LeaseInput): 'held' | 'waits' | 'absent' {
   const line = lineOf(names, czxids).map(({ name }) => name);
   const ranks = own.map((name) => line.indexOf(name));
   if (ranks.some((rank) => rank < 0)) return 'absent';

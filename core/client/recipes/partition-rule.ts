@@ -13,7 +13,7 @@
 import { assignBounded } from '../../kit/placement/bounded-load.ts';
 import { HashRing } from '../../kit/placement/hash-ring.ts';
 
-interface PartitionQuestion {
+interface PartitionInput {
   readonly keys: readonly string[];
   /** All members, in any order. */
   readonly members: readonly string[];
@@ -30,7 +30,7 @@ interface PartitionVerdict {
 }
 
 /** A member that is not in the group releases all keys. */
-export function partitionVerdict({ keys, members, self, asked }: PartitionQuestion): PartitionVerdict {
+export function partitionVerdict({ keys, members, self, asked }: PartitionInput): PartitionVerdict {
   const mine = new Set(keysOf(self, keys, members));
   const present = new Set(asked);
   return {

@@ -16,14 +16,14 @@ import { FollowMode } from '../jute/follow.ts';
 import { EventType } from '../jute/request.ts';
 import type { Commit, CommittedChange } from './commit-history.ts';
 
-export interface Place {
+export interface FollowTarget {
   readonly mode: FollowMode;
   readonly path: string;
 }
 
 /** A place that a client's connection follows. `onCommit` must not change the tree. */
 export interface CommitFollower {
-  readonly place: Place;
+  readonly place: FollowTarget;
   onCommit(commit: Commit, changes: readonly CommittedChange[]): void;
 }
 
@@ -86,7 +86,7 @@ export class CommitFollowers {
 /**
  * Whether a change concerns a place. Must agree with `CommitFollowers.notify`, which does this for many places at once.
  */
-export function concerns({ mode, path }: Place, change: CommittedChange): boolean {
+export function concerns({ mode, path }: FollowTarget, change: CommittedChange): boolean {
   switch (mode) {
     case FollowMode.data:
       return change.path === path;

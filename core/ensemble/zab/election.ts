@@ -34,7 +34,7 @@ function isSameVote(a: Vote, b: Vote): boolean {
   return a.leader === b.leader && a.zxid === b.zxid && a.peerEpoch === b.peerEpoch;
 }
 
-export interface Outcome {
+export interface ElectionResult {
   readonly vote: Vote & { readonly leader: PeerId };
   readonly electionEpoch: number;
 }
@@ -62,7 +62,7 @@ export class Election {
   #resendAtMs: number;
   #resendAfterMs: number;
   #nowMs: number;
-  #outcome: Outcome | null = null;
+  #outcome: ElectionResult | null = null;
 
   constructor(
     options: PeerOptions,
@@ -89,7 +89,7 @@ export class Election {
   }
 
   /** Set once, when this election is over. */
-  get outcome(): Outcome | null {
+  get outcome(): ElectionResult | null {
     return this.#outcome;
   }
 

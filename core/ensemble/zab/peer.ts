@@ -15,7 +15,7 @@ import type { PeerId } from '../../kit/ids.ts';
 import type { Epoch, Zxid } from '../../kit/zxid.ts';
 import type { Notification, PeerState, QuorumPacket } from '../jute/quorum.ts';
 import { Outbox, type PeerEffect, type PeerInput, type RoleReport } from './effects.ts';
-import { Election, initialVote, isBetter, notificationOf, type Outcome } from './election.ts';
+import { Election, type ElectionResult, initialVote, isBetter, notificationOf } from './election.ts';
 import { History } from './history.ts';
 import { Leader, type LearnerReport } from './leader.ts';
 import { Learner } from './learner.ts';
@@ -25,8 +25,8 @@ export type { LogEntry, PeerOptions, RestoredPeer } from './options.ts';
 
 type Role =
   | { readonly type: 'looking'; readonly election: Election }
-  | { readonly type: 'leading'; readonly leader: Leader; readonly outcome: Outcome }
-  | { readonly type: 'learning'; readonly learner: Learner; readonly outcome: Outcome };
+  | { readonly type: 'leading'; readonly leader: Leader; readonly outcome: ElectionResult }
+  | { readonly type: 'learning'; readonly learner: Learner; readonly outcome: ElectionResult };
 
 type LearnerInfo = QuorumPacket & { type: 'followerInfo' | 'observerInfo' };
 
@@ -209,14 +209,14 @@ export class Peer {
    * Whether a voter has elected another leader than this peer, or is about to, with a better candidate or in a later
    * round.
    */
-  #prefersAnother(voter: PeerId, { vote, ...won }: Outcome): boolean {
+  #prefersAnother(voter: PeerId, { vote, ...won }: ElectionResult): boolean {
     const last = this.#notifications.get(voter);
     if (last === undefined || last.leader === this.id) return false;
     if (last.state !== 'looking' || last.electionEpoch > won.electionEpoch) return true;
     return last.electionEpoch === won.electionEpoch && isBetter(last, vote);
   }
 
-  #roleNotification({ vote, electionEpoch }: Outcome): Notification {
+  #roleNotification({ vote, electionEpoch }: ElectionResult): Notification {
     return notificationOf(this.state, { ...vote, peerEpoch: this.epoch ?? vote.peerEpoch }, electionEpoch);
   }
 
@@ -275,7 +275,7 @@ export class Peer {
     return this.#mayVote && this.#options.voters.includes(this.#options.id);
   }
 
-  #takeRole(outcome: Outcome): void {
+  #takeRole(outcome: ElectionResult): void {
     const { leader } = outcome.vote;
     this.#reason = `a quorum elected ${leader} in round ${outcome.electionEpoch}`;
     const nowMs = this.#nowMs;

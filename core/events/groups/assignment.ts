@@ -10,7 +10,7 @@
 /** Members by partition. Unassigned partitions have no entry. */
 export type Assignment = ReadonlyMap<number, string>;
 
-interface AssignmentQuestion {
+interface AssignmentInput {
   readonly partitions: number;
   /** Without duplicates. */
   readonly members: readonly string[];
@@ -21,7 +21,7 @@ interface AssignmentQuestion {
 }
 
 /** Assigns every partition, unless there are no members. */
-export function assignPartitions(question: AssignmentQuestion): Assignment {
+export function assignPartitions(question: AssignmentInput): Assignment {
   const { partitions, previous } = question;
   const shares = sharesOf(question);
   const assigned = new Map<number, string>();
@@ -49,7 +49,7 @@ export function movedPartitions(before: Assignment, after: Assignment): readonly
 }
 
 /** The number of partitions for each member. If they cannot be equal, members that had more get the larger shares. */
-function sharesOf({ partitions, members, previous, loads = new Map() }: AssignmentQuestion): Map<string, number> {
+function sharesOf({ partitions, members, previous, loads = new Map() }: AssignmentInput): Map<string, number> {
   const had = new Map(members.map((member) => [member, 0]));
   for (const [partition, member] of previous) {
     const count = had.get(member);

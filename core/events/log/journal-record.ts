@@ -12,14 +12,14 @@ import type { JuteWriter } from '../../kit/jute-writer.ts';
 import { checkName } from '../topics/names.ts';
 
 /** Where bytes belong. */
-export interface PiecePlace {
+export interface SegmentLocation {
   readonly topic: string;
   readonly partition: number;
   readonly baseOffset: number;
   readonly position: number;
 }
 
-export interface JournalPiece extends PiecePlace {
+export interface JournalPiece extends SegmentLocation {
   readonly bytes: Buffer;
 }
 
@@ -40,7 +40,7 @@ const HEADER_BYTES = 8;
  * @param fill  puts the bytes of a piece into the record
  * @returns a view of the writer's memory
  */
-export function encodeRecord<Piece extends PiecePlace & { readonly size: number }>(
+export function encodeRecord<Piece extends SegmentLocation & { readonly size: number }>(
   writer: JuteWriter,
   pieces: readonly Piece[],
   fill: (piece: Piece, target: Buffer) => void,

@@ -20,13 +20,13 @@ export function differences(a: unknown, b: unknown, key = ''): readonly string[]
   return compare(a, b, { key, depth: 0, budget: { left: COMPARISONS_MAX } });
 }
 
-interface Place {
+interface DiffContext {
   readonly key: string;
   readonly depth: number;
   readonly budget: { left: number };
 }
 
-function compare(a: unknown, b: unknown, { key, depth, budget }: Place): readonly string[] {
+function compare(a: unknown, b: unknown, { key, depth, budget }: DiffContext): readonly string[] {
   if (Object.is(a, b)) return [];
   budget.left -= 1;
   if (depth >= DEPTH_MAX || budget.left < 0) return [key];

@@ -17,7 +17,7 @@ import {
 import type { BatchBuffer } from './batch-buffer.ts';
 
 /** An attribute as the last record has it. */
-interface Written {
+interface LastAttribute {
   readonly name: string;
   readonly nameBytes: number;
   /** The header `threadkeeper-types` depends on it. */
@@ -30,7 +30,7 @@ const OTHER_ATTRIBUTES = -1;
 
 export class HeaderWriter {
   readonly #buffer: BatchBuffer;
-  #attributes: Written[] = [];
+  #attributes: LastAttribute[] = [];
   #contentType: string | undefined;
   #dataType: DataKind | null = null;
   /** Bytes of the headers including their count, and of the count alone. The headers end the record. */
@@ -91,7 +91,7 @@ export class HeaderWriter {
   #putAll(begin: number, event: CloudEvent, dataType: DataKind | null): number {
     const buffer = this.#buffer;
     const { datacontenttype: contentType } = event;
-    const attributes: Written[] = [];
+    const attributes: LastAttribute[] = [];
     let types = '';
     let at = begin + 1;
     for (const name in event) {

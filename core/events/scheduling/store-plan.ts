@@ -103,14 +103,14 @@ export class StorePlan {
   }
 }
 
-interface Taking {
+interface StoreSelection {
   readonly taken: ToStore[];
   readonly max: number;
   readonly wallOffsetMs: number;
 }
 
 /** @returns whether that was all of the line */
-function takeFrom(line: KeyLine, { taken, max, wallOffsetMs }: Taking): boolean {
+function takeFrom(line: KeyLine, { taken, max, wallOffsetMs }: StoreSelection): boolean {
   const { first, lastStored } = line;
   const dueMs = line.isRetrying ? Math.round(line.pausedUntilMs + wallOffsetMs) : 0;
   const isOutdated = first?.isStored === true && lastStored !== null && first.storedAs !== first.number;

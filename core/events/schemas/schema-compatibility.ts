@@ -22,7 +22,16 @@ import {
   type SchemaDocument,
   schemasIn,
 } from './schema-document.ts';
-import { areApart, boundOf, type DataType, type Facts, sameJson, typesIn, typesOf, valuesIn } from './schema-facts.ts';
+import {
+  areApart,
+  boundOf,
+  type DataType,
+  type SchemaConstraints,
+  sameJson,
+  typesIn,
+  typesOf,
+  valuesIn,
+} from './schema-facts.ts';
 
 export type { JsonSchema } from './schema-document.ts';
 export { canonicalJson, sameJson } from './schema-facts.ts';
@@ -40,8 +49,8 @@ interface Comparison {
 }
 
 /** What is known about the data at one place. */
-interface Place {
-  readonly facts: Facts;
+interface SchemaLocation {
+  readonly facts: SchemaConstraints;
   readonly at: string;
   readonly depth: number;
 }
@@ -145,7 +154,7 @@ export function refusals({
 function compare(
   reader: JsonSchema,
   writers: readonly JsonSchema[],
-  { at, depth }: Omit<Place, 'facts'>,
+  { at, depth }: Omit<SchemaLocation, 'facts'>,
   comparison: Comparison,
 ): readonly string[] {
   if (reader === true || (isKeywords(reader) && isEmpty(reader))) return [];
@@ -155,9 +164,9 @@ function compare(
 /** Splits the writer's schemas into the cases of their alternatives, and collects the refusals of each case. */
 function eachCase(
   writers: readonly JsonSchema[],
-  known: Facts,
+  known: SchemaConstraints,
   comparison: Comparison,
-  judge: (facts: Facts) => readonly string[],
+  judge: (facts: SchemaConstraints) => readonly string[],
 ): readonly string[] {
   const facts = new Set(known);
   const choices: (readonly JsonSchema[])[] = [];
@@ -178,9 +187,9 @@ function eachCase(
 
 function eachChoice(
   [first, ...others]: readonly (readonly JsonSchema[])[],
-  facts: Facts,
+  facts: SchemaConstraints,
   comparison: Comparison,
-  judge: (facts: Facts) => readonly string[],
+  judge: (facts: SchemaConstraints) => readonly string[],
 ): readonly string[] {
   if (first === undefined) return judge(facts);
   return first.flatMap((one) => {
@@ -191,7 +200,7 @@ function eachChoice(
 }
 
 /** Why the reader may refuse data that satisfies the facts. */
-function admit(reader: JsonSchema, place: Place, comparison: Comparison): readonly string[] {
+function admit(reader: JsonSchema, place: SchemaLocation, comparison: Comparison): readonly string[] {
   const { at, depth, facts } = place;
   comparison.left -= 1;
   if (comparison.left < 0) return [`${at}: the schemas are too large to be compared`];
@@ -217,7 +226,11 @@ function admit(reader: JsonSchema, place: Place, comparison: Comparison): readon
   return found;
 }
 
-function referenceRefusals({ $ref, allOf }: Keywords, place: Place, comparison: Comparison): readonly string[] {
+function referenceRefusals(
+  { $ref, allOf }: Keywords,
+  place: SchemaLocation,
+  comparison: Comparison,
+): readonly string[] {
   const parts = schemasIn(allOf).flatMap((part) => admit(part, place, comparison));
   if ($ref === undefined) return parts;
   const target = resolveReference(String($ref), comparison.reader);
@@ -226,7 +239,7 @@ function referenceRefusals({ $ref, allOf }: Keywords, place: Place, comparison: 
   return [...admit(target, place, comparison), ...parts];
 }
 
-function typeRefusals(reader: Keywords, { facts, at }: Place): readonly string[] {
+function typeRefusals(reader: Keywords, { facts, at }: SchemaLocation): readonly string[] {
   if (reader.type === undefined) return [];
   const admitted = typesOf(reader);
   const written = typesIn(facts);
@@ -238,7 +251,7 @@ function typeRefusals(reader: Keywords, { facts, at }: Place): readonly string[]
   return shown.map((name) => `${at}: ${name} is not accepted`);
 }
 
-function valueRefusals(reader: Keywords, { facts, at }: Place): readonly string[] {
+function valueRefusals(reader: Keywords, { facts, at }: SchemaLocation): readonly string[] {
   const lists = [reader.const === undefined ? null : [reader.const], reader.enum].filter(Array.isArray);
   if (lists.length === 0) return [];
   const writes = valuesIn(facts);
@@ -247,7 +260,7 @@ function valueRefusals(reader: Keywords, { facts, at }: Place): readonly string[
   return writes.filter((value) => !isAdmitted(value)).map((value) => `${at}: ${JSON.stringify(value)} is not accepted`);
 }
 
-function boundRefusals(reader: Keywords, { facts, at }: Place): readonly string[] {
+function boundRefusals(reader: Keywords, { facts, at }: SchemaLocation): readonly string[] {
   return Object.entries(BOUNDS).flatMap(([name, types]) => {
     const bound = reader[name];
     if (typeof bound !== 'number' || !types.some((type) => mayBe(type, facts))) return [];
@@ -256,7 +269,7 @@ function boundRefusals(reader: Keywords, { facts, at }: Place): readonly string[
   });
 }
 
-function alternativeRefusals(reader: Keywords, place: Place, comparison: Comparison): readonly string[] {
+function alternativeRefusals(reader: Keywords, place: SchemaLocation, comparison: Comparison): readonly string[] {
   const { facts, at } = place;
   const admits = (one: JsonSchema): boolean => admit(one, place, comparison).length === 0;
   const problems: string[] = [];
@@ -274,7 +287,7 @@ function alternativeRefusals(reader: Keywords, place: Place, comparison: Compari
   return problems;
 }
 
-function objectRefusals(reader: Keywords, place: Place, comparison: Comparison): readonly string[] {
+function objectRefusals(reader: Keywords, place: SchemaLocation, comparison: Comparison): readonly string[] {
   const { facts, at } = place;
   const isRequired = (name: unknown) => [...facts].some(({ required }) => asList(required).includes(name));
   const missing = asList(reader.required)
@@ -340,7 +353,7 @@ function schemasOfOthers(
   return isLeftOver ? [asSchema(additionalProperties)] : [];
 }
 
-function itemRefusals(reader: Keywords, place: Place, comparison: Comparison): readonly string[] {
+function itemRefusals(reader: Keywords, place: SchemaLocation, comparison: Comparison): readonly string[] {
   if (!ARRAY_KEYWORDS.some((name) => reader[name] !== undefined)) return [];
   const { facts, at, depth } = place;
   const itemAt = (keywords: Keywords, index: number) =>
@@ -354,14 +367,14 @@ function itemRefusals(reader: Keywords, place: Place, comparison: Comparison): r
   }).flat();
 }
 
-function otherRefusals(reader: Keywords, place: Place, comparison: Comparison): readonly string[] {
+function otherRefusals(reader: Keywords, place: SchemaLocation, comparison: Comparison): readonly string[] {
   return Object.keys(reader)
     .filter((name) => !DECIDED.has(name) && !ANNOTATIONS.has(name) && !isWordForWord(name, reader, place, comparison))
     .map((name) => `${place.at}: ${name} has changed and cannot be compared`);
 }
 
 /** Whether one fact has the same value for this keyword, and for those that it depends on. */
-function isWordForWord(name: string, reader: Keywords, { facts }: Place, comparison: Comparison): boolean {
+function isWordForWord(name: string, reader: Keywords, { facts }: SchemaLocation, comparison: Comparison): boolean {
   const isAll = name.startsWith('unevaluated');
   const others = (keywords: Keywords) => Object.keys(keywords).filter((one) => !ANNOTATIONS.has(one));
   return [...facts].some((fact) => {
@@ -378,7 +391,7 @@ function sameWords(name: string, [a, b]: readonly [unknown, unknown], { reader, 
   return !refers || sameJson(reader.root, writer.root);
 }
 
-function mayBe(type: DataType, facts: Facts): boolean {
+function mayBe(type: DataType, facts: SchemaConstraints): boolean {
   return typesIn(facts)?.has(type) ?? true;
 }
 
@@ -402,7 +415,7 @@ function asList(value: unknown): readonly unknown[] {
 }
 
 /** Every schema object that holds if this one does, without alternatives. */
-function factsOf(schema: Keywords, side: SchemaDocument): Facts {
+function factsOf(schema: Keywords, side: SchemaDocument): SchemaConstraints {
   const facts = new Set<Keywords>();
   const waiting: JsonSchema[] = [schema];
   for (let one = waiting.pop(); one !== undefined; one = waiting.pop()) {

@@ -8,7 +8,7 @@
 import { isKeywords, type Keywords } from './schema-document.ts';
 
 /** Schema objects with the keywords of 2020-12; a value has to satisfy all of them. */
-export type Facts = ReadonlySet<Keywords>;
+export type SchemaConstraints = ReadonlySet<Keywords>;
 
 /** Types without overlap: a number is an integer or a fraction. */
 export type DataType = 'null' | 'boolean' | 'object' | 'array' | 'string' | 'integer' | 'fraction';
@@ -20,7 +20,7 @@ export function typesOf({ type, nullable }: Keywords): ReadonlySet<DataType> {
 }
 
 /** Null: any type. */
-export function typesIn(facts: Facts): ReadonlySet<DataType> | null {
+export function typesIn(facts: SchemaConstraints): ReadonlySet<DataType> | null {
   const sets = [...facts].flatMap((fact) => (fact.type === undefined ? [] : [typesOf(fact)]));
   const values = valueLists(facts).map((list) => new Set(list.map(typeOfValue)));
   const [first, ...others] = [...sets, ...values];
@@ -29,7 +29,7 @@ export function typesIn(facts: Facts): ReadonlySet<DataType> | null {
 }
 
 /** Null: any value. */
-export function valuesIn(facts: Facts): readonly unknown[] | null {
+export function valuesIn(facts: SchemaConstraints): readonly unknown[] | null {
   const [first, ...others] = valueLists(facts);
   if (first === undefined) return null;
   return first.filter((value) => others.every((other) => holds(other, value)));
@@ -55,7 +55,7 @@ export function boundOf(name: string, fact: Keywords, bound: number): boolean {
 }
 
 /** Whether certainly no value satisfies both, because of its type, its value, or a required property. */
-export function areApart(one: Facts, other: Facts): boolean {
+export function areApart(one: SchemaConstraints, other: SchemaConstraints): boolean {
   const both = new Set([...one, ...other]);
   const types = typesIn(both);
   if (types?.size === 0 || valuesIn(both)?.length === 0) return true;
@@ -64,7 +64,7 @@ export function areApart(one: Facts, other: Facts): boolean {
   return [...required].some((name) => areApart(factsOfProperty(one, name), factsOfProperty(other, name)));
 }
 
-function factsOfProperty(facts: Facts, name: string): Facts {
+function factsOfProperty(facts: SchemaConstraints, name: string): SchemaConstraints {
   const schemas = [...facts].flatMap(({ properties }) =>
     Object.hasOwn(Object(properties), name) ? [Object(properties)[name]] : [],
   );
@@ -72,7 +72,7 @@ function factsOfProperty(facts: Facts, name: string): Facts {
   return new Set(schemas.filter((schema) => isKeywords(schema) && schema.$ref === undefined));
 }
 
-function valueLists(facts: Facts): readonly (readonly unknown[])[] {
+function valueLists(facts: SchemaConstraints): readonly (readonly unknown[])[] {
   return [...facts].flatMap((fact) => [
     ...(fact.const === undefined ? [] : [[fact.const]]),
     ...(Array.isArray(fact.enum) ? [fact.enum] : []),

@@ -22,7 +22,7 @@ export interface EventClockRules {
 }
 
 /** The newest event time, when the last event was seen, and how far idle time has moved the watermark. */
-interface Seen {
+interface WatermarkState {
   readonly newestMs: number;
   readonly atMs: number;
   readonly floorMs: number;
@@ -119,12 +119,12 @@ export function watermark(state: StateStore, nowMs: number, { outOfOrderMs, idle
   return Math.max(seen.floorMs, seen.newestMs + passedMs - outOfOrderMs);
 }
 
-function store(state: StateStore, { newestMs, atMs, floorMs }: Seen): void {
+function store(state: StateStore, { newestMs, atMs, floorMs }: WatermarkState): void {
   // JSON has no -Infinity.
   state.put(KEY, floorMs === Number.NEGATIVE_INFINITY ? [newestMs, atMs] : [newestMs, atMs, floorMs]);
 }
 
-function seenIn(state: StateStore): Seen | null {
+function seenIn(state: StateStore): WatermarkState | null {
   const value = state.get(KEY);
   if (!Array.isArray(value)) return null;
   const [newestMs, atMs, floorMs = Number.NEGATIVE_INFINITY] = value;

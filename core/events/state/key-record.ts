@@ -41,11 +41,11 @@ export interface KeyChange {
 
 const EMPTY: KeyRecord = Object.freeze({ state: undefined, timers: [], dead: [] });
 
-type Row = readonly [name: string, atMs: number, data?: unknown];
+type TimerTuple = readonly [name: string, atMs: number, data?: unknown];
 
 export function parseKeyRecord(text: string | null): KeyRecord {
   if (text === null) return EMPTY;
-  const [, state, timers = [], dead = []]: [unknown, unknown, Row[]?, Row[]?] = JSON.parse(text);
+  const [, state, timers = [], dead = []]: [unknown, unknown, TimerTuple[]?, TimerTuple[]?] = JSON.parse(text);
   return { state: state ?? undefined, timers: timers.map(timerOf), dead: dead.map(timerOf) };
 }
 
@@ -152,10 +152,10 @@ function without(timers: readonly KeyTimer[], name: string): readonly KeyTimer[]
   return timers.filter((timer) => timer.name !== name);
 }
 
-function timerOf([name, atMs, data]: Row): KeyTimer {
+function timerOf([name, atMs, data]: TimerTuple): KeyTimer {
   return data === undefined ? { name, atMs } : { name, atMs, data };
 }
 
-function rowOf({ name, atMs, data }: KeyTimer): Row {
+function rowOf({ name, atMs, data }: KeyTimer): TimerTuple {
   return data === undefined ? [name, atMs] : [name, atMs, data];
 }

@@ -13,7 +13,7 @@ interface WindowBounds {
   readonly countMax: number;
 }
 
-interface Seen<Value> {
+interface DedupeEntry<Value> {
   readonly timeMs: number;
   readonly value: Value;
 }
@@ -27,7 +27,7 @@ export function identityOf({ source, id }: CloudEvent): string {
 export class DedupeWindow<Value> {
   readonly #bounds: WindowBounds;
   /** In the order of arrival: the first is the oldest. */
-  readonly #seen = new Map<string, Seen<Value>>();
+  readonly #seen = new Map<string, DedupeEntry<Value>>();
 
   constructor(bounds: WindowBounds) {
     this.#bounds = bounds;

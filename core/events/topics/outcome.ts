@@ -13,23 +13,23 @@ export interface TopicPartition {
   readonly partition: number;
 }
 
-export interface Outcome {
+export interface TransactionOutcome {
   /** The epoch in which the producer wrote the transaction: it has a new one for each. -1: none was committed. */
   readonly epoch: number;
   /** Where its events are. */
   readonly partitions: readonly TopicPartition[];
 }
 
-export const UNDECIDED: Outcome = Object.freeze({ epoch: -1, partitions: [] });
+export const UNDECIDED: TransactionOutcome = Object.freeze({ epoch: -1, partitions: [] });
 
-export function encodeOutcome({ epoch, partitions }: Outcome): Uint8Array {
+export function encodeOutcome({ epoch, partitions }: TransactionOutcome): Uint8Array {
   const byTopic = new Map<string, number[]>();
   for (const { topic, partition } of partitions) byTopic.set(topic, [...(byTopic.get(topic) ?? []), partition]);
   return jsonBytes({ epoch, partitions: Object.fromEntries(byTopic) });
 }
 
 /** @throws EventZnodeError */
-export function parseOutcome(path: string, data: Uint8Array): Outcome {
+export function parseOutcome(path: string, data: Uint8Array): TransactionOutcome {
   const fields = parseJsonZnode(path, data);
   const epoch = fields.epoch === -1 ? -1 : wholeNumber(path, fields, 'epoch');
   const partitions = Object.entries(Object(fields.partitions)).flatMap(([topic, numbers]) => {

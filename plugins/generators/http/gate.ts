@@ -11,7 +11,7 @@ import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:
 import { type EventInit, HttpEventError, readHttpEvents, type StepContext } from 'threadkeeper/plugin';
 import { type AttributeRules, Attributes } from './attributes.ts';
 import { Bodies, type BodyLimits } from './bodies.ts';
-import type { IngestQueue, Outcome } from './ingest-queue.ts';
+import type { IngestQueue, IngestResult } from './ingest-queue.ts';
 import { noRoom, Refusal, refuse } from './refusal.ts';
 import { Replies, type ReplyRules } from './replies.ts';
 import { checkSignature, type SignatureRules } from './signature.ts';
@@ -80,7 +80,7 @@ export class Gate {
     const faults = (await this.#faultsOf?.(events)) ?? [];
     const wrong = faults.findIndex((fault) => fault !== null);
     if (wrong !== -1) throw new Refusal(400, `event ${wrong + 1}: ${faults[wrong]}`);
-    const outcome = await new Promise<Outcome>((answer) => this.#queue.add({ events, answer }));
+    const outcome = await new Promise<IngestResult>((answer) => this.#queue.add({ events, answer }));
     if (outcome === 'refused') throw noRoom(NOT_TAKEN);
   }
 

@@ -11,7 +11,7 @@ import type { EventInit } from 'threadkeeper/plugin';
 const BATCH_EVENTS = 512;
 
 /** `taken`: the events are in the topic; `refused`: the sender should try again later. */
-export type Outcome = 'taken' | 'refused';
+export type IngestResult = 'taken' | 'refused';
 
 interface QueueLimits {
   readonly waitingMax: number;
@@ -21,7 +21,7 @@ interface QueueLimits {
 interface WaitingRequest {
   readonly events: readonly EventInit[];
   /** Called once. */
-  answer(outcome: Outcome): void;
+  answer(outcome: IngestResult): void;
 }
 
 interface IngestBatch {
@@ -109,7 +109,7 @@ export class IngestQueue {
   }
 
   /** There is one unconfirmed batch at a time: earlier ones have their answer. */
-  #answer(batch: readonly WaitingRequest[], outcome: Outcome): void {
+  #answer(batch: readonly WaitingRequest[], outcome: IngestResult): void {
     if (batch !== this.#out) return;
     this.#out = [];
     for (const request of batch) request.answer(outcome);

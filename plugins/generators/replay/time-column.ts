@@ -120,7 +120,7 @@ function timeOfDecimalYear(year: number): number {
   return start === undefined || end === undefined ? Number.NaN : Math.round(start + (year % 1) * (end - start));
 }
 
-interface Reading {
+interface DateOrderCandidate {
   readonly order: Order;
   /** NaN where the value is not a time in this order. */
   readonly times: readonly number[];
@@ -128,7 +128,7 @@ interface Reading {
 }
 
 function timesOfTexts(texts: readonly string[], rules: TimeRules): readonly number[] {
-  const readings = ordersFor(texts, rules).map((order): Reading => {
+  const readings = ordersFor(texts, rules).map((order): DateOrderCandidate => {
     const times = texts.map((text) => timeOrNaN(text, order, rules));
     return { order, times, faults: times.filter(Number.isNaN).length };
   });
@@ -151,7 +151,11 @@ function ordersFor(texts: readonly string[], { dates }: TimeRules): readonly Ord
 }
 
 /** @throws TimeColumnError if another order fits the whole column too, and gives other times */
-function agreed(texts: readonly string[], best: Reading, others: readonly Reading[]): readonly number[] {
+function agreed(
+  texts: readonly string[],
+  best: DateOrderCandidate,
+  others: readonly DateOrderCandidate[],
+): readonly number[] {
   const rivals = others.filter(({ faults }) => faults === 0);
   const index = best.times.findIndex((time, at) => rivals.some(({ times }) => times[at] !== time));
   if (index === -1) return best.times;
@@ -165,7 +169,11 @@ function agreed(texts: readonly string[], best: Reading, others: readonly Readin
 }
 
 /** For a column that no single order fits. @throws TimeColumnError for the value that is to blame */
-function eachByItself(texts: readonly string[], best: Reading, others: readonly Reading[]): readonly number[] {
+function eachByItself(
+  texts: readonly string[],
+  best: DateOrderCandidate,
+  others: readonly DateOrderCandidate[],
+): readonly number[] {
   const found = texts.map((_, at) => [
     ...new Set([best, ...others].map(({ times }) => times[at] ?? Number.NaN).filter((time) => !Number.isNaN(time))),
   ]);

@@ -19,7 +19,7 @@ const PACKED = [
 ] as const;
 
 /** The options that say how to read the file. */
-interface Reading extends Omit<TimeRules, 'warn'> {
+interface RowReadOptions extends Omit<TimeRules, 'warn'> {
   readonly time: readonly string[];
   readonly id: string | null;
   readonly key: string | null;
@@ -35,7 +35,7 @@ export interface TimedRow {
 /** @returns the rows, ordered by time */
 export async function readTimedRows(
   path: string,
-  reading: Reading,
+  reading: RowReadOptions,
   warn: (problem: string) => void,
 ): Promise<readonly TimedRow[]> {
   const { size } = await stat(path);
@@ -60,7 +60,7 @@ function textIn(bytes: Uint8Array, encoding: string | null): string {
 }
 
 /** @throws Error that names the line */
-function timedRows(bytes: Uint8Array, path: string, reading: Reading & TimeRules): readonly TimedRow[] {
+function timedRows(bytes: Uint8Array, path: string, reading: RowReadOptions & TimeRules): readonly TimedRow[] {
   const { time, decimal, encoding, warn } = reading;
   const { rows, placeOf, warnings } = parseRows(textIn(bytes, encoding), path, { column: time[0] ?? '', decimal });
   for (const warning of warnings) warn(warning);

@@ -6,7 +6,7 @@
  */
 
 import type { RecordedEvent, TopicReader } from 'threadkeeper/plugin';
-import type { Stretch } from './selection.ts';
+import type { ReplayRange } from './selection.ts';
 
 interface TapeOptions {
   readonly reader: TopicReader;
@@ -27,7 +27,7 @@ export class PartitionTape {
   #at = 0;
   #dueMs = Number.NEGATIVE_INFINITY;
 
-  constructor({ partition, next, end }: Stretch, options: TapeOptions) {
+  constructor({ partition, next, end }: ReplayRange, options: TapeOptions) {
     this.#options = options;
     this.#partition = partition;
     this.#end = end;
@@ -36,7 +36,7 @@ export class PartitionTape {
   }
 
   /** What is left to play, for the checkpoint. */
-  get stretch(): Stretch {
+  get stretch(): ReplayRange {
     return { partition: this.#partition, next: this.#next, end: this.#end };
   }
 

@@ -19,7 +19,7 @@ export interface Selection {
 }
 
 /** What is left to replay of one partition: from `next` up to, but not including, `end`. */
-export interface Stretch {
+export interface ReplayRange {
   readonly partition: number;
   readonly next: number;
   readonly end: number;
@@ -30,7 +30,7 @@ export interface ReplayPlace {
   readonly selection: string;
   /** Distinguishes this replay from others of the same events. Part of new ids. */
   readonly run: string;
-  readonly stretches: readonly Stretch[];
+  readonly stretches: readonly ReplayRange[];
 }
 
 /** An option for a place in a topic. */
@@ -73,7 +73,7 @@ export async function beginReplay(selection: Selection, reader: TopicReader, run
   const all = Array.from({ length: reader.partitions }, (_, partition) => partition);
   const chosen = partitions.length === 0 ? all : [...new Set(partitions)].sort((a, b) => a - b);
   const stretches = await Promise.all(
-    chosen.map(async (partition): Promise<Stretch> => {
+    chosen.map(async (partition): Promise<ReplayRange> => {
       const [next, end] = await Promise.all([reader.offsetAt(partition, from), reader.offsetAt(partition, to)]);
       return { partition, next, end };
     }),
@@ -92,7 +92,7 @@ export function readReplayPlace(checkpoint: unknown, selection: Selection): Repl
   return { selection: checkpoint.selection, run: checkpoint.run, stretches };
 }
 
-function isStretch(value: unknown): value is Stretch {
+function isStretch(value: unknown): value is ReplayRange {
   if (typeof value !== 'object' || value === null) return false;
   if (!('partition' in value) || !('next' in value) || !('end' in value)) return false;
   return isOffset(value.partition) && isOffset(value.next) && isOffset(value.end);

@@ -138,22 +138,22 @@ class TreeWatch {
   #withPlace(events: readonly EventInit[], zxid: number | null): CheckpointedEvents {
     this.#checkpointZxid = zxid;
     const { path, recursive } = this.#watched;
-    return { events, checkpoint: { path, recursive, zxid } satisfies WatchPlace };
+    return { events, checkpoint: { path, recursive, zxid } satisfies WatchCheckpoint };
   }
 }
 
-interface WatchedPlace {
+interface WatchTarget {
   readonly path: string;
   readonly recursive: boolean;
 }
 
 /** The checkpoint: events up to `zxid` are complete. Null: a listing was not finished. */
-interface WatchPlace extends WatchedPlace {
+interface WatchCheckpoint extends WatchTarget {
   readonly zxid: number | null;
 }
 
 /** Null for a checkpoint of another path or generator. */
-function readPlace(checkpoint: unknown, { path, recursive }: WatchedPlace): WatchPlace | null {
+function readPlace(checkpoint: unknown, { path, recursive }: WatchTarget): WatchCheckpoint | null {
   if (typeof checkpoint !== 'object' || checkpoint === null || !('zxid' in checkpoint)) return null;
   const isOurs = 'path' in checkpoint && checkpoint.path === path;
   if (!isOurs || !('recursive' in checkpoint) || checkpoint.recursive !== recursive) return null;

@@ -58,7 +58,7 @@ interface FixedWindowRules {
   readonly lateMs: number;
 }
 
-interface Held {
+interface WindowState {
   readonly sum: Accumulator;
   readonly revision: number;
 }
@@ -100,7 +100,7 @@ export class FixedWindows implements Windows {
     const closed: ClosedWindow[] = [];
     for (const [place, value] of state.range(OPEN + SEPARATOR, beyond(OPEN, watermarkMs), DUE_MAX)) {
       const { key, endMs } = readPlace(place);
-      const held = value as Held;
+      const held = value as WindowState;
       state.delete(place);
       if (lateMs > 0) state.put(placeOf(CLOSED, endMs, key), held);
       closed.push(this.#closed(key, endMs, held));
@@ -117,8 +117,8 @@ export class FixedWindows implements Windows {
   }
 
   /** A window whose first event is late was never emitted: its first result has revision 0. */
-  #addTo(state: StateStore, place: string, { event, timeMs }: TimedEvent, isClosed: boolean): Held {
-    const before = (state.get(place) ?? null) as Held | null;
+  #addTo(state: StateStore, place: string, { event, timeMs }: TimedEvent, isClosed: boolean): WindowState {
+    const before = (state.get(place) ?? null) as WindowState | null;
     const held = {
       sum: accumulate(this.#aggregates, before?.sum ?? null, event, timeMs),
       revision: before !== null && isClosed ? before.revision + 1 : 0,
@@ -127,7 +127,7 @@ export class FixedWindows implements Windows {
     return held;
   }
 
-  #closed(key: string, endMs: number, { sum, revision }: Held): ClosedWindow {
+  #closed(key: string, endMs: number, { sum, revision }: WindowState): ClosedWindow {
     const startMs = this.#rules.grid.startOf(endMs);
     return { key, startMs, endMs, revision, results: resultsOf(this.#aggregates, sum) };
   }

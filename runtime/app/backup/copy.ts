@@ -42,7 +42,7 @@ export interface CopyProgress {
   readonly copiedBytes: number;
 }
 
-interface Source {
+interface FileToCopy {
   readonly path: string;
   readonly link: string;
   readonly bytes: number;
@@ -108,7 +108,10 @@ export class BackupRun {
     }
   }
 
-  async #copyAll(sources: readonly Source[], before: ReadonlyMap<string, BackupFile>): Promise<readonly BackupFile[]> {
+  async #copyAll(
+    sources: readonly FileToCopy[],
+    before: ReadonlyMap<string, BackupFile>,
+  ): Promise<readonly BackupFile[]> {
     const files: BackupFile[] = [];
     const waiting = sources.entries();
     const work = async (): Promise<void> => {
@@ -128,7 +131,7 @@ export class BackupRun {
   }
 
   /** @returns `BackupFile.keptBytes` */
-  async #copyFile(source: Source, before: BackupFile | undefined): Promise<number | null> {
+  async #copyFile(source: FileToCopy, before: BackupFile | undefined): Promise<number | null> {
     const target = join(this.#folder, source.path);
     const isThere = before !== undefined && before.bytes <= source.bytes && sizeOf(target) === before.bytes;
     if (isThere && before.stamp === source.stamp && before.bytes === source.bytes) {
@@ -187,9 +190,9 @@ function makePrivateFolder(path: string): void {
   if (!fs.existsSync(path)) fs.mkdirSync(path, { mode: 0o700 });
 }
 
-function sourcesOf({ files, zxid }: Moment): readonly Source[] {
+function sourcesOf({ files, zxid }: Moment): readonly FileToCopy[] {
   // All replicas have the same history.
-  const known = new Map<string, Omit<Source, 'path'>>();
+  const known = new Map<string, Omit<FileToCopy, 'path'>>();
   return files.map((file) => {
     const source = known.get(file.link) ?? sourceOf(file, zxid);
     known.set(file.link, source);
@@ -197,7 +200,7 @@ function sourcesOf({ files, zxid }: Moment): readonly Source[] {
   });
 }
 
-function sourceOf({ link, end }: MomentFile, zxid: Zxid): Omit<Source, 'path'> {
+function sourceOf({ link, end }: MomentFile, zxid: Zxid): Omit<FileToCopy, 'path'> {
   const { ino, mtimeNs, size } = fs.statSync(link, { bigint: true });
   const bytes = end === 'zxid' ? endOfTxn(link, zxid) : (end ?? Number(size));
   return { link, bytes, stamp: `${ino}.${mtimeNs}` };

@@ -135,7 +135,7 @@ function parentsOf(path: string): readonly string[] {
 }
 
 /** What a start has to know before it uses a data directory. */
-interface StartPlace {
+interface DataDirectoryPaths {
   readonly path: string;
   readonly logPath?: string;
 }
@@ -146,7 +146,10 @@ interface StartPlace {
  * @returns a line for the log; null if it is not a backup
  * @throws DataDirectoryError, DirectoryInUseError
  */
-export function restoreInPlace({ path, logPath = path }: StartPlace, checkUsable = (): void => {}): string | null {
+export function restoreInPlace(
+  { path, logPath = path }: DataDirectoryPaths,
+  checkUsable = (): void => {},
+): string | null {
   const partial = join(path, PARTIAL_FOLDER);
   if (!fs.existsSync(partial) && !fs.existsSync(join(path, MANIFEST_FILE))) return null;
   try {
@@ -173,7 +176,7 @@ export function restoreInPlace({ path, logPath = path }: StartPlace, checkUsable
 }
 
 /** Why a folder is not a whole backup; null if it is, and for an ordinary data directory. Changes nothing. */
-export function backupProblem({ path, logPath = path }: StartPlace): string | null {
+export function backupProblem({ path, logPath = path }: DataDirectoryPaths): string | null {
   if (fs.existsSync(join(path, PARTIAL_FOLDER, NEXT_MANIFEST))) {
     return 'a backup was interrupted in its last step: the next backup into it, or a start on it, completes that step';
   }

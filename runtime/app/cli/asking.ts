@@ -40,7 +40,7 @@ export class UsageError extends Error {}
  * The answers by request. No check is needed: both ends usually have the same version, and a process of another version refuses
  * unknown requests by name.
  */
-interface Answers {
+interface AdminResponses {
   status: RuntimeStatus;
   kill: number;
   freeze: null;
@@ -93,12 +93,12 @@ function exitCodeOf(error: unknown): number {
 }
 
 /** @throws as `AdminClient.ask` */
-export async function ask<Name extends keyof Answers>(
+export async function ask<Name extends keyof AdminResponses>(
   client: AdminClient,
   name: Name,
   params: RequestParameters = {},
-): Promise<Answers[Name]> {
-  return (await client.ask(name, params)) as Answers[Name];
+): Promise<AdminResponses[Name]> {
+  return (await client.ask(name, params)) as AdminResponses[Name];
 }
 
 /** @throws as `AdminClient.stream` */
@@ -111,10 +111,10 @@ export function askStream<Name extends keyof StreamedAnswers>(
 }
 
 /** Prints the answer to one request, with --json as JSON. @returns the exit code */
-export async function printAnswer<Name extends keyof Answers>(
+export async function printAnswer<Name extends keyof AdminResponses>(
   { clientPort, json }: AskFlags,
   request: { readonly name: Name; readonly params?: RequestParameters },
-  format: (answer: Answers[Name]) => string,
+  format: (answer: AdminResponses[Name]) => string,
 ): Promise<number> {
   return await asking(clientPort, async (client) => {
     const answer = await ask(client, request.name, request.params);

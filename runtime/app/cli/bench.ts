@@ -24,7 +24,7 @@ export interface BenchOptions {
   readonly json: boolean;
 }
 
-interface Row {
+interface BenchResult {
   readonly work: 'read' | 'write';
   readonly clients: number;
   readonly outstanding: number;
@@ -54,7 +54,7 @@ export async function runBench(options: BenchOptions): Promise<ExitCode> {
 }
 
 /** @param clients  receives all opened clients, which the caller closes */
-async function measureAll(options: BenchOptions, clients: Client[]): Promise<readonly Row[]> {
+async function measureAll(options: BenchOptions, clients: Client[]): Promise<readonly BenchResult[]> {
   const { server, outstanding } = options;
   const open = (): Client => {
     const attemptMs = attemptTimeoutMs(SESSION_TIMEOUT_MS);
@@ -72,7 +72,7 @@ async function measureAll(options: BenchOptions, clients: Client[]): Promise<rea
     read: (client: Client): Promise<unknown> => client.getData(path),
     write: (client: Client): Promise<unknown> => client.setData(path, VALUE),
   };
-  const rows: Row[] = [];
+  const rows: BenchResult[] = [];
   for (const work of ['read', 'write'] as const) {
     rows.push({ work, ...(await measure({ clients: [first], outstanding: 1 }, requests[work], options)) });
     if (clients.length * outstanding === 1) continue;
@@ -86,7 +86,7 @@ async function measure(
   { clients, outstanding }: { readonly clients: readonly Client[]; readonly outstanding: number },
   request: (client: Client) => Promise<unknown>,
   { seconds }: BenchOptions,
-): Promise<Omit<Row, 'work'>> {
+): Promise<Omit<BenchResult, 'work'>> {
   const latencies = new LatencyHistogram();
   const fromMs = preciseMs() + WARM_UP_MS;
   const endMs = fromMs + seconds * 1000;
@@ -108,7 +108,7 @@ async function measure(
   };
 }
 
-function formatRows(rows: readonly Row[]): string {
+function formatRows(rows: readonly BenchResult[]): string {
   const heads = ['work', 'clients', 'outstanding', 'per second', 'p50 ms', 'p99 ms'];
   const cells = rows.map(({ work, clients, outstanding, perSecond, p50Ms, p99Ms }) => {
     return [work, String(clients), String(outstanding), String(perSecond), p50Ms.toFixed(2), p99Ms.toFixed(2)];

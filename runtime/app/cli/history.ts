@@ -17,7 +17,7 @@ import type { DiffOptions, Past, PastView, When } from '../../client/watches/pas
 import { DataDirectoryError, isStorageError } from '../../ensemble/storage/errors.ts';
 import { nodeFileSystem } from '../../ensemble/storage/file-system.ts';
 import { HistoryReader, type HistorySpan } from '../../ensemble/storage/history-reader.ts';
-import { type HistoryPlace, VERSION_DIRECTORY } from '../../ensemble/storage/replica-place.ts';
+import { type HistoryDirectories, VERSION_DIRECTORY } from '../../ensemble/storage/replica-place.ts';
 import { JSON_SHAPES } from '../requests/json-shapes.ts';
 import { ExitCode } from './exit-code.ts';
 import type { CommandResult } from './shell/command.ts';
@@ -165,7 +165,7 @@ function find(tree: DataTree, path: string): Row {
  * @param directory  the data directory of a server or an ensemble, the folder of one replica in it, or a version-2
  * @throws DataDirectoryError if there are none
  */
-export function findHistory({ directory, logDirectory = directory, replica }: HistoryWhere): HistoryPlace {
+export function findHistory({ directory, logDirectory = directory, replica }: HistoryWhere): HistoryDirectories {
   const snapshots = resolve(directory);
   const logs = resolve(logDirectory);
   const folder = folderOf(snapshots, replica);

@@ -9,7 +9,7 @@ import { join, resolve } from 'node:path';
 import type { NamedFile } from '../../ensemble/storage/file-names.ts';
 import { nodeFileSystem } from '../../ensemble/storage/file-system.ts';
 import { purge } from '../../ensemble/storage/history-cleanup.ts';
-import { type HistoryPlace, VERSION_DIRECTORY } from '../../ensemble/storage/replica-place.ts';
+import { type HistoryDirectories, VERSION_DIRECTORY } from '../../ensemble/storage/replica-place.ts';
 import { CompressionError } from '../../ensemble/storage/snapshot-compression.ts';
 import { readSnapshot } from '../../ensemble/storage/snapshot-files.ts';
 import { ExitCode } from './exit-code.ts';
@@ -36,7 +36,7 @@ export function runPurge(directories: readonly string[], { n: count }: { readonl
 }
 
 /** The files of one server, or of each replica of an ensemble. */
-function placesOf(logs: string, snapshots: string): HistoryPlace[] {
+function placesOf(logs: string, snapshots: string): HistoryDirectories[] {
   const below = (root: string, folder: string): string => join(root, folder, VERSION_DIRECTORY);
   if (!existsSync(snapshots)) return [];
   const folders = ['', ...readdirSync(snapshots).filter((name) => /^\d{1,3}$/.test(name))];

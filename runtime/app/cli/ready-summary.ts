@@ -19,7 +19,7 @@ interface SummaryOptions {
   readonly hasColors: boolean;
 }
 
-type Row = readonly [head: string, text: string];
+type SummaryLine = readonly [head: string, text: string];
 
 export function readySummary(ready: Ready, { config, hasColors }: SummaryOptions): string {
   const { ensemble, pipelines } = config;
@@ -27,7 +27,7 @@ export function readySummary(ready: Ready, { config, hasColors }: SummaryOptions
   const [port = null] = clientPorts;
   const style = (code: number, text: string): string => (hasColors ? `\u001b[${code}m${text}\u001b[0m` : text);
   const page = port === null ? 'readyz' : 'commands';
-  const rows: readonly Row[] = [
+  const rows: readonly SummaryLine[] = [
     ...(port === null ? [['ZooKeeper', `connected to ${connectString}`] as const] : replicaRows(ready, ensemble)),
     ...(ready.page === null ? [] : [['page', ready.page] as const]),
     ...(ensemble.adminPort === null || ensemble.adminPort === 0
@@ -52,7 +52,7 @@ export function readySummary(ready: Ready, { config, hasColors }: SummaryOptions
 function replicaRows(
   { clientPorts, secureClientPorts, kafkaPorts, registryUrl }: Ready,
   ensemble: Config['ensemble'],
-): readonly Row[] {
+): readonly SummaryLine[] {
   const count = clientPorts.length;
   const replicas = `${count} replica${count === 1 ? '' : 's'}`;
   return [

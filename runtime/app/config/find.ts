@@ -39,7 +39,7 @@ export interface ConfigFile {
   readonly content: unknown;
 }
 
-interface Reading {
+interface ConfigReadOptions {
   /** Read a module again that this process may have imported before; its own imports stay cached. */
   readonly isAgain?: boolean;
 }
@@ -63,7 +63,7 @@ export async function findConfigFile(directory: string): Promise<ConfigFile | nu
  * @returns null for a package.json without our property
  * @throws ConfigError if the file, or one that it imports, is missing, of an unknown kind, or unreadable
  */
-export async function readConfigFile(file: string, reading: Reading = {}): Promise<ConfigFile | null> {
+export async function readConfigFile(file: string, reading: ConfigReadOptions = {}): Promise<ConfigFile | null> {
   const path = resolve(file);
   checkFile(path, reading);
   // cosmiconfig would read it a second time, which a pipe does not allow.
@@ -76,7 +76,7 @@ export async function readConfigFile(file: string, reading: Reading = {}): Promi
   return { path, content: found?.config };
 }
 
-async function openExplorer(reading: Reading): Promise<PublicExplorer> {
+async function openExplorer(reading: ConfigReadOptions): Promise<PublicExplorer> {
   const { cosmiconfig, defaultLoaders } = await import('cosmiconfig');
   const load = async (path: string): Promise<unknown> => {
     const content = (await contentOf(path, reading)) ?? {};
@@ -107,7 +107,7 @@ async function blaming<Result>(path: string, read: () => Promise<Result>): Promi
   }
 }
 
-function checkFile(path: string, { isAgain = false }: Reading): void {
+function checkFile(path: string, { isAgain = false }: ConfigReadOptions): void {
   if (!existsSync(path)) throw fileError(path, { expected: 'a configuration file', found: 'no such file' });
   if (isAgain) checkSize(path);
 }
@@ -134,7 +134,7 @@ function has<Key extends string>(value: unknown, key: Key): value is Readonly<Re
   return typeof value === 'object' && value !== null && Object.hasOwn(value, key);
 }
 
-async function contentOf(path: string, { isAgain = false }: Reading): Promise<unknown> {
+async function contentOf(path: string, { isAgain = false }: ConfigReadOptions): Promise<unknown> {
   try {
     if (kindOfFile(path) === 'json') return parseJsonConfig(decodeText(await readFile(path)));
     if (kindOfFile(path) === 'yaml') return await yamlIn(decodeText(await readFile(path)), path);

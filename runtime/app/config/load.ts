@@ -137,7 +137,7 @@ function flagOf(key: string): string {
 }
 
 /** The checked content of the file, or of `inline`. */
-interface Source extends Pick<LoadedConfig, 'warnings' | 'file' | 'directory' | 'placeholders'> {
+interface CheckedSource extends Pick<LoadedConfig, 'warnings' | 'file' | 'directory' | 'placeholders'> {
   readonly sections: Sections;
   /** The same without the values of variables. */
   readonly written: Sections;
@@ -146,7 +146,7 @@ interface Source extends Pick<LoadedConfig, 'warnings' | 'file' | 'directory' | 
   readonly origins: Readonly<Record<string, string>>;
 }
 
-async function readSource(options: LoadOptions, problems: ConfigProblem[]): Promise<Source> {
+async function readSource(options: LoadOptions, problems: ConfigProblem[]): Promise<CheckedSource> {
   const { inline, cwd, env } = options;
   const given = [options.file ?? []].flat();
   const named = (given.length > 0 ? given : [env[CONFIG_FILE_VARIABLE] ?? []].flat()).map((name) => resolve(cwd, name));
@@ -191,7 +191,7 @@ async function readZooSource(
   paths: readonly string[],
   { cwd, env }: LoadOptions,
   problems: ConfigProblem[],
-): Promise<Source> {
+): Promise<CheckedSource> {
   const [first = cwd] = paths;
   for (const path of paths) {
     if (!existsSync(path)) throw fileError(path, { expected: 'a configuration file', found: 'no such file' });
@@ -235,7 +235,7 @@ function layer(
 
 function ensembleOrigins(
   { file, environment, flags }: Pick<Layers, 'file' | 'environment' | 'flags'>,
-  source: Source,
+  source: CheckedSource,
 ): Record<string, string> {
   const originOf = (key: string): string => {
     if (key in flags) return flagOf(key);

@@ -11,7 +11,7 @@ import { errorOf, type Outcome } from './messages.ts';
 const CALL_BYTES_MAX = 7 << 20;
 const JOINED_BYTES_MAX = 1 << 20;
 
-interface Waiting {
+interface QueuedEvent {
   readonly json: string;
   readonly bytes: number;
   readonly resolve: () => void;
@@ -20,7 +20,7 @@ interface Waiting {
 
 export class RemotePublisher {
   readonly #link: HttpLink;
-  readonly #waiting = new Map<string, Waiting[]>();
+  readonly #waiting = new Map<string, QueuedEvent[]>();
 
   constructor(link: HttpLink) {
     this.#link = link;
@@ -41,7 +41,7 @@ export class RemotePublisher {
     });
   }
 
-  async #send(topic: string, waiting: Waiting[]): Promise<void> {
+  async #send(topic: string, waiting: QueuedEvent[]): Promise<void> {
     this.#waiting.set(topic, waiting);
     while (waiting.length > 0) {
       const calls = waiting.splice(0, countToJoin(waiting));
@@ -60,7 +60,7 @@ export class RemotePublisher {
   }
 }
 
-function countToJoin(waiting: readonly Waiting[]): number {
+function countToJoin(waiting: readonly QueuedEvent[]): number {
   let total = 0;
   const over = waiting.findIndex(({ bytes }) => {
     total += bytes;

@@ -53,14 +53,14 @@ interface Target {
   readonly topic: string;
 }
 
-interface Pending extends Target {
+interface ArmedFault extends Target {
   readonly fault: TopologyFault;
   hits: number;
   left: number;
 }
 
 export class InjectedFaults {
-  readonly #pending = new Set<Pending>();
+  readonly #pending = new Set<ArmedFault>();
 
   /** @throws RangeError if `times` is not a positive integer, or there are more than `FAULTS_MAX` faults */
   add(target: Target, fault: TopologyFault): InjectedFault {
@@ -68,7 +68,7 @@ export class InjectedFaults {
     if (!Number.isSafeInteger(times) || times < 1)
       throw new RangeError(`expected a fault to occur 1 or more times, found ${times}`);
     if (this.#pending.size >= FAULTS_MAX) throw new RangeError(`${FAULTS_MAX} faults are already pending: cancel some`);
-    const pending: Pending = { ...target, fault, hits: 0, left: times };
+    const pending: ArmedFault = { ...target, fault, hits: 0, left: times };
     this.#pending.add(pending);
     return {
       get hits() {
@@ -135,7 +135,7 @@ export class InjectedFaults {
     }
   }
 
-  #hit(pending: Pending): void {
+  #hit(pending: ArmedFault): void {
     pending.hits += 1;
     pending.left -= 1;
     if (pending.left === 0) this.#pending.delete(pending);

@@ -23,7 +23,7 @@ interface TestServers {
 type SessionClientOptions = Omit<TestClientOptions, 'reads'>;
 
 /** What is needed to cut a client's connections. */
-interface Reach {
+interface CutTargets {
   readonly cuts: ClientCuts;
   /** The ports of the replicas in its transports, in order. Over the bus they are the replicas' ids. */
   readonly ports: readonly number[];
@@ -33,7 +33,7 @@ export class TestClients {
   readonly #ensemble: Ensemble;
   readonly #around: TestServers;
   readonly #clock: VirtualClock | null;
-  readonly #clients = new Map<ObservableClient, Reach>();
+  readonly #clients = new Map<ObservableClient, CutTargets>();
 
   /** @param clock  the clock of its sessions; null: that of the machine */
   constructor(ensemble: Ensemble, around: TestServers, clock: VirtualClock | null) {
@@ -103,8 +103,8 @@ export class TestClients {
   }
 
   /** Wraps the transports of a client over the bus. Call `reach` once the client is made. */
-  #cuttable(): { readonly wrap: (open: OpenTransport) => OpenTransport; readonly reach: () => Reach } {
-    let made: Reach | null = null;
+  #cuttable(): { readonly wrap: (open: OpenTransport) => OpenTransport; readonly reach: () => CutTargets } {
+    let made: CutTargets | null = null;
     return {
       wrap: (open) => {
         const cuts = new ClientCuts(open);
@@ -129,12 +129,12 @@ export class TestClients {
     return this.#remember(client, { cuts, ports: servers.map((each) => Number(/\d+$/.exec(each)?.[0])) });
   }
 
-  #remember(client: ObservableClient, reach: Reach): ObservableClient {
+  #remember(client: ObservableClient, reach: CutTargets): ObservableClient {
     this.#clients.set(client, reach);
     return client;
   }
 
-  #reachOf(client: ObservableClient): Reach {
+  #reachOf(client: ObservableClient): CutTargets {
     const reach = this.#clients.get(client);
     if (reach === undefined) throw new RangeError('this client belongs to another ensemble');
     return reach;

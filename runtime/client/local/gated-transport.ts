@@ -10,7 +10,7 @@
 import type { OpenTransport, Transport, TransportListener } from '../connection/transport.ts';
 
 /** What says how far the local tree has come. */
-interface Gate {
+interface LocalTreeProgress {
   hasShown(zxid: number): boolean;
   whenShown(zxid: number, proceed: () => void): void;
 }
@@ -21,12 +21,12 @@ const LENGTH_SIZE = 4;
 const ZXID_AT = LENGTH_SIZE + 4;
 const HEADER_SIZE = ZXID_AT + 8;
 
-export function gatedTransport(open: OpenTransport, gate: Gate): OpenTransport {
+export function gatedTransport(open: OpenTransport, gate: LocalTreeProgress): OpenTransport {
   return (server, listener) => new GatedTransport(gate, listener).start((inner) => open(server, inner));
 }
 
 class GatedTransport implements Transport {
-  readonly #gate: Gate;
+  readonly #gate: LocalTreeProgress;
   readonly #listener: TransportListener;
   #inner: Transport | null = null;
   readonly #held: Uint8Array[] = [];
@@ -35,7 +35,7 @@ class GatedTransport implements Transport {
   #isGreeted = false;
   #isClosed = false;
 
-  constructor(gate: Gate, listener: TransportListener) {
+  constructor(gate: LocalTreeProgress, listener: TransportListener) {
     this.#gate = gate;
     this.#listener = listener;
   }

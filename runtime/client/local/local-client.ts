@@ -190,7 +190,7 @@ function copyOfData(tree: DataTree, row: Row): Buffer | null {
 
 const PATHS_MAX = 4096;
 
-interface Found {
+interface CachedRow {
   readonly row: Row;
   readonly czxid: number;
 }
@@ -203,7 +203,7 @@ interface Found {
  * cleared. So random reads do not evict frequent ones, and old entries do not stay forever.
  */
 export class HotRows {
-  readonly #found = new Map<string, Found>();
+  readonly #found = new Map<string, CachedRow>();
   #tree: DataTree | null = null;
   #misses = 0;
 

@@ -8,7 +8,7 @@
  */
 
 import {
-  type Below,
+  type BarrierChildren,
   enterStep,
   isLateMark,
   leaveStep,
@@ -167,7 +167,7 @@ export class DistributedDoubleBarrier {
     return (await this.#below(signal)).names;
   }
 
-  async #below(signal: AbortSignal | undefined): Promise<Below> {
+  async #below(signal: AbortSignal | undefined): Promise<BarrierChildren> {
     const look = () => this.#client.getChildren(this.path, { signal });
     const found = await unlessAbsent(persist(this.#client, look, signal));
     return { names: found?.children ?? [], cversion: found?.stat.cversion ?? 0 };

@@ -11,7 +11,7 @@ import { sharedAbort } from '../../kit/shared-abort.ts';
 import type { Client } from '../client.ts';
 import type { TransactionOp } from '../requests/transaction.ts';
 import { type PendingWork, removeZnode } from './pending-work.ts';
-import { type Doubt, trustOf } from './session-trust.ts';
+import { type DistrustReason, trustOf } from './session-trust.ts';
 import type { ZnodeWatch } from './znode-watch.ts';
 
 /**
@@ -22,7 +22,7 @@ import type { ZnodeWatch } from './znode-watch.ts';
  * - `ZNODE_REMOVED`: another client removed the holder's znode.
  * - `CLOSED`: its lock, latch or semaphore was closed before the hold was released.
  */
-export type HoldLostCode = Doubt | 'ZNODE_REMOVED' | 'CLOSED';
+export type HoldLostCode = DistrustReason | 'ZNODE_REMOVED' | 'CLOSED';
 
 const TEXTS: Readonly<Record<HoldLostCode, string>> = {
   SESSION_IN_DOUBT: 'no server has confirmed the session for two thirds of its timeout',

@@ -10,9 +10,9 @@
 import type { Client } from '../client.ts';
 import { TRUSTED_SHARE } from '../session/session-proof.ts';
 
-export type Doubt = 'SESSION_IN_DOUBT' | 'SESSION_ENDED';
+export type DistrustReason = 'SESSION_IN_DOUBT' | 'SESSION_ENDED';
 
-type DoubtListener = (code: Doubt) => void;
+type DoubtListener = (code: DistrustReason) => void;
 
 const trusts = new WeakMap<Client, SessionTrust>();
 
@@ -76,7 +76,7 @@ class SessionTrust {
     else this.#cancelTimer = this.#client.clock.startTimer(Math.ceil(leftMs), this.#watchClock);
   };
 
-  #tell(code: Doubt): void {
+  #tell(code: DistrustReason): void {
     const told = [...this.#listeners];
     this.#listeners.clear();
     this.#stop();

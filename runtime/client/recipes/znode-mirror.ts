@@ -43,7 +43,7 @@ interface MirrorOptions {
   onEnd(error: unknown): void;
 }
 
-interface Place {
+interface MirroredZnode {
   readonly path: string;
   readonly depth: number;
   znode: CachedZnode | null;
@@ -58,7 +58,7 @@ export class ZnodeMirror {
   readonly root: string;
   readonly #client: Client;
   readonly #options: MirrorOptions;
-  readonly #places = new Map<string, Place>();
+  readonly #places = new Map<string, MirroredZnode>();
   readonly #waiting = new Fifo<() => Promise<void>>();
   #readsUnderWay = 0;
   #isInitialized = false;
@@ -107,7 +107,7 @@ export class ZnodeMirror {
       const detail = `there are more than ${znodesMax} znodes: cache a smaller part, or raise znodesMax`;
       return this.#end(new EnsembleError('BAD_ARGUMENTS', this.root, detail));
     }
-    const place: Place = {
+    const place: MirroredZnode = {
       path,
       depth,
       znode: null,
@@ -157,7 +157,7 @@ export class ZnodeMirror {
     this.#end(isClosing(this.#client, error) ? null : error);
   }
 
-  async #readData(place: Place): Promise<void> {
+  async #readData(place: MirroredZnode): Promise<void> {
     if (place.isDropped) return;
     const { path } = place;
     const found = await this.#unlessAbsent(() => this.#client.getData(path, { watch: place.onData }), path);
@@ -169,13 +169,13 @@ export class ZnodeMirror {
   }
 
   /** The root has no parent whose watch would show it. */
-  async #awaitRoot(place: Place): Promise<void> {
+  async #awaitRoot(place: MirroredZnode): Promise<void> {
     const stat = await persist(this.#client, () => this.#client.exists(place.path, { watch: place.onData }));
     // Made between the two reads. The watch that was just set stays: the next read would set the same.
     if (stat !== null && !this.#isStale(place)) this.#read(() => this.#readData(place));
   }
 
-  #setZnode(place: Place, znode: CachedZnode): void {
+  #setZnode(place: MirroredZnode, znode: CachedZnode): void {
     const known = place.znode;
     if (known !== null && known.stat.czxid !== znode.stat.czxid) this.#clear(place);
     const isNew = place.znode === null;
@@ -186,7 +186,7 @@ export class ZnodeMirror {
     if (isNew && place.depth < this.#options.depth) this.#read(() => this.#readChildren(place));
   }
 
-  async #readChildren(place: Place): Promise<void> {
+  async #readChildren(place: MirroredZnode): Promise<void> {
     const { path } = place;
     if (place.isDropped || place.znode === null) return;
     const found = await this.#unlessAbsent(() => this.#client.getChildren(path, { watch: place.onChildren }), path);
@@ -205,7 +205,7 @@ export class ZnodeMirror {
   }
 
   /** Removes a deleted znode and everything below it. */
-  #drop(place: Place): void {
+  #drop(place: MirroredZnode): void {
     this.#clear(place);
     place.isDropped = true;
     this.#places.delete(place.path);
@@ -213,7 +213,7 @@ export class ZnodeMirror {
   }
 
   /** Forgets the znodes at and below a place, the deepest first; the place itself stays. */
-  #clear(place: Place): void {
+  #clear(place: MirroredZnode): void {
     for (const name of place.children ?? []) {
       const child = this.#places.get(childOf(place.path, name));
       if (child !== undefined) this.#drop(child);
@@ -224,13 +224,13 @@ export class ZnodeMirror {
     if (znode !== null) this.#tell('removed', znode);
   }
 
-  #isStale(place: Place): boolean {
+  #isStale(place: MirroredZnode): boolean {
     // The mirror or this place was stopped during the read, which has set a watch.
     if (this.#isOver || place.isDropped) this.#unwatch(place);
     return this.#isOver || place.isDropped;
   }
 
-  #unwatch({ path, onData, onChildren }: Place): void {
+  #unwatch({ path, onData, onChildren }: MirroredZnode): void {
     this.#client.removeWatch(path, onData);
     this.#client.removeWatch(path, onChildren);
   }

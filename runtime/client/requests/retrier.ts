@@ -11,14 +11,14 @@ import { retry } from '../../kit/retry.ts';
 import { withAnySignal } from '../../kit/shared-abort.ts';
 import { retryTimeOf, type SessionClock } from '../session/clock.ts';
 import { callListener } from '../session/session-states.ts';
-import { elapsedMsMax, mayRetry, pausesOf, type Repetition, type RetryPolicy } from './retry-policy.ts';
+import { elapsedMsMax, mayRetry, pausesOf, type RetryPolicy, type RetrySafety } from './retry-policy.ts';
 import { TransactionError } from './transaction.ts';
 
 export interface RetriedCall {
   /** The name of the client method. */
   readonly operation: string;
   readonly path: string | null;
-  readonly repetition: Repetition;
+  readonly repetition: RetrySafety;
   readonly signal: AbortSignal | undefined;
 }
 

@@ -38,12 +38,12 @@ export type RetryPolicy = RetryDelays &
   );
 
 /** Whether a call is safe to retry: it only reads, it is harmless to repeat, or it must be applied only once. */
-export type Repetition = 'read' | 'repeatable' | 'once';
+export type RetrySafety = 'read' | 'repeatable' | 'once';
 
 const DEFAULTS = Object.freeze({ firstDelayMs: 100, delayMsMax: 10_000, attemptsMax: 5 });
 const MS_MAX = 0x7fffffff;
 
-export function mayRetry(error: unknown, repetition: Repetition): error is EnsembleError {
+export function mayRetry(error: unknown, repetition: RetrySafety): error is EnsembleError {
   if (!(error instanceof EnsembleError) || !error.retryable) return false;
   return error.applied === 'no' || repetition !== 'once';
 }

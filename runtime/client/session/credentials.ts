@@ -24,7 +24,7 @@ interface AddedOn {
   readonly signal: AbortSignal | undefined;
 }
 
-interface Known extends Credential {
+interface TrackedCredential extends Credential {
   /** The caller of addAuth, until the first answer. */
   settlement: AuthSettlement | null;
   /** It was sent to a server. */
@@ -32,9 +32,9 @@ interface Known extends Credential {
 }
 
 export class Credentials {
-  #known: Known[];
+  #known: TrackedCredential[];
   /** Those sent on this connection and not answered, in order. */
-  #unanswered: Known[] = [];
+  #unanswered: TrackedCredential[] = [];
 
   constructor(initial: readonly Credential[]) {
     this.#known = initial.map(({ scheme, auth }) => ({ scheme, auth, settlement: null, wasSent: false }));
@@ -46,7 +46,7 @@ export class Credentials {
    */
   add(credential: Credential, settlement: AuthSettlement, { writer, signal }: AddedOn): void {
     const release = (): void => signal?.removeEventListener('abort', onAbort);
-    const known: Known = { ...credential, settlement: releasing(settlement, release), wasSent: false };
+    const known: TrackedCredential = { ...credential, settlement: releasing(settlement, release), wasSent: false };
     const onAbort = (): void => {
       if (!known.wasSent) this.#known = this.#known.filter((other) => other !== known);
       settle(known, (caller) => caller.reject(signal?.reason));
@@ -83,7 +83,7 @@ export class Credentials {
     }
   }
 
-  #write(writer: JuteWriter, known: Known): void {
+  #write(writer: JuteWriter, known: TrackedCredential): void {
     writeFrame(writer, { xid: SpecialXid.auth, op: OpCode.auth, writeBody: writeAuthPacket, body: known });
     this.#unanswered.push(known);
     known.wasSent = true;
@@ -91,7 +91,7 @@ export class Credentials {
 }
 
 /** Answers the caller, only once. */
-function settle(known: Known, answer: (caller: AuthSettlement) => void): void {
+function settle(known: TrackedCredential, answer: (caller: AuthSettlement) => void): void {
   const { settlement } = known;
   known.settlement = null;
   if (settlement !== null) answer(settlement);

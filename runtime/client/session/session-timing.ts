@@ -6,7 +6,7 @@
 import { unreachable } from '../../../core/kit/assert.ts';
 import { nextDelayMs, RECONNECTION } from '../../../core/kit/retry.ts';
 
-type Duty =
+type TimerAction =
   | { readonly type: 'ping' }
   /** The server was silent for too long: give the connection up. */
   | { readonly type: 'dropSilent'; readonly silentMs: number }
@@ -38,7 +38,7 @@ const ATTEMPT_MS_MAX = 5000;
 /** Connections that may end without an answer before there is a pause: a restart of a server or a change of leader is not a loop. */
 const USELESS_MAX = 5;
 
-export function dutyAt(nowMs: number, times: SessionTimes): Duty {
+export function dutyAt(nowMs: number, times: SessionTimes): TimerAction {
   if (nowMs >= times.closeEndsMs) return { type: 'endClosing' };
   const { timeoutMs, lastHeardMs } = times;
   if (times.phase === 'established') {
@@ -89,6 +89,6 @@ export function uselessPauseMs(uselessCount: number): number {
   return nextDelayMs(RECONNECTION, uselessCount - USELESS_MAX, 0) ?? 0;
 }
 
-function wait(...momentsMs: readonly number[]): Duty {
+function wait(...momentsMs: readonly number[]): TimerAction {
   return { type: 'wait', untilMs: Math.min(...momentsMs) };
 }

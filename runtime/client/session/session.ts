@@ -25,7 +25,7 @@ import { FRAME_PREFIX_SIZE, type WriteBody, writeNothing } from '../connection/f
 import type { ListOptions } from '../connection/server-list.ts';
 import type { Chroot } from '../requests/path.ts';
 import { NO_REPLY } from '../requests/replies.ts';
-import { type FollowListener, type FollowOutlet, type FollowPlace, FollowTable } from '../watches/follows.ts';
+import { type FollowListener, type FollowOutlet, type FollowSpec, FollowTable } from '../watches/follows.ts';
 import { PastQuestions } from '../watches/past-questions.ts';
 import { SessionWatches } from '../watches/watches.ts';
 import { type Credential, Credentials } from './credentials.ts';
@@ -167,7 +167,7 @@ export class Session {
    * Reports every commit at a path, from now or since a zxid, across reconnects. @returns a function that stops
    * following
    */
-  follow(place: FollowPlace, listener: FollowListener): () => void {
+  follow(place: FollowSpec, listener: FollowListener): () => void {
     const refusal = this.#refusal(place.shownPath, undefined);
     if (refusal !== null) throw refusal.reason;
     const id = this.#follows.add(place, listener);

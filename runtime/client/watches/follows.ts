@@ -49,7 +49,7 @@ export interface FollowListener {
   onEnd(error: EnsembleError | null): void;
 }
 
-export interface FollowPlace {
+export interface FollowSpec {
   readonly mode: FollowMode;
   /** The server path, including the chroot. */
   readonly path: string;
@@ -78,7 +78,7 @@ const RESPONSE: ReplyShape<FollowResponse> = { decode: readFollowResponse };
 
 interface Follow {
   readonly id: number;
-  readonly place: FollowPlace;
+  readonly place: FollowSpec;
   readonly listener: FollowListener;
   /** Everything up to here has been reported. */
   since: number;
@@ -103,7 +103,7 @@ export class FollowTable {
   }
 
   /** @returns its number */
-  add(place: FollowPlace, listener: FollowListener): number {
+  add(place: FollowSpec, listener: FollowListener): number {
     const id = this.#nextId++;
     const since = place.since;
     const unasked = { isLive: false, compactedAt: new Map(), repeats: 0 };

@@ -20,7 +20,7 @@ import { watchChildren, watchZnode } from './observe.ts';
 import { TreeMirror } from './tree-mirror.ts';
 
 /** @throws EnsembleError BAD_ARGUMENTS at once, not at the subscription */
-export function watchCommits(client: Client, place: CommitPlace): Observable<ZnodeCommit> {
+export function watchCommits(client: Client, place: CommitSelection): Observable<ZnodeCommit> {
   checkPath(place.path);
   checkSince(place.path, place.since);
   return new Observable((subscriber) => {
@@ -37,7 +37,7 @@ export function watchCommits(client: Client, place: CommitPlace): Observable<Zno
 /** Which of the two ways applies depends on the server. */
 async function begin(
   client: Client,
-  place: CommitPlace,
+  place: CommitSelection,
   subscriber: Subscriber<ZnodeCommit>,
   signal: AbortSignal,
 ): Promise<void> {
@@ -49,7 +49,11 @@ async function begin(
   else subscriber.add(coalescedCommits(client, place).subscribe(subscriber));
 }
 
-function follow(client: Client, { path, place, since }: CommitPlace, subscriber: Subscriber<ZnodeCommit>): () => void {
+function follow(
+  client: Client,
+  { path, place, since }: CommitSelection,
+  subscriber: Subscriber<ZnodeCommit>,
+): () => void {
   const listener = {
     onCommit: (commit: ZnodeCommit) => subscriber.next(commit),
     onEnd: (error: EnsembleError | null) => (error === null ? subscriber.complete() : subscriber.error(error)),
@@ -57,7 +61,7 @@ function follow(client: Client, { path, place, since }: CommitPlace, subscriber:
   return client.followCommits(path, listener, { place, since });
 }
 
-interface CommitPlace {
+interface CommitSelection {
   readonly place: FollowedPlace;
   readonly path: string;
   /** undefined: from now on. */
@@ -69,7 +73,7 @@ interface CommitPlace {
  * commits may have been skipped. The last state is never skipped. The first difference contains everything that exists,
  * unless `since` shows that it is already known.
  */
-function coalescedCommits(client: Client, { place, path, since }: CommitPlace): Observable<ZnodeCommit> {
+function coalescedCommits(client: Client, { place, path, since }: CommitSelection): Observable<ZnodeCommit> {
   switch (place) {
     case 'data':
       return steps(client, since, watchZnode(client, path), znodeStep);

@@ -68,7 +68,7 @@ export function watchState(client: Client): Observable<SessionState> {
   });
 }
 
-interface Followed<State> {
+interface WatchedRead<State> {
   /** Reads with a watch. */
   readonly read: (watch: WatchListener) => Promise<State>;
   readonly absent: State;
@@ -76,7 +76,7 @@ interface Followed<State> {
   readonly zxidOf: (state: State) => number | null;
 }
 
-function follow<State>(client: Client, path: string, followed: Followed<State>): Observable<State> {
+function follow<State>(client: Client, path: string, followed: WatchedRead<State>): Observable<State> {
   return new Observable((subscriber) => {
     const follower = new Follower(client, path, followed, subscriber);
     subscriber.add(() => follower.stop());
@@ -88,13 +88,13 @@ function follow<State>(client: Client, path: string, followed: Followed<State>):
 class Follower<State> {
   readonly #client: Client;
   readonly #path: string;
-  readonly #followed: Followed<State>;
+  readonly #followed: WatchedRead<State>;
   readonly #subscriber: Subscriber<State>;
   /** Of the last state emitted; undefined before the first. */
   #lastZxid: number | null | undefined = undefined;
   #isStopped = false;
 
-  constructor(client: Client, path: string, followed: Followed<State>, subscriber: Subscriber<State>) {
+  constructor(client: Client, path: string, followed: WatchedRead<State>, subscriber: Subscriber<State>) {
     this.#client = client;
     this.#path = path;
     this.#followed = followed;

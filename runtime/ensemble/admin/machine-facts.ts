@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { getHeapStatistics } from 'node:v8';
 import { listFiles } from '../storage/file-names.ts';
 import { nodeFileSystem } from '../storage/file-system.ts';
-import type { HistoryPlace } from '../storage/replica-place.ts';
+import type { HistoryDirectories } from '../storage/replica-place.ts';
 
 const UNKNOWN = -1;
 const MS_PER_SECOND = 1000;
@@ -37,7 +37,7 @@ interface DirectorySizes {
 }
 
 /** 0 for a replica in memory. */
-export function directorySizes(history: HistoryPlace | null): DirectorySizes {
+export function directorySizes(history: HistoryDirectories | null): DirectorySizes {
   if (history === null) return { snapshots: 0, logs: 0 };
   const snapshots = sizeOf(history.snapshots);
   return { snapshots, logs: history.logs === history.snapshots ? snapshots : sizeOf(history.logs) };
@@ -51,7 +51,10 @@ function sizeOf(directory: string): number {
 }
 
 /** The zxid of the newest snapshot, and when it was written in seconds since 1970; both are -1 without a snapshot. */
-export function lastSnapshot(history: HistoryPlace | null): { readonly zxid: number; readonly timestamp: number } {
+export function lastSnapshot(history: HistoryDirectories | null): {
+  readonly zxid: number;
+  readonly timestamp: number;
+} {
   const file = history === null ? undefined : listFiles(nodeFileSystem, history.snapshots, 'snapshot').at(-1);
   if (file === undefined) return { zxid: UNKNOWN, timestamp: UNKNOWN };
   const writtenMs = statSync(file.path, { throwIfNoEntry: false })?.mtimeMs ?? 0;

@@ -9,7 +9,7 @@ import { monotonicMs, wallMs } from '../../kit/clock.ts';
 import type { ClientPorts } from '../net/client-ports.ts';
 import type { ReplicaHost } from '../replica/replica-host.ts';
 import type { ReplicaMeters } from '../replica/replica-meters.ts';
-import type { AdminPlace, ReplicaThreadData } from '../replica/thread-messages.ts';
+import type { AdminPorts, ReplicaThreadData } from '../replica/thread-messages.ts';
 import { historyOf } from '../storage/replica-place.ts';
 import type { WordRequest } from './four-letter/word-detector.ts';
 import type { HttpServer } from './http/http-server.ts';
@@ -43,7 +43,7 @@ export class ReplicaAdmin {
   }
 
   /** Opens the HTTP ports. @throws the system's error when a port is not available */
-  async open({ port, securePort }: ClientPorts): Promise<Pick<AdminPlace, 'adminPort' | 'metricsPort'>> {
+  async open({ port, securePort }: ClientPorts): Promise<Pick<AdminPorts, 'adminPort' | 'metricsPort'>> {
     this.#ports = { client: port, secureClient: securePort, admin: null, metrics: null };
     const { host, adminPort, metricsPort } = this.#options.data.admin;
     if (adminPort === null && metricsPort === null) return { adminPort, metricsPort };

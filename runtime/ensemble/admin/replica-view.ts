@@ -7,7 +7,7 @@ import type { PeerId } from '../../../core/kit/ids.ts';
 import type { Zxid } from '../../../core/kit/zxid.ts';
 import type { ReplicaMeters } from '../replica/replica-meters.ts';
 import type { ReplicaSettings } from '../replica/thread-messages.ts';
-import type { HistoryPlace } from '../storage/replica-place.ts';
+import type { HistoryDirectories } from '../storage/replica-place.ts';
 import type { LoopDelays } from './loop-delays.ts';
 import type { RuntimeReport } from './metrics/runtime-report.ts';
 
@@ -59,7 +59,7 @@ export interface ReplicaView {
   /** Whether its metrics include those of the whole process. True for one replica only, so that sums are right. */
   readonly reportsProcess: boolean;
   /** The `version-2` directories with snapshots and logs; null: in memory. */
-  readonly history: HistoryPlace | null;
+  readonly history: HistoryDirectories | null;
   readonly replica: Replica;
   readonly meters: ReplicaMeters;
   /** Why writes are refused at the moment, or null. */

@@ -27,7 +27,7 @@ import type { FromHistoryThread, HistoryThreadData, ToHistoryThread } from './hi
 const PAGE_ROWS = 1000;
 const PAGE_BYTES = 256 << 10;
 
-type Asked = Omit<HistoryTicket, 'ticket'>;
+type HistoryJob = Omit<HistoryTicket, 'ticket'>;
 type DiffQuestion = HistoryQuestion & { readonly type: 'diff' };
 
 class HistoryAnswers {
@@ -38,7 +38,7 @@ class HistoryAnswers {
     this.#reader = reader;
   }
 
-  answer(asked: Asked): HistoryAnswer {
+  answer(asked: HistoryJob): HistoryAnswer {
     try {
       return this.#answer(asked);
     } catch (error) {
@@ -46,7 +46,7 @@ class HistoryAnswers {
     }
   }
 
-  #answer({ question, end, present }: Asked): HistoryAnswer {
+  #answer({ question, end, present }: HistoryJob): HistoryAnswer {
     switch (question.type) {
       case 'zxid':
         return { type: 'zxid', zxid: this.#reader.zxidAt(question.time, end) };

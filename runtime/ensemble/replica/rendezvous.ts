@@ -14,7 +14,7 @@ export interface Rendezvous {
   readonly waitMsMax: number;
 }
 
-export interface Attendance<Notes> {
+export interface RendezvousResult<Notes> {
   /** Null: the rendezvous has failed. */
   readonly notes: Notes | null;
   /** How long the thread stood still. */
@@ -28,7 +28,7 @@ export function makeRendezvous({ threads, waitMsMax }: { threads: number; waitMs
 }
 
 /** Blocks the calling thread. @param takeNotes  must be synchronous */
-export function attend<Notes>({ missing, waitMsMax }: Rendezvous, takeNotes: () => Notes): Attendance<Notes> {
+export function attend<Notes>({ missing, waitMsMax }: Rendezvous, takeNotes: () => Notes): RendezvousResult<Notes> {
   const arrivedMs = preciseMs();
   // It arrives first, so that nobody waits for its notes. They stay true: the thread does nothing else until it leaves.
   if (Atomics.sub(missing, 0, 1) === 1) Atomics.notify(missing, 0);

@@ -24,7 +24,7 @@ export class RestartPolicy {
  */
 const ELECTION_FIRST_MS = 200;
 
-interface Pending {
+interface PendingRestart {
   readonly restart: () => void;
   readonly waitsForLeader: boolean;
   cancel: () => void;
@@ -35,7 +35,7 @@ export type StartTimer = (ms: number, callback: () => void) => () => void;
 
 export class Restarts {
   readonly #startTimer: StartTimer;
-  readonly #pending = new Set<Pending>();
+  readonly #pending = new Set<PendingRestart>();
 
   constructor(startTimer: StartTimer = startNodeTimer) {
     this.#startTimer = startTimer;
@@ -47,7 +47,7 @@ export class Restarts {
     { delayMs, electsFirst }: { readonly delayMs: number; readonly electsFirst: boolean },
   ): void {
     const waitsForLeader = electsFirst && delayMs < ELECTION_FIRST_MS;
-    const pending: Pending = { restart, waitsForLeader, cancel: () => undefined };
+    const pending: PendingRestart = { restart, waitsForLeader, cancel: () => undefined };
     this.#pending.add(pending);
     pending.cancel = this.#startTimer(waitsForLeader ? ELECTION_FIRST_MS : delayMs, () => this.#run(pending));
   }
@@ -62,7 +62,7 @@ export class Restarts {
     this.#pending.clear();
   }
 
-  #run(pending: Pending): void {
+  #run(pending: PendingRestart): void {
     pending.cancel();
     this.#pending.delete(pending);
     pending.restart();

@@ -11,7 +11,7 @@ import type { StorageSettings } from '../storage/storage-settings.ts';
 import type { ReplicaWorker } from './replica-worker.ts';
 import type { RestartPolicy } from './restarts.ts';
 import type { StandbyThreads } from './standby-threads.ts';
-import type { AdminPlace, ReplicaSettings } from './thread-messages.ts';
+import type { AdminPorts, ReplicaSettings } from './thread-messages.ts';
 
 export interface SupervisorOptions {
   readonly replicas: readonly {
@@ -23,7 +23,7 @@ export interface SupervisorOptions {
     readonly clientPort: number;
     /** For TLS; null: no such port. */
     readonly secureClientPort: number | null;
-    readonly admin: AdminPlace;
+    readonly admin: AdminPorts;
     /** The replica's directories; null: in memory. */
     readonly place: ReplicaPlace | null;
   }[];
@@ -73,7 +73,7 @@ export interface ReplicaSlot
   port: number | null;
   securePort: number | null;
   /** With the ports that the first thread got, which later ones use again. */
-  admin: AdminPlace;
+  admin: AdminPorts;
   /** It lost acknowledged writes, and has not fetched them from the others yet. */
   hasLostHistory: boolean;
   /** Threads started so far. */

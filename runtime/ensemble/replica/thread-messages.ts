@@ -18,7 +18,7 @@ import type { SessionSecret } from '../storage/session-secret.ts';
 import type { StorageSettings } from '../storage/storage-settings.ts';
 import type { EnsembleConfig } from './ensemble-config.ts';
 import type { PinnedPartition, ServedLink } from './link-service.ts';
-import type { Attendance, Rendezvous } from './rendezvous.ts';
+import type { Rendezvous, RendezvousResult } from './rendezvous.ts';
 import type { HeldTime } from './replica-time.ts';
 
 /** The part of the configuration that a replica's thread needs. */
@@ -32,7 +32,7 @@ export interface ReplicaSettings extends Omit<EnsembleConfig, 'servers'> {
 }
 
 /** A replica's HTTP ports for operators and monitors. 0: any free port; null: none. */
-export interface AdminPlace {
+export interface AdminPorts {
   readonly host: string;
   readonly adminPort: number | null;
   readonly metricsPort: number | null;
@@ -58,7 +58,7 @@ export interface ReplicaThreadData {
   readonly clientPort: number;
   /** The same for TLS; null: no such port. */
   readonly secureClientPort: number | null;
-  readonly admin: AdminPlace;
+  readonly admin: AdminPorts;
   /** Whether its metrics include those of the whole process. True for one replica only, so that sums are right. */
   readonly reportsProcess: boolean;
   readonly storage:
@@ -177,7 +177,7 @@ export interface ReplicaControl extends Record<string, (...parameters: never[]) 
   watchers(path: string): string[];
   position(): ReplicaPosition;
   /** For a backup: stops together with the other replicas, and then pins the files that its partitions had at that moment. */
-  pin(rendezvous: Rendezvous, linkPrefix: string): Promise<Attendance<PinnedReplica>>;
+  pin(rendezvous: Rendezvous, linkPrefix: string): Promise<RendezvousResult<PinnedReplica>>;
   /** Shuts the replica down in order. The thread ends afterwards. */
   stop(): Promise<void>;
   /** The same, but the thread stays and waits for another `begin`. In memory only. */

@@ -20,7 +20,7 @@ import { DataDirectoryError, EpochFileError, ForeignFileError, systemCodeOf } fr
 import { type Compression, listFiles, SNAPSHOT_MAGIC } from './file-names.ts';
 import { nodeFileSystem, readFully } from './file-system.ts';
 import { myIdText } from './my-id.ts';
-import { type HistoryPlace, historyOf, type ReplicaPlace, VERSION_DIRECTORY } from './replica-place.ts';
+import { type HistoryDirectories, historyOf, type ReplicaPlace, VERSION_DIRECTORY } from './replica-place.ts';
 
 export interface DataDirectoryPlace {
   readonly path: string;
@@ -164,7 +164,7 @@ function checkVersionDirectory(directory: string): void {
 }
 
 // ZooKeeper refuses this too: dataLogDir was changed but the files were not moved, so their content would be lost.
-function checkApart({ snapshots, logs }: HistoryPlace): void {
+function checkApart({ snapshots, logs }: HistoryDirectories): void {
   const [log] = listFiles(nodeFileSystem, snapshots, 'log');
   if (log !== undefined) throw new ForeignFileError(log.path, `txn logs belong in ${logs}: move it there`);
   const [snapshot] = listFiles(nodeFileSystem, logs, 'snapshot');

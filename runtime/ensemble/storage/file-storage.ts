@@ -21,7 +21,7 @@ import { type FileSystem, nodeFileSystem, placeFile } from './file-system.ts';
 import { finishInstall, installName, purge, truncateHistory } from './history-cleanup.ts';
 import { clearResync, needsResync, prepareResync, quarantine, type ReplicaFiles, withholdVote } from './quarantine.ts';
 import { recoverDirectory } from './recovery.ts';
-import { type HistoryPlace, historyOf, type ReplicaPlace } from './replica-place.ts';
+import { type HistoryDirectories, historyOf, type ReplicaPlace } from './replica-place.ts';
 import type { RecoveredState, ReplicaStorage, SnapshotSink, StorageListener } from './replica-storage.ts';
 import { SnapshotCompressor } from './snapshot-compression.ts';
 import { openSink } from './snapshot-files.ts';
@@ -141,7 +141,7 @@ export function openFileStorage(options: FileStorageOptions): ReplicaStorage {
 class FileStorage implements ReplicaStorage {
   readonly #fileSystem: FileSystem;
   readonly #files: ReplicaFiles;
-  readonly #history: HistoryPlace;
+  readonly #history: HistoryDirectories;
   readonly #settings: StorageSettings;
   readonly #tree: TreeOptions;
   readonly #log: TxnLog;

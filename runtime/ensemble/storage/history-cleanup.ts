@@ -9,7 +9,7 @@ import { TruncateImpossibleError } from './errors.ts';
 import { type Compression, fileName, LOG_TEMPORARY, listFiles, logsAfter, type NamedFile } from './file-names.ts';
 import type { FileSystem } from './file-system.ts';
 import { readLog } from './log-reader.ts';
-import { directoriesOf, type HistoryPlace } from './replica-place.ts';
+import { directoriesOf, type HistoryDirectories } from './replica-place.ts';
 import { looksComplete } from './snapshot-files.ts';
 
 const INSTALL = /^install\.([0-9a-f]{1,16})(?:\.(?:gz|snappy))?$/;
@@ -26,7 +26,7 @@ export interface PurgeOptions {
  * Keeps the newest `keep` sound snapshots, and every log that recovery needs after the oldest of them. Removes nothing
  * while there are fewer. @returns the paths of the removed files
  */
-export function purge(fileSystem: FileSystem, place: HistoryPlace, { keep, isSound }: PurgeOptions): string[] {
+export function purge(fileSystem: FileSystem, place: HistoryDirectories, { keep, isSound }: PurgeOptions): string[] {
   const snapshots = listFiles(fileSystem, place.snapshots, 'snapshot');
   const sound = snapshots.filter((file) => looksComplete(fileSystem, file) && isSound(file));
   const oldest = sound[sound.length - keep];
@@ -45,7 +45,7 @@ export function purge(fileSystem: FileSystem, place: HistoryPlace, { keep, isSou
  * @throws TruncateImpossibleError, with nothing changed, when every snapshot is newer than `zxid` and may hold txns to
  *   remove; LogCorruptionError; a system error
  */
-export function truncateHistory(fileSystem: FileSystem, place: HistoryPlace, zxid: Zxid): void {
+export function truncateHistory(fileSystem: FileSystem, place: HistoryDirectories, zxid: Zxid): void {
   const snapshots = listFiles(fileSystem, place.snapshots, 'snapshot');
   const logs = listFiles(fileSystem, place.logs, 'log');
   const newer = snapshots.filter((file) => file.zxid > zxid);
@@ -95,7 +95,7 @@ export function installName(zxid: Zxid, compression: Compression): string {
  * 3. `install.<hex>` becomes `snapshot.<hex>`.
  * @returns the name of the installed snapshot
  */
-export function finishInstall(fileSystem: FileSystem, place: HistoryPlace): string | null {
+export function finishInstall(fileSystem: FileSystem, place: HistoryDirectories): string | null {
   const directory = place.snapshots;
   const name = fileSystem.list(directory).find((candidate) => INSTALL.test(candidate));
   if (name === undefined) return null;

@@ -18,7 +18,7 @@ import { listFiles, logsAfter, type NamedFile } from './file-names.ts';
 import { type FileSystem, readFully } from './file-system.ts';
 import { readLog } from './log-reader.ts';
 import { follows } from './replay.ts';
-import type { HistoryPlace } from './replica-place.ts';
+import type { HistoryDirectories } from './replica-place.ts';
 import { isSnapshotDamage, looksComplete, readSnapshot } from './snapshot-files.ts';
 
 interface PastSnapshot extends NamedFile {
@@ -41,7 +41,7 @@ const ATTEMPTS_MAX = 5;
 
 export class HistoryFiles {
   readonly #fileSystem: FileSystem;
-  readonly #place: HistoryPlace;
+  readonly #place: HistoryDirectories;
   readonly #tree: TreeOptions;
   readonly #reader = new JuteReader();
   /** The `consistentFrom` at the end of each existing snapshot file, by name. Snapshot files never change. */
@@ -49,7 +49,7 @@ export class HistoryFiles {
   /** Names of damaged snapshots. */
   readonly #damaged = new Set<string>();
 
-  constructor(fileSystem: FileSystem, place: HistoryPlace, tree: TreeOptions = {}) {
+  constructor(fileSystem: FileSystem, place: HistoryDirectories, tree: TreeOptions = {}) {
     this.#fileSystem = fileSystem;
     this.#place = place;
     this.#tree = { ...tree, digestEnabled: false };

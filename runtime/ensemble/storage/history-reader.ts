@@ -21,11 +21,11 @@ import { counterOf, formatZxid, ZXID_ZERO, type Zxid } from '../../../core/kit/z
 import { DataDirectoryError } from './errors.ts';
 import type { FileSystem } from './file-system.ts';
 import { HistoryFiles } from './history-files.ts';
-import type { HistoryPlace } from './replica-place.ts';
+import type { HistoryDirectories } from './replica-place.ts';
 
 interface HistoryReaderOptions {
   readonly fileSystem: FileSystem;
-  readonly place: HistoryPlace;
+  readonly place: HistoryDirectories;
   readonly tree?: TreeOptions;
   /** Default: `PAST_TREES`. */
   readonly trees?: Partial<PastTreesLimits>;

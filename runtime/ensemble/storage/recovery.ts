@@ -20,7 +20,7 @@ import type { FileSystem } from './file-system.ts';
 import { finishInstall, removeTemporaries } from './history-cleanup.ts';
 import { readLog } from './log-reader.ts';
 import { type LoggedEntry, Replay } from './replay.ts';
-import { directoriesOf, type HistoryPlace } from './replica-place.ts';
+import { directoriesOf, type HistoryDirectories } from './replica-place.ts';
 import { isSnapshotDamage, looksComplete, readSnapshot } from './snapshot-files.ts';
 
 export interface RecoveredState {
@@ -61,7 +61,7 @@ interface RecoveryOptions {
  */
 export function recoverDirectory(
   fileSystem: FileSystem,
-  place: HistoryPlace,
+  place: HistoryDirectories,
   { tree = {}, trustEmpty = false }: RecoveryOptions = {},
 ): RecoveredState {
   const { snapshots: directory } = place;
@@ -123,13 +123,13 @@ interface LoadedSnapshot {
   readonly reachedZxid: Zxid;
 }
 
-interface SnapshotPlace {
+interface SnapshotLoadOptions {
   readonly fileSystem: FileSystem;
   readonly directory: string;
   readonly tree: TreeOptions;
 }
 
-function loadNewest(place: SnapshotPlace, snapshots: readonly NamedFile[]): LoadedSnapshot {
+function loadNewest(place: SnapshotLoadOptions, snapshots: readonly NamedFile[]): LoadedSnapshot {
   const { fileSystem, directory } = place;
   const skipped: string[] = [];
   const reachedZxid = snapshots[snapshots.length - 1]?.zxid ?? ZXID_ZERO;
@@ -153,7 +153,7 @@ function loadNewest(place: SnapshotPlace, snapshots: readonly NamedFile[]): Load
 }
 
 function loadSnapshot(
-  { fileSystem, tree }: SnapshotPlace,
+  { fileSystem, tree }: SnapshotLoadOptions,
   file: NamedFile,
 ): { readonly tree: DataTree; readonly mark: DigestMark | null } {
   const reader = new SnapshotReader('file', tree);

@@ -13,16 +13,16 @@ export interface ReplicaPlace {
 }
 
 /** The version-2 directories of the snapshots and the logs, which may be the same. */
-export interface HistoryPlace {
+export interface HistoryDirectories {
   readonly snapshots: string;
   readonly logs: string;
 }
 
-export function historyOf({ replicaPath, logPath }: ReplicaPlace): HistoryPlace {
+export function historyOf({ replicaPath, logPath }: ReplicaPlace): HistoryDirectories {
   return { snapshots: `${replicaPath}/${VERSION_DIRECTORY}`, logs: `${logPath}/${VERSION_DIRECTORY}` };
 }
 
 /** Without duplicates. */
-export function directoriesOf({ snapshots, logs }: HistoryPlace): readonly string[] {
+export function directoriesOf({ snapshots, logs }: HistoryDirectories): readonly string[] {
   return snapshots === logs ? [snapshots] : [snapshots, logs];
 }

@@ -8,7 +8,7 @@ import { listFiles } from './file-names.ts';
 import type { FileSystem } from './file-system.ts';
 import { readLog } from './log-reader.ts';
 import { recoverDirectory } from './recovery.ts';
-import type { HistoryPlace } from './replica-place.ts';
+import type { HistoryDirectories } from './replica-place.ts';
 import { readSnapshot } from './snapshot-files.ts';
 
 export interface Finding {
@@ -27,7 +27,7 @@ export interface VerifiedReplica {
   readonly notes: readonly Finding[];
 }
 
-export function verifyReplica(files: FileSystem, place: HistoryPlace): VerifiedReplica {
+export function verifyReplica(files: FileSystem, place: HistoryDirectories): VerifiedReplica {
   const damage: Pick<Finding, 'path' | 'problem'>[] = [];
   const notes: Finding[] = [];
   const check = <Result>(path: string, read: () => Result): Result | null => {

@@ -9,7 +9,7 @@ import type { RequestOf, ResponseOf } from '../../../core/events/kafka/api.ts';
 import type { apis } from '../../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../../core/events/kafka/error-code.ts';
 import { RefusedBatchError } from '../storage/segments/errors.ts';
-import { findHome, type Homes } from './homes.ts';
+import { findHome, type PartitionLookup } from './homes.ts';
 import type { PartitionHome } from './partition-home.ts';
 import type { SyncRounds } from './sync-rounds.ts';
 import { mayCheckNow } from './unpack-pace.ts';
@@ -18,7 +18,7 @@ type ProduceRequest = RequestOf<typeof apis.produce>;
 type ProduceResponse = ResponseOf<typeof apis.produce>;
 type PartitionAnswer = ProduceResponse['responses'][number]['partitionResponses'][number];
 
-interface AppendPlace extends Homes {
+interface AppendContext extends PartitionLookup {
   readonly rounds: SyncRounds;
   /** See `PartitionLog.append`. */
   readonly from: 'client' | 'runtime';
@@ -26,7 +26,7 @@ interface AppendPlace extends Homes {
 
 const ALL_REPLICAS = -1;
 
-export async function appendRecords(request: ProduceRequest, place: AppendPlace): Promise<ProduceResponse> {
+export async function appendRecords(request: ProduceRequest, place: AppendContext): Promise<ProduceResponse> {
   const isValid = request.acks >= ALL_REPLICAS && request.acks <= 1;
   const responses = request.topicData.map(async ({ name, topicId, partitionData }) => ({
     name,
@@ -45,7 +45,7 @@ export async function appendRecords(request: ProduceRequest, place: AppendPlace)
 function appendTo(
   home: PartitionHome,
   records: Buffer | null,
-  { rounds, from }: AppendPlace,
+  { rounds, from }: AppendContext,
 ): PartitionAnswer | Promise<PartitionAnswer> {
   const { log, partition: index } = home;
   try {

@@ -15,9 +15,9 @@ import type { MaybeBorrowing } from '../shared/api-handlers.ts';
 import type { ReadResult } from '../storage/partition/partition-log.ts';
 import { EpochFencedError } from '../storage/segments/errors.ts';
 import { ReadMemory } from '../storage/segments/read-memory.ts';
-import { type AskedTopic, findHome, type Homes } from './homes.ts';
+import { type AskedTopic, findHome, type PartitionLookup } from './homes.ts';
 import type { PartitionHome } from './partition-home.ts';
-import type { ReadAhead, ReadPlace } from './read-ahead.ts';
+import type { PartitionRead, ReadAhead } from './read-ahead.ts';
 
 type FetchRequest = RequestOf<typeof apis.fetch>;
 type AskedPartition = FetchRequest['topics'][number]['partitions'][number];
@@ -28,13 +28,13 @@ type PartitionAnswer = NonNullable<NonNullable<FetchResponse['responses']>[numbe
 const ANSWER_BYTES_MAX = 55 << 20;
 const READ_COMMITTED = 1;
 
-interface FetchPlace extends Homes {
+interface FetchContext extends PartitionLookup {
   readonly from: 'client' | 'runtime';
   readonly ahead: ReadAhead;
 }
 
 export function fetchRecords(
-  homes: FetchPlace,
+  homes: FetchContext,
   request: FetchRequest,
   signal: AbortSignal,
 ): FetchResponse | Promise<FetchResponse> {
@@ -60,7 +60,7 @@ export function fetchRecords(
   });
 }
 
-interface Found {
+interface FetchResult {
   /** The answer. Without it, the memory has to be freed. */
   readonly response: () => FetchResponse;
   readonly memory: ReadMemory;
@@ -68,11 +68,11 @@ interface Found {
   readonly homes: readonly PartitionHome[];
 }
 
-function readAll(place: FetchPlace, request: FetchRequest): Found {
+function readAll(place: FetchContext, request: FetchRequest): FetchResult {
   const isolation = request.isolationLevel === READ_COMMITTED ? 'committed' : 'uncommitted';
   const homes: PartitionHome[] = [];
   const memory = new ReadMemory();
-  const nextPlaces: ReadPlace[] = [];
+  const nextPlaces: PartitionRead[] = [];
   let left = Math.min(request.maxBytes, ANSWER_BYTES_MAX);
   let bytes = 0;
   /** Counts towards `minBytes`: a partition with more than it returns counts as full, as in Kafka. */
@@ -114,10 +114,10 @@ interface ReadLimits {
   /** Whether nothing was read for this answer yet. */
   readonly isFirst: boolean;
   readonly isolation: 'committed' | 'uncommitted';
-  readonly place: FetchPlace;
+  readonly place: FetchContext;
   readonly memory: ReadMemory;
   /** Gets where the client will continue. */
-  readonly nextPlaces: ReadPlace[];
+  readonly nextPlaces: PartitionRead[];
 }
 
 function readFrom(home: PartitionHome, offset: number, limits: ReadLimits): PartitionAnswer {

@@ -3,7 +3,7 @@
 import { KafkaErrorCode } from '../../../core/events/kafka/error-code.ts';
 import type { PartitionHome } from './partition-home.ts';
 
-export interface Homes {
+export interface PartitionLookup {
   /** Null: this owner does not lead it. */
   find(topic: string, partition: number): PartitionHome | null;
   /** Null for a topic without partitions here. */
@@ -20,7 +20,7 @@ const NO_ID = 'AAAAAAAAAAAAAAAAAAAAAA';
 
 /** The partition, or the error code for the client. */
 export function findHome(
-  homes: Homes,
+  homes: PartitionLookup,
   { name, topicId }: AskedTopic,
   { partition, epoch = -1 }: { readonly partition: number; readonly epoch?: number },
 ): PartitionHome | number {

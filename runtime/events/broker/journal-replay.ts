@@ -29,7 +29,7 @@ import { type FileSystem, placeFile, readSmallFile, writeFully } from '../../ens
 import { settled } from '../storage/partition/group-sync.ts';
 import { PartitionFiles } from '../storage/partition/partition-files.ts';
 
-export interface ReplayPlace {
+export interface JournalReplayOptions {
   /** Of the topics. */
   readonly directory: string;
   readonly files: FileSystem;
@@ -37,7 +37,7 @@ export interface ReplayPlace {
 }
 
 /** @param prefix  of the journals' names @throws a system error: the journal stays */
-export async function replayJournals(prefix: string, place: ReplayPlace): Promise<void> {
+export async function replayJournals(prefix: string, place: JournalReplayOptions): Promise<void> {
   const { files } = place;
   const folder = `${place.directory}/${JOURNAL_FOLDER}`;
   const names = journalsIn(files, folder).filter((name) => name.startsWith(prefix));
@@ -54,7 +54,7 @@ export async function replayJournals(prefix: string, place: ReplayPlace): Promis
 }
 
 /** Replays what was held back for a partition. It comes before the partition is opened. @throws a system error: it stays held */
-export async function replayHeld(partition: TopicPartition, place: ReplayPlace): Promise<void> {
+export async function replayHeld(partition: TopicPartition, place: JournalReplayOptions): Promise<void> {
   const { files } = place;
   const folder = heldFolderOf(partition, place);
   const names = journalsIn(files, folder);
@@ -67,7 +67,7 @@ export async function replayHeld(partition: TopicPartition, place: ReplayPlace):
 }
 
 /** A replay must not put the batches of a deleted topic into a new one of this name. */
-export async function removeHeld(topic: string, { directory, files }: ReplayPlace): Promise<void> {
+export async function removeHeld(topic: string, { directory, files }: JournalReplayOptions): Promise<void> {
   const folder = `${directory}/${JOURNAL_FOLDER}/${HELD_FOLDER}`;
   if (!files.exists(`${folder}/${checkName('topic', topic)}`)) return;
   await settled((done) => files.removeTree(`${folder}/${topic}`, done));
@@ -78,14 +78,14 @@ function journalsIn(files: FileSystem, folder: string): string[] {
   return files.list(folder).filter((name) => name.endsWith(JOURNAL_EXTENSION));
 }
 
-function heldFolderOf({ topic, partition }: TopicPartition, { directory }: ReplayPlace): string {
+function heldFolderOf({ topic, partition }: TopicPartition, { directory }: JournalReplayOptions): string {
   return `${directory}/${JOURNAL_FOLDER}/${HELD_FOLDER}/${topic}/${partition}`;
 }
 
 /** @param onFailed  gets the pieces that a segment does not take. If it throws, the journal stays */
 async function replayFile(
   path: string,
-  place: ReplayPlace,
+  place: JournalReplayOptions,
   onFailed: (pieces: Pieces, error: Error) => void,
 ): Promise<void> {
   const { files, warn } = place;
@@ -117,7 +117,7 @@ export function readJournal(files: FileSystem, path: string): JournalContent {
 }
 
 /** Writes the pieces of one segment durably to a journal of their partition. */
-function hold(name: string, pieces: Pieces, place: ReplayPlace): void {
+function hold(name: string, pieces: Pieces, place: JournalReplayOptions): void {
   const { files, directory } = place;
   const folder = heldFolderOf(pieces[0], place);
   const sized = pieces.map((piece) => ({ ...piece, size: piece.bytes.length }));
@@ -142,7 +142,7 @@ function bySegment(pieces: readonly JournalPiece[]): Iterable<Pieces> {
 }
 
 /** Writes even what the file seems to have: after a failed sync, the page cache shows bytes that the disk lacks. */
-async function restore(pieces: Pieces, { directory, files }: ReplayPlace): Promise<void> {
+async function restore(pieces: Pieces, { directory, files }: JournalReplayOptions): Promise<void> {
   const [{ topic, partition, baseOffset }] = pieces;
   const folder = new PartitionFiles(files, {
     directory: `${directory}/${topic}/${partition}`,

@@ -5,7 +5,7 @@ import type { apis } from '../../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../../core/events/kafka/error-code.ts';
 import type { ProducerState } from '../../../core/events/log/partition/producer-states.ts';
 import type { ApiHandlers } from '../shared/api-handlers.ts';
-import { findHome, type Homes } from './homes.ts';
+import { findHome, type PartitionLookup } from './homes.ts';
 import type { PartitionHome } from './partition-home.ts';
 import type { SyncRounds } from './sync-rounds.ts';
 
@@ -23,7 +23,7 @@ const READ_COMMITTED = 1;
 /** Of DeleteRecords: all that readers may see. */
 const HIGH_WATERMARK = -1;
 
-interface OwnersPartitions extends Homes {
+interface OwnersPartitions extends PartitionLookup {
   readonly rounds: SyncRounds;
   readonly homes: () => readonly PartitionHome[];
 }

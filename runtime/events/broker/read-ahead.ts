@@ -7,14 +7,14 @@ import type { Isolation, ReadResult } from '../storage/partition/partition-log.t
 import { ReadMemory } from '../storage/segments/read-memory.ts';
 import type { PartitionHome } from './partition-home.ts';
 
-export interface ReadPlace {
+export interface PartitionRead {
   readonly home: PartitionHome;
   readonly offset: number;
   readonly bytesMax: number;
   readonly isolation: Isolation;
 }
 
-interface ReadyBatches extends ReadPlace {
+interface ReadyBatches extends PartitionRead {
   readonly result: ReadResult;
   readonly memory: ReadMemory;
   /** Whether `dropUnused` has seen it before. */
@@ -28,7 +28,7 @@ export class ReadAhead {
   readonly #ready = new Map<PartitionHome, ReadyBatches>();
 
   /** What was read for this place; null: nothing. The memory is the caller's now. */
-  take(place: ReadPlace): Pick<ReadyBatches, 'result' | 'memory'> | null {
+  take(place: PartitionRead): Pick<ReadyBatches, 'result' | 'memory'> | null {
     const ready = this.#ready.get(place.home);
     const isThere =
       ready?.offset === place.offset && ready.bytesMax === place.bytesMax && ready.isolation === place.isolation;
@@ -38,7 +38,7 @@ export class ReadAhead {
   }
 
   /** Only batches from files are kept: those at the end are in memory anyway, and more may follow them until somebody asks. */
-  begin(place: ReadPlace): void {
+  begin(place: PartitionRead): void {
     const { home, offset, ...limits } = place;
     if (this.#ready.size >= READY_MAX || this.#ready.has(home) || home.isClosed) return;
     const memory = new ReadMemory();

@@ -37,7 +37,7 @@ export interface RelayedState {
   readonly problem: string | null;
 }
 
-interface Pending {
+interface RelayedRequest {
   readonly resolve: (answer: Answer) => void;
   readonly reject: (error: Error) => void;
 }
@@ -45,7 +45,7 @@ interface Pending {
 /** The broker's end. */
 export class ControllerRelay {
   readonly #link: Link;
-  readonly #pending = new Map<number, Pending>();
+  readonly #pending = new Map<number, RelayedRequest>();
   #ids = 0;
 
   /** @param onDown  the controller is gone: requests fail from then on */

@@ -15,12 +15,12 @@ export interface SyncedPartition extends JournaledPartition {
   onSynced(): void;
 }
 
-type Answer = (failure: Error | null) => void;
+type OnSynced = (failure: Error | null) => void;
 
 export class SyncRounds {
   readonly #journal: Journal | null;
   /** The partitions of the next round, with the answers that wait for it. */
-  #touched = new Map<SyncedPartition, Answer[]>();
+  #touched = new Map<SyncedPartition, OnSynced[]>();
   #isSyncing = false;
   #isScheduled = false;
 
@@ -29,7 +29,7 @@ export class SyncRounds {
   }
 
   /** Calls back once everything that was appended so far is durable, or with the error of a failed sync. */
-  afterSync(partition: SyncedPartition, answer: Answer): void {
+  afterSync(partition: SyncedPartition, answer: OnSynced): void {
     if (!partition.waitsForDisk) return void syncOne(partition, [answer]);
     const waiting = this.#touched.get(partition);
     if (waiting === undefined) this.#touched.set(partition, [answer]);
@@ -91,14 +91,14 @@ function markDurable(pieces: readonly Piece[], failures: Map<PartitionLog, Error
 }
 
 /** Never rejects. */
-function syncOne(partition: SyncedPartition, waiting: readonly Answer[]): Promise<void> {
+function syncOne(partition: SyncedPartition, waiting: readonly OnSynced[]): Promise<void> {
   return partition.log.sync().then(
     () => answerAll(partition, waiting, null),
     (error: unknown) => answerAll(partition, waiting, asError(error)),
   );
 }
 
-function answerAll(partition: SyncedPartition, waiting: readonly Answer[], failure: Error | null): void {
+function answerAll(partition: SyncedPartition, waiting: readonly OnSynced[], failure: Error | null): void {
   if (failure === null) partition.onSynced();
   for (const answer of waiting) answer(failure);
 }

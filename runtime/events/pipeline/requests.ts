@@ -45,13 +45,13 @@ interface RequestsOptions {
   readonly signal: AbortSignal;
 }
 
-interface Sending extends RequestOptions {
+interface SendRequestOptions extends RequestOptions {
   readonly topic: string;
   /** Publishes the event, with the attributes of a request. */
   readonly send: (event: EventInit) => Promise<void>;
 }
 
-interface Pending {
+interface PendingReply {
   readonly pipeline: string;
   resolve(value: unknown): void;
   reject(error: unknown): void;
@@ -60,7 +60,7 @@ interface Pending {
 export class Requests {
   readonly #options: RequestsOptions;
   readonly #ids: CountedIds;
-  readonly #pending = new Map<string, Pending>();
+  readonly #pending = new Map<string, PendingReply>();
   readonly #opening = new Map<string, Promise<Topic>>();
   /** By reply topic: resolves once it is followed. */
   readonly #following = new WeakMap<Topic, Promise<void>>();
@@ -91,7 +91,7 @@ export class Requests {
   }
 
   /** @throws RequestError; RangeError for invalid options; what `send` does */
-  async ask(event: EventInit, { topic, send, pipeline: wanted, timeoutMs = TIMEOUT_MS, signal }: Sending) {
+  async ask(event: EventInit, { topic, send, pipeline: wanted, timeoutMs = TIMEOUT_MS, signal }: SendRequestOptions) {
     if (!(timeoutMs > 0 && timeoutMs <= TIMEOUT_MAX_MS))
       throw new RangeError(`expected a timeoutMs above 0 and up to ${TIMEOUT_MAX_MS}, found ${timeoutMs}`);
     if (Array.isArray(event)) throw new TypeError('a request is one event, not a list');

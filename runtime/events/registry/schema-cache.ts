@@ -27,16 +27,16 @@ export function subjectPath(subject: string): string {
 
 export class SchemaCache {
   readonly #api: RegistryApi;
-  readonly #schemas: Answers<ParsedSchema>;
-  readonly #members: Answers<void>;
-  readonly #latest: Answers<number>;
+  readonly #schemas: ResponseCache<ParsedSchema>;
+  readonly #members: ResponseCache<void>;
+  readonly #latest: ResponseCache<number>;
   readonly #lastKnown = new Map<string, number>();
 
   constructor(api: RegistryApi, elapsedMs: () => number) {
     this.#api = api;
-    this.#schemas = new Answers(Infinity, elapsedMs);
-    this.#members = new Answers(Infinity, elapsedMs);
-    this.#latest = new Answers(FRESH_MS, elapsedMs);
+    this.#schemas = new ResponseCache(Infinity, elapsedMs);
+    this.#members = new ResponseCache(Infinity, elapsedMs);
+    this.#latest = new ResponseCache(FRESH_MS, elapsedMs);
   }
 
   schema(id: number): Promise<ParsedSchema> {
@@ -79,7 +79,7 @@ export class SchemaCache {
 }
 
 /** Failures are remembered too, briefly: a flood of bad records must not become a flood of requests. */
-class Answers<Value> {
+class ResponseCache<Value> {
   readonly #keptMs: number;
   readonly #elapsedMs: () => number;
   readonly #known = new Map<string, { readonly answer: Promise<Value>; untilMs: number }>();

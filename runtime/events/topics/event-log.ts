@@ -33,7 +33,7 @@ import {
 } from './admin/summaries.ts';
 import {
   completeDeletion,
-  type DeletionHouse,
+  type DeletionServices,
   isMarkedDeleted,
   markDeleted,
   TopicInUseError,
@@ -485,7 +485,7 @@ export class EventLog implements EventLogAccess {
     await open?.end();
   }
 
-  get #house(): DeletionHouse {
+  get #house(): DeletionServices {
     return { znodes: this.#znodes, removeFiles: (topic) => this.#placement.removeFiles(topic) };
   }
 

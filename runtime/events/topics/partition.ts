@@ -23,7 +23,7 @@ import { encodeEvents, endOfBatches, type ReadBatches } from './batches.ts';
 import type { Marker, OwnerLink, ProduceAnswer } from './owners/owner-link.ts';
 
 /** Offsets first … next - 1. */
-export interface LogPlace {
+export interface LogRange {
   readonly first: number;
   readonly next: number;
 }
@@ -34,7 +34,7 @@ export interface ProduceItem extends QueueItem {
   /** When each of them was appended in the log that it is copied from; only for an item with a stamp. Default: now. */
   readonly timesMs?: readonly number[] | undefined;
   /** Called once the events are durable. */
-  readonly resolve: (place: LogPlace) => void;
+  readonly resolve: (place: LogRange) => void;
   readonly reject: (error: Error) => void;
 }
 
@@ -56,7 +56,7 @@ export interface PartitionOptions {
 }
 
 /** A batch that has become visible, as the log keeps it. */
-export interface CommittedBatch extends LogPlace {
+export interface CommittedBatch extends LogRange {
   readonly bytes: Buffer;
   /** Copies of its events that the caller may keep; null if they must be decoded. Call it before the listener returns. */
   copyEvents(): readonly CloudEvent[] | null;
@@ -69,7 +69,7 @@ export interface ReadReply extends ReadBatches {
   readonly problem: string | null;
 }
 
-interface Opening {
+interface OwnerHandle {
   readonly link: OwnerLink;
   readonly handle: number;
   /** Rejects requests that wait for an answer. If the partition moves to another owner, they ask that one: this one may never answer. */
@@ -91,9 +91,9 @@ export class Partition {
   readonly #queue: WriteQueue<ProduceItem>;
   #owned: PartitionOwner;
   #version: number;
-  #opening: Opening | null = null;
+  #opening: OwnerHandle | null = null;
   /** The owner may still have it open, but gets no more requests. */
-  #leaving: Opening | null = null;
+  #leaving: OwnerHandle | null = null;
   #wasAsked = false;
   #extent: VisibleExtent = { start: 0, stable: 0 };
   /** Whether every decided transaction has its marker. */
@@ -238,7 +238,7 @@ export class Partition {
     }
     // It has the present format from now on.
     this.#owned = { ...this.#owned, highWater: null };
-    const opening: Opening = { link, handle, asking: new Set(), answered: Promise.resolve() };
+    const opening: OwnerHandle = { link, handle, asking: new Set(), answered: Promise.resolve() };
     this.#opening = opening;
     this.#stoppedFor = null;
     isOurs = true;
@@ -387,7 +387,7 @@ export class Partition {
   };
 
   /** Never rejects. */
-  async #write(opening: Opening, batch: WriteBatch<ProduceItem>, before: Promise<void>): Promise<void> {
+  async #write(opening: OwnerHandle, batch: WriteBatch<ProduceItem>, before: Promise<void>): Promise<void> {
     try {
       const events = eventsOf(batch);
       const bytes = this.#encode(batch, events);
@@ -430,7 +430,7 @@ export class Partition {
     for (const item of batch.items) item.resolve(place);
   }
 
-  #onRefused(opening: Opening, batch: WriteBatch<ProduceItem>, { errorCode, errorMessage }: ProduceAnswer): void {
+  #onRefused(opening: OwnerHandle, batch: WriteBatch<ProduceItem>, { errorCode, errorMessage }: ProduceAnswer): void {
     switch (errorCode) {
       case KafkaErrorCode.outOfOrderSequenceNumber:
         if (batch.items[0]?.stamp === null) return this.#queue.outOfOrder(batch);
@@ -486,7 +486,7 @@ export class Partition {
   }
 
   /** Asks the present owner, and the next one if that one is lost meanwhile. Null once closed. @throws any other error of `ask` */
-  async #atOwner<Result>(ask: (opening: Opening) => Promise<Result>): Promise<Result | null> {
+  async #atOwner<Result>(ask: (opening: OwnerHandle) => Promise<Result>): Promise<Result | null> {
     for (;;) {
       await this.until(() => this.#opening !== null && this.#leaving === null);
       const opening = this.#opening;
@@ -550,7 +550,7 @@ function eventsOf({ items }: WriteBatch<ProduceItem>): readonly CloudEvent[] {
   return all;
 }
 
-function answerOf<Result>({ asking }: Opening, answer: Promise<Result>): Promise<Result> {
+function answerOf<Result>({ asking }: OwnerHandle, answer: Promise<Result>): Promise<Result> {
   return new Promise((resolve, reject) => {
     asking.add(reject);
     answer.then(resolve, reject).finally(() => asking.delete(reject));

@@ -21,7 +21,7 @@ import { PublishRefusedError } from '../shared/publish-refused-error.ts';
 import { eventBytes, eventFault } from './batches.ts';
 import type { Partition, ProduceItem } from './partition.ts';
 import type { ByteBudget } from './produce/byte-budget.ts';
-import { type Admission, Repetitions } from './produce/repetitions.ts';
+import { type Admission, DuplicateFilter } from './produce/repetitions.ts';
 import type { PreparedPart } from './transactions/prepared-part.ts';
 import type { Transactions } from './transactions/transactions.ts';
 
@@ -72,7 +72,7 @@ export class TopicLog implements Propagator {
   readonly #looksForRepetitions: boolean;
   readonly #partitioner: Partitioner;
   /** By partition. */
-  readonly #repetitions: readonly Repetitions[];
+  readonly #repetitions: readonly DuplicateFilter[];
   #published = 0;
   #repeated = 0;
   #isClosed = false;
@@ -86,7 +86,7 @@ export class TopicLog implements Propagator {
     this.#settings = settings;
     this.#looksForRepetitions = settings.dedupeMs > 0;
     this.#partitioner = new Partitioner(partitions.length);
-    this.#repetitions = partitions.map((partition) => new Repetitions(partition, settings, clock));
+    this.#repetitions = partitions.map((partition) => new DuplicateFilter(partition, settings, clock));
   }
 
   get settings(): TopicSettings {
@@ -265,7 +265,7 @@ export class TopicLog implements Propagator {
     }
   }
 
-  #repetitionsOf(index: number): Repetitions {
+  #repetitionsOf(index: number): DuplicateFilter {
     const repetitions = this.#repetitions[index];
     if (repetitions === undefined) throw new RangeError(`topic ${this.name} has no partition ${index}`);
     return repetitions;

@@ -10,7 +10,7 @@ import { ExtensionXid, readCapabilities, writeExtensionRequest } from '../../../
 import { FollowMode } from '../../../core/ensemble/jute/follow.ts';
 import { FrameDecoder } from '../../../core/ensemble/jute/frame.ts';
 import { OpCode, SpecialXid } from '../../../core/ensemble/jute/op-code.ts';
-import type { Place } from '../../../core/ensemble/tree/commit-followers.ts';
+import type { FollowTarget } from '../../../core/ensemble/tree/commit-followers.ts';
 import { invariant } from '../../../core/kit/assert.ts';
 import { CompactedError } from '../../../core/kit/errors.ts';
 import { NO_SESSION, type PeerId, type SessionId } from '../../../core/kit/ids.ts';
@@ -31,7 +31,7 @@ import { ClientWire, type HangUp, type WireEnd } from './wire.ts';
 
 const TIMEOUT_MS = 2000;
 const TURN_MS = [5, 30] as const;
-const PLACES: readonly Place[] = [
+const PLACES: readonly FollowTarget[] = [
   { mode: FollowMode.data, path: '/a' },
   { mode: FollowMode.children, path: '/e' },
   { mode: FollowMode.children, path: '/' },
@@ -40,7 +40,7 @@ const PLACES: readonly Place[] = [
 ];
 
 interface FollowedPlace {
-  readonly place: Place;
+  readonly place: FollowTarget;
   readonly cursor: HistoryCursor;
   /** Of the last commit told, or from where on a replica remembers. */
   toldTo: number;

@@ -3,9 +3,9 @@
 import { createHash } from 'node:crypto';
 import { OPEN_ACL, Permission } from '../../../runtime/client/index.ts';
 import { assert } from '../suite.ts';
-import { type AddTest, type Place, rejectsWith, text } from './place.ts';
+import { type AddTest, rejectsWith, type SuiteContext, text } from './place.ts';
 
-export function addAccessTests(t: AddTest<Place>): void {
+export function addAccessTests(t: AddTest<SuiteContext>): void {
   t('an ACL is read back as it was set, with a version of its own', async ({ open, root }) => {
     const client = open();
     const created = await client.getAcl(root);

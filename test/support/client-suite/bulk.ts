@@ -1,9 +1,9 @@
 /** The claims about questions over many znodes, and about the ensemble's own description. */
 
 import { assert } from '../suite.ts';
-import { type AddTest, type Place, rejectsWith, text } from './place.ts';
+import { type AddTest, rejectsWith, type SuiteContext, text } from './place.ts';
 
-export function addBulkTests(t: AddTest<Place>): void {
+export function addBulkTests(t: AddTest<SuiteContext>): void {
   t('several reads go in one request, each with an outcome of its own', async ({ open, root }) => {
     const client = open();
     await client.create(`${root}/a`, 'hello');

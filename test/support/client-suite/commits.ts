@@ -6,7 +6,7 @@
 import type { ObservableClient, ZnodeChange, ZnodeCommit } from '../../../runtime/client/index.ts';
 import { eventually } from '../eventually.ts';
 import { assert } from '../suite.ts';
-import { type AddTest, type Place, text } from './place.ts';
+import { type AddTest, type SuiteContext, text } from './place.ts';
 
 function nameOf({ type, path, data, version }: ZnodeChange, root: string): string {
   const content = type === 'deleted' || version === null ? '' : ` ${text(data)} v${version}`;
@@ -26,7 +26,7 @@ function afterAll(commits: readonly ZnodeCommit[]): Map<string, string> {
 }
 
 /** Five znodes that come, change and go, ten commits of each, with two connections lost in between. */
-async function disturb(writer: ObservableClient, { root, proxy }: Place): Promise<void> {
+async function disturb(writer: ObservableClient, { root, proxy }: SuiteContext): Promise<void> {
   for (let round = 0; round < 10; round++) {
     for (const name of ['a', 'b', 'c', 'd', 'e']) {
       const path = `${root}/${name}`;
@@ -46,7 +46,7 @@ async function presentZnodes(client: ObservableClient, root: string): Promise<Ma
   return znodes;
 }
 
-export function addCommitTests(t: AddTest<Place>): void {
+export function addCommitTests(t: AddTest<SuiteContext>): void {
   t(
     'a znode followed since a zxid: each commit if the server reports commits, else the steps to the last state',
     async (place) => {

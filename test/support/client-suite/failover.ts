@@ -3,9 +3,9 @@
 import type { WatchedEvent } from '../../../runtime/client/index.ts';
 import { eventually } from '../eventually.ts';
 import { assert } from '../suite.ts';
-import { type AddTest, type MortalPlace, untilApplied } from './place.ts';
+import { type AddTest, type FailoverContext, untilApplied } from './place.ts';
 
-export function addFailoverTests(t: AddTest<MortalPlace>): void {
+export function addFailoverTests(t: AddTest<FailoverContext>): void {
   t(
     'when the server that holds the session dies, the session moves on with its ephemerals and watches',
     async ({ open, root, servers }) => {

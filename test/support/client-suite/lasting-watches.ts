@@ -3,9 +3,9 @@
 import type { WatchedEvent, ZnodeEvent } from '../../../runtime/client/index.ts';
 import { eventually } from '../eventually.ts';
 import { assert } from '../suite.ts';
-import { type AddTest, type Place, rejectsWith } from './place.ts';
+import { type AddTest, rejectsWith, type SuiteContext } from './place.ts';
 
-export function addLastingWatchTests(t: AddTest<Place>): void {
+export function addLastingWatchTests(t: AddTest<SuiteContext>): void {
   t(
     'a persistent watch reports each change of its znode and children, before the reply to the write',
     async ({ open, root }) => {

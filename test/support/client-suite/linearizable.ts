@@ -1,11 +1,11 @@
 /** The claims about reads that are at least as new as their call. */
 
 import { assert } from '../suite.ts';
-import { type AddTest, type Place, rejectsWith, text } from './place.ts';
+import { type AddTest, rejectsWith, type SuiteContext, text } from './place.ts';
 
 const ROUNDS = 25;
 
-export function addLinearizableTests(t: AddTest<Place>): void {
+export function addLinearizableTests(t: AddTest<SuiteContext>): void {
   t('a linearizable read on any server shows every write that was answered before it', async (place) => {
     const { open, root, servers } = place;
     const writer = open();

@@ -3,9 +3,9 @@
 import { TransactionError, type WatchedEvent } from '../../../runtime/client/index.ts';
 import { eventually } from '../eventually.ts';
 import { assert } from '../suite.ts';
-import { type AddTest, type Place, rejectsWith, text } from './place.ts';
+import { type AddTest, rejectsWith, type SuiteContext, text } from './place.ts';
 
-export function addOperationTests(t: AddTest<Place>): void {
+export function addOperationTests(t: AddTest<SuiteContext>): void {
   t('what was created is read back, with the Stat of a new znode', async ({ open, root }) => {
     const client = open();
     assert.is(await client.create(`${root}/a`, 'hello'), `${root}/a`);

@@ -33,7 +33,7 @@ export async function victimsOf(servers: MortalServers): Promise<readonly number
   return (await servers.victims?.()) ?? [...servers.connectString.split(',').keys()];
 }
 
-export interface Place<Servers extends SuiteServers = SuiteServers> {
+export interface SuiteContext<Servers extends SuiteServers = SuiteServers> {
   readonly servers: Servers;
   /** `host:port` of the first server, over TCP. */
   readonly firstServer: string;
@@ -53,7 +53,7 @@ export interface Place<Servers extends SuiteServers = SuiteServers> {
   endSession(client: ObservableClient): Promise<void>;
 }
 
-export type MortalPlace = Place<MortalServers>;
+export type FailoverContext = SuiteContext<MortalServers>;
 
 export type AddTest<P> = (claim: string, body: (place: P) => Promise<void>) => void;
 
@@ -74,7 +74,7 @@ export function settle<Servers extends SuiteServers>(
   t: Suite,
   startServers: () => Promise<Servers>,
   askedMs?: number,
-): AddTest<Place<Servers>> {
+): AddTest<SuiteContext<Servers>> {
   let started: { readonly servers: Servers; readonly proxy: TcpProxy; readonly firstServer: string } | undefined;
   let clients: ObservableClient[] = [];
   let testCount = 0;
@@ -130,7 +130,7 @@ export function settle<Servers extends SuiteServers>(
  * Takes a session over and closes it, until servers refuse it. Once may not do: whoever has lost his connection to the rival
  * tries at once to take it back, and is faster now and then than the rival's close, which then ends nothing.
  */
-async function takeOverAndClose({ session }: ObservableClient, open: Place['open']): Promise<void> {
+async function takeOverAndClose({ session }: ObservableClient, open: SuiteContext['open']): Promise<void> {
   assert.ok(session);
   for (;;) {
     const rival = open(undefined, { session });

@@ -2,11 +2,11 @@
 
 import { eventually } from '../eventually.ts';
 import { assert } from '../suite.ts';
-import { type AddTest, codeOf, type Place, rejectsWith } from './place.ts';
+import { type AddTest, codeOf, rejectsWith, type SuiteContext } from './place.ts';
 
 const CUTS = 5;
 
-export function addRetryTests(t: AddTest<Place>): void {
+export function addRetryTests(t: AddTest<SuiteContext>): void {
   t(
     'with a retry policy, reads and writes by version go on over lost connections, and each version is made once',
     async ({ openThroughProxy, root, proxy }) => {

@@ -3,9 +3,9 @@
 import type { SessionState, WatchedEvent } from '../../../runtime/client/index.ts';
 import { eventually } from '../eventually.ts';
 import { assert } from '../suite.ts';
-import { type AddTest, type Place, rejectsWith } from './place.ts';
+import { type AddTest, rejectsWith, type SuiteContext } from './place.ts';
 
-export function addSessionTests(t: AddTest<Place>): void {
+export function addSessionTests(t: AddTest<SuiteContext>): void {
   t('closing a session removes its ephemerals before close is fulfilled', async ({ open, root }) => {
     const owner = open();
     const path = await owner.create(`${root}/e-`, 'x', { mode: 'ephemeralSequential' });

@@ -3,9 +3,9 @@
 import type { WatchedEvent } from '../../../runtime/client/index.ts';
 import { eventually } from '../eventually.ts';
 import { assert } from '../suite.ts';
-import { type AddTest, type Place, text } from './place.ts';
+import { type AddTest, type SuiteContext, text } from './place.ts';
 
-export function addWatchTests(t: AddTest<Place>): void {
+export function addWatchTests(t: AddTest<SuiteContext>): void {
   t(
     'each kind of watch fires once, with its event, before the reply to the write that caused it',
     async ({ open, root }) => {

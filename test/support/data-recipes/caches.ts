@@ -12,7 +12,7 @@ import {
   type AddTest,
   codeOf,
   FAILOVER_SESSION_MS,
-  type MortalPlace,
+  type FailoverContext,
   text,
   untilApplied,
   victimsOf,
@@ -24,7 +24,7 @@ function line(event: CacheEvent): string {
   return event.type === 'initialized' ? 'initialized' : `${event.type} ${event.znode.path} ${text(event.znode.data)}`;
 }
 
-export function addCacheTests(t: AddTest<MortalPlace>): void {
+export function addCacheTests(t: AddTest<FailoverContext>): void {
   t('NodeCache shows a znode through changes, deletion and creation', async ({ open, root }) => {
     const client = open();
     const path = `${root}/a`;

@@ -1,7 +1,7 @@
 /** The claims about ConfigMap and its nodes. */
 
 import { type ConfigEntries, ConfigMap, type StandardSchema } from '../../../runtime/client/index.ts';
-import { type AddTest, codeOf, type MortalPlace, rejectsWith, text } from '../client-suite/place.ts';
+import { type AddTest, codeOf, type FailoverContext, rejectsWith, text } from '../client-suite/place.ts';
 import { eventually } from '../eventually.ts';
 import { assert } from '../suite.ts';
 
@@ -23,7 +23,7 @@ const NAME: StandardSchema<unknown, string> = {
   },
 };
 
-export function addConfigTests(t: AddTest<MortalPlace>): void {
+export function addConfigTests(t: AddTest<FailoverContext>): void {
   t('values are typed, written as JSON and followed; other keys are left alone', async ({ open, root }) => {
     const client = open();
     await client.create(`${root}/stranger`, 'not ours');

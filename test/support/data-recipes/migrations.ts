@@ -1,7 +1,7 @@
 /** The claims about Migrations. */
 
 import { type Migration, Migrations, type ObservableClient } from '../../../runtime/client/index.ts';
-import { type AddTest, codeOf, type MortalPlace, rejectsWith, text } from '../client-suite/place.ts';
+import { type AddTest, codeOf, type FailoverContext, rejectsWith, text } from '../client-suite/place.ts';
 import { eventually } from '../eventually.ts';
 import { assert } from '../suite.ts';
 
@@ -27,7 +27,7 @@ async function traceOf(client: ObservableClient, root: string): Promise<string> 
   return text((await client.getData(`${root}/trace`)).data).trim();
 }
 
-export function addMigrationTests(t: AddTest<MortalPlace>): void {
+export function addMigrationTests(t: AddTest<FailoverContext>): void {
   t('migrations are carried out once, in order, by whichever of many processes comes first', async (place) => {
     const { open, agree, root } = place;
     const client = open();

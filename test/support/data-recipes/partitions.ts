@@ -1,14 +1,14 @@
 /** The claims about SetPartitioner. */
 
 import { type ObservableClient, SetPartitioner, type SetPartitionerOptions } from '../../../runtime/client/index.ts';
-import { type AddTest, codeOf, FAILOVER_SESSION_MS, type MortalPlace, victimsOf } from '../client-suite/place.ts';
+import { type AddTest, codeOf, FAILOVER_SESSION_MS, type FailoverContext, victimsOf } from '../client-suite/place.ts';
 import { eventually } from '../eventually.ts';
 import { assert } from '../suite.ts';
 
 const KEYS = Array.from({ length: 12 }, (_, index) => `shard/${index}`);
 const SOON = { everyMs: 20 };
 
-export function addPartitionTests(t: AddTest<MortalPlace>): void {
+export function addPartitionTests(t: AddTest<FailoverContext>): void {
   t('every key finds one holder, and new ones as members come and go', async ({ open, root }) => {
     const path = `${root}/shards`;
     const first = await joined(open(), path);

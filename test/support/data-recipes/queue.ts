@@ -1,10 +1,10 @@
 /** The claims about DistributedQueue. */
 
 import { DistributedQueue } from '../../../runtime/client/index.ts';
-import { type AddTest, codeOf, type MortalPlace, text } from '../client-suite/place.ts';
+import { type AddTest, codeOf, type FailoverContext, text } from '../client-suite/place.ts';
 import { assert } from '../suite.ts';
 
-export function addQueueTests(t: AddTest<MortalPlace>): void {
+export function addQueueTests(t: AddTest<FailoverContext>): void {
   t('elements leave a queue in order, each once, with several consumers', async (place) => {
     const { open, agree, root } = place;
     const path = `${root}/queue`;

@@ -1,11 +1,11 @@
 /** The claims about ServiceDiscovery and ServiceProvider. */
 
 import { ServiceDiscovery } from '../../../runtime/client/index.ts';
-import { type AddTest, type MortalPlace, text } from '../client-suite/place.ts';
+import { type AddTest, type FailoverContext, text } from '../client-suite/place.ts';
 import { eventually } from '../eventually.ts';
 import { assert } from '../suite.ts';
 
-export function addServiceTests(t: AddTest<MortalPlace>): void {
+export function addServiceTests(t: AddTest<FailoverContext>): void {
   t('an instance is written as Curator would, and is found by name', async ({ open, agree, root }) => {
     const client = open();
     const discovery = new ServiceDiscovery(client, root);

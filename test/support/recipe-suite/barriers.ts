@@ -1,11 +1,11 @@
 /** The claims about DistributedBarrier and DistributedDoubleBarrier. */
 
 import { DistributedBarrier, DistributedDoubleBarrier } from '../../../runtime/client/index.ts';
-import { type AddTest, type Place, rejectsWith } from '../client-suite/place.ts';
+import { type AddTest, rejectsWith, type SuiteContext } from '../client-suite/place.ts';
 import { eventually } from '../eventually.ts';
 import { assert } from '../suite.ts';
 
-export function addBarrierTests(t: AddTest<Place>): void {
+export function addBarrierTests(t: AddTest<SuiteContext>): void {
   t('clients wait while a barrier is set, and go on together', async ({ open, agree, root }) => {
     const path = `${root}/gate/main`;
     const keeper = new DistributedBarrier(open(), path);

@@ -4,7 +4,7 @@ import { DistributedAtomicLong, InterProcessMutex, LeaderLatch } from '../../../
 import {
   type AddTest,
   codeOf,
-  type MortalPlace,
+  type FailoverContext,
   type MortalServers,
   untilApplied,
   victimsOf,
@@ -12,7 +12,7 @@ import {
 import { eventually } from '../eventually.ts';
 import { assert } from '../suite.ts';
 
-export function addRecipeFailoverTests(t: AddTest<MortalPlace>): void {
+export function addRecipeFailoverTests(t: AddTest<FailoverContext>): void {
   t('a lock that is held outlives the death of servers, and so does the line behind it', async (place) => {
     const { open, root, servers } = place;
     const client = open();
@@ -93,7 +93,7 @@ export function addRecipeFailoverTests(t: AddTest<MortalPlace>): void {
 }
 
 /** What each server shows of a lock's line: where they differ for long, it is they that disagree, and not the contenders. */
-async function linesOf({ connectString }: MortalServers, open: MortalPlace['open'], path: string): Promise<string> {
+async function linesOf({ connectString }: MortalServers, open: FailoverContext['open'], path: string): Promise<string> {
   const lineAt = async (address: string): Promise<string> => {
     const options = { signal: AbortSignal.timeout(5000), linearizable: true };
     const line = await open(address)

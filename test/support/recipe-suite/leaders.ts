@@ -9,11 +9,11 @@ import {
   PersistentNode,
   SharedCount,
 } from '../../../runtime/client/index.ts';
-import { type AddTest, codeOf, type Place, rejectsWith } from '../client-suite/place.ts';
+import { type AddTest, codeOf, rejectsWith, type SuiteContext } from '../client-suite/place.ts';
 import { eventually } from '../eventually.ts';
 import { assert } from '../suite.ts';
 
-export function addLeaderTests(t: AddTest<Place>): void {
+export function addLeaderTests(t: AddTest<SuiteContext>): void {
   t('one of the latches leads; when it closes, the next one does', async ({ open, agree, root }) => {
     const latches = ['a', 'b', 'c'].map((id) => new LeaderLatch(open(), `${root}/election`, { id }));
     const [a, b, c] = latches;

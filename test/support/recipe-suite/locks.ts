@@ -1,11 +1,11 @@
 /** The claims about InterProcessMutex, and with it about holds and tokens. */
 
 import { type Hold, HoldLostError, InterProcessMutex } from '../../../runtime/client/index.ts';
-import { type AddTest, codeOf, type Place, rejectsWith, text } from '../client-suite/place.ts';
+import { type AddTest, codeOf, rejectsWith, type SuiteContext, text } from '../client-suite/place.ts';
 import { eventually } from '../eventually.ts';
 import { assert } from '../suite.ts';
 
-export function addLockTests(t: AddTest<Place>): void {
+export function addLockTests(t: AddTest<SuiteContext>): void {
   t('a mutex is held by one at a time, in the order in which it was asked for', async ({ open, root }) => {
     const path = `${root}/locks/ledger`;
     const mutexes = [open(), open(), open()].map((client) => new InterProcessMutex(client, path));

@@ -6,11 +6,11 @@ import {
   type ObservableClient,
   PersistentNode,
 } from '../../../runtime/client/index.ts';
-import { type AddTest, type Place, text } from '../client-suite/place.ts';
+import { type AddTest, type SuiteContext, text } from '../client-suite/place.ts';
 import { eventually } from '../eventually.ts';
 import { assert } from '../suite.ts';
 
-export function addNodeTests(t: AddTest<Place>): void {
+export function addNodeTests(t: AddTest<SuiteContext>): void {
   t('a persistent node is created again after its removal by others, with its latest data', async ({ open, root }) => {
     const observer = open();
     const path = `${root}/services/mail`;

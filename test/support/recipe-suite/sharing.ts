@@ -6,11 +6,11 @@ import {
   InterProcessReadWriteLock,
   InterProcessSemaphoreV2,
 } from '../../../runtime/client/index.ts';
-import { type AddTest, type Place, rejectsWith } from '../client-suite/place.ts';
+import { type AddTest, rejectsWith, type SuiteContext } from '../client-suite/place.ts';
 import { eventually } from '../eventually.ts';
 import { assert } from '../suite.ts';
 
-export function addSharingTests(t: AddTest<Place>): void {
+export function addSharingTests(t: AddTest<SuiteContext>): void {
   t('readers share a lock, a writer has it alone, and none overtakes', async ({ open, root }) => {
     const path = `${root}/lock`;
     const [a, b, c] = [open(), open(), open()].map((client) => new InterProcessReadWriteLock(client, path));

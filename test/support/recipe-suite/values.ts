@@ -1,11 +1,11 @@
 /** The claims about DistributedAtomicLong, DistributedAtomicValue and SharedCount. */
 
 import { DistributedAtomicLong, DistributedAtomicValue, SharedCount } from '../../../runtime/client/index.ts';
-import { type AddTest, type Place, rejectsWith, text } from '../client-suite/place.ts';
+import { type AddTest, rejectsWith, type SuiteContext, text } from '../client-suite/place.ts';
 import { eventually } from '../eventually.ts';
 import { assert } from '../suite.ts';
 
-export function addValueTests(t: AddTest<Place>): void {
+export function addValueTests(t: AddTest<SuiteContext>): void {
   t('many count together and none of their increments is lost or made twice', async ({ open, agree, root }) => {
     const counters = [open(), open(), open()].map((client) => new DistributedAtomicLong(client, `${root}/stats/count`));
     const [first] = counters;

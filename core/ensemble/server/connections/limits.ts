@@ -55,7 +55,7 @@ export function limitsOf(given: Partial<ServerLimits> = {}, voterCount: number):
 }
 
 /** The part of a request that counts. */
-interface Waiting {
+interface CountedRequest {
   readonly start: number;
   readonly end: number;
   /** It was submitted to the leader. */
@@ -95,7 +95,7 @@ export class ServerLoad {
     return bytes <= this.#largeThreshold || this.#largeBytes + bytes <= this.#largeBytesMax;
   }
 
-  onQueued({ start, end }: Waiting): void {
+  onQueued({ start, end }: CountedRequest): void {
     this.#requestCount += 1;
     if (end - start > this.#largeThreshold) this.#largeBytes += end - start;
   }
@@ -104,7 +104,7 @@ export class ServerLoad {
     this.#inFlightCount += 1;
   }
 
-  onLeft({ start, end, isInFlight }: Waiting): void {
+  onLeft({ start, end, isInFlight }: CountedRequest): void {
     this.#requestCount -= 1;
     if (isInFlight) this.#inFlightCount -= 1;
     if (end - start > this.#largeThreshold) this.#largeBytes -= end - start;

@@ -19,7 +19,7 @@ import {
   writeFollowedChange,
   writeFollowResponse,
 } from '../../jute/follow.ts';
-import { type CommitFollower, concerns, type Place } from '../../tree/commit-followers.ts';
+import { type CommitFollower, concerns, type FollowTarget } from '../../tree/commit-followers.ts';
 import type { Commit, CommittedChange } from '../../tree/commit-history.ts';
 import type { DataTree } from '../../tree/data-tree.ts';
 import type { CatchUp, Connection } from '../connections/connection.ts';
@@ -33,9 +33,9 @@ const FRAME_BYTES = 512 * 1024;
  * into the connection's output, in frames that all our clients accept. A commit is written when it is applied: after
  * its watch events, and before any reply that shows it.
  */
-class FollowedPlace implements CommitFollower {
+class ConnectionFollower implements CommitFollower {
   readonly id: number;
-  readonly place: Place;
+  readonly place: FollowTarget;
   readonly #connection: Connection;
   readonly #since: Zxid;
 
@@ -100,7 +100,7 @@ export function answerFollow(tree: DataTree, connection: Connection, xid: number
   const since = request.since === SINCE_NOW ? tree.lastProcessedZxid : checkedZxid(request.since);
   stopFollowing(tree, connection, request.id);
   if (connection.followedPlaces.size >= FOLLOWED_MAX) return refuse(tree, connection, xid, 'THROTTLED_OP');
-  const followed = new FollowedPlace(connection, request, since);
+  const followed = new ConnectionFollower(connection, request, since);
   const catchUp = new FollowCatchUp({ tree, connection, xid, followed, since });
   if (!catchUp.advance()) connection.catchUp = catchUp;
 }
@@ -128,7 +128,7 @@ interface FollowCatchUpParts {
   readonly tree: DataTree;
   readonly connection: Connection;
   readonly xid: number;
-  readonly followed: FollowedPlace;
+  readonly followed: ConnectionFollower;
   /** The last commit that was sent, or that the client knew. */
   readonly since: Zxid;
 }

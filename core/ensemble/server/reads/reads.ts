@@ -20,9 +20,9 @@ import { answerAddWatch, answerCheckWatches, answerRemoveWatches, answerSetWatch
 
 const SLASH = 0x2f;
 
-type Answer = (tree: DataTree, connection: Connection, xid: number, body: JuteReader, opCode: number) => void;
+type ReadResponder = (tree: DataTree, connection: Connection, xid: number, body: JuteReader, opCode: number) => void;
 
-const READS: ReadonlyMap<number, Answer> = new Map<number, Answer>([
+const READS: ReadonlyMap<number, ReadResponder> = new Map<number, ReadResponder>([
   [OpCode.ping, (tree, connection) => connection.reply(SpecialXid.ping, tree.lastProcessedZxid, 0)],
   [OpCode.exists, answerExists],
   [OpCode.getData, answerGetData],

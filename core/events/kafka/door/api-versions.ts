@@ -8,7 +8,7 @@ import type { Api, RequestOf, ResponseOf } from '../api.ts';
 import { apis } from '../apis.ts';
 import { KafkaErrorCode } from '../error-code.ts';
 
-type Served = Pick<Api, 'key' | 'lowest' | 'highest'>;
+type ApiVersionRange = Pick<Api, 'key' | 'lowest' | 'highest'>;
 type ApiVersionsResponse = ResponseOf<typeof apis.apiVersions>;
 
 /** Whom a client can reach here. */
@@ -30,7 +30,7 @@ export function answerApiVersions(
     version,
     served,
     identity,
-  }: { readonly version: number; readonly served: readonly Served[]; readonly identity: BrokerIdentity },
+  }: { readonly version: number; readonly served: readonly ApiVersionRange[]; readonly identity: BrokerIdentity },
 ): ApiVersionsResponse {
   const { clientSoftwareName, clientSoftwareVersion, clusterId, nodeId } = request;
   if (version >= 3 && !(SOFTWARE.test(clientSoftwareName) && SOFTWARE.test(clientSoftwareVersion))) {
@@ -43,7 +43,7 @@ export function answerApiVersions(
   return { errorCode: KafkaErrorCode.none, apiKeys: served.map(rangeOf) };
 }
 
-function rangeOf({ key, lowest, highest }: Served): ApiVersionsResponse['apiKeys'][number] {
+function rangeOf({ key, lowest, highest }: ApiVersionRange): ApiVersionsResponse['apiKeys'][number] {
   // librdkafka up to 2.11.0 compresses nothing for brokers that do not offer Produce 0, which it never sends. Kafka
   // offers it too, for that reason, and refuses it (KAFKA-18659).
   return { apiKey: key, minVersion: key === apis.produce.key ? 0 : lowest, maxVersion: highest };

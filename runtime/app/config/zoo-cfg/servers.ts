@@ -271,7 +271,7 @@ function isOneAddress(host: string): boolean {
   return host.startsWith('127.');
 }
 
-interface Place {
+interface HostAndPort {
   readonly host: string;
   /** 0: any free port. */
   readonly port: number;
@@ -282,10 +282,10 @@ interface Place {
  * @param plans  in order of their numbers; the first one keeps its ports
  */
 function withOwnPorts(plans: readonly ServerPlan[]): ServerValues[] {
-  const plain = plans.map(({ host, clientPort }): Place => ({ host, port: clientPort }));
-  const secure = plans.map(({ secureClientPort }): Place => ({ host: ANY_HOST, port: secureClientPort }));
+  const plain = plans.map(({ host, clientPort }): HostAndPort => ({ host, port: clientPort }));
+  const secure = plans.map(({ secureClientPort }): HostAndPort => ({ host: ANY_HOST, port: secureClientPort }));
   const named = new Set([...plain, ...secure].map(({ port }) => port));
-  const given: Place[] = [];
+  const given: HostAndPort[] = [];
   for (const { host, port: wanted } of [...plain, ...secure]) {
     let port = wanted;
     const isTaken = (): boolean => given.some((other) => overlap(other, { host, port }));
@@ -299,7 +299,7 @@ function withOwnPorts(plans: readonly ServerPlan[]): ServerValues[] {
   });
 }
 
-function overlap(a: Place, b: Place): boolean {
+function overlap(a: HostAndPort, b: HostAndPort): boolean {
   return a.port !== 0 && a.port === b.port && (a.host === b.host || !isOneAddress(a.host) || !isOneAddress(b.host));
 }
 

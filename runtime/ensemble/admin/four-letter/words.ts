@@ -21,9 +21,9 @@ import { NOT_SERVING, type ReplicaView, serverState } from '../replica-view.ts';
 import { serverVersion } from '../server-version.ts';
 import { EVERY_WORD, type FourLetterWord, type WordRequest } from './word-detector.ts';
 
-type Answer = (view: ReplicaView, argument: bigint) => Iterable<string>;
+type WordResponder = (view: ReplicaView, argument: bigint) => Iterable<string>;
 
-const WORDS: Readonly<Record<FourLetterWord, Answer>> = {
+const WORDS: Readonly<Record<FourLetterWord, WordResponder>> = {
   conf: configurationText,
   cons,
   crst,

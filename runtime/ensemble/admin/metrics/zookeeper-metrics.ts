@@ -28,13 +28,13 @@ export type Metric = {
   | { readonly kind: 'summary' | 'detailed'; readonly read: Reader<Summary> }
 );
 
-type Row<Value> = (name: string, help: string, read: Reader<Value>) => Metric;
-const text: Row<string | null> = (name, help, read) => ({ kind: 'text', name, help, read });
-const gauge: Row<number | null> = (name, help, read) => ({ kind: 'gauge', name, help, read });
-const double: Row<number | null> = (name, help, read) => ({ kind: 'double', name, help, read });
-const counter: Row<number | null> = (name, help, read) => ({ kind: 'counter', name, help, read });
-const summary: Row<Summary> = (name, help, read) => ({ kind: 'summary', name, help, read });
-const detailed: Row<Summary> = (name, help, read) => ({ kind: 'detailed', name, help, read });
+type MetricFactory<Value> = (name: string, help: string, read: Reader<Value>) => Metric;
+const text: MetricFactory<string | null> = (name, help, read) => ({ kind: 'text', name, help, read });
+const gauge: MetricFactory<number | null> = (name, help, read) => ({ kind: 'gauge', name, help, read });
+const double: MetricFactory<number | null> = (name, help, read) => ({ kind: 'double', name, help, read });
+const counter: MetricFactory<number | null> = (name, help, read) => ({ kind: 'counter', name, help, read });
+const summary: MetricFactory<Summary> = (name, help, read) => ({ kind: 'summary', name, help, read });
+const detailed: MetricFactory<Summary> = (name, help, read) => ({ kind: 'detailed', name, help, read });
 
 const PEER_STATES: Readonly<Record<ServerMode, string | null>> = {
   standalone: null,

@@ -128,12 +128,15 @@ async function existing(topics: Topics, name: string): Promise<TopicView> {
   return view;
 }
 
-interface Facts {
+interface ConfigDescribeOptions {
   readonly isReadOnly: boolean;
   readonly includeSynonyms: boolean;
 }
 
-function describe({ name, value, type, source }: TopicConfig, { isReadOnly, includeSynonyms }: Facts): DescribedConfig {
+function describe(
+  { name, value, type, source }: TopicConfig,
+  { isReadOnly, includeSynonyms }: ConfigDescribeOptions,
+): DescribedConfig {
   return {
     name,
     value,

@@ -29,7 +29,7 @@ interface ControllerOptions {
   readonly handlers: (cluster: Cluster) => ApiHandlers;
 }
 
-interface Door extends RelayedState {
+interface LinkedListener extends RelayedState {
   readonly link: Link;
 }
 
@@ -48,7 +48,7 @@ export class KafkaController implements Cluster {
   readonly #relayed: readonly string[];
   readonly #serve: ServeRequest;
   readonly #advertised: { readonly host: string; readonly port: number | null } | null;
-  readonly #doors = new Map<number, Door>();
+  readonly #doors = new Map<number, LinkedListener>();
   /** Ports that the system chose, which later threads use again. */
   readonly #ports = new Map<number, number>();
   /** By replica, when its port closed last. */

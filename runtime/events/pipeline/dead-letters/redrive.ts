@@ -73,7 +73,7 @@ interface RedriveParts {
 }
 
 /** A matching letter, and where it was found. */
-interface Found {
+interface MatchedLetter {
   readonly letter: DeadLetter;
   /** Null: it was found in memory. */
   readonly delivery: Delivery | null;
@@ -163,9 +163,9 @@ class Redrive {
     return this.#counts.matched >= (this.#options.limit ?? Infinity);
   }
 
-  #choose(found: readonly (Found | null)[]): readonly Found[] {
+  #choose(found: readonly (MatchedLetter | null)[]): readonly MatchedLetter[] {
     const { pipeline, filter = {} } = this.#options;
-    const chosen: Found[] = [];
+    const chosen: MatchedLetter[] = [];
     for (const one of found) {
       if (this.#isFull) break;
       this.#counts.examined += 1;
@@ -182,7 +182,7 @@ class Redrive {
   }
 
   async #send(
-    found: readonly Found[],
+    found: readonly MatchedLetter[],
     group: { readonly subscription: Subscription; readonly writer: EffectWriter } | null,
   ): Promise<void> {
     for (let at = 0; at < found.length; ) {
@@ -196,7 +196,7 @@ class Redrive {
     }
   }
 
-  async #sendFromMemory(found: readonly Found[]): Promise<void> {
+  async #sendFromMemory(found: readonly MatchedLetter[]): Promise<void> {
     const { letters, signal } = this.#parts;
     for (const { letter } of found) {
       const event = this.#options.discards === true ? null : redrivenEvent(letter, this.#targetOf(letter));
@@ -206,7 +206,7 @@ class Redrive {
   }
 
   async #sendFromTopic(
-    { letter, delivery }: Found,
+    { letter, delivery }: MatchedLetter,
     { subscription, writer }: { readonly subscription: Subscription; readonly writer: EffectWriter },
   ): Promise<void> {
     if (this.#options.discards === true && delivery !== null) return await subscription.settle([delivery]);
@@ -244,7 +244,7 @@ class Redrive {
   }
 }
 
-function foundIn(delivery: Delivery): Found | null {
+function foundIn(delivery: Delivery): MatchedLetter | null {
   const letter = deadLetterIn(delivery.event);
   return letter === null ? null : { letter, delivery };
 }

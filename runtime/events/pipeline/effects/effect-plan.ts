@@ -17,7 +17,7 @@ export type Change =
   | { readonly type: 'combine'; readonly fields: CombineFields };
 
 /** What one znode holds; null: it does not exist. */
-export type Known = { readonly data: string; readonly version: number } | null;
+export type ZnodeSnapshot = { readonly data: string; readonly version: number } | null;
 
 /** One change for each path, with the result of all effects in order. @throws CombineError if they cannot be combined */
 export function foldEffects(effects: Iterable<ZnodeEffect>): Map<string, Change> {
@@ -54,7 +54,7 @@ export function pathsOf(changes: ReadonlyMap<string, Change>): ReadonlySet<strin
 export interface Plan {
   readonly ops: readonly ZnodeOp[];
   /** What each znode holds once the plan is committed. */
-  readonly after: ReadonlyMap<string, Known>;
+  readonly after: ReadonlyMap<string, ZnodeSnapshot>;
 }
 
 /**
@@ -62,9 +62,9 @@ export interface Plan {
  * @param known  content of every path of `pathsOf(changes)`
  * @throws CombineError if a znode does not hold what the change needs
  */
-export function planOps(changes: ReadonlyMap<string, Change>, known: ReadonlyMap<string, Known>): Plan {
+export function planOps(changes: ReadonlyMap<string, Change>, known: ReadonlyMap<string, ZnodeSnapshot>): Plan {
   const ops: ZnodeOp[] = [];
-  const after = new Map<string, Known>();
+  const after = new Map<string, ZnodeSnapshot>();
   const write = (path: string, data: string): void => {
     const current = after.has(path) ? after.get(path) : known.get(path);
     const bytes = Buffer.from(data);

@@ -5,7 +5,7 @@
  */
 
 import type { Znodes } from '../../shared/znodes.ts';
-import type { Known, Plan } from './effect-plan.ts';
+import type { Plan, ZnodeSnapshot } from './effect-plan.ts';
 
 const CACHE_MAX = 4096;
 /** Reads that share a round trip to the ensemble. */
@@ -13,14 +13,14 @@ export const READS_AT_ONCE = 500;
 
 export class ZnodeCache {
   readonly #znodes: Znodes;
-  readonly #known = new Map<string, Known>();
+  readonly #known = new Map<string, ZnodeSnapshot>();
 
   constructor(znodes: Znodes) {
     this.#znodes = znodes;
   }
 
-  async read(paths: Iterable<string>): Promise<ReadonlyMap<string, Known>> {
-    const known = new Map<string, Known>();
+  async read(paths: Iterable<string>): Promise<ReadonlyMap<string, ZnodeSnapshot>> {
+    const known = new Map<string, ZnodeSnapshot>();
     const missing: string[] = [];
     for (const path of paths) {
       const cached = this.#known.get(path);
@@ -32,7 +32,7 @@ export class ZnodeCache {
   }
 
   /** Reads every znode again. @returns whether one of them has changed */
-  async hasChanged(known: ReadonlyMap<string, Known>): Promise<boolean> {
+  async hasChanged(known: ReadonlyMap<string, ZnodeSnapshot>): Promise<boolean> {
     const found = await this.#readAll([...known.keys()]);
     return found.some(([path, now]) => now?.version !== known.get(path)?.version);
   }
@@ -42,8 +42,8 @@ export class ZnodeCache {
     for (const [path, value] of after) this.#remember(path, value);
   }
 
-  async #readAll(paths: readonly string[]): Promise<readonly (readonly [path: string, known: Known])[]> {
-    const all: [string, Known][] = [];
+  async #readAll(paths: readonly string[]): Promise<readonly (readonly [path: string, known: ZnodeSnapshot])[]> {
+    const all: [string, ZnodeSnapshot][] = [];
     for (let at = 0; at < paths.length; at += READS_AT_ONCE) {
       const some = paths.slice(at, at + READS_AT_ONCE);
       all.push(...(await Promise.all(some.map((path) => this.#readOne(path)))));
@@ -52,12 +52,12 @@ export class ZnodeCache {
     return all;
   }
 
-  async #readOne(path: string): Promise<[path: string, known: Known]> {
+  async #readOne(path: string): Promise<[path: string, known: ZnodeSnapshot]> {
     const found = await this.#znodes.read(path);
     return [path, found === null ? null : { data: Buffer.from(found.data).toString('utf8'), version: found.version }];
   }
 
-  #remember(path: string, known: Known): void {
+  #remember(path: string, known: ZnodeSnapshot): void {
     this.#known.delete(path);
     this.#known.set(path, known);
     if (this.#known.size <= CACHE_MAX) return;

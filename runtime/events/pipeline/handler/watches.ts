@@ -71,7 +71,7 @@ export class HandlerWatches {
     });
   }
 
-  #follow(open: () => Observable<WatchedZnode>, { path, subscriber, problem }: Following): void {
+  #follow(open: () => Observable<WatchedZnode>, { path, subscriber, problem }: ZnodeSubscription): void {
     let logged = problem;
     const next = (znode: WatchedZnode): void => {
       logged = null;
@@ -101,7 +101,7 @@ export class HandlerWatches {
   }
 }
 
-interface Following {
+interface ZnodeSubscription {
   readonly path: string;
   readonly subscriber: Subscriber<WatchedZnode>;
   /** The error that was logged last. */

@@ -11,7 +11,7 @@ import { problemOf } from '../../../../core/kit/config-problems.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
 
 /** Where the options are set: the file (or program) and the dotted key. */
-export interface OptionsPlace {
+export interface OptionsLocation {
   readonly origin: string;
   readonly key: string;
 }
@@ -20,7 +20,7 @@ export interface OptionsPlace {
 export async function checkOptions<Step>(
   recipe: StepRecipe<Step>,
   options: unknown,
-  { origin, key }: OptionsPlace,
+  { origin, key }: OptionsLocation,
 ): Promise<unknown> {
   if (recipe.options === undefined) {
     if (options === undefined) return undefined;

@@ -24,7 +24,7 @@ import { logPluginErrors } from '../../shared/pipeline-log.ts';
 import type { Seams } from '../../shared/seams.ts';
 import { isPlugin } from '../config/inline-plugin.ts';
 import { builtInUrl } from './built-in.ts';
-import { checkOptions, type OptionsPlace } from './check-options.ts';
+import { checkOptions, type OptionsLocation } from './check-options.ts';
 import { holdCode, importCode, type PluginCode, readCode } from './plugin-code.ts';
 
 /** Where a plugin came from: everything needed to load it again on another thread. */
@@ -58,7 +58,7 @@ interface LoaderOptions {
 }
 
 /** Used in configuration errors on handler threads, where the real place is unknown. */
-const UNKNOWN_PLACE: OptionsPlace = { origin: 'configuration', key: 'plugins' };
+const UNKNOWN_PLACE: OptionsLocation = { origin: 'configuration', key: 'plugins' };
 
 export class PluginLoader {
   readonly hooks: HookTable;
@@ -81,7 +81,7 @@ export class PluginLoader {
   }
 
   /** Loads a plugin of the `plugins` list. @throws PluginError; ConfigError if its schema rejects the options */
-  async load(specifier: string | Plugin, options: unknown, place: OptionsPlace = UNKNOWN_PLACE): Promise<void> {
+  async load(specifier: string | Plugin, options: unknown, place: OptionsLocation = UNKNOWN_PLACE): Promise<void> {
     const [name, source] =
       typeof specifier === 'string'
         ? [specifier, withCode(specifier, { url: this.#urlOf(specifier), options })]
@@ -147,7 +147,7 @@ export class PluginLoader {
   async loadSource(
     specifier: string,
     source: PluginSource,
-    place: OptionsPlace = UNKNOWN_PLACE,
+    place: OptionsLocation = UNKNOWN_PLACE,
     as?: string,
   ): Promise<string> {
     const imported = await importPlugin(specifier, source, { place, thread: this.#options.thread });
@@ -253,7 +253,7 @@ function inlineSource(inline: Plugin, options: unknown): PluginSource {
 }
 
 interface Importing {
-  readonly place: OptionsPlace;
+  readonly place: OptionsLocation;
   readonly thread: LoaderOptions['thread'];
 }
 

@@ -14,14 +14,14 @@ import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import { CauseLog } from '../../shared/pipeline-log.ts';
 import type { PluginLoader } from './plugin-loader.ts';
 
-interface Watched {
+interface RejectionScope {
   readonly loader: Pick<PluginLoader, 'plugins'>;
   readonly log: CauseLog;
 }
 
 const OUR_FOLDERS = ['core/', 'runtime/'].map((folder) => new URL(`../../../../${folder}`, import.meta.url).href);
 
-const watched = new Set<Watched>();
+const watched = new Set<RejectionScope>();
 let isWrapped = false;
 let hasHost = true;
 
@@ -31,7 +31,7 @@ export function declareNoHost(): void {
 }
 
 /** @returns how to stop watching */
-export function watchStrayRejections(loader: Watched['loader'], log: PluginLog): () => void {
+export function watchStrayRejections(loader: RejectionScope['loader'], log: PluginLog): () => void {
   const one = { loader, log: new CauseLog(log) };
   watched.add(one);
   if (!isWrapped) wrapEmit();
@@ -56,7 +56,7 @@ function isTaken(reason: unknown): boolean {
   // The message may name files too.
   const frames = stack.split('\n').filter((line) => /^\s+at /.test(line));
   const passes = (url: string, end = '?:'): boolean => frames.some((frame) => names(frame, url, end));
-  const report = ({ log }: Watched, who: string): true => {
+  const report = ({ log }: RejectionScope, who: string): true => {
     log.warn(`${who}: a promise was rejected, and nothing awaited it`, { plugin: who, hook: '', message, stack });
     return true;
   };

@@ -77,14 +77,17 @@ export async function openSchemas(options: SchemasOptions): Promise<ReadonlyMap<
   return opened;
 }
 
-interface Opening {
+interface SchemaOpenOptions {
   readonly topic: string;
   readonly config: TopicSchemaConfig;
   readonly given: GivenSchema | null;
   readonly registers: boolean;
 }
 
-async function openSchema(opening: Opening, { znodes, seams, closing: signal }: SchemaServices): Promise<TopicSchema> {
+async function openSchema(
+  opening: SchemaOpenOptions,
+  { znodes, seams, closing: signal }: SchemaServices,
+): Promise<TopicSchema> {
   const { topic, config, given, registers } = opening;
   const { subject = `${topic}-value`, anySubject = false, message = null, compatibility } = config;
   const api = isExternal(config) ? externalApi(config.from, signal) : apiOf(registryIn(znodes));
@@ -101,7 +104,7 @@ async function openSchema(opening: Opening, { znodes, seams, closing: signal }: 
 }
 
 /** The registry's own compatibility level applies. @returns the id; null: the configuration names no schema */
-async function registerExternally(api: RegistryApi, subject: string, { given, registers }: Opening) {
+async function registerExternally(api: RegistryApi, subject: string, { given, registers }: SchemaOpenOptions) {
   if (given !== null && registers)
     return Number(fieldsOf(await api('POST', `${subjectPath(subject)}/versions`, given.source)).id);
   // A wrong password or path stops the start. A registry that is away is waited for, once an event needs it.

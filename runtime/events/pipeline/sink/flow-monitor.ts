@@ -10,21 +10,21 @@ const REPEAT_MS = 60_000;
 const WAITING_SHARE = 0.5;
 const WAITING_MIN_MS = 2;
 
-interface Watched {
+interface MonitoredFlow {
   stall(): Stall | null;
   lag(): Promise<number | null>;
 }
 
 export class FlowMonitor {
   readonly #parts: SinkParts;
-  readonly #sink: Watched;
+  readonly #sink: MonitoredFlow;
   readonly #loggedMs = new Map<Stall['cause'], number>();
   #logged: Stall['cause'] | null = null;
   #stopTimer: (() => void) | null = null;
   #lastLag = Number.POSITIVE_INFINITY;
   #hasSuggested = false;
 
-  constructor(parts: SinkParts, sink: Watched) {
+  constructor(parts: SinkParts, sink: MonitoredFlow) {
     this.#parts = parts;
     this.#sink = sink;
   }

@@ -16,7 +16,7 @@ import type { Topic } from '../topic.ts';
 
 type Deliveries = readonly Delivery[] | null;
 
-interface Waiting {
+interface PendingPull {
   readonly max: number;
   readonly resolve: (deliveries: Deliveries) => void;
   readonly reject: (error: unknown) => void;
@@ -28,7 +28,7 @@ export class GroupMembership {
   readonly #subscription: Subscription;
   readonly #topic: Pick<Topic, 'read' | 'schema'> | null;
   #kept: Delivery[] = [];
-  #waiting: Waiting | null = null;
+  #waiting: PendingPull | null = null;
   /** The current holder; null: no sink holds it. */
   #holder: symbol | null = null;
   #isFetching = false;

@@ -22,7 +22,7 @@ export function checkpointPath(pipeline: string, place = ''): string {
   return `/threadkeeper/pipelines/${pipeline}/checkpoint${place}`;
 }
 
-interface CheckpointPlace {
+interface CheckpointLocation {
   readonly znodes: Znodes;
   /** Of the checkpoint's znode. */
   readonly path: string;
@@ -31,7 +31,7 @@ interface CheckpointPlace {
 }
 
 /** The last committed checkpoint; null if there is none. Waits for the ensemble. @throws Error if the znode does not hold JSON */
-export async function readCheckpoint({ znodes, path, seams, signal }: CheckpointPlace): Promise<unknown> {
+export async function readCheckpoint({ znodes, path, seams, signal }: CheckpointLocation): Promise<unknown> {
   const found = await retry(() => znodes.read(path), { time: seams, signal });
   return found === null || found.data.length === 0 ? null : parse(Buffer.from(found.data).toString('utf8'), path);
 }

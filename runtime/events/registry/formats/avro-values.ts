@@ -33,7 +33,7 @@ export function fromAvro(type: AvroType, value: unknown): unknown {
   return isObject(branch) && branches.filter(isObject).length > 1 ? { [String(name)]: plain } : plain;
 }
 
-interface Place {
+interface ValueLocation {
   /** For messages: `data.items[0]`. */
   readonly at: string;
   /** The value is a default of the schema, where bytes are written as characters. */
@@ -41,8 +41,8 @@ interface Place {
 }
 
 /** @throws TypeError that names the place */
-export function toAvro(type: AvroType, value: unknown, place: Place = { at: 'data' }): unknown {
-  const inner = (step: string): Place => ({ ...place, at: place.at + step });
+export function toAvro(type: AvroType, value: unknown, place: ValueLocation = { at: 'data' }): unknown {
+  const inner = (step: string): ValueLocation => ({ ...place, at: place.at + step });
   if (type instanceof types.WrappedUnionType) return toBranch(type.types, value, place);
   if (type instanceof types.RecordType && isKeywords(value)) return toRecord(type, value, place);
   if (type instanceof types.ArrayType && Array.isArray(value)) {
@@ -58,7 +58,11 @@ export function toAvro(type: AvroType, value: unknown, place: Place = { at: 'dat
   throw mismatch([type], value, place);
 }
 
-function toRecord(type: InstanceType<typeof types.RecordType>, value: Readonly<Record<string, unknown>>, place: Place) {
+function toRecord(
+  type: InstanceType<typeof types.RecordType>,
+  value: Readonly<Record<string, unknown>>,
+  place: ValueLocation,
+) {
   const names = new Set(type.fields.map(({ name }) => name));
   const unknown = Object.keys(value).find((name) => value[name] !== undefined && !names.has(name));
   if (unknown !== undefined) throw new TypeError(`${place.at}.${unknown} is not a field of ${type.name}`);
@@ -74,7 +78,7 @@ function toRecord(type: InstanceType<typeof types.RecordType>, value: Readonly<R
 }
 
 /** The branch that the value names, or else the first one that takes it. */
-function toBranch(branches: readonly AvroType[], value: unknown, place: Place): unknown {
+function toBranch(branches: readonly AvroType[], value: unknown, place: ValueLocation): unknown {
   if (value === null && branches.some((branch) => kindOf(branch) === 'null')) return null;
   const [only, ...more] = isKeywords(value) ? Object.entries(value) : [];
   const named = more.length === 0 ? branches.filter(({ branchName }) => branchName === only?.[0]) : [];
@@ -98,7 +102,7 @@ function toBranch(branches: readonly AvroType[], value: unknown, place: Place): 
   throw failure ?? mismatch(branches, value, place);
 }
 
-function toBytes(type: AvroType, value: unknown, { isDefault }: Place): Buffer | null {
+function toBytes(type: AvroType, value: unknown, { isDefault }: ValueLocation): Buffer | null {
   if (value instanceof Uint8Array) return Buffer.from(value);
   if (isDefault === true && typeof value === 'string') return Buffer.from(value, 'latin1');
   const scale = scaleOf(type);
@@ -143,7 +147,7 @@ function isObject(type: AvroType): boolean {
   return type instanceof types.RecordType || type instanceof types.MapType;
 }
 
-function mismatch(expected: readonly AvroType[], value: unknown, { at }: Place): TypeError {
+function mismatch(expected: readonly AvroType[], value: unknown, { at }: ValueLocation): TypeError {
   const shown = typeof value === 'object' && value !== null ? (Array.isArray(value) ? 'a list' : 'an object') : value;
   const found = typeof value === 'string' ? JSON.stringify(value.slice(0, 40)) : String(shown);
   return new TypeError(`${at}: expected ${expected.map(describe).join(' or ')}, found ${found}`);

@@ -28,7 +28,7 @@ export async function* followTree(
   checkTreePath(path);
   let from = since;
   while (!signal.aborted) {
-    const following = await sessions.with((client) => new Following(client, { path, since: from }), signal);
+    const following = await sessions.with((client) => new CommitStream(client, { path, since: from }), signal);
     try {
       for (;;) {
         const commits = await following.take(sessions.clock, signal);
@@ -43,7 +43,7 @@ export async function* followTree(
 }
 
 /** One stretch of commits: from a zxid until the buffer is full, the session ends, or the consumer stops. */
-class Following {
+class CommitStream {
   readonly #buffer = new CommitBuffer();
   readonly #stop: () => void;
   #reached = (): number => -1;
@@ -66,7 +66,7 @@ class Following {
     this.#stop = client.followCommits(path, listener, { place: 'tree', since });
   }
 
-  /** At least one commit. Null: continue with a new `Following`, or the signal was aborted. @throws CompactedError and others */
+  /** At least one commit. Null: continue with a new `CommitStream`, or the signal was aborted. @throws CompactedError and others */
   async take(clock: Clock, signal: AbortSignal): Promise<readonly TreeCommit[] | null> {
     while (!signal.aborted) {
       const commits = this.#buffer.take();

@@ -29,12 +29,12 @@ import type { SyncCallback } from '../../../ensemble/storage/file-system.ts';
 import { compressBatch, decompress } from '../records/batch-compression.ts';
 import type { Damage, FoundBatch } from './batch-scan.ts';
 import type { LogMarks } from './sealing.ts';
-import type { Segment, SegmentPlace } from './segment.ts';
+import type { Segment, SegmentOptions } from './segment.ts';
 import { SegmentDraft } from './segment-draft.ts';
 import type { SegmentSettings } from './segment-settings.ts';
 
 export interface CleaningOptions {
-  readonly place: SegmentPlace;
+  readonly place: SegmentOptions;
   readonly settings: SegmentSettings;
   readonly warn: (text: string) => void;
   /** All segments, ascending. The cleaner removes and replaces segments in this list. */

@@ -39,8 +39,8 @@ import { GroupSync, type UnsyncedPiece } from './group-sync.ts';
 import { PartitionFiles } from './partition-files.ts';
 import { type FoundPartition, openPartition } from './recovery.ts';
 import { type LogMarks, restSegment, sealSegment } from './sealing.ts';
-import { Segment, type SegmentPlace } from './segment.ts';
-import { type RecordPlace, SegmentReader } from './segment-reader.ts';
+import { Segment, type SegmentOptions } from './segment.ts';
+import { type OffsetAndTime, SegmentReader } from './segment-reader.ts';
 import type { SegmentSettings } from './segment-settings.ts';
 import { SyncedEndWriter } from './synced-end-writer.ts';
 import { TailCache } from './tail-cache.ts';
@@ -111,7 +111,7 @@ export class PartitionLog {
   /** Offsets that were found to be unreadable, when the log was opened or read. `warn` gets each range once. */
   readonly losses: Losses;
   readonly #options: PartitionLogOptions;
-  readonly #place: SegmentPlace;
+  readonly #place: SegmentOptions;
   readonly #epochs: LeaderEpochs;
   readonly #producers: ProducerStates;
   /** Ascending. The last may be the one that grows. */
@@ -155,7 +155,7 @@ export class PartitionLog {
 
   private constructor(
     options: PartitionLogOptions,
-    place: SegmentPlace,
+    place: SegmentOptions,
     found: FoundPartition & { readonly losses: Losses },
   ) {
     this.#options = options;
@@ -328,13 +328,13 @@ export class PartitionLog {
   }
 
   /** The first record with a time at or after `timeMs`; null when there is none. */
-  offsetAt(timeMs: number, isolation: Isolation): RecordPlace | null {
+  offsetAt(timeMs: number, isolation: Isolation): OffsetAndTime | null {
     this.#checkOpen();
     return this.#reader.offsetAt(timeMs, { from: this.startOffset, to: this.#visibleTo(isolation) });
   }
 
   /** The first record with the latest time of all. */
-  latest(): RecordPlace | null {
+  latest(): OffsetAndTime | null {
     this.#checkOpen();
     return this.#reader.latest(this.startOffset);
   }

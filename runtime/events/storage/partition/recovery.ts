@@ -31,12 +31,12 @@ import { settled } from './group-sync.ts';
 import { quietly } from './partition-files.ts';
 import { putAside, type Tail, usedBytesOf } from './put-aside.ts';
 import { type LogMarks, restSegment, sealSegment, writeAborted } from './sealing.ts';
-import { Segment, type SegmentPlace } from './segment.ts';
-import { type FoundSegment, partsOf, readAborted, type Survey, surveyPartition } from './survey.ts';
+import { Segment, type SegmentOptions } from './segment.ts';
+import { type FoundSegment, type PartitionSurvey, partsOf, readAborted, surveyPartition } from './survey.ts';
 import { SyncedEndWriter } from './synced-end-writer.ts';
 
 export interface Takeover {
-  readonly place: SegmentPlace;
+  readonly place: SegmentOptions;
   readonly epoch: number;
   readonly topicId: string;
   readonly forceSync: boolean;
@@ -90,7 +90,7 @@ export async function openPartition(takeover: Takeover): Promise<FoundPartition>
 
 class Recovery {
   readonly #takeover: Takeover;
-  readonly #survey: Survey;
+  readonly #survey: PartitionSurvey;
   readonly #isSameOwner: boolean;
   readonly #producers = new ProducerStates();
   readonly #segments: Segment[] = [];
@@ -101,7 +101,7 @@ class Recovery {
   /** Whether the last segment has bytes that must neither be cut off nor written over. */
   #mustSeal = false;
 
-  constructor(takeover: Takeover, survey: Survey, isSameOwner: boolean) {
+  constructor(takeover: Takeover, survey: PartitionSurvey, isSameOwner: boolean) {
     this.#takeover = takeover;
     this.#survey = survey;
     this.#isSameOwner = isSameOwner;

@@ -10,7 +10,7 @@ import { NO_TIME_MS, type SegmentFacts } from '../../../../core/events/log/parti
 import { latestTimeIn, SegmentIndex } from '../../../../core/events/log/partition/segment-index.ts';
 import { nextOffsetOf, readBatchHeader } from '../../../../core/events/records/batch-header.ts';
 import { type SyncCallback, writeFully } from '../../../ensemble/storage/file-system.ts';
-import { Segment, type SegmentPlace } from './segment.ts';
+import { Segment, type SegmentOptions } from './segment.ts';
 
 export type DraftFacts = Pick<SegmentFacts, 'baseOffset' | 'cleanTo' | 'atMs'>;
 
@@ -19,7 +19,7 @@ const WRITE_BYTES = 256 << 10;
 
 export class SegmentDraft {
   readonly #facts: DraftFacts;
-  readonly #place: SegmentPlace;
+  readonly #place: SegmentOptions;
   readonly #path: string;
   readonly #temporary: string;
   readonly #index: SegmentIndex;
@@ -31,7 +31,7 @@ export class SegmentDraft {
   #endOffset: number;
 
   /** @throws a system error */
-  constructor(place: SegmentPlace, facts: DraftFacts) {
+  constructor(place: SegmentOptions, facts: DraftFacts) {
     this.#facts = facts;
     this.#endOffset = facts.baseOffset;
     this.#place = place;

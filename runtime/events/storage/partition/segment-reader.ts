@@ -37,7 +37,7 @@ export interface BatchesRead {
 }
 
 /** A record's place. */
-export interface RecordPlace {
+export interface OffsetAndTime {
   readonly offset: number;
   readonly timeMs: number;
 }
@@ -69,7 +69,7 @@ export class SegmentReader {
   }
 
   /** The first record with a time at or after `timeMs`, below `to`; null when there is none. */
-  offsetAt(timeMs: number, { from, to }: { readonly from: number; readonly to: number }): RecordPlace | null {
+  offsetAt(timeMs: number, { from, to }: { readonly from: number; readonly to: number }): OffsetAndTime | null {
     for (const segment of this.#segments) {
       if (segment.facts.maxTimeMs < timeMs || segment.bytes === 0) continue;
       const found = this.#find(segment, segment.index().positionOfTime(timeMs), (batch) =>
@@ -81,7 +81,7 @@ export class SegmentReader {
   }
 
   /** The first record with the latest time of all. */
-  latest(from: number): RecordPlace | null {
+  latest(from: number): OffsetAndTime | null {
     const timeMs = this.#segments.reduce((latest, { facts }) => Math.max(latest, facts.maxTimeMs), NO_TIME_MS);
     return timeMs === NO_TIME_MS ? null : this.offsetAt(timeMs, { from, to: Number.POSITIVE_INFINITY });
   }
@@ -139,7 +139,7 @@ export class SegmentReader {
   }
 
   /** The first place that `pick` finds in a batch. Skips damaged ones. */
-  #find(segment: Segment, position: number, pick: (batch: FoundBatch) => RecordPlace | null): RecordPlace | null {
+  #find(segment: Segment, position: number, pick: (batch: FoundBatch) => OffsetAndTime | null): OffsetAndTime | null {
     return this.#scan(segment, { position, chunkBytes: CHUNK_BYTES_MAX }, (scan) => {
       for (let found = scan.next(); found !== null; found = scan.next()) {
         const place = found.type === 'batch' && !found.header.isControl ? pick(found) : null;
@@ -153,7 +153,7 @@ export class SegmentReader {
   #recordAt(
     { header, chunk, at }: FoundBatch,
     { timeMs, from }: { readonly timeMs: number; readonly from: number },
-  ): RecordPlace | null {
+  ): OffsetAndTime | null {
     try {
       for (const record of recordsIn(chunk.subarray(at, at + header.bytes), header, this.#decompress)) {
         if (record.timeMs >= timeMs && record.offset >= from) return { offset: record.offset, timeMs: record.timeMs };

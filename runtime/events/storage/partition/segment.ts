@@ -15,7 +15,7 @@ import { Preallocation } from '../../../ensemble/storage/preallocation.ts';
 import { BatchScan, type ScanOptions } from './batch-scan.ts';
 import { type PartitionFiles, quietly } from './partition-files.ts';
 
-export interface SegmentPlace {
+export interface SegmentOptions {
   readonly files: PartitionFiles;
   readonly indexIntervalBytes: number;
   /** The most bytes that are reserved after the end of a growing segment. */
@@ -29,13 +29,13 @@ const RESERVE_BELOW_BYTES = 32 << 10;
 
 export class Segment {
   readonly path: string;
-  readonly #place: SegmentPlace;
+  readonly #place: SegmentOptions;
   #facts: SegmentFacts;
   #index: SegmentIndex | null;
   #growth: { readonly fd: number; readonly preallocation: Preallocation; reservedFrom: number } | null = null;
 
   /** @param index  null: it is read, or rebuilt, when it is needed */
-  constructor(place: SegmentPlace, facts: SegmentFacts, index: SegmentIndex | null = null) {
+  constructor(place: SegmentOptions, facts: SegmentFacts, index: SegmentIndex | null = null) {
     this.#place = place;
     this.#facts = facts;
     this.#index = index;
@@ -46,7 +46,7 @@ export class Segment {
    * Creates an empty file and opens it. Replaces a file of the same name: a replaced owner has left it, and its writes do not
    * count. Neither content nor name are durable yet. @throws a system error
    */
-  static create(place: SegmentPlace, baseOffset: number, nowMs: number): Segment {
+  static create(place: SegmentOptions, baseOffset: number, nowMs: number): Segment {
     const facts = { baseOffset, endOffset: baseOffset, bytes: 0, maxTimeMs: NO_TIME_MS, atMs: nowMs, cleanTo: -1 };
     const segment = new Segment(place, facts, new SegmentIndex(baseOffset, place.indexIntervalBytes));
     const { files } = place.files;

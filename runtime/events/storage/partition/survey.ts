@@ -28,7 +28,7 @@ export interface FoundSegment {
   readonly isMissing: boolean;
 }
 
-export interface Survey {
+export interface PartitionSurvey {
   readonly checkpoint: SegmentCheckpoint | null;
   /** Whether there should be a checkpoint, and there is none that can be read. */
   readonly isCheckpointLost: boolean;
@@ -45,7 +45,7 @@ export interface Survey {
 
 const SCAN_CHUNK_BYTES = 1 << 20;
 
-export function surveyPartition(files: PartitionFiles, listed: readonly OffsetFile[]): Survey {
+export function surveyPartition(files: PartitionFiles, listed: readonly OffsetFile[]): PartitionSurvey {
   const synced = files.readSyncedEnd();
   const closed = files.readCleanShutdown();
   const checkpoint = files.readCheckpoint();

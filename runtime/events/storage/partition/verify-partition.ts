@@ -12,7 +12,7 @@ import type { Finding } from '../../../ensemble/storage/verify-replica.ts';
 import type { FoundBatch } from './batch-scan.ts';
 import { PartitionFiles } from './partition-files.ts';
 import { usedBytesOf } from './put-aside.ts';
-import { type FoundSegment, partsOf, readAborted, type Survey, surveyPartition } from './survey.ts';
+import { type FoundSegment, type PartitionSurvey, partsOf, readAborted, surveyPartition } from './survey.ts';
 
 export interface VerifiedPartition {
   readonly directory: string;
@@ -51,7 +51,10 @@ function* checkMetadata(files: PartitionFiles, topicId: string | null): Generato
   }
 }
 
-function* checkSmallFiles(files: PartitionFiles, { isCheckpointLost, segments }: Survey): Generator<Finding, void> {
+function* checkSmallFiles(
+  files: PartitionFiles,
+  { isCheckpointLost, segments }: PartitionSurvey,
+): Generator<Finding, void> {
   const pathOf = (name: string): string => `${files.directory}/${name}`;
   const decoders = new Map<string, (bytes: Buffer) => unknown>([
     [FILE_NAMES.leaderEpochs, LeaderEpochs.decode],

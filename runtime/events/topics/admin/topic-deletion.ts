@@ -45,14 +45,14 @@ export async function markDeleted(znodes: EventZnodes, topic: string): Promise<v
   }
 }
 
-export interface DeletionHouse {
+export interface DeletionServices {
   readonly znodes: EventZnodes;
   /** Removes the files: `OwnerPlacement.removeFiles`. */
   readonly removeFiles: (topic: string) => Promise<void>;
 }
 
 /** The other steps, also after a crash. The topic must not be open in this process. */
-export async function completeDeletion(topic: string, { znodes, removeFiles }: DeletionHouse): Promise<void> {
+export async function completeDeletion(topic: string, { znodes, removeFiles }: DeletionServices): Promise<void> {
   await removeFiles(topic);
   await removeTopicZnodes(znodes, topic);
 }

@@ -8,7 +8,7 @@
 /** Resolves with an answer for each item, in their order. */
 type Send<Item, Answer> = (topic: string, items: readonly Item[]) => Promise<readonly Answer[]>;
 
-interface Waiting<Item, Answer> {
+interface QueuedItem<Item, Answer> {
   readonly item: Item;
   readonly resolve: (answer: Answer) => void;
   readonly reject: (error: unknown) => void;
@@ -19,7 +19,7 @@ const REQUEST_BYTES = 1 << 20;
 
 export class JoinedRequests<Item, Answer> {
   readonly #send: Send<Item, Answer>;
-  #byTopic = new Map<string, Waiting<Item, Answer>[]>();
+  #byTopic = new Map<string, QueuedItem<Item, Answer>[]>();
   #bytes = 0;
 
   constructor(send: Send<Item, Answer>) {
@@ -47,7 +47,7 @@ export class JoinedRequests<Item, Answer> {
     for (const [topic, waiting] of topics) void this.#request(topic, waiting);
   }
 
-  async #request(topic: string, waiting: readonly Waiting<Item, Answer>[]): Promise<void> {
+  async #request(topic: string, waiting: readonly QueuedItem<Item, Answer>[]): Promise<void> {
     const items = waiting.map(({ item }) => item);
     try {
       const answers = await this.#send(topic, items);

@@ -69,7 +69,7 @@ interface PartitionMarker {
 /** About its size in a request. */
 const MARKER_BYTES = 64;
 
-interface Pending {
+interface PendingResponse {
   /** @param at  where the answer's content begins */
   readonly resolve: (bytes: Buffer, at: number, end: number) => void;
   readonly reject: (error: Error) => void;
@@ -78,7 +78,7 @@ interface Pending {
 export class OwnerLink {
   readonly replica: number;
   readonly #link: Link;
-  readonly #pending = new TransientMap<number, Pending>();
+  readonly #pending = new TransientMap<number, PendingResponse>();
   readonly #listeners = new Map<number, PartitionListener>();
   readonly #reader = new JuteReader();
   readonly #batches = new JoinedRequests(this.#produce.bind(this));

@@ -16,7 +16,7 @@ import type { Partition } from '../partition.ts';
 const SCAN_BYTES = 1 << 20;
 
 /** The outcome of events that were sent. */
-export class Fate {
+export class SendOutcome {
   readonly outcome: Promise<void>;
   #isDone = false;
   #resolve: () => void = () => {};
@@ -50,16 +50,16 @@ export class Fate {
 export interface Admission {
   readonly fresh: readonly CloudEvent[];
   /** Of the fresh ones: to be settled, or failed by `withdraw`. */
-  readonly fate: Fate;
+  readonly fate: SendOutcome;
   /** Outcomes of earlier events that some of them repeat, and that are not decided yet. */
   readonly pending: readonly Promise<void>[];
 }
 
-export class Repetitions {
+export class DuplicateFilter {
   readonly #partition: Partition;
   readonly #clock: Clock;
   readonly #settings: TopicSettings;
-  readonly #window: DedupeWindow<Fate>;
+  readonly #window: DedupeWindow<SendOutcome>;
   #windowRead: Promise<void> | null = null;
 
   constructor(partition: Partition, settings: TopicSettings, clock: Clock) {
@@ -88,7 +88,7 @@ export class Repetitions {
   admit(events: readonly CloudEvent[]): Admission {
     const elapsedMs = this.#clock.elapsedMs();
     const pending = this.pendingOf(events);
-    const fate = new Fate();
+    const fate = new SendOutcome();
     const fresh = events.filter((event) => {
       const identity = identityOf(event);
       if (this.#window.find(identity, elapsedMs) !== null) return false;
@@ -111,7 +111,7 @@ export class Repetitions {
     const openedMs = this.#clock.now();
     const byTime = await partition.offsetAt(openedMs - dedupeMs);
     const [nowMs, elapsedMs] = [this.#clock.now(), this.#clock.elapsedMs()];
-    const known = new Fate();
+    const known = new SendOutcome();
     known.settle();
     for (let from = Math.max(byTime ?? end, end - dedupeCount, 0); from < end; ) {
       const reply = await partition.read(from, SCAN_BYTES);

@@ -6,11 +6,11 @@
  */
 
 import { TOPICS_PATH, TRANSACTIONS_PATH, transactionPath } from '../../../../core/events/topics/names.ts';
-import { type Outcome, parseOutcome, type TopicPartition } from '../../../../core/events/topics/outcome.ts';
+import { parseOutcome, type TopicPartition, type TransactionOutcome } from '../../../../core/events/topics/outcome.ts';
 import type { OpenTransaction } from '../../broker/link-frames.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';
 
-interface Left {
+interface LeftoverOutcome {
   readonly epoch: number;
   /** Partitions that may lack the marker, as `topic/number`. */
   readonly partitions: Set<string>;
@@ -18,7 +18,7 @@ interface Left {
 
 export class LeftOutcomes {
   readonly #znodes: EventZnodes;
-  readonly #left = new Map<number, Left>();
+  readonly #left = new Map<number, LeftoverOutcome>();
 
   constructor(znodes: EventZnodes) {
     this.#znodes = znodes;
@@ -60,7 +60,7 @@ export class LeftOutcomes {
     await Promise.all(complete.map(([id]) => this.#znodes.removeTree(transactionPath(id))));
   }
 
-  async #fence(path: string): Promise<Outcome | null> {
+  async #fence(path: string): Promise<TransactionOutcome | null> {
     for (;;) {
       const found = await this.#znodes.read(path);
       if (found === null) return null;

@@ -11,7 +11,7 @@ import type { OpenTransaction } from '../../broker/link-frames.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { Marker } from '../owners/owner-link.ts';
-import type { LogPlace, Partition, ProduceItem } from '../partition.ts';
+import type { LogRange, Partition, ProduceItem } from '../partition.ts';
 import { LeftOutcomes } from './left-outcomes.ts';
 import { PreparedPart } from './prepared-part.ts';
 import type { ProducerIds } from './producer-ids.ts';
@@ -157,7 +157,7 @@ export class Transactions {
 interface WrittenPiece {
   readonly partition: Partition;
   /** Null: it is not in the log. */
-  readonly place: LogPlace | null;
+  readonly place: LogRange | null;
   readonly error: Error | null;
 }
 

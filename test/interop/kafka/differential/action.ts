@@ -6,7 +6,7 @@ import { Prng } from '../../../simulation/prng.ts';
 /** Whose identity a request names: that of its producer, the one before, or one that nobody has. */
 export type As = 'itself' | 'predecessor' | 'stranger';
 /** Where, seen from what a partition has. */
-export type Place = 'start' | 'middle' | 'end' | 'beyond' | 'before';
+export type LogPosition = 'start' | 'middle' | 'end' | 'beyond' | 'before';
 
 export interface Partition {
   readonly topic: string;
@@ -32,13 +32,13 @@ export type Action = { readonly version: number } & (
     } & Partition)
   | ({
       readonly do: 'fetch';
-      readonly from: Place;
+      readonly from: LogPosition;
       readonly isCommitted: boolean;
       readonly bytesMax: number;
       readonly partitionBytesMax: number;
     } & Partition)
   | ({ readonly do: 'listOffsets'; readonly timestamp: number; readonly isCommitted: boolean } & Partition)
-  | ({ readonly do: 'deleteRecords'; readonly before: Place } & Partition)
+  | ({ readonly do: 'deleteRecords'; readonly before: LogPosition } & Partition)
   | { readonly do: 'addPartitionsToTxn'; readonly producer: number; readonly as: As; readonly to: readonly Partition[] }
   | { readonly do: 'addOffsetsToTxn'; readonly producer: number; readonly as: As; readonly group: string }
   | ({
@@ -231,7 +231,7 @@ class Generator {
     return { topic, partition: this.#prng.chance(0.04) ? 7 : this.#prng.below(TOPICS[topic] ?? 1) };
   }
 
-  #place(): Place {
+  #place(): LogPosition {
     return this.#prng.pick(['start', 'start', 'middle', 'middle', 'middle', 'end', 'beyond', 'before']);
   }
 

@@ -15,8 +15,8 @@ import {
   type Action,
   type ActionOf,
   type As,
+  type LogPosition,
   type Partition,
-  type Place,
   TOPICS,
   TRANSACTIONAL_PRODUCERS,
 } from './action.ts';
@@ -271,7 +271,7 @@ export class Player {
     return [codeAt({ topic, partition }, told?.errorCode), isMarker ? -1 : told?.offset, isMarker ? -1 : timeMs];
   }
 
-  async #offset(partition: Partition, place: Place): Promise<number> {
+  async #offset(partition: Partition, place: LogPosition): Promise<number> {
     const start = Number((await this.#list(partition, -2))[1]);
     const end = Number((await this.#list(partition, -1))[1]);
     const places = { start, middle: Math.floor((start + end) / 2), end, beyond: end + 1, before: start - 1 };

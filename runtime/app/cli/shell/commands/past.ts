@@ -29,9 +29,9 @@ interface PastCommand extends Command {
   run(context: Pick<CommandContext, 'past'>, args: ParsedArguments): Promise<CommandResult>;
 }
 
-type Question = (view: PastView, path: string, args: ParsedArguments) => Promise<CommandResult>;
+type HistoryCommand = (view: PastView, path: string, args: ParsedArguments) => Promise<CommandResult>;
 
-const QUESTIONS: Readonly<Record<string, Question>> = {
+const QUESTIONS: Readonly<Record<string, HistoryCommand>> = {
   async get(view, path, args) {
     const [zxid, { data, stat }] = await Promise.all([view.zxid(), view.getData(path)]);
     return {

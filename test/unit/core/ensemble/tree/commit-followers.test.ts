@@ -5,7 +5,7 @@ import {
   type CommitFollower,
   CommitFollowers,
   concerns,
-  type Place,
+  type FollowTarget,
 } from '../../../../../core/ensemble/tree/commit-followers.ts';
 import type { Commit, CommittedChange } from '../../../../../core/ensemble/tree/commit-history.ts';
 import { toZxid } from '../../../../../core/kit/zxid.ts';
@@ -27,7 +27,7 @@ function commit(...changes: CommittedChange[]): Commit {
   return { zxid: toZxid(1), timeMs: 0, changes };
 }
 
-function follower(place: Place): CommitFollower & { readonly log: string[] } {
+function follower(place: FollowTarget): CommitFollower & { readonly log: string[] } {
   const log: string[] = [];
   const onCommit = (_: Commit, changes: readonly CommittedChange[]): void => {
     log.push(changes.map(({ type, path }) => `${NAMES[type]} ${path}`).join(', '));

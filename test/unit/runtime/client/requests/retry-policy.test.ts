@@ -4,7 +4,7 @@ import {
   elapsedMsMax,
   mayRetry,
   pausesOf,
-  type Repetition,
+  type RetrySafety,
   retryProblems,
 } from '../../../../../runtime/client/requests/retry-policy.ts';
 import { assert, suite } from '../../../../support/suite.ts';
@@ -16,7 +16,7 @@ t(
   () => {
     for (const code of OUTCOME_CODES) {
       const error = new EnsembleError(code);
-      for (const repetition of ['read', 'repeatable', 'once'] satisfies Repetition[]) {
+      for (const repetition of ['read', 'repeatable', 'once'] satisfies RetrySafety[]) {
         const expected = error.retryable && (error.applied === 'no' || repetition !== 'once');
         assert.is(mayRetry(error, repetition), expected, `${code} ${repetition}`);
       }

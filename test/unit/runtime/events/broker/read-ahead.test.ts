@@ -3,7 +3,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { fetchRecords } from '../../../../../runtime/events/broker/fetch.ts';
 import { PartitionHome } from '../../../../../runtime/events/broker/partition-home.ts';
-import { ReadAhead, type ReadPlace } from '../../../../../runtime/events/broker/read-ahead.ts';
+import { type PartitionRead, ReadAhead } from '../../../../../runtime/events/broker/read-ahead.ts';
 import type { PartitionLog } from '../../../../../runtime/events/storage/partition/partition-log.ts';
 import { memoryFileSystem } from '../../../../../runtime/events/storage/segments/memory-file-system.ts';
 import { batch, openLog } from '../../../../support/partition-records.ts';
@@ -19,7 +19,9 @@ function fill(log: PartitionLog): void {
   for (let index = 0; index < BATCHES; index++) log.append(batch([`${index}:`.padEnd(10 << 10)]), 'runtime');
 }
 
-async function begin(files = memoryFileSystem()): Promise<{ readonly ahead: ReadAhead; readonly place: ReadPlace }> {
+async function begin(
+  files = memoryFileSystem(),
+): Promise<{ readonly ahead: ReadAhead; readonly place: PartitionRead }> {
   const log = await openLog({ files });
   fill(log);
   await log.sync();

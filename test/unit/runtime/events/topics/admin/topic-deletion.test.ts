@@ -20,16 +20,16 @@ t.after.each(async () => {
   await Promise.all(worlds.splice(0).map(({ log }) => log.close()));
 });
 
-interface Place {
+interface DeletionFixture {
   readonly files: FileSystem;
   readonly znodes: MapZnodes;
 }
 
-function makePlace(files = memoryFileSystem()): Place {
+function makePlace(files = memoryFileSystem()): DeletionFixture {
   return { files, znodes: new MapZnodes() };
 }
 
-function begin({ files, znodes }: Place): EventLogWorld {
+function begin({ files, znodes }: DeletionFixture): EventLogWorld {
   const world = new EventLogWorld({ files, directory: '/events', znodes });
   worlds.push(world);
   return world;
@@ -55,7 +55,7 @@ async function idsIn({ log }: EventLogWorld, topic: string, count: number): Prom
   return ids.sort();
 }
 
-function left({ znodes }: Place, topic: string): readonly string[] {
+function left({ znodes }: DeletionFixture, topic: string): readonly string[] {
   return znodes.paths.filter((path) => path.includes(`/${topic}`));
 }
 
@@ -175,7 +175,7 @@ t('it waits for an owner that can remove the files', async () => {
 });
 
 /** The log's process ends at the n-th transaction of the deletion, which is applied or not. @returns whether it got there */
-async function cutShort(place: Place, cutAt: number, fault: CommitFault): Promise<boolean> {
+async function cutShort(place: DeletionFixture, cutAt: number, fault: CommitFault): Promise<boolean> {
   const world = begin(place);
   await fill(world, 'orders');
   const before = place.znodes.commits;
