@@ -1,10 +1,10 @@
 /** Branded identities: values that look alike (numbers, strings) but must not be mixed up. */
 
 declare const brand: unique symbol;
-/** A value that only a checking constructor may make. */
+/** A value that only a validating constructor can create. */
 export type Brand<Value, Name extends string> = Value & { readonly [brand]: Name };
 
-/** Identity of a voter or observer in the ensemble: ZooKeeper's `myid`, 0 … 254. */
+/** The id of a voter or observer in the ensemble: ZooKeeper's `myid`, from 0 to 254. */
 export type PeerId = Brand<number, 'PeerId'>;
 
 /** @throws RangeError outside 0 … 254 (255 marks TTL znodes in a session id's top byte) */
@@ -14,8 +14,8 @@ export function toPeerId(value: number): PeerId {
 }
 
 /**
- * A session id: 64 bits, all of them used, so it is kept as two signed 32-bit halves and never as a Number.
- * Compare with `sessionIdEquals`, key tables with `SessionMap`.
+ * A 64-bit session id. It does not fit into a Number, so it is stored as two signed 32-bit halves. Compare ids with
+ * `sessionIdEquals`, and use `SessionMap` for maps.
  */
 export interface SessionId {
   readonly hi: number;
@@ -37,7 +37,7 @@ export function isNoSession(id: SessionId): boolean {
 }
 
 /**
- * Unsigned hex with 0x and no padding, as ZooKeeper prints session ids.
+ * Formats a session id as ZooKeeper does: unsigned hex with 0x and no padding.
  *
  * @example
  * formatSessionId({ hi: 0x01000001, lo: 0xab }); // → '0x1000001000000ab'
@@ -49,8 +49,8 @@ export function formatSessionId(id: SessionId): string {
 }
 
 /**
- * The id that a text shows, as zkCli and the four-letter words print it.
- * @throws RangeError unless the text is 0x and 1 to 16 hex digits
+ * Parses a session id as zkCli and the four-letter words print it.
+ * @throws RangeError unless the string is 0x followed by 1 to 16 hex digits
  * @example
  * parseSessionId('0x1000001000000ab'); // → { hi: 0x01000001, lo: 0xab }
  */
@@ -61,7 +61,7 @@ export function parseSessionId(text: string): SessionId {
   return makeSessionId(Number.parseInt(digits.slice(0, 8), 16), Number.parseInt(digits.slice(8), 16));
 }
 
-/** A map keyed by session id. Iterates in no promised order. */
+/** A map keyed by session id. The iteration order is unspecified. */
 export class SessionMap<Value> {
   readonly #byHi = new Map<number, Map<number, Value>>();
   #size = 0;

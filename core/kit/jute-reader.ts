@@ -61,14 +61,14 @@ export class JuteReader {
     return this.#words.getInt32(this.#take(4));
   }
 
-  /** The next int, which stays to be read. */
+  /** Returns the next int without consuming it. */
   peekInt(): number {
     const value = this.readInt();
     this.position -= 4;
     return value;
   }
 
-  /** A long as a Number. @throws JuteError outside ±2^53: such a value is no zxid, time or count that we could hold */
+  /** Reads a long as a Number. @throws JuteError outside ±2^53, which no valid zxid, time or count reaches */
   readLong(): number {
     const at = this.#take(8);
     const value = this.#words.getInt32(at) * 0x100000000 + this.#words.getUint32(at + 4);
@@ -76,7 +76,7 @@ export class JuteReader {
     return value;
   }
 
-  /** A long that uses all its 64 bits: a session id or an ephemeral owner. */
+  /** Reads a long that uses all 64 bits: a session id or an ephemeral owner. */
   readSessionId(): SessionId {
     const at = this.#take(8);
     return makeSessionId(this.#words.getInt32(at), this.#words.getInt32(at + 4));
@@ -89,19 +89,21 @@ export class JuteReader {
     return decode.call(this.#bytes, 'utf8', at, at + length);
   }
 
-  /** A view of the frame's own bytes, or null. Null and empty differ, and both survive. */
+  /** Returns a view into the frame, or null. Null and empty stay distinct. */
   readBuffer(): Uint8Array | null {
     const length = this.#length('buffer');
     return length < 0 ? null : this.readBytes(length);
   }
 
-  /** A view of the next bytes, which have no length before them. */
+  /** Returns a view of the next bytes, which have no length prefix. */
   readBytes(length: number): Uint8Array {
     const at = this.#take(length);
     return Bytes.from(this.#memory, this.#memoryOffset + at, length);
   }
 
-  /** An element count; null (-1) and every other count below 0 mean no elements. Each element takes at least a byte. */
+  /**
+   * Reads an element count. Null (-1) and other negative counts mean no elements. Each element takes at least one byte.
+   */
   readCount(): number {
     const count = this.readInt();
     if (count > this.remaining) throw new JuteError(`a vector claims ${count} elements in ${this.remaining} bytes`);

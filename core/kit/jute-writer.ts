@@ -31,7 +31,7 @@ export class JuteWriter {
     this.#capacity = capacity;
   }
 
-  /** The writer's memory, to fill what `reserve` has left open. The next write may replace it. */
+  /** The underlying memory, for filling in space from `reserve`. The next write may replace it. */
   get words(): DataView {
     return this.#words;
   }
@@ -46,12 +46,15 @@ export class JuteWriter {
     return this.#bytes.subarray(start, this.length);
   }
 
-  /** A copy to keep. Small ones share pooled memory: thousands of buffers of their own would burden the collector. */
+  /**
+   * Returns a copy that you can keep. Small copies share pooled memory, because thousands of separate buffers would
+   * strain the garbage collector.
+   */
   copy(): Uint8Array {
     return Buffer.from(this.view());
   }
 
-  /** Takes the bytes away without a copy; the next write begins with fresh memory of `capacity` bytes. */
+  /** Takes the bytes without copying them. The next write starts with `capacity` bytes of new memory. */
   detach(capacity = 256): Buffer {
     const bytes = this.view();
     this.#bytes = NO_BYTES;
@@ -125,7 +128,7 @@ export class JuteWriter {
     copyBytes(value, this.#bytes, at);
   }
 
-  /** As `writeBytes` for each, and the memory grows once at most. */
+  /** Like `writeBytes` for each part, but grows the memory at most once. */
   writeParts(parts: readonly Uint8Array[]): void {
     let at = this.#grow(parts.reduce((sum, { length }) => sum + length, 0));
     for (const part of parts) {
@@ -134,7 +137,7 @@ export class JuteWriter {
     }
   }
 
-  /** Raw bytes of a part of `source` without a length. */
+  /** Writes a slice of `source` without a length prefix. */
   writeSlice(source: Uint8Array, start: number, end: number): void {
     const size = end - start;
     const at = this.#grow(size);
@@ -143,7 +146,7 @@ export class JuteWriter {
     else for (let index = 0; index < size; index++) bytes[at + index] = source[start + index] as number;
   }
 
-  /** The position of `size` bytes that the caller fills through `words`. */
+  /** Reserves `size` bytes for the caller to fill through `words`, and returns their position. */
   reserve(size: number): number {
     return this.#grow(size);
   }

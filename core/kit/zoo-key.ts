@@ -6,19 +6,19 @@
 import type { Field } from './fields.ts';
 
 export interface ZooKey {
-  /** The usual one first. */
+  /** The most common name comes first. */
   readonly names: readonly string[];
-  /** Default: as the kind of the field says. undefined stands for our default. */
+  /** Parses the value. By default, the field's type decides. Returning undefined selects our default. */
   readonly read?: (text: string) => unknown;
-  /** A word of warning where the value gives up a protection, or its text means another thing than it seems to; else null. */
+  /** Returns a warning if the value disables a protection or does not mean what it seems to. Otherwise returns null. */
   readonly caution?: (value: unknown, text: string) => string | null;
-  /** ZooKeeper takes it from the JVM's command line only, and passes over it in a zoo.cfg. */
+  /** ZooKeeper reads it only from the JVM's command line, and ignores it in a zoo.cfg. */
   readonly isProperty?: true;
-  /** Several keys decide it: zoo-cfg/servers.ts and read-zoo-cfg.ts read them. */
+  /** It is derived from several keys, which zoo-cfg/servers.ts and read-zoo-cfg.ts read. */
   readonly isTogether?: true;
 }
 
-/** A field that a zoo.cfg knows too. */
+/** A field that can also be set in a zoo.cfg. */
 export interface ZooField<Value> extends Field<Value> {
   readonly zoo: ZooKey;
 }

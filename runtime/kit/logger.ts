@@ -11,7 +11,10 @@ import { hostname } from 'node:os';
 import { wallMs } from './clock.ts';
 
 export type LogLevel = 'info' | 'warn' | 'error';
-/** @param stack  of the error that the message describes, with its causes */
+/**
+ * Receives log lines.
+ * @param stack  the stack trace of the logged error, with its causes
+ */
 export type Log = (level: LogLevel, message: string, stack?: string) => void;
 
 export const LOG_FORMATS = ['text', 'json'] as const;

@@ -15,19 +15,19 @@ import type { Stat } from '../jute/stat.ts';
 import type { Txn, TxnHeader } from '../jute/txn.ts';
 import { changesOf, type HistoryOp, markOf, type TxnMark, type ZnodeChange } from './txn-changes.ts';
 
-/** A txn, as far as it is known. */
+/** What is known about a transaction. */
 export interface BlameMark {
   readonly zxid: Zxid;
-  /** Milliseconds since 1970, by the leader's clock; null if only the zxid is known. */
+  /** Milliseconds since 1970, on the leader's clock. Null if only the zxid is known. */
   readonly time: number | null;
-  /** Null, like the fields below, if the txn is older than the retained history. */
+  /** Null, like the fields below, if the transaction is older than the retained history. */
   readonly session: SessionId | null;
   readonly cxid: number | null;
   readonly op: HistoryOp | null;
 }
 
 export interface ChildrenMark extends BlameMark {
-  /** The child that was created or deleted last; null as above. */
+  /** The last child created or deleted. Null if that is older than the retained history. */
   readonly name: string | null;
   readonly change: 'created' | 'deleted' | null;
 }
@@ -35,7 +35,7 @@ export interface ChildrenMark extends BlameMark {
 export interface Blame {
   readonly path: string;
   readonly exists: boolean;
-  /** If there is no znode, this and the rest describe the last one at this path. */
+  /** If the znode does not exist, this and the other fields describe the last znode at this path. */
   readonly created: BlameMark | null;
   /** The last write of its data, or its creation. */
   readonly changed: BlameMark | null;
@@ -43,7 +43,7 @@ export interface Blame {
   readonly acl: BlameMark | null;
   /** Null if no child was created or deleted since its creation. */
   readonly children: ChildrenMark | null;
-  /** Null if the znode exists, or the retained history never had one. */
+  /** Null if the znode exists, or does not appear in the retained history. */
   readonly deleted: BlameMark | null;
 }
 

@@ -34,10 +34,10 @@ import { HISTORY_OPS, type TxnMark } from './txn-changes.ts';
 export type ZnodePart = 'data' | 'children' | 'stat';
 
 export type HistoryQuestion =
-  /** The last zxid at a time, milliseconds since 1970. */
+  /** The last zxid at a time in milliseconds since 1970. */
   | { readonly type: 'zxid'; readonly time: number }
   | { readonly type: 'znode'; readonly zxid: Zxid; readonly path: string; readonly part: ZnodePart }
-  /** One page of changes: those with a path after `after` (null: from the start). `to` null: the present. */
+  /** One page of changes, for the paths after `after` (null for the first page). A null `to` means now. */
   | {
       readonly type: 'diff';
       readonly from: Zxid;

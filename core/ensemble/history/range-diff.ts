@@ -13,16 +13,16 @@ import { markOf, type TxnMark, type ZnodeChange } from './txn-changes.ts';
 
 const DIFF_PATHS_MAX = 1 << 20;
 
-/** One znode that differs. */
+/** A znode that differs between two points in history. */
 export interface PathChange {
   readonly path: string;
   /** `recreated`: deleted and created again, so it is a different znode with the same name. */
   readonly type: 'created' | 'changed' | 'recreated' | 'deleted';
-  /** Whether its data was written within the range, other than by its creation. */
+  /** Whether its data was written within the range, not counting its creation. */
   readonly dataSet: boolean;
-  /** The same for its ACL. */
+  /** Whether its ACL was set within the range, not counting its creation. */
   readonly aclSet: boolean;
-  /** The last txn of the range that touched it. */
+  /** The last transaction in the range that touched it. */
   readonly by: TxnMark;
 }
 

@@ -29,16 +29,16 @@ export const HISTORY_OPS = [
 
 export type HistoryOp = (typeof HISTORY_OPS)[number];
 
-/** The txn behind a change. */
+/** The transaction that made a change. */
 export interface TxnMark {
   readonly zxid: Zxid;
-  /** Milliseconds since 1970, by the leader's clock. */
+  /** Milliseconds since 1970, on the leader's clock. */
   readonly time: number;
   /** The session that requested it. */
   readonly session: SessionId;
   /** The xid of the request; 0 if no client sent one (expiry, container removal). */
   readonly cxid: number;
-  /** In a multi, the member's. */
+  /** For a multi, the operation within it. */
   readonly op: HistoryOp;
 }
 

@@ -25,11 +25,11 @@ import { writeReplyHeader } from './request.ts';
 /** "tk01". */
 const MARKER = 0x746b3031;
 
-/** What a server can do beyond ZooKeeper's protocol, one bit each. */
+/** A server's extensions to ZooKeeper's protocol, one bit each. */
 export const Capability = {
-  /** Clients can follow commits without a gap, from any recent zxid on (`core/ensemble/jute/follow.ts`). */
+  /** Clients can follow commits without gaps, from any recent zxid (`core/ensemble/jute/follow.ts`). */
   follow: 1 << 0,
-  /** Clients can read the past (`core/ensemble/history/past-records.ts`), on replicas that keep it on disk. */
+  /** Clients can read history (`core/ensemble/history/past-records.ts`), on replicas that store it on disk. */
   history: 1 << 1,
 } as const;
 

@@ -19,7 +19,7 @@ import { toZxid, type Zxid } from '../../kit/zxid.ts';
 import { ExtensionXid } from './extensions.ts';
 import { EventType, writeReplyHeader } from './request.ts';
 
-/** What is followed: a znode's creation, data and deletion; the names of its children; or the whole subtree. */
+/** What to follow: a znode's creation, data and deletion; the names of its children; or the whole subtree. */
 export const FollowMode = { data: 0, children: 1, tree: 2 } as const;
 export type FollowMode = (typeof FollowMode)[keyof typeof FollowMode];
 
@@ -43,7 +43,7 @@ export interface FollowResponse {
 }
 
 export interface FollowedChange {
-  /** One of nodeCreated, nodeDeleted, nodeDataChanged. */
+  /** One of nodeCreated, nodeDeleted or nodeDataChanged. */
   readonly type: number;
   readonly path: string;
   /** The data's version after this change; 0 if no data is sent. */

@@ -21,7 +21,7 @@ export interface FollowTarget {
   readonly path: string;
 }
 
-/** A place that a client's connection follows. `onCommit` must not change the tree. */
+/** A path that a client's connection follows. `onCommit` must not change the tree. */
 export interface CommitFollower {
   readonly place: FollowTarget;
   onCommit(commit: Commit, changes: readonly CommittedChange[]): void;

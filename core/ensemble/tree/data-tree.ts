@@ -92,7 +92,7 @@ export class DataTree {
     return this.state.watches;
   }
 
-  /** The last commits. */
+  /** The most recent commits. */
   get history(): CommitHistory {
     return this.state.history;
   }
@@ -112,7 +112,7 @@ export class DataTree {
     return this.state.digest.value();
   }
 
-  /** Znodes as `srvr` counts them: the root twice. */
+  /** The number of znodes as `srvr` reports it, which counts the root twice. */
   get znodeCount(): number {
     return this.state.store.count + 1;
   }
@@ -135,7 +135,7 @@ export class DataTree {
     return !this.state.quotas.isEmpty;
   }
 
-  /** The quota that a write at `path` counts for, or null. */
+  /** The quota that a write at `path` counts toward, or null. */
   quotaOver(path: string): Quota | null {
     return quotaOver(this.state, path);
   }
@@ -181,7 +181,7 @@ export class DataTree {
     return this.state.store.records.int(row, Int.version);
   }
 
-  /** The number of children ever created here, and the number of the next sequential one. */
+  /** The number of children ever created here, which is also the next sequence number. */
   storedCversion(row: Row): number {
     return this.state.store.records.int(row, Int.cversion);
   }
@@ -203,7 +203,7 @@ export class DataTree {
     return this.state.store.records.int(row, Int.childCount);
   }
 
-  /** The number of znodes below this one at any depth. Takes time in proportion. */
+  /** The number of descendants. Takes linear time. */
   descendantCount(row: Row): number {
     return this.state.store.descendantCount(row);
   }

@@ -137,7 +137,7 @@ export class TreeDigest {
     return this.#store.records.int(row, Int.digest) >>> 0;
   }
 
-  /** CRC-32 of the znode's path and data. @param pathCrc  that of its path */
+  /** CRC-32 of the znode's path and data. @param pathCrc  the CRC-32 of its path */
   contentCrc(row: Row, pathCrc: number): number {
     const store = this.#store;
     const dataLength = store.records.int(row, Int.dataLength);

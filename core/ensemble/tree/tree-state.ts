@@ -92,7 +92,7 @@ export class TreeState {
     this.#ensure('/zookeeper/quota', OPEN_ACL);
   }
 
-  /** Adds the znode at `key` below `parent`. It must not exist. The parent's Stat stays the same. */
+  /** Adds the znode at `key` below `parent`. It must not exist yet. The parent's Stat stays the same. */
   insert(parent: Row, znode: NewZnode): Row {
     const { data, owner, zxid, time } = znode;
     const row = this.place(parent, { data, owner, aclKey: this.acls.hold(znode.acl) });

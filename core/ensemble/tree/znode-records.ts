@@ -28,7 +28,7 @@ export const Int = {
   aclKey: 15,
   parent: 16,
   firstChild: 17,
-  /** Of a free row: the next free one. */
+  /** In a free row: the next free row. */
   nextSibling: 18,
   /** For the first child: the last one, so that appending needs no extra field. */
   prevSibling: 19,

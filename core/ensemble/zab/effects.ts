@@ -71,8 +71,8 @@ export interface RoleReport {
   /** The epoch being served; null while not active. */
   readonly epoch: Epoch | null;
   /**
-   * How the leader last brought this peer up to date: by extending its log (DIFF), cutting it (TRUNC), or replacing its
-   * tree (SNAP).
+   * How the leader last brought this peer up to date: by extending its log (DIFF), truncating it (TRUNC), or replacing
+   * its tree (SNAP).
    */
   readonly syncedBy: 'diff' | 'trunc' | 'snap' | null;
 }

@@ -17,16 +17,16 @@ import { eventOfRecordJson, withRecordJson } from '../envelope/record-json.ts';
 
 export interface RedriveFilter {
   readonly type?: string;
-  /** Null: events without a key. */
+  /** The event's key. Null matches events without a key. */
   readonly key?: string | null;
   readonly id?: string;
   /** The plugin that failed. */
   readonly plugin?: string;
-  /** Part of the cause's message. */
+  /** A substring of the failure's message. */
   readonly cause?: string;
-  /** Given up at this time or later, in any form that `parseTime` reads. */
+  /** Dead-lettered at or after this time, in any format that `parseTime` reads. */
   readonly since?: string;
-  /** Given up before this time. */
+  /** Dead-lettered before this time. */
   readonly until?: string;
 }
 

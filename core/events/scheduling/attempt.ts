@@ -17,19 +17,19 @@ import type { DueItem } from './due-queue.ts';
 export const AS_DELAYED = 0;
 const NOT_STORED = -1;
 
-/** What the index of waiting events holds of an event. */
+/** What the index of waiting events stores about an event. */
 export interface StoredEvent {
   /** Unique in its partition. The events of a key wait in the order of their ids. */
   readonly id: number;
   readonly as: number;
-  /** Null: the index is in memory only, and the delivery stays as it is. */
+  /** Null if the index is in memory only, and the delivery is kept as it is. */
   readonly text: string | null;
   readonly bytes: number;
 }
 
 export class Attempt implements DueItem {
   readonly partition: number;
-  /** From 1. */
+  /** The attempt number, starting at 1. */
   number = 1;
   phase: 'waiting' | 'running' | 'ended' | 'finished' = 'waiting';
   /** It shared a failure with others, and now runs by itself. */
@@ -40,16 +40,16 @@ export class Attempt implements DueItem {
   isDropped = false;
   /** A transaction is putting it into the index. */
   isStoring = false;
-  /** The hook `handling` has seen this attempt. */
+  /** The `handling` hook has seen this attempt. */
   isAnnounced = false;
   /** It fires the earliest timer of its key, and has no offset. */
   isTimer = false;
   storeId = NOT_STORED;
   storedAs = AS_DELAYED;
   storedBytes = 0;
-  /** While it is delayed: when it is due, in wall time. In its line: since when it is there, in elapsed time. */
+  /** While it is delayed: when it is due, in wall time. Once it is in its line: when it joined, in elapsed time. */
   dueMs = 0;
-  /** Ascends along a line. */
+  /** Increases along a line. */
   turn = 0;
   heapIndex = -1;
   /** The next event of its line. */
@@ -96,7 +96,7 @@ export class Attempt implements DueItem {
     this.shrink();
   }
 
-  /** Lets go of the delivery while it waits, if its text can bring it back. */
+  /** Drops the delivery while it waits, if it can be restored from its text. */
   shrink(): void {
     if (this.#text !== null && this.phase === 'waiting') this.#delivery = null;
   }

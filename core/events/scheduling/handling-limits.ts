@@ -7,7 +7,7 @@
  */
 
 export interface Limits {
-  /** Most attempts at once; null: as many as the handler's threads and batches allow. */
+  /** The maximum number of concurrent attempts. With null, only the handler's threads and batches limit it. */
   readonly concurrent: number | null;
   readonly rate: Rate | null;
 }
@@ -112,9 +112,9 @@ export class AttemptLimiter {
 }
 
 export interface Rate {
-  /** Above 0. */
+  /** Must be positive. */
   readonly perSecond: number;
-  /** Most at once after a pause, 1 or more. */
+  /** How many attempts can start at once after an idle period. At least 1. */
   readonly burst: number;
 }
 

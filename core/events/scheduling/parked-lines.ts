@@ -12,14 +12,14 @@ export interface ParkedKey {
   readonly scope: 'key' | 'partition';
   readonly key: string | null;
   readonly partition: number;
-  /** Events of the key that wait, including the poison event. */
+  /** The number of waiting events with this key, including the poison event. */
   readonly waiting: number;
   readonly letter: DeadLetter;
 }
 
-/** Selects poison events: those that match every field given. Without fields: all. */
+/** Selects the poison events that match all given fields. With no fields, it selects all of them. */
 export interface ParkedSelection {
-  /** Null: events without a key. */
+  /** Null matches events without a key. */
   readonly key?: string | null;
   readonly partition?: number;
 }

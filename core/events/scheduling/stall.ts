@@ -1,12 +1,12 @@
 /** Decides why a pipeline is not moving, from facts about one moment. */
 
 /**
- * `source-failed`   its generator has failed, or its topic cannot be read
- * `loading`         it reads its state and waiting events
- * `commit-waits`    a transaction does not end: the ensemble or a broker is away, or a disk is full
- * `target-away`     its handler throws `UnavailableError`
- * `no-room`         events that wait have used up `inFlightMax`, and cannot move to the index
- * `slots-busy`      all slots wait for calls that do not end
+ * - `source-failed`: the generator has failed, or the topic cannot be read.
+ * - `loading`: the pipeline is loading its state and waiting events.
+ * - `commit-waits`: a transaction is stuck, because the ensemble or a broker is unavailable or a disk is full.
+ * - `target-away`: the handler throws `UnavailableError`.
+ * - `no-room`: waiting events have used up `inFlightMax`, and cannot move to the index.
+ * - `slots-busy`: all slots are occupied by calls that don't finish.
  */
 export const STALL_CAUSES = [
   'source-failed',

@@ -19,7 +19,7 @@ export interface DynamicObserver {
   leave(): void;
 }
 
-/** A part of the supervisor's options. */
+/** A subset of the supervisor's options. */
 interface EnsembleOptions {
   readonly replicas: readonly { readonly id: PeerId; readonly isVoter: boolean }[];
   readonly settings: ReplicaSettings;
@@ -36,7 +36,10 @@ export class DynamicObservers {
     this.#ensemble = ensemble;
   }
 
-  /** @param onPort  gets the ports, each for `openPortLink` @throws RangeError when all ids are used up */
+  /**
+   * @param onPort  receives each port, to pass to `openPortLink`
+   * @throws RangeError if all ids are in use
+   */
   join(onPort: (peer: PeerId, port: MessagePort) => void): DynamicObserver {
     const { replicas: members, settings, sessionSecret } = this.#ensemble;
     const replicas = members.map(({ id }) => id);

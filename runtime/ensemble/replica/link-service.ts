@@ -12,7 +12,7 @@ export interface ServedLink {
   readonly port: MessagePort;
   /** Where the service keeps its files. */
   readonly directory: string;
-  /** The link is for a port for Kafka clients, to be opened there; null: it is for the event log. */
+  /** The Kafka port to open for this link, or null if the link is for the event log. */
   readonly kafka: KafkaPort | null;
 }
 
@@ -21,14 +21,14 @@ export interface PinnedFile {
   readonly name: string;
   /** The path of a hard link to it. */
   readonly link: string;
-  /** How much of it counts; null: all. */
+  /** How many bytes to copy, or null for all. */
   readonly bytes: number | null;
 }
 
 export interface PinnedPartition {
   readonly topic: string;
   readonly partition: number;
-  /** Of its owner. */
+  /** The epoch of its owner. */
   readonly epoch: number;
   readonly files: readonly PinnedFile[];
   /** Why its files could not be pinned. */

@@ -15,9 +15,9 @@ export interface Rendezvous {
 }
 
 export interface RendezvousResult<Notes> {
-  /** Null: the rendezvous has failed. */
+  /** Null if the rendezvous failed. */
   readonly notes: Notes | null;
-  /** How long the thread stood still. */
+  /** How long the thread was paused. */
   readonly pauseMs: number;
 }
 

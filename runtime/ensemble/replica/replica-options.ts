@@ -35,7 +35,7 @@ export interface ReplicaIdentity {
   readonly observers: readonly PeerId[];
   readonly settings: ReplicaSettings;
   readonly sessionSecret: SessionSecret | null;
-  /** For tests: how far the time of sessions and znodes was moved on. Default: 0. */
+  /** For tests: how far the clock for sessions and znodes has been advanced. Default 0. */
   readonly clockAheadMs?: number;
 }
 

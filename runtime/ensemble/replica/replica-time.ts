@@ -13,11 +13,11 @@ export interface TestTime {
   readonly held: HeldTime | null;
 }
 
-/** A stopped clock. */
+/** A frozen clock. */
 export interface HeldTime {
   /** The time that it shows, in milliseconds since 1970. */
   readonly atMs: number;
-  /** When it was stopped, in the machine's time. */
+  /** When it was frozen, on the system clock. */
   readonly sinceMs: number;
 }
 

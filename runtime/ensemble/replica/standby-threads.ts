@@ -14,7 +14,7 @@ interface StandbyOptions {
   readonly storage: StandbyThreadData['storage'];
   /** Idle threads that have run replicas before. They are handed out first. */
   readonly parked?: readonly Worker[];
-  /** Takes the threads that come back. Default: none do, and an ensemble ends its threads when it closes. */
+  /** Receives returned threads. By default, an ensemble terminates its threads when it closes. */
   readonly onReturned?: (thread: Worker) => void;
   /** For tests and the build. */
   readonly start?: (data: StandbyThreadData) => Worker;
@@ -32,7 +32,7 @@ export class StandbyThreads {
     for (let index = 0; index < count; index++) this.#add(this.#start());
   }
 
-  /** Threads that wait for a replica. */
+  /** The number of threads waiting for a replica. */
   get count(): number {
     return this.#waiting.size;
   }
@@ -52,13 +52,13 @@ export class StandbyThreads {
     return this.#onReturned !== undefined;
   }
 
-  /** Takes back a parked thread, or ends it. */
+  /** Takes back a parked thread, or terminates it. */
   giveBack(thread: Worker): void {
     if (this.#onReturned === undefined) void thread.terminate();
     else this.#onReturned(thread);
   }
 
-  /** Ends the threads that were not taken. Resolves once they have ended. */
+  /** Terminates the unused threads. Resolves once they have exited. */
   async close(): Promise<void> {
     const spare = [...this.#waiting];
     for (const [, release] of spare) release();

@@ -21,16 +21,16 @@ export interface SupervisorOptions {
     readonly host: string;
     readonly isAdvertised: boolean;
     readonly clientPort: number;
-    /** For TLS; null: no such port. */
+    /** The TLS client port, or null. */
     readonly secureClientPort: number | null;
     readonly admin: AdminPorts;
-    /** The replica's directories; null: in memory. */
+    /** The replica's directories, or null if it runs in memory. */
     readonly place: ReplicaPlace | null;
   }[];
   readonly threads: StandbyThreads;
   readonly settings: ReplicaSettings;
   readonly storage: StorageSettings;
-  /** The snapshot that an ensemble in memory starts from; null: an empty tree. */
+  /** The snapshot that an in-memory ensemble starts from, or null for an empty tree. */
   readonly history: MemoryHistory | null;
   readonly sessionSecret: SessionSecret | null;
   readonly log: Log;
@@ -45,11 +45,11 @@ export interface SupervisorOptions {
 export interface SupervisedReplica {
   readonly id: PeerId;
   readonly role: RoleReport;
-  /** null until the port is open. */
+  /** Null until the port is open. */
   readonly clientPort: number | null;
-  /** For TLS; null until the port is open, or without one. */
+  /** The TLS client port. Null until it is open, or if there is none. */
   readonly secureClientPort: number | null;
-  /** null: the replica does not listen there. */
+  /** Null if the replica does not listen on this port. */
   readonly adminPort: number | null;
   readonly metricsPort: number | null;
   readonly isAlive: boolean;
@@ -92,7 +92,7 @@ const START_STEPS = {
 
 export interface StartingReplica {
   readonly id: PeerId;
-  /** null: it is serving. */
+  /** Null once it is serving. */
   readonly step: keyof typeof START_STEPS | null;
 }
 

@@ -31,7 +31,7 @@ const STUCK_AFTER_MS = 10_000;
 const ABSENT: RoleReport = { state: 'looking', active: false, leader: null, epoch: null, syncedBy: null };
 
 export class Supervisor {
-  /** For tests: how far threads that start from now on have the time of sessions and znodes moved on. */
+  /** For tests: how far the clock for sessions and znodes has been advanced. New threads start with this offset. */
   clockAheadMs = 0;
   readonly observers: DynamicObservers;
   readonly #options: SupervisorOptions;
@@ -95,7 +95,7 @@ export class Supervisor {
     }));
   }
 
-  /** Every replica listens and is active. */
+  /** Whether every replica is listening and active. */
   get isReady(): boolean {
     return this.#slots.every((slot) => slot.port !== null && slot.role.active);
   }
@@ -105,14 +105,14 @@ export class Supervisor {
     return this.#slots.map(({ id, role, step }) => ({ id, step: role.active && step === 'join' ? null : step }));
   }
 
-  /** Rejects when the replica has no thread at the moment. */
+  /** Rejects if the replica's thread is not running. */
   async control(id: PeerId): Promise<ControlLink<ReplicaControl>> {
     const { worker } = this.#slot(id);
     if (worker === null) throw new Error(`replica ${id} has no thread at the moment`);
     return await worker.control();
   }
 
-  /** Opens a link to a client endpoint or a service of a replica; null while the replica has no thread. */
+  /** Opens a link to a replica's client endpoint or one of its services. Returns null if its thread is not running. */
   openPort(id: PeerId, wanted: WantedLink): MessagePort | null {
     const { worker } = this.#slot(id);
     if (worker === null) return null;
@@ -121,7 +121,7 @@ export class Supervisor {
     return port1;
   }
 
-  /** Terminates a replica's thread without warning, like a crash. A new one takes its place. */
+  /** Terminates a replica's thread without warning, to simulate a crash. A new thread replaces it. */
   async kill(id: PeerId): Promise<void> {
     await this.#slot(id).worker?.terminate();
   }
@@ -144,7 +144,7 @@ export class Supervisor {
     for (const [one, other] of [...this.#cuts.values()]) this.heal(one, other);
   }
 
-  /** Shuts one replica down in order. A new thread takes its place. */
+  /** Shuts a replica down gracefully. A new thread replaces it. */
   async restart(id: PeerId, graceMs: number): Promise<void> {
     await this.#slot(id).worker?.stop(graceMs);
   }
@@ -165,13 +165,13 @@ export class Supervisor {
     this.#spawnAll();
   }
 
-  /** To be called after the last `park` or `stop`: returns the parked threads. */
+  /** Returns the parked threads. Call it after the last `park` or `stop`. */
   close(): void {
     this.#pulse.close();
     for (const thread of this.#parked.splice(0)) this.#options.threads.giveBack(thread);
   }
 
-  /** Shuts all replicas down in order, and terminates those that take longer than `graceMs`. */
+  /** Shuts all replicas down gracefully, and terminates those that take longer than `graceMs`. */
   async stop(graceMs: number): Promise<void> {
     this.#isStopping = true;
     this.#restarts.close();

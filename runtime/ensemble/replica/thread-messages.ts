@@ -25,13 +25,13 @@ import type { HeldTime } from './replica-time.ts';
 export interface ReplicaSettings extends Omit<EnsembleConfig, 'servers'> {
   readonly initLimitMs: number;
   readonly auth: AuthSettings;
-  /** null: no port uses TLS. */
+  /** Null if no port uses TLS. */
   readonly tls: TlsSettings | null;
-  /** Set by tests that stop the time of sessions and znodes. Default: it runs. */
+  /** Set by tests that freeze the clock for sessions and znodes. Default: real time. */
   readonly held?: HeldTime | null;
 }
 
-/** A replica's HTTP ports for operators and monitors. 0: any free port; null: none. */
+/** A replica's HTTP ports for operators and monitoring. 0 picks a free port, and null disables it. */
 export interface AdminPorts {
   readonly host: string;
   readonly adminPort: number | null;
@@ -42,7 +42,7 @@ export interface AdminPorts {
 export interface StandbyThreadData {
   /** The storage code to load in advance. */
   readonly storage: ReplicaThreadData['storage']['type'];
-  /** Whether the thread keeps V8's code for later threads when it ends. Default false. */
+  /** Whether the thread saves V8's code cache for later threads when it exits. Default false. */
   readonly keepsCode?: boolean;
 }
 
@@ -56,7 +56,7 @@ export interface ReplicaThreadData {
   readonly sessionSecret: SessionSecret | null;
   /** 0: any free port. */
   readonly clientPort: number;
-  /** The same for TLS; null: no such port. */
+  /** The TLS client port: 0 for any free port, or null for none. */
   readonly secureClientPort: number | null;
   readonly admin: AdminPorts;
   /** Whether its metrics include those of the whole process. True for one replica only, so that sums are right. */
@@ -70,12 +70,12 @@ export interface ReplicaThreadData {
         readonly epoch: number;
       };
   /**
-   * One counter for each replica, shared between the threads, which the replica's thread increments as long as it makes
-   * progress. -1: the thread is busy with a long task, and shows no pulse until that is done.
+   * One shared counter per replica, which its thread increments as long as it makes progress. It is -1 while the thread
+   * is busy with a long task and cannot send a pulse.
    */
   readonly pulses: Int32Array;
   readonly pulseIndex: number;
-  /** For tests: how far the time of sessions and znodes was moved on. Otherwise 0. */
+  /** For tests: how far the clock for sessions and znodes has been advanced. Otherwise 0. */
   readonly clockAheadMs: number;
   readonly control: MessagePort;
 }
@@ -124,11 +124,11 @@ export type FromReplicaThread =
   /** The replica cannot continue, and its thread ends. */
   | { readonly type: 'failed'; readonly error: PlainError };
 
-/** The answer to `inspect`. */
+/** The result of `inspect`. */
 export interface ReplicaStatus {
   readonly id: PeerId;
   readonly role: RoleReport;
-  /** As 0x… */
+  /** In hex, with the prefix 0x. */
   readonly zxid: string;
   readonly znodeCount: number;
   readonly sessionCount: number;
@@ -138,7 +138,7 @@ export interface ReplicaStatus {
 
 /** A client that is connected to a replica. */
 export interface ConnectionReport {
-  /** As 0x… */
+  /** In hex, with the prefix 0x. */
   readonly session: string;
   /** `address:port`; port 0 for clients inside the process. */
   readonly peer: string;
@@ -150,11 +150,11 @@ export interface ConnectionReport {
   readonly sent: number;
   readonly averageLatencyMs: number;
   readonly maxLatencyMs: number;
-  /** Paths of its session's ephemeral znodes, the first `EPHEMERALS_MAX`. */
+  /** The paths of its session's ephemeral znodes, up to `EPHEMERALS_MAX`. */
   readonly ephemerals: readonly string[];
 }
 
-/** How far a replica has come. */
+/** A replica's progress. */
 export interface ReplicaPosition {
   readonly role: RoleReport;
   /** The last txn in its tree. */
@@ -171,20 +171,22 @@ export interface PinnedReplica extends ReplicaPosition {
 /** Calls to a replica's thread, by comlink. */
 export interface ReplicaControl extends Record<string, (...parameters: never[]) => unknown> {
   inspect(): ReplicaStatus;
-  /** The clients that are connected here, at most `max` of them. */
+  /** Up to `max` of the clients connected to this replica. */
   connections(max: number): ConnectionReport[];
-  /** The sessions of clients here that watch a znode or its children. */
+  /** The sessions on this replica that watch a znode or its children. */
   watchers(path: string): string[];
   position(): ReplicaPosition;
-  /** For a backup: stops together with the other replicas, and then pins the files that its partitions had at that moment. */
+  /**
+   * For a backup: pauses together with the other replicas, then pins the files that its partitions had at that moment.
+   */
   pin(rendezvous: Rendezvous, linkPrefix: string): Promise<RendezvousResult<PinnedReplica>>;
-  /** Shuts the replica down in order. The thread ends afterwards. */
+  /** Shuts the replica down gracefully. The thread then exits. */
   stop(): Promise<void>;
-  /** The same, but the thread stays and waits for another `begin`. In memory only. */
+  /** Like `stop`, but the thread stays and waits for another `begin`. Only for in-memory replicas. */
   park(): Promise<void>;
   // The rest is for tests:
 
-  /** Blocks the thread for that time, as an endless loop would. */
+  /** Blocks the thread for `ms`, as an endless loop would. */
   freeze(ms: number): void;
   snapshot(): MemoryHistory;
   /** Closes the link to this peer. */
@@ -194,8 +196,8 @@ export interface ReplicaControl extends Record<string, (...parameters: never[]) 
   /** See ReplicaHost.advance. If this replica leads, it resolves when all resulting changes are committed. */
   advance(ms: number, alive: readonly SessionId[]): Promise<void>;
   /**
-   * Expires a session, and resolves when that is committed. False: this replica is not the leader, or there is no such
-   * session.
+   * Expires a session, and resolves when that is committed. Returns false if this replica is not the leader, or the
+   * session does not exist.
    */
   expire(session: SessionId): Promise<boolean>;
 }

@@ -3,16 +3,16 @@
 import type { KafkaMechanism } from './kafka-settings.ts';
 import type { TlsSettings } from './tls-settings.ts';
 
-/** Where a replica listens, and how clients prove who they are. */
+/** Where a replica listens, and how clients authenticate. */
 export interface KafkaEndpoint {
-  /** The replica. */
+  /** The replica's id. */
   readonly broker: number;
   readonly host: string;
   /** 0: any free port. */
   readonly port: number;
-  /** null: without TLS. */
+  /** Null without TLS. */
   readonly tls: TlsSettings | null;
-  /** null: without authentication. */
+  /** Null without authentication. */
   readonly sasl: {
     readonly mechanisms: readonly KafkaMechanism[];
     /** Passwords by user. */
@@ -22,6 +22,6 @@ export interface KafkaEndpoint {
 
 export interface KafkaPort extends KafkaEndpoint {
   readonly clusterId: string;
-  /** The names of the APIs that the main thread answers. */
+  /** The names of the APIs that the main thread serves. */
   readonly relayed: readonly string[];
 }

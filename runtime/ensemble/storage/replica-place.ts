@@ -6,7 +6,7 @@
 export const VERSION_DIRECTORY = 'version-2';
 
 export interface ReplicaPlace {
-  /** Contains myid, version-2, and the mark `resync` (quarantine.ts). */
+  /** Contains myid, version-2, and the `resync` marker (quarantine.ts). */
   readonly replicaPath: string;
   /** Contains version-2 with the logs. May be the same as `replicaPath`. */
   readonly logPath: string;

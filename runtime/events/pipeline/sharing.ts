@@ -15,15 +15,15 @@ import type { CheckedPipeline } from './config/check-pipelines.ts';
 export interface GeneratorLease {
   /** Aborted when it is lost. */
   readonly signal: AbortSignal;
-  /** Whether it is this process's at this moment, judged by the clock. */
+  /** Whether this process still holds it, according to the clock. */
   readonly isHeld: boolean;
   /** See `StepContext`. */
   readonly standbySince: number;
-  /** Fails in a transaction once another process can have it. */
+  /** An operation that fails its transaction once another process can hold the lease. */
   readonly check: ZnodeOp;
 }
 
-/** What this process and its machine are called among the others; fit for the name of a znode. */
+/** The names of this process and its machine among the sharing processes. They are valid znode names. */
 export interface SharingNames {
   readonly process: string;
   readonly machine: string;

@@ -35,7 +35,10 @@ import {
 import type { RegistryStore } from './registry-store.ts';
 import { candidateOf, parsedOf, problemsOf, register } from './schema-registry.ts';
 
-/** @param path  with its query, percent-encoded @throws RegistryError; an error of the ensemble or the network */
+/**
+ * @param path  percent-encoded, including the query
+ * @throws RegistryError, or an ensemble or network error
+ */
 export type RegistryApi = (method: string, path: string, body?: unknown) => Promise<unknown>;
 
 /** A response that is not to be encoded as JSON. */

@@ -48,7 +48,7 @@ export class SchemaCache {
     });
   }
 
-  /** @throws RegistryError unless the schema is a version of the subject, if only a soft-deleted one */
+  /** @throws RegistryError unless the schema is a version of the subject. Soft-deleted versions count. */
   checkVersion(id: number, subject: string): Promise<void> {
     return this.#members.get(`${id} ${subject}`, async () => {
       const uses = await this.#api('GET', `/schemas/ids/${id}/versions?deleted=true`);
@@ -57,7 +57,7 @@ export class SchemaCache {
     });
   }
 
-  /** The id of the subject's latest version. While the registry is away: of the latest that is known. */
+  /** The id of the subject's latest version, or of the latest known one while the registry is unavailable. */
   latest(subject: string): Promise<number> {
     return this.#latest.get(subject, async () => {
       try {
@@ -72,7 +72,7 @@ export class SchemaCache {
     });
   }
 
-  /** The next `latest` asks the registry. */
+  /** Makes the next call of `latest` query the registry. */
   forgetLatest(subject: string): void {
     this.#latest.forget(subject);
   }

@@ -7,7 +7,7 @@ import { consoleLog } from './pipeline-log.ts';
 
 export interface Seams {
   readonly clock: Clock;
-  /** 0 ≤ chance < 1. */
+  /** A random number in [0, 1). */
   readonly random: () => number;
   readonly log: PluginLog;
   /** Calls back once, after `ms`; returns a function that cancels it. Default: `systemTimer`. */

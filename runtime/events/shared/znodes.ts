@@ -5,12 +5,12 @@ import { EnsembleError, isOutcome } from '../../../core/kit/errors.ts';
 import { type Repeat, writeOnce } from '../../client/requests/exactly-once.ts';
 
 export interface Znodes {
-  /** Null if there is no such znode. Sees at least what this process has committed before. */
+  /** Returns null if the znode does not exist. Reflects at least everything that this process has committed. */
   read(path: string): Promise<ZnodeValue | null>;
   /**
-   * Applies all operations or none, as one ZooKeeper transaction. `conflict`: a znode had another version, or existed or was
-   * missing unexpectedly (BAD_VERSION, NODE_EXISTS, NO_NODE), and nothing happened. Rejects with an error that has
-   * `retryable` and `applied` for anything else.
+   * Applies the operations atomically, as one ZooKeeper transaction. Returns `conflict`, with nothing applied, if a
+   * version does not match or a znode is unexpectedly present or missing (BAD_VERSION, NODE_EXISTS, NO_NODE). Any other
+   * failure rejects with an error that has `retryable` and `applied`.
    */
   commit(ops: readonly ZnodeOp[]): Promise<'committed' | 'conflict'>;
 }

@@ -23,7 +23,7 @@ export class ControlDownError extends Error {
 }
 
 export interface ControlLink<Api> {
-  /** @throws the error of the method, with name, code and fields; ControlDownError if the other thread has ended */
+  /** @throws the method's error, with its name, code and fields; ControlDownError if the other thread has exited */
   call<Name extends keyof Api & string>(
     method: Name,
     ...parameters: Api[Name] extends (...parameters: infer Parameters) => unknown ? Parameters : never

@@ -9,59 +9,66 @@
 import type { JuteWriter } from '../../../core/kit/jute-writer.ts';
 
 /**
- * `closed`: by this end. `peer`: the other end closed it, or its thread ended. `slow`: `queueBytesMax` was reached,
- * the peer takes too little. `cut`: fault injection. `lossy`: an injected fault lost frames, so the rest may not follow.
+ * Why a link went down.
+ * - `closed`: this end closed it.
+ * - `peer`: the other end closed it, or its thread exited.
+ * - `slow`: the peer reads too slowly, so the queue reached `queueBytesMax`.
+ * - `cut`: fault injection.
+ * - `lossy`: an injected fault dropped frames, so later ones must not be delivered.
  */
 export type LinkDownReason = 'closed' | 'peer' | 'slow' | 'cut' | 'lossy';
 
-/** @param bytes  never reused by the bus: keep views as long as you like  @param start, end  where the frame lies in it */
+/**
+ * @param bytes  never reused by the bus, so you can keep views of it
+ * @param start, end  the frame's range in `bytes`
+ */
 export type FrameListener = (bytes: Buffer, start: number, end: number) => void;
 
 /**
- * One end of a link. To send: `beginFrame`, write with the writer it returns, `endFrame`. Frames leave with the next
- * `flush`, or by themselves when the current callback ends.
+ * One end of a link. To send a frame, call `beginFrame`, write to the returned writer, and call `endFrame`. Frames are
+ * sent on the next `flush`, or automatically when the current callback ends.
  */
 export interface Link {
-  /** The writer to append one frame's bytes to; not to be reset, and not to be used after `endFrame`. */
+  /** Returns the writer for one frame. Don't reset it, and don't use it after `endFrame`. */
   beginFrame(): JuteWriter;
   endFrame(): void;
-  /** A frame whose bytes exist already; they are copied. */
+  /** Sends a copy of these bytes as one frame. */
   send(bytes: Uint8Array): void;
-  /** Posts what was gathered. A host calls it at the end of its turn: one post for all frames. */
+  /** Posts all buffered frames in one message. A host calls it at the end of its turn. */
   flush(): void;
 
-  /** Bytes sent that the peer has not taken yet. */
+  /** Bytes sent that the peer has not consumed yet. */
   readonly queuedBytes: number;
-  /** False while so much is queued that a sender who can wait should (`writableBytes`). */
+  /** False while the queue is so full that senders should wait if they can (`writableBytes`). */
   readonly writable: boolean;
   readonly isUp: boolean;
 
   /** Frames start to arrive once a listener is set. One listener; setting another replaces it. */
   onFrames(listener: FrameListener): void;
-  /** Called after the last frame of each batch: the place for a host's turn. */
+  /** Called after the last frame of each batch. A host runs its turn here. */
   onBatchEnd(listener: () => void): void;
-  /** Called once, after every frame that arrived. */
+  /** Called once, after all received frames have been delivered. */
   onDown(listener: (reason: LinkDownReason) => void): void;
   /** Called when `writable` becomes true again. */
   onWritable(listener: () => void): void;
 
-  /** Holds incoming frames back: the peer's queue fills, not this thread's. */
+  /** Stops delivering incoming frames, so they queue up at the peer instead of in this thread. */
   pause(): void;
   resume(): void;
-  /** Sends what is gathered as far as the peer has room for it, then takes the link down. Idempotent. */
+  /** Sends as many buffered frames as the peer has room for, then closes the link. Idempotent. */
   close(): void;
 
-  /** Fault injection, for what this end sends; both ends for both directions. See link-faults.ts. */
+  /** Injects a fault into what this end sends. Call it on both ends for both directions. See link-faults.ts. */
   inject(fault: LinkFault): void;
   heal(): void;
 }
 
 export type LinkFault =
-  /** Discards what is sent. Healing takes the link down (`lossy`), because a gap may never be followed by more. */
+  /** Discards what is sent. Healing takes the link down (`lossy`), because no frame may follow a gap. */
   | { readonly type: 'drop' }
-  /** Delivers everything so many milliseconds later, in order. */
+  /** Delays all frames by `ms`, in order. */
   | { readonly type: 'delay'; readonly ms: number }
-  /** Holds everything back, in order, until it heals; `queueBytesMax` still holds. */
+  /** Holds all frames back, in order, until it heals. `queueBytesMax` still applies. */
   | { readonly type: 'freeze' }
   /** Takes the link down at once. */
   | { readonly type: 'cut' };

@@ -10,7 +10,7 @@ import { invariant } from '../../../core/kit/assert.ts';
 import { makeLinkPorts } from './link-ports.ts';
 import type { EndpointName } from './message-bus.ts';
 
-/** Gives the endpoint its end of a link to `peer`; usually by a message that transfers the port. */
+/** Gives an endpoint its end of a link to `peer`, usually in a message that transfers the port. */
 export type DeliverPort = (peer: EndpointName, port: MessagePort) => void;
 
 export class Switchboard {
@@ -30,7 +30,7 @@ export class Switchboard {
     this.#endpoints.delete(endpoint);
   }
 
-  /** Joins two attached endpoints by a new link. */
+  /** Connects two attached endpoints with a new link. */
   connect(a: EndpointName, b: EndpointName): void {
     const deliverA = this.#endpoints.get(a);
     const deliverB = this.#endpoints.get(b);
@@ -43,7 +43,7 @@ export class Switchboard {
     deliverB(a, port2);
   }
 
-  /** Joins `endpoint` to every other one whose name passes. */
+  /** Connects `endpoint` to every other endpoint whose name matches. */
   connectToAll(endpoint: EndpointName, matches: (other: EndpointName) => boolean): void {
     for (const other of this.#endpoints.keys()) if (other !== endpoint && matches(other)) this.connect(endpoint, other);
   }

@@ -12,11 +12,11 @@ export interface AuthPolicy {
   readonly hash: Hash;
   /** Must be unpredictable. */
   readonly randomBytes: (count: number) => Uint8Array;
-  /** For ids of the scheme `digest`; null: disabled. */
+  /** The algorithm for ids of the `digest` scheme, or null to disable the scheme. */
   readonly digestAlgorithm: HashAlgorithm | null;
   /** `super:<hash>`: the digest of the superuser. */
   readonly superDigest: string | null;
-  /** Passwords by user, for SASL DIGEST-MD5; null: disabled. */
+  /** Passwords by user, for SASL DIGEST-MD5, or null to disable it. */
   readonly saslUsers: ReadonlyMap<string, string> | null;
   /** SASL users that are superusers. */
   readonly saslSuperUsers: ReadonlySet<string>;
@@ -26,9 +26,9 @@ export interface AuthPolicy {
   readonly hasCertificates: boolean;
   /** The subject of the superuser's certificate. */
   readonly x509SuperUser: string | null;
-  /** The names by which clients may ask for this ensemble; null: disabled. */
+  /** The names by which clients can ask for this ensemble, or null to disable the check. */
   readonly ensembleNames: ReadonlySet<string> | null;
-  /** Clients need an identity of one of these schemes before they are served; null: none. */
+  /** Clients must authenticate with one of these schemes before they are served. Null requires nothing. */
   readonly enforcedSchemes: ReadonlySet<string> | null;
 }
 

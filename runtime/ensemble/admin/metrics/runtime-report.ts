@@ -6,8 +6,8 @@
 import type { PeerId } from '../../../../core/kit/ids.ts';
 
 /**
- * `degraded` and `failing` are reported by the generator itself: it still generates, or it retries. `ended` and
- * `failed` (it threw an error) are final. `standby`: another process runs it, and this one would take over.
+ * A generator's state. The generator itself reports `degraded` (still generating) and `failing` (retrying). `ended` and
+ * `failed` (it threw) are final. `standby` means that another process runs it, and this one is ready to take over.
  */
 export type GeneratorState = 'running' | 'degraded' | 'failing' | 'ended' | 'failed' | 'standby' | 'no generator';
 
@@ -15,7 +15,7 @@ export interface RuntimeReport {
   readonly replicas: readonly {
     readonly id: PeerId;
     readonly isAlive: boolean;
-    /** Threads that replaced one that had ended. */
+    /** The number of threads that were replaced after they exited. */
     readonly restarts: number;
   }[];
   readonly pipelines: readonly {
@@ -47,7 +47,7 @@ export interface RuntimeReport {
     readonly oldestMs: number | null;
     readonly calls: number;
     readonly callsMs: number;
-    /** Why it is not moving. */
+    /** Why it is stalled. */
     readonly stall: { readonly cause: string; readonly detail: string } | null;
   }[];
   readonly topics: readonly {
@@ -55,13 +55,13 @@ export interface RuntimeReport {
     readonly published: number;
     readonly dropped: number;
   }[];
-  /** Of groups at external brokers, for the partitions that this process reads. */
+  /** The lag of groups on external brokers, for the partitions that this process reads. */
   readonly brokerLags?: readonly { readonly group: string; readonly topic: string; readonly lag: number }[];
   /** Absent until something uses the event log. */
   readonly eventLog?: EventLogReport;
 }
 
-/** The part of the pipelines; empty while none run. */
+/** The pipelines' part of the report. Empty while no pipeline runs. */
 export type PipelinesReport = Pick<RuntimeReport, 'pipelines' | 'topics' | 'brokerLags' | 'eventLog'>;
 
 export const NO_PIPELINES: PipelinesReport = Object.freeze({ pipelines: [], topics: [] });

@@ -46,7 +46,7 @@ interface HandlerFactory {
   readonly name: string;
   readonly plugin: string;
   readonly config: HandlerConfig;
-  /** As the configuration says, or else the plugin. */
+  /** From the configuration, or else from the plugin. */
   readonly concurrency: number;
   readonly hasState: boolean;
   open(context: StepContext): Promise<HandlerRunner>;

@@ -9,22 +9,22 @@ import type { Attempt } from '../../../../core/events/scheduling/attempt.ts';
 import type { DoneOutcome, Outcome } from './outcome.ts';
 
 export interface HandlerRunner {
-  /** `batch`: a result covers several events. Known once the runner is ready. */
+  /** With `batch`, one result covers several events. Known once the runner is ready. */
   readonly unit: 'event' | 'batch';
-  /** `partition`: each batch builds on the one before, so a partition is one line whatever its keys. */
+  /** With `partition`, each batch builds on the previous one, so a partition is one queue regardless of keys. */
   readonly order: 'key' | 'partition';
   readonly load: RunnerLoad;
-  /** Resolves once the handler is loaded wherever it runs; rejects if it cannot be. */
+  /** Resolves once the handler is loaded on all its threads. Rejects if loading fails. */
   ready(): Promise<void>;
   /** Sets the one listener. It is also called without outcomes when a slot has become free, and never from within `feed`. */
   listen(onOutcomes: (outcomes: readonly Outcome[]) => void): void;
-  /** Takes what it has room for. */
+  /** Takes as many events as it has room for. */
   feed(source: RunSource): void;
   /** Returns the events that it has taken and not started. */
   recall(): void;
   /** Aborts the signals of the running events that match. */
   abort(matches: (attempt: Attempt) => boolean, reason: string): void;
-  /** Does what is due because time has passed; null: nothing was. Called regularly, while nothing else is uncommitted. */
+  /** Runs time-based work, and returns null if nothing was due. Called regularly, while nothing else is uncommitted. */
   tick?: (() => Promise<DoneOutcome | null>) | undefined;
   /** Ends running events. Idempotent. */
   close(): Promise<void>;
@@ -34,15 +34,18 @@ export interface RunnerLoad {
   /** How many events, or batches, can run at once, and how many do. */
   readonly slots: number;
   readonly running: number;
-  /** The recent mean duration of a call; null before the first. */
+  /** The mean duration of recent calls. Null before the first call. */
   readonly meanMs: number | null;
   /** Since the start: finished calls, their duration, and the part of it that they spent waiting. */
   readonly calls: number;
   readonly totalMs: number;
   readonly waitedMs: number;
-  /** Threads that ended and were replaced. */
+  /** Threads that exited and were replaced. */
   readonly restarts: number;
-  /** For a runner that retries by itself: failed attempts since the start, events that pause now, and why their target is away. */
+  /**
+   * For a runner that retries internally: failed attempts since the start, events waiting for a retry, and why their
+   * target is unavailable.
+   */
   readonly inner?: { readonly retried: number; readonly retrying: number; readonly away: string | null };
 }
 

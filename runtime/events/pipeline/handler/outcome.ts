@@ -6,11 +6,11 @@ import type { RepliedResult } from '../../../../core/events/results/reply.ts';
 import type { Attempt } from '../../../../core/events/scheduling/attempt.ts';
 
 export type Outcome =
-  /** Each succeeded without an effect. Settling costs more than most handlers do, so these come as one. */
+  /** These succeeded without effects. Settling costs more than most handlers, so they are reported together. */
   | { readonly status: 'plain'; readonly attempts: readonly Attempt[] }
   | DoneOutcome
   | FailedOutcome
-  /** Not attempted, or interrupted through no fault of theirs: they run again as the same attempt. */
+  /** These were not attempted, or were interrupted from outside. They run again without using up an attempt. */
   | { readonly status: 'returned'; readonly attempts: readonly Attempt[] };
 
 /** The result of one event, or of a whole batch. */
@@ -18,13 +18,13 @@ export interface DoneOutcome {
   readonly status: 'done';
   readonly attempts: readonly Attempt[];
   readonly result: RepliedResult;
-  /** The key's state and timers after the event: see key-record.ts. Undefined: unchanged. */
+  /** The key's state and timers after the event (see key-record.ts), or undefined if unchanged. */
   readonly record?: string | null | undefined;
   /** Operator state that is committed or rolled back with the result. */
   readonly staged?: StagedState;
   /** Dead letters of events that operators derived from these; written in the same transaction. */
   readonly letters?: readonly DeadLetter[];
-  /** Derived events that were given up without a dead letter. */
+  /** The number of derived events that were dropped without a dead letter. */
   readonly skipped?: number;
   /** How many of the attempts were discarded by an operator, or given up by the handler after it. They do not count as handled. */
   readonly unhandled?: number;
@@ -37,7 +37,7 @@ export interface FailedOutcome {
   readonly failure: Failure;
   /** The plugin that failed. Default: the handler. */
   readonly by?: StepName;
-  /** The call timed out and still runs. Resolves when it has ended, or is given up; its key waits for that. */
+  /** The call timed out and is still running. Resolves when it finishes or is abandoned; its key waits until then. */
   readonly lingering?: Promise<void>;
 }
 
@@ -46,7 +46,7 @@ export interface StepName {
   readonly hook: string;
 }
 
-/** One callback is called, once, in the order of the outcomes; none if the pipeline closes first. */
+/** Exactly one callback is called, once, in outcome order. Neither is called if the pipeline closes first. */
 interface StagedState {
   /** Partitions that must still be assigned to this member, even if none of their deliveries is settled. */
   readonly partitions: readonly number[];

@@ -15,11 +15,11 @@ import { importDefault } from '../../../kit/default-export.ts';
 import { EDIT_MARK, installHooks } from './module-hooks.ts';
 
 export interface PluginCode {
-  /** The main thread imports the module by this. */
+  /** The address by which the main thread imports the module. */
   readonly address: string;
-  /** The same for the same files with the same content. */
+  /** A hash that is equal for the same files with the same content. */
   readonly digest: string;
-  /** By URL. Threads share the memory. */
+  /** File contents by URL, in memory that threads share. */
   readonly files: ReadonlyMap<string, Uint8Array>;
   /** URLs of files that this code is the first to import. */
   readonly fresh: readonly string[];

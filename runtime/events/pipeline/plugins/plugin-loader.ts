@@ -42,7 +42,7 @@ export interface LoadedPlugin {
   /** Its name in the configuration. */
   readonly specifier: string;
   readonly source: PluginSource;
-  /** Null: the plugin declares none. */
+  /** Null if the plugin declares no version. */
   readonly version: string | null;
 }
 
@@ -51,7 +51,7 @@ interface LoaderOptions {
   readonly directory: string;
   readonly thread: 'main' | 'handler';
   readonly log: PluginLog;
-  /** Receives hook failures that stop nothing. */
+  /** Receives non-fatal hook errors. */
   readonly report: (error: PluginError) => void;
   /** Limits the time that plugins may take in their hooks. Default: no limit. */
   readonly deadline?: Deadline;
@@ -141,7 +141,7 @@ export class PluginLoader {
   }
 
   /**
-   * @param as  name of the plugin here. Default: its own
+   * @param as  the name to register the plugin under. Default: its own
    * @returns the plugin's name @throws PluginError, with the specifier while the name is still unknown
    */
   async loadSource(

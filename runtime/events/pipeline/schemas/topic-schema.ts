@@ -16,7 +16,7 @@ import { isFinal, type SchemaCache } from '../../registry/schema-cache.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { Validator } from './validator.ts';
 
-/** An event, or why the schema refuses it. */
+/** An event, or why the schema rejects it. */
 export type Checked = CloudEvent | string;
 
 export interface TopicSchema {
@@ -24,7 +24,9 @@ export interface TopicSchema {
   readonly encodes: boolean;
   /** The event as the topic stores it. */
   write(event: CloudEvent): Checked | Promise<Checked>;
-  /** The event as handlers get it. @param timeMs  of its record; undefined: the topic stores no records */
+  /**
+   * The event as handlers get it. @param timeMs  the record's timestamp, or undefined if the topic stores no records
+   */
   read(event: CloudEvent, timeMs: number | undefined): Checked | Promise<Checked>;
   /** The registry that has the schemas of its records. */
   readonly registry: RegisteredSchema;
@@ -36,11 +38,11 @@ interface RegisteredOptions {
   readonly subject: string;
   /** Whether records may have schemas of other subjects. */
   readonly anySubject: boolean;
-  /** Of the schema that encodes; null: the subject's latest version. */
+  /** The id of the schema to encode with, or null for the subject's latest version. */
   readonly id: number | null;
   readonly message: string | null;
   readonly seams: Seams;
-  /** Ends the wait for the registry. */
+  /** Cancels waiting for the registry. */
   readonly signal: AbortSignal;
 }
 
@@ -51,7 +53,7 @@ export class RegisteredSchema implements TopicSchema {
   readonly encodes = true;
   readonly registry = this;
   readonly schemas: SchemaCache;
-  /** Why events wait for the registry; null: they do not. */
+  /** Why events are waiting for the registry, or null if they are not. */
   problem: string | null = null;
   readonly #options: RegisteredOptions;
   #waits = true;
@@ -61,12 +63,12 @@ export class RegisteredSchema implements TopicSchema {
     this.schemas = options.schemas;
   }
 
-  /** From now on, calls reject if the registry is away. */
+  /** Makes calls reject instead of waiting while the registry is unavailable. */
   stopWaiting(): void {
     this.#waits = false;
   }
 
-  /** A record that is passed on keeps its bytes, if they are right for this topic. */
+  /** A forwarded record keeps its bytes if they are valid for this topic. */
   async write(event: CloudEvent): Promise<Checked> {
     if (isTombstone(event)) return event;
     const passed = frameIn(event) === null ? null : await this.read(event);

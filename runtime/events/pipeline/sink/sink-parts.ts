@@ -17,7 +17,7 @@ import type { Topics } from '../topics.ts';
 export interface SinkReplies {
   /** The name by which requests address this pipeline. */
   readonly topic: string;
-  /** Null: replies stay in this process. Never rejects. */
+  /** Returns null if replies stay in this process. Never rejects. */
   open(): Promise<Topic | null>;
   /** Hands a committed reply to its caller, if that is in this process. */
   deliver(reply: Reply): void;
@@ -26,7 +26,7 @@ export interface SinkReplies {
 export interface SinkOptions {
   readonly pipeline: string;
   readonly topic: string;
-  /** Named in failures that have no plugin of their own. */
+  /** The step to blame for failures that name no plugin. */
   readonly step: StepName;
   readonly handler: HandlingConfig;
   /** Whether the handler has state and timers. */

@@ -24,7 +24,7 @@ export interface TimerOfKey extends KeyTimer {
 }
 
 export interface KeySelection {
-  /** Null: all keys. */
+  /** Null selects all keys. */
   readonly key: string | null;
   readonly limit: number;
 }
@@ -63,7 +63,7 @@ export class KeyStates {
     this.attach(sink, topic);
   }
 
-  /** A reload has made a new sink. */
+  /** Switches to the new sink after a reload. */
   attach(sink: Sink, topic: Topic): void {
     const isOtherStore = sink.store !== this.#sink.store;
     this.#sink = sink;
@@ -75,12 +75,12 @@ export class KeyStates {
     for (const [key, watchers] of this.#watchers) for (const watcher of watchers) this.#greet(key, watcher);
   }
 
-  /** Undefined: the key has no state. */
+  /** Returns undefined if the key has no state. */
   async stateOf(key: string): Promise<unknown> {
     return parseKeyRecord(await this.#recordOf(key)).state;
   }
 
-  /** The present state, then each other one that is committed. Cold; completes when the pipeline is removed or closed. */
+  /** Emits the current state, then each committed change. Cold; completes when the pipeline is removed or closed. */
   stateOf$(key: string): Observable<unknown> {
     return new Observable((subscriber) => {
       if (this.#ending.signal.aborted) return subscriber.complete();

@@ -27,9 +27,9 @@ import type { Topics } from '../topics.ts';
 const EVENT_BYTES = 200;
 
 /**
- * `durable`  the propagator has transactions, `scan` and `progress`
- * `memory`   the propagator keeps nothing across a restart either
- * `none`     a durable propagator without those: an event that is settled could be lost
+ * - `durable`: the propagator has transactions, `scan` and `progress`.
+ * - `memory`: the propagator also loses its events on a restart.
+ * - `none`: a durable propagator without those features, so a settled event could be lost.
  */
 export type StoreKind = 'durable' | 'memory' | 'none';
 
@@ -47,7 +47,7 @@ export interface LoadedPartition {
   readonly keys: Map<string, string>;
 }
 
-/** An event as the index will have it, and the changes of the topic for that. */
+/** An event as the index will store it, and the topic changes that do that. */
 export interface Encoded {
   readonly stored: StoredEvent;
   readonly events: readonly CloudEvent[];
@@ -59,7 +59,7 @@ export class PipelineStore {
   readonly keys = new KeyTable();
   /** The partitions that are loaded, each with the number of its assignment. */
   readonly assignments = new Map<number, number>();
-  /** Waiting events between two sinks. */
+  /** Waiting events on their way from one sink to its replacement. */
   handedOver: readonly RestoredEvent[] = [];
   /** Waiting events that a seek has cleared, and that are still in the topic. */
   readonly cleared: StoreRecord[] = [];
@@ -75,7 +75,7 @@ export class PipelineStore {
     this.#options = options;
   }
 
-  /** Calls back with each committed record. @returns how to stop that */
+  /** Calls the listener with each committed record. @returns a function that removes the listener */
   onCommitted(listener: (key: string, record: string | null) => void): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
@@ -87,9 +87,10 @@ export class PipelineStore {
   }
 
   /**
-   * Reads what is committed for these partitions. A failed read starts over for as long as the pipeline lives: waiting is better
-   * than working with half a state.
-   * @param has  which partitions  @throws the signal's reason
+   * Reads the committed data of these partitions. A failed read is retried for as long as the pipeline lives, because
+   * waiting is better than working with partial state.
+   * @param has  selects the partitions
+   * @throws the signal's reason
    */
   async read(
     has: (partition: number) => boolean,
@@ -104,13 +105,13 @@ export class PipelineStore {
     });
   }
 
-  /** The committed records of all keys, from the topic. @throws what the propagator does */
+  /** Reads the committed records of all keys from the topic. @throws any error from the propagator */
   async readKeys(signal: AbortSignal): Promise<ReadonlyMap<string, string>> {
     const found = await this.#scan(() => true, signal);
     return new Map([...found.values()].flatMap(({ keys }) => [...keys]));
   }
 
-  /** Takes over what `read` has found. @returns the partition's waiting events, by ascending id */
+  /** Installs what `read` found. @returns the partition's waiting events, by ascending id */
   install(partition: number, { waiting, keys }: LoadedPartition, seek: number): readonly RestoredEvent[] {
     for (const [key, record] of keys) this.commitKey(partition, key, record);
     const events: RestoredEvent[] = [];

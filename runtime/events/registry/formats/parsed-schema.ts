@@ -5,17 +5,25 @@ import type { SchemaSource } from '../../../../core/events/registry/registry-sta
 export interface ParsedSchema {
   /** What the API returns as the schema. */
   readonly text: string;
-  /** The same for schemas that differ only in layout. */
+  /** A normalized form, equal for schemas that differ only in formatting. */
   readonly canonical: string;
-  /** Protobuf only: the FileDescriptorProto, in base 64. */
+  /** Protobuf only: the FileDescriptorProto, in base64. */
   readonly serialized?: string;
-  /** Protobuf only. @param name  null: the first @throws Error if the schema has no such message */
+  /**
+   * Protobuf only. @param name  null for the first message
+   * @throws Error if the schema has no such message
+   */
   messageNamed?(name: string | null): unknown;
-  /** Why this schema may not read what `writer` wrote, or why that cannot be decided. Empty: it can. */
+  /**
+   * Returns why this schema might not read data written with `writer`, or why that cannot be decided. Empty if it can.
+   */
   problemsReading(writer: ParsedSchema): readonly string[];
   /** @throws Error for bytes that do not match the schema */
   decode(payload: Buffer): unknown;
-  /** @param message  Protobuf only: the message's name. Default: the first @throws Error that names what does not match */
+  /**
+   * @param message  Protobuf only: the message's name. Default: the first message
+   * @throws Error that names the mismatch
+   */
   encode(value: unknown, message?: string | null): Uint8Array;
 }
 
