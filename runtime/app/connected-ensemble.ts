@@ -28,7 +28,7 @@ const NO_REPLICAS: EnsembleState = Object.freeze({ replicas: [], leader: null, e
 
 interface ConnectedEnsembleOptions {
   readonly connectString: string;
-  /** Options of every client: authentication and TLS. */
+  /** Authentication and TLS options for every client. */
   readonly clients: ClientOptions;
   readonly log: Log;
 }
@@ -61,7 +61,7 @@ export class ConnectedEnsemble {
     return { connectString: this.connectString, state, server, failures: Object.fromEntries(failures) };
   }
 
-  /** A client with its own session, which the caller closes. */
+  /** Creates a client with its own session. The caller must close it. */
   connect(options: ClientOptions = {}): ObservableClient {
     const client = new ObservableClient(this.connectString, { ...this.#options.clients, ...options });
     client.onState((state) => {
@@ -73,7 +73,7 @@ export class ConnectedEnsemble {
   }
 
   /**
-   * Resolves once a server has answered, and the path in the connect string exists.
+   * Resolves once a server has responded, and the path in the connect string exists.
    * @returns whether the servers report every commit, as Threadkeeper's replicas do
    * @throws the signal's reason; EnsembleError AUTH_FAILED if the SASL login is refused
    */

@@ -6,7 +6,7 @@ export interface Connection {
   /** As configured. */
   readonly connectString: string;
   readonly state: SessionState;
-  /** `host:port` of the connected server; null: not connected. */
+  /** The connected server's `host:port`, or null while disconnected. */
   readonly server: string | null;
   /** Why each server could not be reached since the last connection. */
   readonly failures: Readonly<Record<string, string>>;

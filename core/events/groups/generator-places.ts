@@ -12,7 +12,7 @@ import { HashRing } from '../../kit/placement/hash-ring.ts';
 export interface GeneratorHost {
   /** Unique. */
   readonly name: string;
-  /** What it can run. */
+  /** The generators that it can run. */
   readonly generators: readonly string[];
 }
 

@@ -16,24 +16,24 @@ interface GroupState {
   readonly members: Readonly<Record<string, readonly number[]>>;
 }
 
-/** What a Kafka client says with an offset. Others say nothing, and their offsets never expire. */
+/** Metadata that a Kafka client commits with an offset. Other consumers have none, and their offsets never expire. */
 export interface ClientNote {
-  /** Of the last event that it has read; -1: it does not know. */
+  /** The leader epoch of the last event that it read, or -1 if unknown. */
   readonly leaderEpoch: number;
   readonly metadata: string;
   /** When it was committed, milliseconds since 1970. */
   readonly timeMs: number;
-  /** Committed in place of an offset. Clients get it back: to kafkajs, -2 means the start and -1 the end. */
+  /** Committed instead of an offset, and returned to clients. For kafkajs, -2 means the start and -1 the end. */
   readonly negativeOffset?: number;
 }
 
 export interface CommittedOffset extends OffsetPlace {
-  /** Generation in which the present member got the partition. */
+  /** The generation in which the current member got the partition. */
   readonly generation: number;
   /** The member that committed it; empty before the first commit. */
   readonly member: string;
   readonly client?: ClientNote;
-  /** The version that this znode got when somebody last set the offset. Absent: nobody has. */
+  /** The version that this znode got at the last seek. Absent if there has been no seek. */
   readonly seek?: number | undefined;
 }
 

@@ -10,7 +10,7 @@
 import { invariant } from '../../kit/assert.ts';
 import { Fifo } from '../../kit/fifo.ts';
 
-/** Offsets from `first` to before `next`. */
+/** Offsets from `first` (inclusive) to `next` (exclusive). */
 export type OffsetRange = readonly [first: number, next: number];
 
 export interface OffsetPlace {
@@ -110,7 +110,7 @@ export class OffsetTracker {
     return { offset: first ?? this.#position, ahead };
   }
 
-  /** Events below `end` that are not settled. From the position on, offsets without an event count too. */
+  /** The number of unsettled events below `end`. From the position on, offsets without an event count too. */
   lagTo(end: number, start: number): number {
     const from = Math.max(this.#position, start);
     const done = this.#ahead.reduce((sum, [first, next]) => sum + Math.max(0, next - Math.max(first, from)), 0);

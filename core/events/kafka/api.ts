@@ -8,16 +8,16 @@ export interface Api<Request extends Fields = Fields, Response extends Fields = 
   readonly key: number;
   /** Kafka's name for it. */
   readonly name: string;
-  /** The versions that our brokers offer. Clients may find more at others. */
+  /** The versions that our brokers support. Other brokers may support more. */
   readonly lowest: number;
   readonly highest: number;
-  /** From here on, lengths are compact and structs end with tagged fields (KIP-482). */
+  /** From this version on, lengths are compact and structs end with tagged fields (KIP-482). */
   readonly flexibleSince: number;
   readonly request: Message<Request>;
   readonly response: Message<Response>;
 }
 
-/** A request as a server reads it: every field is there. */
+/** A request as a server reads it, with every field present. */
 export type RequestOf<A> = A extends { readonly request: Message<infer Request> } ? ReadOf<Request> : never;
 /** A response as a server writes it: fields with defaults may be left out. */
 export type ResponseOf<A> = A extends { readonly response: Message<infer Response> } ? WrittenOf<Response> : never;

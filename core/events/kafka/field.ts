@@ -14,9 +14,9 @@ import { type FrameReader, KafkaFormatError } from './frame-reader.ts';
 import { type FrameWriter, stringSize } from './frame-writer.ts';
 import { type Codec, type FieldTraits, type Form, structCodec, type Versions } from './struct-codec.ts';
 
-/** A field that reads as `Read` and is written from `Written`, which a writer has to give if `Needed`. */
+/** A field that is read as `Read` and written from `Written`. If `Needed`, a writer must provide it. */
 export class Field<Read, Written = Read, Needed extends boolean = true> implements FieldTraits {
-  // For the compiler alone: the types of messages look them up here.
+  // Type-level only: message types look up the field's type here.
   declare readonly written: Written;
   declare readonly needed: Needed;
 
@@ -59,7 +59,7 @@ export class Field<Read, Written = Read, Needed extends boolean = true> implemen
     return this.nullable().or(null);
   }
 
-  /** Only the versions from `lowest` on have the field. */
+  /** The field exists only from version `lowest` on. */
   since(lowest: number, highest = Infinity): Field<Read, Written, false> {
     return new Field({ ...this, versions: [lowest, highest] });
   }
@@ -68,7 +68,7 @@ export class Field<Read, Written = Read, Needed extends boolean = true> implemen
     return this.since(0, highest);
   }
 
-  /** After the other fields, and only where it differs from its default. */
+  /** Makes it a tagged field: written after the others, and only if it differs from its default. */
   tag(tagId: number): Field<Read, Written, false> {
     return new Field({ ...this, tagId });
   }
@@ -76,7 +76,7 @@ export class Field<Read, Written = Read, Needed extends boolean = true> implemen
 
 export type Fields = Readonly<Record<string, Field<unknown, unknown, boolean>>>;
 
-/** A struct as it is read. `& {}` has the compiler show the fields themselves in its messages. */
+/** A struct as it is read. `& {}` makes the compiler show the fields themselves in its messages. */
 export type ReadOf<Shape extends Fields> = { readonly [Name in keyof Shape]: Shape[Name]['otherwise'] } & {};
 
 /** A struct as it may be written. */

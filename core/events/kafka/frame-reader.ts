@@ -20,7 +20,10 @@ const ELEMENTS_MAX = 1_000_000;
 /** The same for what clients send. Serving an element takes about a kilobyte. */
 export const REQUEST_ELEMENTS_MAX = 100_000;
 
-/** How a length or a count is written: `compact` is an unsigned varint of one more, so that 0 stands for null (KIP-482). */
+/**
+ * How a length or count is encoded. `compact` is an unsigned varint of the value plus one, so that 0 means null
+ * (KIP-482).
+ */
 export type SizePrefix = 'compact' | 'int16' | 'int32';
 
 export class FrameReader {
@@ -36,7 +39,7 @@ export class FrameReader {
     this.end = end;
   }
 
-  /** Elements of arrays that may still be read. */
+  /** How many more array elements may be read. */
   get elementsLeft(): number {
     return this.#elementsLeft;
   }
@@ -92,20 +95,20 @@ export class FrameReader {
     return this.#bytes.toString('base64url', at, at + 16);
   }
 
-  /** A view: it lives as long as the frame, and keeps the frame in memory. */
+  /** Returns a view, which keeps the whole frame in memory. */
   view(length: number): Buffer {
     const at = this.#take(length);
     return this.#bytes.subarray(at, at + length);
   }
 
-  /** Before an array is read: each element takes at least a byte. */
+  /** Call it before reading an array. Each element takes at least one byte. */
   expectElements(count: number): void {
     const left = Math.min(this.end - this.position, this.#elementsLeft);
     if (count > left) throw new KafkaFormatError(`an array claims ${count} elements, ${left} are possible`);
     this.#elementsLeft -= count;
   }
 
-  /** Keeps reads within the next `length` bytes. @returns the end to go back to, for `leave` */
+  /** Limits reads to the next `length` bytes. @returns the previous limit, for `leave` */
   enter(length: number): number {
     const outer = this.end;
     this.end = this.#take(length) + length;
@@ -119,7 +122,7 @@ export class FrameReader {
     this.end = outer;
   }
 
-  /** Tagged fields that are of no use here. */
+  /** Skips tagged fields that we don't use. */
   skipTagged(): void {
     for (let count = this.varint(); count > 0; count--) {
       this.varint();

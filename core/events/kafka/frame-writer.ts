@@ -18,7 +18,7 @@ export class FrameWriter {
   readonly #views: { readonly at: number; readonly bytes: Uint8Array }[] = [];
   #viewBytes = 0;
 
-  /** Forgets what was written: for a writer that others may have left half-way. */
+  /** Discards what was written, in case an earlier user stopped halfway. */
   reset(): this {
     this.position = 0;
     this.#views.length = 0;
@@ -27,7 +27,10 @@ export class FrameWriter {
     return this;
   }
 
-  /** What was written, in a buffer of its own. Also resets the writer, which would keep the record batches in memory. */
+  /**
+   * Returns what was written, in a new buffer. Also resets the writer, which would otherwise keep the record batches in
+   * memory.
+   */
   finish(): Buffer {
     const frame = Buffer.allocUnsafe(this.position + this.#viewBytes);
     let from = 0;
@@ -43,7 +46,7 @@ export class FrameWriter {
     return frame;
   }
 
-  /** As `finish`, with the record batches themselves as parts: for frames so large that a copy is worth avoiding. */
+  /** Like `finish`, but returns the record batches as separate parts, to avoid copying large frames. */
   finishParts(): readonly Buffer[] {
     const written = Buffer.from(this.#bytes.subarray(0, this.position));
     const parts: Buffer[] = [];
@@ -100,7 +103,7 @@ export class FrameWriter {
     else this.int32(size);
   }
 
-  /** @param size  as `stringSize` tells it */
+  /** @param size  from `stringSize` */
   string(value: string, size: number): void {
     const at = this.#grow(size);
     if (size !== value.length || size > SHORT) this.#bytes.write(value, at, 'utf8');
@@ -119,13 +122,13 @@ export class FrameWriter {
     this.#bytes.set(value, at);
   }
 
-  /** Bytes that are copied by `finish` alone. */
+  /** Adds bytes that are not copied until `finish`. */
   view(bytes: Uint8Array): void {
     this.#views.push({ at: this.position, bytes });
     this.#viewBytes += bytes.length;
   }
 
-  /** Overwrites the byte at a place. */
+  /** Overwrites the byte at a position. */
   patch(at: number, byte: number): void {
     this.#bytes[at] = byte;
   }
@@ -139,7 +142,7 @@ export class FrameWriter {
     this.#putVarint(start, size);
   }
 
-  /** Whether these bytes, and no others, were written since `start`. */
+  /** Whether exactly these bytes were written since `start`. */
   isSince(start: number, bytes: Uint8Array): boolean {
     return (
       this.position - start === bytes.length && this.#bytes.compare(bytes, 0, bytes.length, start, this.position) === 0

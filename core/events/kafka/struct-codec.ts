@@ -8,29 +8,29 @@
 import { type FrameReader, KafkaFormatError } from './frame-reader.ts';
 import { FrameWriter } from './frame-writer.ts';
 
-/** One version of a message, and whether the value in question may be null there. */
+/** A message version, and whether the value is nullable in it. */
 export interface Form {
   readonly version: number;
   readonly isFlexible: boolean;
   readonly isNullable: boolean;
 }
 
-/** What a field's type is in one version. The tables' types see to it that `write` gets what it can write. */
+/** A field's encoding in one version. The tables' types ensure that `write` gets a value that it can write. */
 export interface Codec<Written = never> {
   readonly read: (input: FrameReader) => unknown;
   readonly write: (output: FrameWriter, value: Written) => void;
 }
 
-/** From one version to another, both included. */
+/** An inclusive range of versions. */
 export type Versions = readonly [lowest: number, highest: number];
 
 export interface FieldTraits {
   readonly codec: (form: Form) => Codec;
-  /** Stands in for what a version lacks and a writer leaves out. */
+  /** The default, for versions that lack the field and writers that omit it. */
   readonly otherwise: unknown;
   readonly versions: Versions;
   readonly nullableIn: Versions | null;
-  /** Null: not a tagged field. */
+  /** Null if it is not a tagged field. */
   readonly tagId: number | null;
 }
 

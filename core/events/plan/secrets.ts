@@ -8,7 +8,7 @@
  * | `url` | any other URL in the options of a plugin | scheme, host, port, variables |
  */
 
-/** Keys and list indexes from the top. */
+/** The keys and array indexes that lead from the root to a value. */
 export type Path = readonly string[];
 
 export type SecretKind = 'secret' | 'header' | 'url';

@@ -28,11 +28,11 @@ export class BatchTooLargeError extends Error {
   }
 }
 
-/** What a producer says of a batch, so that one that is sent twice is known by it. */
+/** The producer's identification of a batch, which lets the broker detect duplicates. */
 export interface ProducerStamp {
   readonly producerId: number;
   readonly producerEpoch: number;
-  /** Of the first record. Each counts one; 0 comes after 2^31 - 1. */
+  /** The sequence number of the first record. It increments with each record, and wraps to 0 after 2^31 - 1. */
   readonly baseSequence: number;
   readonly isTransactional: boolean;
 }

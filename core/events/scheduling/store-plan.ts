@@ -32,7 +32,7 @@ export interface ToStore {
   readonly attempt: Attempt;
   /** `AS_DELAYED`, or the number of its next attempt. */
   readonly as: number;
-  /** Wall time before which it does not start; 0: none. */
+  /** The earliest wall time at which it can start, or 0. */
   readonly dueMs: number;
 }
 

@@ -56,7 +56,7 @@ export class KeyTable {
     return this.#bytes;
   }
 
-  /** When the next timer is due, in wall time; null if none is set. */
+  /** When the next timer is due, in wall time. Null if no timer is set. */
   get nextMs(): number | null {
     return this.#due.first?.dueMs ?? null;
   }
@@ -76,7 +76,7 @@ export class KeyTable {
     return null;
   }
 
-  /** All committed records. The table must not change meanwhile. */
+  /** All committed records. Don't change the table while iterating. */
   *records(): Iterable<KeyAddress & { readonly text: string }> {
     for (const entries of this.#partitions.values()) {
       for (const { partition, key, text } of entries.values()) if (text !== null) yield { partition, key, text };
@@ -94,7 +94,7 @@ export class KeyTable {
     entry.uncommitted += 1;
   }
 
-  /** The key's staged results were refused. */
+  /** Discards the key's staged results after they were rejected. */
   discard(address: KeyAddress): void {
     const entry = this.#find(address);
     if (entry === undefined) return;
@@ -113,7 +113,7 @@ export class KeyTable {
     this.#file(entry);
   }
 
-  /** Takes the key whose timer is due first, if it is due by then. It falls due again only after `endFiring`. */
+  /** Takes the key with the earliest timer, if that is due by `wallMs`. The key is not due again until `endFiring`. */
   takeDue(wallMs: number): KeyAddress | undefined {
     const entry = this.#due.takeDue(wallMs);
     if (entry !== undefined) entry.isFiring = true;
@@ -127,7 +127,7 @@ export class KeyTable {
     this.#file(entry);
   }
 
-  /** For the next scheduler, which has none of the firings that waited in this one. */
+  /** Resets all firings for the next scheduler, which does not inherit the ones waiting in this one. */
   endAllFirings(): void {
     for (const entries of this.#partitions.values()) {
       for (const entry of entries.values()) if (entry.isFiring) this.endFiring(entry);

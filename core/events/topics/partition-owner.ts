@@ -9,11 +9,11 @@
 import { jsonBytes, parseJsonZnode, wholeNumber } from './json-znode.ts';
 
 export interface PartitionOwner {
-  /** Grows by one with each change of owner, from 1; 0 before the first. */
+  /** Increments with each change of owner. It is 0 before the first owner. */
   readonly epoch: number;
   /** Number of the replica whose thread serves the partition; 0 before the first. */
   readonly owner: number;
-  /** Of a log of version 1 that was not converted yet. Null: there is none. */
+  /** The high-water mark of a version 1 log that is not converted yet, or null. */
   readonly highWater: number | null;
 }
 

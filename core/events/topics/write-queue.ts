@@ -23,7 +23,7 @@ import type { ProducerStamp } from '../records/batch-buffer.ts';
 export interface QueueItem {
   readonly bytes: number;
   readonly count: number;
-  /** Null: the queue numbers it, and may join it with others. */
+  /** If null, the queue assigns its sequence and may merge it with other items. */
   readonly stamp: ProducerStamp | null;
 }
 

@@ -12,7 +12,10 @@ import { isLoopback } from '../../kit/loopback.ts';
 export interface Owners {
   /** The identities that the settings name. */
   readonly acl: readonly Acl[];
-  /** With an external ensemble, also those that it gives this process: for `connectAuth`, or else for its certificate. */
+  /**
+   * With an external ensemble, adds the identities that it grants this process: for `connectAuth`, or else for its
+   * certificate.
+   */
   readonly own: 'login' | 'certificate' | null;
 }
 

@@ -28,7 +28,7 @@ const CREATOR: Acl = { perms: Permission.all, scheme: 'auth', id: '' };
 const WINDOW = 256;
 
 interface OwnZnodesOptions {
-  /** Null: the znodes are open to all. */
+  /** If null, the znodes are open to everyone. */
   readonly owners: Owners | null;
   readonly client: () => Client;
   readonly signal: AbortSignal;
@@ -47,12 +47,15 @@ export class OwnZnodes {
     this.#acl = owners === null ? null : [...(owners.own === null ? [] : [CREATOR]), ...owners.acl];
   }
 
-  /** The ACL for a new znode; undefined: the usual one. */
+  /** The ACL for a new znode, or undefined for the default. */
   aclOf(path: string): readonly Acl[] | undefined {
     return this.#acl !== null && isWithin(ROOT, path) ? this.#acl : undefined;
   }
 
-  /** Call it before the znodes are used. It works once, and waits out outages. @throws ConfigError if others own one of them */
+  /**
+   * Call it before using the znodes. It runs once, and waits through outages. @throws ConfigError if another identity
+   * owns one of them
+   */
   claim(): Promise<void> {
     if (this.#acl === null) return Promise.resolve();
     this.#claim ??= this.#patiently((client) => this.#close(client)).catch((error: unknown) => {
@@ -62,7 +65,7 @@ export class OwnZnodes {
     return this.#claim;
   }
 
-  /** For a plain ensemble, which creates no znodes of its own, and must start even if others have taken their place. */
+  /** For a plain ensemble, which creates no znodes of its own and must start even if other clients use those paths. */
   async claimExisting(): Promise<void> {
     if (this.#acl === null || (await this.#patiently((client) => client.exists(ROOT))) === null) return;
     await this.claim().catch((error: unknown) => {
@@ -71,7 +74,7 @@ export class OwnZnodes {
     });
   }
 
-  /** The data of a stored configuration; null if others could have written it, or it is missing. */
+  /** The data of a stored configuration, or null if it is missing or another identity could have written it. */
   async readTrusted(path: string): Promise<Uint8Array | null> {
     return await this.#patiently(async (client) => {
       const found = await unlessAbsent(client.getData(path));

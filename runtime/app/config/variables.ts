@@ -12,7 +12,7 @@ import type { ConfigProblem } from '../../../core/kit/errors.ts';
 import type { Fields } from '../../../core/kit/fields.ts';
 import { ENSEMBLE_SETTINGS } from '../../ensemble/replica/ensemble-config.ts';
 
-/** The strings as they were written, by what they became. */
+/** Maps each expanded string to its original form. */
 export type Placeholders = ReadonlyMap<string, string>;
 
 interface Filled {

@@ -6,13 +6,13 @@ import type { GeneratorHost } from '../../../core/events/groups/generator-places
 import { readVersion } from '../../ensemble/admin/server-version.ts';
 
 export interface ProcessFacts extends GeneratorHost {
-  /** Unlike the name, it never changes, and no later process has it. */
+  /** Unlike the name, it never changes and is never reused. */
   readonly id: string;
   /** An IP address of its machine. */
   readonly address: string;
   readonly version: string;
   readonly pid: number;
-  /** Where the pid means this process: the machine since it was started, and the namespace within it. */
+  /** The scope in which the pid is unique: the machine's current boot, and the pid namespace. */
   readonly pidSpace: string;
   /** ISO 8601. */
   readonly startedAt: string;

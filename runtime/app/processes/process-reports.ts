@@ -27,15 +27,15 @@ const NO_REPORT: ProcessReport = Object.freeze({
 const ANSWER_WITHIN_MS = 3000;
 
 export interface ProcessReport extends PipelinesStatus {
-  /** By pipeline; null: unknown to its propagator. */
+  /** The lag of each pipeline, or null if its propagator cannot tell. */
   readonly lags: Readonly<Record<string, number | null>>;
   readonly config: ConfigCondition;
   readonly plugins: readonly PluginHealth[];
 }
 
-/** A process and its answer. */
+/** A process and its report. */
 export interface ProcessStatus extends ProcessFacts {
-  /** Null: it did not answer in time. */
+  /** Null if it did not respond in time. */
   readonly report: ProcessReport | null;
 }
 

@@ -24,7 +24,7 @@ const HASH_NAMES: Readonly<Record<DigestAlgorithm, HashAlgorithm>> = {
 
 export interface SecuritySettings {
   readonly auth: AuthSettings;
-  /** null: no port uses TLS. */
+  /** Null if no port uses TLS. */
   readonly tls: CheckedTlsSettings | null;
 }
 

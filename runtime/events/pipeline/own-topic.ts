@@ -12,7 +12,7 @@ import type { Topic } from './topic.ts';
 
 interface OwnTopicOptions {
   readonly name: string;
-  /** Opens it with the pipeline's propagator, or finds it open. */
+  /** Opens the topic with the pipeline's propagator, unless it is already open. */
   readonly open: () => Promise<Topic>;
   readonly znodes: Znodes;
   readonly seams: Seams;
@@ -35,17 +35,23 @@ export class OwnTopic {
     this.#options = options;
   }
 
-  /** Null if it was never created. Waits while the ensemble is away. @throws what the propagator does */
+  /**
+   * Returns null if the topic was never created. Waits while the ensemble is unavailable. @throws any error from the
+   * propagator
+   */
   async find(): Promise<Topic | null> {
     return this.current ?? ((await this.#exists(ownTopicPath(this.name))) ? await this.create() : null);
   }
 
-  /** Finds out at a start whether a cluster refuses the topic, without waiting for one that is away. @throws as `create` */
+  /**
+   * Checks at startup whether a cluster rejects the topic, without waiting for an unavailable one. Throws like
+   * `create`.
+   */
   async open(): Promise<void> {
     await this.#options.open();
   }
 
-  /** @throws what the propagator does, for instance if a cluster lets us create no topic */
+  /** @throws any error from the propagator, for example if the cluster forbids creating topics */
   create(): Promise<Topic> {
     this.#opening ??= this.#create().catch((error: unknown) => {
       this.#opening = null;

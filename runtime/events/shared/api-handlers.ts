@@ -19,7 +19,7 @@ import {
 
 export interface RequestContext {
   readonly clientId: string;
-  /** The SASL user, or the subject of the client's certificate; null: the client did not authenticate. */
+  /** The SASL user or the subject of the client's certificate. Null if the client did not authenticate. */
   readonly principal: string | null;
   /** The client's address. */
   readonly clientHost: string;
@@ -29,7 +29,7 @@ export interface RequestContext {
   readonly brokerHost: string;
   /** Aborted when the client has disconnected. */
   readonly signal: AbortSignal;
-  /** The room for the batches of a Fetch response at the moment. Default: what the request asks for. */
+  /** The space currently available for the batches of a Fetch response. Default: what the request asks for. */
   readonly fetchBytesMax?: number;
 }
 
@@ -49,7 +49,7 @@ export type ApiHandler<A> = (request: RequestOf<A>, call: ApiCall) => ResponseOf
 
 export type ApiHandlers = { readonly [Name in ApiName]?: ApiHandler<(typeof apis)[Name]> };
 
-/** A request whose header is read, and whose body is not. The memory is not reused. */
+/** A request whose header has been parsed, but not its body. The memory is not reused. */
 export interface KafkaRequest {
   readonly header: RequestHeader;
   readonly bytes: Buffer;
@@ -58,7 +58,7 @@ export interface KafkaRequest {
   readonly end: number;
 }
 
-/** The answer without its length; null: the client expects none. */
+/** The response without its length prefix, or null if the client expects none. */
 export type Answer = Buffer | LongAnswer | null;
 export type ServeRequest = (request: KafkaRequest, context: RequestContext) => Answer | Promise<Answer>;
 

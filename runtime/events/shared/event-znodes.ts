@@ -13,11 +13,11 @@ const NOTHING = new Uint8Array(0);
 /** Children that are removed at the same time. */
 const REMOVED_AT_ONCE = 64;
 
-/** `Znodes`, many of them at once, and the names below a path. */
+/** `Znodes` with bulk reads and child listings. */
 export interface ZnodesWithChildren extends Znodes {
-  /** As `read`, in one request: for small ones. */
+  /** Like `read`, but for several small znodes in one request. */
   readMany(paths: readonly string[]): Promise<readonly (ZnodeValue | null)[]>;
-  /** In no order; empty if there is no znode. */
+  /** The children's names, unordered. Empty if the znode does not exist. */
   children(path: string): Promise<readonly string[]>;
 }
 
@@ -38,7 +38,7 @@ export class EventZnodes {
     return this.#patiently(() => this.#znodes.read(path));
   }
 
-  /** As `read`, in one request: for small ones. */
+  /** Like `read`, but for several small znodes in one request. */
   readMany(paths: readonly string[]): Promise<readonly (ZnodeValue | null)[]> {
     return this.#patiently(() => this.#znodes.readMany(paths));
   }
@@ -48,14 +48,14 @@ export class EventZnodes {
   }
 
   /**
-   * Applies all operations or none. At least one must set or create a znode. Rejects with the signal's reason if that is aborted: then
-   * it is unknown whether they were applied.
+   * Applies the operations atomically. At least one must set or create a znode. On abort, it rejects with the signal's
+   * reason, and the outcome is unknown.
    */
   commit(ops: readonly ZnodeOp[]): Promise<'committed' | 'conflict'> {
     return commitOnce(this.#znodes, ops, (call) => this.#patiently(call));
   }
 
-  /** Creates a znode and its parents, unless it exists. @returns its content afterwards */
+  /** Creates a znode and its parents if they don't exist. @returns the znode's content */
   ensure(path: string, data: Uint8Array = NOTHING): Promise<ZnodeValue> {
     const sameCall = this.#ensuring.get(path);
     if (sameCall !== undefined) return sameCall;
@@ -75,14 +75,14 @@ export class EventZnodes {
     }
   }
 
-  /** Removes a znode without children, unless it has another version. Repeated after a lost answer, it changes nothing more. */
+  /** Deletes a childless znode if its version matches. Safe to retry after a lost response. */
   async remove(path: string, version: number): Promise<void> {
     await this.#patiently(() => this.#znodes.commit([{ type: 'delete', path, version }]));
   }
 
   /**
-   * Removes a znode and all below it, the deepest first. Does nothing if it does not exist. Removes znodes that are added meanwhile
-   * too, so nothing may keep adding them.
+   * Deletes a znode and its descendants, deepest first. Does nothing if it does not exist. It also deletes znodes that
+   * are added in the meantime, so nothing may keep adding them.
    */
   async removeTree(path: string): Promise<void> {
     for (;;) {

@@ -20,7 +20,7 @@ export class OwnerGoneError extends Error {
  */
 const PASSING: readonly string[] = ['DISK_FULL', 'SEGMENT_WRITE', 'OWNER_FAILED', 'OWNER_SYSTEM', 'PARTITION_STOPPED'];
 
-/** The owner refused the request, and did nothing of it. */
+/** The partition's owner rejected the request, and applied none of it. */
 export class OwnerError extends Error {
   readonly code: string;
   readonly retryable: boolean;

@@ -7,7 +7,7 @@ import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import { OwnerError } from './owner-errors.ts';
 
 export class PublishRefusedError extends OwnerError {
-  /** In their order. */
+  /** The events that were not published, in their original order. */
   readonly refused: readonly CloudEvent[];
 
   constructor(cause: OwnerError, refused: readonly CloudEvent[]) {

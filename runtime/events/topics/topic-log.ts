@@ -52,7 +52,7 @@ interface Share {
   readonly timesMs?: readonly number[];
 }
 
-/** Events of another log, with their partition here and the times when they were appended there. */
+/** Events from another log, with their target partition and their original append times. */
 export interface CopiedEvents {
   readonly partition: number;
   /** At least one. */
@@ -93,12 +93,12 @@ export class TopicLog implements Propagator {
     return this.#settings;
   }
 
-  /** Takes over other settings, for the next opening of each partition. */
+  /** Sets new settings, which apply when each partition is next opened. */
   change(settings: TopicSettings): void {
     this.#settings = settings;
   }
 
-  /** Numbers of published events since the start, and of repetitions that were left out. */
+  /** The number of events published since the start, and of duplicates dropped. */
   get counts(): { readonly published: number; readonly repeated: number } {
     return { published: this.#published, repeated: this.#repeated };
   }
@@ -117,8 +117,9 @@ export class TopicLog implements Propagator {
   }
 
   /**
-   * @throws the signal's reason: nothing was published. OwnerError: a partition's owner refused its share, for example because an event is
-   * too large. PublishRefusedError: it refused them for the moment, for example because the disk is full
+   * @throws the signal's reason, with nothing published
+   * @throws OwnerError if a partition's owner rejects its share, for example because an event is too large
+   * @throws PublishRefusedError if the rejection is temporary, for example because the disk is full
    */
   async publish(events: readonly CloudEvent[], signal: AbortSignal, onDuplicates?: OnDuplicates): Promise<void> {
     const routed = this.#route(events);
@@ -142,9 +143,10 @@ export class TopicLog implements Propagator {
   }
 
   /**
-   * Resolves once the events are durable. Neither they nor later events are visible until the part is committed or aborted. If the signal
-   * is aborted before that, the operations of the part can no longer be applied, unless they were before. Its bytes count for the budget
-   * of producers, but it does not wait for room: publishes that have the room may be waiting for its transaction.
+   * Resolves once the events are durable. They and all later events stay invisible until the part is committed or
+   * aborted. If the signal aborts first, the part's operations can no longer be applied, unless they already were. Its
+   * bytes count toward the producers' budget, but it does not wait for space, because the publishes that hold the space
+   * may be waiting for its transaction.
    */
   async prepare(events: readonly CloudEvent[], signal: AbortSignal): Promise<TransactionPart> {
     signal.throwIfAborted();
@@ -158,7 +160,7 @@ export class TopicLog implements Propagator {
     return await this.#hold(shares, bytes, signal);
   }
 
-  /** As `prepare`, for a copy: the caller names the partitions, and there is no deduplication. */
+  /** Like `prepare`, but for a copy: the caller chooses the partitions, and there is no deduplication. */
   async prepareCopy(copied: readonly CopiedEvents[], signal: AbortSignal): Promise<PreparedPart> {
     const shares = copied.map(({ partition, events, timesMs }): Share => {
       const bytes = events.reduce((sum, event) => sum + eventBytes(event), 0);

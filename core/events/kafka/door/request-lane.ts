@@ -64,10 +64,10 @@ export class RequestLane<Answer> {
   }
 }
 
-/** An answer in parts that are not copied. */
+/** A response in several parts, which are not copied. */
 export interface LongAnswer {
   readonly parts: readonly Buffer[];
-  /** To be called once the parts are sent: their memory is used again. */
+  /** Call it once the parts are sent, so that their memory can be reused. */
   readonly onSent: () => void;
 }
 

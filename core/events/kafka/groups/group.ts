@@ -14,7 +14,7 @@ export class Group {
   /** Of members that have to join again because the group assigns in another way now. */
   #disbanded: readonly GroupAnswer[] = [];
 
-  /** @param restored  its members of before a restart */
+  /** @param restored  its members from before a restart */
   constructor(options: ClassicGroupOptions, restored?: ClassicGroup | ModernGroup) {
     this.#initialDelayMs = options.initialDelayMs;
     this.#members = restored ?? new ClassicGroup(options);
@@ -25,12 +25,12 @@ export class Group {
     return this.#members;
   }
 
-  /** Null while a client assigns. */
+  /** Null while the group uses client-side assignment. */
   get modern(): ModernGroup | null {
     return this.#members instanceof ModernGroup ? this.#members : null;
   }
 
-  /** For a client of the classic protocol that joins. */
+  /** For a joining classic client. */
   forClassic(): MemberGroup {
     const { size, generation } = this.#members;
     if (size === 0 && this.#members instanceof ModernGroup)
@@ -38,7 +38,7 @@ export class Group {
     return this.#members;
   }
 
-  /** For any other member that joins. @throws KafkaError if clients that are no consumers have the group */
+  /** For any other joining member. @throws KafkaError if the group belongs to clients that are not consumers */
   forModern(topics: TopicSizes, nowMs: number): ModernGroup {
     const before = this.#members;
     if (before instanceof ModernGroup) return before;

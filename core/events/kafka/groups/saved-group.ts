@@ -26,7 +26,7 @@ export interface SavedClassicGroup {
   readonly protocolType: string;
   readonly protocol: string;
   readonly leader: string;
-  /** False: it was in a rebalance, which begins again. */
+  /** False if it was rebalancing. The rebalance then restarts. */
   readonly isStable: boolean;
   /** Bytes are in base64. */
   readonly members: readonly (SavedMember & {

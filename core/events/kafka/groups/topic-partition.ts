@@ -1,6 +1,6 @@
 /** Partitions of several topics in one set or map: their names are texts, as Apache Kafka prints a `TopicPartition`. */
 
-/** `orders/3`: names of topics have no slash. */
+/** For example `orders/3`. Topic names cannot contain a slash. */
 export type TopicPartition = string;
 
 export function topicPartition(topic: string, partition: number): TopicPartition {

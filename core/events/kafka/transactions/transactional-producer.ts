@@ -45,8 +45,8 @@ export interface PendingOffset {
 
 export interface TransactionalProducer extends ProducerIdentity {
   /**
-   * What the producer itself gave up for its present identity, until it uses that. Its request may come again if the answer was lost.
-   * Null if another instance asked, which fences the one before.
+   * The identity that the producer itself replaced with its current one, until it uses the new one. It may resend its
+   * request if the response was lost. Null if another instance asked, which fences the earlier one.
    */
   readonly previous: ProducerIdentity | null;
   readonly timeoutMs: number;
@@ -54,7 +54,7 @@ export interface TransactionalProducer extends ProducerIdentity {
   /** Where the transaction may have written. */
   readonly partitions: PartitionsByTopic;
   readonly offsets: readonly PendingOffset[];
-  /** Begin of the last transaction, in milliseconds since 1970; -1 before the first. */
+  /** The start of the last transaction, in milliseconds since 1970, or -1 before the first. */
   readonly startedMs: number;
   readonly changedMs: number;
 }

@@ -2,7 +2,7 @@
 
 export interface Loss {
   readonly first: number;
-  /** After the last one. */
+  /** The offset after the last lost one. */
   readonly next: number;
   /** Names the file, the byte, the cause and the offsets. */
   readonly message: string;

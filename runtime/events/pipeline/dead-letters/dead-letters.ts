@@ -26,7 +26,7 @@ export const DEAD_LETTERS_MAX = 1000;
 interface DeadLettersOptions {
   readonly hooks: HookTable;
   readonly log: PluginLog;
-  /** Null: they are kept in memory only. */
+  /** If null, dead letters are kept in memory only. */
   readonly topic: LettersTopic;
 }
 
@@ -51,7 +51,7 @@ export class DeadLetters {
     return this.#place;
   }
 
-  /** Null: there is none, or it is not open yet. */
+  /** Null if there is no topic, or it is not open yet. */
   get topic(): Topic | null {
     const place = this.#place;
     return place !== null && 'current' in place ? place.current : place;
@@ -62,7 +62,7 @@ export class DeadLetters {
     this.#place = topic;
   }
 
-  /** Creates the pipeline's own topic if it is due. Null if there is nothing to wait for; never rejects. */
+  /** Creates the pipeline's own topic if it is needed. Returns null if there is nothing to wait for. Never rejects. */
   open(): Promise<void> | null {
     const place = this.#place;
     if (place === null || !('current' in place) || place.current !== null) return null;
@@ -78,7 +78,7 @@ export class DeadLetters {
     );
   }
 
-  /** The topic, opened if it exists; null if there is none. */
+  /** Opens and returns the topic, or returns null if it does not exist. */
   async find(): Promise<Topic | null> {
     const place = this.#place;
     return place !== null && 'current' in place ? await place.find() : place;
@@ -90,7 +90,7 @@ export class DeadLetters {
     this.#letters = [...earlier.filter((letter) => !known.has(identityOf(letter))), ...this.#letters];
   }
 
-  /** Number since the start, including forgotten and redriven ones. */
+  /** The number of dead letters since the start, including evicted and redriven ones. */
   get count(): number {
     return this.#count;
   }
@@ -105,7 +105,7 @@ export class DeadLetters {
     this.#log.warn(`dead letter ${this.#count}`, letter.cause);
   }
 
-  /** Those in memory, oldest first. */
+  /** The dead letters in memory, oldest first. */
   list(): readonly DeadLetter[] {
     return this.#letters.slice(-DEAD_LETTERS_MAX);
   }

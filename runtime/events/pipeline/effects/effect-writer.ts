@@ -28,9 +28,9 @@ interface EffectWriterOptions {
   readonly run: string;
   readonly frameBytesMax: number;
   readonly seams: Seams;
-  /** The subscription whose offsets join the transactions. Default null: none. */
+  /** The subscription whose offsets are committed in the transactions. Default null. */
   readonly subscription?: Subscription | null;
-  /** See `openPart`. Default null: none. */
+  /** See `openPart`. Default null. */
   readonly fence?: (() => ZnodeOp) | null;
   /** Path of the marker. Each writer needs its own. Default: the pipeline's. */
   readonly marker?: string;
@@ -70,8 +70,8 @@ export class EffectWriter {
   }
 
   /**
-   * Resolves once all effects and marks are applied. Rejects if they cannot be (an invalid path, a znode that does not hold a
-   * JSON object, fenced deliveries), or if the writer is closed first: it is then unknown whether they were.
+   * Resolves once all effects and marks are applied. Rejects if they cannot be (an invalid path, a znode that does not
+   * hold a JSON object, fenced deliveries). Also rejects if the writer closes first, and the outcome is then unknown.
    */
   apply(effects: readonly ZnodeEffect[], marks: Marks = NO_MARKS): Promise<void> {
     if (effects.length === 0 && marks.publishes.length === 0 && marks.settles.length === 0) return Promise.resolve();

@@ -15,7 +15,7 @@ import type { Subscription, TransactionPart } from '../../../../core/hooks/steps
 /** A topic whose propagator can prepare. */
 interface PreparingTopic {
   readonly name: string;
-  /** Most events in one transaction. */
+  /** The maximum number of events per transaction. */
   readonly batchMax: number;
   prepare(events: readonly CloudEvent[], signal: AbortSignal): Promise<TransactionPart>;
 }
@@ -33,8 +33,8 @@ export interface Marks {
   /** Partitions that must not have moved, even if none of their deliveries is settled. Default: none. */
   readonly guards?: readonly number[];
   /**
-   * Asked once the offsets are held. A guard alone would let a partition pass that has left and come back since. False: the
-   * transaction is fenced. Default: true.
+   * Called once the offsets are held. Returning false fences the transaction. A guard alone would miss a partition that
+   * was revoked and then reassigned. Default: true.
    */
   readonly isCurrent?: () => boolean;
 }

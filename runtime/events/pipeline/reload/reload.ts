@@ -34,9 +34,12 @@ const RELOAD_TIMEOUT_MS = 10_000;
 export interface ReloadOptions {
   /** The configuration, with defaults applied. Settings that need a restart stay as they are. */
   readonly wanted: Config;
-  /** What errors call it. Default: the name of the configuration that the pipelines started with. */
+  /** Its name in error messages. Default: the name of the configuration that the pipelines started with. */
   readonly origin?: string;
-  /** Called when everything is ready and nothing flows yet. If it rejects, the old pipelines return. Default: does nothing. */
+  /**
+   * Called when everything is ready, before events flow. If it rejects, the old pipelines are restored. Default: does
+   * nothing.
+   */
   readonly commit?: () => Promise<void>;
 }
 

@@ -9,10 +9,10 @@ import type { TopicLog } from '../topic-log.ts';
 
 export interface PartitionSummary {
   readonly partition: number;
-  /** The replica whose thread serves it; null: none. */
+  /** The replica that serves it, or null. */
   readonly owner: number | null;
   readonly epoch: number;
-  /** The first offset that is kept. */
+  /** The oldest retained offset. */
   readonly start: number;
   readonly highWater: number;
 }

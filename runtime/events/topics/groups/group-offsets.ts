@@ -45,19 +45,19 @@ export class GroupOffsets {
   }
 
   /**
-   * Resolves once the accepted commits of Kafka clients are over: they may still wait for their turn. A member that takes a partition over
-   * from them begins after these offsets.
+   * Resolves once all accepted commits from Kafka clients have finished; some may still be queued. A member that takes
+   * over a partition from them starts after these offsets.
    */
   get accepted(): Promise<void> {
     return this.#accepted;
   }
 
-  /** @param over  resolves once this commit is over, and all that were accepted before it; never rejects */
+  /** @param over  resolves once this commit and all earlier ones have finished; never rejects */
   accept(over: Promise<void>): void {
     this.#accepted = over;
   }
 
-  /** Waits for the caller's turn at all of the partitions. Turns come in the order of the calls. @returns how to end the turn */
+  /** Waits for exclusive access to all of the partitions, in call order. @returns a function that releases them */
   async acquire(partitions: Iterable<number>): Promise<() => void> {
     let end: () => void = () => {};
     const turn = new Promise<void>((resolve) => {
@@ -73,13 +73,13 @@ export class GroupOffsets {
     return end;
   }
 
-  /** Call it in your turn. @returns null if there is no such znode */
+  /** Call it after `acquire`. @returns null if the znode does not exist */
   async read(partition: number): Promise<KnownOffset | null> {
     await this.readAll([partition]);
     return this.known(partition);
   }
 
-  /** Call it in your turn. Afterwards, `known` has those that exist. */
+  /** Call it after `acquire`. Afterwards, `known` has the offsets that exist. */
   async readAll(partitions: readonly number[]): Promise<void> {
     if (partitions.length === 0) return;
     const found = await this.#znodes.readMany(partitions.map(this.#pathOf));
@@ -108,7 +108,7 @@ export class GroupOffsets {
     this.#onApplied(partition, committed);
   }
 
-  /** See `Subscription.seekOf`. It outlasts `forget`: a seek moves the partition, which is read again then. */
+  /** See `Subscription.seekOf`. It survives `forget`, because a seek moves the partition, which is then read again. */
   seekOf(partition: number): number {
     return this.#seeks.get(partition) ?? 0;
   }
@@ -141,7 +141,10 @@ export class GroupOffsets {
   }
 }
 
-/** The offsets of all groups: pipelines, programs and Kafka clients of this process share the known versions and the turns. */
+/**
+ * The offsets of all groups. Pipelines, programs and Kafka clients in this process share the known versions and the
+ * locks.
+ */
 export class OffsetsOfGroups {
   readonly #znodes: EventZnodes;
   readonly #groups = new Map<string, Map<string, GroupOffsets>>();

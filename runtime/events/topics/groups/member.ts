@@ -12,7 +12,7 @@ import { GroupMember } from './group-member.ts';
 import type { OffsetCommits } from './offset-commits.ts';
 import { type CursorEvents, PartitionCursor } from './partition-cursor.ts';
 
-/** What a member asks of its group. */
+/** What a member needs from its group. */
 interface MembersGroup {
   lag(): number;
   lags(): readonly { readonly partition: number; readonly lag: number }[];
@@ -56,7 +56,7 @@ export class Member extends GroupMember<PartitionCursor> implements Subscription
     this.#options = options;
   }
 
-  /** Gives the member a partition, from this place on. */
+  /** Assigns a partition to the member, starting at this position. */
   grant(partition: Partition, place: OffsetPlace): PartitionCursor {
     const events: CursorEvents = {
       room: () => this.#options.prefetchBytes - this.#bytes,
@@ -93,7 +93,7 @@ export class Member extends GroupMember<PartitionCursor> implements Subscription
     return this.#options.group.lags();
   }
 
-  /** Delivers nothing more, and does not leave the group. */
+  /** Stops delivering, but does not leave the group. */
   end(): void {
     this.#closing ??= Promise.resolve();
     this.endPull(null);

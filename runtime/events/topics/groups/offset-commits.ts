@@ -65,7 +65,7 @@ export class OffsetCommits {
     this.#options = options;
   }
 
-  /** Gives up the member's open transactions. Their outcome shows when the offsets are read again. */
+  /** Abandons the member's open transactions. Their outcome becomes known when the offsets are read again. */
   giveUp(member: OffsetHolder): void {
     for (const giveUp of this.#parts.get(member) ?? []) giveUp();
     this.#parts.delete(member);

@@ -26,15 +26,15 @@ export interface CursorEvents {
   readonly share: () => number;
   /** There may be something to pull, or room for others. */
   readonly onChange: () => void;
-  /** The change in bytes that are asked for, or fetched but not yet pulled. */
+  /** Reports the change in bytes that are requested, or fetched but not yet pulled. */
   readonly onBytes: (more: number) => void;
-  /** Whether the batches that the member's cursors hold unpacked leave room for another. */
+  /** Whether the member's decompressed batches leave room for another. */
   readonly mayUnpack: () => boolean;
-  /** The change in the bytes of those. */
+  /** Reports the change in decompressed bytes. */
   readonly onUnpacked: (more: number) => void;
   /** A part of the log is unreadable, and is skipped. */
   readonly onProblem: (text: string) => void;
-  /** Waits before a read that failed is tried again. */
+  /** Waits before a failed read is retried. */
   readonly pause: (ms: number) => Promise<void>;
 }
 
@@ -43,7 +43,7 @@ export interface PulledEvent {
   readonly key: string | null;
   readonly event: CloudEvent;
   readonly timeMs: number | undefined;
-  /** About the size of its record, unpacked. */
+  /** The approximate uncompressed size of its record. */
   readonly bytes: number;
 }
 
@@ -82,17 +82,17 @@ export class PartitionCursor {
     ];
   }
 
-  /** Bytes fetched and not pulled, and those of the open request. */
+  /** Bytes fetched but not pulled, plus those of the pending request. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** Whether the owner is being asked. */
+  /** Whether a fetch is in flight. */
   get isFetching(): boolean {
     return this.#isFetching;
   }
 
-  /** Whether there is anything that a fetch could bring. */
+  /** Whether there is more to fetch. */
   get isBehind(): boolean {
     return !this.#isFetching && !this.#isRevoked && this.#fetchAt < this.partition.highWater;
   }
@@ -110,7 +110,7 @@ export class PartitionCursor {
     void this.#fetchOnce(share);
   }
 
-  /** The next event that is not settled yet; null when none is fetched. */
+  /** The next unsettled event, or null if none has been fetched. */
   next(): PulledEvent | null {
     for (let chunk = this.#chunks[0]; chunk !== undefined && !this.#isRevoked; chunk = this.#chunks[0]) {
       const { events } = chunk;

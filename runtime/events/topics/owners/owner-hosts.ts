@@ -23,11 +23,17 @@ import { memoryFileSystem } from '../../storage/segments/memory-file-system.ts';
 export interface OwnerHosts {
   /** Replicas that can own partitions now. */
   live(): readonly number[];
-  /** Called after every change of `live`, and after a replica's thread was replaced. @returns how to stop that */
+  /**
+   * Calls the listener after `live` changes or a replica's thread is replaced. @returns a function that removes the
+   * listener
+   */
   onChange(listener: () => void): () => void;
-  /** A new link to the owner at a replica; null when it has no thread. It goes down with the thread. */
+  /**
+   * Opens a link to the owner on a replica, or returns null if its thread is not running. The link goes down with the
+   * thread.
+   */
   connect(replica: number): Link | null;
-  /** Opens a replica's port for Kafka clients. @returns the link to it; null when it has no thread */
+  /** Opens a replica's Kafka port. @returns the link to it, or null if the thread is not running */
   openDoor(replica: number, port: KafkaPort): Link | null;
 }
 

@@ -36,7 +36,7 @@ const VERSIONS = new Map([
   [apis.writeTxnMarkers.key, 1],
 ]);
 
-/** The owner's answer for one batch. */
+/** The owner's response for one batch. */
 export interface ProduceAnswer {
   readonly errorCode: number;
   readonly baseOffset: number;
@@ -99,7 +99,7 @@ export class OwnerLink {
     return this.#link.isUp;
   }
 
-  /** Called once, after all open requests were rejected. */
+  /** Called once, after all pending requests have been rejected. */
   onGone(listener: () => void): void {
     this.#onGone = listener;
   }
@@ -124,13 +124,13 @@ export class OwnerLink {
     }
   }
 
-  /** Resolves once everything that was appended before is durable and answered. */
+  /** Resolves once everything that was appended before is durable and acknowledged. */
   async closePartition(handle: number): Promise<void> {
     await this.#tell(LinkFrame.close, (writer) => writer.writeInt(handle), nothing);
     this.#listeners.delete(handle);
   }
 
-  /** For a fetch that was answered with CORRUPT_MESSAGE. @returns the damage, and where to continue */
+  /** For a fetch that failed with CORRUPT_MESSAGE. @returns the damage, and where to continue */
   explain(handle: number, from: number): Promise<{ readonly next: number; readonly problem: string }> {
     const write = (writer: JuteWriter): void => {
       writer.writeInt(handle);
@@ -150,7 +150,10 @@ export class OwnerLink {
     return this.#tell(LinkFrame.remove, (writer) => writer.writeString(topic), nothing);
   }
 
-  /** Replays the journals of a replica's ended owners. @param replica  null: those of all, before any partition is opened */
+  /**
+   * Replays the journals of a replica's former owners. @param replica  null replays all replicas, before any partition
+   * is opened
+   */
   replayJournals(replica: number | null): Promise<void> {
     const prefix = replica === null ? '' : `${replica}.`;
     return this.#tell(LinkFrame.replay, (writer) => writer.writeString(prefix), nothing);
@@ -166,7 +169,7 @@ export class OwnerLink {
     return this.#markers.add(topic, { index: partition, marker }, MARKER_BYTES);
   }
 
-  /** Calls it once, after this turn of the event loop. The batches that all such calls append share a request. */
+  /** Calls `write` once, after this turn of the event loop. The batches from all such calls share one request. */
   atTurnEnd(write: () => void): void {
     const writes = this.#atTurnEnd;
     if (writes.size === 0) {

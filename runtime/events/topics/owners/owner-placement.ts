@@ -32,7 +32,7 @@ const REPORTS_MAX = 100;
 
 /** One round of moves. */
 export interface MoveReport {
-  /** Numbers of partitions, by the replica that had them (0: none) and the one that has them now. */
+  /** Partition counts by previous owner (0 for none) and new owner. */
   readonly moved: readonly {
     readonly topic: string;
     readonly partition: number;

@@ -24,7 +24,7 @@ export class ByteBudget {
     return this.#taken;
   }
 
-  /** Resolves once there is room; give the bytes back by `release`. Rejects with the signal's reason. */
+  /** Resolves once there is space. Return the bytes with `release`. Rejects with the signal's reason. */
   take(bytes: number, signal: AbortSignal): Promise<void> {
     if (signal.aborted) return Promise.reject(signal.reason);
     if (this.#line.size === 0 && this.#fits(bytes)) {
@@ -50,7 +50,9 @@ export class ByteBudget {
     });
   }
 
-  /** Takes bytes without waiting, even if there is no room: for transactions that others with room wait for. */
+  /**
+   * Takes bytes without waiting, even above the limit. For transactions that the holders of the space are waiting for.
+   */
   claim(bytes: number): void {
     this.#taken += bytes;
   }

@@ -21,7 +21,7 @@ import type { PreparedPart } from '../transactions/prepared-part.ts';
 const ATTEMPTS = 10;
 
 export interface CopiedSlice extends CopiedEvents {
-  /** The offset there after these events, from which to continue. */
+  /** The source offset after these events, from which to continue. */
   readonly next: number;
 }
 
@@ -31,8 +31,8 @@ export interface IntakeSource {
   readonly source: string;
   readonly partitions: number;
   /**
-   * For a topic that was once copied there from here, and is now copied back: the offset there after the events that are still here, below
-   * `highWater`. Null: its events did not come from here.
+   * For a topic that was copied from here to the source, and is now being copied back. Returns the source offset after
+   * the events that are still here (below `highWater`), or null if its events did not come from here.
    */
   readonly placeBehind: (partition: number, highWater: number) => Promise<number | null>;
 }
@@ -80,12 +80,15 @@ export class TopicIntake {
     return new TopicIntake(parts, copied, found.version + 1);
   }
 
-  /** By partition, the offset there from which on nothing is copied. */
+  /** For each partition, the first source offset that has not been copied. */
   get places(): readonly number[] {
     return this.#copied.partitions.map(({ next }) => next);
   }
 
-  /** At most one slice for each partition, all or none. @throws TopicInUseError if another program writes to the topic too */
+  /**
+   * Appends the slices atomically, at most one per partition. @throws TopicInUseError if another program also writes to
+   * the topic
+   */
   async append(slices: readonly CopiedSlice[]): Promise<void> {
     const { znodes, topic, signal } = this.#parts;
     const path = copiedPath(topic.name);

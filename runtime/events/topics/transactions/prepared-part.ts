@@ -53,8 +53,8 @@ export class PreparedPart implements TransactionPart {
   }
 
   /**
-   * For a transaction whose outcome is unknown. Writes the znode without a change, which uses up its version: that succeeds only if the
-   * transaction was not applied, and prevents that it is applied later.
+   * Resolves a transaction whose outcome is unknown, by rewriting the znode unchanged to use up its version. That
+   * succeeds only if the transaction was not applied, and prevents it from being applied later.
    */
   async decide(znodes: EventZnodes): Promise<void> {
     if (this.#isOver || this.#op === null) return this.#end(false);

@@ -18,11 +18,11 @@ const EPOCH_MAX = 32_766;
 export class Slot {
   readonly producerId: number;
   readonly path: string;
-  /** Of the present transaction, or the next one. */
+  /** The epoch of the current transaction, or of the next one. */
   epoch = 0;
-  /** Of its znode; null: it may have been changed. */
+  /** The version of its znode, or null if it may have changed. */
   version: number | null;
-  /** Of the present transaction; null: not decided. */
+  /** The outcome of the current transaction, or null if undecided. */
   isCommitted: boolean | null = null;
 
   constructor(producerId: number, version: number) {
@@ -31,7 +31,7 @@ export class Slot {
     this.version = version;
   }
 
-  /** The operation that commits the present transaction in the znode. */
+  /** The operation that commits the current transaction in the znode. */
   opFor(partitions: readonly TopicPartition[]): ZnodeOp & { readonly type: 'set' } {
     const data = encodeOutcome({ epoch: this.epoch, partitions });
     return { type: 'set', path: this.path, data, version: this.version ?? -1 };

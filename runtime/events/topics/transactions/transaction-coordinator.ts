@@ -52,15 +52,15 @@ interface TopicPartition {
   readonly partition: number;
 }
 
-/** The end of a transaction, as the owners of partitions write it down. */
+/** The end of a transaction, as the partitions' owners record it. */
 export interface TransactionEnd extends ProducerIdentity {
   readonly isCommit: boolean;
   readonly partitions: readonly TopicPartition[];
 }
 
 /**
- * Makes operations that set the offsets of groups, to become part of a larger ZooKeeper transaction; `applied` is called once that is
- * committed. Called again after a conflict.
+ * Builds operations that set the offsets of groups, to become part of a larger ZooKeeper transaction; `applied` is
+ * called once that is committed. Called again after a conflict.
  */
 export type PlanOffsets = (
   offsets: readonly PendingOffset[],
@@ -72,7 +72,7 @@ interface CoordinatorParts {
   /** Resolves once all owners have them durably. Partitions that no longer exist are left out. */
   readonly writeMarkers: (end: TransactionEnd) => Promise<void>;
   readonly seams: Seams;
-  /** Ends everything. */
+  /** Cancels everything. */
   readonly signal: AbortSignal;
 }
 
@@ -124,7 +124,7 @@ export class TransactionCoordinator {
     await this.#complete(record);
   }
 
-  /** What is known of a transactional id; null if nothing is. */
+  /** The state of a transactional id, or null if it is unknown. */
   async describe(transactionalId: string): Promise<TransactionalProducer | null> {
     await this.#read();
     return this.#records.get(transactionalId)?.producer ?? null;
@@ -137,13 +137,16 @@ export class TransactionCoordinator {
     );
   }
 
-  /** What became of a transaction that an owner finds open in a partition. `ongoing`: its marker will come. */
+  /**
+   * The outcome of a transaction that an owner finds open in a partition. `ongoing` means that its marker is still to
+   * come.
+   */
   async outcomeOf(open: ProducerIdentity & TopicPartition): Promise<'committed' | 'aborted' | 'ongoing'> {
     const found = (await this.list()).find(([, { producerId }]) => producerId === open.producerId);
     return outcomeIn(found?.[1] ?? null, open);
   }
 
-  /** Where a group has offsets that an open transaction may still change. */
+  /** The partitions in which an open transaction may still change the group's offsets. */
   async pendingOffsets(groupId: string): Promise<readonly TopicPartition[]> {
     return (await this.list()).flatMap(([, { offsets }]) => offsets.filter((offset) => offset.groupId === groupId));
   }

@@ -20,7 +20,7 @@ import { type Slot, Slots } from './slots.ts';
 export interface TransactionsOptions {
   readonly znodes: EventZnodes;
   readonly ids: ProducerIds;
-  /** The outcome of a transaction of a Kafka client. `ongoing`: its marker will come. */
+  /** The outcome of a Kafka client's transaction. `ongoing` means that its marker is still to come. */
   readonly outcomeOfClients: (open: OpenTransaction & TopicPartition) => Promise<'committed' | 'aborted' | 'ongoing'>;
   readonly seams: Seams;
   readonly signal: AbortSignal;
