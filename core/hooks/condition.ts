@@ -15,7 +15,10 @@ export type Condition = (event: CloudEvent) => boolean;
 
 type Test = (value: unknown) => boolean;
 
-/** What may stand beside `part`, by name: from the operand to the test, or null for an operand that is none. */
+/**
+ * The comparisons that can accompany `part`, by name. Each turns its operand into a test, or returns null for an
+ * invalid operand.
+ */
 const TESTS: Readonly<Record<string, (operand: unknown) => Test | null>> = {
   is: (operand) => (isScalar(operand) ? (value) => value === operand : null),
   isNot: (operand) => (isScalar(operand) ? (value) => value !== operand : null),

@@ -15,7 +15,7 @@ export default defineHandler({
   topic: orders,
   state: Customer,
   options: z.object({ paymentsUrl: z.url(), unpaidMs: z.int().positive() }),
-  concurrency: 100, // while one customer waits for the payment API, the others go on
+  concurrency: 100, // while one customer waits for the payment API, the others continue
   create: ({ paymentsUrl, unpaidMs }, { watch }) => {
     let discount = 0;
     watch('/flags/discount').subscribe((flag) => {

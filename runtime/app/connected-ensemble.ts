@@ -1,6 +1,6 @@
 /**
- * An ensemble elsewhere (Apache ZooKeeper or another Threadkeeper) instead of replicas in this process. It makes clients over TCP, and
- * keeps its own session to notice when the ensemble cannot be reached, which it then logs.
+ * An external ensemble (Apache ZooKeeper or another Threadkeeper) instead of replicas in this process. It creates TCP
+ * clients, and keeps its own session to detect and log outages.
  */
 
 import { isOutcome } from '../../core/kit/errors.ts';

@@ -1,4 +1,6 @@
-/** The connection of a process to an ensemble elsewhere, for the log, `status` and `/readyz`. */
+/**
+ * A process's connection to an external ensemble, for the log, `status` and `/readyz`.
+ */
 
 import type { SessionState } from '../client/session/session-states.ts';
 

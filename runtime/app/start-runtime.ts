@@ -143,7 +143,7 @@ async function openHere({
   }
 }
 
-/** With an ensemble elsewhere. Returns immediately; the runtime starts its work once the ensemble can be reached. */
+/** With an external ensemble. Returns immediately; the runtime starts its work once the ensemble can be reached. */
 async function openElsewhere({ loaded, start, log }: RuntimeOpenOptions): Promise<OpenedRuntime> {
   const startedAtMs = monotonicMs();
   const [{ Runtime }, observe, { connectEnsemble }] = await Promise.all([

@@ -1,7 +1,7 @@
 /**
- * Log lines: time, level, who, what; as text, or as JSON with the field names of pino. Never holds data of znodes or secrets; those
- * are not handed in. Through the console, since a line that a full disk does not take, or whose reader has gone, would end the process
- * elsewhere.
+ * Writes log lines with time, level, source and message, as text or as JSON with pino's field names. Callers never pass
+ * znode data or secrets. It writes through the console, because a full disk or a closed pipe would otherwise crash the
+ * process.
  *
  * The format is that of the thread, because its output is: the main thread has it from the configuration, a replica's thread from
  * the main thread.

@@ -1,4 +1,6 @@
-/** The one place that draws chance. */
+/**
+ * The only source of randomness.
+ */
 
 import { randomBytes } from 'node:crypto';
 

@@ -8,7 +8,7 @@ import { nextDelayMs, PATIENCE, type RetryPolicy } from '../../core/kit/retry.ts
 /** What a pause takes: a pipeline's seams have it, and so has the clock of a client. */
 export interface RetryTime {
   readonly clock: { wait(ms: number, signal: AbortSignal): Promise<void> };
-  /** 0 ≤ chance < 1. */
+  /** A random number in [0, 1). */
   readonly random: () => number;
 }
 

@@ -1,6 +1,6 @@
 /**
- * What we use of RxJS. The package's door loads 223 files, which takes longer than everything else that a client loads; these are
- * 40 of them, with the same classes. Types come from `rxjs` itself.
+ * The parts of RxJS that we use. The package's entry point loads 223 files, which takes longer than everything else
+ * that a client loads. These are 40 of them, with the same classes. Types come from `rxjs` itself.
  */
 export { BehaviorSubject } from 'rxjs/internal/BehaviorSubject';
 export { lastValueFrom } from 'rxjs/internal/lastValueFrom';

@@ -10,10 +10,9 @@
  * R4: at most `leasesMax` leases are held at a time, as long as all clients name the same maximum: a lease is held while
  *     fewer than that are before it. If the maximum is lowered, no lease is lost; new ones wait until there is room.
  *
- * A verdict `held` stays true as long as the contender's znode is there: new ones join the line after it. One exception keeps that
- * promise: a writer may also read, and go on reading. As a reader it takes the number that it has as a writer, as long as
- * the writer's znode is there, so it is before all that wait. (At the end of the line it would wait for them, and they for
- * it.)
+ * A `held` verdict stays true as long as the contender's znode exists, because new contenders queue behind it. One
+ * exception preserves that: a writer may also take the read lock, and keep it. While its write znode exists, its read
+ * znode takes the same position, ahead of all waiters. At the end of the queue, it would deadlock with them.
  */
 
 import { type Contender, lineOf } from './contender.ts';

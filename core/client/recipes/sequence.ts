@@ -33,7 +33,7 @@ export function compareSequence(a: Numbered, b: Numbered, czxids: Czxids): numbe
   const isSpent = isSpentNumber(a.sequence);
   if (isSpent !== isSpentNumber(b.sequence)) return isSpent ? 1 : -1;
   const between = isSpent ? (czxids.get(a.name) ?? 0) - (czxids.get(b.name) ?? 0) : 0;
-  // Those of one transaction have one czxid, and numbers that go on below 0.
+  // Znodes from one transaction share a czxid, and their sequence numbers can wrap below 0.
   return between === 0 ? (a.sequence - b.sequence) | 0 : between;
 }
 

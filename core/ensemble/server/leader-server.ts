@@ -156,9 +156,9 @@ export class LeaderServer implements Upstream {
   }
 
   /**
-   * A client reconnects to its session. The answer comes after everything that the session has outstanding, so any
-   * later txn of the session that the new connection did not request comes from elsewhere. The replica of the session
-   * is recorded in a txn (session-tracker.ts), which outlives this leader.
+   * A client reconnects to its session. The response comes after everything that the session has outstanding, so any
+   * later txn of the session that the new connection did not request comes from another connection. The replica of the
+   * session is recorded in a txn (session-tracker.ts), which outlives this leader.
    */
   onRevalidate(origin: PeerId, session: SessionId, timeoutMs: number): void {
     if (this.#longMulti !== null) return this.#deferred.push(() => this.onRevalidate(origin, session, timeoutMs));
@@ -198,7 +198,7 @@ export class LeaderServer implements Upstream {
     for (const path of this.#reaper.onTick(nowMs, this.#wallMs)) this.#removeContainer(path);
   }
 
-  /** Extends sessions that have shown a sign of life elsewhere. */
+  /** Extends sessions that were active on other replicas. */
   onAlive(sessions: readonly SessionId[]): void {
     for (const session of sessions) this.#tracker.keep(session);
   }

@@ -211,7 +211,7 @@ export class RequestProcessor implements SessionCallbacks {
     }
   }
 
-  /** False while the disk is full: writes are refused, while reads and new connections go on. */
+  /** False while the disk is full: writes are refused, while reads and new connections continue. */
   setWritable(isWritable: boolean): void {
     this.#admission.isWritable = isWritable;
     this.#sessions.setWritable(isWritable);

@@ -16,7 +16,7 @@ interface AssignmentInput {
   readonly members: readonly string[];
   /** The previous assignment; it may name members that are gone. */
   readonly previous: Assignment;
-  /** Partitions that members have besides these: who has fewer gets more. Default: none. */
+  /** How many other partitions each member has. Members with fewer get more. Default: none. */
   readonly loads?: ReadonlyMap<string, number>;
 }
 

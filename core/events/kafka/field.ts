@@ -1,6 +1,6 @@
 /**
- * The types of fields in the tables of Kafka's messages (messages/), with versions and defaults.
- * The TypeScript types of the messages are inferred from the tables, so that each fact stands once; for all of them together that takes
+ * The types of fields in the tables of Kafka's messages (messages/), with versions and defaults. The TypeScript types
+ * of the messages are inferred from the tables, so that each fact is stated once; for all of them together that takes
  * the compiler about half a second.
  *
  *     partitions: array({ index: int32, errorCode, leaderEpoch: int32.or(-1).since(7) })

@@ -1,6 +1,7 @@
 /**
- * The headers that the records of a batch have in common. Names come again in the same order, and most texts too: comparing
- * a few bytes with those of an earlier record is cheaper than making the text anew, and the events share one copy.
+ * The headers that the records of a batch have in common. Names repeat in the same order, and so do most values.
+ * Comparing a few bytes with an earlier record is cheaper than decoding the string again, and the events share one
+ * copy.
  */
 
 import {
@@ -27,7 +28,7 @@ export interface KnownHeader {
   readonly role: HeaderRole;
   /** The position of its role among the headers that we write. */
   readonly rank: number;
-  /** Of the attribute, or of the header if it is none. */
+  /** The attribute's name, or the header's if it is not an attribute. */
   readonly name: string;
   readonly nameAt: number;
   readonly nameSize: number;

@@ -102,7 +102,7 @@ export class WriteQueue<Item extends QueueItem> {
     this.#isOpen = false;
   }
 
-  /** The next batch for the owner; null if there is none, or it has enough. */
+  /** The next batch for the owner. Null if nothing is queued, or the owner has enough batches in flight. */
   take(): WriteBatch<Item> | null {
     if (!this.#isOpen) return null;
     const batch = this.#again.shift() ?? this.#takeWaiting();

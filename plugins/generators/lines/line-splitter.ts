@@ -1,10 +1,10 @@
 /**
  * Cuts a stream of bytes into lines, each with the position after it.
  *
- * A line ends with a line feed. A carriage return before it is removed, and so is a byte-order mark at the beginning. A line stays
- * bytes if it is not text in the stream's encoding, or if it holds a zero, as UTF-16 does. Zeros before a line are removed: a
- * program that goes on writing at its old position in an emptied file leaves such a hole. Bound: a line longer than `lineBytesMax`
- * is skipped and counted; its bytes are not kept.
+ * A line ends with a line feed. A carriage return before it is removed, and so is a byte-order mark at the beginning. A
+ * line stays bytes if it is not text in the stream's encoding, or if it holds a zero, as UTF-16 does. Zeros before a
+ * line are removed: a program that keeps writing at its old position in an emptied file leaves such a hole. Bound: a
+ * line longer than `lineBytesMax` is skipped and counted; its bytes are not kept.
  */
 
 import { openDecoder } from 'threadkeeper/plugin';

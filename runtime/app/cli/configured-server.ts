@@ -13,7 +13,7 @@ const WILDCARDS: readonly string[] = ['0.0.0.0', '::'];
 export interface Server {
   /** For `connect` of the client. */
   readonly connectString: string;
-  /** TLS and authentication for an ensemble elsewhere. */
+  /** TLS and authentication for an external ensemble. */
   readonly options: ClientOptions;
 }
 

@@ -9,7 +9,7 @@ import { LOG_FORMATS, type LogFormat } from '../../kit/logger.ts';
 export interface StartOptions {
   /** An rc file, a zoo.cfg, or the zoo.cfg of each server; empty: search for the configuration. */
   readonly files: readonly string[];
-  /** Servers of an ensemble elsewhere. Then this process has no replicas. */
+  /** The servers of an external ensemble. If set, this process has no replicas. */
   readonly connect: string | undefined;
   readonly replicas: number | undefined;
   /** Port of the first replica; replica i listens on this + i - 1. */

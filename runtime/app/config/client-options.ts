@@ -1,4 +1,6 @@
-/** The configured client options for an ensemble elsewhere: authentication and TLS. */
+/**
+ * The configured client options for an external ensemble: authentication and TLS.
+ */
 
 import type { ClientOptions } from '../../client/options.ts';
 import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';

@@ -43,7 +43,7 @@ export function completeEnsemble({ file, environment, flags, isZoo, directory, c
   const typed = { ...environment, ...flags };
   const given = { ...file, ...typed };
   const counted = given.servers === undefined ? {} : { replicas: given.servers.length };
-  // An ensemble elsewhere has none here.
+  // With an external ensemble, this process has no replicas.
   const standard = { ...ENSEMBLE_DEFAULTS, ...((given.connect ?? null) === null ? {} : { replicas: 0 }) };
   const merged = { ...standard, ...counted, ...given };
   const absolute = (key: string, path: string): string => {

@@ -52,7 +52,7 @@ interface MembershipOptions {
 export class Membership {
   readonly client: ObservableClient;
   readonly name: string;
-  /** Aborted when the session is lost, when somebody has removed the znode, and when the process leaves. */
+  /** Aborted when the session is lost, the znode is deleted, or the process leaves. */
   readonly ended: AbortSignal;
   readonly #removed = sharedAbort();
   readonly #id: string;

@@ -1,6 +1,6 @@
 /**
- * Coordinates the processes that run the same configuration on one ensemble elsewhere. They share the generators, pauses and
- * configuration changes through znodes:
+ * Coordinates the processes that run the same configuration on one external ensemble. They share the generators, pauses
+ * and configuration changes through znodes:
  *
  *     /threadkeeper/processes/<name>    each process: see `ProcessFacts`
  *     /threadkeeper/generators/<name>   the election for each generator (generator-elections.ts)

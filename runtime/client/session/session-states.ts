@@ -63,7 +63,7 @@ export function isClosing({ state }: { readonly state: SessionState }, error: un
   return isOutcome(error, 'SESSION_EXPIRED') && state !== 'lost';
 }
 
-/** Calls a listener of the user's. What it throws becomes an uncaught exception, and the session's work goes on. */
+/** Calls a user's listener. If it throws, the error becomes an uncaught exception, and the session continues. */
 export function callListener(call: () => void): void {
   try {
     call();

@@ -1,7 +1,7 @@
 /**
- * Time travel: the znodes at an earlier moment, the differences between two moments, and who last changed a znode. A
- * moment is a zxid or a time. Every replica gives the same answer. Only Threadkeeper replicas with a data directory can
- * answer (`supports('history')`); the commands that read a data directory use the same types.
+ * Time travel: the znodes at an earlier point in history, the differences between two points, and who last changed a
+ * znode. A point is a zxid or a time. Every replica returns the same result. Only Threadkeeper replicas with a data
+ * directory support it (`supports('history')`). The commands that read a data directory use the same types.
  */
 
 import type { Blame } from '../../../core/ensemble/history/blame-scan.ts';

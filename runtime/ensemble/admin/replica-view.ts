@@ -35,7 +35,7 @@ export interface LinkFacts {
 export interface LoopGauge {
   /** Milliseconds since the thread started. */
   utilization(): { readonly active: number; readonly idle: number };
-  /** Null without HTTP ports, because measuring wakes the thread 50 times a second. */
+  /** Null without HTTP ports, because measuring wakes the thread 50 times per second. */
   readonly delays: LoopDelays | null;
 }
 

@@ -112,7 +112,7 @@ export class Journal {
     }
   }
 
-  /** Call it about once a second. */
+  /** Call it about once per second. */
   tick(): void {
     this.#isPaused = false;
     if (this.#file !== null && ++this.#file.ticks >= FILE_TICKS) this.#retire();

@@ -40,7 +40,7 @@ interface DataOwner {
 export interface DoorOptions {
   readonly link: Link;
   readonly port: KafkaPort;
-  /** Another one may follow it. null: there is none at the moment. */
+  /** The current owner, which may be replaced, or null while there is no owner. */
   readonly owner: () => DataOwner | null;
   readonly log: Log;
   /** For tests: stands before whatever serves a request. */

@@ -1,4 +1,6 @@
-/** Opens a broker's door on the thread of its owner. Most threads have none, and do not load its code. */
+/**
+ * Opens a broker's Kafka listener on its owner's thread. Most threads have no listener, and don't load its code.
+ */
 
 import type { MessagePort } from 'node:worker_threads';
 import type { LinkOptions } from '../../kit/bus/message-bus.ts';

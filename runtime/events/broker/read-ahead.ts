@@ -37,7 +37,10 @@ export class ReadAhead {
     return ready;
   }
 
-  /** Only batches from files are kept: those at the end are in memory anyway, and more may follow them until somebody asks. */
+  /**
+   * Only batches from files are kept. Those at the end of the log are in memory anyway, and more may be appended before
+   * the next read.
+   */
   begin(place: PartitionRead): void {
     const { home, offset, ...limits } = place;
     if (this.#ready.size >= READY_MAX || this.#ready.has(home) || home.isClosed) return;

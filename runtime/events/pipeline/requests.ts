@@ -73,7 +73,8 @@ export class Requests {
 
   /**
    * The pipeline that replies for a topic.
-   * @param preferred  is chosen if it is one of several  @throws RangeError if there is none, or it is not clear which
+   * @param preferred  chosen if several pipelines qualify
+   * @throws RangeError if no pipeline qualifies, or the choice is ambiguous
    */
   replierOf(topic: string, wanted: string | undefined, preferred?: string): CheckedPipeline {
     const all = this.#options.pipelines();

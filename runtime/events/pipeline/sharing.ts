@@ -46,7 +46,7 @@ export function runsHere({ config, generator }: CheckedPipeline, sharing: Sharin
   return sharing === null || generator?.recipe.instances === 'one-per-process' || sharing.leases.has(config.name);
 }
 
-/** What distinguishes the znodes of a generator from those of its other instances. Empty where there are none. */
+/** Distinguishes a generator's znodes from those of its other instances. Empty if it has only one instance. */
 export function placeOf({ generator }: CheckedPipeline, sharing: Sharing | null): string {
   if (sharing === null) return '';
   switch (generator?.recipe.instances) {

@@ -237,7 +237,9 @@ export class TopicLog implements Propagator {
     } else if (admission !== undefined) this.#repetitionsOf(partition.index).withdraw(admission, failure);
   }
 
-  /** Leaves out repetitions. Synchronous with the sending, so that of two equal events at the same time one is the first. */
+  /**
+   * Drops duplicates. It runs synchronously with the send, so one of two concurrent equal events always comes first.
+   */
   #admit(routed: readonly Share[]): { readonly shares: readonly Share[]; readonly pending: readonly Promise<void>[] } {
     if (!this.#looksForRepetitions) return { shares: routed, pending: [] };
     const admitted = routed.map((share) => {
@@ -255,7 +257,10 @@ export class TopicLog implements Propagator {
     return Promise.all(shares.map(({ partition }) => this.#repetitionsOf(partition.index).windowReady()));
   }
 
-  /** As `#admit`, but first waits for undecided events that these repeat: if one was aborted, its repetition would be missing. */
+  /**
+   * Like `#admit`, but first waits for undecided events that these duplicate: if the original were aborted, both would
+   * be lost.
+   */
   async #admitDecided(routed: readonly Share[]): Promise<readonly Share[]> {
     if (!this.#looksForRepetitions) return routed;
     await this.#windowsReady(routed);
@@ -289,7 +294,9 @@ export class TopicLog implements Propagator {
     return all.some(({ bytes }) => bytes > SHARE_BYTES) ? all.flatMap(inBatches) : all;
   }
 
-  /** With deduplication, an event without a key goes by its id, so that a repetition meets the first one. */
+  /**
+   * With deduplication, an event without a key is partitioned by its id, so that a duplicate lands with the original.
+   */
   #partitionOf(event: CloudEvent): number {
     const goesById = this.#looksForRepetitions && keyOf(event) === null && partitionWantedBy(event) === null;
     if (goesById) return partitionOfKey(identityOf(event), this.partitions.length);

@@ -28,7 +28,7 @@ export class LinkFaults {
     this.#pump();
   }
 
-  /** Lets everything go that was held back. After a `drop` that lost something the link may not go on. */
+  /** Releases everything that was held back. If a `drop` lost frames, the link must go down. */
   heal(): void {
     this.#fault = null;
     if (this.#lossy) this.#onLossyHeal();

@@ -32,7 +32,7 @@ const LENGTH_SIZE = 4;
 const TEXT_BYTES = 2 << 10;
 /** From this size on a batch's memory is handed over instead of cloned by the port: below, the clone is the cheaper. */
 const TRANSFER_BYTES = 16 << 10;
-/** From this size on a batch leaves without waiting for `flush`: the peer begins while this thread goes on. */
+/** At this size, a batch is sent without waiting for `flush`, so the peer can start while this thread continues. */
 const FULL_BYTES = 64 << 10;
 
 /** Takes over a port made by `makeLinkPorts`; the peer's end must be a PortLink as well. */
@@ -111,7 +111,8 @@ class PortLink implements Link {
       return;
     }
     if (queued >= this.#options.writableBytes) this.#wasFull = true;
-    // A large frame takes the writer's memory along. Small ones are copied, or the writer would grow anew for every batch.
+    // A large frame takes the writer's memory along. Small ones are copied, or the writer would grow again for every
+    // batch.
     if (this.#writer.length - at >= TRANSFER_BYTES) this.#sendBatch(this.#writer.detach());
     else if (this.#writer.length >= FULL_BYTES) this.flush();
     else if (this.#options.autoFlush && !this.#isFlushScheduled) {

@@ -31,7 +31,7 @@ const TICKS_PER_KEEP_ALIVE = 4;
 /** Implemented by the request processor. */
 export interface SessionCallbacks {
   close(connection: Connection): void;
-  /** The connection has its session: requests that waited for it can go on. */
+  /** The connection has its session: requests that waited for it can proceed. */
   onEstablished(connection: Connection): void;
 }
 
@@ -188,7 +188,7 @@ export class ConnectedSessions {
 
   /**
    * A createSession txn was applied: a session was created, or attached to a replica. If it was attached here, the
-   * leader's answer follows this txn; if elsewhere, this connection has lost its session.
+   * leader's response follows this txn; if on another replica, this connection has lost its session.
    */
   onSessionTxn(connection: Connection, header: TxnHeader): void {
     const replica = attachedReplica(header);

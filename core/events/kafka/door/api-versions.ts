@@ -1,6 +1,6 @@
 /**
- * The answer to ApiVersions, with which clients find out what a broker speaks. Without a common version they cannot go
- * on, so that a request of any version gets one that its client can read.
+ * The ApiVersions response, which tells clients what a broker supports. They cannot continue without a common version,
+ * so a request of any version gets a response that its client can read.
  * Source: KIP-511; RequestContext, ApiVersionsRequest, KIP-1242.
  */
 

@@ -1,5 +1,5 @@
 /**
- * Who reads which partition of several topics, for groups whose coordinator assigns (KIP-848).
+ * Assigns the partitions of several topics to members, for groups with server-side assignment (KIP-848).
  *
  *     uniform  evenly over all topics, with as few moves as possible: `assignPartitions`, for each set of topics with the same readers
  *     range    each topic in ranges, so that partitions of equal number meet, as joins need it

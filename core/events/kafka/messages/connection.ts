@@ -1,4 +1,6 @@
-/** What a client says first on a connection: which versions there are, and who it is. */
+/**
+ * A client's first requests on a connection: version negotiation and authentication.
+ */
 import { api } from '../api.ts';
 import { array, bool, bytes, errorCode, int16, int32, int64, string, throttleTimeMs } from '../field.ts';
 

@@ -70,9 +70,10 @@ export interface FoundSegment extends SegmentName {
  * Which segment files make up a partition: ascending, without overlap. Each counts up to its `endOffset`; what the file has after that is
  * ignored.
  *
- * A replaced owner may have gone on writing. The new owner first renamed all files to its own epoch, and only then made its first file. The
- * header keeps the epoch in which a file was made. So if one was made in epoch e, files with a lower epoch in their names are stale; and
- * what the old owner appended to a renamed file lies after the offset at which the next file begins.
+ * A replaced owner may have kept writing. The new owner renamed all files to its own epoch before it created its first
+ * file. The header records the epoch in which a file was created. So if a file was created in epoch e, files with a
+ * lower epoch in their names are stale, and anything that the old owner appended to a renamed file lies past the offset
+ * at which the next file begins.
  * @param highWater  what was committed ends here
  */
 export function segmentsThatCount<Found extends FoundSegment>(

@@ -75,7 +75,7 @@ export class KafkaController implements Cluster {
     this.#openDoors();
   }
 
-  /** The open port of a replica; null: there is none. */
+  /** A replica's open port, or null. */
   portOf(replica: number): number | null {
     return this.#doors.get(replica)?.port ?? null;
   }

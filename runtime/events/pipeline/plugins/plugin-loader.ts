@@ -192,7 +192,7 @@ export class PluginLoader {
     return use;
   }
 
-  /** The plugin loaded from the same place; null if there is none. */
+  /** The plugin loaded from the same source, or null. */
   #nameOf({ url, inline }: PluginSource, kind: StepKind): string | null {
     for (const [name, { source }] of this.#plugins) {
       if (source.url === url && source.inline === inline) return name;

@@ -63,7 +63,7 @@ interface Composed {
 
 export class CommitQueue {
   readonly index: IndexWriter;
-  /** Elapsed time at which the present transaction began; null: there is none. */
+  /** The elapsed time at which the current transaction began, or null while idle. */
   busySinceMs: number | null = null;
   readonly #parts: SinkParts;
   readonly #listener: StepListener;

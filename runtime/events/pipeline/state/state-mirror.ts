@@ -1,6 +1,6 @@
 /**
- * A copy of all keys of a pipeline whose partitions several processes share. It follows the pipeline's state topic, from the first
- * time that somebody asks for a key of another process.
+ * A copy of all keys of a pipeline whose partitions several processes share. It follows the pipeline's state topic,
+ * starting with the first request for a key of another process.
  */
 
 import { readStoreEvent } from '../../../../core/events/state/store-records.ts';

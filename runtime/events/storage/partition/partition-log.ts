@@ -409,7 +409,7 @@ export class PartitionLog {
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;
-    // Those who wait for the sync get its error.
+    // The callers that wait for the sync get its error.
     if (!this.#isSynced) await this.#sync.sync().catch(() => undefined);
     await this.#sync.settled();
     await this.#cleaner.close();

@@ -30,7 +30,7 @@ export interface FoundSegment {
 
 export interface PartitionSurvey {
   readonly checkpoint: SegmentCheckpoint | null;
-  /** Whether there should be a checkpoint, and there is none that can be read. */
+  /** Whether a checkpoint is expected, but is missing or unreadable. */
   readonly isCheckpointLost: boolean;
   /** The last segment, if its owner has closed the partition and the file has not changed its size since. */
   readonly clean: SegmentFacts | null;

@@ -4,7 +4,7 @@ import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { LoggedBatch, LoggedEvent } from '../batches.ts';
 
 export interface EventSequence {
-  /** Of the current event; null: there is none, because no batch is open. */
+  /** The offset of the current event, or null if no batch is open. */
   readonly offset: number | null;
   readonly isDone: boolean;
   /** Whether `open` would unpack a batch. */

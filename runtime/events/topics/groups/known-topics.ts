@@ -1,4 +1,7 @@
-/** The topics as consumer groups know them. After a change they are read again: at once if a topic is missing, otherwise once a second. */
+/**
+ * The topics as consumer groups know them. After a change they are read again: at once if a topic is missing, otherwise
+ * once per second.
+ */
 
 import type { TopicSizes } from '../../../../core/events/kafka/groups/modern-group.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';

@@ -117,7 +117,7 @@ export class OwnerPlacement {
     await this.place();
   }
 
-  /** The owner can no longer be trusted with this partition. Begins the next epoch, there or elsewhere. */
+  /** The owner can no longer be trusted with this partition. Begins the next epoch, on the same replica or another. */
   replace(partition: Partition, why: string): void {
     this.#options.seams.log.warn(`${partition.topic}/${partition.index}: ${why}; opening its log again`);
     partition.suspend();

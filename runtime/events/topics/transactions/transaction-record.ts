@@ -27,7 +27,7 @@ export class TransactionRecord {
   readonly #znodes: EventZnodes;
   readonly #clock: Clock;
   #producer: TransactionalProducer | null = null;
-  /** Of the znode; -1: there is none. */
+  /** The znode's version, or -1 if it does not exist. */
   #version = -1;
   #isSaved = true;
   /** Elapsed time at which the transaction began, or was found after a restart. */
