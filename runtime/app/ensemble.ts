@@ -72,7 +72,7 @@ export interface EnsembleOptions {
  */
 export async function startEnsemble(options: EnsembleOptions): Promise<Ensemble> {
   try {
-    return await startWith(options);
+    return await startWith({ ...options, config: await withFreeKafkaPorts(options) });
   } finally {
     await options.threads.close();
   }
@@ -395,6 +395,20 @@ function openSecret(config: EnsembleConfig, directories: DataDirectories | null,
     directories.release();
     throw error;
   }
+}
+
+/** Applies `kafkaPortFallback`. All replicas move together, so that none shares a row of ports with another broker. */
+async function withFreeKafkaPorts({ config, log }: EnsembleOptions): Promise<EnsembleConfig> {
+  if (!config.kafkaPortFallback) return config;
+  for (const { key, host, port } of ensemblePorts(config)) {
+    if (key !== 'kafkaPort' || (await listenError(host, port))?.code !== 'EADDRINUSE') continue;
+    log(
+      'warn',
+      `Kafka port ${host}:${port} is in use, so this process uses other ports: threadkeeper status lists them`,
+    );
+    return { ...config, kafkaPort: 0 };
+  }
+  return config;
 }
 
 /** Checks all ports before anything is started or changed. */

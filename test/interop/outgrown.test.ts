@@ -17,11 +17,12 @@ const t = suite('interop/outgrown', { timeoutMs: 280_000 });
 const ROOT = resolve(import.meta.dirname, '../../..');
 const EARTHQUAKES = readFileSync(join(ROOT, 'examples/earthquakes/earthquakes.ndjson'), 'utf8').trimEnd().split('\n');
 
-/** As in the file, but the week passes once, and within a second. */
-function configuration(): { ensemble: object; pipelines: { generator?: { options: object }; propagator?: object }[] } {
+/** As in the file, but the week passes once, and within a second. One partition keeps the order of all events. */
+function configuration(ensemble: object, propagator: object): object {
   const content = JSON.parse(readFileSync(join(ROOT, 'cosmiconfig.json'), 'utf8'));
   Object.assign(content.pipelines[0].generator.options, { loop: false, speed: 1e6 });
-  return content;
+  for (const pipeline of content.pipelines) pipeline.propagator &&= propagator;
+  return { ...content, ensemble };
 }
 
 async function aggregates(config: object): Promise<readonly string[]> {
@@ -47,17 +48,12 @@ async function linesBelow(runtime: Runtime, root: string): Promise<readonly stri
 }
 
 t('the earthquakes leave the same znodes, here and on Apache ZooKeeper and Kafka', async () => {
-  const here = configuration();
-  here.ensemble = { clientPort: 0, inMemory: true };
-  const expected = await aggregates(here);
+  const expected = await aggregates(configuration({ clientPort: 0, inMemory: true }, { use: 'log' }));
 
   const [zookeeper, kafka] = await Promise.all([startApacheZooKeeper({ serverCount: 3 }), sharedApacheKafka()]);
   try {
-    const there = configuration();
-    there.ensemble = { connect: zookeeper.connectString };
-    const [earthquakes] = there.pipelines;
-    assert.ok(earthquakes);
-    earthquakes.propagator = { use: 'kafka', options: { brokers: kafka.address, partitions: 1 } };
+    const propagator = { use: 'kafka', options: { brokers: kafka.address, partitions: 1 } };
+    const there = configuration({ connect: zookeeper.connectString }, propagator);
     assert.equal(await aggregates(there), expected);
   } finally {
     await zookeeper.stop();

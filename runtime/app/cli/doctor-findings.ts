@@ -20,6 +20,8 @@ export interface PortFact {
   readonly use: string;
   readonly host: string;
   readonly port: number;
+  /** Whether `start` continues if the port is in use. Default false. */
+  readonly isOptional?: boolean;
   /** The error code of binding it; null: it is free. */
   readonly error: string | null;
 }
@@ -90,14 +92,14 @@ export function judgeClock(nowMs: number, directories: readonly DirectoryFact[])
   return finding('clock', 'warn', found, 'the clock was set back: check it and its time server');
 }
 
-export function judgePort({ use, host, port, error }: PortFact): Finding {
+export function judgePort({ use, host, port, error, isOptional = false }: PortFact): Finding {
   const where = `${use}: ${host}:${port}`;
   if (port === 0) return finding('port', 'ok', `${use}: any free port`, '');
   if (error === null) return finding('port', 'ok', `${where} is free`, '');
   if (error === 'EADDRINUSE') {
     return finding(
       'port',
-      'fail',
+      isOptional ? 'warn' : 'fail',
       `${where} is in use`,
       'stop the process that uses the port (check threadkeeper status), or choose another port',
     );

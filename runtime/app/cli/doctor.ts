@@ -66,9 +66,10 @@ async function examine(ensemble: EnsembleConfig): Promise<readonly Finding[]> {
   const directories = refused.length > 0 ? refused : directoriesOf(ensemble).map(lookAtDirectory);
   const ports: PortFact[] = [];
   // One after the other: two settings may name the same port.
-  for (const { use, host, port } of allPorts(ensemble)) {
+  for (const { key, use, host, port } of allPorts(ensemble)) {
     const error = port === 0 ? null : await listenError(host, port);
-    ports.push({ use, host, port, error: error === null ? null : (error.code ?? error.message) });
+    const isOptional = key === 'ui' || (key === 'kafkaPort' && ensemble.kafkaPortFallback);
+    ports.push({ use, host, port, isOptional, error: error === null ? null : (error.code ?? error.message) });
   }
   return [
     judgeNode(process.versions.node),

@@ -16,7 +16,9 @@ import { declareStart, wholeNumber } from './start-options.ts';
 export async function runProgram(argv: readonly string[], threads: StandbyThreads | null): Promise<number> {
   let exitCode: number = ExitCode.ok;
   const program = new Command('threadkeeper')
-    .description('A ZooKeeper-compatible ensemble and an event pipeline in one process')
+    .description(
+      "Durable event handlers with state and timers, Kafka's protocol and ZooKeeper's, in one Node.js process",
+    )
     .version(readVersion(), '-V, --version', 'print the version')
     .helpOption('-h, --help', 'print help')
     .exitOverride()

@@ -8,6 +8,8 @@ export type KafkaMechanism = (typeof KAFKA_MECHANISMS)[number];
 export const KAFKA_SETTINGS = {
   /** Port for Kafka clients: replica i listens on `kafkaPort` + i - 1. 0: any free port for each. `null`: off. */
   kafkaPort: optional(number({ min: 0, max: 65_535, whole: true })),
+  /** If a port for Kafka clients is in use, listen on free ports and log a warning, instead of refusing to start. For development. */
+  kafkaPortFallback: flag(false),
   /**
    * Address at which Kafka clients reach replica 1, if that is another one than `host` and `kafkaPort`:
    * `events.example.com`, or `events.example.com:19092`. Replica i has the port + i - 1.
