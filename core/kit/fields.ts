@@ -38,7 +38,7 @@ export type ValuesOf<Shape extends Fields> = {
 export type Written<Shape extends Fields> = { readonly [Name in keyof Shape]?: ValuesOf<Shape>[Name] };
 
 export function text(otherwise?: string): Field<string> {
-  return textLike({ expected: 'a text that is not empty', otherwise });
+  return textLike({ expected: 'a non-empty string', otherwise });
 }
 
 interface TextForm {
@@ -248,11 +248,11 @@ export function list<Value>(inner: Field<Value>, otherwise: readonly Value[] = [
 export function textOrList(): Field<readonly string[]> {
   const texts = list(text());
   return {
-    expected: 'a text, or a list of texts',
+    expected: 'a string, or a list of strings',
     schema: () => ({ type: ['string', 'array'], items: { type: 'string', minLength: 1 }, minLength: 1, minItems: 1 }),
     read(value, path, issues) {
       const read = texts.read(Array.isArray(value) ? value : [value], path, issues);
-      if (read?.length === 0) issues.push({ message: 'expected at least one text, found none', path });
+      if (read?.length === 0) issues.push({ message: 'expected at least one string, found none', path });
       return read;
     },
   };

@@ -10,13 +10,13 @@ import { complete, number, type ValuesOf } from './fields.ts';
 const delay = (otherwise: number) => number({ min: 0, max: 2 ** 31 - 1, whole: true, otherwise });
 
 export const RETRY_SETTINGS = {
-  /** Attempts in all, the first included. 1: no retry. */
+  /** Total number of attempts, including the first. 1: no retries. */
   attempts: number({ min: 1, max: 1000, whole: true, otherwise: 5 }),
-  /** Delay before the second attempt. Each further one doubles. */
+  /** Delay before the second attempt. It doubles with each further attempt. */
   delayMs: delay(100),
-  /** The longest delay. */
+  /** Maximum delay. */
   maxDelayMs: delay(10_000),
-  /** Part of the delay that chance may take away. */
+  /** Maximum fraction of the delay that is subtracted at random. */
   jitter: number({ min: 0, max: 1, otherwise: 0.5 }),
 };
 

@@ -1,19 +1,19 @@
 /**
- * The `cron` generator: an event at each time that a cron expression names.
+ * The `cron` generator: emits events on a cron schedule.
  *
  *     { "use": "cron", "options": { "schedule": "0 3 * * *", "timezone": "Europe/Berlin" } }
  *
- * An event carries the time that was due, even when it comes late. Times that pass while the process is down, the pipeline is paused or
- * the topic has no room are skipped, unless you set `catchUp`: `1` fires once for the latest of them, `100` for the latest hundred, oldest
- * first. It needs an ensemble that stores its data.
+ * An event carries its scheduled time, even if it is emitted late. Runs that are missed while the process is down, the pipeline is paused
+ * or the topic is full are skipped, unless you set `catchUp`: `1` emits the latest missed run, and `100` the latest hundred, oldest first.
+ * `catchUp` needs an ensemble that stores its data on disk.
  *
- * Where several processes share the pipeline, one of them runs the schedule. If it dies, the next one
- * makes the events that fell due meanwhile, and an event's id is its time: an event that comes twice because the process died right
- * after it can be told by its id (`dedupeMs`, `dedupe`).
+ * If several processes share the pipeline, one of them runs the schedule. If it dies, another takes over and emits the events that were due
+ * in the meantime. A process that dies right after an event can cause a duplicate. An event's id is its time, so `dedupeMs` or `dedupe` can
+ * drop it.
  *
- * The generator follows the machine's clock within a minute of a change. Set forward, it fires once for the times that were jumped
- * over. Set back, a time fires again only when the schedule's usual pause has passed since the last event: every minute stays
- * every minute, and once a day stays once a day.
+ * The generator notices a change of the system clock within a minute. If the clock moves forward, it fires once for all the skipped runs.
+ * If the clock moves back, a run repeats only after the schedule's usual interval since the last event, so a schedule still fires once per
+ * minute, or once per day.
  */
 
 import { Cron } from 'croner';
@@ -44,11 +44,11 @@ const options = fields({
   timezone: timeZone(),
   /** Type of the events. */
   type: text('cron'),
-  /** Data of each event. */
+  /** The data of each event. */
   data: json(),
-  /** How many missed times to make up for, at most: the latest ones. */
+  /** Maximum number of missed runs to emit, counted back from the latest. */
   catchUp: number({ min: 0, max: 10_000, whole: true, otherwise: 0 }),
-  /** Ends after this many events, with `catchUp` over all restarts; without it, never. */
+  /** Stop after this many events; with `catchUp`, the count includes earlier runs of the process. By default, never stop. */
   count: optional(number({ min: 1, whole: true })),
 });
 

@@ -1,22 +1,22 @@
 /**
- * The `interval` generator: an event at a fixed interval, without drift.
+ * The `interval` generator: emits events at a fixed interval, without drift.
  *
  *     { "use": "interval", "options": { "everyMs": 1000 } }
  *
- * An event's data is `{ "tick": n }`, counted from 1. Ticks that pass while the topic has no room are skipped; the gap shows in
- * `tick`, and the first one in the log. Setting the machine's clock changes the events' times and not their pace.
+ * An event's data is `{ "tick": n }`, counted from 1. Ticks are skipped while the topic is full. That leaves a gap in `tick`, and the first
+ * gap is logged. Changing the system clock changes the events' times, but not the interval.
  */
 
 import { defineGenerator, fields, number, optional, text } from 'threadkeeper/plugin';
 
 const options = fields({
-  /** Milliseconds from one event to the next. */
+  /** Milliseconds between events. */
   everyMs: number({ min: 1, max: 2 ** 31 - 1 }),
   /** Type of the events. */
   type: text('tick'),
-  /** Key of the events, which a handler with state needs; without it, they have none. */
+  /** Key of the events, which a handler with state needs. By default, they have no key. */
   key: optional(text()),
-  /** Ends after this many events; without it, never. */
+  /** Stop after this many events. By default, never stop. */
   count: optional(number({ min: 1, whole: true })),
 });
 

@@ -1,9 +1,9 @@
 /**
- * The `load` generator: made-up events from a seed, the same on every run, for tests and demonstrations.
+ * The `load` generator: emits reproducible synthetic events from a seed, for tests and demos.
  *
  *     { "use": "load", "options": { "perSecond": 1000, "keys": 64 } }
  *
- * Event n has the id `<seed>-<n>` and the data `{ "n", "value", "pad" }`, which depend on seed and n alone. After a restart it
+ * Event n has the id `<seed>-<n>` and the data `{ "n", "value", "pad" }`, which depend only on the seed and n. After a restart, it
  * continues after the last event in the topic.
  */
 
@@ -16,13 +16,13 @@ const BATCH_BYTES = 16 << 20;
 const TICK_MS = 20;
 
 const options = fields({
-  /** Another seed makes other events. */
+  /** A different seed produces different events. */
   seed: number({ min: 0, max: 2 ** 32 - 1, whole: true, otherwise: 1 }),
-  /** Ends after this many events, those of earlier runs included; without it, never. */
+  /** Stop after this many events, including those of earlier runs. By default, never stop. */
   count: optional(number({ min: 1, max: 2 ** 31 - 1, whole: true })),
-  /** Events a second; without it, as many as the topic takes. */
+  /** Events per second. By default, as fast as the topic accepts them. */
   perSecond: optional(number({ min: 0.001 })),
-  /** Number of different keys. */
+  /** Number of distinct keys. */
   keys: number({ min: 1, max: 1_000_000, whole: true, otherwise: 16 }),
   /** Approximate size of the data as JSON, in bytes. */
   bytes: number({ min: 0, max: 1_000_000, whole: true, otherwise: 100 }),

@@ -3,10 +3,11 @@
  *
  *     { "use": "file", "options": { "file": "./archive/orders.ndjson", "part": "data" } }
  *
- * A batch is on disk before it counts as handled. At least once: after a crash the last batch may be written again, under the same ids,
- * and one line may be torn. Rotated files are called `<file>.1`, `<file>.2` …, 1 being the newest. Other programs may rotate the file
- * too: when it was moved, removed or emptied, the next batch begins a new one. One thread a file: with more `threads`, give each pipeline
- * a file of its own. While the disk is full, events wait and use no attempt. The file may also be a named pipe or a device.
+ * A batch is on disk before it counts as handled. Delivery is at least once: after a crash, the last batch may be written again with the
+ * same ids, and one line may be incomplete. Rotated files are named `<file>.1`, `<file>.2` …, where 1 is the newest. Other programs may
+ * rotate the file too: if it is moved, removed or truncated, the next batch starts a new one. Only one thread may write to a file, so to
+ * use more threads, give each pipeline its own file. While the disk is full, events wait without using up attempts. The file can also be a
+ * named pipe or a device.
  */
 
 import { type FileHandle, mkdir, open, rename, rm, stat } from 'node:fs/promises';
@@ -23,15 +24,15 @@ import {
 } from 'threadkeeper/plugin';
 
 const options = fields({
-  /** Path from the configuration's directory; its folder is created. */
+  /** Path of the file, relative to the configuration file. Its directory is created if necessary. */
   file: text(),
-  /** Part of the event to write; without it, the whole event. An absent part is written as `null`, with one warning. */
+  /** Part of the event to write. By default, the whole event. An absent part is written as `null`, with one warning. */
   part: optional(text()),
   /** Size at which the file is rotated. */
   bytesMax: number({ min: 1, whole: true, otherwise: 64 * 1024 * 1024 }),
-  /** Age in milliseconds at which the file is rotated; without it, only by size. */
+  /** Age in milliseconds at which the file is rotated. By default, it is rotated only by size. */
   ageMsMax: optional(number({ min: 1, whole: true })),
-  /** Rotated files to keep. */
+  /** Number of rotated files to keep. */
   keep: number({ min: 0, max: 10_000, whole: true, otherwise: 10 }),
 });
 

@@ -3,8 +3,8 @@
  *
  *     { "use": "forward", "options": { "topic": "shipments", "type": "shipped" } }
  *
- * From `log` topic to `log` topic exactly once: the event there and the offset here are one transaction. A
- * [record](records.md#forwarded-records) keeps its key, value and headers, except for what the options change.
+ * Between `log` topics, forwarding is exactly once: the new event and the offset are committed in one transaction. A
+ * [record](records.md#forwarded-records) keeps its key, value and headers, unless the options change them.
  */
 
 import {
@@ -19,13 +19,13 @@ import {
 } from 'threadkeeper/plugin';
 
 const options = fields({
-  /** Where to. */
+  /** The target topic. */
   topic: text(),
-  /** New type; without it, the old one. */
+  /** New type. By default, the type is unchanged. */
   type: optional(text()),
-  /** Part of the event whose text becomes the key; without it, the old one. */
+  /** Part of the event to use as the key. By default, the key is unchanged. */
   key: optional(text()),
-  /** Part of the event that becomes the data; without it, the old data. */
+  /** Part of the event to use as the data. By default, the data is unchanged. */
   data: optional(text()),
 });
 

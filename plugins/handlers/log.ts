@@ -7,11 +7,11 @@
 import { type CloudEvent, defineHandler, fields, number, optional, partOf, text } from 'threadkeeper/plugin';
 
 const options = fields({
-  /** Template, with parts of the event in braces; without it, the event as JSON. */
+  /** Template, with parts of the event in braces. By default, the event is written as JSON. */
   text: optional(text()),
   /** Write only events where this part of the event is a number. */
   field: optional(text()),
-  /** And at least this large. */
+  /** With `field`: write only events where that number is at least this large. */
   atLeast: number({ otherwise: 0 }),
 });
 

@@ -6,14 +6,15 @@
  * | response | what happens |
  * |---|---|
  * | 2xx | the event is handled |
- * | 503, a failed connection | the receiver is unavailable: the event waits and uses no attempt, for up to `retry.unavailableMs` |
- * | 408, 425, 429, other 5xx, a timeout | the event is retried as the pipeline's `retry` says |
+ * | 503, a failed connection | the receiver is unavailable: the event waits without using up attempts, for up to `retry.unavailableMs` |
+ * | 408, 425, 429, other 5xx, a timeout | the event is retried according to the pipeline's `retry` |
  * | 410 | the event and all later ones become dead letters; nothing more is sent |
  * | any other | the event becomes a dead letter |
  *
- * No retry comes before the response's `retry-after`. After `breakerFailures` failures in a row, nothing is sent for `breakerMs`; then one
- * request is let through. Events that wait meanwhile use no attempt. Delivery is at least once: if a response is lost, the event is sent
- * again with the same `source` and `id`. An event's trace is sent in the headers `traceparent` and `tracestate`.
+ * Retries respect the response's `retry-after`. After `breakerFailures` consecutive failures, a circuit breaker opens: nothing is sent for
+ * `breakerMs`, and then one request is let through. Events wait in the meantime without using up attempts. Delivery is at least once: if a
+ * response is lost, the event is sent again with the same `source` and `id`. An event's trace context is sent in the `traceparent` and
+ * `tracestate` headers.
  */
 
 import { type ClientRequest, request as requestHttp } from 'node:http';
@@ -34,17 +35,17 @@ import {
 } from 'threadkeeper/plugin';
 
 const options = fields({
-  /** Name and password in it are sent as basic authentication. */
+  /** The URL to post to. A user name and password in it are sent as Basic authentication. */
   url: checked(text(), urlFault),
-  /** CloudEvents' mode. */
+  /** The CloudEvents content mode. */
   mode: oneOf(['binary', 'structured'], 'binary'),
-  /** Name to value; they replace those of the event. */
+  /** Additional headers. They override the event's headers of the same name. */
   headers: checked(record(text()), headersFault),
-  /** Milliseconds for each event; the handler's own `timeoutMs` must be longer. */
+  /** Timeout for each event, in milliseconds. The handler's own `timeoutMs` must be longer. */
   timeoutMs: number({ min: 1, max: 2 ** 31 - 1, whole: true, otherwise: 10_000 }),
-  /** Failures in a row that open the breaker; 0: no breaker. */
+  /** Consecutive failures that open the circuit breaker. 0: no circuit breaker. */
   breakerFailures: number({ min: 0, max: 1_000_000, whole: true, otherwise: 5 }),
-  /** How long it stays open, in milliseconds. */
+  /** How long the circuit breaker stays open, in milliseconds. */
   breakerMs: number({ min: 1, max: 2 ** 31 - 1, whole: true, otherwise: 10_000 }),
 });
 

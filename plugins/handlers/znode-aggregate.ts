@@ -16,15 +16,15 @@
  *
  * | rule of `groups` | the group of an event |
  * |---|---|
- * | `{ "by": "data.place" }` | text of a part |
- * | `{ "by": "data.place", "after": ", " }` | what follows the last occurrence of that text in it |
- * | `{ "by": "data.mag", "floor": 1 }` | number of a part, rounded down to a multiple |
- * | `{ "every": "hour" }`, also `minute`, `day` | its time, in the option `timezone` |
+ * | `{ "by": "data.place" }` | the value of a part, as a string |
+ * | `{ "by": "data.place", "after": ", " }` | whatever follows the last occurrence of `after` in that value |
+ * | `{ "by": "data.mag", "floor": 1 }` | the value of a numeric part, rounded down to a multiple of `floor` |
+ * | `{ "every": "hour" }`, also `minute`, `day` | the event's time, in the time zone `timezone` |
  *
- * `<root>/total` covers all events, `<root>/<folder>/<group>` those of a group:
+ * `<root>/total` covers all events, and `<root>/<folder>/<group>` those of a group:
  * `{"count":3,"sum":6.3,"mean":2.1,"min":1.2,"max":3.1,"last":"…"}`, where `last` is the time of the last event handled. An event whose value
  * is missing (absent, `null`, an empty string, `NA`) counts in `count` and in `missing`, and is left out of the rest, as in SQL. Any other
- * value that is not a number fails the event. One that lacks the part of a group is left out of that group only.
+ * value that is not a number fails the event. An event that lacks a group's part is left out of that group only.
  */
 
 import {
@@ -57,15 +57,15 @@ const group = {
 type Group = ValuesOf<typeof group>;
 
 const options = fields({
-  /** The znode under which all others are. */
+  /** The parent znode of all aggregates. */
   root: checked(znodePath(), (path) => (path === '/' ? 'a znode below /' : null)),
-  /** Part of the event to aggregate; without it, events are only counted. */
+  /** Part of the event to aggregate. By default, events are only counted. */
   value: optional(text()),
-  /** Folder name to rule, as above: a znode for each group. */
+  /** A rule for each folder name, as above. Each group gets a znode in that folder. */
   groups: record(
     checked(object(group), ({ by, every }) => ((by === null) === (every === null) ? 'either "by" or "every"' : null)),
   ),
-  /** IANA name of the time zone for groups by `every`. */
+  /** IANA name of the time zone for groups that use `every`. */
   timezone: timeZone(),
 });
 

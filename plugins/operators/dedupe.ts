@@ -1,10 +1,10 @@
 /**
- * The `dedupe` operator: lets only the first of equal events pass.
+ * The `dedupe` operator: drops duplicate events.
  *
  *     { "use": "dedupe", "options": { "by": ["data.order"], "withinMs": 600000 } }
  *
- * Equal events must have the same key, so that they are in one partition. An event in which a part of `by` is absent, `null` or empty is
- * equal to no other, and passes. An event whose time is far behind or ahead of the others is remembered from when it arrives.
+ * Duplicates must have the same key, so that they are in the same partition. If a part in `by` is absent, `null` or empty, the event is
+ * never a duplicate. An event whose time is far behind or ahead of the others is remembered from the time it arrives.
  */
 
 import {
@@ -25,11 +25,11 @@ import {
 } from 'threadkeeper/plugin';
 
 const options = fields({
-  /** Parts of the event that make it equal to another; an empty list: `source` and `id`. */
+  /** Parts of the event that identify a duplicate. An empty list means `source` and `id`. */
   by: list(text()),
   /** How long an event is remembered, in milliseconds of event time. */
   withinMs: number({ min: 1, otherwise: 3_600_000 }),
-  /** Events to remember in each partition; beyond it, the oldest are forgotten. */
+  /** Maximum number of events to remember per partition. The oldest are forgotten first. */
   keysMax: number({ min: 1, max: 500_000, whole: true, otherwise: 100_000 }),
 });
 

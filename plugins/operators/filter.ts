@@ -1,5 +1,5 @@
 /**
- * The `filter` operator: lets only those events pass that meet a condition.
+ * The `filter` operator: keeps only the events that match a condition.
  *
  *     { "use": "filter", "options": { "where": { "part": "data.celsius", "above": 30 } } }
  */
@@ -9,7 +9,7 @@ import { condition, defineOperator, fields, optional, text } from 'threadkeeper/
 const options = fields({
   /** The condition. */
   where: condition(),
-  /** Topic for the other events; without it, they are dropped. */
+  /** Topic for the other events. By default, they are dropped. */
   otherwise: optional(text()),
 });
 

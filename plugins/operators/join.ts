@@ -1,5 +1,5 @@
 /**
- * The `join` operator: pairs events of two streams that have the same key and happened close together.
+ * The `join` operator: pairs events from two streams that have the same key and are close in time.
  *
  *     {
  *       "use": "join",
@@ -10,11 +10,13 @@
  *       }
  *     }
  *
- * The data of a pair is `{ left, right }`, the data of both, or null for a missing one; its time is that of the later event. Both streams
- * must be in one topic, under the key that joins them: `route` or `forward` them there. An event that is neither passes on unchanged.
+ * A pair's data is `{ left, right }`, with the data of each event, or null for a missing side. Its time is that of the later event. Both
+ * streams must be in the same topic, keyed by the join key: use `route` or `forward` to send them there. An event that belongs to neither
+ * stream passes through unchanged.
  *
- * As in SQL, an event whose part `by` is absent, `null` or empty pairs with nothing. It is emitted alone if `unmatched` names its side, and
- * [discarded](pipelines.md#discarded-events) otherwise. Events that are too early, or too late to find a partner, are discarded too.
+ * As in SQL, an event whose `by` part is absent, `null` or empty matches nothing. It is emitted on its own if `unmatched` includes its
+ * side, and [discarded](pipelines.md#discarded-events) otherwise. Events that are too early, or too late to find a match, are discarded
+ * too.
  */
 
 import {
@@ -44,25 +46,25 @@ import {
 const ms = { min: 0, max: 1e12, whole: true };
 
 const options = fields({
-  /** Which events are of the first stream. */
+  /** Selects the events of the left stream. */
   left: condition(),
-  /** Which events are of the second stream. */
+  /** Selects the events of the right stream. */
   right: condition(),
-  /** Part of the event that is equal in both. */
+  /** Part of the event to join on. */
   by: text('partitionkey'),
-  /** How far apart the two may be, in milliseconds of event time. */
+  /** Maximum time between the two events, in milliseconds of event time. */
   withinMs: number(ms),
-  /** How late an event may come and still find its pair, in milliseconds. */
+  /** How late an event may arrive and still be matched, in milliseconds. */
   outOfOrderMs: number({ ...ms, otherwise: 0 }),
-  /** Emit events without a pair alone: those of which side. */
+  /** The side whose unmatched events are emitted, as in an outer join. */
   unmatched: oneOf(['none', 'left', 'right', 'both'], 'none'),
-  /** Events of one key and side that may wait; one more fails. */
+  /** Maximum number of waiting events per key and side. Any further event fails. */
   perKeyMax: number({ min: 1, max: 100_000, whole: true, otherwise: 1000 }),
-  /** After this many milliseconds without events, the clock counts as event time; without it, never. */
+  /** After this many milliseconds without events, event time follows the system clock. By default, it never does. */
   idleMs: optional(number({ ...ms, min: 1 })),
-  /** How far an event may be ahead of the machine's clock, in milliseconds. */
+  /** How far an event may be ahead of the system clock, in milliseconds. */
   aheadMs: number({ ...ms, max: 1e15, otherwise: DEFAULT_AHEAD_MS }),
-  /** Topic for discarded events; without it, they are only counted. */
+  /** Topic for discarded events. By default, they are only counted. */
   discarded: optional(text()),
   /** Type of the pairs. */
   type: text('join'),

@@ -1,12 +1,11 @@
 /**
- * The `lookup` operator: joins events with a table that is made of events too: the newest event of a key is its row.
+ * The `lookup` operator: enriches events from a table that is built from other events. The latest event for each key is its row.
  *
  *     { "use": "lookup", "options": { "table": { "part": "type", "is": "customer" }, "as": "customer" } }
  *
- * A row's data is the event's data; null data deletes the row, and bytes are `{ "data_base64": … }`.
- * Events of the table end here. Rows and events must be in one topic, under
- * the key that joins them. An event whose part `by` is absent, `null` or empty has no row; a row without it is
- * [discarded](pipelines.md#discarded-events).
+ * A row is the event's data. Null data deletes the row, and binary data appears as `{ "data_base64": … }`. Table events are not passed on.
+ * Rows and events must be in the same topic, keyed by the join key. An event whose `by` part is absent, `null` or empty matches no row. A
+ * row without that part is [discarded](pipelines.md#discarded-events).
  */
 
 import {
@@ -23,15 +22,15 @@ import {
 } from 'threadkeeper/plugin';
 
 const options = fields({
-  /** Which events are rows. */
+  /** Selects the events that are rows. */
   table: condition(),
-  /** Part of the event that names its row. */
+  /** Part of the event that identifies its row. */
   by: text('partitionkey'),
-  /** Field of the event's data that takes the row. */
+  /** Field of the event's data to put the row in. */
   as: text('row'),
-  /** An event without a row may `pass`, with null in that field, or `drop`. */
+  /** What to do with an event that has no row: `pass` it on with null in that field, or `drop` it. */
   missing: oneOf(['pass', 'drop'], 'pass'),
-  /** Topic for discarded events; without it, they are only counted. */
+  /** Topic for discarded events. By default, they are only counted. */
   discarded: optional(text()),
 });
 

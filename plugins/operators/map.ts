@@ -31,11 +31,14 @@ const origin: Field<Origin> = {
 const options = fields({
   /** New type. */
   type: optional(text()),
-  /** Part of the event whose text becomes the subject. */
+  /** Part of the event to use as the subject. */
   subject: optional(text()),
-  /** Part of the event whose text becomes the key. */
+  /** Part of the event to use as the key. */
   key: optional(text()),
-  /** The new data: field names, each with the part that it is taken from, or `{ "value": … }` for a constant. Absent parts are left out; without this option the data stays. */
+  /**
+   * The new data. Each field names the part to copy, or is `{ "value": … }` for a constant. Absent parts are left out. By default, the data
+   * is unchanged.
+   */
   data: optional(record(origin)),
 });
 

@@ -1,5 +1,5 @@
 /**
- * The `route` operator: sends each event to the topics of the first rule that it meets.
+ * The `route` operator: sends each event to the topics of the first rule that it matches.
  *
  *     { "use": "route", "options": { "rules": [{ "where": { "part": "data.total", "above": 1000 }, "to": "large-orders" }] } }
  */
@@ -7,11 +7,11 @@
 import { condition, defineOperator, fields, flag, list, object, optional, text, textOrList } from 'threadkeeper/plugin';
 
 const options = fields({
-  /** The rules, in order: a condition and one or more topics each. */
+  /** The rules, in order. Each has a condition and one or more topics. */
   rules: list(object({ where: condition(), to: textOrList() })),
-  /** Topic for events that meet no rule; without it, they go on to the next operator. */
+  /** Topic for events that match no rule. By default, they continue to the next operator. */
   otherwise: optional(text()),
-  /** Send an event to the topics of every rule that it meets, each topic once. */
+  /** Send an event to the topics of every rule that it matches, once per topic. */
   all: flag(false),
 });
 

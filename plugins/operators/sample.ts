@@ -1,5 +1,5 @@
 /**
- * The `sample` operator: lets a share of the events pass, the same ones at every replay.
+ * The `sample` operator: keeps a fraction of the events, and chooses the same ones on every replay.
  *
  *     { "use": "sample", "options": { "rate": 0.01, "by": "partitionkey" } }
  */
@@ -7,9 +7,9 @@
 import { defineOperator, fields, keyAt, number, partOf, ringHash, text } from 'threadkeeper/plugin';
 
 const options = fields({
-  /** Share of the events that pass. */
+  /** Fraction of the events to keep. */
   rate: number({ min: 0, max: 1 }),
-  /** Part of the event whose hash decides; with `partitionkey`, all events of a key pass or none. Where it is absent, the id decides. */
+  /** Part of the event to hash. With `partitionkey`, a key's events are all kept or all dropped. If it is absent, the id is used. */
   by: text('id'),
 });
 

@@ -1,20 +1,20 @@
 /**
- * The `split` operator: makes an event of each element of a list that an event carries.
+ * The `split` operator: turns each element of a list in an event into an event of its own.
  *
  *     { "use": "split", "options": { "part": "data.items", "type": "item" } }
  *
- * Each has the id of the original event with `#` and its number, from 1. An event without the list passes on unchanged; an empty list
- * makes no event.
+ * Each new event's id is the original id, followed by `#` and the element's number, starting at 1. An event without the list passes through
+ * unchanged, and an empty list produces no events.
  */
 
 import { defineOperator, type EventInit, fields, keyAt, optional, partOf, text } from 'threadkeeper/plugin';
 
 const options = fields({
-  /** Part of the event that is the list, such as `data.items`. */
+  /** Part of the event that contains the list, such as `data.items`. */
   part: text(),
-  /** Type of the new events; without it, that of the original. */
+  /** Type of the new events. By default, the original type. */
   type: optional(text()),
-  /** Part of the new event whose text becomes its key; without it, the original key. */
+  /** Part of the new event to use as its key. By default, the original key. */
   key: optional(text()),
 });
 

@@ -1,5 +1,5 @@
 /**
- * The `tee` operator: copies events to other topics while they pass on.
+ * The `tee` operator: copies events to other topics as they pass through.
  *
  *     { "use": "tee", "options": { "to": ["audit", "archive"] } }
  */
@@ -7,11 +7,11 @@
 import { condition, defineOperator, fields, flag, optional, textOrList } from 'threadkeeper/plugin';
 
 const options = fields({
-  /** A topic, or several. */
+  /** One or more topics. */
   to: textOrList(),
-  /** Copy only events that meet this condition; without it, all. */
+  /** Copy only events that match this condition. By default, copy all. */
   where: optional(condition()),
-  /** Also hand the events to the next operator. */
+  /** Also pass the events to the next operator. */
   pass: flag(true),
 });
 

@@ -3,9 +3,12 @@
  *
  *     { "use": "log", "options": { "partitions": 8, "retentionMs": 604800000, "compression": "gzip" } }
  *
- * A published event is on disk before its publisher gets an answer, and survives the process. Order holds within a partition, and so for
- * each key. Readers get events at least once; a handler's znodes, the events that it emits to other `log` topics and its offsets are one
- * transaction, and so exactly once. An option that you leave out stays as the topic has it; its default is for a new topic. Topics, their marks and offsets are znodes below `/threadkeeper`.
+ * An event is on disk before the publish is acknowledged, so it survives a restart. Events are ordered within a partition, and therefore
+ * per key. Consumers get each event at least once. A handler's znode changes, the events that it emits to other `log` topics and its
+ * offsets are committed in one transaction, so they take effect exactly once.
+ *
+ * If you omit a topic option, an existing topic keeps its current value. Topic settings, commit marks and offsets are znodes under
+ * `/threadkeeper`.
  */
 
 import {
@@ -29,33 +32,33 @@ function setting<Value>(field: Field<Value>): Field<Value | undefined> {
 }
 
 const options = fields({
-  /** Fixed once the topic exists; `growTopic` adds more. A new topic has 1. */
+  /** Number of partitions: 1 for a new topic. To add more to an existing topic, use `growTopic`. */
   partitions: setting(number({ ...count, max: TOPIC_PARTITIONS_MAX })),
-  /** Which replica owns which partition: by a hash `ring`, as in a new topic, or by partition `modulo` replicas. */
+  /** How partitions are assigned to replicas: by a hash `ring` (the default for a new topic), or by partition `modulo` replicas. */
   placement: setting(oneOf(['ring', 'modulo'])),
-  /** Sync the disk before answering, as a new topic does; without it, a crash of the machine may lose answered events. */
+  /** Sync to disk before acknowledging (the default for a new topic). If false, a machine crash may lose acknowledged events. */
   fsync: setting(flag()),
-  /** Remove events older than this many milliseconds. `null`: never, as in a new topic. */
+  /** Delete events older than this many milliseconds. `null`: no limit (the default for a new topic). */
   retentionMs: setting(optional(number(count))),
-  /** Remove the oldest events of a partition as long as this many bytes stay. `null`: never, as in a new topic. */
+  /** Delete a partition's oldest events as long as this many bytes remain. `null`: no limit (the default for a new topic). */
   retentionBytes: setting(optional(number(count))),
-  /** `delete` old events, as a new topic does, `compact` to the last event of each key, or `both`. */
+  /** `delete` old events (the default for a new topic), `compact` to the last event of each key, or `both`. */
   cleanup: setting(oneOf(['delete', 'compact', 'both'])),
-  /** Of the segment files. A new topic has `none`. */
+  /** Compression of the segment files: `none` for a new topic. */
   compression: setting(oneOf(['none', 'gzip', 'snappy'])),
-  /** Size in bytes at which a new segment file begins; cleanup removes whole files. A new topic has 64 MiB. */
+  /** Start a new segment file at this size in bytes: 64 MiB for a new topic. Retention deletes whole files. */
   segmentBytes: setting(number({ ...count, min: 4096 })),
-  /** Age in milliseconds at which a new segment file begins. A new topic has 7 days. */
+  /** Start a new segment file at this age in milliseconds: 7 days for a new topic. */
   segmentMs: setting(number(count)),
-  /** Drop an event whose `source` and `id` came within this many milliseconds before. 0: keep all, as a new topic does. */
+  /** Drop duplicates: events whose `source` and `id` were seen within this many milliseconds. 0: off (the default for a new topic). */
   dedupeMs: setting(number({ min: 0, whole: true })),
-  /** Ids that each partition remembers for that. A new topic has 100,000. */
+  /** Maximum number of ids that each partition remembers for `dedupeMs`: 100,000 for a new topic. */
   dedupeCount: setting(number({ ...count, max: 1_000_000 })),
-  /** Where a new consumer group begins. */
+  /** Where a new consumer group starts. */
   from: oneOf(['start', 'end'], 'start'),
   /** Bytes to read ahead for each member of a group. */
   prefetchBytes: number({ ...count, min: 64 << 10, max: 64 << 20, otherwise: 1 << 20 }),
-  /** Unpacked bytes of the events that a pipeline has read and not finished, at which it stops reading. */
+  /** A pipeline stops reading when its unfinished events reach this many bytes, decompressed. */
   unsettledBytesMax: number({ ...count, min: 64 << 10, otherwise: 16 << 20 }),
 });
 

@@ -24,36 +24,35 @@ export interface BuiltIn {
 }
 
 const KINDS: readonly (readonly [StepKind, string])[] = [
-  ['generator', 'Generators make events.'],
+  ['generator', 'Generators produce events.'],
   ['propagator', 'Propagators carry the events of a topic. [Topics](topics.md) explains how to choose.'],
   [
     'operator',
-    'Operators transform events between a topic and what follows. [Pipelines](pipelines.md#operators) shows how.',
+    'Operators transform events between a topic and a handler or another topic. [Pipelines](pipelines.md#operators) shows how.',
   ],
-  ['handler', 'Handlers work on events.'],
+  ['handler', 'Handlers process events.'],
 ];
 
 const INTRODUCTION = `# Built-in plugins
 
-Every built-in generator, propagator, operator and handler with all its options. \`use\` in a [pipeline](pipelines.md) names it; its
-\`options\` stand beside. You may leave out every option that is not required. To write your own, see
+Every built-in generator, propagator, operator and handler with all its options. In a [pipeline](pipelines.md), choose one with \`use\` and configure it with \`options\`. You can omit any option that is not required. To write your own, see
 [writing a plugin](writing-plugins.md).
 `;
 
 const CONDITIONS = `## Parts and conditions
 
-A **part** of an event is named by its path: \`type\`, \`partitionkey\`, \`data.place\`, \`data.items.0\`. Names may contain dots:
+A **part** of an event is identified by its path: \`type\`, \`partitionkey\`, \`data.place\`, \`data.items.0\`. Names may contain dots:
 \`data.log.level\` finds \`{ "log": { "level": … } }\` and, if that is absent, \`{ "log.level": … }\`.
 
-A **condition** tests a part: \`{ "part": "data.mag", "atLeast": 3 }\`. A condition holds if all its tests do.
+A **condition** tests a part: \`{ "part": "data.mag", "atLeast": 3 }\`. A condition matches if all its tests do.
 
-| test | holds for |
+| test | matches |
 |---|---|
-| \`is\`, \`isNot\` | this text, number, \`true\`, \`false\` or \`null\`; anything else, absent parts included |
-| \`in\` | one of a list |
-| \`above\`, \`atLeast\`, \`atMost\`, \`below\` | numbers compared with a number, texts with a text |
-| \`matches\` | texts that a regular expression finds something in |
-| \`exists\` | \`true\`: a part that is there; \`false\`: one that is not |
+| \`is\`, \`isNot\` | the given string, number, \`true\`, \`false\` or \`null\`. \`isNot\` matches anything else, including absent parts |
+| \`in\` | any value in a list |
+| \`above\`, \`atLeast\`, \`atMost\`, \`below\` | numbers compared with a number, or strings compared with a string |
+| \`matches\` | strings that contain a match of a regular expression |
+| \`exists\` | \`true\`: the part is present. \`false\`: it is absent |
 
 Combine them with \`{ "all": [ … ] }\`, \`{ "any": [ … ] }\` and \`{ "not": … }\`.
 `;
@@ -67,7 +66,16 @@ export function pluginsPage(plugins: readonly BuiltIn[]): string {
   const sections = KINDS.map(([kind, text]) => {
     const ofKind = plugins.filter((plugin) => plugin.kind === kind);
     const rows = ofKind.map(({ name, summary }) => `| [\`${name}\`](#${name}-${kind}) | ${summary} |`);
-    return [`## ${kind[0]?.toUpperCase()}${kind.slice(1)}s`, '', text, '', '| name | does |', '|---|---|', ...rows, '']
+    return [
+      `## ${kind[0]?.toUpperCase()}${kind.slice(1)}s`,
+      '',
+      text,
+      '',
+      '| name | description |',
+      '|---|---|',
+      ...rows,
+      '',
+    ]
       .concat(ofKind.map(pluginSection))
       .join('\n');
   });
@@ -111,7 +119,7 @@ function readMeanings(code: string): readonly (readonly [option: string, meaning
     ([, comment = '', option = '']) => [
       option,
       comment
-        .replace(/\s*\n \* ?/g, ' ')
+        .replace(/\s*\n\s*\* ?/g, ' ')
         .replace(/\s+/g, ' ')
         .replace(/\.? $/, '')
         .trim(),
@@ -151,10 +159,12 @@ function pluginSection({ kind, name, summary, text, options, meanings }: BuiltIn
 function valueText({ expected }: Field<unknown>): string {
   return expected
     .replace(/a condition: .*/, '[condition](#parts-and-conditions)')
-    .replaceAll(' that is not empty', '')
+    .replaceAll('non-empty ', '')
     .replace(/(?<![.\d])\d{5,}/g, (digits) => Number(digits).toLocaleString('en'))
     .replace('number of ', 'number, ')
+    .replace('whole number', 'integer')
     .replace(/, each element (an? )?/, ' of ')
+    .replace(/list of (string|object|integer)\b/, 'list of $1s')
     .replace(/one of (.+)$/, (_, choices: string) => `\`${choices.split(', ').join('`, `')}\``)
     .replace(/^an? /, '');
 }
@@ -162,7 +172,7 @@ function valueText({ expected }: Field<unknown>): string {
 function defaultText(name: string, { otherwise }: Field<unknown>): string {
   if (otherwise === undefined) return 'required';
   const { value } = otherwise;
-  if (value === null) return '';
+  if (value === null || value === undefined) return '';
   const readable = typeof value === 'number' ? withUnit(name, value) : null;
   return `\`${JSON.stringify(value)}\`${readable === null ? '' : ` (${readable})`}`;
 }

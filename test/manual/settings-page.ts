@@ -1,7 +1,7 @@
 /** docs/settings.md: every setting with its default, what it may be, and what it means. */
 
+import { EVENT_RETRY_SETTINGS } from '../../core/events/scheduling/poison.ts';
 import type { Field, Fields, JsonSchema } from '../../core/kit/fields.ts';
-import { RETRY_SETTINGS } from '../../core/kit/retry.ts';
 import type { ZooField } from '../../core/kit/zoo-key.ts';
 import { SECTIONS } from '../../runtime/app/config/configuration.ts';
 import * as ensemble from '../../runtime/ensemble/replica/ensemble-config.ts';
@@ -14,11 +14,11 @@ import type { Meanings } from './meanings.ts';
 
 const HEAD = `# Settings
 
-Every setting of a [configuration file](configuration.md), with its default. \`npm run manual\` writes this page from the descriptions in the code.
+Every setting of a [configuration file](configuration.md), with its default. \`npm run manual\` generates this page from the descriptions in the code.
 
 A name ends with its unit: \`tickTimeMs\` is in milliseconds, \`preAllocKiB\` in KiB.
 
-Your editor shows the same while you write JSON or YAML, if the file names the schema, as \`threadkeeper init\` does:
+Your editor shows these descriptions in a JSON or YAML file that refers to the schema. \`threadkeeper init\` adds that line:
 
 \`\`\`json
 { "$schema": "./node_modules/threadkeeper/docs/settings.schema.json" }
@@ -33,8 +33,8 @@ interface Group {
 
 const ENSEMBLE: readonly Group[] = [
   { title: 'Replicas and addresses', settings: ensemble.MEMBER_SETTINGS },
-  { title: 'Single servers', about: 'An entry of `servers`:', settings: ensemble.SERVER_SETTINGS },
-  { title: 'An ensemble elsewhere', settings: ensemble.CONNECT_SETTINGS },
+  { title: 'Individual servers', about: 'An entry of `servers`:', settings: ensemble.SERVER_SETTINGS },
+  { title: 'An external ensemble', settings: ensemble.CONNECT_SETTINGS },
   { title: 'Files', settings: { ...ensemble.FILE_SETTINGS, ...STORAGE_SETTINGS } },
   { title: 'Time', settings: ensemble.TIME_SETTINGS },
   { title: 'Sessions', settings: ensemble.SESSION_SETTINGS },
@@ -44,7 +44,11 @@ const ENSEMBLE: readonly Group[] = [
   { title: 'TLS', settings: TLS_SETTINGS },
   { title: 'Kafka clients', settings: KAFKA_SETTINGS },
   { title: 'Logs and monitoring', settings: ADMIN_SETTINGS },
-  { title: 'Web page', about: '`ui`; `{}` is the page with its defaults:', settings: UI_SETTINGS },
+  {
+    title: 'Web page',
+    about: 'The settings of `ui`. `{}` turns on the page with its defaults:',
+    settings: UI_SETTINGS,
+  },
 ];
 
 const { HANDLING_SETTINGS, HANDLER_SETTINGS } = pipeline;
@@ -53,21 +57,21 @@ const PIPELINES: readonly Group[] = [
   {
     title: 'Steps',
     about:
-      '`generator`, `propagator` and each of the `operators`. For the options of built-in ones see [built-in plugins](built-in-plugins.md).',
+      '`generator`, `propagator` and each of the `operators`. For the options of built-in steps, see [built-in plugins](built-in-plugins.md).',
     settings: pipeline.STEP_SETTINGS,
   },
   {
     title: 'Handlers',
-    about: '`handler`, which also has the settings of the next table:',
+    about: '`handler` takes these settings and those in the next table:',
     settings: without(HANDLER_SETTINGS, HANDLING_SETTINGS),
   },
   {
     title: 'Batches and failures',
-    about: 'In `handler`, or in `handling` where operators have no handler:',
+    about: 'In `handler`, or in `handling` for operators without a handler:',
     settings: HANDLING_SETTINGS,
   },
-  { title: 'Retries', about: '`retry`:', settings: RETRY_SETTINGS },
-  { title: 'Rates', about: '`limits` of a handler, and `limits.perKey`:', settings: pipeline.LIMIT_SETTINGS },
+  { title: 'Retries', about: '`retry`:', settings: EVENT_RETRY_SETTINGS },
+  { title: 'Rate limits', about: '`limits` of a handler, and `limits.perKey`:', settings: pipeline.LIMIT_SETTINGS },
   { title: 'Schemas of topics', about: 'An entry of `schemas`:', settings: pipeline.TOPIC_SCHEMA_SETTINGS },
 ];
 
@@ -75,9 +79,9 @@ export function settingsPage(meanings: Meanings): string {
   const part = (title: string, about: string, groups: readonly Group[]): string =>
     [`## ${title}\n\n${about}\n`, ...groups.map((group) => groupText(group, meanings))].join('\n');
   const aboutEnsemble =
-    'The section `ensemble`. Each setting is also an environment variable: `clientPort` is `THREADKEEPER_CLIENT_PORT`. The last column has its name in a `zoo.cfg`.';
+    'The `ensemble` section. Each setting is also an environment variable: `clientPort` is `THREADKEEPER_CLIENT_PORT`. The last column gives its name in a `zoo.cfg`.';
   const aboutPipelines =
-    'The sections `pipelines` and `schemas`. [Pipelines](pipelines.md) explains how the parts work together.';
+    'The `pipelines` and `schemas` sections. [Pipelines](pipelines.md) explains how the parts work together.';
   return [
     HEAD,
     `## Sections\n\n${table(SECTIONS, meanings)}`,
@@ -164,7 +168,7 @@ function valuesOf(name: string, field: Field<unknown>): string {
     case 'number':
       return rangeOf(schema, /Ms|KiB|MiB|Bytes|Ticks|Hours/.exec(name)?.[0]);
     case 'string':
-      return field.isPath === true ? 'path' : 'text';
+      return field.isPath === true ? 'path' : 'string';
     case 'array':
     case 'object': {
       const what = schema.type === 'array' ? 'list' : 'object';
@@ -178,7 +182,7 @@ function valuesOf(name: string, field: Field<unknown>): string {
 /** Where what is in a setting has a table of its own. */
 const TABLES: Readonly<Record<string, string>> = {
   ensemble: 'ensemble',
-  servers: 'single-servers',
+  servers: 'individual-servers',
   pipelines: 'pipelines',
   schemas: 'schemas-of-topics',
   generator: 'steps',
@@ -187,8 +191,8 @@ const TABLES: Readonly<Record<string, string>> = {
   handler: 'handlers',
   handling: 'batches-and-failures',
   retry: 'retries',
-  limits: 'rates',
-  perKey: 'rates',
+  limits: 'rate-limits',
+  perKey: 'rate-limits',
 };
 
 const UNITS: Readonly<Record<string, string>> = { Ms: 'ms', Bytes: 'bytes', Ticks: 'ticks', Hours: 'hours' };

@@ -26,7 +26,7 @@ const OUTAGE_DELAYS = { delayMs: 10, maxDelayMs: 100 };
 
 export const EVENT_RETRY_SETTINGS = {
   ...RETRY_SETTINGS,
-  /** How long an event waits for a target that is away (`UnavailableError`) without using attempts. */
+  /** How long an event waits for an unavailable target (`UnavailableError`) without using up attempts. */
   unavailableMs: number({ min: 0, max: Number.MAX_SAFE_INTEGER, whole: true, otherwise: UNAVAILABLE_MS }),
 };
 

@@ -5,30 +5,32 @@
  *
  *     curl -d '{"celsius":21.5}' -H 'content-type: application/json' http://127.0.0.1:8080/readings
  *
- * It reads CloudEvents (structured, batched, binary), JSON (an object, or a list of data), NDJSON, forms and plain text. The content type decides: a
- * CloudEvent sent as `application/json` becomes the data of another event. JSON is read in the charset of its content type, else
- * in UTF-8 or UTF-16; bodies may be gzipped. CloudEvents' validation handshake (OPTIONS) is answered. The headers `traceparent` and
- * `tracestate` become attributes of events that have none. [Receiving webhooks](events.md#receiving-webhooks) has an example.
+ * It accepts CloudEvents (structured, batched or binary), JSON (an object, or an array with the data of several events), NDJSON, forms and
+ * plain text. The content type determines the format: a CloudEvent sent as `application/json` becomes the data of a new event. JSON is
+ * decoded with the charset in its content type, or else as UTF-8 or UTF-16. Bodies may be gzipped. The CloudEvents validation handshake
+ * (OPTIONS) is supported. The `traceparent` and `tracestate` headers are copied to events that do not have these attributes. [Receiving
+ * webhooks](events.md#receiving-webhooks) has an example.
  *
- * | answer | meaning |
+ * | status | meaning |
  * |---|---|
- * | 204 | all events of the request are in the topic; if it is durable, on disk |
- * | 400, 415 | not readable, or refused by the topic's schema; the body says why, and none of the events was taken |
+ * | 204 | all events of the request are in the topic, and on disk if the topic is durable |
+ * | 400, 415 | the body cannot be parsed, or does not match the topic's schema. The response says why, and no event was published |
  * | 401 | the token or the signature is missing or wrong |
- * | 403 | a web page (the header `origin`) sent a form or plain text, and neither `token` nor `signature` is set |
- * | 404, 405 | another path or method |
- * | 408 | the sender was silent for 30 seconds |
+ * | 403 | a web page (a request with an `origin` header) sent a form or plain text, and neither `token` nor `signature` is set |
+ * | 404, 405 | wrong path or method |
+ * | 408 | the client sent nothing for 30 seconds |
  * | 413 | the body is larger than `bodyBytesMax` |
- * | 503 | requests exceed `waitingMax` or `bufferBytesMax`, the pipeline is paused, the disk is full, or the process is stopping: send again after `retry-after` |
+ * | 503 | requests exceed `waitingMax` or `bufferBytesMax`, the pipeline is paused, the disk is full, or the process is stopping. Retry after `retry-after` |
  *
- * With `reply`, a request holds one event, and its response is the handler's reply: see [Requests](requests.md#over-http).
+ * With `reply`, a request contains one event, and its response is the handler's reply: see [Requests](requests.md#over-http).
  *
- * At most 4,096 connections stay open beside those whose requests wait for the topic: a further one closes the one that was idle longest.
+ * Apart from those whose requests are waiting for the topic, at most 4,096 connections stay open. A new connection beyond that closes the
+ * one that has been idle longest.
  *
- * A sender that gets no answer sends again, so give events ids of your own and let the topic drop repetitions (`dedupeMs`).
+ * A client that gets no response will retry, so give your events their own ids and let the topic drop duplicates (`dedupeMs`).
  *
- * It listens before `start` prints `ready`. If its port is taken, everything else runs: `status` and `/readyz` report the generator as
- * failing, and it tries again at least every 5 seconds.
+ * The generator is listening by the time `start` prints `ready`. If its port is in use, everything else still runs: `status` and `/readyz`
+ * report the generator as failing, and it retries at least every 5 seconds.
  */
 
 import { once } from 'node:events';
@@ -58,37 +60,40 @@ const FAREWELL_MS = 1000;
 const HEAD_WITHIN_MS = 60_000;
 
 const options = fields({
-  /** Port to listen on; 0: a free one, named in the log. */
+  /** Port to listen on. 0: any free port, which is logged. */
   port: number({ min: 0, max: 65_535, whole: true }),
   /** Address to listen on. */
   host: text('127.0.0.1'),
   /** Path of the URL. */
   path: checked(text('/'), (path) => (path.startsWith('/') ? null : 'a path that begins with /')),
-  /** Type of events made of plain data. */
+  /** Type of the events that are created from plain data. */
   type: text('http'),
-  /** Senders must send `authorization: Bearer <token>`; without it, anybody may send. */
+  /** Require the header `authorization: Bearer <token>`. By default, anyone can send events. */
   token: optional(text()),
-  /** `{ secret, header, algorithm }`: senders must put an HMAC of the body's bytes into that header, in hex or base64. The algorithm is `sha256` (default), `sha1` or `sha512`. */
+  /** `{ secret, header, algorithm }`: require an HMAC of the raw body in that header, in hex or base64. The algorithm is `sha256` (default), `sha1` or `sha512`. */
   signature: optional(signatureRules()),
   /** Request headers to copy to the events. `X-GitHub-Event` becomes the attribute `xgithubevent`. */
   headers: headerNames(),
-  /** Part of the event that becomes its key, such as `data.customer`. Events with one key go to one partition, in order. */
+  /** Part of the event to use as its key, such as `data.customer`. Events with the same key go to the same partition, in order. */
   key: optional(text()),
-  /** Part that becomes the id of events without one, such as `data.id` or `xgithubdelivery`. */
+  /** Part to use as the id of events that have none, such as `data.id` or `xgithubdelivery`. */
   id: optional(text()),
   /** Respond with the handler's `reply`, once it is committed. */
   reply: flag(false),
   /** The pipeline that replies, if this one has no handler and several others handle the topic. */
   replyFrom: optional(text()),
-  /** How long to wait for the reply, in milliseconds; then the response is 504. */
+  /** How long to wait for the reply, in milliseconds. After that, the response is 504. */
   replyTimeoutMs: number({ min: 1, max: 3_600_000, whole: true, otherwise: 30_000 }),
-  /** Largest body in bytes, after unpacking. */
+  /** Maximum body size in bytes, after decompression. */
   bodyBytesMax: number({ min: 1, max: 64 * 1024 * 1024, whole: true, otherwise: 1024 * 1024 }),
-  /** Requests that may wait for room in the topic. */
+  /** Maximum number of requests that wait while the topic is full. */
   waitingMax: number({ min: 1, max: 1_000_000, whole: true, otherwise: 1024 }),
-  /** Memory for requests that wait for room in the topic, in unpacked bytes. Bodies that are still arriving may take as much again. */
+  /**
+   * Memory for requests that wait while the topic is full, in decompressed bytes. Bodies that are still arriving may use the same amount
+   * again.
+   */
   bufferBytesMax: number({ min: 1, max: 2 ** 32, whole: true, otherwise: 32 * 1024 * 1024 }),
-  /** How long an idle connection stays open, in milliseconds; 0: one request each. Behind a load balancer, it must exceed the balancer's idle timeout. */
+  /** How long an idle connection stays open, in milliseconds. 0: one request per connection. Behind a load balancer, it must exceed the balancer's idle timeout. */
   keepAliveMs: number({ min: 0, max: 3_600_000, whole: true, otherwise: 5000 }),
 });
 

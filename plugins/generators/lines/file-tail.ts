@@ -1,22 +1,22 @@
 /**
- * The `file-tail` generator: an event for each line that is appended to a file, or to the files of a directory.
+ * The `file-tail` generator: emits an event for each line that is appended to a file, or to the files in a directory.
  *
  *     { "use": "file-tail", "options": { "path": "/var/log/nginx", "match": "access", "format": "text" } }
  *
- * It follows logs through every usual rotation: renamed with numbers or dates, copied and emptied (`copytruncate`), compressed. Each line
- * comes once, also after a restart: lines that were not read before a rotation are read from the backup. Compressed backups (`.gz`,
- * `.zst` …) are left alone. It waits for files and directories that are missing or cannot be opened; `status` and `/readyz` report
+ * It follows logs through all common kinds of rotation: renaming with numbers or dates, `copytruncate`, and compression. Each line is
+ * emitted once, even across restarts: lines that were unread at a rotation are read from the rotated file. Compressed files (`.gz`, `.zst`
+ * …) are ignored. If a file or directory is missing or cannot be opened, the generator waits for it, and `status` and `/readyz` report
  * that.
  *
- * A line ends with a line feed; a carriage return alone does not end it, because progress bars write one. A line that is not text in the
- * expected encoding becomes a dead letter with its bytes. What no follower can know, and what happens then:
+ * A line ends with a line feed. A lone carriage return does not end a line, because progress bars write those. A line that is not valid in
+ * the expected encoding becomes a dead letter with its raw bytes. Some cases are impossible to detect or recover from:
  *
- * | what happens | what comes |
+ * | situation | result |
  * |---|---|
- * | a log is emptied, rewritten, removed or compressed before its last lines were read | those lines are lost. With `compress`, add `delaycompress`: the youngest backup stays readable |
- * | a log is emptied and filled with the same bytes again | only the lines after them. A file is recognised by its first 256 bytes and the 1,024 before the place that was reached |
- * | a log is copied and removed, or replaced by a longer copy of itself (some editors, `rsync`) | its lines again |
- * | a program stops in the middle of a line | after 5 seconds the half counts as a line, and the rest later as another |
+ * | a log is truncated, rewritten, removed or compressed before its last lines are read | those lines are lost. With `compress`, add `delaycompress`, so that the newest rotated file stays readable |
+ * | a log is truncated and refilled with the same bytes | only the lines after those bytes are emitted. A file is identified by its first 256 bytes and the 1,024 bytes before the read position |
+ * | a log is copied and removed, or replaced by a longer copy of itself (some editors, `rsync`) | its lines are emitted again |
+ * | a program stops in the middle of a line | after 5 seconds, the partial line is emitted. The rest later becomes a separate line |
  */
 
 import { stat } from 'node:fs/promises';
@@ -43,13 +43,13 @@ import { type Places, QUIET_MS, type Reached, TailedFiles } from './tailed-files
 const BATCH_SIZE = 256;
 
 const options = fields({
-  /** A file or a directory, from the configuration's directory. */
+  /** A file or a directory, relative to the configuration file. */
   path: text(),
-  /** In a directory: regular expression for the names of files; without it, all that do not begin with a dot. */
+  /** For a directory: a regular expression for the file names. By default, all files whose names do not start with a dot. */
   match: optional(checked(text(), patternFault)),
-  /** Where files begin that exist at the very first start. */
+  /** Where to start reading files that already exist on the first run. */
   from: oneOf(['start', 'end'], 'end'),
-  /** Milliseconds between looks at the files when the system reports no change. */
+  /** Polling interval in milliseconds, for changes that the operating system does not report. */
   pollMs: number({ min: 10, max: 3_600_000, whole: true, otherwise: 1000 }),
   ...LINE_FIELDS,
 });

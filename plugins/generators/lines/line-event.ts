@@ -21,15 +21,15 @@ import {
 import type { Line, UndecodedLine } from './line-splitter.ts';
 
 export const LINE_FIELDS = {
-  /** What a line is: the data as `text` or `json`, or a whole event in the JSON form of `cloudevents`. */
+  /** How to read a line: as data (`text` or `json`), or as a complete event in JSON (`cloudevents`). */
   format: oneOf(['text', 'json', 'cloudevents'], 'text'),
-  /** Type of the events; not for `cloudevents`. */
+  /** Type of the events; ignored for `cloudevents`. */
   type: text('line'),
-  /** Part of the event whose text becomes its key, such as `data.user`. */
+  /** Part of the event to use as its key, such as `data.user`. */
   key: optional(text()),
-  /** For text that is neither UTF-8 nor UTF-16, such as `windows-1252`. */
+  /** The encoding, if it is neither UTF-8 nor UTF-16, such as `windows-1252`. */
   encoding: optional(textEncoding()),
-  /** Leave out longer lines, in bytes, and say so in the log. */
+  /** Maximum line length in bytes. Longer lines are skipped and logged. */
   lineBytesMax: number({ min: 1, max: 64 * 1024 * 1024, whole: true, otherwise: 1024 * 1024 }),
 };
 

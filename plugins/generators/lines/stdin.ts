@@ -1,15 +1,15 @@
 /**
- * The `stdin` generator: an event for each line of the standard input.
+ * The `stdin` generator: emits an event for each line of standard input.
  *
  *     { "use": "stdin", "options": { "format": "json", "key": "data._SYSTEMD_UNIT" } }
  *
  *     journalctl -f -o json | threadkeeper start my-config.json
  *
- * A line ends with a line feed; a carriage return alone does not end it, because progress bars write one. A line that is not text in the
- * expected encoding becomes a dead letter with its bytes.
+ * A line ends with a line feed. A lone carriage return does not end a line, because progress bars write those. A line that is not valid in
+ * the expected encoding becomes a dead letter with its raw bytes.
  *
- * The generator ends with the input. One pipeline of a process may use it. It remembers nothing: lines that were read and not yet
- * published when the process ends are lost.
+ * The generator stops at the end of the input. Only one pipeline per process can use it. It has no checkpoint: lines that were read but not
+ * yet published when the process exits are lost.
  */
 
 import { stdin } from 'node:process';

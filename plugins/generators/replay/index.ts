@@ -1,25 +1,27 @@
 /**
- * The `replay` generator: plays the rows of a file again, at their own pace or faster.
+ * The `replay` generator: replays the rows of a file, at their original pace or faster.
  *
  *     { "use": "replay", "options": { "file": "./earthquakes.ndjson", "type": "earthquake", "speed": 3600 } }
  *
- * It reads tables as spreadsheets, databases and programs save them, a list of JSON objects, and JSON lines:
+ * It reads CSV and similar exports from spreadsheets, databases and programs, a JSON array of objects, or JSON lines:
  *
- * | of a file | read as |
+ * | element | how it is read |
  * |---|---|
- * | separator | comma, semicolon, tab or `\|`, whichever shows the column `time`; titles above the header and empty rows are skipped |
- * | columns | numbers if every value is one (`1234.5`, `1,234.5` or `1.234,5`, also with one currency sign; `(5)` and `5-` are negative; full-width digits too), else text as written: `00185`, `1E10`, versions |
- * | a column without a name | `column_1`, by its position; left out if it is empty |
- * | times | ISO 8601, `5/1/24` and other dates with numbers or a month's name, `202405`, `240501`, Unix time in seconds to nanoseconds, years, a spreadsheet's days; UTC where there is no offset. A time of day is joined with the column `date` |
- * | ids of 64 bits | text with all digits, in JSON too |
+ * | separator | comma, semicolon, tab or `\|`, whichever yields the `time` column. Titles above the header and empty rows are skipped |
+ * | columns | numbers if every value is one (`1234.5`, `1,234.5` or `1.234,5`, also with one currency sign; `(5)` and `5-` are negative; full-width digits work too). Otherwise they stay strings: `00185`, `1E10`, version numbers |
+ * | a column without a name | named by its position, such as `column_1`, or left out if it is empty |
+ * | times | ISO 8601, `5/1/24` and other dates with numbers or a month's name, `202405`, `240501`, Unix time in seconds to nanoseconds, years, and spreadsheet serial dates. Times without an offset are UTC. A time of day is combined with the `date` column |
+ * | 64-bit ids | strings with all their digits, in JSON too |
  * | encoding | UTF-8 and UTF-16 |
  *
- * What a file leaves open is refused or reported in the log, and an option settles it.
+ * If a file is ambiguous, the generator rejects it or logs a warning, and you can resolve the ambiguity with an option.
  *
- * Each event has its row's time, so aggregates by event time come out as they would have. Rows that fall due while the topic has no room
- * follow later; none is skipped. A restart begins with the first row. The file is held in memory: one above 256 MiB is refused,
- * and so are an `id` or `key` that names no column, and a row without a usable time, with its line. If the file is missing, the generator waits for it: put it there whole, by
- * renaming.
+ * Each event has its row's time, so aggregates by event time match those of the original events. Rows that are due while the topic is full
+ * are emitted later, never skipped. After a restart, the replay starts again from the first row.
+ *
+ * The whole file is loaded into memory, so a file above 256 MiB is rejected. An `id` or `key` that matches no column is an error, and so is
+ * a row without a valid time; the error gives its line number. If the file is missing, the generator waits for it. Create it by renaming a
+ * complete file.
  */
 
 import { existsSync } from 'node:fs';
@@ -48,27 +50,27 @@ const LOOK_EVERY_MS = 1000;
 const LONG_WAIT_MS = 600_000;
 
 const options = fields({
-  /** Path from the configuration's directory. */
+  /** Path of the file, relative to the configuration file. */
   file: text(),
   /** Type of the events. */
   type: text(),
-  /** Column with the time; in JSON also a nested field, such as `source.ts_ms`. A list joins columns: `["day", "clock"]`, or `["year", "month", "day", "hour"]`. */
+  /** Column with the time, or in JSON a nested field such as `source.ts_ms`. A list combines columns: `["day", "clock"]`, or `["year", "month", "day", "hour"]`. */
   time: { ...textOrList(), otherwise: { value: ['time'] } },
   /** Column or nested field with the event's id. Rows without a value get a generated id. */
   id: optional(text()),
   /** Column or nested field with the event's key. Rows without a value have no key. */
   key: optional(text()),
-  /** 1: as it was; 60: an hour in a minute. */
+  /** 1: the original pace. 60: one hour per minute. */
   speed: number({ min: 1e-6, otherwise: 1 }),
-  /** Begin again at the end. */
+  /** Start over at the end of the file. */
   loop: flag(false),
   /** How to read 01.02.2024 or 01-02-24. */
   dates: optional(oneOf(DATE_ORDERS)),
-  /** The first of the hundred years that a two-digit year can mean; without it 1969, with a warning. */
+  /** The earliest year that a two-digit year can mean. By default 1969, with a warning. */
   yearsFrom: optional(number({ min: 1000, max: 9900, whole: true })),
   /** How to read 1,004 or 1.234. */
   decimal: optional(oneOf(['.', ','])),
-  /** For text that is neither UTF-8 nor UTF-16, such as `windows-1252`. */
+  /** The encoding, if it is neither UTF-8 nor UTF-16, such as `windows-1252`. */
   encoding: optional(textEncoding()),
 });
 

@@ -1,13 +1,13 @@
 /**
- * The `topic-replay` generator: plays the recorded events of a `log` topic again, through this pipeline.
+ * The `topic-replay` generator: replays the events of a `log` topic through this pipeline.
  *
  *     { "use": "topic-replay", "options": { "topic": "orders", "from": { "time": "2024-05-01T10:00:00Z" }, "speed": "max" } }
  *
- * Keys, times and data stay, and each event has the attribute `replayof`: `<topic>/<partition>/<offset>`. The order of each recorded
- * partition is kept; several partitions are merged by time. It waits for a topic that does not exist yet. After a restart the replay
- * continues after the last event that reached the pipeline's topic, and a replay that was complete ends at once. Its end is fixed at the
- * first start. Events that retention removes meanwhile, or that cannot be read, are left out and reported in the log. An event that has
- * expired is expired again.
+ * Events keep their keys, times and data, and get the attribute `replayof`: `<topic>/<partition>/<offset>`. Each partition keeps its order,
+ * and partitions are merged by time. If the topic does not exist yet, the generator waits for it. The end of the replay is fixed on the
+ * first run. After a restart, the replay resumes after the last event that reached the pipeline's topic, and a completed replay stops
+ * immediately. Events that retention deletes in the meantime, or that cannot be read, are skipped and logged. An expired event is still
+ * expired when it is replayed.
  */
 
 import {
@@ -30,21 +30,21 @@ import { PartitionTape } from './partition-tape.ts';
 import { beginReplay, place, type ReplayPlace, readReplayPlace, type Selection } from './selection.ts';
 
 const options = fields({
-  /** The topic to replay, not the pipeline's own. */
+  /** The topic to replay. It cannot be the pipeline's own topic. */
   topic: text(),
-  /** Where to begin; an offset counts in each partition, a time is that of appending. */
+  /** Where to start. An offset applies to every partition, and a time refers to when events were appended. */
   from: place('start'),
-  /** Where to end, exclusive; `end` is the end at the first start. */
+  /** Where to stop, exclusive. `end` is the end of the topic on the first run. */
   to: place('end'),
-  /** Numbers of the partitions to replay; an empty list: all. */
+  /** The partitions to replay. An empty list means all. */
   partitions: list(number({ min: 0, whole: true })),
-  /** 1: as it was; 10: ten times as fast; `"max"`: without pauses. */
+  /** 1: the original pace. 10: ten times as fast. `"max"`: without pauses. */
   speed: speed(),
-  /** Pace by the times of appending (`log`) or by the events' own (`event`). */
+  /** Take the pace from the append times (`log`) or from the events' own times (`event`). */
   times: oneOf(['log', 'event'], 'log'),
   /** Shorten longer pauses to this many milliseconds. */
   gapMsMax: optional(number({ min: 0 })),
-  /** `new` ids, so that no topic takes the events for repetitions, or the `same`. */
+  /** Give the events `new` ids, so that no topic drops them as duplicates, or keep the `same` ids. */
   ids: oneOf(['new', 'same'], 'new'),
 });
 

@@ -1,5 +1,5 @@
 /**
- * The `znode-watch` generator: an event for each change in the tree, in the order of the commits, without gaps.
+ * The `znode-watch` generator: emits an event for each change in the tree, in commit order and without gaps.
  *
  *     { "use": "znode-watch", "options": { "path": "/config", "data": "json" } }
  *
@@ -9,15 +9,15 @@
  * | `znode.deleted` | `path`, `zxid` |
  * | `znode.children` | `path`, `zxid`, `added`, `removed`: names, at most 1000 of each in one event |
  * | `znode.present` | `path`, `zxid`, `version`, `value`, `listing`: a znode found by a listing |
- * | `znode.listed` | `path`, `zxid`, `count`: the listing is complete; what it did not show does not exist |
- * | `znode.gap` | `path`, `since`, `oldest`: commits in between are lost; a listing follows |
+ * | `znode.listed` | `path`, `zxid`, `count`: the listing is complete, and znodes that it did not include do not exist |
+ * | `znode.gap` | `path`, `since`, `oldest`: the commits in between are lost, and a listing follows |
  *
- * After a restart it continues exactly after the last event in the topic, including changes made meanwhile. The replicas' history of
- * commits is bounded (`commitHistoryCount`, `commitHistoryKiB`) and begins with the last snapshot after a restart of the ensemble; what
- * lies before it becomes a `znode.gap`.
+ * After a restart, it resumes right after the last event in the topic, and reports the changes that were made in the meantime. The replicas
+ * keep a limited history of commits (`commitHistoryCount`, `commitHistoryKiB`). After a restart of the ensemble, that history starts at the
+ * last snapshot. Anything older is reported as a `znode.gap`.
  *
- * Data that is not text or JSON as asked comes in `base64`, and of data above `dataBytesMax` only the size, `omittedBytes`.
- * `/zookeeper` and `/threadkeeper` are reserved and cannot be watched.
+ * Data that is not valid text or JSON, whichever you asked for, is reported in `base64`. For data above `dataBytesMax`, only the size is
+ * reported, as `omittedBytes`. `/zookeeper` and `/threadkeeper` are reserved and cannot be watched.
  */
 
 import {
@@ -37,19 +37,19 @@ const KINDS = ['created', 'changed', 'deleted', 'children'] as const;
 const DATA_BYTES_MAX = 1 << 20;
 
 const options = fields({
-  /** The znode to watch; it need not exist. */
+  /** The znode to watch. It does not have to exist. */
   path: znodePath(),
-  /** Also everything below; without it, the znode and the names of its children. */
+  /** Watch the whole subtree. If false, watch only the znode and the names of its children. */
   recursive: flag(true),
-  /** Changes to report: `created`, `changed`, `deleted`, `children`; the last is one event for each parent that gains or loses children. */
+  /** The changes to report. `children` emits one event for each parent that gains or loses children. */
   kinds: kinds(['created', 'changed', 'deleted']),
-  /** The first start begins with changes from `now` on, or with a `listing` of all znodes. */
+  /** On the first run, report only changes from `now` on, or start with a `listing` of all znodes. */
   from: oneOf(['now', 'listing'], 'now'),
-  /** How the znode's data is shown. */
+  /** How to decode the znode's data. */
   data: oneOf(['text', 'json', 'base64', 'none'], 'text'),
-  /** Leave out larger data, in bytes. */
+  /** Maximum size of the data in bytes. Larger data is omitted. */
   dataBytesMax: number({ min: 0, max: DATA_BYTES_MAX, whole: true, otherwise: DATA_BYTES_MAX }),
-  /** Keep the order of the events of each `znode`, or of `all` events (one key). */
+  /** Keep events in order per `znode`, or keep `all` events in order by giving them one key. */
   order: oneOf(['znode', 'all'], 'znode'),
 });
 

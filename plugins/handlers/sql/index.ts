@@ -1,5 +1,5 @@
 /**
- * The `sql` handler: executes a statement for each event, a batch in one transaction of your database.
+ * The `sql` handler: executes an SQL statement for each event, with one database transaction per batch.
  *
  *     {
  *       "use": "sql",
@@ -12,7 +12,7 @@
  *       }
  *     }
  *
- * You bring the database: `driver` is a module whose default export opens it.
+ * You provide the driver: `driver` is a module whose default export opens your database.
  *
  *     // my-sqlite.mjs
  *     import Database from 'better-sqlite3';
@@ -53,19 +53,19 @@
  *       return { query, transaction, close: () => client.end() };
  *     };
  *
- * While the database is away, also at the start, events wait and use no attempt; the handler calls your function again to reconnect.
- * A statement that the database refuses is retried as the pipeline's `retry` says.
+ * While the database is unavailable, even at startup, events wait without using up attempts, and the handler calls your function again to
+ * reconnect. A statement that the database rejects is retried according to the pipeline's `retry`.
  *
- * Without `handled`, an event is written at least once. With it, exactly once: the handler notes each event in that table, in the same
+ * Without `handled`, an event is written at least once. With it, exactly once: the handler records each event in that table, in the same
  * transaction, and skips events that it finds there. If the table exists, the handler needs only SELECT, INSERT and DELETE on it.
  *
  * | situation | with `handled` |
  * |---|---|
- * | an event comes again, after a crash or a seek | skipped, if it is among the last 100,000 offsets of its partition |
- * | the topic is created again, moves to Kafka, or is a `memory` topic that restarts | its events are new, though their offsets are not |
+ * | an event is redelivered after a crash or a seek | skipped, if it is among the last 100,000 offsets of its partition |
+ * | the topic is created again, moves to Kafka, or is a `memory` topic that restarts | its events count as new, even though their offsets repeat |
  * | operators emit a result because time has passed | skipped for 7 days, if its id and data are the same |
  * | you restore the topic from a backup | delete the pipeline's rows from the table first, or new events at old offsets are skipped |
- * | an earlier release filled the table | its rows count for the first durable topic that delivers an event. If you replace the topic before that, delete them |
+ * | an earlier release filled the table | its rows apply to the first durable topic that delivers an event. If you replace the topic before that, delete them |
  */
 
 import { setTimeout as delay } from 'node:timers/promises';
@@ -91,15 +91,15 @@ const PLAIN_NAME = /^[A-Za-z_][A-Za-z0-9_]*$/;
 const START_MS = 3000;
 
 const options = fields({
-  /** Path from the configuration's directory, or a package. */
+  /** A package, or a path relative to the configuration file. */
   driver: text(),
   /** Passed to the driver. */
   connection: json({}),
-  /** With `?` for each parameter. */
+  /** The SQL statement, with `?` for each parameter. */
   statement: text(),
-  /** Parts of the event, such as `data.total`; objects become JSON, flags 0 and 1, absent parts null. */
+  /** Parts of the event, such as `data.total`. Objects become JSON, booleans become 0 or 1, and absent parts become null. */
   params: list(text()),
-  /** Name of the table that notes handled events; created if it is missing. */
+  /** Name of the table that records handled events. It is created if it does not exist. */
   handled: optional(
     checked(text(), (table) => (PLAIN_NAME.test(table) ? null : 'a table name of letters, digits and _')),
   ),

@@ -6,29 +6,29 @@
  *       "options": { "tumbling": { "sizeMs": 60000 }, "aggregates": { "mean": { "by": "mean", "of": "data.celsius" } } }
  *     }
  *
- * Choose one of `tumbling`, `hopping`, `days` and `session`. A window emits an event whose data is `{ key, start, end }` and the
- * aggregates, whose time is the window's end and whose key is the group. Tumbling and hopping windows begin at multiples of their size
- * since 1970 in UTC. A window that is amended by late events is emitted again with `revision` 1, 2 … in its data. Events of one group
- * must be in one partition. Events without the part `by` form the group with the empty key.
+ * Choose one of `tumbling`, `hopping`, `days` and `session`. A window emits an event whose data has `{ key, start, end }` and the
+ * aggregates. Its time is the end of the window, and its key is the group. Tumbling and hopping windows are aligned to the Unix epoch in
+ * UTC. If late events update a window, it is emitted again with `revision` 1, 2 … in its data. All events of a group must be in the same
+ * partition. Events without the `by` part form a group with the empty key.
  *
  * | option | example |
  * |---|---|
  * | `tumbling` | `{ "sizeMs": 60000 }` |
  * | `hopping` | `{ "sizeMs": 60000, "everyMs": 10000 }` |
- * | `days` | `{ "timezone": "Europe/Berlin" }`; with `"count": 7`, weeks from Monday |
+ * | `days` | `{ "timezone": "Europe/Berlin" }`; with `"count": 7`, weeks that start on Monday |
  * | `session` | `{ "gapMs": 30000 }` |
  *
  * | rule of `aggregates` | result |
  * |---|---|
- * | `{ "by": "count" }` | how many events; with `of`, how many have a value there |
- * | `{ "by": "sum", "of": "data.total" }`, also `min`, `max`, `mean` | of a part that is a number |
+ * | `{ "by": "count" }` | the number of events, or with `of`, the number that have a value in that part |
+ * | `{ "by": "sum", "of": "data.total" }`, also `min`, `max`, `mean` | the aggregate of a numeric part |
  * | `{ "by": "first", "of": "data.city" }`, also `last` | the value of the first or last event, by event time |
- * | `{ "by": "collect", "of": "id", "max": 100 }` | the values as they came, at most `max` (default 100, at most 10,000) |
+ * | `{ "by": "collect", "of": "id", "max": 100 }` | the values in order of arrival, at most `max` (default 100, at most 10,000) |
  *
- * As in SQL, `sum`, `min`, `max` and `mean` leave out missing values (absent, `null`, an empty string, `NA`, `N/A`, `NaN`, `-`), and are
+ * As in SQL, `sum`, `min`, `max` and `mean` ignore missing values (absent, `null`, an empty string, `NA`, `N/A`, `NaN`, `-`), and are
  * `null` if all are missing. Any other value that is not a number fails the event.
  *
- * Without events, time stands still and the last windows stay open, unless you set `idleMs`. Events that are late or too early are
+ * Without new events, event time does not advance and the last windows stay open, unless you set `idleMs`. Events that are late or too early are
  * [discarded](pipelines.md#discarded-events).
  */
 
@@ -63,9 +63,9 @@ const size = number({ min: 1, max: 1e12, whole: true });
 const OVERLAP_MAX = 100_000;
 
 const shape = {
-  /** Windows one after another: their length, in milliseconds. */
+  /** Consecutive windows: their length, in milliseconds. */
   tumbling: optional(object({ sizeMs: size })),
-  /** Windows that overlap, so that an event counts in each: their length, and the time from one to the next. */
+  /** Overlapping windows: their length, and the time between their starts. An event counts in every window that covers it. */
   hopping: optional(
     checked(object({ sizeMs: size, everyMs: size }), ({ sizeMs, everyMs }) => {
       if (everyMs > sizeMs) return 'everyMs of at most sizeMs: events between two windows would count in none';
@@ -74,23 +74,23 @@ const shape = {
   ),
   /** Windows of calendar days, from midnight to midnight: the IANA time zone (default UTC), and how many days (default 1). */
   days: optional(object({ timezone: timeZone(), count: number({ min: 1, max: 366, whole: true, otherwise: 1 }) })),
-  /** A window lasts as long as events of its key follow each other: the longest gap between two, in milliseconds. */
+  /** Session windows, which stay open while a key's events keep coming: the maximum gap between two events, in milliseconds. */
   session: optional(object({ gapMs: size })),
-  /** Part of the event that groups; without it, the event's key. */
+  /** Part of the event to group by. By default, the event's key. */
   by: optional(text()),
-  /** Name to rule, as above; without it, `count` counts the events. */
+  /** A rule for each result field, as above. By default, `count` is the number of events. */
   aggregates: optional(record(aggregateField)),
-  /** How far an event may lie behind the newest of its partition and still be in time, in milliseconds. */
+  /** How far an event may be behind the newest one in its partition and still be on time, in milliseconds. */
   outOfOrderMs: number({ min: 0, max: 1e12, whole: true, otherwise: 0 }),
-  /** How long later events still amend a closed window, in milliseconds; not for sessions. */
+  /** How long late events can still update a closed window, in milliseconds. Does not apply to sessions. */
   lateMs: number({ min: 0, max: 1e12, whole: true, otherwise: 0 }),
-  /** How far an event may be ahead of the machine's clock, in milliseconds. */
+  /** How far an event may be ahead of the system clock, in milliseconds. */
   aheadMs: number({ min: 0, max: 1e15, whole: true, otherwise: DEFAULT_AHEAD_MS }),
-  /** Topic for discarded events; without it, they are only counted. */
+  /** Topic for discarded events. By default, they are only counted. */
   discarded: optional(text()),
-  /** Topic for late events, in place of `discarded`. */
+  /** Topic for late events, instead of `discarded`. */
   late: optional(text()),
-  /** After this many milliseconds without events, the clock counts as event time; without it, never. */
+  /** After this many milliseconds without events, event time follows the system clock. By default, it never does. */
   idleMs: optional(number({ min: 1, max: 1e12, whole: true })),
   /** Type of the events that windows emit. */
   type: text('window'),

@@ -60,8 +60,8 @@ export async function runProgram(argv: readonly string[], threads: StandbyThread
 }
 
 function declareBackup(program: Command, run: RunCommand): void {
-  askingCommand(program, 'backup', 'copy the data of a running threadkeeper, as of one moment, into a folder')
-    .argument('<DIR>', 'a new or empty folder, or an earlier backup: then only new data is copied')
+  askingCommand(program, 'backup', 'take a point-in-time backup of a running threadkeeper')
+    .argument('<DIR>', 'a new or empty directory, or an earlier backup to update incrementally')
     .addHelpText(
       'after',
       `
@@ -80,13 +80,13 @@ function declareDirectories(program: Command, run: RunCommand): void {
   program
     .command('purge')
     .description('remove snapshots and transaction logs that recovery no longer needs')
-    .argument('<DIR...>', "a data directory; or the logs' directory, then the snapshots'")
+    .argument('<DIR...>', 'a data directory, or the log directory followed by the snapshot directory')
     .option('-n <COUNT>', 'snapshots to keep, at least 3', wholeNumber({ min: 3, max: 1_000_000 }), 3)
     .action(run(async () => (await import('./purge.ts')).runPurge));
 
   program
     .command('verify')
-    .description('check every file of a data directory, and say what is damaged and what to do')
+    .description('check every file of a data directory, and report what is damaged and what to do')
     .argument('<DIR>', 'a data directory that no process uses, or a backup; opened read-only')
     .option('--log-dir <DIR>', 'directory of the transaction logs, if it is a separate one')
     .option('--json', 'as JSON', false)
@@ -125,9 +125,9 @@ function declareChecks(program: Command, run: RunCommand): void {
     .command('bench')
     .description('measure reads and writes of a ZooKeeper-compatible server from a Node.js client')
     .option('--server <HOST:PORT,…>', 'the servers', 'localhost:2181')
-    .option('--clients <N>', 'sessions in the concurrent rows', wholeNumber({ min: 1, max: 1000 }), 10)
+    .option('--clients <N>', 'sessions for the concurrent measurements', wholeNumber({ min: 1, max: 1000 }), 10)
     .option('--outstanding <N>', 'outstanding requests per session', wholeNumber({ min: 1, max: 10_000 }), 100)
-    .option('--seconds <S>', 'seconds per row', wholeNumber({ min: 1, max: 3600 }), 3)
+    .option('--seconds <S>', 'seconds per measurement', wholeNumber({ min: 1, max: 3600 }), 3)
     .option('--json', 'as JSON', false)
     .action(run(async () => (await import('./bench.ts')).runBench));
 
@@ -202,7 +202,7 @@ function declareConfigChanging(config: Command, run: RunCommand): void {
         '',
         'Examples:',
         '  threadkeeper config apply --dry-run',
-        '  threadkeeper config apply next.json --comment "two more partitions of work"',
+        '  threadkeeper config apply next.json --comment "raise the concurrency of billing"',
       ].join('\n'),
     )
     .action(run(async () => (await import('./config/running.ts')).applyConfig));
@@ -258,7 +258,7 @@ Examples:
     .addHelpText(
       'after',
       `
-The result is not applied, but what the handler does by itself (an HTTP request, a line in a file) does happen.
+The result is not applied, but side effects of the handler, such as HTTP requests or file writes, do happen.
 Exit code 1 if an event failed.
 
 Examples:

@@ -11,9 +11,12 @@ export function declareStart(program: Command, onStart: (options: StartOptions) 
     .description('run the ensemble and its pipelines until SIGTERM or Ctrl-C')
     .argument(
       '[FILE...]',
-      'an rc file, a zoo.cfg, or the zoo.cfg of each server (default: searched for in this directory)',
+      'an rc file, a zoo.cfg, or the zoo.cfg of each server (default: search the current directory)',
     )
-    .option('--connect <SERVERS>', 'use an ensemble elsewhere, as zk1:2181,zk2:2181/app, and run no replicas')
+    .option(
+      '--connect <SERVERS>',
+      'connect to an external ensemble instead of running replicas, such as zk1:2181,zk2:2181/app',
+    )
     .option('--replicas <N>', 'number of replicas', wholeNumber(NUMBER_FLAGS['--replicas']))
     .option(
       '--client-port <P>',
@@ -42,7 +45,7 @@ export function declareStart(program: Command, onStart: (options: StartOptions) 
       'port of the web page for operators (0: a free port)',
       wholeNumber(NUMBER_FLAGS['--ui-port']),
     )
-    .addOption(new Option('--log-format <FORMAT>', 'how log lines are written').choices(LOG_FORMATS))
+    .addOption(new Option('--log-format <FORMAT>', 'format of the log').choices(LOG_FORMATS))
     .option('--no-pipelines', 'run only the ensemble')
     .option('--watch', 'apply changes to the configuration file and to plugins as you edit them', false)
     .action(async (files: readonly string[], flags: Partial<StartOptions>) => {

@@ -39,14 +39,14 @@ const share = (otherwise: number) => number({ min: 0, max: 1, otherwise });
 export const SERVER_SETTINGS = {
   /** Unique id, ZooKeeper's `myid`. */
   id: number({ min: 0, max: SERVER_ID_MAX, whole: true }),
-  /** An observer follows the others without a vote. */
+  /** An observer replicates the data but does not vote. */
   role: oneOf(['participant', 'observer'], 'participant'),
   /** Address to listen on. Default: `host` of the ensemble. */
   host: derived(host()),
   /** Port for clients. 0: any free port. Default: `clientPort` of the ensemble + i - 1. */
   clientPort: derived(port()),
   /**
-   * List this address in `/zookeeper/config`, from which some clients take their servers (Curator by default). Default:
+   * List this address in `/zookeeper/config`, where some clients look up the servers (Curator does by default). Default:
    * on if `host` of the server or the ensemble is set to an address.
    */
   advertised: derived(flag()),
@@ -62,12 +62,12 @@ export const SERVER_SETTINGS = {
 
 export const CONNECT_SETTINGS = {
   /**
-   * Use an ensemble elsewhere, Apache ZooKeeper or another Threadkeeper: `zk1:2181,zk2:2181/app`, with or without a
-   * path. The process then runs no replicas. `null`: it does.
+   * Connect to an external ensemble, Apache ZooKeeper or another Threadkeeper, instead of running replicas: `zk1:2181,zk2:2181/app`. The
+   * path is optional. `null`: run replicas in this process.
    */
   connect: optional(textLike({ expected: 'host:port[,host:port…][/path]' })),
   /**
-   * Identities of this process there, by scheme: `{ "digest": "anna:secret" }`. `sasl` logs in by DIGEST-MD5, with a
+   * Credentials for the external ensemble, by scheme: `{ "digest": "anna:secret" }`. `sasl` logs in with DIGEST-MD5, with a
    * user and password in the same form.
    */
   connectAuth: optional(
@@ -79,18 +79,17 @@ export const CONNECT_SETTINGS = {
     ),
   ),
   /**
-   * Other identities that may use the runtime's znodes there, as in an ACL: `sasl:shop-2`, `x509:CN=shop-2`,
+   * Other identities that may use the runtime's znodes, as in an ACL: `sasl:shop-2`, `x509:CN=shop-2`,
    * `digest:anna:<hash>`. For processes that share a configuration but not a login, and for changing a password.
    */
   connectTrusted: list(textLike({ expected: 'an identity, as in sasl:shop-2', pattern: /^(?!(world|auth):)\w+:.+$/ })),
   /**
-   * Connect by TLS. `tlsCaFile` then lists the authorities of the servers (default: those that Node.js knows); the key
-   * and its certificate are those of this process, for servers that ask for one.
+   * Connect with TLS. `tlsCaFile` then lists the servers' certificate authorities (by default, those that Node.js trusts). The key and
+   * certificate in the TLS settings identify this process to servers that ask for one.
    */
   connectTls: flag(false),
   /**
-   * Name of this process among those with the same configuration, such as `shop-1`. `null`: the name of the machine. If
-   * it is taken, a number is appended.
+   * Name of this process among those with the same configuration, such as `shop-1`. `null`: the host name. If the name is taken, a number is appended.
    */
   name: optional(
     textLike({ expected: 'a name of letters, digits and . _ -', pattern: /^[A-Za-z0-9_-][A-Za-z0-9._-]*$/ }),
@@ -100,15 +99,15 @@ export const CONNECT_SETTINGS = {
 export const MEMBER_SETTINGS = {
   /** Number of replica threads. A majority must be alive: 3 replicas survive the loss of one, 5 the loss of two. */
   replicas: whole(1, 15, 3),
-  /** Servers with settings of their own, each with its `id`. Default: 1 to `replicas`. */
+  /** Settings for individual servers, each identified by its `id`. Default: 1 to `replicas`. */
   servers: derived(list(written(SERVER_SETTINGS))),
   /** Port for clients: replica i listens on `clientPort` + i - 1. 0: any free port for each. */
   clientPort: zoo('clientPort', number({ min: 0, max: 65_535, whole: true, otherwise: 2181 }), { isTogether: true }),
   /** Address to listen on. The default accepts connections from this machine only. */
   host: zoo('clientPortAddress', host('127.0.0.1'), { isTogether: true }),
-  /** Connections that may wait to be accepted. -1: as many as Node.js asks for, 511. */
+  /** Maximum number of connections waiting to be accepted. -1: the Node.js default of 511. */
   clientPortListenBacklog: zoo('clientPortListenBacklog', whole(-1, 65_535, -1)),
-  /** Have the system probe idle client connections. */
+  /** Turn on TCP keep-alive for client connections. */
   clientTcpKeepAlive: zoo('clientTcpKeepAlive', flag(false)),
 };
 
@@ -117,9 +116,9 @@ export const FILE_SETTINGS = {
   dataDir: zoo('dataDir', pathOf('directory', './data'), { isTogether: true }),
   /** Separate directory for transaction logs, for example on another disk. `null`: `dataDir`. */
   dataLogDir: zoo('dataLogDir', optional(pathOf('directory')), { isTogether: true }),
-  /** For tests: write nothing to disk. All data is lost when the process ends. */
+  /** For tests: write nothing to disk. All data is lost when the process exits. */
   inMemory: flag(false),
-  /** Transactions between two snapshots. More than 10,000 znodes need at least three quarters as many. */
+  /** Transactions between two snapshots. With more than 10,000 znodes, it is at least three quarters of the number of znodes. */
   snapCount: zoo('snapCount', whole(2, INT_MAX, 100_000)),
   /** Take a snapshot earlier when the log records since the last one reach this size. */
   snapSizeLimitKiB: zoo('snapSizeLimitInKb', whole(1, Number.MAX_SAFE_INTEGER, 4 << 20)),
@@ -129,11 +128,10 @@ export const FILE_SETTINGS = {
    */
   digestEnabled: zoo('digest.enabled', flag(true)),
   /**
-   * Number of commits that each replica remembers for clients that follow changes (`watch$` with `since`). Older ones
-   * are an error, COMPACTED.
+   * Number of commits that each replica remembers for clients that follow changes (`watch$` with `since`). Asking for an older one fails with COMPACTED.
    */
   commitHistoryCount: whole(16, INT_MAX, 10_000),
-  /** Limit for the size of these commits: paths, data, and about 40 bytes per change. */
+  /** Size limit for these commits: paths, data, and about 40 bytes per change. */
   commitHistoryKiB: whole(16, 4 << 20, 8192),
 };
 
@@ -142,7 +140,7 @@ export const TIME_SETTINGS = {
   tickTimeMs: zoo('tickTime', whole(10, 60_000, 2000)),
   /** Time limit for a learner to connect to the leader and synchronise. */
   initLimitTicks: zoo('initLimit', whole(1, 10_000, 10)),
-  /** How often replica threads show that they are not hanging. */
+  /** Interval between the heartbeats that show that a replica thread is responsive. */
   heartbeatMs: whole(10, 60_000, 100),
   /**
    * How long a replica thread may hang before it is replaced. Time spent waiting for a processor does not count, and
@@ -154,9 +152,9 @@ export const TIME_SETTINGS = {
 const sessionTimeout = () => derived(number({ min: 1, max: INT_MAX, whole: true }));
 
 export const SESSION_SETTINGS = {
-  /** Shortest session timeout. Default: 2 ticks. */
+  /** Minimum session timeout. Default: 2 ticks. */
   minSessionTimeoutMs: zoo('minSessionTimeout', sessionTimeout(), { read: numberUnlessNegative }),
-  /** Longest session timeout. Default: 20 ticks. */
+  /** Maximum session timeout. Default: 20 ticks. */
   maxSessionTimeoutMs: zoo('maxSessionTimeout', sessionTimeout(), { read: numberUnlessNegative }),
   /**
    * Source of the passwords with which clients reconnect to their sessions. `secret`: a secret in the data directory.
@@ -168,11 +166,11 @@ export const SESSION_SETTINGS = {
 };
 
 export const LIMIT_SETTINGS = {
-  /** Largest request. */
+  /** Maximum request size. */
   maxFrameBytes: zoo('jute.maxbuffer', whole(4096, 64 * 1024 * 1024, 0xfffff), { isProperty: true }),
-  /** Connections from one address to one replica. 0: no limit. */
+  /** Maximum number of connections from one address to one replica. 0: no limit. */
   maxClientConnections: zoo('maxClientCnxns', whole(0, 1_000_000, 60)),
-  /** Connections to one replica from all addresses. 0: no limit. */
+  /** Maximum number of connections to one replica, from all addresses. 0: no limit. */
   maxConnections: zoo('maxCnxns', whole(0, 1_000_000, 0)),
   /** Size of replies and watch events that a client may leave unread before it is disconnected. */
   maxUnreadBytes: whole(1 << 20, 1 << 30, 64 << 20),
@@ -197,11 +195,11 @@ export const LIMIT_SETTINGS = {
   connectionThrottleFillTimeMs: zoo('connection_throttle_fill_time', whole(1, INT_MAX, 1)),
   /** Close new connections at random under load, with a probability that changes at this interval. -1: off. */
   connectionThrottleFreezeTimeMs: zoo('connection_throttle_freeze_time', whole(-1, INT_MAX, -1)),
-  /** By how much the probability grows when the allowance is used up. */
+  /** How much the probability increases when the allowance is used up. */
   connectionThrottleDropIncrease: zoo('connection_throttle_drop_increase', share(0.02)),
-  /** By how much the probability shrinks when little of the allowance is used. */
+  /** How much the probability decreases when little of the allowance is used. */
   connectionThrottleDropDecrease: zoo('connection_throttle_drop_decrease', share(0.002)),
-  /** What counts as little, as a share of `connectionThrottleTokens`. */
+  /** The threshold for `connectionThrottleDropDecrease`, as a fraction of `connectionThrottleTokens`. */
   connectionThrottleDecreaseRatio: zoo('connection_throttle_decrease_ratio', share(0)),
 };
 
@@ -210,16 +208,16 @@ export const ZNODE_SETTINGS = {
   extendedTypes: zoo('extendedTypesEnabled', flag(false)),
   /** Refuse writes that exceed a hard quota. Off: only log warnings, as for soft quotas. */
   enforceQuota: zoo('enforceQuota', flag(false)),
-  /** Time between two searches for empty containers and expired znodes. */
+  /** Interval between checks for empty containers and expired znodes. */
   containerCheckIntervalMs: zoo('znode.container.checkIntervalMs', whole(1, INT_MAX, 60_000), { isProperty: true }),
-  /** How many of these znodes are removed per minute, at most. */
+  /** Maximum number of these znodes to remove per minute. */
   containerMaxPerMinute: zoo('znode.container.maxPerMinute', whole(1, 10_000_000, 10_000), { isProperty: true }),
   /** Remove containers that never had a child, this long after their creation. 0: never. */
   containerMaxNeverUsedMs: zoo('znode.container.maxNeverUsedIntervalMs', whole(0, Number.MAX_SAFE_INTEGER, 0), {
     isProperty: true,
   }),
   /**
-   * Answer `reconfig` as if it were enabled in ZooKeeper. It is refused either way, because only the configuration can
+   * Respond to `reconfig` as if it were enabled in ZooKeeper. It is refused either way, because only the configuration can
    * change the replicas.
    */
   reconfigEnabled: zoo('reconfigEnabled', flag(false)),
@@ -243,7 +241,7 @@ export const UI_SETTINGS = {
   port: number({ min: 0, max: 65_535, whole: true, otherwise: 8088 }),
   /** Address to listen on. Addresses that other machines can reach need a `password`. */
   host: host('127.0.0.1'),
-  /** Password that the browser asks for, with any user name; the log names that user for each change. `null`: none. */
+  /** Password that the browser asks for, with any user name. That name is logged with each change. `null`: none. */
   password: optional(secret(text())),
   /** Serve HTTPS with the key and certificate of the TLS settings. */
   tls: flag(false),
@@ -257,8 +255,7 @@ export const ADMIN_SETTINGS = {
   /** Format of the log for the whole process: text, or JSON with the field names of pino. */
   logFormat: oneOf(LOG_FORMATS, 'text'),
   /**
-   * Four-letter words that client ports answer. `*`: all. `srvr` is always answered, and so is `isro` with
-   * `readOnlyMode`. In an environment variable, separate them by commas.
+   * Four-letter commands to enable on the client ports. `*`: all. `srvr` is always enabled, and so is `isro` with `readOnlyMode`. In an environment variable, separate them with commas.
    */
   fourLetterWords: zoo('4lw.commands.whitelist', words, { isTogether: true }),
   /**
@@ -272,7 +269,7 @@ export const ADMIN_SETTINGS = {
   metricsPort: zoo('metricsProvider.httpPort', optional(port()), { isTogether: true }),
   /** The web page for operators, served by this process. `null`: off. */
   ui: optional(written(UI_SETTINGS)),
-  /** Shortest time between two snapshots taken by the AdminServer. */
+  /** Minimum time between two snapshots taken by the AdminServer. */
   adminSnapshotIntervalMs: zoo(
     'admin.rateLimiterIntervalInMS',
     number({ min: 0, max: 2 ** 31 - 1, whole: true, otherwise: 300_000 }),

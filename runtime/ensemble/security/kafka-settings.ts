@@ -11,8 +11,8 @@ export const KAFKA_SETTINGS = {
   /** If a port for Kafka clients is in use, listen on free ports and log a warning, instead of refusing to start. For development. */
   kafkaPortFallback: flag(false),
   /**
-   * Address at which Kafka clients reach replica 1, if that is another one than `host` and `kafkaPort`:
-   * `events.example.com`, or `events.example.com:19092`. Replica i has the port + i - 1.
+   * Address at which Kafka clients reach replica 1, if it differs from `host` and `kafkaPort`:
+   * `events.example.com`, or `events.example.com:19092`. Replica i is at that port + i - 1.
    */
   kafkaAdvertised: optional(
     textLike({
@@ -23,13 +23,12 @@ export const KAFKA_SETTINGS = {
   /** Serve TLS on `kafkaPort`, with the key, the certificates and the protocols of the TLS settings. */
   kafkaTls: flag(false),
   /**
-   * SASL mechanisms, one of which every Kafka client then has to use. The users are those of `saslUsers` and `jaasFile`.
-   * Empty: no passwords.
+   * Require Kafka clients to log in with one of these SASL mechanisms, as a user from `saslUsers` or `jaasFile`. Empty: no login.
    */
   kafkaSasl: list(oneOf(KAFKA_MECHANISMS)),
-  /** Create a topic when a Kafka client writes to one that does not exist, or reads it. */
+  /** Create a topic when a Kafka client reads or writes one that does not exist. */
   kafkaAutoCreate: flag(true),
-  /** Partitions of a topic that a Kafka client creates without naming their number. Kafka's `num.partitions`. */
+  /** Default number of partitions for topics that Kafka clients create. Kafka's `num.partitions`. */
   kafkaPartitions: number({ min: 1, max: 1024, whole: true, otherwise: 1 }),
   /**
    * Milliseconds that an empty group waits for more Kafka clients before its first rebalance. Kafka's

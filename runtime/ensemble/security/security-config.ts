@@ -24,20 +24,20 @@ export const TLS_PROTOCOLS = ['TLSv1', 'TLSv1.1', 'TLSv1.2', 'TLSv1.3'] as const
 const DIGEST_ID = 'super:<hash>, the id of a user of the scheme digest';
 
 export const ACCESS_SETTINGS = {
-  /** Offer the scheme `digest`. */
+  /** Enable the `digest` scheme. */
   digestAuth: zoo('DigestAuthenticationProvider.enabled', flag(true)),
-  /** Hash algorithm for ids of the scheme `digest`. After a change, the ids in existing ACLs are no longer valid. */
+  /** Hash algorithm for `digest` ids. After a change, the ids in existing ACLs are no longer valid. */
   digestAlgorithm: zoo(
     'DigestAuthenticationProvider.digestAlg',
     oneOf<DigestAlgorithm>(['SHA1', 'SHA-256', 'SHA-384', 'SHA-512'], 'SHA1'),
     { read: digestAlgorithmOf },
   ),
-  /** Id of the scheme `digest`, `super:<hash>`, that may do everything. */
+  /** The `digest` id of the super user, who has full access: `super:<hash>`. */
   superDigest: zoo(
     'DigestAuthenticationProvider.superDigest',
     optional(secret(textLike({ expected: DIGEST_ID, pattern: /^[^:]+:[A-Za-z0-9+/]+=*$/ }))),
   ),
-  /** Store ACLs, but do not check them: every client may do everything. */
+  /** Store ACLs, but do not check them: every client has full access. */
   skipAcl: zoo('skipACL', flag(false), {
     read: (value) => value === 'yes',
     caution: (value, written) => {
@@ -45,13 +45,13 @@ export const ACCESS_SETTINGS = {
       return /^(no|false)$/i.test(written) ? null : 'ACLs are still checked: ZooKeeper accepts only yes here';
     },
   }),
-  /** Let replicas refuse writes by their own ACLs, without asking the leader. */
+  /** Let each replica check ACLs and reject writes itself, without asking the leader. */
   eagerAclCheck: zoo('enableEagerACLCheck', flag(false)),
   /** Require clients to authenticate, with one of `enforceAuthSchemes`, before they send requests. */
   enforceAuth: zoo('enforce.auth.enabled', flag(false)),
   /** The schemes that `enforceAuth` accepts. */
   enforceAuthSchemes: zoo('enforce.auth.schemes', list(oneOf(['digest', 'sasl', 'x509', 'ip']))),
-  /** Names of this ensemble. A client that expects another name, by the scheme `ensemble`, is disconnected. */
+  /** Names of this ensemble. A client that uses the `ensemble` scheme with a different name is disconnected. */
   ensembleAuthNames: zoo('ensembleAuthName', list(textLike({ expected: 'the name of an ensemble' }))),
   /** Passwords by user, for SASL DIGEST-MD5. They override those in `jaasFile`. */
   saslUsers: optional(
@@ -59,13 +59,13 @@ export const ACCESS_SETTINGS = {
   ),
   /** Java login configuration with SASL users: the entries `user_<name>="<password>"` in its section `Server`. */
   jaasFile: zoo('java.security.auth.login.config', optional(pathOf('file')), { isProperty: true }),
-  /** SASL users who may do everything. */
+  /** SASL users with full access. */
   saslSuperUsers: zoo('superUser', list(textLike({ expected: 'the name of a user' }))),
   /** Require clients to authenticate with SASL before they send requests. */
   sessionRequireClientSasl: zoo('sessionRequireClientSASLAuth', flag(false)),
   /** Keep clients connected, without an identity, when their SASL authentication fails. */
   allowSaslFailedClients: zoo('allowSaslFailedClients', flag(false)),
-  /** Subject of a client certificate, as in an ACL, that may do everything. */
+  /** The subject of a client certificate with full access, written as in an ACL. */
   x509SuperUser: zoo(
     'X509AuthenticationProvider.superUser',
     optional(textLike({ expected: 'the subject of a certificate' })),
@@ -79,7 +79,7 @@ export const TLS_SETTINGS = {
   }),
   /** Address for the TLS port. `null`: the same as for the plain port. */
   secureHost: zoo('secureClientPortAddress', optional(textLike({ expected: 'a host name or an address' }))),
-  /** Accept TLS on the plain client port too. The first byte of a connection decides. */
+  /** Accept TLS on the plain client port too. The protocol is detected from a connection's first byte. */
   clientPortUnification: zoo('client.portUnification', flag(false)),
   /** Private key, in PEM. */
   tlsKeyFile: optional(pathOf('file')),
@@ -95,7 +95,7 @@ export const TLS_SETTINGS = {
   tlsClientAuth: zoo('ssl.clientAuth', oneOf<TlsClientAuth>(['need', 'want', 'none'], 'need'), {
     read: (value) => value.toLowerCase(),
   }),
-  /** Accepted versions of TLS, without a gap between them. */
+  /** Accepted TLS versions. They must be consecutive. */
   tlsProtocols: zoo(['ssl.enabledProtocols', 'ssl.protocol'], list(oneOf(TLS_PROTOCOLS), ['TLSv1.2', 'TLSv1.3'])),
 };
 

@@ -25,16 +25,16 @@ export const STORAGE_SETTINGS = {
     number({ min: 3, max: 1_000_000, whole: true, otherwise: 3 }),
     { isTogether: true },
   ),
-  /** Time between two removals of old files. `null`: after every snapshot. 0: never, as in ZooKeeper. */
+  /** Interval between purges of old files. `null`: after every snapshot. 0: never, as in ZooKeeper. */
   autopurgeIntervalHours: zoo('autopurge.purgeInterval', optional(number({ min: 0, max: HOURS_MAX, whole: true })), {
     read: (text) => {
       const value = readNumber(text);
       return typeof value === 'number' ? Math.max(value, 0) : value;
     },
   }),
-  /** Largest step in which disk space for a log file is allocated in advance, while less than 32 KiB are synced at a time. 0: never in advance. */
+  /** Maximum amount of disk space to preallocate for a log file at a time. It applies while each sync writes less than 32 KiB. 0: no preallocation. */
   preAllocKiB: zoo('preAllocSize', number({ min: 0, max: 1 << 20, whole: true, otherwise: 1024 })),
-  /** Size at which a new log file begins. `null`: only with a snapshot. */
+  /** Start a new log file at this size. `null`: only when a snapshot is taken. */
   txnLogSizeLimitKiB: zoo('txnLogSizeLimitInKb', optional(number({ min: 1, max: KIB_MAX, whole: true })), {
     read: (text) => {
       const value = readNumber(text);

@@ -34,8 +34,8 @@ options('every fault is reported, with its path and what was expected', async ()
   const told = issues.map(({ path = [], message }) => `${path.join('.')}: ${message}`);
   assert.equal(told.sort(), [
     'extra: expected one of the keys file, speed, loop, mode, key, groups, found the unknown key extra',
-    'file: expected a text that is not empty, found nothing',
-    'groups.a.by: expected a text that is not empty, found nothing',
+    'file: expected a non-empty string, found nothing',
+    'groups.a.by: expected a non-empty string, found nothing',
     'loop: expected true or false, found "yes"',
     'mode: expected one of fast, slow, found "medium"',
     'speed: expected a number of 0 or more, found -1',
