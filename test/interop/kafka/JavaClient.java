@@ -17,6 +17,7 @@ import java.util.regex.Pattern;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.AlterConfigOp;
 import org.apache.kafka.clients.admin.ConfigEntry;
+import org.apache.kafka.clients.admin.ListConsumerGroupOffsetsOptions;
 import org.apache.kafka.clients.admin.NewPartitions;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.admin.OffsetSpec;
@@ -251,6 +252,8 @@ public final class JavaClient {
           .map(state -> state.currentTransactionStartOffset().toString()).toList());
       seen.add(admin.describeTransactions(List.of(prefix + "id")).description(prefix + "id").get().state().toString());
       producer.abortTransaction();
+      // Apache Kafka responds before it writes the marker.
+      until(() -> endOf(topic, "read_committed").equals(endOf(topic, "read_uncommitted")));
       seen.add(endOf(topic, "read_committed"));
       return seen;
     }
@@ -287,7 +290,9 @@ public final class JavaClient {
         if (isCommit) producer.commitTransaction();
         else producer.abortTransaction();
       }
-      OffsetAndMetadata committed = admin.listConsumerGroupOffsets(group).partitionsToOffsetAndMetadata().get().get(new TopicPartition(from, 0));
+      // Apache Kafka responds before the offsets of the transaction can be read.
+      ListConsumerGroupOffsetsOptions stable = new ListConsumerGroupOffsetsOptions().requireStable(true);
+      OffsetAndMetadata committed = admin.listConsumerGroupOffsets(group, stable).partitionsToOffsetAndMetadata().get().get(new TopicPartition(from, 0));
       seen.add(committed == null ? "nothing" : committed.offset() + " " + committed.metadata());
     }
     seen.add(valuesOf(read(to, 4, "read_committed")));
@@ -315,7 +320,7 @@ public final class JavaClient {
   private Object mistakes() throws Exception {
     String topic = create("mistakes", 1);
     List<Object> seen = new ArrayList<>();
-    try (KafkaProducer<String, String> producer = producer(Map.of("max.request.size", 5_000_000, "max.block.ms", 1000))) {
+    try (KafkaProducer<String, String> producer = producer(Map.of("max.request.size", 5_000_000))) {
       seen.add(errorOf(() -> producer.send(new ProducerRecord<>(topic, "x".repeat(2_000_000))).get()));
       seen.add(errorOf(() -> producer.send(new ProducerRecord<>(topic, 0, TIME * 2, null, "from the future")).get()));
     }
@@ -435,6 +440,10 @@ public final class JavaClient {
     String topic = prefix + name;
     admin.createTopics(List.of(new NewTopic(topic, Optional.of(partitions), Optional.empty()))).all().get();
     until(() -> partitionsOf(topic) == partitions);
+    // Apache Kafka lists a partition before it leads it. An idempotent producer that writes in between can get stuck out of order.
+    Map<TopicPartition, OffsetSpec> ends = new HashMap<>();
+    for (int index = 0; index < partitions; index++) ends.put(new TopicPartition(topic, index), OffsetSpec.latest());
+    admin.listOffsets(ends).all().get();
     return topic;
   }
 

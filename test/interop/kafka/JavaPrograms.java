@@ -14,16 +14,22 @@ import java.util.List;
 import java.util.Map;
 import java.util.Properties;
 import java.util.TreeMap;
+import java.util.concurrent.Callable;
+import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.NewTopic;
+import org.apache.kafka.clients.admin.OffsetSpec;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.config.ConfigResource;
 import org.apache.kafka.common.serialization.LongDeserializer;
 import org.apache.kafka.common.serialization.Serdes;
 import org.apache.kafka.common.serialization.StringDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 import org.apache.kafka.common.utils.internals.Exit;
+import org.apache.kafka.streams.CloseOptions;
 import org.apache.kafka.streams.KafkaStreams;
 import org.apache.kafka.streams.StreamsBuilder;
 import org.apache.kafka.streams.StreamsConfig;
@@ -37,13 +43,16 @@ import org.apache.kafka.streams.kstream.Produced;
 public final class JavaPrograms {
   private static final ObjectMapper JSON = new ObjectMapper();
   private static final PrintStream OUT = System.out;
+  private static final Duration PATIENCE = Duration.ofSeconds(60);
 
   private final String address;
   private final String prefix;
+  private final Admin admin;
 
   private JavaPrograms(String address, String prefix) {
     this.address = address;
     this.prefix = prefix;
+    this.admin = Admin.create(Map.of("bootstrap.servers", address));
   }
 
   public static void main(String[] arguments) throws Exception {
@@ -86,15 +95,23 @@ public final class JavaPrograms {
   private void useTools() {
     String topic = prefix + "tools";
     String group = prefix + "group";
-    tell("kafka-topics --create", () -> topics("--create", "--topic", topic, "--partitions", "2", "--config", "retention.ms=86400000"));
+    tell("kafka-topics --create", () -> {
+      List<String> said = topics("--create", "--topic", topic, "--partitions", "2", "--config", "retention.ms=86400000");
+      untilServed(topic, 2);
+      return said;
+    });
     tell("kafka-topics --describe", () -> topics("--describe", "--topic", topic).stream()
         .map(line -> line.replaceAll("(TopicId|Leader|Replicas|Isr|Elr|LastKnownElr|ReplicationFactor): *[^\t]*", "$1").replaceAll("min.insync.replicas=1,|,segment.bytes=67108864", "").replaceAll("\\s+", " ")).toList());
-    tell("kafka-topics --alter", () -> topics("--alter", "--topic", topic, "--partitions", "3"));
+    tell("kafka-topics --alter", () -> {
+      List<String> said = topics("--alter", "--topic", topic, "--partitions", "3");
+      untilServed(topic, 3);
+      return said;
+    });
     tell("kafka-topics --list", () -> topics("--list").stream().filter(line -> line.startsWith(prefix)).toList());
     tell("kafka-console-producer", () -> run("org.apache.kafka.tools.ConsoleProducer", "a:1\nb:2\na:3\n", "--topic", topic,
-        "--reader-property", "parse.key=true", "--reader-property", "key.separator=:"));
+        "--request-timeout-ms", "60000", "--reader-property", "parse.key=true", "--reader-property", "key.separator=:"));
     tell("kafka-console-consumer", () -> sorted(run("org.apache.kafka.tools.consumer.ConsoleConsumer", "", "--topic", topic, "--group", group,
-        "--from-beginning", "--max-messages", "3", "--timeout-ms", "30000", "--formatter-property", "print.key=true")));
+        "--from-beginning", "--max-messages", "3", "--timeout-ms", "60000", "--formatter-property", "print.key=true")));
     tell("kafka-get-offsets", () -> run("org.apache.kafka.tools.GetOffsetShell", "", "--topic", topic));
     tell("kafka-consumer-groups --describe", () -> groups("--describe", "--group", group));
     tell("kafka-consumer-groups --describe --state", () -> groups("--describe", "--group", group, "--state").stream()
@@ -103,9 +120,30 @@ public final class JavaPrograms {
         "--to-earliest", "--execute")));
     tell("kafka-consumer-groups --delete", () -> groups("--delete", "--group", group));
     tell("kafka-consumer-groups --describe, of none", () -> groups("--describe", "--group", prefix + "nobody"));
-    tell("kafka-configs --alter", () -> configs("--alter", "--entity-type", "topics", "--entity-name", topic, "--add-config", "cleanup.policy=compact"));
+    tell("kafka-configs --alter", () -> {
+      List<String> said = configs("--alter", "--entity-type", "topics", "--entity-name", topic, "--add-config", "cleanup.policy=compact");
+      ConfigResource resource = new ConfigResource(ConfigResource.Type.TOPIC, topic);
+      until(() -> admin.describeConfigs(List.of(resource)).all().get().get(resource).get("cleanup.policy").value().equals("compact"));
+      return said;
+    });
     tell("kafka-configs --describe", () -> configs("--describe", "--entity-type", "topics", "--entity-name", topic));
     tell("kafka-topics --delete", () -> topics("--delete", "--topic", topic));
+  }
+
+  /** Apache Kafka confirms a change before its broker knows it, and lists a partition before it leads it. */
+  private void untilServed(String topic, int partitions) throws Exception {
+    until(() -> admin.listTopics().names().get().contains(topic));
+    until(() -> admin.describeTopics(List.of(topic)).allTopicNames().get().get(topic).partitions().size() == partitions);
+    Map<TopicPartition, OffsetSpec> ends = new LinkedHashMap<>();
+    for (int index = 0; index < partitions; index++) ends.put(new TopicPartition(topic, index), OffsetSpec.latest());
+    admin.listOffsets(ends).all().get();
+  }
+
+  private static void until(Callable<Boolean> isTrue) throws Exception {
+    long end = System.nanoTime() + PATIENCE.toNanos();
+    while (!isTrue.call()) {
+      if (System.nanoTime() > end) throw new IllegalStateException("waited in vain");
+    }
   }
 
   private List<String> topics(String... options) throws Exception {
@@ -170,10 +208,9 @@ public final class JavaPrograms {
     config.put(StreamsConfig.DEFAULT_KEY_SERDE_CLASS_CONFIG, Serdes.StringSerde.class);
     config.put(StreamsConfig.DEFAULT_VALUE_SERDE_CLASS_CONFIG, Serdes.StringSerde.class);
     config.put("consumer.auto.offset.reset", "earliest");
-    try (var admin = org.apache.kafka.clients.admin.Admin.create(Map.of("bootstrap.servers", address))) {
-      admin.createTopics(List.of(new org.apache.kafka.clients.admin.NewTopic(words, 2, (short) 1),
-          new org.apache.kafka.clients.admin.NewTopic(counts, 1, (short) 1))).all().get();
-    }
+    admin.createTopics(List.of(new NewTopic(words, 2, (short) 1), new NewTopic(counts, 1, (short) 1))).all().get();
+    untilServed(words, 2);
+    untilServed(counts, 1);
     StreamsBuilder builder = new StreamsBuilder();
     builder.<String, String>stream(words).flatMapValues(line -> Arrays.asList(line.split(" "))).groupBy((key, word) -> word)
         .count(Materialized.as("counts")).toStream().to(counts, Produced.with(Serdes.String(), Serdes.Long()));
@@ -188,6 +225,8 @@ public final class JavaPrograms {
         streams.start();
         sent += line.split(" ").length;
         seen.add(countsIn(counts, sent));
+        // By default it stays in its group, and the next one waits 45 seconds for its session to end.
+        streams.close(CloseOptions.groupMembershipOperation(CloseOptions.GroupMembershipOperation.LEAVE_GROUP));
       }
     }
     try (var files = Files.walk(directory)) {
@@ -202,7 +241,7 @@ public final class JavaPrograms {
     Map<String, Object> config = Map.of("bootstrap.servers", address, "isolation.level", "read_committed", "auto.offset.reset", "earliest");
     try (KafkaConsumer<String, Long> consumer = new KafkaConsumer<>(config, new StringDeserializer(), new LongDeserializer())) {
       consumer.assign(List.of(new TopicPartition(topic, 0)));
-      long end = System.nanoTime() + 60_000_000_000L;
+      long end = System.nanoTime() + PATIENCE.toNanos();
       for (int quiet = 0; quiet < 5 && System.nanoTime() < end;) {
         for (ConsumerRecord<String, Long> record : consumer.poll(Duration.ofMillis(200))) found.put(record.key(), record.value());
         quiet = found.values().stream().mapToLong(count -> count).sum() >= words ? quiet + 1 : 0;

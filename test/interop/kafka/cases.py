@@ -5,6 +5,8 @@ import sys
 import time
 
 TIME = 1_700_000_000_000
+# Seconds: for what never comes, not for what is slow.
+PATIENCE = 60
 
 
 def tell(prefix, name, work):
@@ -16,7 +18,7 @@ def tell(prefix, name, work):
     print(json.dumps(line, ensure_ascii=False, default=str).replace(prefix, ""), flush=True)
 
 
-def until(attempt, seconds=60):
+def until(attempt, seconds=PATIENCE):
     """Calls it until it returns something true, and returns that."""
     end = time.monotonic() + seconds
     while time.monotonic() < end:

@@ -2,7 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 
 export const TIME = 1_700_000_000_000;
-const PATIENCE_MS = 60_000;
+export const PATIENCE_MS = 60_000;
 
 export const [ADDRESS = '', PREFIX = ''] = process.argv.slice(2);
 /** The same for clients that want a list. */

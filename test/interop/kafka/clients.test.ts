@@ -8,6 +8,7 @@ import { sharedApacheKafka } from '../../support/apache-kafka.ts';
 import { SHORT_LIVED } from '../../support/java-flags.ts';
 import { assert, suite } from '../../support/suite.ts';
 import { type ClientProgram, compareServers, type KafkaServer } from './client-program.ts';
+import { untilCoordinating } from './readiness.ts';
 
 const t = suite('interop/kafka/clients');
 
@@ -38,19 +39,21 @@ t.before(async () => {
   assert.ok(existsSync(franzGo), 'the clients are missing: run test/interop/kafka/install-clients');
   const apache = await sharedApacheKafka();
   ensemble = await startTestEnsemble({ kafka: true });
+  await untilCoordinating(apache.address);
   const servers: readonly KafkaServer[] = [
     { name: 'Apache Kafka', address: apache.address },
     { name: 'Threadkeeper', address: ensemble.kafka.bootstrapServers },
   ];
-  const running = new Set<Promise<unknown>>();
+  // The programs wait for their turn outside of this hook, whose timeout would otherwise hold for most of them together.
+  const waiting: (() => void)[] = [];
   for (const [client, program] of Object.entries(CLIENTS)) {
-    if (running.size === AT_ONCE) await Promise.race(running);
-    const outcome: Promise<unknown> = compareServers(program, servers)
+    const outcome = new Promise<void>((begin) => waiting.push(begin))
+      .then(() => compareServers(program, servers))
       .then(() => null, String)
-      .finally(() => running.delete(outcome));
-    running.add(outcome);
+      .finally(() => waiting.shift()?.());
     outcomes.set(client, outcome);
   }
+  for (const begin of waiting.splice(0, AT_ONCE)) begin();
 });
 
 t.after(async () => await ensemble?.close());

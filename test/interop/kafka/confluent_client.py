@@ -1,6 +1,6 @@
 """librdkafka, as Python programs use it through confluent-kafka. Arguments and output: see client-program.ts."""
 
-from cases import TIME, arguments, tell, until
+from cases import PATIENCE, TIME, arguments, tell, until
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, NewPartitions, NewTopic, OffsetSpec
 
@@ -20,12 +20,12 @@ def create(name, partitions=1):
 
 
 def is_led(partition):
-    (offset,) = admin.list_offsets({partition: OffsetSpec.earliest()}, request_timeout=10).values()
+    (offset,) = admin.list_offsets({partition: OffsetSpec.earliest()}, request_timeout=PATIENCE).values()
     return offset.exception() is None
 
 
 def partitions_of(topic):
-    return admin.list_topics(topic, timeout=10).topics[topic].partitions
+    return admin.list_topics(topic, timeout=PATIENCE).topics[topic].partitions
 
 
 def error_of(attempt):
@@ -40,7 +40,7 @@ def send(producer, topic, value, key=None, **more):
     """Sends one record and waits for its offset."""
     seen = []
     producer.produce(topic, value, key, on_delivery=lambda error, message: seen.append(error or message), **more)
-    producer.flush(30)
+    producer.flush(PATIENCE)
     return seen[0].offset() if hasattr(seen[0], "offset") else seen[0].name()
 
 
@@ -84,7 +84,7 @@ def records(codec):
         value = None if at == 7 else f"{codec} {at} " * (5000 if at == 9 else 10)
         headers = [("h", f"header ü {at}".encode()), ("h", None), ("empty", b"")] if at % 5 == 0 else []
         producer.produce(topic, value, None if at % 3 == 0 else f"key {at % 3}", 0, timestamp=TIME + at, headers=headers)
-    producer.flush(30)
+    producer.flush(PATIENCE)
     return [
         [
             message.offset(),
@@ -106,7 +106,7 @@ def topics():
         admin.describe_configs([config])[config].result()["cleanup.policy"].value,
     ]
     admin.delete_topics([topic])[topic].result()
-    until(lambda: topic not in admin.list_topics(timeout=10).topics)
+    until(lambda: topic not in admin.list_topics(timeout=PATIENCE).topics)
     return [*seen, error_of(lambda: admin.delete_topics([topic])[topic].result())]
 
 
@@ -116,14 +116,14 @@ def places():
     seen = [send(producer, topic, f"v{at}", partition=0, timestamp=TIME + 1000 * at) for at in range(5)]
     reader = consumer()
     for ms in (0, 3000, 3001, 4001):
-        seen.append(reader.offsets_for_times([TopicPartition(topic, 0, TIME + ms)], timeout=10)[0].offset)
-    seen.append(reader.get_watermark_offsets(TopicPartition(topic, 0), timeout=10))
+        seen.append(reader.offsets_for_times([TopicPartition(topic, 0, TIME + ms)], timeout=PATIENCE)[0].offset)
+    seen.append(reader.get_watermark_offsets(TopicPartition(topic, 0), timeout=PATIENCE))
     reader.assign([TopicPartition(topic, 0, 3)])
     seen.append([text(message.value()) for message in poll(reader, 2)])
     reader.seek(TopicPartition(topic, 0, 1))
     seen.append([text(message.value()) for message in poll(reader, 4)])
     reader.commit(offsets=[TopicPartition(topic, 0, 2, "mine")], asynchronous=False)
-    committed = reader.committed([TopicPartition(topic, 0)], timeout=10)[0]
+    committed = reader.committed([TopicPartition(topic, 0)], timeout=PATIENCE)[0]
     reader.close()
     return [*seen, committed.offset, committed.metadata]
 
@@ -132,7 +132,7 @@ def transactions():
     topic = create("transactions")
     source = create("source")
     producer = Producer({**SERVERS, "transactional.id": PREFIX + "id"})
-    producer.init_transactions(30)
+    producer.init_transactions(PATIENCE)
     reader = consumer(group_id=PREFIX + "copier")
     reader.subscribe([source])
     send(Producer(SERVERS), source, "first")
@@ -142,20 +142,20 @@ def transactions():
         for at in range(3):
             producer.produce(topic, f"{is_commit} {at}")
         # An abort drops what the client has not sent yet.
-        producer.flush(30)
+        producer.flush(PATIENCE)
         offsets = [TopicPartition(source, 0, 1 if is_commit else 0)]
-        producer.send_offsets_to_transaction(offsets, reader.consumer_group_metadata(), 30)
+        producer.send_offsets_to_transaction(offsets, reader.consumer_group_metadata(), PATIENCE)
         if is_commit:
-            producer.commit_transaction(30)
+            producer.commit_transaction(PATIENCE)
         else:
-            producer.abort_transaction(30)
-    committed = reader.committed([TopicPartition(source, 0)], timeout=10)[0].offset
+            producer.abort_transaction(PATIENCE)
+    committed = reader.committed([TopicPartition(source, 0)], timeout=PATIENCE)[0].offset
     reader.close()
     other = Producer({**SERVERS, "transactional.id": PREFIX + "id"})
-    other.init_transactions(30)
+    other.init_transactions(PATIENCE)
     producer.begin_transaction()
     producer.produce(topic, "late")
-    fenced = error_of(lambda: producer.commit_transaction(30))
+    fenced = error_of(lambda: producer.commit_transaction(PATIENCE))
     return [
         committed,
         [text(message.value()) for message in read(topic, 6, isolation_level="read_committed")],

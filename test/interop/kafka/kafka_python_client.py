@@ -4,7 +4,7 @@ import logging
 import threading
 import time
 
-from cases import TIME, arguments, tell, until
+from cases import PATIENCE, TIME, arguments, tell, until
 from kafka import KafkaAdminClient, KafkaConsumer, KafkaProducer, TopicPartition
 from kafka.admin import NewTopic
 from kafka.errors import KafkaError
@@ -18,6 +18,10 @@ admin = KafkaAdminClient(bootstrap_servers=ADDRESS)
 def create(name, partitions=1):
     topic = PREFIX + name
     admin.create_topics([NewTopic(name=topic, num_partitions=partitions, replication_factor=1)])
+    # Apache Kafka lists a partition before it leads it. An idempotent producer that writes in between can get stuck out of order.
+    reader = consumer()
+    reader.end_offsets([TopicPartition(topic, index) for index in range(partitions)], timeout_ms=1000 * PATIENCE)
+    reader.close()
     return topic
 
 
@@ -84,7 +88,7 @@ def places():
     topic = create("places")
     partition = TopicPartition(topic, 0)
     writer = producer()
-    seen = [writer.send(topic, b"v%d" % at, timestamp_ms=TIME + 1000 * at).get(30).offset for at in range(5)]
+    seen = [writer.send(topic, b"v%d" % at, timestamp_ms=TIME + 1000 * at).get(PATIENCE).offset for at in range(5)]
     writer.close()
     reader = consumer(group_id=PREFIX + "reader")
     reader.assign([partition])
@@ -167,10 +171,10 @@ def group():
     seen.append(share(first))
     writer = producer()
     for at in range(8):
-        writer.send(topic, b"v%d" % at, partition=at % 4).get(30)
+        writer.send(topic, b"v%d" % at, partition=at % 4).get(PATIENCE)
     seen.append(first.read(8))
     first.end()
-    writer.send(topic, b"behind", partition=1).get(30)
+    writer.send(topic, b"behind", partition=1).get(PATIENCE)
     writer.close()
     third = Member(topic)
     seen.append(third.read(1))
@@ -182,8 +186,8 @@ def mistakes():
     topic = create("mistakes")
     return [
         error_of(lambda: create("mistakes")),
-        error_of(lambda: producer(max_request_size=5_000_000).send(topic, b"x" * 2_000_000).get(30)),
-        error_of(lambda: producer().send(topic, b"x", timestamp_ms=2 * TIME).get(30)),
+        error_of(lambda: producer(max_request_size=5_000_000).send(topic, b"x" * 2_000_000).get(PATIENCE)),
+        error_of(lambda: producer().send(topic, b"x", timestamp_ms=2 * TIME).get(PATIENCE)),
     ]
 
 

@@ -8,18 +8,22 @@ import {
   logLevel,
   type Message,
 } from 'kafkajs';
-import { BROKERS, errorOf, PREFIX, TIME, tell, until } from './cases.ts';
+import { ADDRESS, BROKERS, errorOf, PATIENCE_MS, PREFIX, TIME, tell, until } from './cases.ts';
+import { untilServed } from './readiness.ts';
 
 /** Of its codecs; it has gzip alone, and others by plugins. */
 const [NONE, GZIP] = [0, 1];
 
-const kafka = new Kafka({ brokers: BROKERS, logLevel: logLevel.NOTHING, retry: { initialRetryTime: 50 } });
+/** Its default for connecting is one second. */
+const timeouts = { connectionTimeout: PATIENCE_MS, requestTimeout: PATIENCE_MS };
+const kafka = new Kafka({ brokers: BROKERS, logLevel: logLevel.NOTHING, retry: { initialRetryTime: 50 }, ...timeouts });
 const admin = kafka.admin();
 const producer = kafka.producer({ allowAutoTopicCreation: false });
 
 async function create(name: string, numPartitions = 1): Promise<string> {
   const topic = PREFIX + name;
-  await admin.createTopics({ topics: [{ topic, numPartitions }], waitForLeaders: true });
+  await admin.createTopics({ topics: [{ topic, numPartitions }], waitForLeaders: false, timeout: PATIENCE_MS });
+  await untilServed(ADDRESS, topic, numPartitions);
   return topic;
 }
 
@@ -120,7 +124,14 @@ async function places(): Promise<unknown> {
 async function transactions(): Promise<unknown> {
   const topic = await create('transactions');
   const source = await create('source');
-  const transactional = kafka.producer({ transactionalId: `${PREFIX}id`, maxInFlightRequests: 1, idempotent: true });
+  // Apache Kafka refuses the next transaction until it has written the markers of the last one.
+  const retry = { retries: PATIENCE_MS / 100, maxRetryTime: 100 };
+  const transactional = kafka.producer({
+    transactionalId: `${PREFIX}id`,
+    maxInFlightRequests: 1,
+    idempotent: true,
+    retry,
+  });
   await transactional.connect();
   const consumerGroupId = `${PREFIX}copier`;
   for (const isCommit of [true, false, true]) {

@@ -1,12 +1,14 @@
 /** The command `kcat`, which is librdkafka as Debian packages it. Arguments and output: see client-program.ts. */
 import { spawnSync } from 'node:child_process';
-import { ADDRESS, BROKERS, PREFIX, TIME, tell } from './cases.ts';
+import { ADDRESS, BROKERS, PATIENCE_MS, PREFIX, TIME, tell } from './cases.ts';
+import { untilServed } from './readiness.ts';
 
 function kcat(options: readonly string[], input = ''): readonly string[] {
-  const { status, stdout, stderr, error } = spawnSync('kcat', ['-b', ADDRESS, '-q', ...options], {
+  const common = ['-b', ADDRESS, '-q', '-m', String(PATIENCE_MS / 1000)];
+  const { status, stdout, stderr, error } = spawnSync('kcat', [...common, ...options], {
     input,
     encoding: 'utf8',
-    timeout: 60_000,
+    timeout: PATIENCE_MS,
   });
   if (status !== 0) throw error ?? new Error(`kcat ${options.join(' ')}: ${stderr}`);
   return stdout.split('\n').filter((line) => line !== '');
@@ -15,9 +17,15 @@ function kcat(options: readonly string[], input = ''): readonly string[] {
 async function create(name: string): Promise<string> {
   const topic = PREFIX + name;
   const { Admin } = await import('@platformatic/kafka');
-  const admin = new Admin({ clientId: 'test', bootstrapBrokers: BROKERS });
+  const admin = new Admin({
+    clientId: 'test',
+    bootstrapBrokers: BROKERS,
+    connectTimeout: PATIENCE_MS,
+    timeout: PATIENCE_MS,
+  });
   await admin.createTopics({ topics: [topic], partitions: 1, replicas: 1 });
   await admin.close();
+  await untilServed(ADDRESS, topic, 1);
   return topic;
 }
 

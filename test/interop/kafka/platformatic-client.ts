@@ -10,18 +10,23 @@ import {
   stringDeserializers,
   stringSerializers,
 } from '@platformatic/kafka';
-import { BROKERS, errorOf, PREFIX, TIME, tell, until } from './cases.ts';
+import { ADDRESS, BROKERS, errorOf, PATIENCE_MS, PREFIX, TIME, tell, until } from './cases.ts';
+import { untilServed } from './readiness.ts';
 
 type Text = Message<string, string, string, string>;
 type TextToProduce = MessageToProduce<string, string, string, string>;
 
-const common = { clientId: 'test', bootstrapBrokers: BROKERS, retryDelay: 50 };
-const admin = new Admin(common);
+const RETRY_MS = 50;
+const patience = { connectTimeout: PATIENCE_MS, timeout: PATIENCE_MS, retries: PATIENCE_MS / RETRY_MS };
+const common = { clientId: 'test', bootstrapBrokers: BROKERS, retryDelay: RETRY_MS, ...patience };
+/** It retries some of the mistakes too. */
+const admin = new Admin({ ...common, retries: 3 });
 const producer = new Producer({ ...common, serializers: stringSerializers });
 
 async function create(name: string, partitions = 1): Promise<string> {
   const topic = PREFIX + name;
   await admin.createTopics({ topics: [topic], partitions, replicas: 1 });
+  await untilServed(ADDRESS, topic, partitions);
   return topic;
 }
 

@@ -25,6 +25,7 @@ var (
 )
 
 func main() {
+	admin.SetTimeoutMillis(60_000)
 	for _, codec := range []struct {
 		name  string
 		codec kgo.CompressionCodec
@@ -80,7 +81,16 @@ func client(options ...kgo.Opt) *kgo.Client {
 func create(name string, partitions int32) string {
 	_, err := admin.CreateTopic(patience(), partitions, 1, nil, prefix+name)
 	check(err)
-	return prefix + name
+	// Apache Kafka confirms a topic before its broker knows it. A client of its own has no metadata from before.
+	for limit := patience(); limit.Err() == nil; time.Sleep(50 * time.Millisecond) {
+		fresh := kadm.NewClient(client())
+		ends, err := fresh.ListEndOffsets(limit, prefix+name)
+		fresh.Close()
+		if err == nil && ends.Error() == nil && len(ends[prefix+name]) == int(partitions) {
+			return prefix + name
+		}
+	}
+	panic("waited in vain")
 }
 
 func poll(reader *kgo.Client, count int) []*kgo.Record {

@@ -3,9 +3,9 @@ import type { Api } from '../../../../core/events/kafka/api.ts';
 import { apis } from '../../../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../../../core/events/kafka/error-code.ts';
 import { sharedApacheKafka } from '../../../support/apache-kafka.ts';
-import { eventually } from '../../../support/eventually.ts';
 import { KafkaClient } from '../../../support/kafka-client.ts';
 import { assert, suite } from '../../../support/suite.ts';
+import { untilServed } from '../readiness.ts';
 
 /** One record, `k` and `value`, as Kafka's MemoryRecords writes it. */
 const BATCH = Buffer.from(
@@ -46,17 +46,15 @@ t('what it has taken in one version it returns in every other', async () => {
   const created = await client.ask(apis.createTopics, 7, { topics });
   assert.is(created.topics[0]?.errorCode, KafkaErrorCode.none);
   const topicId = created.topics[0]?.topicId;
-  await eventually(async () => {
-    const { topics: found } = await client.ask(apis.metadata, 12, { topics: [{ name: 'versions' }] });
-    assert.is(found[0]?.topicId, topicId);
-    return found[0]?.partitions[0]?.leaderId === 1;
-  });
+  await untilServed(address, 'versions', 1);
+  const { topics: found } = await client.ask(apis.metadata, 12, { topics: [{ name: 'versions' }] });
+  assert.equal([found[0]?.topicId, found[0]?.partitions[0]?.leaderId], [topicId, 1]);
 
   const [oldest, newest] = apis.produce.request.versions;
   for (let version = oldest; version <= newest; version++) {
     const partitionData = [{ index: 0, records: [BATCH.subarray(0, 30), BATCH.subarray(30)] }];
     const topicData = [{ name: 'versions', topicId, partitionData }];
-    const { responses } = await client.ask(apis.produce, version, { acks: -1, timeoutMs: 10_000, topicData });
+    const { responses } = await client.ask(apis.produce, version, { acks: -1, timeoutMs: 60_000, topicData });
     const partition = responses[0]?.partitionResponses[0];
     assert.equal([partition?.errorCode, partition?.baseOffset], [KafkaErrorCode.none, version - oldest], `v${version}`);
   }
