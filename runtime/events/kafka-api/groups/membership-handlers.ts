@@ -39,14 +39,20 @@ export interface GroupParts {
 }
 
 export function membershipHandlers(parts: GroupParts): ApiHandlers {
-  const { coordinator, topics, cluster, saved, seams } = parts;
   return {
     findCoordinator({ key, keyType, coordinatorKeys }, { version, context }) {
-      const place = coordinatorFor(keyType, cluster, context);
+      const place = coordinatorFor(keyType, parts.cluster, context);
       const keys = version < 4 ? [key] : coordinatorKeys;
       return { ...place, coordinators: keys.map((one) => ({ key: one, ...place })) };
     },
+    ...classicHandlers(parts),
+    ...consumerHandlers(parts),
+  };
+}
 
+/** The classic protocol: a member assigns the partitions. */
+function classicHandlers({ coordinator, topics, saved }: GroupParts): ApiHandlers {
+  return {
     async joinGroup(request, call) {
       try {
         checkGroup(request.groupId);
@@ -91,7 +97,13 @@ export function membershipHandlers(parts: GroupParts): ApiHandlers {
         }),
       };
     },
+  };
+}
 
+/** The consumer protocol of KIP-848: the coordinator assigns the partitions. */
+function consumerHandlers(parts: GroupParts): ApiHandlers {
+  const { saved, seams } = parts;
+  return {
     async consumerGroupHeartbeat(request, call) {
       try {
         const response = await beatAsConsumer(request, call, parts);
