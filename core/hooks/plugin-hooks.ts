@@ -175,7 +175,7 @@ export class StepTable<Step> {
   /** @throws Error if the name is taken */
   claim({ plugin, name }: StepName): void {
     const other = this.#plugins.get(name);
-    if (other !== undefined) throw new Error(`${this.kind} ${name} is already made by plugin ${other}`);
+    if (other !== undefined) throw new Error(`${this.kind} ${name} is already defined by plugin ${other}`);
     this.#plugins.set(name, plugin);
   }
 

@@ -71,7 +71,7 @@ const EXPECTED = {
   deepest: `no more than ${JSON_LEVELS_MAX} levels`,
 } as const;
 type State = keyof typeof EXPECTED;
-const WHOLE_TEXT = 'a text that ends on its line, with \\\\ for a backslash and \\t for a tab';
+const WHOLE_TEXT = 'a string that ends on its line, with \\\\ for a backslash and \\t for a tab';
 
 /** Walks over the tokens until one is out of place. */
 function faultOf(text: string, firstLine: number | undefined): string {

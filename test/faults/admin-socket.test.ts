@@ -91,7 +91,7 @@ faults('what is asked with wrong parameters is refused in words, request by requ
     ['events.produce', { topic: 'x', events: [1] }, 'events[0]: expected an event with a type'],
     ['events.produce', { topic: 'x', events: {} }, 'events: expected a list'],
     ['events.seek', { topic: 'x', group: 'g', to: 'middle' }, 'to: expected start, end, { offset } or { timeMs }'],
-    ['letters.list', { pipeline: 'p', limit: 5, filter: { key: 1 } }, 'filter.key: expected a text or null'],
+    ['letters.list', { pipeline: 'p', limit: 5, filter: { key: 1 } }, 'filter.key: expected a string or null'],
     ['letters.redrive', { pipeline: 'p', perSecond: -1 }, 'perSecond: expected a number of 0.001 or more'],
     ['pipelines.drain', { pipeline: 'p', withinMs: 0 }, 'withinMs: expected a whole number of 1 to 86400000'],
     ['pipelines.pause', { pipeline: 'p', now: true }, 'found the unknown key now'],

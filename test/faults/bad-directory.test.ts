@@ -164,7 +164,7 @@ t(
     const { stderr } = await refused(dataDir, ['--replicas', '7']);
     assert.match(
       stderr,
-      'history of replicas 1, 2, 3, which is no majority of 7 replicas: first start at most 5 replicas',
+      'history of replicas 1, 2, 3, which is not a majority of 7 replicas: first start at most 5 replicas',
     );
     const ensemble = await startTestEnsemble({ replicas: 5, inMemory: false, dataDir });
     const newcomer = ensemble.client({ replica: 5 });
@@ -191,7 +191,7 @@ t(
 t('folders of two replicas gone: the two that would start empty do not outvote the third', async () => {
   const dataDir = await writtenDirectory(3);
   for (const replica of ['1', '2']) rmSync(join(dataDir, replica), { recursive: true });
-  assert.match((await refused(dataDir)).stderr, 'history of replica 3, which is no majority of 3 replicas');
+  assert.match((await refused(dataDir)).stderr, 'history of replica 3, which is not a majority of 3 replicas');
   // What the message advises is enough.
   for (const replica of ['1', '2']) {
     cpSync(join(dataDir, '3', 'version-2'), join(dataDir, replica, 'version-2'), { recursive: true });

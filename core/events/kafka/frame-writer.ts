@@ -113,7 +113,7 @@ export class FrameWriter {
   uuid(value: string): void {
     const at = this.#grow(16);
     if (value.length !== 22 || this.#bytes.write(value, at, 16, 'base64url') !== 16) {
-      throw new RangeError(`${JSON.stringify(value)} is no uuid of Kafka's, which are 22 characters of base64url`);
+      throw new RangeError(`${JSON.stringify(value)} is not a Kafka uuid (22 characters of base64url)`);
     }
   }
 

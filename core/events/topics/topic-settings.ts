@@ -134,7 +134,7 @@ function texts(path: string, fields: JsonFields, key: string): Readonly<Record<s
   const value = fields[key];
   const isObject = typeof value === 'object' && value !== null && !Array.isArray(value);
   if (isObject && Object.values(value).every((text) => typeof text === 'string')) return { ...value };
-  throw new EventZnodeError(path, `${key} is ${JSON.stringify(value)}, not an object of texts`);
+  throw new EventZnodeError(path, `${key} is ${JSON.stringify(value)}, not an object of strings`);
 }
 
 function optionalNumber(path: string, fields: JsonFields, key: string): number | null {

@@ -113,7 +113,7 @@ function keyOrderProblems(pipelines: readonly PipelineConfig[]): Problem[] {
 
 /** The event log is on replicas of this process: what needs it, for a process that has none. */
 export function eventLogProblems(pipelines: readonly PipelineConfig[], origin: string): readonly ConfigProblem[] {
-  const why = 'which replicas of this process keep, and ensemble.connect names an ensemble elsewhere';
+  const why = 'which replicas of this process keep, and ensemble.connect names an external ensemble';
   return pipelines.flatMap(({ topic, propagator, generator }, index) => {
     const isFirst = pipelines.findIndex((one) => one.topic === topic) === index;
     const problem = (key: string, expected: string, found: string): ConfigProblem => {
@@ -227,7 +227,7 @@ function* handlerProblems({ topic, handler, handling }: PipelineConfig): Iterabl
   }
   if (handling.deadLetter?.topic === topic) {
     const key = `${handler === null ? 'handling' : 'handler'}.deadLetter.topic`;
-    yield { key, expected: "another topic than the pipeline's own", found: topic };
+    yield { key, expected: "a topic other than the pipeline's own", found: topic };
   }
 }
 
@@ -244,7 +244,7 @@ function* operatorProblems({ topic, operators = [], to = null, handler, handling
     }
     return;
   }
-  if (to === topic && to !== null) yield { key: 'to', expected: "another topic than the pipeline's own", found: to };
+  if (to === topic && to !== null) yield { key: 'to', expected: "a topic other than the pipeline's own", found: to };
   if (handler === undefined || handler === null) return;
   if (to !== null)
     yield { key: 'to', expected: 'nothing: events that pass the operators go to the handler', found: to };

@@ -53,7 +53,7 @@ export const letterFilter: Field<RedriveFilter> = {
     const { key, ...rest }: Partial<Record<string, unknown>> = isObject ? { ...value } : {};
     const read = object(words).read(isObject ? rest : value, path, issues);
     if (key !== undefined && key !== null && typeof key !== 'string')
-      issues.push({ message: `expected a text or null, found ${JSON.stringify(key)}`, path: [...path, 'key'] });
+      issues.push({ message: `expected a string or null, found ${JSON.stringify(key)}`, path: [...path, 'key'] });
     if (read === undefined) return undefined;
     const given = Object.entries(read).filter(([, wanted]) => wanted !== null);
     return { ...Object.fromEntries(given), ...(key === null || typeof key === 'string' ? { key } : {}) };

@@ -316,7 +316,7 @@ export class TestEnsemble {
    */
   async expire(session: ObservableClient | SessionId): Promise<void> {
     const id = session instanceof ObservableClient ? session.sessionId : session;
-    if (id === null) throw new Error('the client has no session yet: wait for a first answer');
+    if (id === null) throw new Error('the client has no session yet: await client.connected() first');
     const isConnected = session instanceof ObservableClient && session.server !== null;
     const leader = await this.#ensemble.supervisor.control(this.#replicaOf('leader'));
     if (!(await leader.call('expire', id))) throw new Error(`the leader does not know session ${formatSessionId(id)}`);

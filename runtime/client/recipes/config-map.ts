@@ -126,8 +126,8 @@ export class ConfigMap {
   }
 
   #problemWith(key: string): string | null {
-    if (this.#starting !== null) return 'nodes are made before the map is started';
-    if (this.#followed.has(key)) return 'it has a node already';
+    if (this.#starting !== null) return 'declare keys before you start the map';
+    if (this.#followed.has(key)) return 'it is already declared';
     return key === '' || key.includes('/') ? 'give a name without slashes' : null;
   }
 

@@ -11,5 +11,5 @@ export function toBytes(data: Data): Uint8Array | null {
   if (typeof data === 'string') return Buffer.from(data, 'utf8');
   // Bytes from another realm, as in Jest, are not instances of this realm's Uint8Array.
   if (data === null || ArrayBuffer.isView(data)) return data;
-  throw new EnsembleError('BAD_ARGUMENTS', null, `data must be bytes, text or null, not ${typeof data}`);
+  throw new EnsembleError('BAD_ARGUMENTS', null, `data must be bytes, a string or null, not ${typeof data}`);
 }

@@ -181,7 +181,7 @@ export class PastHandle extends SessionHandle implements Past {
       return await this.#lookUp(question, path, options);
     });
     if (isAnswerTo(question, answer)) return answer;
-    throw new EnsembleError('SYSTEM_ERROR', path, `the answer belongs to another question (${answer.type})`);
+    throw new EnsembleError('SYSTEM_ERROR', path, `the response belongs to another request (${answer.type})`);
   }
 
   #lookUp(question: HistoryQuestion, path: string | null, { signal }: CallOptions): Promise<PastAnswer> {

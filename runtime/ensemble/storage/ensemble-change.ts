@@ -39,7 +39,7 @@ export function checkEnsembleChange(change: EnsembleChange): void {
       staying.length < 2
         ? 'first copy its version-2 to the directory of each replica'
         : `first start at most ${2 * staying.length - 1} replicas`;
-    throw new DataDirectoryError(path, `${holds}, which is no majority of ${wanted.length} replicas: ${advice}`);
+    throw new DataDirectoryError(path, `${holds}, which is not a majority of ${wanted.length} replicas: ${advice}`);
   }
   // Every quorum that elects must share a replica with every quorum that acknowledged.
   const acknowledging = quorumSize(known.length);

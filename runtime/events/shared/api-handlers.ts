@@ -115,5 +115,5 @@ async function afterSilentProduce(response: unknown): Promise<null> {
   const answers = responses.flatMap(({ partitionResponses }) => partitionResponses);
   const failed = answers.find(({ errorCode = KafkaErrorCode.none }) => errorCode !== KafkaErrorCode.none);
   if (failed === undefined) return null;
-  throw new RefusedRequestError(`error ${failed.errorCode} for a producer that wants no answers`);
+  throw new RefusedRequestError(`error ${failed.errorCode} for a producer that expects no response`);
 }

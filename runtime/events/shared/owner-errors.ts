@@ -44,5 +44,5 @@ const CODES = new Map<number, string>([
 export function ownerError(errorCode: number, message: string | null): OwnerError {
   const [, own, text] = /^([A-Z_]+): (.*)$/s.exec(message ?? '') ?? [];
   const code = own ?? CODES.get(errorCode) ?? `KAFKA_${errorCode}`;
-  return new OwnerError(code, text ?? message ?? `the owner answered with error ${errorCode} of Kafka`);
+  return new OwnerError(code, text ?? message ?? `the owner returned Kafka error ${errorCode}`);
 }

@@ -47,7 +47,7 @@ export function checkClientBatch(bytes: Buffer, rules: BatchRules, decompress: D
 
 function checkHeader(header: BatchHeader, { timesMs }: BatchRules): Refusal | null {
   const invalid = (reason: string): Refusal => refusal(KafkaErrorCode.invalidRecord, reason);
-  if (header.isControl) return invalid('control batches come from transaction coordinators alone');
+  if (header.isControl) return invalid('only transaction coordinators can write control batches');
   if (header.recordCount === 0) return invalid('the batch is empty');
   if (header.recordCount !== header.lastOffsetDelta + 1) {
     return invalid(`the batch says that it has ${header.recordCount} records, and ${header.lastOffsetDelta + 1}`);
@@ -100,5 +100,5 @@ function checkHeaders({ body, valueEnd, end }: RecordView): void {
     if (reader.skipBytes() < 0) throw new CorruptBatchError('a header has no name');
     reader.skipBytes();
   }
-  if (left < 0 || reader.at !== end) throw new CorruptBatchError('the count of headers of a record is false');
+  if (left < 0 || reader.at !== end) throw new CorruptBatchError('a record has a wrong header count');
 }

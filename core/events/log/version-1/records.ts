@@ -125,6 +125,6 @@ function dataIn(text: string): unknown {
   try {
     return parseStoredJson(text);
   } catch {
-    throw new BatchFormatError('the data is no JSON');
+    throw new BatchFormatError('the data is not JSON');
   }
 }

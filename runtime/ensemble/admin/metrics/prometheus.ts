@@ -107,7 +107,7 @@ function* ownFamilies(view: ReplicaView, runtime: RuntimeReport | null): Generat
 
 /** Those of a process without replicas. @param isConnected  whether it reaches its ensemble */
 export function* connectedFamilies(runtime: PipelinesReport, isConnected: boolean): Generator<Family, void, undefined> {
-  yield gauge('threadkeeper_connected', 'Whether a server of the ensemble elsewhere is reached', isConnected ? 1 : 0);
+  yield gauge('threadkeeper_connected', 'Whether a server of the external ensemble is reachable', isConnected ? 1 : 0);
   yield* processFamilies();
   yield* runtimeFamilies({ replicas: [], ...runtime });
   if (runtime.brokerLags?.length) yield* lagFamilies(runtime.brokerLags);
@@ -210,7 +210,7 @@ const PIPELINES: Table<RuntimeReport['pipelines'][number]> = [
   [
     'gauge',
     'pipeline_generator_failing',
-    'Whether the generator fails: it tries again, or has given up',
+    'Whether the generator is failing: retrying, or stopped by an error',
     ({ generator }) => (generator === 'failing' || generator === 'failed' ? 1 : 0),
   ],
   ['counter', 'pipeline_generated_total', 'Events generated', ({ generated }) => generated],

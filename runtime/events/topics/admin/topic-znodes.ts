@@ -43,7 +43,7 @@ export async function keepSettings(
   const found = await znodes.read(path);
   if (found === null || found.data.length === 0) {
     if (wanted === undefined) {
-      throw new RangeError(`there is no topic ${name}: create it first, or publish to it by a pipeline`);
+      throw new RangeError(`there is no topic ${name}: create it first, or publish to it through a pipeline`);
     }
     const created = { name, settings: checkSettings(name, withNamed(TOPIC_DEFAULTS, wanted)), id: newId };
     return (await createTopic(znodes, found, created)) ? created : await keepSettings(znodes, name, wanted, newId);
@@ -53,10 +53,10 @@ export async function keepSettings(
   const kept = { settings: checkSettings(name, withNamed(before, wanted ?? {})), id: id ?? newId };
   if (before.partitions !== kept.settings.partitions) {
     throw new RangeError(
-      `topic ${name} has ${before.partitions} partitions, not ${kept.settings.partitions}: keys would change theirs; ` +
+      `topic ${name} has ${before.partitions} partitions, not ${kept.settings.partitions}: keys would move between partitions; ` +
         (kept.settings.partitions > before.partitions
-          ? 'let it grow once all is read (growTopic)'
-          : 'it cannot shrink: name its number, or leave the option out'),
+          ? 'use growTopic once all events are consumed'
+          : 'it cannot shrink: use its current count, or omit the option'),
     );
   }
   const data = encodeTopic(kept);

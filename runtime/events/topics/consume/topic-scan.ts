@@ -63,5 +63,5 @@ function closed({ topic }: Partition): Error {
 }
 
 function unreadable({ topic, index }: Partition, text: string): Error {
-  return new Error(`topic ${topic}, partition ${index} does not read: ${text}`);
+  return new Error(`topic ${topic}, partition ${index} cannot be read: ${text}`);
 }

@@ -104,7 +104,9 @@ export class OffsetCommits {
     const end = await offsets.acquire(settles.keys());
     try {
       if (isVoid())
-        throw new FencedError(`what came before a partition moved is not this member's of group ${group} any more`);
+        throw new FencedError(
+          `a partition has moved, so its earlier deliveries no longer belong to this member of group ${group}`,
+        );
       const moves = await Promise.all(
         [...settles].map(([partition, settled]) => this.#moveOf(member, partition, settled)),
       );
@@ -230,5 +232,5 @@ export function offsetsOf(deliveries: readonly Delivery[], guarded: readonly num
 }
 
 function fenced(group: string, partition: number): FencedError {
-  return new FencedError(`partition ${partition} is not this member's of group ${group} any more`);
+  return new FencedError(`partition ${partition} is no longer assigned to this member of group ${group}`);
 }

@@ -28,8 +28,7 @@ export class ProducerIds {
 
   /** After `ready`. */
   next(): number {
-    if (this.#next === this.#end)
-      throw new RangeError('no number is left for a producer: wait until some are reserved');
+    if (this.#next === this.#end) throw new RangeError('no producer id is left: wait until more are reserved');
     const id = this.#next;
     this.#next += 1;
     return id;

@@ -43,7 +43,7 @@ hooks('a second maker of a name is refused, and both plugins are named', () => {
         .tapsFor('two')
         .handler.for('x')
         .tap(() => ({ create: () => ({}) })),
-    /handler x is already made by plugin one/,
+    /handler x is already defined by plugin one/,
   );
   assert.is(all.handler.pluginOf('x'), 'one');
 });

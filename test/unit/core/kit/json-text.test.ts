@@ -52,11 +52,11 @@ json('what is wrong is told with its line, its column and what was expected', ()
     ['[01]', 'line 1, column 2: expected a value or ], found 01'],
     [
       '["a\tb"]',
-      'line 1, column 2: expected a text that ends on its line, with \\\\ for a backslash and \\t for a tab, found "a',
+      'line 1, column 2: expected a string that ends on its line, with \\\\ for a backslash and \\t for a tab, found "a',
     ],
     [
       '{"dir":"C:\\data"}',
-      'line 1, column 8: expected a text that ends on its line, with \\\\ for a backslash and \\t for a tab, found "C',
+      'line 1, column 8: expected a string that ends on its line, with \\\\ for a backslash and \\t for a tab, found "C',
     ],
     ['["🙂", True]', 'line 1, column 8: expected a value, found True'],
   ] as const)

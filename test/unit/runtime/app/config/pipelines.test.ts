@@ -59,7 +59,7 @@ pipelines('wrong values are reported with what was expected', async () => {
       'pipelines[0].handler.onPoison: one of dead-letter, skip, park, stop',
       'pipelines[0].handler.limits.perSecond: a number above 0',
       'pipelines[0].handler.limits.perKey.rate: one of the keys concurrent, perSecond, burst',
-      "pipelines[0].handler.deadLetter.topic: another topic than the pipeline's own",
+      "pipelines[0].handler.deadLetter.topic: a topic other than the pipeline's own",
     ],
   );
 });
@@ -100,8 +100,8 @@ pipelines('settings without effect next to operators, or without them, are repor
       handling: { deadLetter: { topic: 't' } },
     }),
     [
-      "pipelines[0].handling.deadLetter.topic: another topic than the pipeline's own (t)",
-      "pipelines[0].to: another topic than the pipeline's own (t)",
+      "pipelines[0].handling.deadLetter.topic: a topic other than the pipeline's own (t)",
+      "pipelines[0].to: a topic other than the pipeline's own (t)",
     ],
   );
   const handler = { ...STEP, onPoison: 'park' };

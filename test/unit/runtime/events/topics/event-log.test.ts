@@ -358,12 +358,12 @@ t('what was delivered before a seek, or settled before, takes no part in a trans
   const member = await log.join('t', 'readers');
   const pulled = (await member.pull(10)) ?? [];
   await log.seek('t', 'readers', 'end');
-  await assert.rejects(member.progress(pulled), /not this member's/);
+  await assert.rejects(member.progress(pulled), /no longer .* this member/);
   await log.seek('t', 'readers', 'start');
   const again = (await member.pull(10)) ?? [];
   assert.is(again.length, 2);
   await member.settle(again.slice(0, 1));
-  await assert.rejects(member.progress(again), /not this member's/);
+  await assert.rejects(member.progress(again), /no longer .* this member/);
   const part = await member.progress(again.slice(1));
   part.aborted();
 });

@@ -150,7 +150,7 @@ t('a configuration that names the number has to name the new one afterwards', as
   await log.openTopic('t', SETTINGS);
   await assert.rejects(
     log.openTopic('t', { ...SETTINGS, partitions: 3 }),
-    /let it grow once all is read \(growTopic\)/,
+    /use growTopic once all events are consumed/,
   );
   await log.growTopic('t', 3);
   await assert.rejects(log.openTopic('t', SETTINGS), /has 3 partitions, not 2.*it cannot shrink/);

@@ -78,7 +78,7 @@ t('a damaged batch ends a scan with an error: a state without it would be wrong'
     await world.log.close();
     damageLog(join(directory.path, 't', '0'), 'second');
     world = new EventLogWorld({ ...files, znodes });
-    await assert.rejects(scanned(await world.log.openTopic('t')), /topic t, partition 0 does not read: .*damaged/);
+    await assert.rejects(scanned(await world.log.openTopic('t')), /topic t, partition 0 cannot be read: .*damaged/);
   } finally {
     await world?.log.close();
     directory.remove();
