@@ -1,8 +1,8 @@
 /**
- * How long to pause before another attempt: exponential backoff with jitter, as a function of the attempt and of chance.
+ * Computes the delay before a retry: exponential backoff with jitter, from the attempt number and a random number.
  *
- * Chance is handed in, because this decides and the runtime rolls the dice. Jitter takes away from the full delay, so
- * `maxDelayMs` is a bound that holds.
+ * The caller supplies the random number, so this stays pure. Jitter only shortens the delay, so `maxDelayMs` is never
+ * exceeded.
  */
 
 import { complete, number, type ValuesOf } from './fields.ts';
@@ -33,7 +33,7 @@ export const PATIENCE: RetryPolicy = Object.freeze({
   jitter: 0.5,
 });
 
-/** For a change that others were faster with: by chance, one of them is the first next time. */
+/** For retrying a write that lost a race. The jitter lets one of the contenders win the next round. */
 export const CONTENTION: RetryPolicy = Object.freeze({ attempts: 1000, delayMs: 2, maxDelayMs: 64, jitter: 1 });
 
 /** For a client that has found no server, after it has tried each. */
@@ -47,7 +47,7 @@ export const RECONNECTION: RetryPolicy = Object.freeze({
 /**
  * Delay before the next attempt, in whole milliseconds, or null when there have been enough of them.
  * @param attempts  attempts made so far, 1 or more
- * @param chance    0 ≤ chance < 1
+ * @param chance    a random number in [0, 1)
  */
 export function nextDelayMs(policy: RetryPolicy, attempts: number, chance: number): number | null {
   if (attempts >= policy.attempts) return null;

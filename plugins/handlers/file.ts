@@ -39,7 +39,7 @@ const options = fields({
 type Options = NonNullable<(typeof options)['~standard']['types']>['output'];
 type RotationRules = Omit<Options, 'file' | 'part'>;
 
-/** Errors that are no event's fault, and pass when somebody frees space or mounts the disk again. */
+/** Errors that are not the event's fault, and that clear once space is freed or the disk is remounted. */
 const TEMPORARY = new Set<unknown>(['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE', 'EROFS', 'ESTALE']);
 
 export default defineHandler({

@@ -57,11 +57,14 @@ export interface ReplicaConnections {
 export interface EnsembleOptions {
   readonly config: EnsembleConfig;
   readonly log: Log;
-  /** Threads that may already be running. Unused ones are ended. `close` gives them back if they take threads back. */
+  /**
+   * Threads that may already be running. Unused ones are terminated. `close` returns the others if this pool reuses
+   * threads.
+   */
   readonly threads: StandbyThreads;
-  /** The initial state of an ensemble in memory. Default: an empty tree. */
+  /** The initial state of an in-memory ensemble. Default: an empty tree. */
   readonly history?: MemoryHistory | null;
-  /** The time of sessions and znodes, if a test controls it. Default: real time. */
+  /** The clock for sessions and znodes, if a test controls it. Default: real time. */
   readonly held?: HeldTime | null;
 }
 
@@ -96,15 +99,15 @@ async function startWith(options: EnsembleOptions): Promise<Ensemble> {
   }
 }
 
-/** What is opened before the replicas start. */
+/** Resources that are opened before the replicas start. */
 interface EnsembleParts {
   readonly security: SecuritySettings;
-  /** Null in memory. */
+  /** Null for an in-memory ensemble. */
   readonly directories: DataDirectories | null;
   readonly sessionSecret: SessionSecret | null;
 }
 
-/** A running ensemble. `startEnsemble` makes it. */
+/** A running ensemble, created by `startEnsemble`. */
 export class Ensemble {
   /** For other kinds of fault injection. */
   readonly supervisor: Supervisor;
@@ -138,12 +141,12 @@ export class Ensemble {
     return this.#options.config;
   }
 
-  /** Client ports by replica, in order. */
+  /** The client ports, in replica order. */
   get clientPorts(): readonly number[] {
     return this.#clientPorts;
   }
 
-  /** TLS client ports by replica, in order; empty without TLS. */
+  /** The TLS client ports, in replica order. Empty without TLS. */
   get secureClientPorts(): readonly number[] {
     return this.#secureClientPorts;
   }
@@ -154,7 +157,7 @@ export class Ensemble {
     return this.#clientPorts.map((port, index) => `${reachableHost(servers[index]?.host)}:${port}`).join(',');
   }
 
-  /** Milliseconds from the call of `startEnsemble` until every replica served. */
+  /** Milliseconds from calling `startEnsemble` until every replica was ready. */
   get startMs(): number {
     return this.#startMs;
   }
@@ -165,7 +168,7 @@ export class Ensemble {
     return { replicas, leader: leading?.id ?? null, epoch: leading?.role.epoch ?? null };
   }
 
-  /** For `startEnsemble`. Resolves once every replica serves. @throws the reason why one cannot start */
+  /** Used by `startEnsemble`. Resolves once every replica is ready, or rejects with the error that stopped one. */
   async started(sinceMs: number): Promise<void> {
     await this.#ready;
     const { replicas } = this.supervisor;
@@ -180,14 +183,17 @@ export class Ensemble {
     return () => this.#listeners.delete(listener);
   }
 
-  /** A new link to a replica for a client in this process (bus-client.ts); null if the replica has no thread now. */
+  /**
+   * Opens a link to a replica for an in-process client (bus-client.ts). Returns null if the replica's thread is not
+   * running.
+   */
   openClientPort(replica: PeerId): MessagePort | null {
     return this.supervisor.openPort(replica, { type: 'client' });
   }
 
   /**
-   * A link to the partition owner on a replica's thread, or to its port for Kafka clients, which this opens; null if it
-   * has no thread now, and for an ensemble in memory.
+   * Opens a link to the partition owner on a replica's thread. With `kafka`, it opens the replica's Kafka port and
+   * links to that. Returns null if the thread is not running, or the ensemble is in memory.
    */
   openOwnerPort(replica: number, kafka: KafkaPort | null = null): MessagePort | null {
     const { inMemory, dataDir } = this.#options.config;
@@ -196,7 +202,7 @@ export class Ensemble {
     return this.supervisor.openPort(toPeerId(replica), { type: 'service', module: PARTITION_OWNERS, directory, kafka });
   }
 
-  /** How Kafka clients reach each replica, in order; empty without a port for them. */
+  /** The replicas' Kafka endpoints, in replica order. Empty if there is no Kafka port. */
   get kafkaEndpoints(): readonly KafkaEndpoint[] {
     const { kafkaPort, kafkaTls, kafkaSasl, servers } = this.#options.config;
     if (kafkaPort === null) return [];
@@ -208,8 +214,8 @@ export class Ensemble {
   }
 
   /**
-   * The observer in this thread that answers local reads (local/local-client.ts). It joins at the first call, and stays until the
-   * ensemble is closed or restored. Resolves once it has the tree.
+   * Returns the observer that serves local reads in this thread (local/local-client.ts), once it has the tree. It joins
+   * on the first call, and stays until the ensemble is closed or restored.
    */
   async localReads(): Promise<LocalObserver> {
     // Loaded only if it is used.
@@ -226,29 +232,29 @@ export class Ensemble {
     this.#describePipelines = describe;
   }
 
-  /** The status of each replica that has a thread and answers. */
+  /** The status of each replica that is running and responds. */
   async inspect(): Promise<ReplicaStatus[]> {
     return (await this.#askAll((control) => control.call('inspect'))).map(({ answer }) => answer);
   }
 
-  /** The clients of each replica that answers, at most `max` per replica. */
+  /** The clients of each replica that responds, at most `max` per replica. */
   async connections(max: number): Promise<readonly ReplicaConnections[]> {
     const answers = await this.#askAll((control) => control.call('connections', max));
     return answers.map(({ replica, answer }) => ({ replica, connections: answer }));
   }
 
-  /** The sessions that watch a znode or its children, at any replica. */
+  /** The sessions that watch a znode or its children on any replica. */
   async watchers(path: string): Promise<readonly string[]> {
     const answers = await this.#askAll((control) => control.call('watchers', path));
     return [...new Set(answers.flatMap(({ answer }) => answer))];
   }
 
-  /** Fault injection: kills a replica's thread, like a crash. A new one replaces it. */
+  /** Fault injection: kills a replica's thread to simulate a crash. A new thread replaces it. */
   kill(replica: PeerId): Promise<void> {
     return this.supervisor.kill(replica);
   }
 
-  /** Fault injection: blocks a replica's thread. Resolves when it continues, or has been replaced. */
+  /** Fault injection: blocks a replica's thread. Resolves when the thread resumes or is replaced. */
   async freeze(replica: PeerId, ms: number): Promise<void> {
     try {
       await (await this.supervisor.control(replica)).call('freeze', ms);
@@ -259,8 +265,8 @@ export class Ensemble {
   }
 
   /**
-   * Restores an earlier state of an ensemble in memory. Clients are disconnected, and later sessions are unknown. Resolves once every
-   * replica serves again, on the same ports.
+   * Restores an in-memory ensemble to an earlier state. Clients are disconnected, and sessions created since then are
+   * lost. Resolves once every replica is ready again, on the same ports.
    */
   async restore(history: MemoryHistory): Promise<void> {
     // The observer would be ahead of the restored history.
@@ -277,7 +283,7 @@ export class Ensemble {
     await served;
   }
 
-  /** Stops all replicas cleanly: they disconnect their clients, sync and end. Idempotent. */
+  /** Stops all replicas cleanly: they disconnect their clients, sync and exit. Idempotent. */
   close(): Promise<void> {
     this.#closing ??= this.#close();
     return this.#closing;

@@ -31,7 +31,7 @@ export const EVENT_RETRY_SETTINGS = {
 };
 
 export interface EventRetryPolicy extends RetryPolicy {
-  /** Default: an hour. */
+  /** Default: one hour. */
   readonly unavailableMs?: number;
 }
 
@@ -61,7 +61,7 @@ export interface FailedAttempt {
   /** How many events share the failure. */
   readonly together: number;
   readonly failure: Failure;
-  /** 0 ≤ chance < 1. */
+  /** A random number in [0, 1). */
   readonly chance: number;
   /** Elapsed time. */
   readonly nowMs: number;

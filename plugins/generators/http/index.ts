@@ -178,7 +178,7 @@ class EventServer implements AsyncIterable<AnsweredEvents> {
     return `http://${family === 'IPv6' ? `[${address}]` : address}:${port}${this.#options.path}`;
   }
 
-  /** A batch that was yielded must still be answered; without a consumer there is none. */
+  /** A yielded batch still needs its response. Without a consumer, no batch is pending. */
   readonly #stop = (): void => {
     this.#queue.stop();
     if (!this.#isPulled) this.#close();

@@ -65,7 +65,7 @@ export async function* linesOf(
   yield last.filter((line) => line !== null);
 }
 
-/** As early as possible: after one typed character and Enter there are two bytes, and somebody waits for an answer. */
+/** Decide as early as possible: a user who types one character and Enter has sent two bytes and expects a response. */
 function showsEncoding([first, second, third]: Uint8Array): boolean {
   const mayBeMarked = first === 0xef && second === 0xbb;
   return mayBeMarked ? third !== undefined : second !== undefined;
