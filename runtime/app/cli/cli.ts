@@ -40,25 +40,25 @@ Runs a zkCli command and exits with its exit code. Without COMMAND, reads comman
 Options:
   -server HOST:PORT[,…][/CHROOT]  servers to connect to (default: as configured in this directory, or localhost:2181)
   -timeout MS                     session timeout (default 30000)
-  -waitforconnection              wait for a connection as long as -timeout says, not just a few seconds
-  -r                              connect to a server without a quorum if there is no other; it only answers reads
-  -client-configuration FILE      properties of ZooKeeper's client: TLS and SASL (DIGEST-MD5)
+  -waitforconnection              wait up to -timeout for a connection, instead of a few seconds
+  -r                              connect to a server without a quorum if there is no other; it only serves reads
+  -client-configuration FILE      ZooKeeper client properties, for TLS and SASL (DIGEST-MD5)
   --json                          print a JSON document for each command, failures as {"error": {…}} on stderr
   -h, -help, --help               print this help; COMMAND -h explains a command
 
-After a single command its session is closed, unless the command created an ephemeral znode: as with zkCli, the znode
+After a single command, the session is closed, unless the command created an ephemeral znode: as with zkCli, the znode
 stays until the session expires.
 
-With --json, text that is not valid UTF-8 is base64 ("encoding"), zxids and session ids are hexadecimal text, times are
-milliseconds since 1970. A failure is {"error": {"code", "message", "path", "exitCode"}}, its code one of ZooKeeper's
+With --json, data that is not valid UTF-8 is base64 ("encoding"), zxids and session ids are hex strings, and times are
+milliseconds since 1970. A failure is {"error": {"code", "message", "path", "exitCode"}}. Its code is one of ZooKeeper's
 (NO_NODE, BAD_VERSION …) or USAGE, NOT_CONNECTED, CANNOT_CONNECT, COMMAND_NOT_FOUND, FAILED. Watches that fire are
 {"event": {"type", "path", "zxid"}}. New versions may add fields, but never rename any.
 
 Exit codes: 0 success, 1 the command failed, 2 invalid option or file, 3 no server can be reached, 127 unknown command.
 
-At a terminal, Tab completes commands, options and paths. The history is kept in
-$XDG_STATE_HOME/threadkeeper/cli_history, without addauth and without lines that begin with a space.
-THREADKEEPER_CLI_HISTORY names another file, or off.
+In a terminal, Tab completes commands, options and paths. The history is kept in
+$XDG_STATE_HOME/threadkeeper/cli_history, except for addauth and lines that begin with a space.
+Set THREADKEEPER_CLI_HISTORY to another file, or to off.
 
 Commands:
 `;
