@@ -38,7 +38,7 @@ export interface ChainDiscard extends Discard {
   readonly operator: string;
 }
 
-/** An operator failed, or returned what is no event. */
+/** An operator failed, or returned an invalid event. */
 export class OperatorError extends Error {
   readonly plugin: string;
   readonly operator: string;
@@ -55,7 +55,7 @@ export class OperatorChain {
   readonly #links: readonly ChainLink[];
   readonly #complete: (event: EventInit) => CloudEvent;
 
-  /** @param complete  fills in what an output lacks; throws for what is no event */
+  /** @param complete  fills in an output's missing attributes, and throws if it is not an event */
   constructor(links: readonly ChainLink[], complete: (event: EventInit) => CloudEvent) {
     this.#links = links;
     this.#complete = complete;

@@ -1,6 +1,6 @@
 /**
- * A queue whose head moves without shifting the array: push and shift are constant in the mean. What was taken out is
- * let go of at once, and the array does not grow with what passes through, even if the queue is never empty.
+ * A queue whose head moves without shifting the array, so push and shift take amortized constant time. Removed items
+ * are released immediately, and the array does not grow with throughput, even if the queue is never empty.
  */
 
 /** Empty slots that are tolerated at the head: the array is cut only when it pays. */
@@ -18,7 +18,7 @@ export class Fifo<Item> {
     this.#items.push(item);
   }
 
-  /** The oldest item, or the one so many places after it. */
+  /** The oldest item, or the one `place` positions after it. */
   peek(place = 0): Item | undefined {
     return this.#items[this.#head + place];
   }

@@ -10,7 +10,7 @@ import type { SessionId } from './ids.ts';
 const SHORT_STRING = 64;
 // Up to here a loop beats making a view of the source and copying that.
 const SHORT_SLICE = 64;
-// Separate memory for a small reply costs more than the reply. Larger buffers may be handed to another thread.
+// Separate memory for a small reply costs more than the reply. Larger buffers may be transferred to another thread.
 const POOLED_BYTES_MAX = 2048;
 // A few fields often follow a large one, and must not double the memory.
 const SPARE_BYTES = 64;

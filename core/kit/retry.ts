@@ -25,7 +25,7 @@ export interface RetryPolicy extends ValuesOf<typeof RETRY_SETTINGS> {}
 /** For events whose handler failed, where the configuration says nothing else. */
 export const RETRY_DEFAULTS: RetryPolicy = Object.freeze(complete(RETRY_SETTINGS));
 
-/** For what the product repeats by itself until it succeeds: what it needs is away for a moment, or for an hour. */
+/** For operations that are retried until they succeed. What they need may be down for a moment, or for an hour. */
 export const PATIENCE: RetryPolicy = Object.freeze({
   attempts: Number.POSITIVE_INFINITY,
   delayMs: 10,

@@ -93,7 +93,7 @@ function tidy(text: string): string {
       // The name of a zone after its offset, as Java, JavaScript and Go write it.
       .replace(/(?<=\dz?) ?(?:\[[^\]]*\]|\([^)]*\))$/i, '')
       .replace(/(?<= [-+]\d{4}) [a-z]{3,5}$/i, '')
-      // As `date` and C's asctime have it.
+      // The format of `date` and C's asctime.
       .replace(/^([a-z]+ +\d+) (\d+:\d+:\d+)( [a-z]+| [-+]\d+)? (\d{4})$/i, '$1 $4 $2$3')
       .replace(/^\+00(?=\d{4}-)/, '')
       .replace(/^((?:1[6-9]|2[01])\d{6})(?=\d{4}(?:\d\d)?(?:[.,]\d+)?$)/, '$1T')
@@ -148,7 +148,7 @@ function within(day: number, startMs: number, endMs: number): number {
   return day >= 1 && dayMs < endMs ? dayMs : Number.NaN;
 }
 
-/** Of the years 0000 to 10000. */
+/** For the years 0000 to 10000. */
 function yearStart(year: string): number {
   return Date.parse(year.length === 4 ? year : `+0${year}`);
 }

@@ -14,7 +14,7 @@ export function jsonWarnings(
   log: Log,
   storesJson: (topic: string) => boolean,
 ): (topic: string, events: Published) => void {
-  /** By topic, how many events of each type were checked. Null: there is nothing more to say. */
+  /** How many events of each type were checked, by topic. Null once there is nothing more to warn about. */
   const checked = new Map<string, Map<string, number> | null>();
   return (topic, events) => {
     if (!checked.has(topic)) checked.set(topic, new Map());

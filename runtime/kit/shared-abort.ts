@@ -2,7 +2,10 @@
 
 import { setMaxListeners } from 'node:events';
 
-/** The controllers of the `withAnySignal` calls in progress. They share one listener, so that nobody is warned of a leak. */
+/**
+ * The controllers of the `withAnySignal` calls in progress. They share one listener, which avoids Node.js's leak
+ * warning.
+ */
 const followers = new WeakMap<AbortSignal, Set<AbortController>>();
 /** Keeps the sources of a signal alive as long as the signal itself. */
 const sources = new WeakMap<AbortSignal, readonly AbortSignal[]>();
@@ -53,7 +56,7 @@ function abortFollowers(this: AbortSignal): void {
   for (const controller of followers.get(this) ?? []) controller.abort(this.reason);
 }
 
-/** As `anySignal`, for any number of waits. */
+/** Like `anySignal`, but for any number of waits. */
 export function sharedSignal(...signals: readonly AbortSignal[]): AbortSignal {
   const signal = anySignal(signals);
   setMaxListeners(0, signal);

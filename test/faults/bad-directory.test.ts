@@ -1,6 +1,7 @@
 /**
- * A data directory or a port that cannot be had: a clear error and exit code 2, and whatever was there is as it was. Damage
- * that only reading finds is mended from the other replicas, and refused where no majority is left to mend it from.
+ * An unusable data directory or port gives a clear error and exit code 2, and leaves existing files unchanged. Damage
+ * that only shows on reading is repaired from the other replicas, and fails the start if no majority is left to repair
+ * it from.
  */
 
 import { once } from 'node:events';

@@ -1,7 +1,7 @@
 /**
- * A full disk under a whole service: whoever posts events is told so, nothing that was answered is lost, no event is given up for
- * it, and once there is room generators and handlers go on by themselves. A real process; its disk is full for the calls of
- * its storage (support/full-disk.ts).
+ * A full disk under a whole service: senders get an error, nothing that was acknowledged is lost, no event is given up,
+ * and generators and handlers resume by themselves once there is space. It uses a real process whose storage calls see
+ * a full disk (support/full-disk.ts).
  */
 
 import { rmSync, writeFileSync } from 'node:fs';

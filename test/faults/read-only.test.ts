@@ -1,6 +1,6 @@
 /**
- * A majority that has lost its memory elects nobody: what is left of the ensemble serves reads to whoever is content with
- * that, where the configuration says so.
+ * A majority that has lost its memory elects no leader. If configured, the rest of the ensemble serves reads to clients
+ * that accept read-only mode.
  */
 import { startTestEnsemble, type TestEnsemble } from '../../runtime/app/testing.ts';
 import { type ConnectOptions, Conversation } from '../support/conversation.ts';

@@ -32,7 +32,7 @@ async function start(...args: readonly string[]): Promise<ThreadkeeperProcess> {
   return running;
 }
 
-/** What the server says to whoever claims this session by that password. */
+/** The server's response to a client that claims this session with that password. */
 async function claim(port: number, { id }: SessionTicket, password: Uint8Array): Promise<string> {
   const connection = await RawConnection.open(port);
   const conversation = new Conversation();

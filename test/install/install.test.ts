@@ -62,7 +62,7 @@ async function run(command: string, args: readonly string[], cwd: string): Promi
 t.before(async () => {
   mkdirSync(project);
   writeFileSync(join(project, 'package.json'), JSON.stringify({ private: true, type: 'module' }));
-  // Without its history: npm clones it anew, twice.
+  // Without its history: npm clones it two more times.
   await run('git', ['clone', '--quiet', '--depth', '1', pathToFileURL(ROOT).href, clone], place.path);
   await run('npm', ['install', ...INSTALLING, `git+${pathToFileURL(clone).href}`], project);
 });

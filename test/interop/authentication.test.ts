@@ -304,7 +304,7 @@ class Talk {
     const [challenge = ''] = await this.#ask({ op: 'sasl', token: '' });
     const token = side.answer(Buffer.from(challenge.slice(challenge.indexOf('"') + 1, -1)));
     const answer = await this.#ask({ op: 'sasl', token: change(Buffer.from(token ?? []).toString()) });
-    // Both are drawn anew each time.
+    // Both are random each time.
     return [
       challenge.replace(/nonce="[^"]{40}"/, 'nonce'),
       ...answer.map((line) => line.replace(/=[0-9a-f]{32}/, '=proof')),

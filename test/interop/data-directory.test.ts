@@ -62,7 +62,7 @@ async function startApacheOn(dataDir: string): Promise<string> {
   return apache.connectString;
 }
 
-/** Works on a copy, as whoever tries another server would. */
+/** Works on a copy, as a user who tries another server would. */
 function copyOf(path: string): string {
   const copy = join(directory.path, 'copy');
   cpSync(path, copy, { recursive: true });
@@ -70,7 +70,7 @@ function copyOf(path: string): string {
 }
 
 async function treeAt(connectString: string, session: SessionTicket): Promise<string> {
-  // Whoever holds the session sees to it that its ephemeral lives.
+  // The session's holder keeps its ephemeral alive.
   const client = connect(connectString, { session });
   const tree = await readTree(client);
   assert.equal(client.sessionId, session.id);

@@ -77,7 +77,7 @@ t('logs in a directory of their own, ours and theirs', async () => {
   ours = await startTestEnsemble({ replicas: 1, inMemory: false, dataDir, dataLogDir });
   assert.ok(await has(ours.connectString, '/theirs'));
   await ours.close();
-  // Whoever forgets to say where the logs are is told, before anything is lost.
+  // Omitting the log directory gives an error before anything is lost.
   await assert.rejects(startTestEnsemble({ replicas: 1, inMemory: false, dataDir: dataLogDir, dataLogDir: dataDir }));
 });
 

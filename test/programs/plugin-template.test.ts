@@ -1,6 +1,6 @@
 /**
- * The package to copy, examples/threadkeeper-plugin-template, as whoever copied it has it: in a project of his own, with
- * Threadkeeper among its packages. Its own test passes, and `threadkeeper start` finds the plugin by the name of its package.
+ * The template package, examples/threadkeeper-plugin-template, as a user has it after copying: in a separate project
+ * that depends on Threadkeeper. Its own test passes, and `threadkeeper start` finds the plugin by its package name.
  */
 
 import { execFile } from 'node:child_process';

@@ -45,7 +45,7 @@ class Producer {
   constructor(runtime: Runtime) {
     this.#runtime = runtime;
     this.#running = this.#run();
-    // Whoever stops it is told.
+    // The caller that stops it gets the error.
     this.#running.catch(() => undefined);
   }
 

@@ -1,4 +1,6 @@
-/** Clients of an ensemble without room on its disks: whoever comes may read, and nobody waits for an answer for ever. */
+/**
+ * Clients of an ensemble whose disks are full: new clients can read, and no request waits forever.
+ */
 import { World } from '../support/server-harness.ts';
 import { assert, suite } from '../support/suite.ts';
 

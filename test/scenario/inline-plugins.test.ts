@@ -90,7 +90,7 @@ t('another function of the same name replaces the one that runs, and what it doe
   await running.publish('orders', [{ type: 'order' }]);
   await eventually(() => seen.length === 2);
   assert.equal(seen, ['old', 'new']);
-  // Made anew, a plugin is another one, too.
+  // A recreated plugin also counts as a different one.
   assert.equal((await running.liveConfig.apply({ content: content('newest') })).untouched, []);
   await running.publish('orders', [{ type: 'order' }]);
   await eventually(() => seen.length === 3);

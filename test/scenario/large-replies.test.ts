@@ -17,7 +17,7 @@ const ONE = { replicas: 1, heartbeatTimeoutMs: 60_000 } as const;
 const CHILDREN = 80_000;
 /** A reader whose limit is reached by hundreds of names, not by tens of thousands. */
 const SMALL = { frameBytesMax: 4096 } as const;
-/** Whoever is asked again and again without end is given up; nobody who is slow. */
+/** Only an endless retry loop times out, never a slow client. */
 const WAITS_FOR_EVER_MS = 120_000;
 const FOREVER = { retry: { type: 'forever', firstDelayMs: 1 } } as const;
 

@@ -1,4 +1,6 @@
-/** A replica without a quorum that serves reads to whoever is content with them. */
+/**
+ * A replica without a quorum serves reads to clients that accept read-only mode.
+ */
 import { World } from '../support/server-harness.ts';
 import { assert, suite } from '../support/suite.ts';
 import type { TestClient } from '../support/test-client.ts';

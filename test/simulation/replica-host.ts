@@ -38,7 +38,7 @@ export interface Origin {
   readonly wasActive: boolean;
 }
 
-/** Whoever has a connection to this host. */
+/** A client connected to this host. */
 export interface ServedClient {
   deliver(bytes: Uint8Array, origin: Origin): void;
   /** The replica hangs up. */

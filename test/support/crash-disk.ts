@@ -1,7 +1,7 @@
 /**
- * A disk under a machine that loses power: what was synced is kept; of what was not, chance keeps any part, down to single
- * sectors, in any order; of a directory's changes any first few. Whoever used the files before the crash gets nothing but
- * errors afterwards. All chance comes from the seed.
+ * A disk in a machine that loses power. Synced data survives. Of unsynced data, a random subset of sectors survives,
+ * and of a directory's changes, a random prefix. Files opened before the crash only return errors afterwards. All
+ * randomness comes from the seed.
  */
 import type { FileSystem, SyncCallback } from '../../runtime/ensemble/storage/file-system.ts';
 import { memoryFileSystem } from '../../runtime/events/storage/segments/memory-file-system.ts';
@@ -97,7 +97,7 @@ export class CrashDisk {
     this.crashAt = Number.POSITIVE_INFINITY;
   }
 
-  /** The files, until the machine goes down; take them anew after each start. */
+  /** The files until the machine goes down. Call it again after each start. */
   files(): FileSystem {
     const cache = this.#cache;
     const inodes = new Map<number, Inode>();

@@ -1,6 +1,7 @@
 /**
- * Thousands of idle clients in a process of their own: each has a connection and a session, and pings. Arguments: number of
- * connections, session timeout in ms, ports. Speaks with whoever forked it: see `CrowdReport` and `CrowdOrder`.
+ * Thousands of idle clients in a process of their own: each has a connection and a session, and pings. Arguments:
+ * number of connections, session timeout in ms, ports. It talks to its parent process: see `CrowdReport` and
+ * `CrowdOrder`.
  *
  * All replies here have a known size, so that bytes are counted instead of frames, and nothing is kept of them.
  */

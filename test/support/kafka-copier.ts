@@ -19,7 +19,7 @@ export interface Copy {
 }
 
 export interface KafkaCopier {
-  /** What it had to begin anew for. */
+  /** The errors that made it restart. */
   readonly errors: string;
   /** Idempotent. */
   close(): Promise<void>;

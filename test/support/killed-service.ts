@@ -1,7 +1,7 @@
 /**
- * A service that is killed and started again on the same directories, as its users would meet it: `threadkeeper start` with a
- * file, a client that outlives leaders, the local socket through which replicas are killed. Each life has ports of its own.
- * Whoever makes one ends it with `kill9`.
+ * A service that is killed and started again on the same directories, as its users would meet it: `threadkeeper start`
+ * with a file, a client that outlives leaders, the local socket through which replicas are killed. Each life has ports
+ * of its own. The test must end it with `kill9`.
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';

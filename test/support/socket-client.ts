@@ -45,7 +45,7 @@ export class SocketClient {
     return this.#conversation.take();
   }
 
-  /** Ends its session too: left to expire, it would take a zxid from whoever comes later. */
+  /** Ends its session too: if it expired later, it would take a zxid from a later test. */
   async end(): Promise<void> {
     if (!this.#connection.isClosed) await this.ask({ op: 'closeSession' });
     this.#connection.close();

@@ -1,6 +1,6 @@
 /**
- * `threadkeeper start` as a process of its own, the way a user runs it, for faults that no thread survives. Whoever starts
- * one ends it; one that was forgotten is killed when the test process exits.
+ * `threadkeeper start` as a process of its own, the way a user runs it, for faults that no thread survives. The test
+ * must stop it; a forgotten one is killed when the test process exits.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';

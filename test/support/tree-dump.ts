@@ -1,6 +1,7 @@
 /**
- * What a replica's directory holds, read without any server: every znode with its data, all its Stat fields as stored and its
- * ACL, every session, and whether the digests in the files are those of the tree. Reads a copy: recovery mends what it reads.
+ * What a replica's directory holds, read without any server: every znode with its data, all its Stat fields as stored
+ * and its ACL, every session, and whether the digests in the files are those of the tree. Reads a copy: recovery
+ * repairs what it reads.
  */
 import { cpSync, rmSync } from 'node:fs';
 import type { Acl } from '../../core/ensemble/jute/acl.ts';

@@ -6,7 +6,8 @@
  *     remove their own znodes and wait for the first; the first waits for the last one that is there, and leaves when it is
  *     alone. So the end of one member wakes only one other, except for the end of the first, for which all wait.
  *
- * A member that comes later belongs to the next round and is not waited for: it may itself be waiting for us to come again.
+ * A member that arrives later belongs to the next round and is not waited for: it may itself be waiting for us to
+ * re-enter.
  *
  * Source: the recipe for double barriers in ZooKeeper's documentation. Curator and kazoo use the same names.
  */
@@ -41,7 +42,7 @@ type LeaveStep =
 interface LeaveInput {
   readonly names: readonly string[];
   readonly own: string;
-  /** Those that were there when this member began to leave. */
+  /** The members that were present when this one began to leave. */
   readonly together: readonly string[];
 }
 

@@ -21,7 +21,7 @@ import type { Czxids } from './sequence.ts';
 interface Line {
   /** All children of the znode that the contenders are below, in any order. */
   readonly names: readonly string[];
-  /** Of those with spent numbers. */
+  /** The czxids of znodes whose sequence numbers are spent. */
   readonly czxids?: Czxids | undefined;
 }
 
@@ -47,7 +47,7 @@ export function lockVerdict({ names, czxids, own, alsoOwn }: LockInput): LockVer
   return blocker === undefined ? { type: 'held' } : { type: 'waits', behind: blocker.name };
 }
 
-/** Of two that want the lock, whether the one that came first keeps the other out. */
+/** Whether the earlier of two contenders blocks the later one. */
 function blocks(earlier: Contender, later: Contender): boolean {
   return earlier.kind === 'write' || later.kind === 'write';
 }

@@ -1,10 +1,9 @@
 /**
  * The order in which sequential znodes were created below one parent. In: two of them. Out: which was first.
  *
- * Their number is the parent's cversion, an int of 32 bits that ends at 2147483647. From there on a server gives that
- * number to all that come, and numbers from -2147483648 on where several creations are under way at once. Such a number is
- * spent: it says that the znode came late, but not when. The zxid of its creation does, so that must be read first
- * (`Czxids`).
+ * Their number is the parent's cversion, a 32-bit int that ends at 2147483647. After that, a server gives this number
+ * to every new znode, and numbers from -2147483648 up to concurrent creations. Such a number is spent: it shows that
+ * the znode came late, but not when. Its creation zxid does, so that must be read first (`Czxids`).
  */
 
 export interface Numbered {

@@ -8,7 +8,7 @@
  * Invalid bytes are a `JuteError`.
  *
  * Two departures, because a link between threads outlives the quorum connections made over it (core/SPEC.md, D3): a
- * snapshot travels in `snapshotChunk` packets instead of a raw stream after SNAP, and `close` stands for the end of a
+ * snapshot travels in `snapshotChunk` packets instead of a raw stream after SNAP, and `close` represents the end of a
  * TCP connection. And the data of PROPOSAL and INFORM is a count and that many records of the log, not one txn (D54).
  */
 

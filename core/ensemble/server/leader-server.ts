@@ -34,7 +34,7 @@ export interface LeaderReplies {
   syncReleased(origin: PeerId): void;
   revalidated(origin: PeerId, session: SessionId, isValid: boolean): void;
   notice(text: string): void;
-  /** A session's timeout has passed without a sign of life. */
+  /** A session has timed out. */
   sessionExpired(session: SessionId): void;
 }
 
@@ -255,7 +255,7 @@ export class LeaderServer implements Upstream {
     return true;
   }
 
-  // Each request takes a zxid, refused or not: a failed write has its place in the order like any other.
+  // Each request takes a zxid, even if it is rejected: a failed write is ordered like any other.
   #onRequest(origin: PeerId, request: UpstreamRequest, decoded: WriteRequest | null): void {
     if (this.#longMulti !== null) return this.#deferred.push(() => this.#onRequest(origin, request, decoded));
     const zxid = this.#beginProposal();

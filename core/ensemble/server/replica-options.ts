@@ -28,7 +28,7 @@ export interface ReplicaOptions extends PeerOptions {
   readonly electionHoldMs: number;
   /** Without a quorum, serve clients that accept read-only mode. Default false. */
   readonly readOnlyMode?: boolean;
-  /** Whether the host can read the past (effect `lookUp`). Default false: clients are told that it cannot. */
+  /** Whether the host can read history (the `lookUp` effect). Default false: clients see the capability as missing. */
   readonly keepsHistory?: boolean;
   /** The longest request that the host accepts. Default: not sent to clients. */
   readonly frameBytesMax?: number;

@@ -103,7 +103,7 @@ const COUNTS = {
   bytesSent: 0,
   /** ConnectRequests. */
   connectionRequests: 0,
-  /** Of these, reconnects to an existing session. */
+  /** How many of these were reconnects to an existing session. */
   connectionRevalidations: 0,
   /** Connections closed by the client without closing the session. */
   connectionDrops: 0,

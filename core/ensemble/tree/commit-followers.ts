@@ -1,6 +1,6 @@
 /**
- * Which clients follow which places, and which changes of a commit concern them. In: commits as they are applied. Out:
- * one call per follower that a commit concerns, with all changes that do (a multi is one commit).
+ * Tracks which clients follow which paths. As each commit is applied, every affected follower gets one call with all
+ * changes that affect it (a multi is one commit).
  *
  *     mode      reports
  *     data      the znode: created, changed, deleted
@@ -84,7 +84,8 @@ export class CommitFollowers {
 }
 
 /**
- * Whether a change concerns a place. Must agree with `CommitFollowers.notify`, which does this for many places at once.
+ * Whether a change affects a followed path. Must agree with `CommitFollowers.notify`, which does this for many paths at
+ * once.
  */
 export function concerns({ mode, path }: FollowTarget, change: CommittedChange): boolean {
   switch (mode) {

@@ -147,7 +147,7 @@ export class Leader {
 
   /**
    * Gives up if too many voters prefer another leader: a better candidate may have been linked just after the election.
-   * Without this check, the ensemble would stand still until the timeout.
+   * Without this check, the ensemble would stall until the timeout.
    */
   checkSupport(prefersAnother: (voter: PeerId) => boolean): void {
     if (this.#phase === 'broadcast') return;

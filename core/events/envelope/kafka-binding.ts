@@ -37,9 +37,9 @@ export type UsualKind = DataKind | 'utf-16';
 /** In front of an attribute's name. */
 export const ATTRIBUTE_PREFIX = 'ce_';
 export const CONTENT_TYPE = 'content-type';
-/** Of content types: the value is the whole event. */
+/** Content types whose value is the whole event. */
 export const STRUCTURED = /^application\/cloudevents(?:\+json)?\s*(?:;|$)/i;
-/** Space-separated `name=type` pairs, for attributes that are no strings, and for the data. */
+/** Space-separated `name=type` pairs, for attributes that are not strings, and for the data. */
 export const TYPES = 'threadkeeper-types';
 
 /** W3C Trace Context, under the names that instrumented Kafka clients read and write. */
@@ -159,7 +159,7 @@ function readBinary(record: KafkaRecord, place: KafkaPlace, contentType: string 
   return Object.assign(event, data) as CloudEvent;
 }
 
-/** What a record without CloudEvents headers is: its id is its place, the same each time it is read. */
+/** The event for a record without CloudEvents headers. Its id is its position, so it is the same on every read. */
 export function eventAt({ topic, partition, offset, time }: KafkaPlace): CloudEvent {
   return { specversion: '1.0', id: `${partition}-${offset}`, source: `kafka:${topic}`, type: topic, time };
 }

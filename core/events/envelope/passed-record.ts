@@ -47,7 +47,7 @@ export interface OutgoingRecord extends RawRecord {
 
 /** In the set of changes: `data` or `data_base64`. */
 const DATA = 'data';
-/** The type of an event that stands for a record which a program has built. */
+/** The event type for a record that a program has built. */
 const BUILT_TYPE = 'record';
 
 /**
@@ -72,7 +72,7 @@ export function recordToWrite(event: CloudEvent): OutgoingRecord {
 export function withDecodedData(event: CloudEvent, data: unknown): CloudEvent {
   const { data_base64: _, ...attributes } = event;
   const carried = carriedBy(event);
-  // An event of ours has all its attributes in its headers, so its place does not matter.
+  // Our own events have all their attributes in headers, so the position does not matter.
   const { place, ...record } =
     carried === undefined
       ? { ...ownRecordOf(event), place: { topic: BUILT_TYPE, partition: 0, offset: 0, timeMs: null } }
@@ -104,7 +104,7 @@ export function ownRecordOf(event: CloudEvent): RawRecord {
   return { key, value, headers: [...headers] };
 }
 
-/** Of a repeated header, the last value counts, as in Kafka's own clients. */
+/** If a header repeats, its last value wins, as in Kafka's own clients. */
 function byName({ key, value, headers }: RawRecord): KafkaRecord {
   const named = new Map<string, Buffer>();
   for (const [name, bytes] of headers) if (bytes !== null) named.set(name, bytes);

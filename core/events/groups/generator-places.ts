@@ -26,7 +26,7 @@ export function placeGenerators(hosts: readonly GeneratorHost[]): ReadonlyMap<st
   const share = Math.ceil(able.size / Math.max(1, hosts.length));
   const loads = new Map<string, number>();
   const places = new Map<string, string>();
-  // Those with the least choice first, so that they find room.
+  // Place the most constrained generators first, so that they find room.
   const ordered = [...able].sort(([a, { size: sizeA }], [b, { size: sizeB }]) => sizeA - sizeB || (a < b ? -1 : 1));
   for (const [generator, names] of ordered) {
     const candidates = [...ring.walkFrom(generator)].filter((name) => names.has(name));

@@ -162,7 +162,7 @@ function bitOf({ first }: Run, offset: number): number {
   return 1 << (offset - first);
 }
 
-/** What is settled in one place or the other. */
+/** The union of what is settled at two positions. */
 export function combinePlaces(one: OffsetPlace, other: OffsetPlace): OffsetPlace {
   let offset = Math.max(one.offset, other.offset);
   const ahead: [number, number][] = [];

@@ -23,11 +23,11 @@ export type RequestOf<A> = A extends { readonly request: Message<infer Request> 
 export type ResponseOf<A> = A extends { readonly response: Message<infer Response> } ? WrittenOf<Response> : never;
 
 interface ApiTable<Request extends Fields, Response extends Fields> {
-  /** Those that the tables describe. */
+  /** The versions that the tables describe. */
   readonly versions: Versions;
   /**
-   * Those that our brokers offer, where they differ: up to those of Apache Kafka 3.9, where newer ones name topics by id only or belong
-   * to features that we lack.
+   * The versions that our brokers offer, if they differ. They stop at those of Apache Kafka 3.9 where newer ones name
+   * topics by id only, or need features that we lack.
    */
   readonly served?: Versions;
   readonly flexibleSince?: number;

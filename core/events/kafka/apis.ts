@@ -24,7 +24,7 @@ export type ApiName = keyof typeof apis;
 
 const NAMES = new Map(Object.entries(apis).map(([name, { key }]) => [key, name as ApiName]));
 
-/** Null: no API of ours has this key. */
+/** Returns null if we have no API with this key. */
 export function apiNameOf(key: number): ApiName | null {
   return NAMES.get(key) ?? null;
 }

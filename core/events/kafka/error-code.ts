@@ -66,7 +66,9 @@ export const KafkaErrorCode = {
 
 const NAMES = new Map<number, string>(Object.entries(KafkaErrorCode).map(([name, code]) => [code, name]));
 
-/** Why a request, or a part of it, was refused: the answer carries the code, and the message where it has a place for one. */
+/**
+ * Why a request, or part of it, was rejected. The response carries the code, and the message if it has a field for one.
+ */
 export class KafkaError extends Error {
   readonly errorCode: number;
 

@@ -157,7 +157,7 @@ export function struct<Shape extends Fields>(fields: Shape): Field<ReadOf<Shape>
   return new Field({ codec: (form) => structCodec(fields, form), otherwise: otherwise as ReadOf<Shape> });
 }
 
-/** Of structs or of single values. */
+/** An array of structs or single values. */
 export function array<Shape extends Fields>(
   fields: Shape,
 ): Field<readonly ReadOf<Shape>[], readonly WrittenOf<Shape>[]>;
@@ -193,7 +193,7 @@ interface Sized<Read, Written> {
 }
 
 /**
- * What has its length or count in front, where -1 stands for null.
+ * A value with a length or count prefix, where -1 means null.
  * @param plain  the type of that number in versions that are not flexible
  */
 function sized<Read, Written>(

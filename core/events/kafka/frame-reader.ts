@@ -15,7 +15,7 @@ export class KafkaFormatError extends Error {
 export const INT64_MAX = 2 ** 63;
 /** Java's readers refuse longer ones in every version (MessageDataGenerator). */
 export const STRING_BYTES_MAX = 0x7fff;
-/** Of all arrays of a frame together: an element may take one byte there and a hundred here. */
+/** The limit for all arrays of a frame together. An element can take one byte on the wire and a hundred in memory. */
 const ELEMENTS_MAX = 1_000_000;
 /** The same for what clients send. Serving an element takes about a kilobyte. */
 export const REQUEST_ELEMENTS_MAX = 100_000;

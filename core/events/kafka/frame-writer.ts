@@ -2,7 +2,7 @@
  * Writes one Kafka frame after the other into memory that it keeps. Record batches are only noted while a message is written, and
  * copied once at most, into the finished frame.
  *
- * A value that its type cannot hold is a mistake of ours, and a RangeError.
+ * A value that its type cannot hold is our bug, and throws a RangeError.
  */
 import { INT64_MAX, type SizePrefix, STRING_BYTES_MAX } from './frame-reader.ts';
 

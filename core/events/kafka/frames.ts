@@ -23,7 +23,10 @@ export interface RequestHeader {
   readonly bodyAt: number;
 }
 
-/** Of any frame, also for an API or a version that we do not know. @throws KafkaFormatError if it is shorter than a header */
+/**
+ * Decodes the header of any frame, even for an unknown API or version. @throws KafkaFormatError if the frame is too
+ * short
+ */
 export function decodeRequestHeader(bytes: Buffer, start: number, end: number): RequestHeader {
   const input = new FrameReader(bytes, start, end);
   const key = input.int16();
@@ -46,7 +49,7 @@ export function encodeRequest<Request extends Fields>(
   return writeRequest(api, header, body).finish();
 }
 
-/** As `encodeRequest`, in parts: record batches are not copied. */
+/** Like `encodeRequest`, but in parts, so record batches are not copied. */
 export function encodeRequestParts<Request extends Fields>(
   api: Api<Request>,
   header: OwnHeader,
@@ -98,7 +101,7 @@ export function encodeResponse<Response extends Fields>(
   return writeResponse(api, header, body).finish();
 }
 
-/** As `encodeResponse`, in parts: record batches are not copied. */
+/** Like `encodeResponse`, but in parts, so record batches are not copied. */
 export function encodeResponseParts<Response extends Fields>(
   api: Api<Fields, Response>,
   header: Pick<RequestHeader, 'version' | 'correlationId'>,

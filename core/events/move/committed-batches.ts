@@ -9,7 +9,7 @@
 interface LoggedBatch<Item> {
   /** Null: outside of transactions. */
   readonly transaction: bigint | null;
-  /** Of a marker; null for records. */
+  /** How a marker ends its transaction. Null for records. */
   readonly ends: 'commit' | 'abort' | null;
   readonly items: readonly Item[];
 }

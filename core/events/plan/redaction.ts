@@ -22,7 +22,7 @@ export interface Redacted {
   /** JSON. */
   readonly value: unknown;
   readonly hidden: readonly Path[];
-  /** Of hidden URLs and headers, by `textOf` their paths. */
+  /** Checksums of hidden URLs and headers, keyed by `textOf` their paths. */
   readonly checksums?: Readonly<Record<string, number>>;
 }
 

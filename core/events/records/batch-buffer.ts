@@ -134,7 +134,7 @@ export class BatchBuffer {
   }
 
   #putAnyText(at: number, text: string): number {
-    // As many bytes as characters, in nearly all texts.
+    // Nearly all strings have one byte per character.
     const reserved = varintBytes(text.length);
     return this.putLength(at, reserved, this.putUtf8(at + reserved, text));
   }
@@ -159,7 +159,7 @@ export class BatchBuffer {
     return at;
   }
 
-  /** Repeats a few bytes that stand in the batch. */
+  /** Repeats a few bytes from earlier in the batch. */
   repeat(at: number, from: number, to: number): number {
     const size = to - from;
     // Four at a time, which may write up to three too many: after the end, where nothing is written yet.
@@ -169,7 +169,10 @@ export class BatchBuffer {
     return at + size;
   }
 
-  /** The batch, in memory of its own, so that it can be handed to another thread; the buffer is ready for the next one. */
+  /**
+   * Returns the batch in its own memory, so that it can be transferred to another thread. The buffer is then ready for
+   * the next batch.
+   */
   finish(facts: Partial<BatchFacts>): Buffer {
     const batch = Buffer.allocUnsafeSlow(this.end);
     this.#bytes.copy(batch, BATCH_HEADER_SIZE, BATCH_HEADER_SIZE, this.end);
@@ -219,7 +222,7 @@ function putVarint(bytes: Buffer, start: number, value: number): number {
   return at + 1;
 }
 
-/** Of a number that is not negative. */
+/** The encoded size of a non-negative number. */
 function varintBytes(value: number): number {
   if (value < 1 << 13) return value < 1 << 6 ? 1 : 2;
   let size = 1;

@@ -54,7 +54,7 @@ export type Codec = (typeof CODECS)[number];
 
 export interface BatchHeader {
   readonly baseOffset: number;
-  /** Of the whole batch, header included. */
+  /** The size of the whole batch, including the header. */
   readonly bytes: number;
   readonly leaderEpoch: number;
   readonly codec: Codec;
@@ -76,7 +76,7 @@ export interface BatchHeader {
   readonly recordCount: number;
 }
 
-/** The bytes are no record batch, or one that says things that cannot be. */
+/** The bytes are not a record batch, or its fields are inconsistent. */
 export class CorruptBatchError extends Error {
   constructor(what: string) {
     super(`corrupt record batch: ${what}`);
@@ -131,7 +131,7 @@ export function writeBatchHeader(target: Buffer, at: number, header: BatchHeader
   seal(target, at);
 }
 
-/** Gives a batch its place in a log. The checksum does not cover it. */
+/** Sets a batch's position in the log. The checksum does not cover it. */
 export function stampPlace(
   bytes: Buffer,
   at: number,
@@ -155,7 +155,8 @@ export function clearAppendTime(bytes: Buffer, at: number): void {
 }
 
 /**
- * Why no sound batch stands at `at`; null if one does, whole and with the right checksum. Its records may still be wrong.
+ * Why there is no valid batch at `at`, or null if there is a complete one with the right checksum. Its records may
+ * still be invalid.
  * @param end  where the bytes end that count
  */
 export function batchFault(bytes: Buffer, at: number, end: number): string | null {

@@ -24,7 +24,7 @@ export class EventBatchWriter {
     return this.#buffer.count;
   }
 
-  /** Of the batch as far as it goes, header included. */
+  /** The batch's size so far, including the header. */
   get bytes(): number {
     return this.#buffer.end;
   }

@@ -1,8 +1,8 @@
 /**
  * Writes the attributes of events as the headers of their records.
  *
- * Most events have the same attributes as the one before, and most of those the same texts: source, type, time. What is the same is
- * copied from that record, in as few pieces as possible.
+ * Most events have the same attributes as the previous one, often with the same values: source, type, time. Whatever is
+ * the same is copied from that record, in as few pieces as possible.
  */
 
 import type { CloudEvent } from '../envelope/envelope.ts';

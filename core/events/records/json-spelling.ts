@@ -1,6 +1,6 @@
 /**
- * Tells whether JSON is spelled as `JSON.stringify` spells it, at less cost than writing it again. Every record of ours
- * that is read needs the answer: only then can its event do without the record's bytes.
+ * Checks whether JSON is formatted as `JSON.stringify` would format it, more cheaply than writing it again. This runs
+ * for each of our records that is read, because only then can its event drop the record's bytes.
  */
 
 const [QUOTE, BACKSLASH, COLON, MINUS, DOT, ZERO, NINE, SPACE] = [0x22, 0x5c, 0x3a, 0x2d, 0x2e, 0x30, 0x39, 0x20];

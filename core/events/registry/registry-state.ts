@@ -132,7 +132,7 @@ export function referrersOf(state: RegistryState, subject: string, version: numb
   return [...new Set(allVersions(state, visibility).map(({ id }) => id))].filter(refers).sort((a, b) => a - b);
 }
 
-/** The settings in force for a subject; null: for the registry. */
+/** The effective settings of a subject, or of the registry if `subject` is null. */
 export function settingsOf(state: RegistryState, subject: string | null): { compatibility: Level; mode: Mode } {
   const own = subject === null ? undefined : state.subjects.get(subject);
   return {

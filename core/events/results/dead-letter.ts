@@ -37,7 +37,7 @@ export function deadLetterEvent(letter: DeadLetter): EventInit {
   };
 }
 
-/** Null for an event that is not a dead letter of ours. */
+/** Returns null unless the event is one of our dead letters. */
 export function deadLetterIn({ type, data }: CloudEvent): DeadLetter | null {
   return type === DEAD_LETTER_TYPE && isLetter(data) ? data : null;
 }

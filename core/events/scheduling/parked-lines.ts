@@ -31,7 +31,7 @@ export class ParkedLines {
   readonly #stopped = new Map<number, { poisons: number; readonly lines: Set<KeyLine> }>();
   /** Events in the lines that wait here. */
   count = 0;
-  /** Those of them that hold a credit. */
+  /** How many of them hold a credit. */
   credits = 0;
 
   get poisons(): number {

@@ -1,10 +1,11 @@
 /**
  * Decides what happens after a failed attempt: a retry, or for a poison event what the pipeline's policy says.
  *
- * An event is poison after its last attempt, or after a failure that is not retryable. If several events share a failure
- * (their batch threw, their thread died), it is unknown which one caused it: each is tried again alone, and the shared
- * attempt does not count, so that one bad event costs its neighbours nothing. If only one attempt is allowed, nothing is
- * retried, and all are poison. While the handler's target is away, no attempt is used, for up to `unavailableMs`.
+ * An event is poison after its last attempt, or after a failure that is not retryable. If several events share a
+ * failure (their batch threw, their thread died), it is unknown which one caused it: each is tried again alone, and the
+ * shared attempt does not count, so that one bad event costs its neighbours nothing. If only one attempt is allowed,
+ * nothing is retried, and all are poison. While the handler's target is unavailable, no attempt is used, for up to
+ * `unavailableMs`.
  */
 
 import { number } from '../../kit/fields.ts';
@@ -21,7 +22,10 @@ export const POISON_POLICIES = ['dead-letter', 'skip', 'park', 'stop'] as const;
 type PoisonPolicy = (typeof POISON_POLICIES)[number];
 
 const UNAVAILABLE_MS = 3_600_000;
-/** Pauses of an outage grow to at least this, even if the retry policy has none: an hour of calls without a pause helps nobody. */
+/**
+ * During an outage, delays grow to at least this, even if the retry policy has none: an hour of back-to-back calls
+ * helps no one.
+ */
 const OUTAGE_DELAYS = { delayMs: 10, maxDelayMs: 100 };
 
 export const EVENT_RETRY_SETTINGS = {
@@ -42,7 +46,7 @@ export interface Retry {
   readonly atMs: number;
   /** The number of the next attempt. */
   readonly attempt: number;
-  /** False while its target is away. */
+  /** False while its target is unavailable. */
   readonly isCounted: boolean;
   readonly isAlone: boolean;
   readonly outage: Outage | null;

@@ -29,7 +29,7 @@ export const STALL_MS = 5000;
 export interface StallFacts {
   /** Why the topic cannot be read; null: it can. */
   readonly readProblem: string | null;
-  /** How long the present load, and the present transaction, have taken; 0 if not running. */
+  /** How long the current load and the current transaction have taken, or 0 if not running. */
   readonly loadingMs: number;
   readonly loadProblem: string | null;
   readonly committingMs: number;

@@ -48,14 +48,14 @@ interface Comparison {
   left: number;
 }
 
-/** What is known about the data at one place. */
+/** What is known about the data at one location. */
 interface SchemaLocation {
   readonly facts: SchemaConstraints;
   readonly at: string;
   readonly depth: number;
 }
 
-/** Most comparisons of parts; larger schemas are not called compatible. */
+/** The maximum number of comparisons. Larger schemas are not reported as compatible. */
 const COMPARISONS_MAX = 20_000;
 /** Keywords that do not affect validity. */
 const ANNOTATIONS = new Set([
@@ -112,7 +112,7 @@ const COMPANIONS: Readonly<Record<string, readonly string[]>> = {
 
 /**
  * Why a change is not compatible; empty if it is.
- * @param before  the schema in force
+ * @param before  the current schema
  * @param after   the new schema
  * @throws RangeError for a schema of an unsupported draft
  */
@@ -209,7 +209,8 @@ function admit(reader: JsonSchema, place: SchemaLocation, comparison: Comparison
   const keywords = modern(reader, comparison.reader);
   const pair = [keywords, ...[...facts].filter(saysSomething)].map((one) => nameOf(one, comparison)).join();
   const since = comparison.open.get(pair);
-  // A pair found again deeper in the data is compatible if the rest of it is. Found again at the same place, it proves nothing.
+  // A pair found again deeper in the data is compatible if the rest of it is. Found again at the same location, it
+  // proves nothing.
   if (since !== undefined) return since < depth ? [] : [`${at}: a schema that only refers to itself cannot be decided`];
   comparison.open.set(pair, depth);
   const found = [
@@ -359,7 +360,7 @@ function itemRefusals(reader: Keywords, place: SchemaLocation, comparison: Compa
   const itemAt = (keywords: Keywords, index: number) =>
     schemasIn(keywords.prefixItems)[index] ?? asSchema(keywords.items);
   const listed = Math.max(...[reader, ...facts].map(({ prefixItems }) => schemasIn(prefixItems).length));
-  // One more item stands for all items after the listed ones.
+  // One more item represents all items after the listed ones.
   return Array.from({ length: listed + 1 }, (_, index) => {
     const writes = [...facts].map((fact) => itemAt(fact, index));
     const name = index === listed ? `${at}[]` : `${at}[${index}]`;

@@ -45,7 +45,7 @@ export function applyFields(current: JsonObject, delta: CombineFields): JsonObje
         next[name] = combination.value;
         break;
       case 'ratio':
-        // Reserves its place among the fields. Its value depends on the others, so it is computed last.
+        // Reserves its position among the fields. Its value depends on the others, so it is computed last.
         next[name] ??= null;
         break;
     }

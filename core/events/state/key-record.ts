@@ -3,8 +3,8 @@
  *
  *     [dueMs, state, timers, dead]     dueMs: of the earliest timer, or null; parts that are empty are left out at the end
  *
- * A record is one JSON string. So it crosses threads and reaches its topic as it is, and a handler that changes its `state` in
- * place changes nothing. Null stands for a key without state and timers.
+ * A record is one JSON string. So it crosses threads and reaches its topic as it is, and a handler that changes its
+ * `state` in place changes nothing. Null means a key without state and timers.
  */
 
 import { isoTime } from '../../kit/iso-time.ts';

@@ -10,7 +10,7 @@ import { type StateMark, StateTable } from './state-table.ts';
 
 export class PartitionState {
   readonly partition: number;
-  /** By the operator's place in the pipeline. */
+  /** Indexed by the operator's position in the pipeline. */
   readonly tables: readonly StateTable[];
   readonly #operators: readonly string[];
 
@@ -27,8 +27,8 @@ export class PartitionState {
   }
 
   /**
-   * @returns a function that restores the present state; valid until the next commit or rollback, or until an earlier mark is
-   * restored
+   * @returns a function that restores the current state; valid until the next commit or rollback, or until an earlier
+   * mark is restored
    */
   mark(): () => void {
     const marks: readonly StateMark[] = this.tables.map((table) => table.mark());

@@ -108,7 +108,7 @@ export class StateTable implements StateStore {
     return [...this.#changed].map((key) => ({ key, value: this.#values.get(key) }));
   }
 
-  /** Marks the present state, for `undoTo`. */
+  /** Marks the current state, for `undoTo`. */
   mark(): StateMark {
     return { length: this.#journal.length };
   }

@@ -1,9 +1,9 @@
 /**
  * The content of a partition's znode: its owner, and the owner's epoch.
  *
- * This znode is the truth: only the owner of the present epoch gives offsets. Every change names the znode's version, so that only
- * one of two concurrent changes succeeds. The log itself shows which events it has, except in version 1, the
- * format before record batches: there, committed events ended at `highWater`.
+ * This znode is the truth: only the owner of the current epoch assigns offsets. Every change names the znode's version,
+ * so that only one of two concurrent changes succeeds. The log itself shows which events it has, except in version 1,
+ * the format before record batches: there, committed events ended at `highWater`.
  */
 
 import { jsonBytes, parseJsonZnode, wholeNumber } from './json-znode.ts';

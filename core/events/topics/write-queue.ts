@@ -7,13 +7,12 @@
  *        ├─outOfOrder──┤   something before it was refused: it is not in the log
  *        └             └─lost─▶ to be sent again as it is: it may be in the log
  *
- * Batches leave in the order in which they came, each with the number of its first event, as an idempotent producer of Kafka
- * numbers them: an owner that has a batch already answers with its place. After a refusal the numbers no longer follow each other,
- * so the writer starts again as a new producer, once nothing is under way.
- * Events of a transaction bring their own stamp and are batches by themselves.
- * While a batch is under way, the next one waits until it is large enough. Otherwise events that arrive one by one would leave one
- * by one, and a batch of two events costs as much as one of two hundred.
- * Bounds: `sentMax` batches at the owner, `batchBytes` and `batchItems` in each; the caller bounds what waits.
+ * Batches are sent in arrival order, each with the sequence number of its first event, like those of an idempotent
+ * Kafka producer. An owner that already has a batch responds with its offset. A rejection breaks the sequence, so the
+ * writer restarts as a new producer once nothing is in flight. Events of a transaction bring their own stamp and form
+ * separate batches. While a batch is in flight, the next one waits until it is large enough. Otherwise events that
+ * arrive one by one would be sent one by one, and a batch of two events costs as much as one of two hundred. Bounds:
+ * `sentMax` batches at the owner, `batchBytes` and `batchItems` in each; the caller bounds what waits.
  */
 
 import { Fifo } from '../../kit/fifo.ts';
@@ -37,7 +36,7 @@ interface QueueLimits {
   readonly sentMax: number;
   readonly batchBytes: number;
   readonly batchItems: number;
-  /** From this many bytes or events on, a batch leaves even if another is under way. */
+  /** At this many bytes or events, a batch is sent even if another is in flight. */
   readonly worthBytes: number;
   readonly worthItems: number;
 }
@@ -110,7 +109,7 @@ export class WriteQueue<Item extends QueueItem> {
     return batch;
   }
 
-  /** @returns whether it was under way: an answer of an earlier owner comes too late */
+  /** @returns whether it was in flight. A response from an earlier owner comes too late. */
   answered(batch: WriteBatch<Item>): boolean {
     const at = this.#sent.indexOf(batch);
     if (at >= 0) this.#sent.splice(at, 1);

@@ -14,7 +14,7 @@ export function limitConnections(server: Server, log: PluginLog, max = CONNECTIO
   const open = new EvictingBudget<Socket>(max, (socket) => {
     socket.destroy();
     closedCount += 1;
-    // At 1, 10, 100 and so on, so that a flood of connections is no flood of lines.
+    // Log at 1, 10, 100 and so on, so that a flood of connections does not flood the log.
     if (Number.isInteger(Math.log10(closedCount))) {
       log.warn(`http: more than ${max} connections are open; closed the idlest ones, ${closedCount} so far`);
     }

@@ -92,7 +92,7 @@ export class TailedFile {
     return { ...this.place, closedAtMs: Math.floor((await this.#handle.stat()).mtimeMs) };
   }
 
-  /** Whether its content up to this place is what was read, from this file or from the one that it is a copy of. */
+  /** Whether its content up to this position is what was read, from this file or from the one that it is a copy of. */
   async holds({ position, prints }: Place): Promise<boolean> {
     if ((await this.#size()) < position) return false;
     if (prints === null) return true;

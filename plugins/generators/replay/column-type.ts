@@ -102,7 +102,7 @@ function numberOf(cell: string, mark: DecimalMark): Cell {
   return MISSING.test(text) ? cell : Number(plain(text, mark));
 }
 
-/** As programs write it: in ASCII, and with a minus in front. */
+/** Normalizes a number to ASCII, with a leading minus. */
 function numeral(cell: string): string {
   const text = cell.trim();
   return UNUSUAL.test(text) ? halfWidth(text).replace('\u2212', '-').replace(NEGATIVE, '-$1$2') : text;
@@ -119,7 +119,7 @@ function plain(text: string, mark: DecimalMark): string {
 
 /** The decimal marks with which all values are numbers; empty for a column of text. */
 function marksOf(cells: readonly string[]): readonly DecimalMark[] {
-  // Most columns of text show it at once.
+  // Most text columns fail this check immediately.
   if (!cells.every((cell) => isNumber(cell) || MISSING.test(cell.trim()))) return [];
   const written = cells.map((cell) => cell.trim()).filter((cell) => !MISSING.test(cell));
   // Where all values are like (1), they are labels.

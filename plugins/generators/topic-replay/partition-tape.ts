@@ -10,7 +10,7 @@ import type { ReplayRange } from './selection.ts';
 
 interface TapeOptions {
   readonly reader: TopicReader;
-  /** Of one piece. */
+  /** The size limit of one piece. */
   readonly bytesMax: number;
   readonly timeOf: (recorded: RecordedEvent) => number;
   /** Called for events that are gone or cannot be read. */

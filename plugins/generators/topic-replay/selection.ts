@@ -33,7 +33,7 @@ export interface ReplayPlace {
   readonly stretches: readonly ReplayRange[];
 }
 
-/** An option for a place in a topic. */
+/** An option for a position in a topic. */
 export function place(otherwise: 'start' | 'end'): Field<TopicPlace> {
   const expected = 'start, end, {"offset": N}, or {"time": "2024-01-01T00:00:00Z"}';
   return {

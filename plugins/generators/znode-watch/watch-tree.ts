@@ -1,5 +1,5 @@
 /**
- * Follows the commits from the place in the checkpoint, or from a listing. If the history no longer reaches back to that place, it
+ * Follows the commits from the checkpoint's zxid, or from a listing. If the history no longer reaches back that far, it
  * lists again.
  *
  *     first start ──now──▶ following ──compacted──▶ gap ──▶ listing ──▶ following

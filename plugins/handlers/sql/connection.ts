@@ -1,8 +1,9 @@
 /**
  * Keeps the connection to a database that the user's driver opens, and opens it again after it is lost.
  *
- * It tells two kinds of failure apart. If the database is away, the error becomes an `UnavailableError`. If the database refuses a
- * statement, its error passes unchanged. Drivers report a lost connection in many ways, so in doubt a `SELECT 1` decides.
+ * It distinguishes two kinds of failure. If the database is unavailable, the error becomes an `UnavailableError`. If
+ * the database rejects a statement, its error is passed on unchanged. Drivers report a lost connection in many ways, so
+ * a `SELECT 1` decides doubtful cases.
  */
 
 import { isAbsolute, resolve } from 'node:path';

@@ -138,7 +138,7 @@ export default defineHandler({
   },
 });
 
-/** A mistake in the configuration fails the start; a database that is away or slow does not. */
+/** A configuration error fails the start. An unavailable or slow database does not. */
 async function start(connection: Connection, log: PluginLog): Promise<void> {
   const waiting = new AbortController();
   const silence = delay(START_MS, 'the database has not responded yet', { signal: waiting.signal });

@@ -24,7 +24,7 @@ export function evenGrid({ sizeMs, everyMs }: { readonly sizeMs: number; readonl
 const DAY_MS = 86_400_000;
 /** 5 January 1970, in days since 1970: windows of seven days begin on Mondays. */
 const FIRST_MONDAY = 4;
-/** Most starts of days that are kept, because finding one takes some thirty look-ups of the zone's offset. */
+/** How many starts of days are cached. Finding one takes about thirty lookups of the zone's offset. */
 const CACHE_MAX = 1024;
 
 /** Windows of calendar days. Where clocks change, a day has 23 or 25 hours, and may begin at one o'clock. */

@@ -59,7 +59,7 @@ import { type ClosedWindow, FixedWindows, SessionWindows, type Windows } from '.
 
 const size = number({ min: 1, max: 1e12, whole: true });
 
-/** Most hopping windows that one event may count in: each is an entry of the state. */
+/** The maximum number of hopping windows per event. Each one is an entry in the state. */
 const OVERLAP_MAX = 100_000;
 
 const shape = {

@@ -44,7 +44,7 @@ export interface BackupFile {
 
 export interface Manifest {
   readonly origin: string;
-  /** Of the moment, in ISO 8601. */
+  /** The time of the backup, in ISO 8601. */
   readonly time: string;
   readonly zxid: string;
   readonly files: readonly BackupFile[];

@@ -19,7 +19,7 @@ const UNITS = ['bytes', 'KiB', 'MiB', 'GiB', 'TiB'];
 /** What `--json` prints. */
 export interface BackupReport {
   readonly directory: string;
-  /** Of the moment, in ISO 8601. */
+  /** The time of the backup, in ISO 8601. */
   readonly time: string;
   readonly zxid: string;
   readonly topics: number;

@@ -81,7 +81,7 @@ async function measureAll(options: BenchOptions, clients: Client[]): Promise<rea
   return rows;
 }
 
-/** Keeps `outstanding` requests of each client under way. */
+/** Keeps `outstanding` requests per client in flight. */
 async function measure(
   { clients, outstanding }: { readonly clients: readonly Client[]; readonly outstanding: number },
   request: (client: Client) => Promise<unknown>,

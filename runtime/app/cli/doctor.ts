@@ -95,7 +95,7 @@ function formatFinding({ check, level, found, advice }: Finding): string {
   return `${level.padEnd(4)}  ${check.padEnd(9)}  ${found}${advice === null ? '' : `\n                 ${advice}`}`;
 }
 
-/** Most open files of this process; null: no limit, or unknown. */
+/** This process's limit on open files. Null if unlimited or unknown. */
 function openFilesLimit(): number | null {
   try {
     const limit = /^Max open files\s+(\S+)/m.exec(readFileSync('/proc/self/limits', 'utf8'))?.[1];

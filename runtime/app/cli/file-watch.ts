@@ -15,7 +15,7 @@ import { digestOfFile } from '../../events/pipeline/plugins/plugin-code.ts';
 
 /** Longer than an editor or compiler takes between two files. */
 const QUIET_MS = 200;
-/** As in Linux; more mean a loop. */
+/** Linux's limit. More links mean a loop. */
 const LINKS_MAX = 40;
 
 interface FileWatchOptions {

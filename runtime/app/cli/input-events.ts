@@ -125,7 +125,10 @@ export class EventCompleter {
   }
 }
 
-/** As `readInputEvents`, with complete events. @throws UsageError for an invalid event, after yielding those before it */
+/**
+ * Like `readInputEvents`, but completes the events. @throws UsageError for an invalid event, after yielding those
+ * before it
+ */
 export async function* readCompletedEvents(
   data: readonly string[],
   { source, ...options }: EventTextOptions & { readonly source: string },

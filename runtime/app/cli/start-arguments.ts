@@ -20,9 +20,9 @@ export interface StartOptions {
   readonly adminPort: number | undefined;
   /** For Kafka clients; numbered like `clientPort`. */
   readonly kafkaPort: number | undefined;
-  /** Of the schema registry. */
+  /** The schema registry's port. */
   readonly registryPort: number | undefined;
-  /** Of the web page. */
+  /** The web page's port. */
   readonly uiPort: number | undefined;
   readonly logFormat: LogFormat | undefined;
   readonly pipelines: boolean;

@@ -43,7 +43,9 @@ export async function runStartCommand(args: readonly string[]): Promise<number> 
   }
 }
 
-/** As one file where that is possible: it needs `require` for the modules that the rest of the process shares. */
+/**
+ * Loads it as one bundled file if possible. That needs `require` for the modules that the rest of the process shares.
+ */
 async function loadStart(): Promise<typeof import('./start.ts')> {
   if (process.features.require_module !== true || !isCurrentBundle(START_BUNDLE)) return await import('./start.ts');
   const { loadBundle } = createRequire(import.meta.url)('../../kit/load-bundle.cjs');

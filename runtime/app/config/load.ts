@@ -142,7 +142,7 @@ interface CheckedSource extends Pick<LoadedConfig, 'warnings' | 'file' | 'direct
   /** The same without the values of variables. */
   readonly written: Sections;
   readonly fileOrigin: string;
-  /** By ensemble key, if the place is known more exactly than `fileOrigin`. */
+  /** Origins by ensemble key, where they are more precise than `fileOrigin`. */
   readonly origins: Readonly<Record<string, string>>;
 }
 

@@ -24,7 +24,7 @@ interface Filled {
 
 const ANY_PLACEHOLDER = /(\$?)\$\{([^{}]*)\}/g;
 const ENV_PLACEHOLDER = /(\$?)\$\{(env:[^{}]*)\}/g;
-/** As a shell or cmd.exe writes a variable. It may also be a real password, so it is only warned of. */
+/** The variable syntax of a shell or cmd.exe. It could also be a real password, so it only causes a warning. */
 const OTHER_SYNTAX = /^(?:Bearer )?(?:\$[A-Z_][A-Z\d_]*|%[A-Z_][A-Z\d_]*%)$/;
 /** Lists of hosts, which are URLs in all but form. */
 const ADDRESS_KEYS = ['connect', 'brokers'];

@@ -1,4 +1,6 @@
-/** Parameters of several requests: places in a topic, filters for dead letters, events. */
+/**
+ * Parameters of several requests: positions in a topic, filters for dead letters, events.
+ */
 
 import type { EventInit } from '../../../core/events/envelope/envelope.ts';
 import type { RedriveFilter } from '../../../core/events/results/redrive.ts';

@@ -8,7 +8,7 @@ import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';
 import type { Handler } from '../../../core/hooks/steps.ts';
 import type { CommitFault } from './map-znodes.ts';
 
-/** Most faults that are still to occur. */
+/** The maximum number of pending faults. */
 export const FAULTS_MAX = 1000;
 
 /** The pipeline's handler throws or hangs. */

@@ -92,7 +92,7 @@ function codeOf(error: NonNullable<KafkaFailure['error']>): number {
   throw new RangeError(`error: expected a Kafka error code, or a name such as notLeaderOrFollower, found ${error}`);
 }
 
-/** Responses with this error wherever their API has a place for one. */
+/** Responses with this error wherever their API has an error field. */
 function failingHandlers(errorCode: number): ApiHandlers {
   const failed = ({ partitionIndex }: { readonly partitionIndex: number }) => ({ partitionIndex, errorCode });
   const nobody = { errorCode, nodeId: -1, host: '', port: -1 };

@@ -52,7 +52,7 @@ const DATA: readonly unknown[] = [{ a: [1, null] }, 'text', '', 0, false, null];
 
 type Check = (bench: Bench) => Promise<void>;
 
-/** By what has to hold. */
+/** The checks, by title. */
 export const CHECKS: Readonly<Record<string, Check>> = {
   'events arrive as they were published, once': async ({ open }) => {
     const topic = await open();
@@ -207,7 +207,7 @@ export const CHECKS: Readonly<Record<string, Check>> = {
   },
 };
 
-/** Checks that exactly these deliveries come again, to a topic that was opened again. */
+/** Checks that a reopened topic redelivers exactly these deliveries. */
 async function assertReturned(topic: Propagator, deliveries: readonly Delivery[]): Promise<void> {
   const returned = await takeUntilLast(topic, topic.subscribe('checks', 'start'));
   assert.deepEqual(idsOf(returned).sort(), idsOf(deliveries).sort());

@@ -18,7 +18,7 @@ import type { TestEnsembleOptions, TestSnapshot } from './options.ts';
 import { TestEnsemble } from './test-ensemble.ts';
 import type { TestBrokers } from './test-kafka.ts';
 
-/** Most spare threads; further ones are ended immediately. */
+/** The maximum number of spare threads. Extra ones are terminated immediately. */
 const SPARE_MAX = 6;
 /** After this time unused, spare threads are ended. */
 const IDLE_MS = 10_000;

@@ -86,7 +86,7 @@ export class TestClock {
   }
 
   /**
-   * Stops following the `VirtualClock`, so that the ensemble's time stands still. `TestEnsemble.close` calls it. Idempotent.
+   * Stops following the `VirtualClock`, which freezes the ensemble's time. `TestEnsemble.close` calls it. Idempotent.
    *
    * @example
    * const clock = new VirtualClock();

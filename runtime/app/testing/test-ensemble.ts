@@ -32,7 +32,9 @@ interface StartedWith {
 
 /** How long a replica may take to drain. */
 const RESTART_GRACE_MS = 10_000;
-/** Most requests to replicas until they have noticed a change, which they have once they have read earlier input. */
+/**
+ * The maximum number of polls until replicas have noticed a change. They notice it once they have read earlier input.
+ */
 const ATTEMPTS_MAX = 10_000;
 
 /** A running test ensemble. In the examples, `ensemble` has three replicas in memory, and `client` is one of its clients. */

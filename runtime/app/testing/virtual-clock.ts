@@ -11,14 +11,16 @@
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import type { Clock } from '../../../core/hooks/steps.ts';
 
-/** Most open waits; further ones are refused. */
+/** The maximum number of pending waits. More are rejected. */
 export const WAITS_MAX = 100_000;
-/** Most waits that end at one moment: more mean an endless loop of waits for 0 ms. */
+/** The maximum number of waits that are due at once. More mean an endless loop of 0 ms waits. */
 export const STOPS_MAX = 10_000;
 
-/** Most turns of the event loop with callbacks until the thread is idle. A generator yields 32 times per turn. */
+/**
+ * The maximum number of event loop turns with callbacks until the thread is idle. A generator yields 32 times per turn.
+ */
 const TURNS_MAX = 1000;
-/** Most turns that wait for files only; each takes at least a millisecond. */
+/** The maximum number of turns that only wait for files. Each takes at least a millisecond. */
 const FILE_TURNS_MAX = 10_000;
 
 interface Wait {

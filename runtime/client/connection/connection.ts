@@ -34,7 +34,10 @@ interface ConnectionListener {
   onHandshake(response: ConnectResponse): void;
   /** The reader is at a ReplyHeader; it and its bytes are lent for the call. @throws JuteError to end the connection */
   onFrame(reader: JuteReader): void;
-  /** A reply of more than `frameBytesMax`: the reader ends with its header, the rest is passed over. @throws JuteError alike */
+  /**
+   * A reply exceeds `frameBytesMax`. The reader holds only its header, and the rest is skipped. @throws JuteError to
+   * drop the connection
+   */
   onLongFrame(reader: JuteReader, claimedBytes: number): void;
   onDown(cause: Error): void;
 }
@@ -79,7 +82,7 @@ export class Connection {
     });
   }
 
-  /** As of the transport. */
+  /** See `Transport.tellsEnd`. */
   get tellsEnd(): boolean {
     return this.#transport.tellsEnd === true;
   }

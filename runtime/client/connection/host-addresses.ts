@@ -40,7 +40,7 @@ export class HostAddresses {
   }
 }
 
-/** As every program of this machine resolves names: by its files and its name service. */
+/** Resolves a name with the system resolver, including the hosts file. */
 async function systemLookUp(host: string): Promise<readonly string[]> {
   const { lookup } = await import('node:dns/promises');
   return (await lookup(host, { all: true })).map(({ address }) => address);

@@ -1,7 +1,7 @@
 /**
- * Looks for a server that takes writes while the client is connected to one that does not: asks the others in turn, by the
- * four-letter word `isro`, which answers `rw` or `ro`. The pause between two questions doubles from 100 ms to a minute, as
- * in ZooKeeper's client. One question is under way at most; found, it stops by itself.
+ * Looks for a writable server while the client is connected to a read-only one. It asks the others in turn with the
+ * four-letter word `isro`, which returns `rw` or `ro`. The delay between two probes doubles from 100 ms to a minute, as
+ * in ZooKeeper's client. One probe runs at a time, and the search stops when it finds a server.
  */
 
 import { nextDelayMs, type RetryPolicy } from '../../../core/kit/retry.ts';

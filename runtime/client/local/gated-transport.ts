@@ -17,7 +17,7 @@ interface LocalTreeProgress {
 
 const HELD_BYTES_MAX = 64 << 20;
 const LENGTH_SIZE = 4;
-/** Of a ReplyHeader: int xid; long zxid. */
+/** The zxid's offset in a ReplyHeader: int xid; long zxid. */
 const ZXID_AT = LENGTH_SIZE + 4;
 const HEADER_SIZE = ZXID_AT + 8;
 

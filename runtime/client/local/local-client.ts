@@ -124,7 +124,7 @@ export class LocalClient extends ObservableClient {
     this.#learn(scheme, auth);
   }
 
-  /** Of what a digest may open; other schemes are judged over the bus. */
+  /** Remembers digest identities for local ACL checks. Other schemes are checked over the bus. */
   #learn(scheme: string, auth: Data): void {
     const bytes = toBytes(auth);
     const algorithm = this.#observer.digestAlgorithm;

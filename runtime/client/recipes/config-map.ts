@@ -163,7 +163,7 @@ export class ConfigMap {
 
 const ABSENT = { value: undefined, version: -1, problem: null } as const;
 
-/** A key as the map reads it. A value that the schema refuses is reported, and the last valid one stays in force. */
+/** A key as the map reads it. A value that fails the schema is reported, and the last valid one stays in effect. */
 class FollowedEntry<Value> {
   readonly latest = new Latest<ConfigEntry<Value>>(ABSENT);
   readonly #schema: StandardSchema<unknown, Value>;

@@ -65,7 +65,7 @@ export interface Hold {
 }
 
 interface ZnodeHoldParts {
-  /** Of the znode, started; belongs to the hold from now on. */
+  /** A started watch on the znode. The hold takes ownership of it. */
   readonly watch: ZnodeWatch;
   readonly czxid: number;
   /** Removes the znode. */

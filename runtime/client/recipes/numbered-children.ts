@@ -17,7 +17,7 @@ export interface NumberedChildren {
   readonly czxids: Czxids;
 }
 
-/** Reads under way at once. */
+/** The maximum number of concurrent reads. */
 const READS_MAX = 500;
 /** A name with a GUID in it is given once, so its czxid stays what it is. */
 const GIVEN_ONCE = '_c_';

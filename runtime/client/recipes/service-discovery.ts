@@ -194,7 +194,7 @@ class Registered implements Registration {
 
   unregister(): Promise<void> {
     this.#isOver = true;
-    // A creation that is under way has to end before the znode can be removed.
+    // A pending creation must finish before the znode can be removed.
     this.#unregistering ??= this.#making
       .catch(() => undefined)
       .then(() => {

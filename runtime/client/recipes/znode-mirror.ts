@@ -212,7 +212,7 @@ export class ZnodeMirror {
     this.#unwatch(place);
   }
 
-  /** Forgets the znodes at and below a place, the deepest first; the place itself stays. */
+  /** Forgets the znodes at and below an entry, deepest first. The entry itself stays. */
   #clear(place: MirroredZnode): void {
     for (const name of place.children ?? []) {
       const child = this.#places.get(childOf(place.path, name));
@@ -225,7 +225,7 @@ export class ZnodeMirror {
   }
 
   #isStale(place: MirroredZnode): boolean {
-    // The mirror or this place was stopped during the read, which has set a watch.
+    // The mirror or this entry was stopped during the read, which has set a watch.
     if (this.#isOver || place.isDropped) this.#unwatch(place);
     return this.#isOver || place.isDropped;
   }

@@ -42,5 +42,5 @@ export interface VersionOptions extends WriteOptions {
   readonly version?: number | undefined;
 }
 
-/** As expected version: matches every version. */
+/** The expected version that matches any version. */
 export const ANY_VERSION = -1;

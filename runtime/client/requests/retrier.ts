@@ -39,7 +39,7 @@ export type RetryListener = (event: RetryEvent) => void;
 interface RetrierParts {
   readonly policy: RetryPolicy;
   readonly clock: Pick<SessionClock, 'nowMs' | 'startTimer' | 'random'>;
-  /** Most calls that are being repeated at a time. */
+  /** The maximum number of calls being retried at a time. */
   readonly callsMax: number;
   /** Calls when the session ends. @returns what takes that back */
   readonly onEnd: (listener: () => void) => () => void;

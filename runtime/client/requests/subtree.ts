@@ -12,7 +12,7 @@ import { unlessAbsent } from './unless-absent.ts';
 /** The sorted paths of each znode's children. Znodes without children are left out. */
 type Subtree = ReadonlyMap<string, readonly string[]>;
 
-/** Most requests under way at once. */
+/** The maximum number of requests in flight. */
 const WINDOW = 1000;
 
 /** @param watch  set on each znode's children @throws EnsembleError NO_NODE if the root does not exist; other failures of a read */

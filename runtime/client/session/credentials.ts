@@ -19,7 +19,7 @@ export interface Credential {
 type AuthSettlement = Settlement<void>;
 
 interface AddedOn {
-  /** Of the present connection; null without one. */
+  /** The writer of the current connection, or null while disconnected. */
   readonly writer: JuteWriter | null;
   readonly signal: AbortSignal | undefined;
 }
@@ -33,7 +33,7 @@ interface TrackedCredential extends Credential {
 
 export class Credentials {
   #known: TrackedCredential[];
-  /** Those sent on this connection and not answered, in order. */
+  /** The credentials sent on this connection that have no response yet, in order. */
   #unanswered: TrackedCredential[] = [];
 
   constructor(initial: readonly Credential[]) {
@@ -97,7 +97,7 @@ function settle(known: TrackedCredential, answer: (caller: AuthSettlement) => vo
   if (settlement !== null) answer(settlement);
 }
 
-/** The same settlement, which lets go of the caller's signal first. */
+/** Wraps a settlement so that it releases the caller's signal first. */
 function releasing({ resolve, reject }: AuthSettlement, release: () => void): AuthSettlement {
   return {
     resolve: () => {

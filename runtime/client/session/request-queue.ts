@@ -147,9 +147,9 @@ export class RequestQueue {
   }
 
   /**
-   * A connection has ended. A server closes the connection without an answer if a request is too large, by default if it
-   * has more than `JUTE_MAX_BUFFER` bytes. So if a longer request was the oldest one when this connection and one before it
-   * ended, it fails for good, because it would end every connection.
+   * A connection has ended. A server closes the connection without a response if a request is too large, by default if
+   * it has more than `JUTE_MAX_BUFFER` bytes. So if a longer request was the oldest one when this connection and one
+   * before it ended, it fails permanently, because it would end every connection.
    */
   blameOldest(): void {
     const oldest = this.#sent.peek();

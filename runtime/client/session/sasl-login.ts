@@ -16,7 +16,7 @@ export interface SaslCredentials {
   readonly password: string;
 }
 
-/** As other clients number the first requests of a connection; nothing else is under way. */
+/** The xid that other clients use for a connection's first request. Nothing else is in flight. */
 const XID = 1;
 const NOTHING = new Uint8Array(0);
 

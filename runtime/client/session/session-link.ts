@@ -72,7 +72,7 @@ export class SessionLink {
   readonly #listener: LinkListener;
   readonly #servers: ServerList;
   readonly #failures = new Map<string, string>();
-  /** Connections in a row on which nothing was answered; the present one counts until something is. */
+  /** Consecutive connections without any response. The current one counts until it gets a response. */
   #uselessCount = 0;
   #ticket: SessionTicket | null;
   /** The ticket is one server's own, made without a quorum: no other server knows it. */

@@ -1,7 +1,7 @@
 /**
- * Commits as observables: everything that happens to a place after a zxid, each commit once and in order, even after lost
- * connections and changes of leader. Threadkeeper's replicas report each commit. Servers of Apache ZooKeeper do not, so
- * with them the commits are computed from the states that can be read.
+ * Commits as observables: everything that happens to a path after a zxid, each commit once and in order, even after
+ * lost connections and changes of leader. Threadkeeper's replicas report each commit. Servers of Apache ZooKeeper do
+ * not, so with them the commits are computed from the states that can be read.
  *
  * Cold: each subscription starts at its own `since`. They complete when the client is closed. They error with COMPACTED
  * if the servers no longer have all commits after `since`, and with SESSION_EXPIRED when the session is lost. To continue

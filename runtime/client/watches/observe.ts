@@ -56,7 +56,7 @@ export function watchChildren(client: Client, path: string): Observable<Children
   });
 }
 
-/** The state of the session, the present one first. Completes after `lost` and `closed`; never errors. */
+/** The state of the session, the current one first. Completes after `lost` and `closed`; never errors. */
 export function watchState(client: Client): Observable<SessionState> {
   return new Observable((subscriber) => {
     const emit = (state: SessionState): void => {
@@ -84,13 +84,13 @@ function follow<State>(client: Client, path: string, followed: WatchedRead<State
   });
 }
 
-/** One subscription: at any moment either one read is under way or one watch is set. */
+/** One subscription: at any moment either one read is in flight or one watch is set. */
 class Follower<State> {
   readonly #client: Client;
   readonly #path: string;
   readonly #followed: WatchedRead<State>;
   readonly #subscriber: Subscriber<State>;
-  /** Of the last state emitted; undefined before the first. */
+  /** The zxid of the last state emitted. Undefined before the first. */
   #lastZxid: number | null | undefined = undefined;
   #isStopped = false;
 

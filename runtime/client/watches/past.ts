@@ -131,7 +131,7 @@ export class PastHandle extends SessionHandle implements Past {
     for (let after: string | null = null, isLast = false; !isLast; ) {
       const question: HistoryQuestion = { type: 'diff', from, to, path: this.#toServer(path), after };
       const page: AnswerTo<'diff'> = await this.#askPast(question, path, options);
-      // The first page fixes the zxid of the present, and the next pages use it.
+      // The first page fixes the current zxid, and the next pages use it.
       to = page.to;
       // Otherwise a server whose pages do not advance would cause an endless loop.
       isLast = page.isLast || page.after === null || (after !== null && page.after <= after);

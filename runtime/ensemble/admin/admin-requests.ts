@@ -1,9 +1,10 @@
 /**
  * The requests that a running process answers, by name: what each takes, and how it is answered.
  *
- * Parameters are described by fields (core/kit/fields.ts), from which the checks, the types and the description for other programs
- * come. An answer is one value, or a stream of pieces. A stream is pulled: the next piece is asked for once the asker's socket has
- * taken the last one, and `signal` aborts when the asker has gone. Groups of requests have a file each and are joined here.
+ * Parameters are described by fields (core/kit/fields.ts), which provide the validation, the types and the API
+ * description. A response is one value or a stream of chunks. Streams are pull-based: the next chunk is requested once
+ * the client's socket has taken the last one, and `signal` aborts when the client disconnects. Each group of requests
+ * has its own file, and they are combined here.
  */
 
 import { problemOf } from '../../../core/kit/config-problems.ts';

@@ -36,7 +36,7 @@ export class ClientMemory {
     const arriving = counted(user.arrivingBytes);
     this.#handshakes.hold(user, user.hasSession ? 0 : arriving);
     this.#requests.hold(user, user.hasSession ? arriving : 0);
-    // A socket reports no drain after a short rest, which would then count for good.
+    // A socket emits no drain event for a small remainder, which would otherwise count forever.
     this.#replies.hold(user, user.unreadBytes > 64 << 10 ? user.unreadBytes : 0);
   }
 

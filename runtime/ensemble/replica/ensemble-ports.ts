@@ -1,4 +1,6 @@
-/** The ports and addresses of an ensemble: those that its configuration asks for, and those that clients are told. */
+/**
+ * An ensemble's ports and addresses: the configured ones, and those advertised to clients.
+ */
 
 import { hostname } from 'node:os';
 import type { EnsembleMember } from '../../../core/ensemble/server/ensemble-config.ts';
@@ -81,7 +83,7 @@ interface MemberAddress {
   readonly host: string;
   /** null: not known yet. */
   readonly port: number | null;
-  /** Whether clients are told this address. Default true. */
+  /** Whether this address is advertised to clients. Default true. */
   readonly isAdvertised?: boolean;
 }
 

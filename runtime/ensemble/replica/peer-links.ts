@@ -40,7 +40,7 @@ interface PeerLink {
 export class PeerLinks {
   readonly #listener: PeerLinksListener;
   readonly #links = new Map<PeerId, PeerLink>();
-  /** The same links, the one that was heard last first. */
+  /** The same links, most recently active first. */
   #byLastHeard: PeerLink[] = [];
   #turn = 0;
   #timer: NodeJS.Timeout | undefined;
@@ -90,9 +90,9 @@ export class PeerLinks {
   }
 
   /**
-   * Ends a turn, and posts what was sent. Proposals alone go at once to `neededCount` peers, those that were heard last, and to all that
-   * were heard in this turn. The others get them together with the commit: a single write then wakes their threads once, and their
-   * disks leave the way to those that the client waits for.
+   * Ends a turn, and posts what was sent. Proposals without a commit go immediately to the `neededCount` most recently
+   * active peers, and to all that were active in this turn. The others get them together with the commit. A single
+   * write then wakes their threads only once, and their disk syncs don't compete with those that the client waits for.
    */
   flush(neededCount: number): void {
     let holds = false;

@@ -1,6 +1,6 @@
 /**
  * Finds threads that hang: each thread increments a counter in shared memory whenever it makes progress, its pulse. If
- * the pulse stops for `timeoutMs` of effective time, the thread is in an endless loop, or asleep for good.
+ * the pulse stops for `timeoutMs` of effective time, the thread is in an endless loop, or blocked forever.
  *
  * Effective time is time in which the thread could have made progress: it ran, or slept with nothing to keep it from
  * running. Time spent waiting for a processor, or for a suspended process to continue, does not count.
@@ -37,7 +37,7 @@ interface PulseMonitorOptions {
   readonly timeoutMs: number;
   /** Asked at each check of a hanging thread; while false, `onHanging` waits. Default: true. */
   readonly mayEnd?: (index: number) => boolean;
-  /** The thread hangs. Called once; call `watch` again when a new thread has taken its place. */
+  /** The thread hangs. Called once; call `watch` again when a new thread has replaced it. */
   readonly onHanging: (index: number) => void;
   /** For tests. */
   readonly measure?: (thread: number) => EffectiveTime;

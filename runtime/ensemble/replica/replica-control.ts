@@ -24,7 +24,7 @@ type Calls = Pick<
   | 'expire'
 >;
 
-/** Ephemeral znodes that are told of each session. */
+/** How many ephemeral znodes are reported per session. */
 const EPHEMERALS_MAX = 20;
 
 /** @param service  the service on this thread; null while it has none */

@@ -11,7 +11,7 @@ export interface NamedFile {
   readonly path: string;
   /** The first zxid of a log; the last one of a snapshot when its writing began. */
   readonly zxid: Zxid;
-  /** Of a snapshot. */
+  /** For snapshots only. */
   readonly compression: Compression;
 }
 

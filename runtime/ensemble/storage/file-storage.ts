@@ -97,8 +97,8 @@ function recoverAndReport(storage: ReplicaStorage, log: Log): RecoveredState {
 }
 
 /**
- * As ZooKeeper's DatadirCleanupManager. Does nothing for null (after each snapshot) and 0 (never). The timer ends with
- * its thread.
+ * Like ZooKeeper's DatadirCleanupManager. Does nothing for null (after each snapshot) and 0 (never). The timer ends
+ * with its thread.
  */
 function purgeEvery(hours: number | null, storage: ReplicaStorage): void {
   if (hours === null || hours === 0) return;

@@ -24,7 +24,7 @@ type AskedPartition = FetchRequest['topics'][number]['partitions'][number];
 type FetchResponse = ResponseOf<typeof apis.fetch> & MaybeBorrowing;
 type PartitionAnswer = NonNullable<NonNullable<FetchResponse['responses']>[number]['partitions']>[number];
 
-/** Of one answer, as in Kafka (`fetch.max.bytes` of a broker). */
+/** The size limit of one response, as in Kafka (a broker's `fetch.max.bytes`). */
 const ANSWER_BYTES_MAX = 55 << 20;
 const READ_COMMITTED = 1;
 

@@ -2,10 +2,11 @@
  * Copies the journals of stopped owners into the segments, syncs those, and removes the journals. It comes before any of their
  * partitions is opened again.
  *
- * A piece has the bytes that its owner wrote to that place, and they never change while the segment grows. So a replay may be interrupted
- * and repeated, and the order does not matter. What lies before a later segment or a snapshot of the producers was synced, and may have been
- * compacted since: it is left alone. The checkpoint cannot tell that, because compaction takes a segment out of it for a moment.
- * Nor does a replaced owner's piece count: its successor has synced what it found, and may have a new file of the same name.
+ * A piece has the bytes that its owner wrote to that position, and they never change while the segment grows. So a
+ * replay may be interrupted and repeated, and the order does not matter. What lies before a later segment or a snapshot
+ * of the producers was synced, and may have been compacted since: it is left alone. The checkpoint cannot tell that,
+ * because compaction takes a segment out of it for a moment. Nor does a replaced owner's piece count: its successor has
+ * synced what it found, and may have a new file of the same name.
  *
  * Pieces that a segment does not take are held back in a journal of their partition, so that only this partition waits for them.
  */
@@ -30,7 +31,7 @@ import { settled } from '../storage/partition/group-sync.ts';
 import { PartitionFiles } from '../storage/partition/partition-files.ts';
 
 export interface JournalReplayOptions {
-  /** Of the topics. */
+  /** The directory of the topics. */
   readonly directory: string;
   readonly files: FileSystem;
   readonly warn: (text: string) => void;
@@ -95,7 +96,7 @@ async function replayFile(
       const [{ topic, partition, baseOffset }] = ofSegment;
       const segment = `${topic}/${partition}/${offsetFileName(baseOffset, 'log')}`;
       const error = new Error(`journal ${path} cannot be replayed into ${segment}: ${String(cause)}`, { cause });
-      // An error of the system, which is no event's fault.
+      // A system error, which is not the event's fault.
       onFailed(ofSegment, Object.assign(error, { syscall: 'write' }));
     });
   }

@@ -43,7 +43,7 @@ export interface DoorOptions {
   /** The current owner, which may be replaced, or null while there is no owner. */
   readonly owner: () => DataOwner | null;
   readonly log: Log;
-  /** For tests: stands before whatever serves a request. */
+  /** For tests: wraps the request handler. */
   readonly intercept?: ((serve: ServeRequest) => ServeRequest) | undefined;
 }
 

@@ -18,7 +18,7 @@
  *       moved             int handle · long start · long stable · boolean isSpaced      see `ExtentReport`
  *       lost              int handle · long first · long next · string message         see `Loss`
  *
- * A frame that does not decode is a bug of ours, and ends the link.
+ * A frame that does not decode is our bug, and closes the link.
  */
 
 import type { JuteReader } from '../../../core/kit/jute-reader.ts';

@@ -14,13 +14,13 @@ type DescribedProducers = ResponseOf<typeof apis.describeProducers>['topics'][nu
 type DescribedProducer = NonNullable<DescribedProducers['activeProducers']>[number];
 type Markers = RequestOf<typeof apis.writeTxnMarkers>['markers'][number];
 
-/** Of ListOffsets, instead of a time. -4 to -6 concern tiered storage (KIP-405). */
+/** A special ListOffsets timestamp. -4 to -6 are for tiered storage (KIP-405). */
 const LATEST = -1;
 const EARLIEST = -2;
 const MAX_TIMESTAMP = -3;
 const EARLIEST_LOCAL = -4;
 const READ_COMMITTED = 1;
-/** Of DeleteRecords: all that readers may see. */
+/** In DeleteRecords: everything that readers can see. */
 const HIGH_WATERMARK = -1;
 
 interface OwnersPartitions extends PartitionLookup {

@@ -139,7 +139,7 @@ export class OwnerService {
     }
   }
 
-  /** A bug of ours, or a disk that fails: ends the link, so that the partitions move to another owner. */
+  /** Handles a bug or a failing disk by closing the link, so that the partitions move to another owner. */
   #fail(error: unknown): void {
     this.#options.warn(`the owner of partitions has failed: ${error instanceof Error ? error.stack : String(error)}`);
     this.#link.close();

@@ -9,7 +9,7 @@ export interface HomeOptions {
   readonly topic: string;
   readonly topicId: string;
   readonly partition: number;
-  /** Of this owner. */
+  /** This owner's epoch. */
   readonly epoch: number;
   readonly log: PartitionLog;
   /** Whether a sync takes time. If not, answers need not wait for a round of syncs. */
@@ -63,7 +63,10 @@ export class PartitionHome implements SyncedPartition {
     if (!this.#isClosed) this.news.onMoved();
   }
 
-  /** Called when readers may see more, or the partition is closed. @returns how to stop that */
+  /**
+   * Calls the listener when readers can see more, or the partition closes. @returns a function that removes the
+   * listener
+   */
   watch(listener: () => void): () => void {
     this.#watchers.add(listener);
     return () => this.#watchers.delete(listener);

@@ -45,7 +45,7 @@ export class PartitionPins {
   readonly #pinnings = new Set<Pinning>();
 
   /**
-   * Notes the present state of the partitions.
+   * Records the current state of the partitions.
    * @returns a function that pins their files with names that begin with `prefix`. Call it in the same turn, or never
    */
   note(homes: readonly PartitionHome[]): (prefix: string) => Promise<readonly PinnedPartition[]> {

@@ -27,7 +27,7 @@ const READY_MAX = 4;
 export class ReadAhead {
   readonly #ready = new Map<PartitionHome, ReadyBatches>();
 
-  /** What was read for this place; null: nothing. The memory is the caller's now. */
+  /** Returns what was read ahead for this request, or null. The caller now owns the memory. */
   take(place: PartitionRead): Pick<ReadyBatches, 'result' | 'memory'> | null {
     const ready = this.#ready.get(place.home);
     const isThere =
@@ -63,7 +63,7 @@ export class ReadAhead {
     this.#ready.delete(home);
   }
 
-  /** Drops what nobody has asked for since the last call. */
+  /** Drops whatever was not requested since the last call. */
   dropUnused(): void {
     for (const ready of this.#ready.values()) {
       if (ready.isOld) this.forget(ready.home);

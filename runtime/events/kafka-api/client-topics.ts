@@ -7,7 +7,7 @@ import type { EventLog } from '../topics/event-log.ts';
 import type { TopicLog } from '../topics/topic-log.ts';
 
 interface ClientTopicsOptions {
-  /** Of a new topic, unless the client names a number. */
+  /** The partition count of a new topic, unless the client specifies one. */
   readonly partitions: number;
   readonly isInMemory: (topic: string) => boolean;
 }

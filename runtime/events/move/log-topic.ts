@@ -51,7 +51,7 @@ export class LogTopic implements MoveSide {
 export class LogTarget extends LogTopic implements MoveTarget {
   readonly #log: EventLog;
   readonly #intake: TopicIntake;
-  /** Of the topic that is copied, for events that name their place. */
+  /** The name of the source topic, for events that refer to their position. */
   readonly #from: string;
 
   constructor(log: EventLog, intake: TopicIntake, from: string) {

@@ -29,7 +29,7 @@ export interface CopiedRecords {
 }
 
 export interface MoveTarget extends MoveSide {
-  /** By partition, the offset of the source from which on nothing is copied. */
+  /** For each partition, the first source offset that has not been copied. */
   readonly places: readonly number[];
   /** At most one of each partition; all or none, also when the process ends in the middle. */
   append(copied: readonly CopiedRecords[]): Promise<void>;

@@ -20,7 +20,7 @@ import {
 } from '../../../core/events/move/moved-records.ts';
 import type { CopiedRecords, MovedGroup, MoveSide, MoveTarget } from './move-sides.ts';
 
-/** Of one partition in one transaction, unless a single record is larger: a batch of Kafka holds it. */
+/** The size limit per partition and transaction, unless a single record is larger. It fits into one Kafka batch. */
 const SLICE_BYTES = 512 << 10;
 /** Between the first record of a slice and any other. The client package writes distances of 2^31 ms and more wrongly. */
 const SLICE_SPAN_MS = 2 ** 31 - 1;
@@ -42,7 +42,7 @@ export interface MoveReport {
   readonly from: string;
   readonly to: string;
   readonly partitions: number;
-  /** By this run. */
+  /** Copied by this run. */
   readonly copied: number;
   /** Found on both sides, the same. */
   readonly events: number;
@@ -50,7 +50,7 @@ export interface MoveReport {
   readonly checksum: string;
   /** Not in the copy: its topic is set to delete them. */
   readonly deletedThere: number;
-  /** That came in meanwhile and are not copied yet, in offsets. */
+  /** How many offsets arrived in the meantime and are not copied yet. */
   readonly behind: number;
   readonly groups: readonly GroupOutcome[];
 }
@@ -147,7 +147,7 @@ async function* slicesOf(
   if (records.length > 0) yield { partition, records };
 }
 
-/** Walks through a partition of both sides at once, and finds the groups' places on the way. */
+/** Walks through a partition of both sides at once, and finds the groups' positions on the way. */
 class Comparison {
   readonly #options: MoveOptions;
   readonly #groups: readonly MovedGroup[];

@@ -1,5 +1,6 @@
 /**
- * Ends the flow of all pipelines, whose generators were told to end. Everything that a handler has finished is committed.
+ * Stops all pipelines after their generators have been signalled to stop. Everything that a handler has finished is
+ * committed.
  *
  * Pipelines that keep their backlog start nothing new. The others handle theirs, and then what the first have emitted to them.
  */

@@ -118,7 +118,7 @@ export class Pipeline {
     return this.#stages;
   }
 
-  /** Installs stages. Null leaves the present stage in place. */
+  /** Installs stages. Null leaves the current stage in place. */
   take({ source, sink }: Stages, topic = this.#topic): void {
     this.#stages = { source: source ?? this.#stages.source, sink: sink ?? this.#stages.sink };
     this.#topic = topic;
@@ -218,7 +218,8 @@ export class Pipeline {
   }
 
   /**
-   * Handles the backlog for the last time: the generator was told to end, and is waited for too. A paused pipeline stays paused.
+   * Handles the backlog for the last time, and waits for the generator, which has been signalled to stop. A paused
+   * pipeline stays paused.
    * @returns whether that took no longer than `late` allows
    */
   async drainForGood(late: AbortSignal, boundMs: number): Promise<boolean> {
@@ -333,7 +334,7 @@ export class Pipeline {
     };
   }
 
-  /** Of the present stages and of those before them. */
+  /** The counts of the current stages plus all earlier ones. */
   #counts(): Counts {
     const source = this.#source === null ? NO_COUNTS : sourceCounts(this.#source);
     return sum(sum(this.#past, source), this.#sink === null ? NO_COUNTS : sinkCounts(this.#sink));

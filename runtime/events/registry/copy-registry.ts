@@ -124,7 +124,7 @@ function modePath(subject: string): string {
   return `/mode/${encodeURIComponent(subject)}`;
 }
 
-/** The level in force, also where it comes from the registry's default: the target's own default stays. */
+/** Copies the effective level, even if it comes from the registry's default. The target's own default is unchanged. */
 async function copyLevel(from: RegistryApi, to: RegistryApi, subject: string): Promise<void> {
   const path = `/config/${encodeURIComponent(subject)}`;
   const levelAt = async (api: RegistryApi) =>

@@ -60,7 +60,7 @@ interface Call extends Visibility {
   readonly flag: (name: string) => boolean;
 }
 
-/** Gets the parts of the path that stand for `*`. */
+/** Gets the parts of the path that match `*`. */
 type Route = (call: Call, ...parts: string[]) => unknown;
 
 const ROUTES: Readonly<Record<string, Readonly<Record<string, Route>>>> = {
@@ -186,7 +186,7 @@ function listSchemas(call: Call): Promise<unknown> {
   return Promise.all(pageOf(call, chosen).map((one) => showVersion(call, one.subject, one)));
 }
 
-/** `:*:` stands for all contexts, and there is only one. */
+/** `:*:` means all contexts, and there is only one. */
 function hasPrefix({ query }: Call, subject: string): boolean {
   return subject.startsWith((query.get('subjectPrefix') ?? '').replace(/^:[*.]:/, ''));
 }

@@ -10,7 +10,7 @@ import { parseSchema } from './parse-schema.ts';
 import type { RegistryApi } from './registry-api.ts';
 
 const FRESH_MS = 1000;
-/** Of each kind of answer. The oldest is forgotten first. */
+/** The cache size for each kind of response. The oldest entry is evicted first. */
 const REMEMBERED_MAX = 1000;
 
 const { subjectNotFound, versionNotFound, schemaNotFound, invalidSchema, invalidRuleSet } = REGISTRY_CODES;

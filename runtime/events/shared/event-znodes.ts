@@ -1,6 +1,6 @@
 /**
- * The tree as the event log uses it: it creates parents, commits exactly once (`commitOnce`), and waits while the ensemble
- * is away, until `signal` ends that.
+ * The tree as the event log uses it: it creates parents, commits exactly once (`commitOnce`), and waits while the
+ * ensemble is unavailable, until `signal` aborts.
  */
 
 import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';

@@ -52,7 +52,7 @@ export function namedLog(log: PluginLog, name: string): PluginLog {
   return new NamedLog(write, [name]);
 }
 
-/** Most causes counted separately; all others count as one. */
+/** The maximum number of causes counted separately. All others count as one. */
 const CAUSES_MAX = 100;
 
 /**

@@ -25,9 +25,12 @@ import { type Admission, DuplicateFilter } from './produce/repetitions.ts';
 import type { PreparedPart } from './transactions/prepared-part.ts';
 import type { Transactions } from './transactions/transactions.ts';
 
-/** Most events of one call, so that no call waits long for another. */
+/** The maximum number of events per call, so that no call waits long for another. */
 export const PUBLISH_EVENTS_MAX = 4096;
-/** Most bytes of a call that one partition gets at once, unless a single event is larger: one batch has to hold them. */
+/**
+ * The maximum bytes of a call that one partition gets at once, unless a single event is larger. They must fit into one
+ * batch.
+ */
 const SHARE_BYTES = 4 << 20;
 
 export interface TopicLogOptions {

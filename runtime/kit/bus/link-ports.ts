@@ -6,9 +6,9 @@ import { MessageChannel, type MessagePort } from 'node:worker_threads';
 export const HEAD_SIZE = 4;
 
 /**
- * The two ends of a new link, to be handed to two threads. Each end has a batch queued from the start. Otherwise, if its peer
- * died before it had a listener, the event 'close' would be lost, and the link would seem up forever. With a batch in the
- * queue, 'close' waits until the port is read.
+ * The two ends of a new link, to be transferred to two threads. Each end has a batch queued from the start. Otherwise,
+ * if its peer died before it had a listener, the event 'close' would be lost, and the link would seem up forever. With
+ * a batch in the queue, 'close' waits until the port is read.
  */
 export function makeLinkPorts(): { readonly port1: MessagePort; readonly port2: MessagePort } {
   const { port1, port2 } = new MessageChannel();

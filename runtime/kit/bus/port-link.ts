@@ -4,9 +4,9 @@
  *     batch   uint32 bytes taken so far (modulo 2^32) · frame …
  *     frame   uint32 length · bytes
  *
- * Back-pressure by credit: each end reports how many bytes of batches it has taken, in the head of the next batch
- * that it sends, or in one without frames once a quarter of the window is unreported. At most `windowBytes` are under way, or less
- * than a quarter of that and one batch; the rest gathers here, bounded by `queueBytesMax`.
+ * Back-pressure by credit: each end reports how many bytes of batches it has taken, in the head of the next batch that
+ * it sends, or in one without frames once a quarter of the window is unreported. At most `windowBytes` are in flight,
+ * or less than a quarter of that and one batch; the rest gathers here, bounded by `queueBytesMax`.
  *
  * The end of a thread is noticed: a port emits 'close' on this side when the thread that holds the other side exits, throws or is
  * terminated (1 to 5 ms later, after all that it had posted), so no timeout is needed. A frozen thread is only
@@ -30,7 +30,7 @@ import {
 const LENGTH_SIZE = 4;
 /** Smaller batches are posted as Latin-1 text: an ArrayBuffer on each side costs more than the copies. */
 const TEXT_BYTES = 2 << 10;
-/** From this size on a batch's memory is handed over instead of cloned by the port: below, the clone is the cheaper. */
+/** At this size, a batch's memory is transferred instead of cloned. Below it, cloning is cheaper. */
 const TRANSFER_BYTES = 16 << 10;
 /** At this size, a batch is sent without waiting for `flush`, so the peer can start while this thread continues. */
 const FULL_BYTES = 64 << 10;
@@ -54,7 +54,7 @@ class PortLink implements Link {
   /** Bytes posted and bytes of them that the peer has taken, since the beginning. */
   #posted = 0;
   #taken = 0;
-  /** Bytes received and taken here, and how much of that the peer has been told. */
+  /** Bytes received and consumed here, and how much of that has been reported to the peer. */
   #received = 0;
   #told = 0;
   #paused = false;
@@ -248,7 +248,7 @@ class PortLink implements Link {
   }
 
   #onTaken(count: number): void {
-    // Totals grow beyond 32 bits and only their lower half is told; less than 2^32 is ever under way.
+    // Totals exceed 32 bits, and only their lower half is reported. Less than 2^32 bytes are ever in flight.
     this.#taken += (count - (this.#taken % 2 ** 32) + 2 ** 32) % 2 ** 32;
     if (this.#waiting.length > 0) this.#sendWaiting();
     if (this.#wasFull && this.queuedBytes <= this.#options.writableBytes / 2) {

@@ -80,7 +80,7 @@ export type Reattachment =
 
 export type Operation =
   | Request
-  /** closeSession; then whoever asks for the session is refused, and a new one takes its place. */
+  /** closeSession. Attempts to resume the session are then rejected, and a new one replaces it. */
   | { readonly op: 'close' }
   | { readonly op: 'reattach'; readonly how: Reattachment; readonly timeoutMs: number };
 

@@ -2,8 +2,9 @@
  * The words that sequences are made of: few and short paths, so that requests meet each other, and for every argument the
  * values at which a server might go wrong.
  *
- * Names come in families. Whoever is a, b or c lets the world read it. `h` (hidden) may have any ACL. `p` (persistent) is
- * where addWatch goes. Against Apache 3.8, which handles both differently, the families are kept apart (known-differences.ts).
+ * Names come in families. `a`, `b` and `c` are readable by everyone. `h` (hidden) may have any ACL. `p` (persistent) is
+ * where addWatch goes. Against Apache 3.8, which handles both differently, the families are kept apart
+ * (known-differences.ts).
  */
 import { type Acl, OPEN_ACL } from '../../../core/ensemble/jute/acl.ts';
 import type { Prng } from '../../simulation/prng.ts';

@@ -44,7 +44,7 @@ export class WireSession {
     this.#timeoutMs = timeoutMs;
     this.id = NO_SESSION;
     this.#password = new Uint8Array(16);
-    // A client that starts anew has seen nothing.
+    // A new client has seen nothing.
     this.lastZxidSeen = 0;
     await this.#connect({ timeoutMs });
   }

@@ -43,7 +43,7 @@ export class LastingWatches {
     if (!this.has(kind, path)) this.#watches.set(`${kind} ${path}`, { kind, path, next: model.changesThrough(zxid) });
   }
 
-  /** Set anew on another connection. */
+  /** Sets it again on another connection. */
   renew(kind: LastingKind, path: string, zxid: number, model: Model): void {
     this.remove(kind, path);
     this.add(kind, path, zxid, model);
@@ -54,7 +54,7 @@ export class LastingWatches {
     return this.#watches.delete(`${kind} ${path}`);
   }
 
-  /** Whoever expects this event as the next one has been told. @returns the kinds of those */
+  /** Notifies the watches that expect this event next. @returns their kinds */
   onEvent(event: { type: number; path: string; zxid: number }, model: Model): LastingKind[] {
     const told: LastingKind[] = [];
     for (const watch of this.#watches.values()) {

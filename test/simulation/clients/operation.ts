@@ -25,7 +25,7 @@ export interface Operation {
   /** Null while nothing has come; stays null when the connection is lost first. */
   reply: Reply | null;
   isUnknown: boolean;
-  /** The session has been attached anew since, and by then this had not been decided: now it must not be any more. */
+  /** The session has reattached since, while this was undecided. It must not be applied any more. */
   isLeftBehind: boolean;
   /** Writes: where the committed history has it. */
   zxid: Zxid | null;

@@ -22,7 +22,7 @@ export class FaultSchedule {
     this.#next();
   }
 
-  /** No more faults, and the end of all there are; whoever is down is started. */
+  /** Stops injecting faults, ends the current ones, and restarts every server that is down. */
   stop(): void {
     this.#isRunning = false;
     for (const end of this.#endings) end();

@@ -1,7 +1,7 @@
 /**
- * One who wants a lock or leadership, over and over, and while he has it writes to what it guards: with the recipe and the
- * client that ship. The one who writes may be another process than the one that holds, with a session of his own, and may
- * not heed the hold's signal: so lost holders go on writing, and only the token stands between them and the next holder.
+ * A contender that repeatedly acquires a lock or leadership and writes to the guarded data, using the real recipe and
+ * client. The writer may be a different process than the holder, with its own session, and may ignore the hold's
+ * signal. So lost holders keep writing, and only the token protects the next holder.
  */
 
 import { invariant } from '../../../core/kit/assert.ts';

@@ -127,8 +127,8 @@ export function settle<Servers extends SuiteServers>(
 }
 
 /**
- * Takes a session over and closes it, until servers refuse it. Once may not do: whoever has lost his connection to the rival
- * tries at once to take it back, and is faster now and then than the rival's close, which then ends nothing.
+ * Takes a session over and closes it, until servers reject it. Once may not be enough: the displaced client immediately
+ * tries to take it back, and sometimes beats the close, which then has no effect.
  */
 async function takeOverAndClose({ session }: ObservableClient, open: SuiteContext['open']): Promise<void> {
   assert.ok(session);

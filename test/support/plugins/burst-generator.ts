@@ -17,7 +17,7 @@ export default defineGenerator({
   async *generate({ count, keys, bytes }) {
     for (let index = 0; index < count; index += 1) {
       counts.yielded += 1;
-      // Made anew each time, so that events share no memory.
+      // Created each time, so that events share no memory.
       const ballast = bytes === 0 ? {} : { ballast: String(index).padEnd(bytes, '.') };
       yield { type: 'burst', id: String(index), partitionkey: `k${index % keys}`, data: { index, ...ballast } };
     }

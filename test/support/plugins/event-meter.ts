@@ -1,4 +1,6 @@
-/** Tells whoever measures, on the main thread, of each batch that was handled. */
+/**
+ * Reports each handled batch to the measuring code on the main thread.
+ */
 
 import type { CloudEvent, Plugin } from 'threadkeeper/plugin';
 

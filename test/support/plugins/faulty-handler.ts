@@ -1,8 +1,8 @@
 /**
- * A handler that does what each event's data says: `ok`, `throw`, `hang`, `eat` (memory), `exit`, `nonsense`, `never` (a
- * failure that no attempt can mend), `leak` (8 MiB outside the heap that nobody gives back), `late` (answers after 300 ms),
- * `wait` (for its signal), `deaf` (waits for ever), `stray` (leaves a rejected promise), `nothing` (has no effect).
- * What it handles it counts by key, and shows which threads were at it.
+ * A handler that does what each event's data says: `ok`, `throw`, `hang`, `eat` (memory), `exit`, `nonsense`, `never`
+ * (a failure that no attempt can fix), `leak` (8 MiB outside the heap that nobody gives back), `late` (answers after
+ * 300 ms), `wait` (for its signal), `deaf` (waits for ever), `stray` (leaves a rejected promise), `nothing` (has no
+ * effect). What it handles it counts by key, and shows which threads were at it.
  */
 
 import { setTimeout as wait } from 'node:timers/promises';

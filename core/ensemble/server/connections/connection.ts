@@ -78,7 +78,7 @@ export class Connection implements Watcher {
   ignoresInput = false;
   /** A setWatches or follow in progress; later requests wait for it. */
   catchUp: CatchUp | null = null;
-  /** The places that the client follows, by its ids. */
+  /** The paths that the client follows, by their ids. */
   readonly followedPlaces = new Map<number, CommitFollower>();
   /** Why the connection was closed, for the log; null if it ended normally. */
   fault: string | null = null;

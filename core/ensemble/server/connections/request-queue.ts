@@ -57,7 +57,7 @@ export interface PendingRequest {
   isInFlight: boolean;
   /** A sync whose SYNC has arrived. */
   isReleased: boolean;
-  /** By the monotonic clock of the turn. */
+  /** On the monotonic clock of the turn. */
   readonly receivedMs: number;
 }
 

@@ -1,10 +1,10 @@
 /**
  * The leader's view of all sessions: timeout, owner and time of expiry (SessionTrackerImpl, ExpiryQueue). Sessions
- * expire in buckets of one tick, so a session lives between `timeout` and `timeout + tick` after its last sign of life.
+ * expire in buckets of one tick, so a session lives between `timeout` and `timeout + tick` after it was last active.
  *
- * Only time that the leader spent listening counts. If its thread or machine stands still, that counts as one tick,
- * because the pings of that time are still unread in its sockets. A new leader starts from the tree's session table,
- * which extends every session.
+ * Only time that the leader spent listening counts. If its thread or machine stalls, that counts as one tick, because
+ * the pings of that time are still unread in its sockets. A new leader starts from the tree's session table, which
+ * extends every session.
  */
 
 import { type PeerId, type SessionId, SessionMap } from '../../../kit/ids.ts';
@@ -31,7 +31,7 @@ interface TrackedSession {
 interface TrackerOptions {
   /** Width of a bucket, milliseconds. */
   readonly tickMs: number;
-  /** The longest time between two calls of `onClock`, unless everything stands still. */
+  /** The longest time between two calls of `onClock`, unless the process stalls. */
   readonly clockIntervalMs: number;
   readonly nowMs: number;
 }

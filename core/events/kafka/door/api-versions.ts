@@ -11,7 +11,7 @@ import { KafkaErrorCode } from '../error-code.ts';
 type ApiVersionRange = Pick<Api, 'key' | 'lowest' | 'highest'>;
 type ApiVersionsResponse = ResponseOf<typeof apis.apiVersions>;
 
-/** Whom a client can reach here. */
+/** Identifies the broker that a client reaches here. */
 interface BrokerIdentity {
   readonly clusterId: string;
   readonly broker: number;

@@ -1,7 +1,7 @@
 /**
  * Kafka's configs of topics, and of brokers: all that Kafka 4 knows of a topic, with its defaults, as clients read, copy and compare them.
  *
- * Those that mean a setting of ours change that setting (`TopicSettings`), and show it. The others are kept in
+ * Configs that map to one of our settings (`TopicSettings`) change and show that setting. The others are stored in
  * `kafkaConfigs`, and reported as they were set. Source: org.apache.kafka.storage.internals.log.LogConfig.
  */
 
@@ -19,7 +19,7 @@ interface ConfigKind {
   readonly isValue: (text: string) => boolean;
 }
 
-/** The setting of ours that a config means. */
+/** The setting that a config maps to. */
 interface Meaning {
   readonly show: (settings: TopicSettings) => string;
   readonly apply: (value: string) => Partial<TopicSettings>;
@@ -76,10 +76,10 @@ const listOf = (expected: string, pattern: RegExp): ConfigKind => ({
 });
 const throttled = listOf('a list of partition:replica, or *', /^(\*|\d+:\d+)$/);
 
-/** A number for which -1 stands for no limit, null in our settings. */
+/** A number where -1 means no limit, which is null in our settings. */
 const unlessNegative = (key: 'retentionMs' | 'retentionBytes'): Meaning => ({
   show: (settings) => String(settings[key] ?? -1),
-  // Our settings begin at 1. Less is no time at all, and no bytes.
+  // Our settings start at 1, which is as good as zero milliseconds or bytes.
   apply: (value) => ({ [key]: Number(value) < 0 ? null : Math.max(1, safe(value)) }),
 });
 

@@ -11,17 +11,17 @@ import { Fifo } from '../../../kit/fifo.ts';
 import { JuteWriter } from '../../../kit/jute-writer.ts';
 
 export const PRODUCE = 0;
-/** Produce requests under way at once. Java sends up to 5 ahead, librdkafka a million. */
+/** The maximum number of Produce requests in flight. Java sends up to 5, and librdkafka a million. */
 const PRODUCES_MAX = 100;
-/** Bytes of the requests under way from which on no other one starts. */
+/** No new request starts while those in flight hold this many bytes. */
 const BYTES_UNDER_WAY_MAX = 8 << 20;
 /** Parts of answers up to here are joined. */
 const JOINED_BYTES_MAX = 16 << 10;
 
-/** A request under way. */
+/** A request in flight. */
 export interface Started<Answer> {
   readonly bytes: number;
-  /** null: there is no answer, as to a Produce request with acks 0. Undefined: not yet. */
+  /** Null if there is no response, as for a Produce request with acks 0. Undefined while it is pending. */
   answer: Answer | null | undefined;
 }
 
@@ -34,7 +34,7 @@ export class RequestLane<Answer> {
     return this.#underWay.size === 0;
   }
 
-  /** Of a request other than Produce that is under way. Such a request may wait for minutes. */
+  /** The size of the in-flight request, unless it is a Produce. Such a request may wait for minutes. */
   get waitingBytes(): number {
     return this.#isProducing ? 0 : this.#bytes;
   }

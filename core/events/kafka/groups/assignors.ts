@@ -32,7 +32,7 @@ function assignUniformly({ topics, readers, previous }: AssignorInput): GroupAss
   }
   const assigned = new Map<TopicPartition, string>();
   const loads = new Map<string, number>();
-  // Those with the least choice first.
+  // Assign the topics with the fewest subscribers first.
   for (const { members, topics: theirs } of [...crowds.values()].sort((a, b) => a.members.length - b.members.length)) {
     const partitions = interleaved(theirs, topics);
     const before = partitions.flatMap((partition, index) => {

@@ -11,7 +11,7 @@ import { ModernGroup, type TopicSizes } from './modern-group.ts';
 export class Group {
   readonly #initialDelayMs: number;
   #members: ClassicGroup | ModernGroup;
-  /** Of members that have to join again because the group assigns in another way now. */
+  /** Responses for members that must rejoin because the group changed its protocol. */
   #disbanded: readonly GroupAnswer[] = [];
 
   /** @param restored  its members from before a restart */

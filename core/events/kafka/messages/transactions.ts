@@ -149,7 +149,7 @@ export const describeTransactions = api('DescribeTransactions', 65, {
 
 export const listTransactions = api('ListTransactions', 66, {
   versions: [0, 2],
-  // 2 brings a regular expression of the client's.
+  // Version 2 adds a regular expression from the client.
   served: [0, 1],
   flexibleSince: 0,
   request: {

@@ -1,8 +1,8 @@
 /**
  * Checks a client's batch before it is appended. One fault refuses the whole batch.
  *
- * Every batch is unpacked and its records are walked, because one batch that consumers cannot read stops them for good. Source: `ProduceRequest`,
- * `UnifiedLog.analyzeAndValidateRecords` and `LogValidator` of Apache Kafka.
+ * Every batch is unpacked and its records are walked, because one batch that consumers cannot read blocks them forever.
+ * Source: `ProduceRequest`, `UnifiedLog.analyzeAndValidateRecords` and `LogValidator` of Apache Kafka.
  */
 
 import { KafkaErrorCode } from '../../kafka/error-code.ts';

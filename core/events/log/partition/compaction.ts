@@ -133,7 +133,7 @@ interface RetentionLimits {
   /** At least this much stays, as in Kafka. Null: size removes nothing. */
   readonly retentionBytes: number | null;
   readonly nowMs: number;
-  /** Of all segments, including those that cannot be removed yet. */
+  /** The size of all segments, including those that cannot be removed yet. */
   readonly totalBytes: number;
 }
 

@@ -16,7 +16,7 @@ export const FILE_NAMES = {
 } as const;
 
 export interface OffsetFile {
-  /** Of the segment's first batch; of a snapshot, the offset at which it was taken. */
+  /** The offset of a segment's first batch, or the offset at which a snapshot was taken. */
   readonly offset: number;
   readonly kind: OffsetFileKind;
 }

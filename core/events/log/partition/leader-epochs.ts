@@ -12,7 +12,7 @@ interface EpochStart {
 
 /** KIP-320's answer for an unknown epoch. */
 const UNKNOWN = { epoch: -1, endOffset: -1 } as const;
-/** Of an epoch whose leader does not know yet where it begins. */
+/** The start of an epoch whose leader does not know it yet. */
 export const NOWHERE = Number.MAX_SAFE_INTEGER;
 
 export class LeaderEpochs {

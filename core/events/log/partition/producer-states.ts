@@ -6,7 +6,7 @@
  * |---|---|
  * | of an unknown producer | append |
  * | lower epoch | refused: there is a newer instance |
- * | same epoch, one of the last five batches | repeated: the answer is its place in the log |
+ * | same epoch, one of the last five batches | duplicate: the response has its offset in the log |
  * | same epoch, the next sequence | append |
  * | higher epoch, sequence 0 | append, and the older epoch is forgotten |
  * | anything else | refused: an earlier batch is missing |

@@ -2,7 +2,7 @@
 
 export interface Refusal {
   readonly type: 'refused';
-  /** Of Kafka's `Errors`. */
+  /** A code from Kafka's `Errors`. */
   readonly errorCode: number;
   readonly reason: string;
   /** Index of the invalid record, if it is a single one. */

@@ -30,9 +30,9 @@ export interface SegmentFacts {
   readonly atMs: number;
   /** Everything below this offset was compacted; -1: never. */
   readonly cleanTo: number;
-  /** Of its `.txnindex`, which counts as empty if it is missing. Absent: not known. */
+  /** The checksum of its `.txnindex`, which counts as empty if it is missing. Absent if unknown. */
   readonly abortedChecksum?: number;
-  /** Of its `.index` and `.timeindex`. Absent: not known. */
+  /** The checksum of its `.index` and `.timeindex`. Absent if unknown. */
   readonly indexChecksum?: number;
 }
 

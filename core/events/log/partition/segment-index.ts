@@ -70,7 +70,7 @@ export class SegmentIndex {
     return bytes;
   }
 
-  /** Of a segment that is complete: the last entry is its latest time. */
+  /** For a sealed segment. The last entry holds its latest time. */
   encodeTimes(): Buffer {
     this.#noteTime();
     const bytes = Buffer.alloc(this.#timesMs.length * TIME_ENTRY);
@@ -110,7 +110,7 @@ export class SegmentIndex {
   }
 }
 
-/** Of the records that readers get; -1 if none has a time. */
+/** The latest time among the records that readers get, or -1 if none has a time. */
 export function latestTimeIn({ isControl, recordCount, maxTimeMs }: BatchHeader): number {
   return isControl || recordCount === 0 ? NO_TIME_MS : maxTimeMs;
 }

@@ -18,7 +18,7 @@ export interface PlacedMarker extends TransactionMarker {
 }
 
 export interface SyncedEndHeader {
-  /** Of the segment. */
+  /** The segment's base offset. */
   readonly baseOffset: number;
   /** The file has every marker from this offset to `endOffset`. */
   readonly markersFrom: number;

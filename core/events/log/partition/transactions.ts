@@ -12,9 +12,9 @@
 
 export interface AbortedTransaction {
   readonly producerId: number;
-  /** Of its first batch in this partition. */
+  /** The offset of its first batch in this partition. */
   readonly firstOffset: number;
-  /** Of its marker. */
+  /** The offset of its marker. */
   readonly lastOffset: number;
   /** The last stable offset when it ended: transactions of later entries do not begin below it. */
   readonly lastStableOffset: number;
@@ -73,7 +73,7 @@ export class Transactions {
     return found;
   }
 
-  /** Of the transactions whose markers are in a range of offsets: what the index file of a segment holds. */
+  /** Encodes a segment's index of aborted transactions: those whose markers are in this offset range. */
   encodeAborted(from: number, to: number): Buffer {
     const entries = this.#aborted.slice(this.#firstAborted(from), this.#firstAborted(to));
     const bytes = Buffer.alloc(entries.length * ENTRY);

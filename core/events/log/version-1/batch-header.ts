@@ -69,7 +69,7 @@ export function indexOfMagic(bytes: Buffer, at: number): number {
   return bytes.indexOf(MAGIC_BYTES, at);
 }
 
-/** Why the bytes at `at` are no header of a batch; null when they are one. */
+/** Why the bytes at `at` are not a batch header, or null if they are. */
 export function headerFault(bytes: Buffer, at: number): string | null {
   if (bytes.length - at < BATCH_HEADER_SIZE) return 'the header is cut off';
   if (bytes.readUInt32BE(at) !== MAGIC) return 'no batch begins here';

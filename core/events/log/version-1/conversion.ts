@@ -18,7 +18,7 @@ const BATCH_BYTES = 512 << 10;
 const SEQUENCES = 2 ** 31;
 const EPOCHS = 2 ** 15;
 
-/** With their places, ascending; none for a batch without events and producer. */
+/** Returns batches with their offsets, in order. Empty for a batch without events or a producer. */
 export function convertBatch(header: BatchHeader, records: readonly EventRecord[]): Buffer[] {
   const isDense = records.length === header.lastOffsetDelta + 1 && records.every(hasOwnKey);
   return isDense ? convertWhole(header, records) : convertSparse(header, records);

@@ -62,7 +62,7 @@ export function readSegmentHeader(bytes: Buffer): SegmentHeader | null {
 export interface FoundSegment extends SegmentName {
   /** Epoch of the owner that made the file; null when the header is damaged. */
   readonly madeIn: number | null;
-  /** End of the range that a compacted file stands for; null for others. */
+  /** The end of the range that a compacted file covers. Null for other files. */
   readonly compactedTo: number | null;
 }
 
@@ -95,7 +95,8 @@ function successors<Found extends FoundSegment>(found: readonly Found[], since: 
     .sort((a, b) => a.firstOffset - b.firstOffset || b.epoch - a.epoch);
   for (const segment of ascending) {
     const last = kept.at(-1);
-    // Of two with the same first offset, the later owner's comes first. An earlier owner's after a later owner's is stale too.
+    // If two segments have the same first offset, the later owner's comes first. An earlier owner's after a later
+    // owner's is stale too.
     const isStale = last !== undefined && (segment.firstOffset === last.firstOffset || segment.epoch < last.epoch);
     // A crash came between the birth of a compacted file and the end of those that it replaces.
     const isReplaced = last !== undefined && last.compactedTo !== null && segment.firstOffset < last.compactedTo;

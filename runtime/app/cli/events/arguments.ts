@@ -1,4 +1,7 @@
-/** Reads arguments of `threadkeeper events`: places in a topic (`start`, `15m`), and filters of dead letters (`type=order`). */
+/**
+ * Reads arguments of `threadkeeper events`: positions in a topic (`start`, `15m`), and filters of dead letters
+ * (`type=order`).
+ */
 
 import { InvalidArgumentError } from 'commander';
 import { checkFilter, type RedriveFilter } from '../../../../core/events/results/redrive.ts';

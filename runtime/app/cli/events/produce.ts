@@ -10,9 +10,11 @@ import { type AskFlags, ask, asking, UsageError } from '../asking.ts';
 import { ExitCode } from '../exit-code.ts';
 import { readInputEvents } from '../input-events.ts';
 
-/** Most events in one request. */
+/** The maximum number of events per request. */
 const BATCH_EVENTS_MAX = 500;
-/** Most characters of events in one request, unless a single event is larger; far below the protocol's longest line. */
+/**
+ * The maximum characters of events per request, unless a single event is larger. Far below the protocol's line limit.
+ */
 const BATCH_CHARACTERS_MAX = 256 << 10;
 
 interface ProduceFlags extends AskFlags {

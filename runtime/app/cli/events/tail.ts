@@ -42,7 +42,7 @@ export async function tailEvents(topic: string, flags: TailFlags): Promise<numbe
   });
 }
 
-/** With a place, if the event log has the topic. */
+/** It has a position if the topic is in the event log. */
 type ShownEvent = TailedEvent | LiveEvent;
 
 function jsonOf(topic: string, piece: ShownEvent): Readonly<Record<string, unknown>> {

@@ -126,7 +126,7 @@ async function call(
   return outcomes;
 }
 
-/** Events without a place are in partition 0, in the order of the input. */
+/** Events without a position are in partition 0, in the order of the input. */
 function deliveryOf(topic: string, { event, place, index }: CompletedEvent): Delivery {
   const { partition, offset } = place ?? { partition: 0, offset: index };
   return { topic, partition, offset, key: keyOf(event), event };

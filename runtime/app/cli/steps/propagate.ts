@@ -19,7 +19,10 @@ import { type StandaloneStep, withStep } from './standalone-step.ts';
 
 /** How long the delivery of published events may take. */
 const DELIVERY_MS_MAX = 5000;
-/** Most events published at once: a full propagator would wait for a subscriber, which only pulls afterwards. */
+/**
+ * The maximum number of events published at once. A full propagator would wait for a subscriber, which only pulls
+ * afterwards.
+ */
 const SLICE_MAX = 500;
 
 interface PropagateFlags {

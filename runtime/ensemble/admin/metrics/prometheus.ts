@@ -105,7 +105,7 @@ function* ownFamilies(view: ReplicaView, runtime: RuntimeReport | null): Generat
   else if (runtime?.brokerLags?.length) yield* lagFamilies(runtime.brokerLags);
 }
 
-/** Those of a process without replicas. @param isConnected  whether it reaches its ensemble */
+/** The metrics of a process without replicas. @param isConnected  whether it can reach its ensemble */
 export function* connectedFamilies(runtime: PipelinesReport, isConnected: boolean): Generator<Family, void, undefined> {
   yield gauge('threadkeeper_connected', 'Whether a server of the external ensemble is reachable', isConnected ? 1 : 0);
   yield* processFamilies();

@@ -160,7 +160,7 @@ export class KafkaConnection implements ClientSession, MemoryUser {
     else this.#updateFlow();
   }
 
-  /** Ends a connection that nothing was heard of since then, as clients expect. */
+  /** Closes a connection that has been idle since `sinceMs`, as clients expect. */
   endIfSilent(sinceMs: number): void {
     if (this.#lastActiveMs < sinceMs && this.#lane.isIdle) this.#carrier.destroy();
   }

@@ -71,7 +71,7 @@ export function configHandlers(options: ConfigOptions): ApiHandlers {
       return { responses: await Promise.all(responses) };
     },
 
-    // As a server without ACLs says it. Consoles and MirrorMaker understand it.
+    // The response of a server without ACLs. Consoles and MirrorMaker understand it.
     describeAcls: () => ({
       errorCode: KafkaErrorCode.securityDisabled,
       errorMessage: 'No Authorizer is configured on the broker',
@@ -88,7 +88,9 @@ interface Resource {
   readonly resourceName: string;
 }
 
-/** Of a topic or a broker; other resources have none. @param asked  the broker that an empty name stands for */
+/**
+ * The configs of a topic or broker. Other resources have none. @param asked  the broker that an empty name refers to
+ */
 async function configsOf(
   { resourceType, resourceName }: Resource,
   asked: number,

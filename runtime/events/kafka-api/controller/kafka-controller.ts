@@ -33,7 +33,7 @@ interface LinkedListener extends RelayedState {
   readonly link: Link;
 }
 
-/** After this time a port is asked for again whose thread is there. */
+/** The delay before reopening a port whose thread is running. */
 const REOPEN_MS = 1000;
 
 /** How long clients are still told about a broker whose port has closed. */

@@ -78,7 +78,7 @@ export class ClientOffsets {
     return round.saved;
   }
 
-  /** Those that the group has. @param wanted  null: all */
+  /** Reads the group's committed offsets. @param wanted  null for all */
   async read(
     group: string,
     wanted: readonly TopicPartition[] | null,

@@ -1,10 +1,10 @@
 /**
  * One transaction of an `EffectWriter`, applied once or not at all, even if answers are lost.
  *
- * It also sets a marker znode to its own number, which shows `commitOnce` whether it was applied.
- * If it is refused, another client has changed a znode, so it is planned again. If every znode of the plan still has the version
- * that the plan names, the propagators' part no longer holds: it is aborted, and they are asked for a new one.
- * Nothing is given up while the ensemble is away. What must hold is in core/SPEC.md, E20 to E22.
+ * It also sets a marker znode to its own number, which shows `commitOnce` whether it was applied. If it is refused,
+ * another client has changed a znode, so it is planned again. If every znode of the plan still has the version that the
+ * plan names, the propagators' part no longer holds: it is aborted, and they are asked for a new one. Nothing is given
+ * up while the ensemble is unavailable. What must hold is in core/SPEC.md, E20 to E22.
  */
 
 import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';

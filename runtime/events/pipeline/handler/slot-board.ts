@@ -102,7 +102,7 @@ export class SlotBoard {
     Atomics.store(this.memory, HEAD + cell * CELL + GATE, 0);
   }
 
-  /** Of a run's events: how many have started, have finished, and need no report. Exact once the thread has ended. */
+  /** How many of a run's events have started, have finished, and need no report. Exact once the thread has exited. */
   progress(cell: number): { readonly started: number; readonly finished: number; readonly plain: number } {
     const [, started = 0, finished = 0, plain = 0] = this.memory.subarray(HEAD + cell * CELL);
     return { started, finished, plain };

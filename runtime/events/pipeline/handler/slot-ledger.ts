@@ -129,7 +129,7 @@ export class SlotLedger {
       const isRunning = progress.started > progress.finished && (calling < 0 || calling === cell);
       const suspect = blames === 'all' ? run.back : blames === 'running' && isRunning ? progress.finished : -1;
       const attempt = run.attempts[suspect];
-      // Alone, it can fail nobody else. If results before it were lost, it cannot fail yet either.
+      // Running alone, it cannot fail other events. If earlier results were lost, it cannot fail yet either.
       if (attempt !== undefined && blames === 'running') attempt.isAlone = true;
       if (suspect === run.back) this.#take(cell, run, count, failed);
       this.#take(cell, run, run.attempts.length, returned);

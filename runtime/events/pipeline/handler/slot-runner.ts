@@ -140,7 +140,7 @@ export class SlotRunner implements HandlerRunner {
     await this.#options.host.close();
   }
 
-  /** Of one thread. */
+  /** The slots per thread. */
   get #slots(): number {
     return this.unit === 'batch' ? 1 : this.#options.concurrency;
   }
@@ -251,7 +251,7 @@ export class SlotRunner implements HandlerRunner {
   }
 }
 
-/** Of several events, it is unknown which one cannot be cloned. They are sent one by one, and that one fails. */
+/** With several events, it is unknown which one cannot be cloned. They are sent one by one, so only that one fails. */
 function unsendable(attempts: readonly Attempt[], error: Error): Outcome {
   if (attempts.length > 1) {
     for (const attempt of attempts) attempt.isAlone = true;

@@ -38,7 +38,7 @@ import { Discards, type DiscardsByPipeline } from './discards.ts';
 import { HandlerStage, pastOperators, type StageResult } from './handler-stage.ts';
 import { TickGate } from './tick-gate.ts';
 
-/** Most outputs and changed keys of one transaction, unless a topic takes fewer events at once. */
+/** The maximum outputs and changed keys per transaction, unless a topic takes fewer events at once. */
 const CHANGES_MAX = 2000;
 
 interface OperatorRunnerOptions {
@@ -53,7 +53,7 @@ interface OperatorRunnerOptions {
   readonly stage: HandlerStage | null;
   /** Null: output without a topic is an error, unless there is a handler. */
   readonly to: string | null;
-  /** Most outputs and changed keys of one transaction. A single event may exceed it if the topics accept that. */
+  /** The maximum outputs and changed keys per transaction. A single event may exceed it if the topics accept that. */
   readonly changesMax: number;
   readonly batchMax: number;
   readonly seams: Seams;
@@ -78,7 +78,7 @@ interface ApplyOptions {
   /** The timestamp of the input's record. */
   readonly timeMs?: number | undefined;
   readonly topicId?: string | undefined;
-  /** Of the input, if it is a request. */
+  /** The input's reply id, if it is a request. */
   readonly replyId?: string | undefined;
   readonly state: PartitionState;
   readonly offset: number;

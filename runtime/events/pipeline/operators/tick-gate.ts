@@ -37,7 +37,7 @@ export class TickGate {
     this.#wasInterrupted = true;
   }
 
-  /** Runs a batch or a tick. The time that it takes is no pause. */
+  /** Runs a batch or a tick. Its duration does not count as a pause. */
   async during<Result>(work: () => Promise<Result>): Promise<Result> {
     const nowMs = this.#clock.elapsedMs();
     if (this.#wasInterrupted || nowMs - this.#activeMs > GAP_MAX_MS) this.#sinceMs = nowMs;
@@ -74,7 +74,7 @@ export class TickGate {
     }
   }
 
-  /** While the broker is away, producers hold their events back, as they do in a pause. */
+  /** While the broker is unavailable, producers hold their events back, as they do in a pause. */
   #unknown(): HasBacklog {
     this.#sinceMs = this.#clock.elapsedMs();
     return () => true;

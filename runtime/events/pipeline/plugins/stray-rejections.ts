@@ -30,7 +30,7 @@ export function declareNoHost(): void {
   hasHost = false;
 }
 
-/** @returns how to stop watching */
+/** @returns a function that stops watching */
 export function watchStrayRejections(loader: RejectionScope['loader'], log: PluginLog): () => void {
   const one = { loader, log: new CauseLog(log) };
   watched.add(one);

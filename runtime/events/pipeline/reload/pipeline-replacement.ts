@@ -43,7 +43,7 @@ export class PipelineReplacement {
   readonly #oldLetters: LettersTopic;
   #oldMembership: GroupMembership | null = null;
   #oldStates: OperatorStates | null = null;
-  /** The generator was told to end and is still running. */
+  /** The generator was signalled to stop and is still running. */
   #isStillEnding = false;
   #topic: Topic | null = null;
   #membership: GroupMembership | null = null;

@@ -234,7 +234,7 @@ export class Reload {
     return schemasOf({ schemas, directory: services.directory, origin, services, registers });
   }
 
-  /** The configuration in force from now on: settings that need a restart keep their old values. */
+  /** The effective configuration from now on. Settings that need a restart keep their old values. */
   #effectiveConfig(): Config {
     const { wanted } = this.#options;
     const { config } = this.#context;

@@ -107,7 +107,7 @@ async function openSchema(
 async function registerExternally(api: RegistryApi, subject: string, { given, registers }: SchemaOpenOptions) {
   if (given !== null && registers)
     return Number(fieldsOf(await api('POST', `${subjectPath(subject)}/versions`, given.source)).id);
-  // A wrong password or path stops the start. A registry that is away is waited for, once an event needs it.
+  // A wrong password or path fails the start. An unavailable registry is only waited for once an event needs it.
   await api('GET', `${subjectPath(subject)}/versions`).catch((error: unknown) => {
     if (!(error instanceof RegistryError)) return;
     if ([401, 403].includes(error.status) || error.errorCode === 404) throw error;

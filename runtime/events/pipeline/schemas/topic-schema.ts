@@ -2,8 +2,8 @@
  * What a topic's schema does to the events that are published, and to those that are read. Kafka clients write past `publish`,
  * so both directions are checked.
  *
- * With `schema` alone, data is stored as JSON. With a registry, it is stored in the registry's wire format, and decoded for
- * readers. A registry that is away is waited for: that is no event's fault.
+ * With `schema` alone, data is stored as JSON. With a registry, it is stored in the registry's wire format, and decoded
+ * for readers. Events wait for an unavailable registry instead of failing.
  */
 
 import { carriedBy, RECORD } from '../../../../core/events/envelope/carried-record.ts';
@@ -204,7 +204,7 @@ function matching<Result>(id: number, act: () => Result): Result {
   }
 }
 
-/** Most validators answer at once, and an `await` for each event would cost more than they do. */
+/** Most validators return synchronously, and an `await` for each event would cost more than they do. */
 function whenKnown<Value, Result>(value: Value | Promise<Value>, next: (value: Value) => Result | Promise<Result>) {
   return value instanceof Promise ? value.then(next) : next(value);
 }

@@ -25,7 +25,7 @@ import { NO_EMISSION, type TopicEvent } from '../topics.ts';
 import { IndexWriter } from './index-writer.ts';
 import type { SinkParts } from './sink-parts.ts';
 
-/** Of one transaction, unless a single step has more. */
+/** The limit per transaction, unless a single step has more. */
 const GROUP_EFFECTS_MAX = 500;
 const GROUP_STEPS_MAX = 4096;
 const MIB = 1024 * 1024;
@@ -85,7 +85,7 @@ export class CommitQueue {
     this.#steps.push(step);
   }
 
-  /** Starts to commit, if there is anything and it is not under way. */
+  /** Starts a commit if there is work and none is in progress. */
   run(): void {
     if (this.busySinceMs === null && this.#hasWork) void this.#run();
   }
@@ -226,7 +226,7 @@ export class CommitQueue {
     return [{ topic, events: topics.completeAll(events, `/pipelines/${pipeline}`) }];
   }
 
-  /** Of several records of one key, only the last is written. */
+  /** If a key has several records, only the last is written. */
   #storeEventsOf(group: readonly Step[], events: CloudEvent[]): void {
     const { store } = this.#parts;
     const records = new Map<string, Step>();

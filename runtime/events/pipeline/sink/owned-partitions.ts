@@ -10,7 +10,7 @@ import type { SinkParts } from './sink-parts.ts';
 export class OwnedPartitions {
   /** Why the last read of the store failed; null once one succeeds. */
   problem: string | null = null;
-  /** Elapsed time at which the present load began. */
+  /** The elapsed time at which the current load began. */
   loadingSinceMs: number | null = null;
   readonly #parts: SinkParts;
   #loading: Promise<void> | null = null;

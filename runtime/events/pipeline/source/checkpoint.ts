@@ -24,7 +24,7 @@ export function checkpointPath(pipeline: string, place = ''): string {
 
 interface CheckpointLocation {
   readonly znodes: Znodes;
-  /** Of the checkpoint's znode. */
+  /** The path of the checkpoint's znode. */
   readonly path: string;
   readonly seams: Seams;
   readonly signal: AbortSignal;

@@ -201,7 +201,7 @@ export class KeyStates {
     return await this.#scanning;
   }
 
-  /** Gives a watcher the present record, unless a commit has given it a newer one meanwhile. */
+  /** Gives a watcher the current record, unless a commit has given it a newer one meanwhile. */
   #greet(key: string, watcher: Watcher): void {
     let isOutdated = false;
     const stop = this.#sink.store.onCommitted((committed) => {

@@ -17,7 +17,7 @@ export const { types } = avro;
 const EMPTY_ITEMS_MAX = 10_000;
 
 const written = new WeakMap<AvroType, Keywords>();
-/** Of the value that is being read. */
+/** How many more items the current value may have. */
 let itemsLeft = 0;
 
 export function isLong(value: unknown): value is number | string | bigint {

@@ -126,7 +126,7 @@ function decimalText(bytes: Buffer, scale: number): string {
   return `${unscaled < 0n ? '-' : ''}${digits.slice(0, point)}${scale === 0 ? '' : '.'}${digits.slice(point)}`;
 }
 
-/** Two's complement. Null for a value that is no decimal, or has too many digits. */
+/** Two's complement. Null for a value that is not a decimal, or has too many digits. */
 function decimalBytes(value: unknown, scale: number, type: AvroType): Buffer | null {
   const text = typeof value === 'string' || typeof value === 'number' ? String(value) : '';
   const [, whole, fraction = ''] = /^(-?\d+)(?:\.(\d+))?$/.exec(text) ?? [];

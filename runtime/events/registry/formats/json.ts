@@ -25,7 +25,7 @@ export const parseJsonSchema: ParseSchema = async ({ schema: text }, dependencie
   try {
     return await parsedAs(whole);
   } catch (error) {
-    // Confluent's clients mean draft-07 if they name no draft, or the address that stands for the latest one.
+    // Confluent's clients mean draft-07 if they name no draft, or the address that means the latest one.
     if (!isKeywords(whole) || /draft/.test(String(whole.$schema))) throw error;
     return await parsedAs({ ...whole, $schema: DRAFT_07 });
   }

@@ -109,7 +109,7 @@ export function serializeFile(file: FileDescriptor): string {
   return Buffer.from(FileDescriptorProto.encode(FileDescriptorProto.fromObject(file)).finish()).toString('base64');
 }
 
-/** @throws Error for bytes that are no descriptor */
+/** @throws Error for bytes that are not a descriptor */
 export function deserializeFile(base64: string): FileDescriptor {
   const { FileDescriptorProto } = descriptors;
   const message = FileDescriptorProto.decode(Buffer.from(base64, 'base64'));
@@ -118,7 +118,7 @@ export function deserializeFile(base64: string): FileDescriptor {
 
 function describeMessage(type: protobuf.Type): MessageDescriptor {
   const fields = type.fieldsArray.filter(({ declaringField }) => declaringField === null);
-  // Those that stand for `optional` have to come last.
+  // The synthetic oneofs of `optional` fields must come last.
   const oneofs = type.oneofsArray.toSorted((a, b) => Number(a.isProto3Optional) - Number(b.isProto3Optional));
   const { nestedArray } = type;
   return {

@@ -21,7 +21,7 @@ class ProtobufSchema implements ParsedSchema {
   readonly text: string;
   readonly canonical: string;
   readonly serialized: string;
-  /** Those at the top level. */
+  /** The top-level messages. */
   readonly #messages: readonly protobuf.Type[];
 
   constructor(schema: string, dependencies: readonly Dependency[]) {

@@ -1,7 +1,7 @@
 /**
- * Every commit in a subtree, pulled. Commits gather in a bounded buffer; once it is full, the session expires or the
- * connection is lost, the rest is asked for from the replica's history. So a consumer that is slow or comes back late
- * misses nothing that some replica still remembers, and gets a CompactedError where none does.
+ * Pulls every commit in a subtree. Commits gather in a bounded buffer. If it fills up, the session expires or the
+ * connection drops, the rest is fetched from the replica's history. So a slow or late consumer misses nothing that some
+ * replica still has, and gets a CompactedError otherwise.
  */
 
 import type { Clock } from '../../../../core/hooks/steps.ts';
@@ -15,7 +15,7 @@ import { checkTreePath, isSystemPath, type TreeSessions } from './tree-sessions.
 /** How often the place that was reached is reported while nothing changes. */
 export const PROGRESS_MS = 5000;
 export const COMMITS_MAX = 1024;
-/** Of their changes, about; a single commit may be larger. */
+/** The approximate size limit for their changes. A single commit may be larger. */
 export const COMMIT_BYTES_MAX = 8 << 20;
 /** About what a change takes in addition to its path and data. */
 const CHANGE_BYTES = 100;
@@ -138,7 +138,7 @@ export class CommitBuffer {
     return this.#commits.length === 0;
   }
 
-  /** Those that come after it was full are left out. */
+  /** Commits that arrive after the buffer fills up are dropped. */
   push(commit: TreeCommit): void {
     if (this.#isFull) return;
     this.#commits.push(commit);

@@ -110,7 +110,7 @@ export class GroupSync {
     this.#reach(segment, { bytes: position + size, endOffset });
   }
 
-  /** As `sync`, but synchronously, for a segment that is about to be sealed. @throws SyncFailedError */
+  /** Like `sync`, but synchronous, for a segment that is about to be sealed. @throws SyncFailedError */
   syncNow(segment: Segment): void {
     const { files, directory } = this.#options;
     try {

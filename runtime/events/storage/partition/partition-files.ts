@@ -39,7 +39,7 @@ import { EpochFencedError, ForeignPartitionError } from '../segments/errors.ts';
 
 export interface PartitionFilesOptions {
   readonly directory: string;
-  /** Of the owner. */
+  /** The owner's epoch. */
   readonly epoch: number;
   /** Whether files are synced before others rely on them. */
   readonly isSynced: boolean;

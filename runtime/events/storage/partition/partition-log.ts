@@ -71,7 +71,7 @@ export interface PartitionLogOptions {
 export type Isolation = 'committed' | 'uncommitted';
 
 export interface Appended {
-  /** `repeated`: the log has the batch already, and this is its place. */
+  /** `repeated` means that the batch is a duplicate, and the offsets are those of the original. */
   readonly type: 'appended' | 'repeated';
   readonly first: number;
   readonly next: number;
@@ -103,7 +103,7 @@ const EXPIRE_EVERY_MS = 3_600_000;
 /** Kafka's log.retention.check.interval.ms: about so long it keeps records that are expired when they arrive. */
 const RETENTION_GRACE_MS = 300_000;
 const EPOCH_MAX = 2 ** 31 - 1;
-/** Index files have 32 bits for a place in a segment, and for an offset counted from its first. */
+/** Index files have 32 bits for a position in a segment, and for an offset counted from its first. */
 const SEGMENT_BYTES_MAX = 2 ** 31 - 1;
 const SEGMENT_OFFSETS_MAX = 2 ** 31 - 1;
 
@@ -405,7 +405,9 @@ export class PartitionLog {
     });
   }
 
-  /** Waits for the present sync, and tries to sync the rest. If that fails, unsynced batches may be lost. Idempotent. */
+  /**
+   * Waits for the current sync, and tries to sync the rest. If that fails, unsynced batches may be lost. Idempotent.
+   */
   async close(): Promise<void> {
     if (this.#isClosed) return;
     this.#isClosed = true;

@@ -96,7 +96,7 @@ class Recovery {
   readonly #segments: Segment[] = [];
   /** The snapshot of the producers covers everything below. */
   #replayFrom = 0;
-  /** Those of the last segment that was read. */
+  /** The markers of the last segment that was read. */
   #markers: PlacedMarker[] = [];
   /** Whether the last segment has bytes that must neither be cut off nor written over. */
   #mustSeal = false;

@@ -52,7 +52,7 @@ export class SegmentDraft {
     return this.#endOffset;
   }
 
-  /** Adds a batch with its place. @throws a system error */
+  /** Adds a batch that already has its offsets. @throws a system error */
   add(batch: Buffer): void {
     const header = readBatchHeader(batch, 0);
     this.#index.note(header, this.bytes);

@@ -81,7 +81,7 @@ interface SegmentLists {
   readonly logs: readonly number[];
   /** Base offsets of the files that must be there. */
   readonly expected: readonly number[];
-  /** Of two entries for a segment, the later one counts. */
+  /** If a segment has two entries, the later one wins. */
   readonly known: readonly SegmentFacts[];
 }
 

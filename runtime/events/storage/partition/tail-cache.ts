@@ -9,7 +9,7 @@
 interface Block {
   readonly bytes: Buffer;
   used: number;
-  /** Where each batch begins: its first offset, and its place in the block. */
+  /** Where each batch begins: its first offset, and its position in the block. */
   readonly offsets: number[];
   readonly places: number[];
   endOffset: number;

@@ -1,6 +1,6 @@
 /**
- * The two codes of zstd: Huffman's for literals, and finite state entropy (FSE), where each state stands for a symbol and names
- * the states that may follow. Source: RFC 8878, sections 4.1 and 4.2.
+ * The two codes of zstd: Huffman's for literals, and finite state entropy (FSE), where each state represents a symbol
+ * and names the states that may follow. Source: RFC 8878, sections 4.1 and 4.2.
  */
 
 /** Bits that are read from the end towards the beginning. The last byte's highest one only marks where they start. */
@@ -125,7 +125,7 @@ export function readFseTable(
 }
 
 export interface HuffmanTable {
-  /** Of the longest code. */
+  /** The length of the longest code. */
   readonly log: number;
   /** By the next `log` bits. */
   readonly symbols: Uint8Array;

@@ -153,7 +153,7 @@ function readLiterals(block: Buffer, state: FrameState): { readonly literals: Bu
   return { literals, end };
 }
 
-/** The sizes of the first three stand before them. */
+/** The sizes of the first three streams precede them. */
 function fourStreams(block: Buffer, at: number, end: number) {
   const sizes = [0, 2, 4].map((place) => block.readUInt16LE(at + place));
   let from = at + 6;

@@ -1,7 +1,7 @@
 /**
  * Reads a part of a file a chunk at a time. You may keep a view of a chunk for as long as the memory is yours.
  *
- * If the disk cannot read a place (EIO: a bad sector), only the bytes asked for are lost: a chunk that fails is read again with just
+ * If the disk cannot read a sector (EIO), only the requested bytes are lost: a failed chunk is read again with just
  * those. Any other error is thrown.
  */
 
@@ -44,7 +44,7 @@ export class ChunkReader {
 
   /**
    * Loads `size` bytes from `position` on into the chunk, or as many as there are.
-   * @returns their place in the chunk; null if the disk cannot read them
+   * @returns their position in the chunk, or null if the disk cannot read them
    */
   load(position: number, size: number): number | null {
     const at = position - this.#at;

@@ -7,7 +7,7 @@ const BLOCK_BYTES = 1 << 20;
 /** Below this a fresh buffer costs less. */
 const BORROWED_BYTES_MIN = 64 << 10;
 const FREE_BLOCKS_MAX = 8;
-/** Of this thread. */
+/** This thread's free blocks. */
 const freeBlocks: Buffer[] = [];
 
 /**
@@ -36,7 +36,7 @@ export class ReadMemory {
     this.#blocks.push(...other.#blocks.splice(0));
   }
 
-  /** Call it once nobody reads the memory any more: the next answers overwrite it. */
+  /** Call it once the memory is no longer read, because later responses overwrite it. */
   free(): void {
     freeBlocks.push(...this.#blocks.slice(0, FREE_BLOCKS_MAX - freeBlocks.length));
     this.#blocks = [];

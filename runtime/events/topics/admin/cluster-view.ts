@@ -14,7 +14,7 @@ export interface Broker {
 export interface Cluster {
   /** 22 characters; never changes. */
   readonly id: string;
-  /** Those that listen, ascending by id, with the addresses that this client can use. */
+  /** The listening brokers, sorted by id, with addresses that this client can use. */
   brokers(client: Pick<RequestContext, 'brokerHost'>): readonly Broker[];
   /** The same with those that are restarting. librdkafka never repeats a request that waits for a broker that has vanished. */
   announcedBrokers(client: Pick<RequestContext, 'brokerHost'>): readonly Broker[];
@@ -41,7 +41,7 @@ export interface TopicView {
 export interface Topics {
   /** Another number whenever a topic was made or deleted, or has grown. */
   readonly revision: number;
-  /** Of a topic that a client creates. */
+  /** The default settings of topics that clients create. */
   readonly defaults: TopicSettings;
   /** Creates a topic because a client has named it. @throws KafkaError if the name is not free for that */
   createOnUse(name: string): Promise<void>;

@@ -7,7 +7,7 @@ export class TopicUses {
     return (this.#counts.get(topic) ?? 0) > 0;
   }
 
-  /** @returns how to end the use; idempotent */
+  /** @returns a function that ends the use; idempotent */
   begin(topic: string): () => void {
     this.#counts.set(topic, (this.#counts.get(topic) ?? 0) + 1);
     let isOver = false;

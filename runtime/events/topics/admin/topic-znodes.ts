@@ -30,7 +30,7 @@ export interface KeptTopic {
 /**
  * @param wanted  undefined: as they are, and the topic must exist
  * @param newId  for a topic that has none
- * @returns the settings in force
+ * @returns the effective settings
  * @throws RangeError for an unknown topic, invalid settings, or another number of partitions than it has
  */
 export async function keepSettings(

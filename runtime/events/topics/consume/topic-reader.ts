@@ -17,7 +17,7 @@ export function topicReader(topic: TopicLog): TopicReader {
   };
 }
 
-/** As `TopicReader.read`, with whatever `decode` makes of each record. */
+/** Like `TopicReader.read`, but converts each record with `decode`. */
 export async function readPiece<Decoded>(
   partition: Partition,
   { from, bytesMax }: { readonly from: number; readonly bytesMax: number },

@@ -44,7 +44,7 @@ export class BrokerLags {
   async #measure(member: BrokerMember, { group, topic }: Omit<GroupLag, 'lag'>, clock: Clock, signal: AbortSignal) {
     await member.joined?.();
     for (;;) {
-      // While the broker is away the last value stays, and `status` shows the stall.
+      // While the broker is unavailable, the last value stays, and `status` shows the stall.
       const lag = await Promise.resolve(member.lag?.()).catch(() => undefined);
       if (lag !== undefined && !signal.aborted) this.#lags.set(member, { group, topic, lag });
       await clock.wait(MEASURE_MS, signal);

@@ -47,7 +47,7 @@ export class Member extends GroupMember<PartitionCursor> implements Subscription
   #closing: Promise<void> | null = null;
   #isServing = false;
   #waiting: NodeJS.Immediate | null = null;
-  /** Of all cursors. */
+  /** The total of all cursors. */
   #bytes = 0;
   #unpackedBytes = 0;
 

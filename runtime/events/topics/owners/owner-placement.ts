@@ -54,7 +54,7 @@ export interface OwnerPlacementOptions {
   readonly znodes: EventZnodes;
   readonly seams: Seams;
   readonly signal: AbortSignal;
-  /** Those that are open, by name. */
+  /** The open topics, by name. */
   readonly topics: ReadonlyMap<string, TopicLog>;
 }
 
@@ -89,7 +89,7 @@ export class OwnerPlacement {
     return this.#reports;
   }
 
-  /** Of all rounds since the start. */
+  /** The totals of all rounds since the start. */
   get totals(): { readonly moveRounds: number; readonly movedPartitions: number; readonly movePauseMs: number } {
     return this.#totals;
   }

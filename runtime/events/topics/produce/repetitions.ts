@@ -49,7 +49,7 @@ export class SendOutcome {
 /** The events of a publish without the repeated ones. */
 export interface Admission {
   readonly fresh: readonly CloudEvent[];
-  /** Of the fresh ones: to be settled, or failed by `withdraw`. */
+  /** The outcome of the new events. Settle it, or fail it with `withdraw`. */
   readonly fate: SendOutcome;
   /** Outcomes of earlier events that some of them repeat, and that are not decided yet. */
   readonly pending: readonly Promise<void>[];

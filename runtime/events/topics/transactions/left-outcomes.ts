@@ -1,8 +1,9 @@
 /**
  * Transactions from before the last start of the process: a crash may have left partitions without their markers.
  *
- * At the start, each znode is written once more without a change. Requests of the earlier process that may still be on their way to the
- * ensemble then fail, so from then on the znodes show for good what was committed. Each is removed once all its partitions have the marker.
+ * At the start, each znode is written once more without a change. Requests of the earlier process that may still be on
+ * their way to the ensemble then fail, so from then on the znodes show definitively what was committed. Each is removed
+ * once all its partitions have the marker.
  */
 
 import { TOPICS_PATH, TRANSACTIONS_PATH, transactionPath } from '../../../../core/events/topics/names.ts';

@@ -70,7 +70,7 @@ export class TransactionRecord {
     const result = this.#turn.then(work).finally(() => {
       this.#queued -= 1;
     });
-    this.#turn = result.catch(() => {}); // its caller is told
+    this.#turn = result.catch(() => {}); // the caller gets the error
     return result;
   }
 

@@ -1,4 +1,6 @@
-/** Tries every world of up to three processes and three generators, whoever can run what. */
+/**
+ * Tries every world of up to three processes and three generators, with every combination of who can run what.
+ */
 import { type GeneratorHost, placeGenerators } from '../../../../../core/events/groups/generator-places.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 

@@ -13,7 +13,7 @@ const OTHER_SESSION = makeSessionId(0x01000002, 1);
 
 const t = suite('recipes/persistent node');
 
-/** Clients of a function that connects anew, each with its server's answers in the test's hand. */
+/** Clients from a function that opens new connections. The test controls each server's responses. */
 function sessions() {
   const servers = new ScriptedServers();
   const clock = new ScriptedClock();

@@ -50,7 +50,7 @@ t('without lasting watches it comes to the same tree, whose root may be missing 
     for (const path of ['/t/a', '/t/a/b', '/t/a/b/c', '/t/d']) await writer.create(path, `made ${round}`);
     await writer.setData('/t/a/b/c', `changed ${round}`);
     if (round === 5) break;
-    // Gone and made anew at once, as often as not before it is read.
+    // Deleted and recreated at once, often before it is read.
     for (const path of ['/t/a/b/c', '/t/a/b', '/t/a']) await writer.delete(path);
     await writer.delete('/t/d');
   }

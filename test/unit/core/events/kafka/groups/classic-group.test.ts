@@ -239,7 +239,7 @@ t('a static member that starts again keeps its share without a rebalance, and fe
   assert.equal([back.memberId, back.generationId, back.skipAssignment, back.leader], ['i-3', 1, true, 'i-3']);
   assert.is(textOf(talk.answer(talk.sync('i-3', 1))), 'mine');
   assert.is(talk.heartbeat('i-1', 1, groupInstanceId), KafkaErrorCode.fencedInstanceId);
-  // An older client would assign anew if it knew that it leads.
+  // An older client would reassign if it knew that it leads.
   const older = talk.answer(talk.join('', { groupInstanceId, version: 5 }));
   assert.ok(older !== undefined && 'leader' in older);
   assert.equal([older.memberId, older.leader, older.members], ['i-5', 'i-3', []]);

@@ -1,4 +1,6 @@
-/** A topic read as a whole, and what a member of a group says of his partitions: what operators rebuild their state by. */
+/**
+ * Scanning a whole topic, and a group member's partition assignments: what operators rebuild their state from.
+ */
 import { join } from 'node:path';
 import type { CloudEvent } from '../../../../../../core/events/envelope/envelope.ts';
 import { FencedError } from '../../../../../../core/events/results/failure.ts';

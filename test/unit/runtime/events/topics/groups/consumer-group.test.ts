@@ -161,7 +161,7 @@ t('a transaction that is under way for a partition is waited for before it moves
 t('a group that begins at the end gets everything that is published after its first member has joined', async () => {
   const { log } = await begin(40);
   const member = await log.join('t', 'g', { from: 'end' });
-  // Before anybody could give him a partition.
+  // Before it can be assigned a partition.
   await (await log.openTopic('t')).publish(eventsOf(10), signal);
   const pulled = await pullAtLeast(member, 10);
   assert.equal(
