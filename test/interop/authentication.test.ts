@@ -348,7 +348,7 @@ function sorted(line: string): string {
   );
 }
 
-authentication('who says what of himself, and what it opens to him', async () => {
+authentication('clients get the identities that they claim, and the access that those grant', async () => {
   const { apache, tested } = await startBoth({}, {});
   const theirs = await play(apache.servers[0]?.clientPort ?? 0, SCRIPTS);
   const ours = await play(portOf(tested.servers[0]), SCRIPTS);

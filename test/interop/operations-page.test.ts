@@ -13,7 +13,7 @@ t('TLS: the shell connects with the certificate', async () => {
   assert.match(await runSection(page, 'TLS', ALONE), /^\[zookeeper\]$/m);
 });
 
-t('authentication: the user alone reads what is his', async () => {
+t('authentication: only the owner can read a private znode', async () => {
   const output = await runSection(page, 'Authentication', ALONE);
   const [, hash = 'none'] = /"superDigest": "super:([^"]+)"/.exec(page.text) ?? [];
   assert.ok(output.startsWith(`${hash}\n`), output);

@@ -180,7 +180,7 @@ t('a URL without end is cut off, and nobody else notices', async () => {
   assert.is((await get(1, '/livez')).status, 200);
 });
 
-t('who sends his request forever is hung up on; hundreds who say nothing keep out no client', async () => {
+t('a request that never ends is disconnected; hundreds of silent connections lock out no client', async () => {
   const client = ensemble.client({ replica: 1 });
   await client.create('/crowded');
   const idle = await Promise.all(Array.from({ length: 200 }, () => TextPort.open(portOf(1))));

@@ -138,7 +138,7 @@ typed(
   },
 );
 
-typed('whoever follows sees what comes, and ends when he has what he asked for', async () => {
+typed('following shows new events, and ends after the requested number', async () => {
   const following = new ThreadkeeperProcess(
     ['events', 'tail', 'kept', '--from', 'end', '--follow', '-n', '2', '--json', ...portFlag()],
     {},

@@ -123,7 +123,7 @@ t('every group sees every event; the members of one share them', async () => {
   assert.is(new Set(everything.map(numberOf)).size, 200);
 });
 
-t('who leaves a loop over a consumer finds the event in which he left it first in the next one', async () => {
+t('the event at which a consumer loop was left comes first in the next loop', async () => {
   const runtime = await begin({ topics: { orders: {} } });
   await runtime.publish('orders', numbered(0, 10, 3));
   const consumer = await runtime.consumer('orders', { group: 'g' });

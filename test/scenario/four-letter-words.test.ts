@@ -188,7 +188,7 @@ t('a word that arrives in two halves is answered, and half a word keeps nobody w
   assert.is(await slow.rest(), 'imok');
 });
 
-t('who closes his half behind the word gets the whole answer; what follows a word is ignored', async () => {
+t('a client that half-closes after the word gets the whole response; what follows a word is ignored', async () => {
   assert.is(await fourLetterWord(portOf(1), 'ruok'), 'imok');
   assert.match(await fourLetterWord(portOf(1), 'mntr'), /\nzk_sum_unavailable_time\t\d+\n$/);
   assert.is(await ask(portOf(1), 'ruok\r\n'), 'imok');

@@ -50,7 +50,7 @@ schemas('what a generator yields becomes a dead letter where it is not, and the 
   await pipelines.close();
 });
 
-schemas('who sends over HTTP is told what the schema refuses, and nothing of his request is taken', async () => {
+schemas('an HTTP sender gets the schema error, and nothing of its request is published', async () => {
   const { pipelines, lines } = await startTestPipelines({
     pipelines: [{ ...FLOW, generator: { use: 'http', options: { port: 0 } } }],
     schemas: { t: { schema: SCHEMA } },

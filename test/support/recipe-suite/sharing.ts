@@ -113,7 +113,7 @@ export function addSharingTests(t: AddTest<SuiteContext>): void {
     );
   });
 
-  t('who loses one of several locks while he waits for the next begins anew, and has all in the end', async (place) => {
+  t('a multi-lock that loses one lock while waiting for the next starts over, and gets them all', async (place) => {
     const { open, root } = place;
     const client = open();
     const [a, b] = ['a', 'b'].map((name) => new InterProcessMutex(client, `${root}/${name}`));
@@ -199,7 +199,7 @@ export function addSharingTests(t: AddTest<SuiteContext>): void {
     },
   );
 
-  t('who gives up waiting for leases leaves none, and lets the next wait in his place', async ({ open, root }) => {
+  t('an aborted wait for leases leaves none behind, and lets the next client wait', async ({ open, root }) => {
     const [a, b, c] = [open(), open(), open()].map((client) => new InterProcessSemaphoreV2(client, `${root}/limit`, 1));
     assert.ok(a && b && c);
     const [held] = await a.acquire();

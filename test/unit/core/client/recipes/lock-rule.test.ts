@@ -86,7 +86,7 @@ t('no contender is forgotten: when the first leaves, again and again, each has h
   }
 });
 
-t('who writes may read as well, under the same number: he has it at once, and nobody who waits overtakes him', () => {
+t('a writer gets the read lock at once under the same number, and no waiter overtakes it', () => {
   const [writer, other] = [nameAt(0, 'WRIT'), nameAt(1, 'WRIT')];
   for (const guid of ['0', 'f']) {
     const reader = `_c_${guid}-__READ__0000000000`;

@@ -42,7 +42,7 @@ t('in every ensemble of 2 to 7 the loss of one moves its partitions only, and it
   }
 });
 
-t('nobody gets more than his bound, however many are lost one after the other', () => {
+t('no replica exceeds its bound, however many are lost one after another', () => {
   const partitions = 60;
   let live = replicas(6);
   let owners = fresh(partitions, live);

@@ -44,7 +44,7 @@ async function startPolling(signal: AbortSignal) {
   return { servers, clock, polling };
 }
 
-t('who gives up while his element is being removed gets it nevertheless: nobody else could', async () => {
+t('a take that is aborted during the removal still gets its element, which no other client could', async () => {
   const controller = new AbortController();
   const { servers, clock, polling } = await startPolling(controller.signal);
   controller.abort(new Error('enough'));

@@ -56,7 +56,7 @@ async function takePlace(
   return path;
 }
 
-t('who stands first holds after two round trips, with the czxid of his znode as the token', async () => {
+t('the first contender holds after two round trips, with the czxid of its znode as the token', async () => {
   const { servers, client, line } = start();
   const next = incoming(servers);
   const turn = waitForTurn(client, line);
@@ -68,7 +68,7 @@ t('who stands first holds after two round trips, with the czxid of his znode as 
   assert.equal(await next(), []);
 });
 
-t('who waits watches the one before him and nobody else, and looks again when that one is gone', async () => {
+t('a waiter watches only its predecessor, and checks again when that one is gone', async () => {
   const { servers, client, line } = start();
   const next = incoming(servers);
   const turn = waitForTurn(client, line);
@@ -105,7 +105,7 @@ t(
   },
 );
 
-t('who only tries, and is not first, takes his znode away again', async () => {
+t('a try that is not first in line removes its znode', async () => {
   const { servers, client, line } = start();
   const next = incoming(servers);
   const turn = tryTurn(client, line);

@@ -105,7 +105,7 @@ t('who gives up is told at once; what was applied nevertheless is removed', asyn
   await pending.settled();
 });
 
-t('who gives up while the answer is lost asks for nothing more than where his znode is', async () => {
+t('a create that is aborted after a lost response only looks up where its znode is', async () => {
   const controller = new AbortController();
   const { servers, clock, creating, pending } = start(controller.signal);
   await createdPath(servers);

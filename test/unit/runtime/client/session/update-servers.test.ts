@@ -75,7 +75,7 @@ t('on a list that has grown, chance decides which clients go to a new server', a
   }
 });
 
-t('who stays sends on at once, and takes the new list when he loses his server', async () => {
+t('a client that stays keeps sending, and uses the new list when it loses its server', async () => {
   const { servers, clock, client, luck } = start('a,b');
   servers.last.accept();
   const present = servers.last.host;

@@ -310,7 +310,7 @@ t('a damaged batch is reported with file and place, and everything else is read'
   }
 });
 
-t('data that no log can hold are the error of who publishes them, and of nobody beside him', async () => {
+t('data that no log can hold fails only its own publisher', async () => {
   const { log } = begin();
   const topic = await log.openTopic('t', TOPIC_DEFAULTS);
   let deep: unknown = 'deep';

@@ -125,7 +125,7 @@ t(
   },
 );
 
-t('what a member has settled does not come again, even if he leaves before it is committed', async () => {
+t('settled events are not redelivered, even if the member leaves before they are committed', async () => {
   const { log } = await begin(60);
   const a = await log.join('t', 'g');
   const [first, ...others] = await pullAtLeast(a, 60);
@@ -348,7 +348,7 @@ class SlowZnodes extends MapZnodes {
   }
 }
 
-t('whoever settles waits for the transaction with his offsets, and for no later one', async () => {
+t('settle waits for the transaction with its offsets, and for no later one', async () => {
   const znodes = new SlowZnodes();
   const { log } = await begin(60, { znodes });
   const member = await log.join('t', 'g');
