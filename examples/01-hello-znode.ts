@@ -20,7 +20,7 @@ const { data, stat } = await client.getData(path, {
 });
 console.log(`it holds "${data}", version ${stat.version}`);
 
-// The watch fires before the write is answered.
+// The watch fires before the write resolves.
 await client.setData(path, 'everybody', { version: stat.version });
 console.log(`now it holds "${(await client.getData(path)).data}"`);
 

@@ -18,7 +18,7 @@ const watching = lastValueFrom(
   { defaultValue: null },
 );
 
-// Another client, as another process would be.
+// A second client, standing in for another process.
 const client = runtime.client();
 await client.setData('/config', 'green');
 await client.setData('/config', 'red');

@@ -6,7 +6,7 @@
 
 import { startTestEnsemble } from 'threadkeeper/testing';
 
-// Three replicas on disk, in a temporary directory. In your own program, `connect` makes the client.
+// Three replicas on disk, in a temporary directory. In your own program, `connect` creates the client.
 const ensemble = await startTestEnsemble({ inMemory: false });
 const client = ensemble.client();
 const colleague = ensemble.client();

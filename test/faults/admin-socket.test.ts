@@ -47,7 +47,7 @@ faults('a line that never ends is cut off at its bound, with a reply', async () 
   assert.ok(await isServed());
 });
 
-faults('whoever goes on sending after that is hung up on', async () => {
+faults('a client that keeps sending after that is disconnected', async () => {
   const socket = await connect();
   let isOpen = true;
   socket.once('close', () => {

@@ -158,7 +158,7 @@ async function status(): Promise<string> {
   return stdout;
 }
 
-t('all disks full: whoever comes now reads, the write under way is answered, and a stop is in order', async () => {
+t('all disks full: new clients can read, the pending write gets a response, and the stop is clean', async () => {
   const [one] = await start();
   assert.ok(one);
   await one.create('/before', 'kept');

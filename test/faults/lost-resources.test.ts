@@ -50,21 +50,18 @@ async function useForAWhile(): Promise<void> {
   }
 }
 
-t(
-  'a replica whose directory is removed does not end the others, and fetches everything when it starts anew',
-  async () => {
-    await start();
-    rmSync(join(directory.path, 'data', '1'), { recursive: true });
-    await useForAWhile();
-    await askAdmin(running.clientPorts[0] ?? 0, 'kill', { replica: 1 });
-    const line = /\[replica 1\] .*version-2 was removed; fetching the history from the other replicas/;
-    await eventually(() => line.test(running.stderr));
-    const first = connect(`127.0.0.1:${running.clientPorts[0]}`);
-    assert.is(Buffer.from((await first.getData('/before')).data ?? []).toString(), 'kept');
-    first.detach();
-    assert.is(await running.signal('SIGTERM'), 0, running.stderr);
-  },
-);
+t('a replica whose directory is removed does not end the others, and fetches everything when it restarts', async () => {
+  await start();
+  rmSync(join(directory.path, 'data', '1'), { recursive: true });
+  await useForAWhile();
+  await askAdmin(running.clientPorts[0] ?? 0, 'kill', { replica: 1 });
+  const line = /\[replica 1\] .*version-2 was removed; fetching the history from the other replicas/;
+  await eventually(() => line.test(running.stderr));
+  const first = connect(`127.0.0.1:${running.clientPorts[0]}`);
+  assert.is(Buffer.from((await first.getData('/before')).data ?? []).toString(), 'kept');
+  first.detach();
+  assert.is(await running.signal('SIGTERM'), 0, running.stderr);
+});
 
 t('an ensemble whose whole data directory is removed serves on, and stops in order', async () => {
   await start();

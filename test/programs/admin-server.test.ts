@@ -148,7 +148,7 @@ t('a snapshot is sent to who may do everything, once in a while, and holds the t
   await client.close();
 });
 
-t('whoever may not do everything on / is sent no snapshot', async () => {
+t('a snapshot needs all permissions on /', async () => {
   const client = ensemble.client();
   const anyone = (perms: number) => [{ perms, scheme: 'world', id: 'anyone' }];
   const { acl } = await client.getAcl('/');

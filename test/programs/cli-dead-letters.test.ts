@@ -143,7 +143,7 @@ typed(
   },
 );
 
-typed('whoever leaves in the middle of a redrive ends it: what was not sent by then stays where it is', async () => {
+typed('disconnecting during a redrive ends it, and unsent dead letters stay where they are', async () => {
   const port = String(running.clientPorts[0]);
   const words = ['events', 'dlq', 'redrive', 'notes', '--rate', '0.1', '--to', 'mended', '--client-port', port];
   const redriving = new ThreadkeeperProcess(words, {});
@@ -156,7 +156,7 @@ typed('whoever leaves in the middle of a redrive ends it: what was not sent by t
   assert.equal(await idsOf('notes'), ['k2-b']);
 });
 
-typed('filters, rates and names that are none are refused', async () => {
+typed('invalid filters, rates and names are refused', async () => {
   for (const [words, code, problem] of [
     [['list', 'billing', '--filter', 'colour=red'], 2, /expected FIELD=VALUE with one of type, key/],
     [['list', 'billing', '--filter', 'id=a', '--filter', 'id=b'], 2, /id is given twice/],

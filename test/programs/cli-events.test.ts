@@ -128,15 +128,12 @@ typed('a line that is no JSON is named; what stood in front of it is in the topi
   assert.ok((await dataIn('kept')).includes('nonsense'));
 });
 
-typed(
-  'events that are none are refused with what is wrong with them, and none of their batch is published',
-  async () => {
-    const bad = JSON.stringify({ specversion: '1.0', type: 'x', time: 'yesterday' });
-    const { exitCode, stderr } = await events(['produce', 'kept', '1', bad]);
-    assert.is(exitCode, 1);
-    assert.match(stderr, /time: expected an RFC 3339 time, found "yesterday"; no events were published/);
-  },
-);
+typed('invalid events are refused with the reason, and none of their batch is published', async () => {
+  const bad = JSON.stringify({ specversion: '1.0', type: 'x', time: 'yesterday' });
+  const { exitCode, stderr } = await events(['produce', 'kept', '1', bad]);
+  assert.is(exitCode, 1);
+  assert.match(stderr, /time: expected an RFC 3339 time, found "yesterday"; no events were published/);
+});
 
 typed('following shows new events, and ends after the requested number', async () => {
   const following = new ThreadkeeperProcess(
@@ -246,7 +243,7 @@ typed('what waits behind poison events is listed, and let go on as somebody deci
   assert.is(await printed(['release', 'strict', '--key', 'nobody', '--json']), '{"pipeline":"strict","released":0}\n');
 });
 
-typed('names that are none are refused with those that there are', async () => {
+typed('unknown names are refused with a list of the known ones', async () => {
   for (const [words, problem] of [
     [['pause', 'biling'], /there is no pipeline biling \(pipelines: billing, notes, kept, strict\)/],
     [['tail', 'nothing'], /there is no topic nothing \(events topics lists them\)/],

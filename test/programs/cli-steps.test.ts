@@ -82,7 +82,7 @@ typed('the three steps stand in one pipe, and what comes out is what the events 
   }
 });
 
-typed('whoever has read enough ends the pipe quietly, however much there was to come', async () => {
+typed('a reader that closes the pipe ends the command quietly, however much output is left', async () => {
   const { stdout, stderr } = await shell(`{ tk generate load; echo "code $?" >&2; } | head -2`);
   assert.is(linesOf(stdout).length, 2);
   assert.is(stderr, 'code 0\n');

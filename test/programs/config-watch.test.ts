@@ -106,7 +106,7 @@ t('files that are half saved change nothing, and the whole ones are applied', as
   await hasSaid(run, 'two');
 });
 
-t('a build that removes its directory and writes it anew is applied once it is whole', async () => {
+t('a build that removes its directory and writes it again is applied once it is whole', async () => {
   const run = await begin();
   await hasSaid(run, 'one');
   rmSync(join(directory, 'dist'), { recursive: true });

@@ -81,7 +81,7 @@ t('a commit is told before any reply that shows it, and behind the watch events 
   ]);
 });
 
-t('a multi is one commit; one that failed is none, as are sessions, checks and errors', () => {
+t('a multi is one commit; failed ones, sessions, checks and errors are not reported', () => {
   const { world, follower, writer } = start();
   ask(world, follower, follow(1, tree, '/'), follow(2, children, '/'));
   ask(world, writer, {
@@ -109,7 +109,7 @@ t('a multi is one commit; one that failed is none, as are sessions, checks and e
   ]);
 });
 
-t('the end of a session is one commit of all its ephemerals; a change of an ACL is none', () => {
+t('the end of a session is one commit of all its ephemerals; an ACL change is not reported', () => {
   const { world, follower, writer } = start();
   ask(world, writer, create('/a'));
   ask(world, follower, follow(1, tree, '/a'));

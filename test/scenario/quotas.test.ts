@@ -130,7 +130,7 @@ quotas('where there is a hard limit, the soft one is not looked at', () => {
   assert.equal(world.machine(1).notices, []);
 });
 
-quotas('every replica counts the same, one that starts anew or gets a snapshot too', () => {
+quotas('every replica counts the same, even after a restart or a snapshot', () => {
   const table = prepared('count=100,bytes=-1', { voters: 3, commitLogCount: 3 });
   const { world, ask } = table;
   const late = [1, 2, 3].find((id) => id !== world.leader && id !== 1) ?? 0;

@@ -207,7 +207,7 @@ sessions('writes of a session that is closing change nothing, over whichever ser
   assert.equal(world.replica(follower).tree.childNames(0), ['zookeeper']);
 });
 
-sessions('whoever re-attaches to a session that is ending is refused', () => {
+sessions('reattaching to a session that is ending is refused', () => {
   const world = new World({ voters: 3 });
   const { leader, follower } = world;
   const client = world.client(leader);

@@ -188,7 +188,7 @@ t('nothing waits for a question about the past: other requests overtake it', asy
   assert.is(order.indexOf('read 0') < order.indexOf('past'), true, order.join(', '));
 });
 
-t('a future zxid, a time that is none and a question that is given up are refused by name', async () => {
+t('a future zxid, an invalid time and an aborted request are refused by name', async () => {
   const present = (await client.exists(root))?.czxid ?? 0;
   const error = await assert.rejects(client.at(present + 1_000_000).getData('/'), EnsembleError);
   assert.match(String(error), 'is in the future, the last one is 0x');

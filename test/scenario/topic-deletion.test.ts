@@ -33,7 +33,7 @@ async function begin(pipelines: boolean): Promise<Runtime> {
 }
 
 t(
-  'the topic of a stopped pipeline is deleted with the files of all of its owners, and is made anew as an empty one',
+  'the topic of a stopped pipeline is deleted with the files of all of its owners, and is recreated empty',
   async () => {
     const first = await begin(true);
     await first.publish('orders', numbered(0, 120, 12));

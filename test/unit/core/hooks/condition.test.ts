@@ -66,7 +66,7 @@ conditions('compare values of one kind only', async () => {
   }
 });
 
-conditions('that are none are refused with what is expected and where', async () => {
+conditions('that are invalid are refused with what is expected and where', async () => {
   let deep: unknown = { part: 'type', is: 1 };
   for (let depth = 0; depth < 40; depth += 1) deep = { not: deep };
   for (const where of [

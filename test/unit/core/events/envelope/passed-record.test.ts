@@ -112,7 +112,7 @@ t('events that we have published carry no record', () => {
   }
 });
 
-t('data that a handler changes in place is written anew', () => {
+t('data that a handler changes in place is encoded again', () => {
   const event = eventOfRecord(recordWith('{ "n": 1 }'), PLACE);
   Object.assign(Object(event.data), { n: 2 });
   assert.is(String(written(event).value), '{"n":2}');

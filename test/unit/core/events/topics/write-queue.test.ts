@@ -82,7 +82,7 @@ t('what a lost owner had goes to the next one as it was, before everything else'
   assert.is(namesOf(queue.take()), 'c');
 });
 
-t('after a refusal the writer begins anew as another producer, with what was behind it in the old order', () => {
+t('after a refusal the writer restarts as a new producer, and keeps the later batches in order', () => {
   const queue = openQueue({ ...LIMITS, worthItems: 1 });
   const batches = ['a', 'b', 'c'].map((name) => {
     queue.add(publish(name));

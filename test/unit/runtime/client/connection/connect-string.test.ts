@@ -15,7 +15,7 @@ t('servers are separated by commas, and the port may be left out', () => {
   });
 });
 
-t('the chroot follows the last server; the root is none', () => {
+t('the chroot follows the last server; the root means no chroot', () => {
   assert.is(parseConnectString('a,b:1/app/x').chroot, '/app/x');
   assert.is(parseConnectString('a/').chroot, '');
 });

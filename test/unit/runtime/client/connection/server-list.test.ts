@@ -31,7 +31,7 @@ t('a single server is tried again at once, then with growing pauses up to two se
   assert.equal(pausesMs, [0, 100, 200, 400, 800, 1600, 2000, 2000, 2000, 2000]);
 });
 
-t('a success begins the count anew', () => {
+t('a success resets the count', () => {
   const list = serversOf(2);
   for (let attempt = 0; attempt < 9; attempt++) list.onFailure();
   list.onConnected();
@@ -39,7 +39,7 @@ t('a success begins the count anew', () => {
   assert.is(list.onFailure(), 50);
 });
 
-t('another list begins the count anew', () => {
+t('another list resets the count', () => {
   const list = serversOf(1);
   for (let attempt = 0; attempt < 9; attempt++) list.onFailure();
   list.update([{ host: 'new', port: 1 }], null);

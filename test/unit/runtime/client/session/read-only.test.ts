@@ -61,7 +61,7 @@ t('a server that does not answer the question is given up, and the next one is a
   assert.is(servers.connections.length, 3);
 });
 
-t('whoever has a session of the ensemble does not risk it at a server without a quorum', async () => {
+t('a client with a real session does not risk it on a server without a quorum', async () => {
   const { servers, clock } = start('a,b');
   servers.last.accept();
   servers.last.close();

@@ -72,7 +72,7 @@ async function reconnect({ servers, clock }: ReturnType<typeof start>): Promise<
   return servers.last;
 }
 
-t('commits are passed on as they come, and requested anew from the last reported one', async () => {
+t('commits are passed on as they come, and requested again from the last reported one', async () => {
   const all = start();
   const { servers, client, log, listener } = all;
   client.followCommits('/a', listener, { since: 5 });

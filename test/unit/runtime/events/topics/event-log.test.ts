@@ -262,7 +262,7 @@ t('of a publish that a full disk refuses in part, the error names what is to be 
   assert.is(added + first.refused.length, many.length);
 });
 
-t('after a sync that fails the log is opened anew, and what it was for is there once', async () => {
+t('after a failed sync the log is reopened, and has the affected events once', async () => {
   const directory = makeTemporaryDirectory('event-sync');
   const { fileSystem, faults } = faultyDisk();
   world = new EventLogWorld({ files: fileSystem, directory: directory.path });
@@ -341,7 +341,7 @@ t('a call that is larger than a batch of the log may be is taken in several, in 
   await untilIn(log, 't', ids);
 });
 
-t('whoever pulls is told when the event log closes', async () => {
+t('a waiting pull ends when the event log closes', async () => {
   const { log } = begin();
   await log.openTopic('t', TOPIC_DEFAULTS);
   const member = await log.join('t', 'readers');
@@ -382,7 +382,7 @@ t(
   },
 );
 
-t('a topic keeps its number of partitions, and a name that is none is refused', async () => {
+t('a topic keeps its number of partitions, and an invalid name is refused', async () => {
   const { log } = begin();
   await log.openTopic('t', { ...TOPIC_DEFAULTS, partitions: 3 });
   await assert.rejects(log.openTopic('t', { ...TOPIC_DEFAULTS, partitions: 4 }), /has 3 partitions, not 4/);

@@ -107,7 +107,7 @@ topics('a restart leaves the files as they are, with events and without', async 
   }
 });
 
-topics('whoever opens many partitions leaves the thread its turns', async () => {
+topics('opening many partitions does not block the thread', async () => {
   const kept = memoryFileSystem();
   let openings = 0;
   let most = 0;

@@ -236,7 +236,7 @@ async function runSeed(seed: number): Promise<void> {
   assert.equal([world.to.parts.pending, world.from.parts.pending], [0, 0], `seed ${seed}`);
 }
 
-transaction('topics are prepared in the order of their names, whoever emits first', async () => {
+transaction('topics are prepared in the order of their names, whichever is emitted to first', async () => {
   const order: string[] = [];
   const named = (name: string) => ({
     name,

@@ -485,7 +485,7 @@ handling('an event delivered again while its first copy is in progress counts on
   assert.equal([run.status.handled, run.status.fenced, await run.pipelines.lag('p')], [4, 1, 0]);
 });
 
-handling('when a partition is assigned anew, by a seek for instance, its parked events are dropped', async () => {
+handling('when a partition is reassigned, by a seek for instance, its parked events are dropped', async () => {
   script.act = failing('bad');
   const run = await start({ onPoison: 'park', retry: { ...RETRY, attempts: 1 } });
   await run.publish(['bad:a', '2:a', '3:b']);

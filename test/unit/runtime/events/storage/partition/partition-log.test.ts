@@ -229,7 +229,7 @@ log('a partition that rests now and then is still opened by its last segment alo
   await second.close();
 });
 
-log('what is beside the segments can be lost: all of it is made anew', async () => {
+log('the files beside the segments can be lost: all of them are rebuilt', async () => {
   const files = memoryFileSystem();
   const settings = { segmentBytesMax: 1000, indexIntervalBytes: 200 };
   const first = await openLog({ files, settings });
@@ -252,35 +252,32 @@ log('what is beside the segments can be lost: all of it is made anew', async () 
   await second.close();
 });
 
-log(
-  'the first record at or after a time is found, whoever gives the times and however records are packed',
-  async () => {
-    const times = [100, 300, 200, 400, 500, 450, 600, 700, 800];
-    for (const codec of ['none', 'gzip'] as const) {
-      const files = memoryFileSystem();
-      const settings = { segmentBytesMax: 300, indexIntervalBytes: 60, timestampBeforeMsMax: null };
-      const partition = await openLog({ files, settings });
-      for (let index = 0; index < times.length; index += 3) {
-        const words = times.slice(index, index + 3).map((timeMs) => ({ value: `${timeMs}`, timeMs }));
-        await store(partition, compressBatch(batch(words), codec));
-      }
-      const found = (timeMs: number): number | undefined => partition.offsetAt(timeMs, 'committed')?.offset;
-      assert.equal([0, 100, 101, 250, 350, 401, 501, 701, 801].map(found), [0, 0, 1, 1, 3, 4, 6, 8, undefined], codec);
-      assert.equal(partition.latest(), { offset: 8, timeMs: 800 });
-      await partition.close();
+log('the first record at or after a time is found, with any timestamp type and compression', async () => {
+  const times = [100, 300, 200, 400, 500, 450, 600, 700, 800];
+  for (const codec of ['none', 'gzip'] as const) {
+    const files = memoryFileSystem();
+    const settings = { segmentBytesMax: 300, indexIntervalBytes: 60, timestampBeforeMsMax: null };
+    const partition = await openLog({ files, settings });
+    for (let index = 0; index < times.length; index += 3) {
+      const words = times.slice(index, index + 3).map((timeMs) => ({ value: `${timeMs}`, timeMs }));
+      await store(partition, compressBatch(batch(words), codec));
     }
-    let nowMs = TIME_MS;
-    const partition = await openLog({ nowMs: () => nowMs, settings: { timestampType: 'append' } });
-    const { appendTimeMs } = partition.append(batch([{ value: 'a', timeMs: 5 }]), 'client');
-    nowMs += 10;
-    await store(partition, batch([{ value: 'b', timeMs: 6 }]));
-    assert.equal(
-      [appendTimeMs, partition.offsetAt(TIME_MS + 1, 'committed')],
-      [TIME_MS, { offset: 1, timeMs: TIME_MS + 10 }],
-    );
+    const found = (timeMs: number): number | undefined => partition.offsetAt(timeMs, 'committed')?.offset;
+    assert.equal([0, 100, 101, 250, 350, 401, 501, 701, 801].map(found), [0, 0, 1, 1, 3, 4, 6, 8, undefined], codec);
+    assert.equal(partition.latest(), { offset: 8, timeMs: 800 });
     await partition.close();
-  },
-);
+  }
+  let nowMs = TIME_MS;
+  const partition = await openLog({ nowMs: () => nowMs, settings: { timestampType: 'append' } });
+  const { appendTimeMs } = partition.append(batch([{ value: 'a', timeMs: 5 }]), 'client');
+  nowMs += 10;
+  await store(partition, batch([{ value: 'b', timeMs: 6 }]));
+  assert.equal(
+    [appendTimeMs, partition.offsetAt(TIME_MS + 1, 'committed')],
+    [TIME_MS, { offset: 1, timeMs: TIME_MS + 10 }],
+  );
+  await partition.close();
+});
 
 log('a consumer learns where the epoch of an earlier owner ended', async () => {
   const files = memoryFileSystem();

@@ -76,7 +76,7 @@ t('nothing is left of a deleted topic, and the others have lost nothing', async 
   await assert.rejects(world.log.publish('orders', events('d')), /there is no topic orders/);
 });
 
-t('a topic that is made anew under the name begins empty, with groups that have read nothing', async () => {
+t('a recreated topic starts empty, with groups that have read nothing', async () => {
   const world = begin(makePlace());
   await fill(world, 'orders');
   await world.log.deleteTopic('orders');
@@ -109,7 +109,7 @@ t('it is refused while a pipeline has the topic or a group reads it, and nothing
   assert.equal(left(place, 'orders'), []);
 });
 
-t('what is not there cannot be deleted, and a name that is none is not looked for', async () => {
+t('a missing topic cannot be deleted, and an invalid name is not looked up', async () => {
   const { log } = begin(makePlace());
   await assert.rejects(log.deleteTopic('none'), /there is no topic none/);
   await assert.rejects(log.deleteTopic('../orders'), /is not a valid name for a topic/);

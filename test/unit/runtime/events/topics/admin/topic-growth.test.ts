@@ -116,7 +116,7 @@ t(
 );
 
 t(
-  'numbers that are none, topics that cannot grow and those that are not there are named; the same number is no growth',
+  'invalid counts, missing topics and topics that cannot grow are refused; the same count changes nothing',
   async () => {
     const { log } = begin();
     await log.openTopic('t', SETTINGS);

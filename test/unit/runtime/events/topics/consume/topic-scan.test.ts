@@ -87,7 +87,7 @@ t('a damaged batch ends a scan with an error: a state without it would be wrong'
   }
 });
 
-t('a partition that comes to a member anew has another number, whoever had it meanwhile', async () => {
+t('a reassigned partition gets a new number, regardless of who had it in between', async () => {
   const { log } = begin();
   await log.openTopic('t', { ...TOPIC_DEFAULTS, partitions: 2 });
   const first = await log.join('t', 'g');

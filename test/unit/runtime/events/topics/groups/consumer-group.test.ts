@@ -68,7 +68,7 @@ t('a member that joins takes its share and nobody else loses any; one that leave
   assert.is((await log.groups('t'))[0]?.lastRebalance?.moved, 2);
 });
 
-t('a group that cannot be assigned says so once, and goes on when what was wrong is mended', async () => {
+t('a group that cannot be assigned says so once, and resumes when the problem is fixed', async () => {
   const { log, znodes, lines } = await begin(10);
   znodes.put('/threadkeeper/groups/g/t', 'spoilt');
   const member = await log.join('t', 'g');
