@@ -126,7 +126,7 @@ class Telemetry {
     if (processing !== null) this.#endFailed(processing.span, cause.message);
   }
 
-  /** Null if no handler has begun it, as with an event that expired. */
+  /** Null if no handler started on it, as for an expired event. */
   #take(event: unknown, { pipeline, topic }: BatchInfo, error: Api.Attributes = {}): Processing | null {
     if (typeof event !== 'object' || event === null) return null;
     const processing = this.#processing.get(event);
@@ -147,7 +147,7 @@ class Telemetry {
     span.end();
   }
 
-  /** The context in which the event came to be. */
+  /** The trace context in which the event was created. */
   #traceOf({ traceparent, tracestate }: CloudEvent): Api.Context {
     const { ROOT_CONTEXT, trace, createTraceState } = this.#api;
     const [, traceId = '', spanId = '', flags = ''] = typeof traceparent === 'string' ? traceparent.split('-') : [];

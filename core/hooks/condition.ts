@@ -32,7 +32,7 @@ const TESTS: Readonly<Record<string, (operand: unknown) => Test | null>> = {
 };
 
 const EXPECTED = `a condition: { "part": "data.x", and one or more of ${Object.keys(TESTS).join(', ')} }, or { "all" | "any": [conditions] }, or { "not": condition }`;
-/** Conditions within conditions. */
+/** The maximum nesting depth of conditions. */
 const DEPTH_MAX = 16;
 
 /** An option that holds a condition. */
@@ -94,7 +94,7 @@ function isScalar(value: unknown): boolean {
   return value === null || typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean';
 }
 
-/** Numbers with numbers, texts with texts. */
+/** Compares numbers with numbers, and strings with strings. */
 function ordered(operand: unknown, holds: (value: number | string, bound: number | string) => boolean): Test | null {
   if (typeof operand !== 'number' && typeof operand !== 'string') return null;
   return (value) => typeof value === typeof operand && holds(value as typeof operand, operand);

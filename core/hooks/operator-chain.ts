@@ -1,12 +1,12 @@
 /**
- * The operators of a pipeline, one behind the other, as a function of an event and the state of its partition.
+ * A pipeline's chain of operators, as a function of an event and its partition's state.
  *
  *     event ─▶ operator ─▶ operator ─▶ … ─▶ what passes the last one (topic null), and what goes straight to topics
  *
- * Depth first: what an operator returns is taken through all that follow, one by one, so outputs have the order in which a
- * reader would write them down. An event is applied as a whole: a throw undoes what it changed in the state of every
- * operator. Each output is a whole event, in the trace of the event that it comes from unless it has one of its own.
- * Bound: `OUTPUTS_MAX` of one event or one tick; more are refused.
+ * The chain runs depth first: each output passes through all later operators before the next one does, so outputs keep
+ * their natural order. An event is applied atomically: a throw rolls back its changes in every operator's state. Each
+ * output is a complete event, and inherits the trace of its input unless it has its own. One event or tick can have at
+ * most `OUTPUTS_MAX` outputs.
  */
 
 import type { CloudEvent, EventInit } from '../events/envelope/envelope.ts';
@@ -18,7 +18,7 @@ import type { Discard, Operator, OperatorOutput, OperatorScope } from './operato
 export const OUTPUTS_MAX = 4096;
 
 export interface ChainLink {
-  /** Name of the operator, and of the plugin that makes it. */
+  /** The name of the operator, and of the plugin that provides it. */
   readonly name: string;
   readonly plugin: string;
   readonly operator: Operator;
@@ -26,10 +26,10 @@ export interface ChainLink {
   readonly isStateless?: boolean;
 }
 
-/** A whole event. */
+/** An output as a complete event. */
 export interface ChainOutput {
   readonly event: CloudEvent;
-  /** Null: it passed the last operator, or was discarded and goes nowhere. */
+  /** Null if it passed the last operator, or was discarded without a topic. */
   readonly topic: string | null;
   readonly discard?: ChainDiscard;
 }
@@ -61,20 +61,20 @@ export class OperatorChain {
     this.#complete = complete;
   }
 
-  /** Whether time alone can bring something forth. */
+  /** Whether any operator has a `tick`. */
   get ticks(): boolean {
     return this.#links.some(({ operator }) => operator.tick !== undefined);
   }
 
-  /** @throws OperatorError: the state is as before */
+  /** @throws OperatorError, with the state rolled back */
   apply(event: CloudEvent, state: PartitionState, nowMs: number): readonly ChainOutput[] {
     return this.#whole(state, (outputs) => this.#pass({ event, at: 0, state, nowMs, outputs }));
   }
 
   /**
-   * What is due at this time, operator by operator.
+   * Runs each operator's `tick`, and returns the outputs.
    * @param runningMs  as in `TickScope`; default: the pipeline never paused
-   * @throws OperatorError: the state is as before
+   * @throws OperatorError, with the state rolled back
    */
   tick(state: PartitionState, nowMs: number, runningMs = Number.POSITIVE_INFINITY): readonly ChainOutput[] {
     return this.#whole(state, (outputs) => {
@@ -135,7 +135,7 @@ function discarded(event: CloudEvent, topic: string | null, discard: Discard, { 
 }
 
 interface Step {
-  /** Null when time has brought it forth. */
+  /** Null if a tick produced the output. */
   readonly event: CloudEvent | null;
   readonly at: number;
   readonly state: PartitionState;

@@ -1,9 +1,12 @@
 /**
- * Assertions that stay on in production. An `InvariantViolation` means that our own code broke a promise: the replica
- * that threw it must stop, and nothing may catch it and continue. Input from outside is never asserted on; it is answered.
+ * Assertions that stay on in production. An `InvariantViolation` means a bug in our own code: the replica that threw it
+ * must stop, and nothing may catch it and continue. External input is never asserted on; it gets an error response.
  */
 
-/** A fact that had to hold did not. Carries the values seen, so that the message alone names peer, zxid and cause. */
+/**
+ * An invariant was broken. The error carries the observed values, so the message alone names the peer, the zxid and the
+ * cause.
+ */
 export class InvariantViolation extends Error {
   readonly seen: Readonly<Record<string, unknown>>;
 

@@ -1,10 +1,12 @@
-/** From what a schema says of a value to the problems of a configuration, each with its file and dotted key. */
+/**
+ * Converts schema issues to configuration problems, each with its file and dotted key.
+ */
 
 import type { ConfigProblem } from './errors.ts';
 import type { Field } from './fields.ts';
 import type { StandardIssue } from './standard-schema.ts';
 
-/** Where problems gather. `originOf` names the file, variable or flag that a key's value came from. */
+/** Collects problems. `originOf` names the file, variable or flag that a key's value came from. */
 export interface Report {
   readonly problems: ConfigProblem[];
   originOf(key: string): string;
@@ -27,11 +29,11 @@ export function readSetting<Value>(
   return read;
 }
 
-/** @param key  of what was validated */
+/** @param key  the key of the validated value */
 export function problemOf({ message, path = [] }: StandardIssue, key: string): Omit<ConfigProblem, 'origin'> {
   const parts = path.map((part) => (typeof part === 'object' ? part.key : part));
   const place = parts.map((part) => (typeof part === 'number' ? `[${part}]` : `.${String(part)}`)).join('');
-  // Our own schemas say "expected …, found …"; those of other libraries have words of their own.
+  // Our own schemas say "expected …, found …". Other libraries use their own wording.
   const [, expected, found = null] = /^expected (.*?)(?:, found (.*))?$/s.exec(message) ?? [];
   return {
     key: `${key}${place}`.replace(/^\./, '') || '(whole file)',

@@ -1,6 +1,6 @@
 /**
- * Ids of a prefix and a number from 1 on. V8 keeps a joined string as its parts, and copies them together when it is first read, which
- * takes a fifth of the time to encode an event. These are made in one piece.
+ * Generates ids from a prefix and a counter that starts at 1. V8 stores a concatenated string as its parts and flattens
+ * it on first read, which takes a fifth of the time to encode an event. These ids are flat from the start.
  */
 
 const [ZERO, ONE, NINE] = [0x30, 0x31, 0x39];

@@ -13,7 +13,7 @@ const NATIVE_FROM_BYTES = 256;
 type NativeCrc32 = (bytes: Uint8Array, previous: number) => number;
 let native: NativeCrc32 | undefined;
 
-/** Hands in a faster function with the same results, unsigned: `zlib.crc32`. */
+/** Installs a faster function with the same results, unsigned: `zlib.crc32`. */
 export function useNativeCrc32(sum: NativeCrc32 | undefined): void {
   native = sum;
 }

@@ -17,7 +17,7 @@ export const FOLD_BYTES_MAX = 32 << 10;
 const BYTES_AT = FOLDED_BYTES;
 const RESULT_AT = BYTES_AT + FOLD_BYTES_MAX;
 
-// What is needed of the standard's API; the types of Node.js do not have it.
+// The parts of the WebAssembly API that we use. Node.js's types don't include it.
 declare const WebAssembly: {
   readonly Module: new (bytes: Uint8Array) => object;
   readonly Instance: new (module: object) => { readonly exports: WasmExports };
@@ -35,7 +35,7 @@ interface WasmExports {
  */
 type Fold = (bytes: Uint8Array, crc: number) => Uint8Array;
 
-/** Null where WebAssembly or its vectors are switched off, or it finds no address space. */
+/** Returns null if WebAssembly or its SIMD is disabled, or it cannot reserve address space. */
 export function startFolding(): Fold | null {
   try {
     const { memory, fold } = new WebAssembly.Instance(new WebAssembly.Module(assemble())).exports;

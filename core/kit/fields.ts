@@ -47,7 +47,7 @@ interface TextForm {
   readonly otherwise?: string | undefined;
 }
 
-/** A text of a certain form. Default: any that is not empty. */
+/** A string that matches a pattern. Default: any non-empty string. */
 export function textLike({ expected, pattern, otherwise }: TextForm): Field<string> {
   const isText = (value: unknown): value is string => typeof value === 'string' && (pattern ?? /./s).test(value);
   const form = pattern === undefined ? { minLength: 1 } : { pattern: pattern.source };
@@ -128,7 +128,7 @@ export function optional<Value>(inner: Field<Value>): Field<Value | null> {
   };
 }
 
-/** The field may be left out, and then follows from others. */
+/** The field can be omitted, and is then derived from other fields. */
 export function derived<Value>(inner: Field<Value>): Field<Value> {
   // The code that completes the values fills it in.
   return { ...inner, otherwise: { value: undefined as Value } };
@@ -147,7 +147,7 @@ export function checked<Value>(inner: Field<Value>, fault: (value: Value) => str
     read: (value, path, issues) => {
       const before = issues.length;
       const read = inner.read(value, path, issues);
-      // What is wrong already may be half of what the check looks at.
+      // Skip the check if there are errors already, because it may depend on the invalid values.
       const expected = read === undefined || issues.length > before ? null : fault(read);
       if (expected === null) return read;
       const found = typeof value === 'object' ? '' : `, found ${JSON.stringify(value)}`;
@@ -182,7 +182,7 @@ export function object<Shape extends Fields>(shape: Shape): Field<ValuesOf<Shape
   };
 }
 
-/** The same as it was written: what is left out stays out, until `complete` fills it in. */
+/** An object as it was written: omitted fields stay absent until `complete` fills them in. */
 export function written<Shape extends Fields>(shape: Shape): Field<Written<Shape>> {
   return {
     expected: 'an object',
@@ -191,7 +191,7 @@ export function written<Shape extends Fields>(shape: Shape): Field<Written<Shape
   };
 }
 
-/** Fills in the defaults of what was left out. */
+/** Fills in the defaults of omitted fields. */
 export function complete<Shape extends Fields>(shape: Shape, given: Written<Shape> = {}): ValuesOf<Shape> {
   const values = Object.entries(shape).map(([name, { otherwise }]) => {
     const found = given[name];
@@ -359,7 +359,7 @@ function asObject(
   return undefined;
 }
 
-/** What to say of a key that is not known. */
+/** The error message for an unknown key. */
 export function unknownKey(name: string, known: readonly string[]): string {
   const near = nearestName(name, known);
   const expected = near === null ? `one of the keys ${known.join(', ')}` : `a known key (did you mean ${near}?)`;

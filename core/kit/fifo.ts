@@ -3,7 +3,7 @@
  * are released immediately, and the array does not grow with throughput, even if the queue is never empty.
  */
 
-/** Empty slots that are tolerated at the head: the array is cut only when it pays. */
+/** How many empty slots are tolerated at the head, so that the array is only trimmed when it pays off. */
 const COMPACT_AT = 1024;
 
 export class Fifo<Item> {

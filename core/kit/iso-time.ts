@@ -4,11 +4,11 @@ const DAY_MS = 86_400_000;
 /** From the first of March of the year 0 to 1970. */
 const DAYS_BEFORE_1970 = 719_468;
 const DAYS_OF_400_YEARS = 146_097;
-/** The first and the last moment that RFC 3339 can say. */
+/** The earliest and latest times that RFC 3339 can express. */
 const OLDEST_MS = Date.parse('0000-01-01T00:00:00Z');
 const NEWEST_MS = Date.parse('9999-12-31T23:59:59.999Z');
 
-/** Times beyond the years 0 to 9999 become the nearest within. */
+/** Times outside the years 0 to 9999 are clamped. */
 export function isoTime(timeMs: number): string {
   const ms = Math.min(Math.max(Math.floor(timeMs), OLDEST_MS), NEWEST_MS);
   const days = Math.floor(ms / DAY_MS);

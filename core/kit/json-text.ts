@@ -30,7 +30,7 @@ export function parseJson(text: string, line?: number): unknown {
   throw new SyntaxError(faultOf(text, line), { cause });
 }
 
-/** What was taken once is read again, however deep. @throws SyntaxError of JSON.parse */
+/** Parses JSON that was accepted earlier, without a depth limit. @throws SyntaxError from JSON.parse */
 export function parseStoredJson(text: string): unknown {
   const value: unknown = JSON.parse(text);
   return /\d{16}/.test(text) ? JSON.parse(text.replace(LONG_NUMBER, asText)) : value;
@@ -48,7 +48,7 @@ export function parseJsonConfig(text: string): unknown {
 
 function asText(found: string): string {
   if (found.startsWith('"')) return found;
-  // Tables whose column of ids has gaps are written with `.0` after each of them.
+  // Tables with gaps in an id column are exported with `.0` after each id.
   const [digits] = found.split('.');
   return String(Number(found)) === digits ? found : `"${digits}"`;
 }
@@ -73,7 +73,7 @@ const EXPECTED = {
 type State = keyof typeof EXPECTED;
 const WHOLE_TEXT = 'a string that ends on its line, with \\\\ for a backslash and \\t for a tab';
 
-/** Walks over the tokens until one is out of place. */
+/** Scans the tokens until it finds an unexpected one. */
 function faultOf(text: string, firstLine: number | undefined): string {
   const open: string[] = [];
   let state: State = 'value';
@@ -90,7 +90,7 @@ function faultOf(text: string, firstLine: number | undefined): string {
   }
 }
 
-/** Null for a token that has no place there. */
+/** Returns null for an unexpected token. */
 function stateAfter(state: State, token: string, open: string[]): State | null {
   const isEnd = (state === 'valueOrEnd' || state === 'nameOrEnd' || state === 'rest') && token === open.at(-1);
   if (isEnd) {

@@ -1,8 +1,8 @@
 /**
  * Writes jute's binary archive into one growing buffer (org.apache.jute.BinaryOutputArchive).
  *
- * A writer is reused: `reset` forgets what was written and keeps the memory. `view` lends the bytes until
- * then, `copy` gives them away.
+ * A writer is reused: `reset` clears the content and keeps the memory. `view` is valid until then, and `copy` returns
+ * bytes that you can keep.
  */
 
 import type { SessionId } from './ids.ts';
@@ -24,7 +24,7 @@ export class JuteWriter {
   #bytes: Buffer = NO_BYTES;
   #words = NO_WORDS;
   #size = 0;
-  /** What the first write gets: a writer without content holds no memory, as most connections have nothing to say. */
+  /** The capacity for the first write. An empty writer holds no memory, because most connections are idle. */
   #capacity: number;
 
   constructor(capacity = 256) {
@@ -66,7 +66,7 @@ export class JuteWriter {
   }
 
   writeByte(value: number): void {
-    // Grown first: growing may replace the bytes that an expression to the left of it already named.
+    // Grow first: growing may replace the buffer that an earlier part of the expression has already read.
     const at = this.#grow(1);
     this.#bytes[at] = value;
   }
@@ -151,7 +151,7 @@ export class JuteWriter {
     return this.#grow(size);
   }
 
-  // A loop beats the runtime's encoder by three for the short ASCII paths that nearly every frame carries.
+  // A loop is three times as fast as the built-in encoder for the short ASCII paths in nearly every frame.
   #writeAscii(value: string, at: number): number {
     const bytes = this.#bytes;
     for (let index = 0; index < value.length; index++) {

@@ -1,8 +1,8 @@
 /**
  * The 32-bit murmur2 hash, as Kafka's default partitioner uses it (seed 0x9747b28c).
  *
- * It decides where a key lives, so it must never change and must not depend on the machine. Being Kafka's, a topic that
- * outgrows this process keeps its key-to-partition map when it moves to Kafka.
+ * It determines a key's partition, so it must never change or depend on the machine. Because it is Kafka's hash, keys
+ * keep their partitions when a topic moves to Kafka.
  * Source: Austin Appleby's MurmurHash2; Kafka `Utils.murmur2`.
  */
 
@@ -42,7 +42,7 @@ export function murmur2OfText(text: string): number {
   return isInScratch(text) ? murmur2(scratch, text.length) : murmur2(Buffer.from(text, 'utf8'));
 }
 
-/** Puts a short text of ASCII alone there, whose bytes are its code units. */
+/** Copies a short ASCII string into the scratch buffer. Its bytes equal its code units. */
 function isInScratch(text: string): boolean {
   const { length } = text;
   if (length > SHORT_TEXT) return false;

@@ -8,7 +8,7 @@
 const SLASH = 0x2f;
 const DOT = 0x2e;
 
-/** @returns why `path` is not a legal znode path, or null when it is one */
+/** @returns why `path` is not a valid znode path, or null if it is valid */
 export function validatePath(path: string): string | null {
   if (path.length === 0) return 'a path is empty';
   if (path.charCodeAt(0) !== SLASH) return 'a path must start with /';

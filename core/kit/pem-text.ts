@@ -6,7 +6,7 @@ import { decodeText } from './saved-text.ts';
 
 /**
  * OpenSSL needs lines that begin with the dashes, but text from YAML is indented, and text from an old Mac is one line.
- * Normalizes the encoding, line endings and indentation of a PEM file. @returns null if the file contains no PEM
+ * @returns the text with normal line endings and no indentation, or null if the file contains no PEM
  */
 export function pemText(bytes: Buffer): string | null {
   const text = textOf(bytes);

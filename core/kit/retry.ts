@@ -22,7 +22,7 @@ export const RETRY_SETTINGS = {
 
 export interface RetryPolicy extends ValuesOf<typeof RETRY_SETTINGS> {}
 
-/** For events whose handler failed, where the configuration says nothing else. */
+/** The default policy for events whose handler failed. */
 export const RETRY_DEFAULTS: RetryPolicy = Object.freeze(complete(RETRY_SETTINGS));
 
 /** For operations that are retried until they succeed. What they need may be down for a moment, or for an hour. */
@@ -36,7 +36,7 @@ export const PATIENCE: RetryPolicy = Object.freeze({
 /** For retrying a write that lost a race. The jitter lets one of the contenders win the next round. */
 export const CONTENTION: RetryPolicy = Object.freeze({ attempts: 1000, delayMs: 2, maxDelayMs: 64, jitter: 1 });
 
-/** For a client that has found no server, after it has tried each. */
+/** For a client that has tried every server without success. */
 export const RECONNECTION: RetryPolicy = Object.freeze({
   attempts: Number.POSITIVE_INFINITY,
   delayMs: 50,
@@ -45,7 +45,7 @@ export const RECONNECTION: RetryPolicy = Object.freeze({
 });
 
 /**
- * Delay before the next attempt, in whole milliseconds, or null when there have been enough of them.
+ * Returns the delay before the next attempt in whole milliseconds, or null if no attempts are left.
  * @param attempts  attempts made so far, 1 or more
  * @param chance    a random number in [0, 1)
  */

@@ -40,7 +40,7 @@ export function encodingFrom(start: Uint8Array, named: string | undefined): stri
 export function decodeText(bytes: Uint8Array, encoding?: string): string {
   const decode = decoderOf(isMarked(bytes) || encoding === undefined ? encodingOf(bytes) : encoding);
   const text = decode(bytes);
-  // What Windows saved is marked, and stays so in the middle of joined files.
+  // Files saved on Windows have a byte order mark, which ends up in the middle of concatenated files.
   if (text !== null) return text.includes('\ufeff') ? text.replace(/^\ufeff/gm, '') : text;
   const found = `found another encoding in line ${lineOfFault(bytes, decode)}`;
   if (encoding !== undefined) throw new TypeError(`expected text in ${encoding}, ${found}`);
@@ -98,7 +98,7 @@ function isMarked([first, second, third]: Uint8Array): boolean {
   return isUtf16 || (first === 0xef && second === 0xbb && third === 0xbf);
 }
 
-/** From 1. */
+/** The line number, starting at 1. */
 function lineOfFault(bytes: Uint8Array, decode: (bytes: Uint8Array) => string | null): number {
   let line = 1;
   for (let from = 0, end = bytes.indexOf(0x0a); end !== -1; from = end + 1, end = bytes.indexOf(0x0a, from)) {

@@ -9,13 +9,13 @@
 
 export type DateOrder = 'day-first' | 'month-first';
 
-/** JavaScript's own, with the name of a zone, have about 70. */
+/** JavaScript's own format, with a zone name, takes about 70 characters. */
 const CHARS_MAX = 100;
 const SECOND_MS = 1000;
 const MINUTE_MS = 60 * SECOND_MS;
 const HOUR_MS = 60 * MINUTE_MS;
 const DAY_MS = 24 * HOUR_MS;
-/** What an RFC 3339 time can say: the years 0000 to 9999. */
+/** The range of RFC 3339: the years 0000 to 9999. */
 const OLDEST_MS = Date.parse('0000-01-01');
 const NEWEST_MS = Date.parse('9999-12-31T23:59:59.999Z');
 /** The smallest number that is treated as Unix time: 1973, in seconds. Smaller numbers usually mean something else. */
@@ -83,7 +83,7 @@ export function unixTimeMs(value: number, largest: number = value): number {
   return Math.round(size < 1e14 ? value : size < 1e17 ? value / 1e3 : value / 1e6);
 }
 
-/** Takes off what says nothing new, and puts the rest in the usual order. */
+/** Removes redundant parts, and puts the rest in the usual order. */
 function tidy(text: string): string {
   return (
     text
@@ -100,7 +100,7 @@ function tidy(text: string): string {
   );
 }
 
-/** NaN for a day that no calendar has. */
+/** Returns NaN for an invalid date. */
 function dayOf(parts: Parts, text: string, order: DateOrder | undefined): number {
   const { year = '', month, day = '1', name, dayOfYear, week, weekday = '1', first, second } = parts;
   if (dayOfYear !== undefined) return within(Number(dayOfYear), yearStart(year), yearStart(next(year)));
@@ -157,7 +157,7 @@ function next(year: string): string {
   return String(Number(year) + 1).padStart(4, '0');
 }
 
-/** In milliseconds from midnight UTC; NaN for what no clock shows. */
+/** Milliseconds from midnight UTC, or NaN for an invalid time. */
 function timeOfDay({ hour = '0', minute, second, fraction = '', half, offset }: Parts): number {
   const hours = half === undefined ? Number(hour) : (Number(hour) % 12) + (/p/i.test(half) ? 12 : 0);
   const unitMs = second !== undefined ? SECOND_MS : minute !== undefined ? MINUTE_MS : HOUR_MS;

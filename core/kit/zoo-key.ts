@@ -1,6 +1,6 @@
 /**
- * What a zoo.cfg calls a setting, and how its text there is read. A text that does not fit is passed on unchanged, and the setting's own
- * check says what was expected.
+ * A setting's name in a zoo.cfg, and how its value is parsed. An invalid value is passed on unchanged, so that the
+ * setting's own check reports it.
  */
 
 import type { Field } from './fields.ts';
@@ -23,7 +23,7 @@ export interface ZooField<Value> extends Field<Value> {
   readonly zoo: ZooKey;
 }
 
-/** Says what a zoo.cfg calls a field. */
+/** Gives a field its zoo.cfg name. */
 export function zoo<Value>(
   names: string | readonly string[],
   field: Field<Value>,
@@ -32,7 +32,7 @@ export function zoo<Value>(
   return { ...field, zoo: { names: [names].flat(), ...more } };
 }
 
-/** How texts of the kind of a field are read, where nothing else is said. */
+/** The default parser for a field's type. */
 export function readerOf(field: Field<unknown>): (text: string) => unknown {
   return READERS[kindOf(field)] ?? ((text) => text);
 }
@@ -44,7 +44,7 @@ const READERS: Readonly<Record<string, (text: string) => unknown>> = {
   array: readWords,
 };
 
-/** The `type` of its JSON Schema; of one that may be null, the other one. */
+/** The `type` in its JSON Schema. For a nullable field, the non-null type. */
 export function kindOf(field: Field<unknown>): string {
   const schema = field.schema?.(() => ({})) ?? {};
   const [inner = schema]: readonly Readonly<Record<string, unknown>>[] = Array.isArray(schema.anyOf)
@@ -58,7 +58,7 @@ export function readNumber(text: string): number | string {
   return /^([+-]?\d+(\.\d+)?|0x[0-9a-fA-F]+)$/.test(text) ? Number(text) : text;
 }
 
-/** In any case, as Boolean.parseBoolean. */
+/** Case-insensitive, like Boolean.parseBoolean. */
 function readFlag(text: string): boolean | string {
   const lower = text.toLowerCase();
   return lower === 'true' || lower === 'false' ? lower === 'true' : text;

@@ -97,7 +97,7 @@ export default defineGenerator({
   },
 });
 
-/** What a schedule has reached. */
+/** A schedule's progress. */
 interface Reached {
   /** The last time that fired, milliseconds since 1970. */
   readonly lastMs: number;

@@ -39,7 +39,7 @@ export default defineHandler({
   }),
 });
 
-/** The spread also takes along the record that the event was read from. */
+/** The spread also copies the record that the event was read from. */
 function forwarded(event: CloudEvent, { type, key, data }: Omit<Options, 'topic'>): EventInit {
   const keyValue = key === null ? null : keyAt(event, key);
   return {

@@ -51,7 +51,7 @@ const options = fields({
 
 const OWN_HEADERS = { accept: '*/*', 'user-agent': 'threadkeeper' };
 
-/** Answers below 500 after which the same request may succeed later. */
+/** Status codes below 500 that are worth retrying. */
 const TRY_AGAIN = new Set([408, 425, 429]);
 
 export default defineHandler({
@@ -94,7 +94,7 @@ export default defineHandler({
 interface PostRequest {
   readonly headers: Headers;
   readonly body: Buffer;
-  /** The delivery's. */
+  /** The delivery's signal. */
   readonly signal: AbortSignal | undefined;
 }
 
@@ -126,7 +126,7 @@ function post(target: URL, sent: PostRequest, timeout: AbortSignal): Promise<Pos
       if (signal?.aborted === true) return reject(signal.reason);
       // The receiver closed an idle connection just when it was reused: a new one will work.
       if (asked.reusedSocket && code === 'ECONNRESET' && !timeout.aborted) return resolve(post(target, sent, timeout));
-      // A receiver that is slow, or does not speak HTTP, is there.
+      // A receiver that is slow or does not speak HTTP still counts as reachable.
       const isThere = timeout.aborted ? isConnected() : code.startsWith('HPE_');
       const message = `${target.origin}: ${timeout.aborted ? 'no answer in time' : reasonOf(cause)}`;
       reject(isThere ? new Error(message, { cause }) : new UnavailableError(message, { cause }));

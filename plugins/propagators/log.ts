@@ -105,7 +105,7 @@ export default definePropagator({
   name: 'log',
   options,
   create: open,
-  // Settings hold from each partition's next opening on, those for reading for the groups that join later.
+  // Topic settings apply when each partition is next opened. Read settings apply to groups that join later.
   change: async (changed, context) => {
     const again = await open(changed, context);
     await again.close();

@@ -34,7 +34,10 @@ export function planOwners(question: OwnersQuestion): readonly (string | null)[]
   return owners.map((_, partition) => places[placeByModulo({ x: partition, p: places.length }) - 1] ?? null);
 }
 
-/** The last ring, because a thousand topics are placed over the same replicas: to make it costs more than to place one. */
+/**
+ * Caches the last ring, because a thousand topics share the same replicas, and building a ring costs more than placing
+ * a topic.
+ */
 let lastRing = new HashRing([]);
 
 function ringOf(members: readonly string[]): HashRing {

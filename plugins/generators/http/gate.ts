@@ -27,7 +27,7 @@ const METHODS = 'POST, OPTIONS';
 const NOT_TAKEN = 'the pipeline is paused or stopping, or its topic has no room';
 /** Any web page can make its visitor's browser post these, also to a port that only that machine reaches. */
 const SIMPLE_TYPES = /^\s*(?:text\/plain|application\/x-www-form-urlencoded)/i;
-/** About what an event takes in memory beside its data: a body of many tiny values grows a hundredfold. */
+/** The approximate memory overhead of an event. A body of many tiny values grows a hundredfold. */
 const EVENT_BYTES = 256;
 
 export class Gate {

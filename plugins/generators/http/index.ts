@@ -55,7 +55,7 @@ import { signatureRules } from './signature.ts';
 
 const RETRY_MS_MIN = 100;
 const RETRY_MS_MAX = 5000;
-/** For senders that are refused at the end to receive their answer. */
+/** How long senders that are rejected at shutdown have to receive their response. */
 const FAREWELL_MS = 1000;
 const HEAD_WITHIN_MS = 60_000;
 
@@ -135,7 +135,7 @@ class EventServer implements AsyncIterable<AnsweredEvents> {
     context.signal.addEventListener('abort', this.#stop, { once: true });
   }
 
-  /** Tries once. @throws the system's error where there is no `report` */
+  /** Tries once. @throws the system error if there is no `report` */
   async listen(): Promise<void> {
     const { host, port } = this.#options;
     const { report, signal } = this.#context;

@@ -1,4 +1,6 @@
-/** Why the `http` generator refuses a request, and how the sender learns of it. */
+/**
+ * Why the `http` generator rejects a request, and how it responds.
+ */
 
 import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
 

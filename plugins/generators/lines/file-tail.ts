@@ -109,7 +109,7 @@ async function* follow(
   }
 }
 
-/** @throws Error for a file that cannot be opened, where there is no `report` */
+/** @throws Error for a file that cannot be opened, if there is no `report` */
 function reportOn({ problem, files }: TailedFiles, report: StepContext['report']): void {
   if (problem === null) return report?.({ state: 'ok' });
   if (report === undefined) throw new Error(problem);
@@ -211,8 +211,8 @@ function placeOf([position, head, tail, closedAtMs]: readonly unknown[]): Place 
 }
 
 /**
- * Rings when something changes in a directory. A ring between `reset` and the wait is not lost: `rung` is already resolved then.
- * Systems drop notifications under load, so the directory is polled as well.
+ * Signals when something changes in a directory. A signal between `reset` and the wait is not lost: `rung` is already
+ * resolved then. Systems drop notifications under load, so the directory is polled as well.
  */
 class DirectoryBell {
   readonly #watcher: FSWatcher;

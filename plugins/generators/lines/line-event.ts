@@ -35,7 +35,7 @@ export const LINE_FIELDS = {
 
 export type LineOptions = ValuesOf<typeof LINE_FIELDS>;
 
-/** @param source  where the lines come from, in the words of a message */
+/** @param source  where the lines come from, for messages */
 export type ReadLines = (lines: readonly Line[], source: string) => (EventInit | UndecodedEvent)[];
 
 export function lineReader(options: LineOptions, log: PluginLog): ReadLines {

@@ -108,7 +108,9 @@ export class TailedFile {
     return (await this.#bytes(from, size)).equals(await other.#bytes(from, size));
   }
 
-  /** Whether it begins as the other file did before that was rewritten, and ends before the place that was reached there. */
+  /**
+   * Whether it starts like the other file did before that was rewritten, and ends before the position reached there.
+   */
   async isPartOfPast(other: TailedFile, { position, prints }: Place): Promise<boolean> {
     const size = await this.#size();
     if (size === 0 || size >= position) return false;
@@ -158,7 +160,7 @@ export class TailedFile {
     return line === null ? null : (this.#warned([line])[0] ?? null);
   }
 
-  /** The place after a line of the last read. */
+  /** The position after a line of the last read. */
   placeAfter({ end }: Line): Place {
     return this.#placeAt(end);
   }

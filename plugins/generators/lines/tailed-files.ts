@@ -17,7 +17,7 @@ export const QUIET_MS = 5000;
 /** Closed backups beyond this number are forgotten, so that a checkpoint stays below 64 KiB. */
 const PLACES_MAX = 750;
 
-/** Places by identity, including those of closed backups that are still in the directory. */
+/** Positions by file identity, including those of closed backups that are still in the directory. */
 export type Places = ReadonlyMap<string, Place>;
 
 interface TailedFilesOptions extends FollowedNames, TailedFileOptions {
@@ -97,7 +97,7 @@ export class TailedFiles {
     return null;
   }
 
-  /** Moves the file's place after these lines of the last read. */
+  /** Advances the file's position past these lines of the last read. */
   advance(file: TailedFile, lines: readonly Line[]): void {
     const last = lines.at(-1);
     if (last !== undefined) this.#places.set(file.identity, file.placeAfter(last));
@@ -148,8 +148,8 @@ export class TailedFiles {
   }
 
   /**
-   * What was not read of it is lost, unless a new backup is its copy. The copy is read from the same position, or not at all if it
-   * ends before that.
+   * Its unread content is lost, unless a new backup is its copy. The copy is read from the same position, or not at all
+   * if it ends before that.
    */
   async #restart(file: TailedFile, present: readonly FoundFile[], nowMs: number): Promise<void> {
     const place = this.#places.get(file.identity) ?? BEGINNING;
@@ -229,7 +229,7 @@ export class TailedFiles {
     return null;
   }
 
-  /** Null where the system refuses: a missing permission or too many open files may be temporary. */
+  /** Returns null on a system error, because a missing permission or too many open files may be temporary. */
   async #tried<Result>(open: () => Promise<Result>): Promise<Result | null> {
     try {
       return await open();

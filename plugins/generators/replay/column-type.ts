@@ -32,7 +32,7 @@ const NUMBER: Readonly<Record<DecimalMark, RegExp>> = {
   ',': /^[-+]?(?=[,\d])(?:\d*|[1-9]\d{0,2}(?:[.'’\u00a0\u202f]\d{3})+)(?:,\d*)?(?:e[-+]?\d+)?$/i,
 };
 const UNUSUAL = /^\(|[^ -~]|-$/;
-/** Negative numbers of accountants, and of SAP. */
+/** Negative numbers in accounting and SAP notation. */
 const NEGATIVE = /^(?:\(([\d.,]+)\)|([\d.,]+)-)$/;
 const MISSING = /^(?:n\/?a|nan|null|none|[-+]?inf(?:inity)?|#(?:div\/0!|value!|ref!|name\?|num!|null!|n\/a)|[-?])?$/i;
 /** Before or after the number: `$`, `€`, `R$`, `US$`. */
@@ -122,7 +122,7 @@ function marksOf(cells: readonly string[]): readonly DecimalMark[] {
   // Most text columns fail this check immediately.
   if (!cells.every((cell) => isNumber(cell) || MISSING.test(cell.trim()))) return [];
   const written = cells.map((cell) => cell.trim()).filter((cell) => !MISSING.test(cell));
-  // Where all values are like (1), they are labels.
+  // If all values look like (1), they are labels.
   if (written.every((cell) => NEGATIVE.test(cell))) return [];
   const values = written.map(numeral);
   if (values.length === 0 || values.some(losesDigits) || areCodes(values) || areVersions(values)) return [];

@@ -177,7 +177,7 @@ function eachByItself(
   const found = texts.map((_, at) => [
     ...new Set([best, ...others].map(({ times }) => times[at] ?? Number.NaN).filter((time) => !Number.isNaN(time))),
   ]);
-  // Among numbers, a word is to blame: a number alone may be no time, though a column of them is.
+  // Among numbers, blame a word: a single number may not parse as a time even though a column of them does.
   const word = found.findIndex((times, at) => times.length === 0 && !NUMBER.test(texts[at] ?? ''));
   const wrong = word === -1 ? found.findIndex((times) => times.length === 0) : word;
   if (wrong !== -1) {

@@ -64,7 +64,7 @@ export default defineGenerator({
   },
 });
 
-/** Infinity: as fast as it is taken. */
+/** Infinity means as fast as the topic accepts events. */
 function speed(): Field<number> {
   const inner = number({ min: 1e-6 });
   return {
@@ -91,7 +91,7 @@ interface ReplayParts {
   readonly context: Pick<StepContext, 'pipeline' | 'checkpoint' | 'clock' | 'log' | 'signal' | 'report' | 'batchSize'>;
 }
 
-/** Partitions are merged by time. Events that are due together form a batch, with the place after them. */
+/** Partitions are merged by time. Events that are due together form a batch, with the position after them. */
 async function* replayTopic(parts: ReplayParts): AsyncGenerator<CheckpointedEvents> {
   const { selection, eventLog, context } = parts;
   const reader = await openReader(selection.topic, eventLog, context);
@@ -109,7 +109,7 @@ async function* replayTopic(parts: ReplayParts): AsyncGenerator<CheckpointedEven
   yield* play(tapes, place, parts);
 }
 
-/** Waits for a topic that does not exist yet. @throws RangeError for such a topic, where there is no `report` */
+/** Waits for a topic that does not exist yet. @throws RangeError for such a topic if there is no `report` */
 async function openReader(
   topic: string,
   eventLog: EventLogAccess,

@@ -13,7 +13,7 @@
 import { Buffer, isUtf8 } from 'node:buffer';
 import { type EventInit, type ListedZnode, parseJson, type TreeChange, type TreeCommit } from 'threadkeeper/plugin';
 
-/** Names in one event at most. */
+/** The maximum number of names per event. */
 export const NAMES_MAX = 1000;
 
 type Kind = TreeChange['type'] | 'children';
@@ -22,7 +22,7 @@ export interface WatchOptions extends DataOptions {
   readonly path: string;
   readonly recursive: boolean;
   readonly kinds: readonly Kind[];
-  /** Whether events keep their order for each znode, or all of them. */
+  /** Whether events are ordered per znode, or globally. */
   readonly order: 'znode' | 'all';
 }
 

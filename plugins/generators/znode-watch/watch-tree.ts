@@ -166,8 +166,9 @@ function readPlace(checkpoint: unknown, { path, recursive }: WatchTarget): Watch
  * Removes changes that a listing has already shown. A znode that changed during the listing may have been listed in its new state,
  * and the commit with the older state must not follow.
  *
- * The listing includes changes of data up to the znode's mzxid there, and its creation or deletion also up to its parent's pzxid.
- * Kept are the znodes that were listed in a state younger than the beginning, until the commits have passed the youngest one.
+ * The listing includes data changes up to the znode's listed mzxid, and its creation or deletion up to its parent's
+ * pzxid. Znodes that were listed in a state newer than the start are remembered until the commits have passed the
+ * newest one.
  */
 export class Overlap {
   readonly #since: number;

@@ -90,7 +90,7 @@ export class Connection {
     const drop = (): void => this.#drop(current);
     signal?.addEventListener('abort', drop, { once: true });
     try {
-      // No event is to blame for a connection that cannot be opened, whatever the cause.
+      // A failure to connect is never the event's fault, whatever the cause.
       const opened = await current.catch((error: unknown) => Promise.reject(unavailable(error)));
       await work(opened.database).catch(async (error: unknown) => {
         if (!(await isLost(opened, error))) throw error;

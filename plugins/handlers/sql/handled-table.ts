@@ -149,7 +149,7 @@ export class HandledTable {
     return this.#positions(database, { name: this.#context.topic, part: CLAIM_PART }, { from: 0 });
   }
 
-  /** An event that is newer than this process cannot lie before one that an earlier release has handled. */
+  /** An event that is newer than this process cannot come before one that an earlier release has handled. */
   async #hasOtherData(database: SqlDatabase, deliveries: readonly Delivery[]): Promise<boolean> {
     const recent = deliveries.find(({ event }) => Date.parse(event.time ?? '') > performance.timeOrigin);
     if (recent === undefined) return false;

@@ -16,13 +16,13 @@ export interface ClosedWindow {
   readonly startMs: number;
   /** Exclusive. */
   readonly endMs: number;
-  /** 0, and one more each time that the window is amended. */
+  /** Starts at 0, and increments each time the window is amended. */
   readonly revision: number;
   readonly results: Readonly<Record<string, unknown>>;
 }
 
 interface Added {
-  /** It counts in no window: all that contain its time are over. */
+  /** It counts in no window, because all windows that contain its time are closed for good. */
   readonly isLate: boolean;
   /** Windows to emit now: closed ones that it has amended, and overdue sessions that it must not join. */
   readonly amended: readonly ClosedWindow[];

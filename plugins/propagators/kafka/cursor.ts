@@ -32,7 +32,7 @@ export async function openCursor(cluster: KafkaCluster, options: CursorOptions):
   };
   return {
     async *rest(signal): AsyncGenerator<readonly CloudEvent[]> {
-      // A transaction that ZooKeeper has committed may still be open here, so the end is behind all that is written.
+      // A transaction that ZooKeeper has committed may still be open here, so read up to the end of everything written.
       const end = await offsets('written end', signal);
       const left = () => new Map([...next].filter(([partition, offset]) => offset < (end.get(partition) ?? 0)));
       for (let wanted = left(); wanted.size > 0; wanted = left()) {

@@ -9,7 +9,7 @@
 import { type fetchV17, Reader, type RecordsBatch, ResponseError, readRecordsBatch } from '@platformatic/kafka';
 
 const UNPACKED_BYTES_MAX = 8 << 20;
-/** About what a decoded record, or one of its headers, takes in memory beside its bytes. */
+/** The approximate memory overhead of a decoded record, or of one of its headers. */
 const PART_BYTES = 128;
 /** The offset of a batch and its length. */
 const BATCH_PREFIX_BYTES = 12;
@@ -69,7 +69,7 @@ function readPartition(input: Reader, budget: { bytes: number }): fetchV17.Fetch
   return { ...partition, records };
 }
 
-/** About what a record takes in memory. */
+/** Estimates a record's size in memory. */
 export function recordBytes({ length, headers }: RecordsBatch['records'][number]): number {
   return length + (1 + headers.length) * PART_BYTES;
 }
