@@ -94,7 +94,7 @@ const KNOWN = new Set<string>([
 ]);
 const ATTRIBUTE_NAME = /^[a-z0-9]+$/;
 const RFC_3339 = /^\d{4}-\d{2}-\d{2}[Tt]\d{2}:\d{2}:\d{2}(\.\d+)?([Zz]|[+-]\d{2}:\d{2})$/;
-/** Nearly all times, and valid for sure: `Date.parse`, which knows the months, takes twice as long as this. */
+/** Matches nearly all times, and only valid ones. `Date.parse`, which checks month lengths, takes twice as long. */
 const USUAL_TIME = /^\d{4}-(?:0[1-9]|1[0-2])-(?:0[1-9]|1\d|2[0-8])T(?:[01]\d|2[0-3]):[0-5]\d:[0-5]\d(?:\.\d+)?Z$/;
 const INT32_MAX = 2 ** 31 - 1;
 

@@ -2,8 +2,8 @@
  * When an event may be handled: not before `notbefore` (a delayed or scheduled event), and not after `expiresat` (its time to
  * live, as a point in time).
  *
- * Both are CloudEvents extension attributes: RFC 3339 texts, checked on arrival (`envelope.ts`), which every propagator
- * preserves.
+ * Both are CloudEvents extension attributes: RFC 3339 strings, checked on arrival (`envelope.ts`), which every
+ * propagator preserves.
  */
 
 import type { CloudEvent } from './envelope.ts';

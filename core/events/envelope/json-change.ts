@@ -1,16 +1,19 @@
 /** Finds the values that do not survive JSON, which is how durable topics store `data`: a Map, for instance, becomes `{}`. */
 
 export interface JsonChange {
-  /** Names the place and the value. */
+  /** Names the location and the value. */
   readonly text: string;
   /** False: the value has its own JSON form, as a Date has. */
   readonly isLoss: boolean;
 }
 
-/** Deeper data is taken for a cycle. */
+/** Deeper data is assumed to be a cycle. */
 const DEPTH_MAX = 200;
 
-/** The first loss, or else the first change; null if readers get an equal value. @param root  what the text calls the value */
+/**
+ * Returns the first loss, or else the first change, or null if readers get an equal value.
+ * @param root  the value's name in the message
+ */
 export function jsonChangeIn(value: unknown, root: string): JsonChange | null {
   const change = value === undefined ? null : changeIn(value, 0);
   return change === null ? null : { ...change, text: root + change.text };

@@ -31,10 +31,12 @@ export interface KafkaPlace {
 }
 
 export type DataKind = 'json' | 'text' | 'bytes';
-/** What a content type says of a value. We never write UTF-16, so with such a type we always name the kind. */
+/**
+ * The kind of value that a content type implies. We never write UTF-16, so with such a type we always name the kind.
+ */
 export type UsualKind = DataKind | 'utf-16';
 
-/** In front of an attribute's name. */
+/** The prefix of attribute headers. */
 export const ATTRIBUTE_PREFIX = 'ce_';
 export const CONTENT_TYPE = 'content-type';
 /** Content types whose value is the whole event. */
@@ -117,7 +119,7 @@ export function structuredTextOf(record: KafkaRecord): string | null {
   return isWhole ? (readStructured(record)?.text ?? null) : null;
 }
 
-/** @param usual  what data of the event's content type is */
+/** @param usual  the kind that the event's content type implies */
 export function kindOf({ data, data_base64: base64 }: CloudEvent, usual: UsualKind): DataKind {
   return base64 !== undefined ? 'bytes' : typeof data === 'string' && usual !== 'json' ? 'text' : 'json';
 }

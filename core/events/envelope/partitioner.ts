@@ -16,7 +16,7 @@ export function partitionOfKey(key: string, partitions: number): number {
   return (murmur2OfText(key) & 0x7fffffff) % partitions;
 }
 
-/** The partition that a plain record asks for; null if it asks for none. */
+/** The partition that a plain record requests, or null. */
 export function partitionWantedBy(event: CloudEvent): number | null {
   const carried = carriedBy(event);
   const partition = carried !== undefined && isBuilt(carried) ? placeOf(carried).partition : -1;

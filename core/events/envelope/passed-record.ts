@@ -80,13 +80,13 @@ export function withDecodedData(event: CloudEvent, data: unknown): CloudEvent {
   return carry({ ...attributes, data }, pack(record, place, JSON.stringify(data)));
 }
 
-/** Whether the event carries a record, and is still what that record reads as. */
+/** Whether the event carries a record, and is unchanged since it was read from it. */
 export function isAsItCame(event: CloudEvent): boolean {
   const carried = carriedBy(event);
   return carried !== undefined && changesOf(event, unpack(carried)).size === 0;
 }
 
-/** About what a record takes in a batch. */
+/** Estimates a record's size in a batch. */
 export function recordBytesOf({ key, value, headers }: RawRecord): number {
   let bytes = 32 + (key?.length ?? 0) + (value?.length ?? 0);
   for (const [name, text] of headers) bytes += Buffer.byteLength(name) + (text?.length ?? 0) + 4;
@@ -186,7 +186,7 @@ function changedBinary(event: CloudEvent, record: RawRecord, changed: ReadonlySe
   const before = byName(record).headers;
   const dataType = keepsValue ? dataTypeIn(before.get(TYPES)) : dataTypeOf(event);
   const texts = new Map(headerTextsOf(event, dataType));
-  // The record has these in its own way, as long as they stay.
+  // The record keeps its own encoding of these while they are unchanged.
   for (const name of ['partitionkey', ...TRACE_HEADERS, ...(keepsValue ? ['datacontenttype'] : [])]) {
     if (!changed.has(name)) for (const header of headerNamesOf(name)) texts.delete(header);
   }

@@ -1,4 +1,7 @@
-/** What people need to see of a record beside its event: whether its value is JSON, text, bytes or a tombstone, and its headers. */
+/**
+ * What viewers need to see of a record besides its event: whether its value is JSON, text, bytes or a tombstone, and
+ * its headers.
+ */
 
 import { utf8In } from '../../kit/saved-text.ts';
 import type { RawRecord } from './carried-record.ts';

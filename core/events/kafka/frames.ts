@@ -24,8 +24,8 @@ export interface RequestHeader {
 }
 
 /**
- * Decodes the header of any frame, even for an unknown API or version. @throws KafkaFormatError if the frame is too
- * short
+ * Decodes the header of any frame, even for an unknown API or version.
+ * @throws KafkaFormatError if the frame is too short
  */
 export function decodeRequestHeader(bytes: Buffer, start: number, end: number): RequestHeader {
   const input = new FrameReader(bytes, start, end);

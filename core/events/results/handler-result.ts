@@ -11,7 +11,7 @@ const NOTHING: HandlerResult = Object.freeze({});
 /** The runtime's own znodes: offsets, marks, checkpoints. A handler that wrote there would break their guarantees. */
 const RESERVED = /^\/threadkeeper(\/|$)/;
 
-/** @throws TypeError with the place and what was expected */
+/** @throws TypeError that names the location and what was expected */
 export function parseHandlerResult(value: unknown): HandlerResult {
   if (value === undefined || value === null) return NOTHING;
   const { znodes, events } = recordOf(value, 'the result');

@@ -22,7 +22,7 @@ export const NO_LIMITS: HandlingLimits = Object.freeze({
   perKey: Object.freeze({ concurrent: null, rate: null }),
 });
 
-/** Number of keys from which full buckets are searched for; after each search, twice what is left. */
+/** The key count that triggers a sweep for full buckets. After each sweep, it becomes twice what is left. */
 const SWEEP_FROM = 256;
 
 /** Applies the limits: counts running attempts, and keeps the buckets. */

@@ -52,9 +52,9 @@ export interface Retry {
   readonly outage: Outage | null;
 }
 
-/** An event's handler finds its target away. */
+/** An event's handler reports that its target is unavailable. */
 export interface Outage {
-  /** Elapsed time of the first call that did. */
+  /** The elapsed time of the first call that reported it. */
   readonly sinceMs: number;
   readonly tries: number;
 }
@@ -69,7 +69,7 @@ export interface FailedAttempt {
   readonly chance: number;
   /** Elapsed time. */
   readonly nowMs: number;
-  /** Null: its last call did not find the target away. */
+  /** Null if its last call did not report an outage. */
   readonly outage: Outage | null;
 }
 

@@ -23,7 +23,7 @@ export interface Stall {
   readonly detail: string;
 }
 
-/** What takes less is ordinary. */
+/** Shorter waits are normal. */
 export const STALL_MS = 5000;
 
 export interface StallFacts {
@@ -33,7 +33,7 @@ export interface StallFacts {
   readonly loadingMs: number;
   readonly loadProblem: string | null;
   readonly committingMs: number;
-  /** The failure of the last call, if that found its target away and its event still waits. */
+  /** The failure of the last call, if it reported an unavailable target and its event is still waiting. */
   readonly away: string | null;
   /** Since a call last started or ended. */
   readonly quietMs: number;
@@ -49,7 +49,7 @@ export interface StallFacts {
   readonly indexProblem: string | null;
 }
 
-/** Null if it moves, or has nothing to do. */
+/** Returns null if the pipeline is making progress or idle. */
 export function stallOf(facts: StallFacts): Stall | null {
   const { readProblem, loadingMs, loadProblem, committingMs, away, quietMs, slots, running, ready, hasRoom } = facts;
   if (readProblem !== null) return { cause: 'source-failed', detail: `its topic cannot be read: ${readProblem}` };

@@ -14,9 +14,9 @@ import type { KeyLine } from './key-line.ts';
 
 /** Shorter waits are spent in memory: storing an event costs two transactions. */
 export const LONG_WAIT_MS = 1000;
-/** A line that has started nothing for so long is stuck. */
+/** A line that has started nothing for this long is stuck. */
 export const STUCK_MS = 250;
-/** Shorter lines cannot use up the credits: there are at least so many for each slot. */
+/** Shorter lines cannot use up the credits, because each slot has at least this many. */
 export const CREDITS_PER_SLOT = 4;
 
 /**
@@ -109,7 +109,7 @@ interface StoreSelection {
   readonly wallOffsetMs: number;
 }
 
-/** @returns whether that was all of the line */
+/** @returns whether the whole line was taken */
 function takeFrom(line: KeyLine, { taken, max, wallOffsetMs }: StoreSelection): boolean {
   const { first, lastStored } = line;
   const dueMs = line.isRetrying ? Math.round(line.pausedUntilMs + wallOffsetMs) : 0;

@@ -91,7 +91,7 @@ export function withRevived(record: KeyRecord, timer: KeyTimer): KeyRecord {
   return { ...record, timers: withTimer(record.timers, timer), dead: without(record.dead, timer.name) };
 }
 
-/** A firing, in the form in which it takes its turn, fails and becomes a dead letter. */
+/** Turns a timer firing into a delivery, so it can queue, fail and become a dead letter like an event. */
 export function timerDelivery({ topic, partition, key }: Delivery, pipeline: string, timer: KeyTimer): Delivery {
   const event: CloudEvent = {
     specversion: '1.0',

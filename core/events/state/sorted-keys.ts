@@ -1,6 +1,6 @@
 /**
- * A set of texts in ascending order (UTF-16 code units) that is cheap to change even when large: it consists of chunks of at
- * most `CHUNK_MAX`, so that a new key moves few others. Finding takes two binary searches.
+ * A set of strings in ascending order (UTF-16 code units) that is cheap to change even when large: it consists of
+ * chunks of at most `CHUNK_MAX`, so that a new key moves few others. Finding takes two binary searches.
  */
 
 const CHUNK_MAX = 512;
@@ -43,7 +43,7 @@ export class SortedKeys {
     return found;
   }
 
-  /** The last chunk that does not begin after the key: it holds the key, or is the place for it. */
+  /** The last chunk that does not begin after the key. The key is in it, or belongs in it. */
   #chunkOf(key: string): number {
     let low = 0;
     let high = this.#chunks.length - 1;

@@ -161,7 +161,7 @@ export class StateTable implements StateStore {
   }
 }
 
-/** A place in the journal. */
+/** A position in the journal. */
 export interface StateMark {
   readonly length: number;
 }

@@ -23,8 +23,8 @@ export interface OwnersQuestion {
 }
 
 /**
- * Assigns partitions to live replicas. @returns an owner for each partition, or the previous owners if no replica is
- * live
+ * Assigns partitions to live replicas.
+ * @returns an owner for each partition, or the previous owners if no replica is live
  */
 export function planOwners(question: OwnersQuestion): readonly (string | null)[] {
   const { placement, owners, live } = question;

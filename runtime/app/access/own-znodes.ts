@@ -53,8 +53,8 @@ export class OwnZnodes {
   }
 
   /**
-   * Call it before using the znodes. It runs once, and waits through outages. @throws ConfigError if another identity
-   * owns one of them
+   * Call it before using the znodes. It runs once, and waits through outages.
+   * @throws ConfigError if another identity owns one of them
    */
   claim(): Promise<void> {
     if (this.#acl === null) return Promise.resolve();

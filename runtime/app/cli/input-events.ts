@@ -126,8 +126,8 @@ export class EventCompleter {
 }
 
 /**
- * Like `readInputEvents`, but completes the events. @throws UsageError for an invalid event, after yielding those
- * before it
+ * Like `readInputEvents`, but completes the events.
+ * @throws UsageError for an invalid event, after yielding those before it
  */
 export async function* readCompletedEvents(
   data: readonly string[],

@@ -35,8 +35,8 @@ interface ConnectionListener {
   /** The reader is at a ReplyHeader; it and its bytes are lent for the call. @throws JuteError to end the connection */
   onFrame(reader: JuteReader): void;
   /**
-   * A reply exceeds `frameBytesMax`. The reader holds only its header, and the rest is skipped. @throws JuteError to
-   * drop the connection
+   * A reply exceeds `frameBytesMax`. The reader holds only its header, and the rest is skipped.
+   * @throws JuteError to drop the connection
    */
   onLongFrame(reader: JuteReader, claimedBytes: number): void;
   onDown(cause: Error): void;

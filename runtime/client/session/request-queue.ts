@@ -174,8 +174,8 @@ export class RequestQueue {
   }
 
   /**
-   * Fails waiting requests that are too large. @param refuse  returns why a payload of this size cannot be sent, or
-   * null
+   * Fails waiting requests that are too large.
+   * @param refuse  returns why a payload of this size cannot be sent, or null
    */
   failWaitingBySize(refuse: (payloadBytes: number) => string | null): void {
     this.#failWaiting(({ frameBytes }) => {

@@ -44,7 +44,8 @@ interface LinkListener {
   /** A server holds the session. The first bytes written now are the first that the server reads. */
   onUp(): void;
   /**
-   * The reader is positioned at a ReplyHeader and valid only during the call. @throws JuteError to drop the connection
+   * The reader is positioned at a ReplyHeader and valid only during the call.
+   * @throws JuteError to drop the connection
    */
   onFrame(reader: JuteReader): void;
   /** A reply exceeds this client's limit. The reader holds only its header. @throws JuteError to drop the connection */

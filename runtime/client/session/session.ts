@@ -164,8 +164,8 @@ export class Session {
   }
 
   /**
-   * Reports every commit at a path, from now or since a zxid, across reconnects. @returns a function that stops
-   * following
+   * Reports every commit at a path, from now or since a zxid, across reconnects.
+   * @returns a function that stops following
    */
   follow(place: FollowSpec, listener: FollowListener): () => void {
     const refusal = this.#refusal(place.shownPath, undefined);

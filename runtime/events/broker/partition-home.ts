@@ -64,8 +64,8 @@ export class PartitionHome implements SyncedPartition {
   }
 
   /**
-   * Calls the listener when readers can see more, or the partition closes. @returns a function that removes the
-   * listener
+   * Calls the listener when readers can see more, or the partition closes.
+   * @returns a function that removes the listener
    */
   watch(listener: () => void): () => void {
     this.#watchers.add(listener);

@@ -36,8 +36,8 @@ export class OwnTopic {
   }
 
   /**
-   * Returns null if the topic was never created. Waits while the ensemble is unavailable. @throws any error from the
-   * propagator
+   * Returns null if the topic was never created. Waits while the ensemble is unavailable.
+   * @throws any error from the propagator
    */
   async find(): Promise<Topic | null> {
     return this.current ?? ((await this.#exists(ownTopicPath(this.name))) ? await this.create() : null);

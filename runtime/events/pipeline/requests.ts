@@ -91,7 +91,7 @@ export class Requests {
     throw new RangeError(`several pipelines handle topic ${topic} (${names}): choose one with the option pipeline`);
   }
 
-  /** @throws RequestError; RangeError for invalid options; what `send` does */
+  /** @throws RequestError; RangeError for invalid options; any error from `send` */
   async ask(event: EventInit, { topic, send, pipeline: wanted, timeoutMs = TIMEOUT_MS, signal }: SendRequestOptions) {
     if (!(timeoutMs > 0 && timeoutMs <= TIMEOUT_MAX_MS))
       throw new RangeError(`expected a timeoutMs above 0 and up to ${TIMEOUT_MAX_MS}, found ${timeoutMs}`);
@@ -130,7 +130,7 @@ export class Requests {
     pending.reject(new RequestError(reason, `the request to ${pending.pipeline} ${REFUSED[reason]}: ${message}`));
   }
 
-  /** Opens the reply topic of a pipeline, or finds it open. @throws what the propagator does */
+  /** Opens a pipeline's reply topic, unless it is already open. @throws any error from the propagator */
   async topicOf(pipeline: CheckedPipeline): Promise<Topic> {
     const name = replyTopicFor(pipeline);
     const opening = this.#opening.get(name) ?? this.#options.openTopic(pipeline, name);

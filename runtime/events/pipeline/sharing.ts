@@ -2,8 +2,9 @@
  * What a pipeline needs to know where several processes run the same configuration: what this process is called, and which of the
  * generators that run only once are its own at the moment.
  *
- * A lease is given by an election (runtime/app/processes) and lost without notice: the process may have stood still, or lost its
- * session. So everything that its generator writes to znodes names the lease, and is refused once another process can have it.
+ * A lease is granted by an election (runtime/app/processes), and can be lost without notice: the process may have
+ * stalled or lost its session. So every znode write of its generator checks the lease, and fails once another process
+ * can hold it.
  */
 
 import { FencedError } from '../../../core/events/results/failure.ts';

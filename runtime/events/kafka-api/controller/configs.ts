@@ -89,7 +89,8 @@ interface Resource {
 }
 
 /**
- * The configs of a topic or broker. Other resources have none. @param asked  the broker that an empty name refers to
+ * The configs of a topic or broker. Other resources have none.
+ * @param asked  the broker that an empty name refers to
  */
 async function configsOf(
   { resourceType, resourceName }: Resource,

@@ -96,7 +96,7 @@ export function codeFiles(): ReadonlyMap<string, string> {
   return new Map([...imported].map(([url, { digest }]) => [fileURLToPath(url), digest]));
 }
 
-/** The digest of the file's present content; a missing file counts as empty. */
+/** The digest of the file's current content; a missing file counts as empty. */
 export function digestOfFile(path: string): string {
   return digestOf(contentOf(pathToFileURL(path).href));
 }

@@ -57,7 +57,7 @@ interface LoaderOptions {
   readonly deadline?: Deadline;
 }
 
-/** Used in configuration errors on handler threads, where the real place is unknown. */
+/** Used in configuration errors on handler threads, where the real location is unknown. */
 const UNKNOWN_PLACE: OptionsLocation = { origin: 'configuration', key: 'plugins' };
 
 export class PluginLoader {

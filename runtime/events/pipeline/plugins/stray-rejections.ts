@@ -25,7 +25,7 @@ const watched = new Set<RejectionScope>();
 let isWrapped = false;
 let hasHost = true;
 
-/** Says that the process runs nothing but Threadkeeper and its plugins. */
+/** Declares that the process runs only Threadkeeper and its plugins. */
 export function declareNoHost(): void {
   hasHost = false;
 }
@@ -39,7 +39,7 @@ export function watchStrayRejections(loader: RejectionScope['loader'], log: Plug
   return () => void (hasHost && watched.delete(one));
 }
 
-/** For good: other libraries may wrap it after us. */
+/** Never undone, because other libraries may wrap it after us. */
 function wrapEmit(): void {
   const { emit } = process;
   isWrapped = true;

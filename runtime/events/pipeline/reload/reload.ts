@@ -55,7 +55,7 @@ interface ReloadContext {
   readonly pipelines: Map<string, Pipeline>;
   readonly checked: readonly CheckedPipeline[];
   readonly config: Config;
-  /** What errors call the configuration. */
+  /** The configuration's name in error messages. */
   readonly origin: string;
   readonly onPublished?: OnPublished;
   readonly wrapHandler?: WrapHandler | undefined;
@@ -71,7 +71,7 @@ export class Reload {
   readonly #options: ReloadOptions;
   readonly #context: ReloadContext;
   readonly #opened: string[] = [];
-  /** Topics whose propagators have got new options. */
+  /** Topics whose propagators have received new options. */
   readonly #changedTopics: string[] = [];
 
   constructor(options: ReloadOptions, context: ReloadContext) {

@@ -1,6 +1,6 @@
 /**
- * What a topic's schema does to the events that are published, and to those that are read. Kafka clients write past `publish`,
- * so both directions are checked.
+ * What a topic's schema does to the events that are published, and to those that are read. Kafka clients bypass
+ * `publish`, so both directions are checked.
  *
  * With `schema` alone, data is stored as JSON. With a registry, it is stored in the registry's wire format, and decoded
  * for readers. Events wait for an unavailable registry instead of failing.
@@ -25,7 +25,8 @@ export interface TopicSchema {
   /** The event as the topic stores it. */
   write(event: CloudEvent): Checked | Promise<Checked>;
   /**
-   * The event as handlers get it. @param timeMs  the record's timestamp, or undefined if the topic stores no records
+   * The event as handlers get it.
+   * @param timeMs  the record's timestamp, or undefined if the topic stores no records
    */
   read(event: CloudEvent, timeMs: number | undefined): Checked | Promise<Checked>;
   /** The registry that has the schemas of its records. */

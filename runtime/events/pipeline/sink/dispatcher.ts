@@ -15,7 +15,7 @@ import { addressOf } from './commit-queue.ts';
 import type { Settlement } from './settlement.ts';
 import type { SinkParts } from './sink-parts.ts';
 
-/** After a tick that emits so many events, the next one follows at once. */
+/** After a tick that emits this many events, the next one follows immediately. */
 const TICK_EVENTS = 200;
 const NO_EVENT: CloudEvent = { specversion: '1.0', id: '', source: '', type: '' };
 

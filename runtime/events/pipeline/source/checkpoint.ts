@@ -17,7 +17,7 @@ import { publishWithRetries, type RemoveUnacceptable, type Topic } from '../topi
 
 const CHECKPOINT_BYTES_MAX = 64 * 1024;
 
-/** @param place  of a generator of which each machine or process has its own: see `sharing.ts` */
+/** @param place  distinguishes the instances of a per-machine or per-process generator: see `sharing.ts` */
 export function checkpointPath(pipeline: string, place = ''): string {
   return `/threadkeeper/pipelines/${pipeline}/checkpoint${place}`;
 }

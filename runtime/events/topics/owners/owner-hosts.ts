@@ -24,8 +24,8 @@ export interface OwnerHosts {
   /** Replicas that can own partitions now. */
   live(): readonly number[];
   /**
-   * Calls the listener after `live` changes or a replica's thread is replaced. @returns a function that removes the
-   * listener
+   * Calls the listener after `live` changes or a replica's thread is replaced.
+   * @returns a function that removes the listener
    */
   onChange(listener: () => void): () => void;
   /**

@@ -151,8 +151,8 @@ export class OwnerLink {
   }
 
   /**
-   * Replays the journals of a replica's former owners. @param replica  null replays all replicas, before any partition
-   * is opened
+   * Replays the journals of a replica's former owners.
+   * @param replica  null replays all replicas, before any partition is opened
    */
   replayJournals(replica: number | null): Promise<void> {
     const prefix = replica === null ? '' : `${replica}.`;

@@ -86,8 +86,8 @@ export class TopicIntake {
   }
 
   /**
-   * Appends the slices atomically, at most one per partition. @throws TopicInUseError if another program also writes to
-   * the topic
+   * Appends the slices atomically, at most one per partition.
+   * @throws TopicInUseError if another program also writes to the topic
    */
   async append(slices: readonly CopiedSlice[]): Promise<void> {
     const { znodes, topic, signal } = this.#parts;
