@@ -113,6 +113,7 @@ export {
   type PluginHost,
   type PropagatorDefinition,
 } from './define.ts';
+export type { FollowedPiece, FollowPlace } from './followed-topic.ts';
 export {
   DEFAULT_AHEAD_MS,
   discardLate,
@@ -139,6 +140,8 @@ export type {
   CheckpointedEvents,
   Clock,
   EventLogAccess,
+  ExternalMember,
+  ExternalTopic,
   Generator,
   GeneratorInstances,
   Handler,

@@ -13,7 +13,8 @@ import type { RequestOptions } from '../events/results/reply.ts';
 import type { ZnodeOp } from '../events/results/znode-op.ts';
 import type { NamedSettings } from '../events/topics/topic-settings.ts';
 import type { StandardSchema } from '../kit/standard-schema.ts';
-import type { TopicReader } from './topic-access.ts';
+import type { FollowedPiece, FollowPlace } from './followed-topic.ts';
+import type { TopicPlace, TopicReader } from './topic-access.ts';
 import type { TreeAccess, WatchZnode } from './tree-access.ts';
 
 export interface Clock {
@@ -170,6 +171,8 @@ export interface TransactionPart {
    * hold any more, `aborted` is called and a new part is asked for.
    */
   readonly ops: readonly ZnodeOp[];
+  /** Of `prepare`: the events that the topic drops as duplicates. Absent: none, or it does not say. */
+  readonly duplicates?: readonly CloudEvent[];
   /** The transaction was applied. */
   committed(): void;
   /** It was not, and never will be: what was prepared is to be forgotten. */
@@ -214,6 +217,8 @@ export interface Propagator {
    * that ran the handler.
    */
   cursor?(from: 'start' | 'end', signal: AbortSignal): Promise<TopicCursor>;
+  /** For a topic at an external broker. Absent: `runtime.events` shows what this process publishes, and `runtime.consumer` reads the event log. */
+  readonly external?: ExternalTopic;
   /** Null: not known yet. Absent: `stateOf` scans the state topic for a key that this process does not have. */
   partitionCount?(): number | null;
   /**
@@ -387,6 +392,42 @@ export interface BrokerMember extends Subscription {
   offer(read: ReadEvents): void;
   /** Nothing can ever be read: pulls reject with this. */
   fail(error: unknown): void;
+  /** Its present partitions, ascending. */
+  readonly partitions: readonly number[];
+  /** Whether it was delivered to this member, which may still settle it. */
+  isOut(delivery: Delivery): boolean;
+  /** The next commit does not wait for more events to be settled. */
+  hurry(): void;
+  /** As `lag`, but by the ends that were last seen. */
+  knownLag(): number;
+  /** Sets the group's offsets, by partition. Other members notice it with their next `assign` or commit. */
+  moveTo(offsets: ReadonlyMap<number, number>): Promise<void>;
+}
+
+/** What `runtime.events` and `runtime.consumer` need of a topic at an external broker, which other processes write to as well. */
+export interface ExternalTopic {
+  /**
+   * Where the topic ends now. What this process publishes after the call comes after that place.
+   * @returns null if the broker does not answer within a few seconds. Never rejects
+   */
+  end(): Promise<FollowPlace | null>;
+  /**
+   * The committed events from a place on, in order within each partition. Waits while the broker is away. Ends when the signal is
+   * aborted, or when the propagator closes and the rest has been read.
+   * @param from  null: the end, as soon as the broker answers
+   */
+  follow(from: FollowPlace | null, signal: AbortSignal): AsyncIterable<FollowedPiece>;
+  /** Joins a consumer group. The member closes with the propagator. */
+  join(
+    group: string,
+    options: { readonly from: TopicPlace; readonly prefetchBytes?: number | undefined },
+  ): ExternalMember;
+}
+
+export interface ExternalMember {
+  readonly member: BrokerMember;
+  /** Moves the whole group, in all partitions or in one. @throws RangeError for an unknown partition */
+  seek(to: TopicPlace, partition?: number): Promise<void>;
 }
 
 /** The second argument of `handle`: where the event comes from, and which attempt this is. */

@@ -19,5 +19,6 @@ export function observeEnsemble(ensemble: Pick<Ensemble, 'state' | 'onChange'>):
   };
 }
 
+export { ExternalTopics } from './observers/external-topics.ts';
 export { LogObservers } from './observers/log-observers.ts';
 export { typedEvents } from './observers/typed-events.ts';

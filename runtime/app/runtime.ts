@@ -47,6 +47,7 @@ import type { Connection } from './connection.ts';
 import type { Ensemble, EnsembleState, ReplicaConnections } from './ensemble.ts';
 import { jsonWarnings } from './json-warnings.ts';
 import type { LiveConfig } from './live-config/live-config.ts';
+import type { ExternalTopics, OpenExternalTopic } from './observers/external-topics.ts';
 import type { LogObservers } from './observers/log-observers.ts';
 import type { EventsOptions } from './observers/typed-events.ts';
 import type { ProcessStatus } from './processes/process-reports.ts';
@@ -151,6 +152,7 @@ export class Runtime {
   readonly #keepsBacklog: boolean;
   readonly #observe: RuntimeParts['observe'];
   readonly #logObservers: LogObservers;
+  readonly #externalTopics: ExternalTopics;
   readonly #warnOfJson: ReturnType<typeof jsonWarnings>;
   #closing: Promise<boolean> | null = null;
   readonly #endState: () => void;
@@ -163,6 +165,7 @@ export class Runtime {
     this.#keepsBacklog = !inMemory;
     this.#observe = observe;
     this.#logObservers = new observe.LogObservers();
+    this.#externalTopics = new observe.ExternalTopics();
     this.#warnOfJson = jsonWarnings(log, (topic) => this.#storesJson(topic));
     this.#own = new OwnZnodes({ owners, client: () => this.#ownClient(), signal: this.#ending.signal, log });
     this.#openEventLog = async (replicas) => {
@@ -241,9 +244,12 @@ export class Runtime {
     const name = topicName(topic);
     const published$ = pipelines.events(name);
     const logged = this.#logObservers.topic(name);
+    const external = this.#external(name);
     const source =
       logged === undefined || (logged.settings.dedupeMs === 0 && pipelines.config.ensemble.kafkaPort === null)
-        ? published$
+        ? external === null
+          ? published$
+          : this.#externalTopics.observe(external)
         : this.#logObservers.observe({
             topic: logged,
             open: async () => await (await this.eventLog()).openTopic(name),
@@ -319,6 +325,11 @@ export class Runtime {
     return await this.#eventLog;
   }
 
+  /** Whether the configuration has taken effect: topics have their propagators and schemas. */
+  get hasStarted(): boolean {
+    return this.#pipelines !== null;
+  }
+
   /** Whether the process has an event log, which needs replicas in this process. */
   get hasEventLog(): boolean {
     return isHere(this.#ensemble);
@@ -335,7 +346,7 @@ export class Runtime {
   }
 
   /**
-   * Consumes a topic of the event log as a member of a group, as an async iterable or an observable. Members share the
+   * Consumes a topic of the event log or of Kafka as a member of a group, as an async iterable or an observable. Members share the
    * partitions. Delivery is at least once: see `EventConsumer`.
    * @throws RangeError for an unknown topic
    */
@@ -343,14 +354,16 @@ export class Runtime {
     topic: Topic,
     options: ConsumerOptions & { readonly ack?: Ack },
   ): Promise<EventConsumer<DeliveryOf<Topic, Ack>>> {
-    const [log, { checkConsumerOptions, EventConsumer }, { joinAsSource }] = await Promise.all([
-      this.eventLog(),
+    const [{ checkConsumerOptions, EventConsumer }, { joinAsSource }] = await Promise.all([
       import('../events/topics/consume/consumer.ts'),
       import('../events/topics/consume/member-source.ts'),
     ]);
     checkConsumerOptions(options);
     const name = topicName(topic);
-    const source = await joinAsSource(log, name, options, (pulled) => this.#pipelines?.decode(name, pulled) ?? pulled);
+    const external = this.#external(name);
+    const source = await (external === null
+      ? joinAsSource(await this.eventLog(), name, options, (pulled) => this.#pipelines?.decode(name, pulled) ?? pulled)
+      : this.#externalTopics.join(external, options));
     return new EventConsumer({ source, topic, options, warn: (text) => this.#log('warn', text) });
   }
 
@@ -556,6 +569,14 @@ export class Runtime {
     if (this.#ending.signal.aborted) await this.#registry.close();
   }
 
+  /** Null: no pipeline has this topic at an external broker. */
+  #external(name: string): OpenExternalTopic | null {
+    const pipelines = this.#pipelines;
+    const topic = pipelines?.externalTopic(name);
+    if (pipelines === null || topic === undefined) return null;
+    return { topic, decode: (deliveries) => pipelines.decode(name, deliveries), life$: pipelines.events(name) };
+  }
+
   #storesJson(topic: string): boolean {
     const pipelines = this.#pipelines;
     if (pipelines?.schemaOf(topic)?.encodes === true) return false;
@@ -609,6 +630,7 @@ export class Runtime {
     const isInTime = (await (ending ?? this.#pipelines?.drain())) ?? true;
     const eventLog = hasBegun ? await this.#eventLog?.catch(() => null) : this.#openLog;
     eventLog?.endGroups();
+    await this.#externalTopics.endGroups();
     await this.#pipelines?.close();
     await this.#logObservers.finish();
     await eventLog?.close();

@@ -4,12 +4,13 @@
  */
 
 import { Consumer, type describeGroupsV5, type offsetCommitV9, type offsetFetchV9 } from '@platformatic/kafka';
-import type { BrokerGroups, BrokerMember, Subscription } from 'threadkeeper/plugin';
+import type { BrokerGroups, BrokerMember, ExternalMember, TopicPlace } from 'threadkeeper/plugin';
+import { assignBySubscription } from './assigner.ts';
 import { adapt } from './client.ts';
 import { callBroker, type KafkaCluster, type TopicLayout } from './cluster.ts';
 import type { KafkaOptions } from './options.ts';
 import { PartitionReader } from './partition-reader.ts';
-import { offsetsAt } from './reading.ts';
+import { offsetsAt, offsetsAtPlace } from './reading.ts';
 
 const HEARTBEAT_MS = 2000;
 const REBALANCE_TIMEOUT_MS = 60_000;
@@ -20,7 +21,9 @@ const TELL_MS = 500;
 
 export interface GroupOptions extends Pick<KafkaOptions, 'prefetchBytes' | 'unsettledBytesMax' | 'sessionTimeoutMs'> {
   readonly group: string;
-  readonly from: 'start' | 'end';
+  readonly from: TopicPlace;
+  /** The member has left. */
+  readonly onClosed: () => void;
   /** Resolves once the topic is there. */
   readonly whenOpen: Promise<TopicLayout>;
 }
@@ -32,8 +35,9 @@ interface CommittedAtKafka {
 }
 
 /** Joins a group. The subscription is the runtime's; Kafka supplies it with partitions and events. */
-export function joinGroup(cluster: KafkaCluster, groups: BrokerGroups, options: GroupOptions): Subscription {
-  return new GroupSupply(cluster, groups, options).member;
+export function joinGroup(cluster: KafkaCluster, groups: BrokerGroups, options: GroupOptions): ExternalMember {
+  const supply = new GroupSupply(cluster, groups, options);
+  return { member: supply.member, seek: (to, partition) => supply.seek(to, partition) };
 }
 
 class GroupSupply {
@@ -89,6 +93,16 @@ class GroupSupply {
     whenOpen.then((layout) => this.#run(layout)).catch((error: unknown) => this.#onFailure(error));
   }
 
+  async seek(to: TopicPlace, partition?: number): Promise<void> {
+    const all = [...(await this.#withRetries(() => this.#cluster.layout())).partitions.keys()];
+    if (partition !== undefined && !all.includes(partition))
+      throw new RangeError(`topic ${this.#cluster.topic} has no partition ${partition}`);
+    const chosen = partition === undefined ? all : [partition];
+    await this.member.moveTo(await this.#withRetries(() => offsetsAtPlace(this.#cluster, chosen, to)));
+    // A rebalance makes the other members read their offsets again.
+    if (chosen.some((one) => !this.member.partitions.includes(one))) await this.#join();
+  }
+
   async #run({ cluster, topicId, partitions }: TopicLayout): Promise<void> {
     this.#partitions = partitions.length;
     this.#data = `${cluster}/${topicId}`;
@@ -118,9 +132,9 @@ class GroupSupply {
     const { from } = this.#options;
     const committed = await this.#committed(partitions);
     const layout = await this.#cluster.layout();
-    // A partition without a leader can start at 0 without holding up the others. Its end cannot be guessed.
-    const asked = partitions.filter((partition) => from === 'end' || layout.partitions[partition]?.leader !== -1);
-    const found = await offsetsAt(this.#cluster, asked, from);
+    // A partition without a leader can start at 0 without holding up the others. Other places cannot be guessed.
+    const asked = partitions.filter((partition) => from !== 'start' || layout.partitions[partition]?.leader !== -1);
+    const found = await offsetsAtPlace(this.#cluster, asked, from);
     return new Map([...first, ...found, ...committed.map(({ partition, offset }) => [partition, offset] as const)]);
   }
 
@@ -150,6 +164,7 @@ class GroupSupply {
       sessionTimeout,
       heartbeatInterval: Math.min(HEARTBEAT_MS, sessionTimeout / 3),
       rebalanceTimeout: REBALANCE_TIMEOUT_MS,
+      partitionAssigner: assignBySubscription,
     });
     this.#consumer = adapt(consumer, clientOptions.bootstrapBrokers);
     consumer.topics.track(topic);
@@ -295,6 +310,7 @@ class GroupSupply {
     this.#closing.abort(new Error(`group ${this.#options.group} was left`));
     await this.#tell();
     await this.#leave();
+    this.#options.onClosed();
   }
 }
 

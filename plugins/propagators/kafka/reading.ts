@@ -13,7 +13,7 @@ import {
   type RecordsBatch,
   ResponseError,
 } from '@platformatic/kafka';
-import { eventOfRecord, type ReadEvents } from 'threadkeeper/plugin';
+import { eventOfRecord, type ReadEvents, type TopicPlace } from 'threadkeeper/plugin';
 import { type Call, type KafkaCluster, leadersOf, type TopicLayout } from './cluster.ts';
 import { recordBytes } from './fetch-response.ts';
 
@@ -120,14 +120,15 @@ export function eventsIn(topic: string, { partition, from, batches, next }: Read
 
 type ListOffsets = listOffsetsV9.ListOffsetsRequest;
 
-/** Where partitions begin, or where they end for readers of committed events, by Kafka's log. */
+/** Where partitions begin, where they end for readers of committed events, or their first offset from a time on (-1: none). */
 export async function offsetsAt(
   cluster: KafkaCluster,
   partitions: readonly number[],
-  place: 'start' | 'end' | 'written end',
+  place: 'start' | 'end' | 'written end' | { readonly timeMs: number },
 ): Promise<ReadonlyMap<number, number>> {
   const layout = await cluster.layout();
-  const timestamp = place === 'start' ? EARLIEST : LATEST;
+  const edge = place === 'start' ? EARLIEST : LATEST;
+  const timestamp = typeof place === 'string' ? edge : BigInt(Math.max(0, Math.ceil(place.timeMs)));
   const isolation = place === 'written end' ? 0 : READ_COMMITTED;
   const answers = await Promise.all(
     Array.from(leadersOf(layout, partitions), ([leader, indexes]) => {
@@ -138,4 +139,19 @@ export async function offsetsAt(
   );
   const found = answers.flatMap(({ topics }) => topics.flatMap(({ partitions: all }) => all));
   return new Map(found.map(({ partitionIndex, offset }) => [partitionIndex, Number(offset)]));
+}
+
+/** The offsets that a place means now, within what readers of committed events can see. */
+export async function offsetsAtPlace(
+  cluster: KafkaCluster,
+  partitions: readonly number[],
+  place: TopicPlace,
+): Promise<ReadonlyMap<number, number>> {
+  if (typeof place === 'string') return await offsetsAt(cluster, partitions, place);
+  // The end first: an event that comes between the two requests is then not skipped.
+  const ends = await offsetsAt(cluster, partitions, 'end');
+  const found = await offsetsAt(cluster, partitions, 'timeMs' in place ? place : 'start');
+  const offsetOf = (first: number, end: number): number =>
+    first < 0 ? end : Math.min(end, Math.max(first, 'offset' in place ? place.offset : 0));
+  return new Map(Array.from(ends, ([partition, end]) => [partition, offsetOf(found.get(partition) ?? -1, end)]));
 }

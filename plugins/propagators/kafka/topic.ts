@@ -3,6 +3,8 @@
 import type {
   BrokerGroups,
   CloudEvent,
+  ExternalMember,
+  ExternalTopic,
   Propagator,
   StepContext,
   Subscription,
@@ -11,7 +13,8 @@ import type {
 } from 'threadkeeper/plugin';
 import { KafkaCluster, type TopicLayout } from './cluster.ts';
 import { openCursor } from './cursor.ts';
-import { joinGroup } from './group.ts';
+import { Followers } from './followers.ts';
+import { type GroupOptions, joinGroup } from './group.ts';
 import type { KafkaOptions } from './options.ts';
 import { IdempotentProducer, KafkaWriter } from './producer.ts';
 import { KafkaTransactions } from './transactions.ts';
@@ -54,6 +57,13 @@ class KafkaTopic implements Propagator {
   readonly batchMax = BATCH_MAX;
   /** See `openKafkaTopic`. */
   readonly opened: Promise<unknown>;
+  readonly external: ExternalTopic = {
+    end: () => this.#followers.end(),
+    follow: (from, signal) => this.#followers.follow(from, signal),
+    // A program may take any number of events before it settles one.
+    join: (group, { from, prefetchBytes = this.#options.prefetchBytes }) =>
+      this.#join({ group, from, prefetchBytes, unsettledBytesMax: Number.POSITIVE_INFINITY }),
+  };
   readonly #options: KafkaOptions;
   readonly #cluster: KafkaCluster;
   readonly #groups: BrokerGroups;
@@ -61,6 +71,7 @@ class KafkaTopic implements Propagator {
   readonly #writer: KafkaWriter;
   readonly #producer: IdempotentProducer;
   readonly #transactions: KafkaTransactions;
+  readonly #followers: Followers;
   readonly #subscriptions = new Set<Subscription>();
   /** Publishers wait in turn. */
   #line: Promise<unknown> = Promise.resolve();
@@ -70,6 +81,7 @@ class KafkaTopic implements Propagator {
     this.#options = options;
     this.#groups = groups;
     this.#cluster = new KafkaCluster(options, context);
+    this.#followers = new Followers(this.#cluster, options);
     let onFailure = (): void => {};
     const firstFailure = new Promise<void>((resolve) => {
       onFailure = resolve;
@@ -88,11 +100,14 @@ class KafkaTopic implements Propagator {
   }
 
   publish(events: readonly CloudEvent[], signal: AbortSignal): Promise<void> {
+    const { starting } = this.#followers;
+    if (starting !== null) void this.#inTurn(() => starting);
     return this.#inTurn(() => this.#producer.publish(events, signal));
   }
 
-  prepare(events: readonly CloudEvent[], signal: AbortSignal): Promise<TransactionPart> {
-    return this.#transactions.prepare(events, signal);
+  async prepare(events: readonly CloudEvent[], signal: AbortSignal): Promise<TransactionPart> {
+    await this.#followers.starting;
+    return await this.#transactions.prepare(events, signal);
   }
 
   faultOf(event: CloudEvent): string | null {
@@ -115,14 +130,7 @@ class KafkaTopic implements Propagator {
   }
 
   subscribe(group: string, from: 'start' | 'end' = this.#options.from): Subscription {
-    const subscription = joinGroup(this.#cluster, this.#groups, {
-      ...this.#options,
-      group,
-      from,
-      whenOpen: this.#whenOpen,
-    });
-    this.#subscriptions.add(subscription);
-    return subscription;
+    return this.#join({ group, from }).member;
   }
 
   async close(): Promise<void> {
@@ -130,7 +138,20 @@ class KafkaTopic implements Propagator {
     const { clock } = this.#cluster.context;
     // Another process, or the next start, finishes transactions that stay open.
     await Promise.race([this.#transactions.close(), clock.wait(CLOSE_MS, this.#cluster.signal)]).catch(() => {});
+    await this.#followers.close();
     await this.#cluster.close();
+  }
+
+  #join(options: Pick<GroupOptions, 'group' | 'from'> & Partial<GroupOptions>): ExternalMember {
+    const onClosed = (): void => void this.#subscriptions.delete(joined.member);
+    const joined = joinGroup(this.#cluster, this.#groups, {
+      ...this.#options,
+      ...options,
+      whenOpen: this.#whenOpen,
+      onClosed,
+    });
+    this.#subscriptions.add(joined.member);
+    return joined;
   }
 
   async #open(): Promise<TopicLayout> {

@@ -5,8 +5,8 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Delivery } from '../../../core/events/contracts.ts';
+import type { FollowPlace } from '../../../core/hooks/followed-topic.ts';
 import type { Propagator } from '../../../core/hooks/steps.ts';
-import type { FollowPlace } from '../../events/topics/consume/topic-follow.ts';
 import type { TopicLog } from '../../events/topics/topic-log.ts';
 import { Observable } from '../../kit/rxjs.ts';
 import type { EventsAndGaps } from './typed-events.ts';

@@ -1,5 +1,5 @@
 /**
- * Calls the HTTP API of a running process. A call waits while the process is unreachable, but is never sent twice,
+ * Calls the HTTP API of a running process. A call waits while the process is unreachable. A change is never sent twice,
  * because it may already have been executed. A stream reconnects until its reader leaves.
  */
 
@@ -19,6 +19,8 @@ const SILENCE_MS = 4 * HEARTBEAT_MS;
 const IDLE_MS = 3000;
 /** Connection pool sizes. Requests wait for handlers, so they get a separate pool and don't block other calls. */
 const SOCKETS = { calls: 32, requests: 256 };
+/** These change nothing, so they are sent again if the connection breaks. */
+const READS: ReadonlySet<string> = new Set(['runtime.hello', 'runtime.stateOf']);
 
 /** The process is unreachable or rejects this client. */
 export class RuntimeConnectionError extends Error {
@@ -82,10 +84,11 @@ export class HttpLink {
         until.throwIfAborted();
         try {
           const response = await this.#post(name, body, { agent: this.#agents[lane], signal: until });
-          return JSON.parse(await text(response).catch((error: unknown) => this.#lost(error)));
+          return this.#parse(await text(response).catch((error: unknown) => this.#lost(error)));
         } catch (error) {
           signal?.throwIfAborted();
-          const isAway = error instanceof RuntimeConnectionError && error.code === 'UNREACHABLE';
+          const code = error instanceof RuntimeConnectionError ? error.code : null;
+          const isAway = code === 'UNREACHABLE' || (code === 'CONNECTION_LOST' && READS.has(name));
           if (!isAway || monotonicMs() - startedMs >= this.#options.connectTimeoutMs) throw error;
         }
         await backOff(attempt, until);
@@ -141,7 +144,7 @@ export class HttpLink {
         lines[0] = rest + lines[0];
         rest = lines.pop() ?? '';
         for (const line of lines) {
-          const message: StreamPiece<Piece> = JSON.parse(line);
+          const message: StreamPiece<Piece> = this.#parse(line);
           if ('failure' in message) throw errorOf(message.failure);
           if (message.piece !== undefined && !signal.aborted) onPiece(message.piece);
         }
@@ -150,6 +153,15 @@ export class HttpLink {
     } finally {
       response.destroy();
     }
+  }
+
+  #parse<Message>(json: string): Message {
+    const message = JSON.parse(json);
+    if (message?.isStarting !== true) return message;
+    throw new RuntimeConnectionError(
+      'UNREACHABLE',
+      `the pipelines at ${this.#options.url.origin} have not started yet`,
+    );
   }
 
   async *#chunksOf(response: http.IncomingMessage): AsyncGenerator<string> {

@@ -3,12 +3,15 @@
 import type { Delivery } from '../../../core/events/contracts.ts';
 import { type CloudEvent, EventFormatError } from '../../../core/events/envelope/envelope.ts';
 import { RequestError } from '../../../core/events/results/reply.ts';
+import type { FollowPlace } from '../../../core/hooks/followed-topic.ts';
 import { OwnerError } from '../../events/shared/owner-errors.ts';
 import { PublishRefusedError } from '../../events/shared/publish-refused-error.ts';
-import type { FollowPlace } from '../../events/topics/consume/topic-follow.ts';
 
 /** A stream with nothing to say sends a heartbeat this often. */
 export const HEARTBEAT_MS = 5000;
+
+/** The response to a call, or the only piece of a stream, before the pipelines run. Nothing was done, so the client tries again. */
+export const STARTING = { isStarting: true } as const;
 
 /** An error's name, message and other fields. */
 export interface Failure {
@@ -25,7 +28,7 @@ export type StreamPiece<Piece> = { readonly piece?: Piece } | { readonly failure
 export interface EventsPiece {
   readonly events: readonly CloudEvent[];
   readonly gaps: readonly string[];
-  /** Where to resume. Null: the topic is not in the event log. */
+  /** Where to resume. Null: the topic is in memory, or its broker has not answered yet. */
   readonly place: FollowPlace | null;
 }
 

@@ -117,7 +117,8 @@ export class RemoteMember implements DeliverySource {
   }
 
   async seek(to: TopicPlace, partition?: number): Promise<void> {
-    await this.#link.call('events.seek', JSON.stringify({ ...this.#names, to, partition }));
+    const body = JSON.stringify({ ...this.#names, member: this.#membership?.id, to, partition });
+    valueIn(await this.#link.call<Outcome>('runtime.seek', body));
     await this.#rejoin();
   }
 

@@ -112,7 +112,7 @@ export class RemoteRuntime {
   }
 
   /**
-   * Like `Runtime.events`. After a reconnect, it resumes where it left off if the topic is in the event log, and
+   * Like `Runtime.events`. After a reconnect, it resumes where it left off if the topic is durable, and
    * otherwise reports a gap.
    */
   events<Topic extends TopicRef>(topic: Topic, options: EventsOptions = {}): Observable<EventOf<Topic>> {
@@ -127,7 +127,7 @@ export class RemoteRuntime {
           hasMissed = place === null;
         },
         onPiece: (piece) => {
-          if (hasMissed) subscriber.next('there was no connection, and no place in the event log to resume from');
+          if (hasMissed) subscriber.next('there was no connection, and no offset to resume from');
           [place, hasMissed] = [piece.place, false];
           for (const item of [...piece.gaps, ...piece.events]) subscriber.next(item);
         },

@@ -2,6 +2,7 @@
 
 import { randomUUID } from 'node:crypto';
 import { type CloudEvent, EventFormatError } from '../../../core/events/envelope/envelope.ts';
+import type { FollowedPiece, FollowPlace } from '../../../core/hooks/followed-topic.ts';
 import { derived, json, list, number, optional, text } from '../../../core/kit/fields.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
 import {
@@ -10,8 +11,9 @@ import {
   type EventConsumer,
   UNACKED_MAX,
 } from '../../events/topics/consume/consumer.ts';
-import { type FollowPlace, followTopic } from '../../events/topics/consume/topic-follow.ts';
+import { followTopic } from '../../events/topics/consume/topic-follow.ts';
 import { Observable } from '../../kit/rxjs.ts';
+import { LATE_START } from '../observers/external-topics.ts';
 import { endOf } from '../observers/log-observers.ts';
 import {
   type DeliveriesPiece,
@@ -19,6 +21,7 @@ import {
   failureOf,
   HEARTBEAT_MS,
   type Outcome,
+  STARTING,
   type StatePiece,
   type StreamPiece,
 } from '../remote/messages.ts';
@@ -42,7 +45,7 @@ const topic = text();
 const member = text();
 const stateKey = { pipeline: text(), key: text() };
 
-export const REMOTE_REQUESTS: AdminRequestGroup<Runtime> = {
+const REQUESTS: AdminRequestGroup<Runtime> = {
   'runtime.hello': answered({}, () => ({})),
   'runtime.publish': answered({ topic, calls: list(json()) }, (params, { host }) =>
     Promise.all(params.calls.map((call) => outcomeOf(async () => await host.publish(params.topic, eventsIn(call))))),
@@ -87,8 +90,35 @@ export const REMOTE_REQUESTS: AdminRequestGroup<Runtime> = {
     }
     return withHeartbeats(states());
   }),
+  'runtime.seek': answered(
+    { topic, group: text(), member: optional(member), to: place, partition: derived(count()) },
+    (params, { host }) =>
+      outcomeOf(async () => {
+        const found = CONSUMERS.get(params.member ?? '')?.consumer;
+        // A client that has just lost its connection is no member.
+        const consumer = found ?? (await host.consumer(params.topic, { group: params.group }));
+        await consumer.seek(params.to, params.partition).finally(() => found ?? consumer.close());
+      }),
+  ),
   'runtime.leave': answered({ member }, (params) => CONSUMERS.get(params.member)?.consumer.close()),
 };
+
+/** The port opens before the pipelines run. Until then a publish would bypass its topic's propagator and schema. */
+export const REMOTE_REQUESTS: AdminRequestGroup<Runtime> = Object.fromEntries(
+  Object.entries(REQUESTS).map(([name, handler]) => {
+    const answer: typeof handler.answer = (params, context) => {
+      if (context.host.hasStarted) return handler.answer(params, context);
+      return handler.type === 'value'
+        ? { type: 'value', value: Promise.resolve(STARTING) }
+        : { type: 'stream', pieces: starting() };
+    };
+    return [name, { ...handler, answer }];
+  }),
+);
+
+async function* starting(): AsyncGenerator<typeof STARTING> {
+  yield STARTING;
+}
 
 /** Checked for each call, so that one wrong event does not fail the calls that came with it. */
 function eventsIn(call: unknown) {
@@ -112,7 +142,8 @@ async function* eventsOf(
   resumed: FollowPlace | null,
   signal: AbortSignal,
 ): AsyncGenerator<EventsPiece> {
-  if (!host.isInEventLog(name)) {
+  const external = host.pipelines.externalTopic(name);
+  if (external === undefined && !host.isInEventLog(name)) {
     const items = new Observable<CloudEvent | string>((subscriber) =>
       host.events(name, { onGap: ({ reason }) => subscriber.next(reason) }).subscribe(subscriber),
     );
@@ -122,9 +153,16 @@ async function* eventsOf(
     }
     return;
   }
-  const open = async () => await (await host.eventLog()).openTopic(name);
-  const from = resumed ?? (await endOf(await open()));
-  for await (const { deliveries, gaps, place: reached } of followTopic({ open, from, signal })) {
+  let pieces: AsyncIterable<FollowedPiece>;
+  if (external === undefined) {
+    const open = async () => await (await host.eventLog()).openTopic(name);
+    pieces = followTopic({ open, from: resumed ?? (await endOf(await open())), signal });
+  } else {
+    const from = resumed ?? (await external.end());
+    if (from === null) yield { events: [], gaps: [LATE_START], place: null };
+    pieces = external.follow(from, signal);
+  }
+  for await (const { deliveries, gaps, place: reached } of pieces) {
     const decoded = await host.pipelines.decode(name, deliveries);
     yield { events: decoded.map(({ event }) => event), gaps, place: reached };
   }

@@ -22,8 +22,6 @@ interface Listening {
 }
 
 export class EventFeed {
-  /** For programs that read it in the status: no listener misses an event. */
-  readonly dropped = 0;
   readonly #listeners = new Set<Listening>();
   #turn: NodeJS.Immediate | null = null;
   #closed = false;

@@ -27,7 +27,7 @@ import type { Plan } from '../../../core/events/plan/plan.ts';
 import type { RequestOptions } from '../../../core/events/results/reply.ts';
 import type { ParkedSelection } from '../../../core/events/scheduling/parked-lines.ts';
 import type { PluginHealth } from '../../../core/hooks/plugin-hooks.ts';
-import type { BrokerGroups, EventLogAccess, GeneratorInstances } from '../../../core/hooks/steps.ts';
+import type { BrokerGroups, EventLogAccess, ExternalTopic, GeneratorInstances } from '../../../core/hooks/steps.ts';
 import type { TreeAccess, WatchZnode } from '../../../core/hooks/tree-access.ts';
 import { sharedAbort, sharedSignal } from '../../kit/shared-abort.ts';
 import type { RegistryApi } from '../registry/registry-api.ts';
@@ -219,6 +219,11 @@ export class Pipelines {
     return this.#services.topics.get(topic)?.propagator.guarantee === 'at-most-once';
   }
 
+  /** Undefined: no pipeline has this topic at an external broker. */
+  externalTopic(topic: string): ExternalTopic | undefined {
+    return this.#services.topics.get(topic)?.propagator.external;
+  }
+
   /** Null: the configuration gives the topic none. */
   schemaOf(topic: string): TopicSchema | null {
     return this.#services.topics.get(topic)?.schema ?? null;
@@ -248,12 +253,12 @@ export class Pipelines {
         const isStandby = status.generator === 'no generator' && elsewhere.has(status.name);
         return isStandby ? { ...status, generator: 'standby' } : status;
       }),
-      topics: this.#services.topics.all().map(({ name, propagator, canPrepare, published, feed, schema }) => ({
+      topics: this.#services.topics.all().map(({ name, propagator, canPrepare, published, schema }) => ({
         name,
         guarantee: propagator.guarantee,
         transactional: canPrepare,
         published,
-        dropped: feed.dropped,
+        dropped: 0,
         ...(schema?.registry.problem == null ? {} : { registryProblem: schema.registry.problem }),
       })),
     };

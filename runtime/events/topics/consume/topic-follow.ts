@@ -5,6 +5,7 @@
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { keyOf } from '../../../../core/events/envelope/envelope.ts';
+import type { FollowedPiece, FollowPlace } from '../../../../core/hooks/followed-topic.ts';
 import type { Partition } from '../partition.ts';
 import type { TopicLog } from '../topic-log.ts';
 import { readPiece } from './topic-reader.ts';
@@ -12,18 +13,6 @@ import { readPiece } from './topic-reader.ts';
 /** Bytes of one round of reads, for all partitions together. */
 const READ_BYTES = 1 << 20;
 const READ_BYTES_MIN = 16 << 10;
-
-export interface FollowPlace {
-  readonly topicId: string;
-  /** By partition, the next offset to read. */
-  readonly offsets: readonly number[];
-}
-
-export interface FollowedPiece {
-  readonly deliveries: readonly Delivery[];
-  readonly gaps: readonly string[];
-  readonly place: FollowPlace;
-}
 
 export interface FollowOptions {
   /** The topic as it is now: it is opened again when it grows. */

@@ -63,6 +63,10 @@ class Share {
     return this.#queue.size < QUEUE_MIN ? this.#readAt : null;
   }
 
+  lagTo(end: number): number {
+    return this.tracker.lagTo(Math.max(end, this.#readAt), 0);
+  }
+
   offer({ from, events, next }: ReadEvents): void {
     if (from !== this.#readAt) return;
     for (const one of events) {
@@ -121,6 +125,8 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
   readonly #commits: OffsetCommits;
   readonly #closing = new AbortController();
   #assigned: ReadonlySet<number> = new Set();
+  /** As of the last `lags`. */
+  #ends: ReadonlyMap<number, number> = new Map();
   #assignments = 0;
   #reads = 0;
   #wasAssigned = false;
@@ -155,7 +161,7 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
   assign(partitions: readonly number[]): Promise<void> {
     this.#assigned = new Set(partitions);
     for (const partition of this.partitions) if (!this.#assigned.has(partition)) this.revoke(partition);
-    this.#assigning = this.#assigning.then(() => this.#takeOver());
+    this.#assigning = this.#assigning.then(() => this.#revokeMoved()).then(() => this.#takeOver());
     this.#wasAssigned = true;
     this.#tellChange();
     return this.#assigning;
@@ -217,11 +223,41 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
 
   async lags(): Promise<readonly { readonly partition: number; readonly lag: number }[]> {
     const ends = await this.#options.ends([...this.#assigned]);
+    this.#ends = ends;
     return [...this.#assigned].map((partition) => {
       const known = this.#offsets.known(partition)?.committed ?? { offset: 0, ahead: [] };
       const tracker = this.cursor(partition)?.tracker ?? new OffsetTracker(known);
       return { partition, lag: tracker.lagTo(ends.get(partition) ?? 0, 0) };
     });
+  }
+
+  knownLag(): number {
+    return [...this.cursors].reduce((sum, [partition, share]) => sum + share.lagTo(this.#ends.get(partition) ?? 0), 0);
+  }
+
+  async moveTo(offsets: ReadonlyMap<number, number>): Promise<void> {
+    const { znodes, pathOf } = this.#options;
+    const partitions = [...offsets.keys()];
+    await znodes.ensure(pathOf());
+    const end = await this.#offsets.acquire(partitions);
+    try {
+      for (const partition of partitions) this.revoke(partition);
+      // Without a member's name, the offsets fence all members. Those may commit until then.
+      const opOf = ([partition, offset]: readonly [number, number]) =>
+        this.#offsets.opOf(partition, {
+          offset,
+          ahead: [],
+          member: '',
+          generation: 0,
+          seek: this.#offsets.nextSeek(partition),
+        });
+      do await this.#offsets.readAll(partitions);
+      while ((await znodes.commit([...offsets].map(opOf))) === 'conflict');
+    } finally {
+      for (const partition of partitions) this.#offsets.forget(partition);
+      end();
+      await this.assign([...this.#assigned]);
+    }
   }
 
   close(): Promise<void> {
@@ -236,6 +272,14 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
     this.#commits.giveUp(this);
     this.#tellChange();
     await this.#options.onClose();
+  }
+
+  /** Gives up the partitions whose offsets another member has set, so that they are taken over again. */
+  async #revokeMoved(): Promise<void> {
+    const held = this.partitions;
+    const end = await this.#offsets.acquire(held);
+    await this.#offsets.readAll(held).finally(end);
+    for (const partition of held) if (this.#offsets.known(partition)?.committed.member === '') this.revoke(partition);
   }
 
   /** E17: writes this member's name to the offsets' znodes before it reads an event, which fences the member before it. */

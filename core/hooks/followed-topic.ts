@@ -1,0 +1,17 @@
+/** What a reader gets that follows a topic without a consumer group, and how it resumes. */
+
+import type { Delivery } from '../events/contracts.ts';
+
+export interface FollowPlace {
+  readonly topicId: string;
+  /** By partition, the next offset to read. */
+  readonly offsets: readonly number[];
+}
+
+export interface FollowedPiece {
+  readonly deliveries: readonly Delivery[];
+  /** Why events are missing between the previous piece and this one. */
+  readonly gaps: readonly string[];
+  /** Where to resume after it. */
+  readonly place: FollowPlace;
+}
