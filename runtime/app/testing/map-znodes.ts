@@ -4,8 +4,9 @@
  */
 
 import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';
-import type { WatchedZnode } from '../../../core/hooks/tree-access.ts';
+import type { TreeChange, WatchedZnode } from '../../../core/hooks/tree-access.ts';
 import { Observable } from '../../kit/rxjs.ts';
+import { historyOf } from './map-history.ts';
 
 interface MapZnode {
   readonly data: Uint8Array;
@@ -19,6 +20,8 @@ export type FaultOfCommit = (ops: readonly ZnodeOp[]) => CommitFault;
 
 /** How many texts of each znode are kept. */
 export const HISTORY_MAX = 10_000;
+
+const CHANGES = { create: 'created', set: 'changed', delete: 'deleted' } as const;
 
 /** The same fields as a client's error for a lost connection. */
 class LostConnection extends Error {
@@ -138,8 +141,9 @@ export class MapZnodes {
    */
   put(path: string, text: string): void {
     const version = (this.#tree.get(path)?.version ?? -1) + 1;
-    this.#tree.set(path, { data: Buffer.from(text), version });
-    this.#notify();
+    const data = Buffer.from(text);
+    this.#tree.set(path, { data, version });
+    this.#notify([{ type: version === 0 ? 'created' : 'changed', path, data, version }]);
   }
 
   /**
@@ -152,8 +156,7 @@ export class MapZnodes {
    * znodes.text('/app'); // → null
    */
   remove(path: string): void {
-    this.#tree.delete(path);
-    this.#notify();
+    if (this.#tree.delete(path)) this.#notify([{ type: 'deleted', path, data: null, version: null }]);
   }
 
   /**
@@ -212,7 +215,8 @@ export class MapZnodes {
     });
   }
 
-  #notify(): void {
+  #notify(changes: readonly TreeChange[]): void {
+    historyOf(this).add(changes);
     for (const look of this.#watchers) look();
   }
 
@@ -228,6 +232,7 @@ export class MapZnodes {
 
   #apply(ops: readonly ZnodeOp[]): 'committed' | 'conflict' {
     const next = new Map(this.#tree);
+    const changes: TreeChange[] = [];
     for (const op of ops) {
       const current = next.get(op.path);
       const parent = op.path.slice(0, op.path.lastIndexOf('/'));
@@ -240,9 +245,11 @@ export class MapZnodes {
         if (op.type === 'delete') next.delete(op.path);
         else if (op.type === 'set') next.set(op.path, { data: op.data, version: current.version + 1 });
       }
+      if (op.type !== 'check')
+        changes.push({ type: CHANGES[op.type], path: op.path, data: null, version: null, ...next.get(op.path) });
     }
     this.#tree = next;
-    this.#notify();
+    this.#notify(changes);
     for (const op of ops) {
       if (op.type === 'delete' || op.type === 'check') continue;
       const texts = this.history.get(op.path) ?? [];

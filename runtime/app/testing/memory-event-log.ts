@@ -4,7 +4,7 @@
  * keeps at most 1,000,000 events and refuses more.
  *
  * Events are encoded and decoded as in the durable log, so readers get copies with what JSON keeps. Of a topic's settings it uses
- * `partitions`, `dedupeMs` and `dedupeCount`. Retention and compaction never come to run, as in a real log before its first segment ends.
+ * `partitions`, and those for deduplication, retention and compaction.
  */
 
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
@@ -15,16 +15,20 @@ import {
   type TopicSettings,
   withNamed,
 } from '../../../core/events/topics/topic-settings.ts';
-import type { Clock, EventLogAccess, Propagator, TopicReading } from '../../../core/hooks/steps.ts';
+import type { Clock, EventLogAccess, PluginLog, Propagator, TopicReading } from '../../../core/hooks/steps.ts';
 import type { RecordedEvent, RecordedEvents, TopicPlace, TopicReader } from '../../../core/hooks/topic-access.ts';
+import { segmentSettingsOf } from '../../events/storage/partition/segment-settings.ts';
 import { encodeEvents, eventFault, readEvents } from '../../events/topics/batches.ts';
 import { PUBLISH_EVENTS_MAX } from '../../events/topics/topic-log.ts';
 import type { MapZnodes } from './map-znodes.ts';
+import { PartitionCleanup } from './model-cleanup.ts';
 import { type ModelDisk, ModelTopic } from './model-topic.ts';
 
 /** What a topic keeps from one topology to the next. */
 interface KeptTopic {
   readonly disk: ModelDisk;
+  readonly cleanups: readonly PartitionCleanup[];
+  settings: TopicSettings;
   windows: readonly DedupeWindow<true>[] | null;
 }
 
@@ -34,10 +38,12 @@ const keptTopics = new WeakMap<MapZnodes, Map<string, KeptTopic>>();
 export class MemoryEventLog implements EventLogAccess {
   readonly #znodes: MapZnodes;
   readonly #clock: Clock;
+  readonly #log: Pick<PluginLog, 'warn'>;
   readonly #kept: Map<string, KeptTopic>;
   readonly #topics = new Map<string, ModelTopic>();
 
-  constructor(znodes: MapZnodes, clock: Clock) {
+  constructor(znodes: MapZnodes, clock: Clock, log: Pick<PluginLog, 'warn'> = { warn: () => {} }) {
+    this.#log = log;
     this.#znodes = znodes;
     this.#clock = clock;
     this.#kept = keptTopics.get(znodes) ?? new Map();
@@ -46,24 +52,25 @@ export class MemoryEventLog implements EventLogAccess {
 
   /** @throws RangeError for another number of partitions than the topic has */
   async topic(name: string, named: NamedSettings, { from }: Pick<TopicReading, 'from'>): Promise<Propagator> {
-    const kept = this.#kept.get(name) ?? { disk: [], windows: null };
+    const kept = this.#kept.get(name) ?? newTopic(withNamed(TOPIC_DEFAULTS, named));
     const { length } = kept.disk;
-    const settings = withNamed({ ...TOPIC_DEFAULTS, partitions: length || TOPIC_DEFAULTS.partitions }, named);
-    if (length > 0 && length !== settings.partitions) {
+    const settings = withNamed(kept.settings, named);
+    if (length !== settings.partitions) {
       throw new RangeError(`topic ${name} has ${length} partitions, not ${settings.partitions}: they cannot change`);
     }
     this.#kept.set(name, kept);
-    return this.#open(name, kept, settings, from);
+    kept.settings = settings;
+    return this.#open(name, kept, from);
   }
 
   async reader(name: string): Promise<TopicReader> {
     const kept = this.#kept.get(name);
     if (kept === undefined) throw new RangeError(`there is no topic ${name}`);
-    const settings = { ...TOPIC_DEFAULTS, partitions: kept.disk.length };
-    return modelReader(this.#topics.get(name) ?? this.#open(name, kept, settings, 'start'));
+    return modelReader(this.#topics.get(name) ?? this.#open(name, kept, 'start'));
   }
 
-  #open(name: string, kept: KeptTopic, settings: TopicSettings, from: TopicReading['from']): ModelTopic {
+  #open(name: string, kept: KeptTopic, from: TopicReading['from']): ModelTopic {
+    const { settings, cleanups } = kept;
     const { partitions, dedupeMs: windowMs, dedupeCount: countMax } = settings;
     const clock = this.#clock;
     const windows = () => {
@@ -80,11 +87,27 @@ export class MemoryEventLog implements EventLogAccess {
       time: { clock, random: () => 0 },
       dedupe: windowMs > 0 ? { windows: windows(), clock } : undefined,
       faultOf: eventFault,
-      stored: (event, place) => asStored(event, { ...place, topic: name, timeMs: Math.floor(clock.now()) }),
+      cleanup: {
+        partitions: cleanups,
+        settings: segmentSettingsOf(settings),
+        clock,
+        warn: (text) => this.#log.warn(text),
+      },
+      stored: (given, place) => {
+        const timeMs = Math.floor(clock.now());
+        const { event, bytes } = asStored(given, { ...place, topic: name, timeMs });
+        cleanups[place.partition]?.note(place.offset, { timeMs, bytes });
+        return event;
+      },
     });
     this.#topics.set(name, topic);
     return topic;
   }
+}
+
+function newTopic(settings: TopicSettings): KeptTopic {
+  const disk: ModelDisk = Array.from({ length: settings.partitions }, () => []);
+  return { disk, cleanups: disk.map((events) => new PartitionCleanup(events)), settings, windows: null };
 }
 
 interface EventPlace {
@@ -96,15 +119,18 @@ interface EventPlace {
 
 const NO_PRODUCER = { producerId: -1, producerEpoch: -1, baseSequence: -1, isTransactional: false };
 
-/** What a reader of the durable log would get. @throws EventFormatError */
-function asStored(event: CloudEvent, { topic, partition, offset, timeMs: nowMs }: EventPlace): CloudEvent {
-  const bytes = Buffer.from(encodeEvents([event], { stamp: NO_PRODUCER, nowMs }));
+/** What a reader of the durable log would get, and what it takes there. @throws EventFormatError */
+function asStored(given: CloudEvent, { topic, partition, offset, timeMs: nowMs }: EventPlace) {
+  const bytes = Buffer.from(encodeEvents([given], { stamp: NO_PRODUCER, nowMs }));
   // A batch begins with its first offset.
   bytes.writeBigInt64BE(BigInt(offset));
   const onProblem = (text: string): never => {
     throw new Error(text);
   };
-  return readEvents({ bytes, aborted: [] }, { topic, partition, from: 0, onProblem }).next().value.event();
+  const event: CloudEvent = readEvents({ bytes, aborted: [] }, { topic, partition, from: 0, onProblem })
+    .next()
+    .value.event();
+  return { event, bytes: bytes.length };
 }
 
 /** Events per read, regardless of their size. */
@@ -115,23 +141,26 @@ function modelReader(topic: ModelTopic): TopicReader {
   const visible = (partition: number, from = 0, count = Number.POSITIVE_INFINITY): readonly RecordedEvent[] => {
     const events = topic.disk[partition];
     if (events === undefined) throw new RangeError(`topic ${topic.topic} has no partition ${partition}`);
-    return events.slice(from, Math.min(from + count, topic.highWater(partition))).map((event, index) => {
+    topic.clean(partition);
+    // `flatMap` skips holes.
+    return events.slice(from, Math.min(from + count, topic.highWater(partition))).flatMap((event, index) => {
       return { offset: from + index, timeMs: Date.parse(event.time ?? '') || 0, event };
     });
   };
   return {
     partitions: topic.partitions,
-    offsetAt: async (partition, place) => offsetIn(visible(partition), place),
+    offsetAt: async (partition, place) =>
+      offsetIn(visible(partition), place, { start: topic.clean(partition), end: topic.highWater(partition) }),
     read: async (partition, from): Promise<RecordedEvents> => {
-      const events = visible(partition, from, READ_MAX);
-      return { events, next: from + events.length, problems: [] };
+      const first = Math.max(from, topic.clean(partition));
+      const events = visible(partition, first, READ_MAX);
+      return { events, next: Math.max(from, Math.min(first + READ_MAX, topic.highWater(partition))), problems: [] };
     },
   };
 }
 
-function offsetIn(events: readonly RecordedEvent[], place: TopicPlace): number {
-  if (place === 'start') return 0;
-  if (place === 'end') return events.length;
-  if ('offset' in place) return Math.min(place.offset, events.length);
-  return events.find(({ timeMs }) => timeMs >= place.timeMs)?.offset ?? events.length;
+function offsetIn(events: readonly RecordedEvent[], place: TopicPlace, ends: Record<'start' | 'end', number>): number {
+  if (typeof place === 'string') return ends[place];
+  if ('offset' in place) return Math.min(place.offset, ends.end);
+  return events.find(({ timeMs }) => timeMs >= place.timeMs)?.offset ?? ends.end;
 }

@@ -16,8 +16,10 @@ import { type DedupeWindow, identityOf } from '../../../core/events/topics/dedup
 import type { Clock, Propagator, Subscription, TransactionPart } from '../../../core/hooks/steps.ts';
 import type { Repeat } from '../../client/requests/exactly-once.ts';
 import { commitOnce, parentsOf } from '../../events/shared/znodes.ts';
+import type { SegmentSettings } from '../../events/storage/partition/segment-settings.ts';
 import { type RetryTime, retry } from '../../kit/retry.ts';
 import type { MapZnodes } from './map-znodes.ts';
+import type { PartitionCleanup } from './model-cleanup.ts';
 
 const EVENTS_MAX = 1_000_000;
 
@@ -31,7 +33,7 @@ const BY_TURNS: RetryTime = {
   random: () => 0,
 };
 
-/** The events of each partition, committed ones first. They outlive the model. */
+/** The events of each partition, committed ones first, with holes where some were removed. They outlive the model. */
 export type ModelDisk = CloudEvent[][];
 
 interface ModelTopicOptions {
@@ -48,6 +50,13 @@ interface ModelTopicOptions {
   readonly from?: 'start' | 'end';
   /** The recent ids of each partition. Default: duplicates are kept. */
   readonly dedupe?: { readonly windows: readonly DedupeWindow<true>[]; readonly clock: Pick<Clock, 'now'> } | undefined;
+  /** Retention and compaction. Default: all events stay. */
+  readonly cleanup?: {
+    readonly partitions: readonly PartitionCleanup[];
+    readonly settings: SegmentSettings;
+    readonly clock: Pick<Clock, 'now'>;
+    readonly warn: (text: string) => void;
+  };
   /** Why an event can never be stored; null: it can. Default: all can. */
   readonly faultOf?: (event: CloudEvent) => string | null;
   /** What readers get for an event. Default: the same object. */
@@ -125,6 +134,17 @@ export class ModelTopic implements Propagator {
     return Number(this.znodes.json(this.#path(partition)));
   }
 
+  /** Removes what retention and compaction no longer keep. @returns the partition's first offset */
+  clean(partition: number): number {
+    const { cleanup } = this.#options;
+    cleanup?.partitions[partition]?.clean(() => this.highWater(partition), cleanup.settings, cleanup.clock.now());
+    return cleanup?.partitions[partition]?.start ?? 0;
+  }
+
+  warn(text: string): void {
+    this.#options.cleanup?.warn(text);
+  }
+
   faultOf(event: CloudEvent): string | null {
     return this.#options.faultOf?.(event) ?? this.#partitioner.faultOf(event);
   }
@@ -155,13 +175,12 @@ export class ModelTopic implements Propagator {
     }
   }
 
-  async prepare(
-    events: readonly CloudEvent[],
-    signal: AbortSignal,
-  ): Promise<TransactionPart & { readonly duplicates?: readonly CloudEvent[] }> {
+  async prepare(events: readonly CloudEvent[], signal: AbortSignal): Promise<TransactionPart> {
     if (events.length > this.batchMax)
       throw new Error(`expected at most ${this.batchMax} events, found ${events.length}`);
-    const kept = this.disk.reduce((sum, entries) => sum + entries.length, 0);
+    for (const partition of this.disk.keys()) this.clean(partition);
+    const removed = (partition: number): number => this.#options.cleanup?.partitions[partition]?.removed ?? 0;
+    const kept = this.disk.reduce((sum, entries, partition) => sum + entries.length - removed(partition), 0);
     if (kept + events.length > this.#eventsMax) {
       throw new RangeError(`topic ${this.topic} is full: it keeps ${this.#eventsMax} events in memory`);
     }
@@ -197,7 +216,7 @@ export class ModelTopic implements Propagator {
   async *scan(signal: AbortSignal): AsyncGenerator<readonly CloudEvent[]> {
     this.scans += 1;
     for (const [partition, entries] of this.disk.entries()) {
-      const visible = entries.slice(0, this.highWater(partition));
+      const visible = entries.slice(this.clean(partition), this.highWater(partition)).flat();
       for (let at = 0; at < visible.length; at += 2) {
         signal.throwIfAborted();
         yield visible.slice(at, at + 2);
@@ -283,6 +302,8 @@ export class ModelSubscription implements Subscription {
   readonly #group: string;
   /** The next offset to deliver, by partition. */
   readonly #next: number[];
+  /** By partition, the holes that it has passed. They are committed with the next settled event. */
+  readonly #passed = new Map<number, OffsetPlace>();
   #waiting: (() => void) | null = null;
   #closed = false;
   /** Whether another consumer has taken over the group. */
@@ -296,8 +317,9 @@ export class ModelSubscription implements Subscription {
     this.#group = group;
     this.#next = Array.from({ length: topic.partitions }, (_, partition) => {
       const path = this.#path(partition);
-      if (from === 'end' && topic.znodes.text(path) === null)
-        putJson(topic.znodes, path, { ...NO_OFFSETS, offset: topic.highWater(partition) });
+      const offset = from === 'end' ? topic.highWater(partition) : topic.clean(partition);
+      if ((from === 'end' || offset > 0) && topic.znodes.text(path) === null)
+        putJson(topic.znodes, path, { ...NO_OFFSETS, offset });
       return this.#place(partition).offset;
     });
     this.#assignAll();
@@ -357,7 +379,10 @@ export class ModelSubscription implements Subscription {
 
   lags(): readonly { readonly partition: number; readonly lag: number }[] {
     return this.#next.map((_, partition) => {
-      const { offset, ahead } = this.#place(partition);
+      const { offset, ahead } = combinePlaces(this.#reached(partition), {
+        offset: this.#topic.clean(partition),
+        ahead: [],
+      });
       const settled = ahead.reduce((sum, [first, next]) => sum + next - first, offset);
       return { partition, lag: this.#topic.highWater(partition) - settled };
     });
@@ -395,16 +420,35 @@ export class ModelSubscription implements Subscription {
     for (const [partition, entries] of this.#topic.disk.entries()) {
       const place = this.#place(partition);
       const end = this.#topic.highWater(partition);
+      const holes = this.#skipRemoved(partition);
       while (taken.length < max && (this.#next[partition] ?? 0) < end) {
         const offset = this.#next[partition] ?? 0;
         this.#next[partition] = offset + 1;
         const event = entries[offset];
+        if (event === undefined) holes.push([offset, offset + 1]);
         if (event === undefined || isAhead(place, offset)) continue;
         const assignment = this.#assignments.get(partition);
         taken.push({ topic: this.#topic.topic, partition, offset, key: keyOf(event), event, assignment });
       }
+      if (holes.length > 0)
+        this.#passed.set(partition, combinePlaces(this.#reached(partition), { offset: 0, ahead: holes }));
     }
     return taken;
+  }
+
+  /** @returns the offsets that retention has removed before they were delivered */
+  #skipRemoved(partition: number): OffsetRange[] {
+    const [from, start] = [this.#next[partition] ?? 0, this.#topic.clean(partition)];
+    if (start <= from) return [];
+    this.#next[partition] = start;
+    const text = `${this.#topic.topic}/${partition}: offsets ${from} to ${start - 1} were removed before they were read`;
+    this.#topic.warn(`group ${this.#group}: ${text}`);
+    return [[from, start]];
+  }
+
+  #reached(partition: number): OffsetPlace {
+    const passed = this.#passed.get(partition);
+    return passed === undefined ? this.#place(partition) : combinePlaces(this.#place(partition), passed);
   }
 
   #place(partition: number): OffsetPlace {
@@ -418,7 +462,10 @@ export class ModelSubscription implements Subscription {
       if (one < place.offset || isAhead(place, one))
         throw new FencedError(`offset ${one} of partition ${partition} is already settled`);
     }
-    const { offset, ahead } = combinePlaces(place, { offset: 0, ahead: settled.map((one) => [one, one + 1]) });
+    const { offset, ahead } = combinePlaces(this.#reached(partition), {
+      offset: 0,
+      ahead: settled.map((one) => [one, one + 1]),
+    });
     const beyond = ahead.map((range) => (range[1] === range[0] + 1 ? range[0] : range));
     const data = Buffer.from(JSON.stringify({ offset, beyond } satisfies Offsets));
     return this.#topic.znodes.setOrCreate(this.#path(partition), data);

@@ -2,12 +2,14 @@
  * Adapts a production configuration to a test topology, which has no threads and reaches no other machine.
  *
  * Handlers run on the test's thread. Topics of the `kafka` propagator are kept in the topology's log, after their options are checked.
- * A schema that would be registered with an external registry goes to the topology's own.
+ * A schema that would be registered with an external registry goes to the topology's own. A schema that only a registry
+ * knows is left out.
  */
 
-import { TOPIC_DEFAULTS } from '../../../core/events/topics/topic-settings.ts';
+import { changeTopicConfigs, topicConfigFault } from '../../../core/events/kafka/door/configs.ts';
+import { TOPIC_DEFAULTS, type TopicSettings } from '../../../core/events/topics/topic-settings.ts';
 import type { Plugin } from '../../../core/hooks/define.ts';
-import type { PluginLog, Propagator, StepRecipe, TopicReading } from '../../../core/hooks/steps.ts';
+import type { PluginLog, Propagator, StepContext, StepRecipe, TopicReading } from '../../../core/hooks/steps.ts';
 import { invariant } from '../../../core/kit/assert.ts';
 import type { Config, PipelineConfig, TopicSchemaConfig } from '../../events/pipeline/config/pipeline-config.ts';
 import { PluginLoader } from '../../events/pipeline/plugins/plugin-loader.ts';
@@ -15,19 +17,19 @@ import { PluginLoader } from '../../events/pipeline/plugins/plugin-loader.ts';
 /** The options of `kafka` that change the flow of events. */
 interface KafkaFlow extends TopicReading {
   readonly partitions: number | null;
+  readonly settings: Readonly<Record<string, string>>;
 }
 
 const SILENT: PluginLog = { info: () => {}, warn: () => {} };
 
-export async function withStandIns(config: Config): Promise<Config> {
+export async function withStandIns(config: Config, log: PluginLog): Promise<Config> {
   const kafka = config.pipelines.some(usesKafka) ? await kafkaStandIn() : null;
   const pipelines = config.pipelines.map((pipeline) => ({
     ...pipeline,
     handler: pipeline.handler === null ? null : { ...pipeline.handler, threads: 0 },
     propagator: kafka !== null && usesKafka(pipeline) ? { ...pipeline.propagator, inline: kafka } : pipeline.propagator,
   }));
-  const schemas = Object.entries(config.schemas).map(([topic, schema]) => [topic, withOwnRegistry(schema)]);
-  return { ...config, pipelines, schemas: Object.fromEntries(schemas) };
+  return { ...config, pipelines, schemas: withOwnRegistry(config.schemas, log) };
 }
 
 function usesKafka({ propagator }: PipelineConfig): boolean {
@@ -41,18 +43,41 @@ async function kafkaStandIn(): Promise<Plugin> {
     options: loader.hooks.propagator.recipeOf('kafka')?.options,
     create: (options, { topic, purpose, eventLog }) => {
       invariant(eventLog !== undefined, 'a test topology has an event log', { topic });
-      const { partitions, from, prefetchBytes } = options as KafkaFlow;
-      return eventLog.topic(
-        topic,
-        { ...TOPIC_DEFAULTS, partitions: purpose === 'state' ? 1 : (partitions ?? 1) },
-        { from, prefetchBytes },
-      );
+      const flow = options as KafkaFlow;
+      return eventLog.topic(topic, settingsOf(flow, purpose), flow);
     },
   };
   return { name: 'kafka', apply: ({ hooks }) => hooks.propagator.for('kafka').tap(() => recipe) };
 }
 
-/** Without `schema`, only the external registry knows it. */
-function withOwnRegistry(config: TopicSchemaConfig): TopicSchemaConfig {
-  return config.from === undefined || config.schema === undefined ? config : { ...config, from: 'registry' };
+/** What the propagator sets for its own topics, as far as it concerns the flow of events. */
+const KEPT = {
+  events: {},
+  letters: { cleanup: 'delete' },
+  state: { partitions: 1, cleanup: 'compact' },
+  replies: { partitions: 1, cleanup: 'delete', retentionMs: 3_600_000 },
+} as const;
+
+/** Other brokers may know settings that ours does not, so those are ignored. */
+function settingsOf({ partitions, settings }: KafkaFlow, purpose: StepContext['purpose']): TopicSettings {
+  const known = Object.entries(settings).filter(([name, value]) => topicConfigFault(name, value) === null);
+  return {
+    ...changeTopicConfigs({ ...TOPIC_DEFAULTS, partitions: partitions ?? 1 }, known),
+    ...KEPT[purpose ?? 'events'],
+  };
+}
+
+function withOwnRegistry(schemas: Config['schemas'], log: PluginLog): Config['schemas'] {
+  const subjectOf = ([topic, { subject }]: readonly [string, TopicSchemaConfig]): string => subject ?? `${topic}-value`;
+  const all = Object.entries(schemas);
+  const registered = new Set(all.filter(([, { schema }]) => schema !== undefined).map(subjectOf));
+  const kept = all.flatMap(([topic, config]) => {
+    if (config.from === undefined) return [[topic, config]];
+    if (registered.has(subjectOf([topic, config]))) return [[topic, { ...config, from: 'registry' }]];
+    log.warn(
+      `topic ${topic}: its data is not checked, because only a registry has its schema: set schemas.${topic}.schema`,
+    );
+    return [];
+  });
+  return Object.fromEntries(kept);
 }

@@ -11,6 +11,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { DeadLetter } from '../../../core/events/contracts.ts';
 import type { CloudEvent, EventInit } from '../../../core/events/envelope/envelope.ts';
 import type { RequestOptions } from '../../../core/events/results/reply.ts';
+import type { PluginLog } from '../../../core/hooks/steps.ts';
 import {
   type EventInitOf,
   type ReplyOf,
@@ -27,6 +28,8 @@ import { parentsOf } from '../../events/shared/znodes.ts';
 import { withoutSettings } from '../config/environment.ts';
 import { loadConfig } from '../config/load.ts';
 import { type InjectedFault, InjectedFaults, type TopologyFault } from './injected-faults.ts';
+import { historyOf } from './map-history.ts';
+import { mapTree } from './map-tree.ts';
 import { MapZnodes } from './map-znodes.ts';
 import { MemoryEventLog } from './memory-event-log.ts';
 import { seededChance } from './seeded-chance.ts';
@@ -41,6 +44,8 @@ export interface TestTopologyOptions {
   readonly pipelines?: readonly unknown[] | undefined;
   /** As in the configuration. Default: none. */
   readonly schemas?: Readonly<Record<string, unknown>>;
+  /** Values for `${env:NAME}` in the configuration, in addition to the process's environment. */
+  readonly env?: Readonly<Record<string, string>>;
   /** Seed for all random numbers: jitter and the ids of events. A whole number; default 1. */
   readonly seed?: number;
   /** Directory for relative paths, as a path or a `file:` URL. Default: the working directory. */
@@ -80,7 +85,8 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
   const startMs = clock.elapsedMs();
   const random = seededChance(seed);
   const znodes = options.znodes instanceof MapZnodes ? options.znodes : new MapZnodes();
-  const config = await readConfig(options, directory ?? process.cwd());
+  const config = await readConfig(options, directory ?? process.cwd(), record.log);
+  historyOf(znodes).now = () => Math.floor(clock.now());
   for (const [path, text] of Object.entries(config.config.znodes)) {
     for (const parent of parentsOf(path)) if (znodes.text(parent) === null) znodes.put(parent, '');
     znodes.put(path, text);
@@ -93,7 +99,8 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
       origin: 'the test',
       znodes,
       watch: (path) => znodes.watch(path),
-      eventLog: new MemoryEventLog(znodes, clock),
+      tree: mapTree(znodes),
+      eventLog: new MemoryEventLog(znodes, clock, record.log),
       seams: { clock, random, log: record.log, startTimer: (ms, onTime) => clock.startTimer(ms, onTime) },
       onPublished: (topic, events) => record.take(topic, events, clock.elapsedMs() - startMs),
       wrapHandler: (pipeline, handler) => faults.handlerOf(pipeline, handler),
@@ -364,13 +371,14 @@ export class TestTopology {
 }
 
 async function readConfig(
-  { plugins = [], pipelines = [], schemas = {}, znodes = {} }: TestTopologyOptions,
+  { plugins = [], pipelines = [], schemas = {}, znodes = {}, env = {} }: TestTopologyOptions,
   directory: string,
+  log: PluginLog,
 ): Promise<{ readonly config: Config; readonly directory: string }> {
   const cwd = directory.startsWith('file:') ? fileURLToPath(directory) : directory;
   const inline = { plugins, pipelines, schemas, znodes: znodes instanceof MapZnodes ? {} : znodes };
-  const loaded = await loadConfig({ inline, env: withoutSettings(process.env), cwd });
-  return { config: await withStandIns(loaded.config), directory: loaded.directory };
+  const loaded = await loadConfig({ inline, env: withoutSettings({ ...process.env, ...env }), cwd });
+  return { config: await withStandIns(loaded.config, log), directory: loaded.directory };
 }
 
 function marbleOf(event: CloudEvent, values: Readonly<Record<string, Partial<EventInit>>>): string {

@@ -109,12 +109,14 @@ export class Topic {
 
   /** @throws Error if the propagator cannot prepare; any error of the propagator */
   async prepare(events: readonly CloudEvent[], signal: AbortSignal): Promise<TransactionPart> {
-    const part = await this.propagator.prepare?.(this.#schema === null ? events : await this.#encode(events), signal);
+    const stored = this.#schema === null ? events : await this.#encode(events);
+    const part = await this.propagator.prepare?.(stored, signal);
     if (part === undefined) throw new Error(`the propagator of topic ${this.name} does not support transactions`);
     return {
       ops: part.ops,
       committed: () => {
-        this.#show(events);
+        const dropped = part.duplicates?.length ? new Set<CloudEvent | undefined>(part.duplicates) : null;
+        this.#show(dropped === null ? events : events.filter((_, at) => !dropped.has(stored[at])));
         part.committed();
       },
       aborted: () => part.aborted(),

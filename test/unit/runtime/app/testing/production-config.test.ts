@@ -120,4 +120,101 @@ t('a whole configuration runs: its znodes are there, and its schema needs no ext
   assert.equal([seen, topology.znodes.text('/flags/open'), topology.znodes.text('/flags')], [[7], 'yes', '']);
 });
 
+t('an emitted duplicate is not among the events of its topic', async () => {
+  const emit = () => ({ events: [{ topic: 'orders', event: { type: 'order', id: 'a', data: 1 } }] });
+  const first = { name: 'first', topic: 'in', propagator: { use: 'log' }, handler: { use: emit } };
+  const topology = await start({ pipelines: [first, overLog({ dedupeMs: 60_000 })] });
+  await topology.publish('in', [{ type: 'go' }, { type: 'go' }]);
+  await topology.publish('in', [{ type: 'go' }]);
+  assert.equal([seen, topology.events('orders').length], [[1], 1]);
+});
+
+t('a schema that only a registry has is not asked for, and the log says that data is not checked', async () => {
+  const schemas = { orders: { from: `\${env:REGISTRY}` } };
+  const topology = await start({ schemas, pipelines: [overLog({})], env: { REGISTRY: 'http://127.0.0.1:9' } });
+  await topology.publish('orders', [{ type: 'order', data: 7 }]);
+  assert.equal(seen, [7]);
+  assert.match(topology.lines.join(), /topic orders: its data is not checked/);
+});
+
+t('znode-watch lists, follows each commit at its virtual time, and misses nothing while it is stopped', async () => {
+  const generator = { use: 'znode-watch', options: { path: '/', recursive: true, from: 'listing' } };
+  const put = () => ({ znodes: [{ type: 'put', path: '/app/b', data: '2' }] });
+  const pipelines = [
+    { name: 'watch', topic: 'changes', generator, propagator: { use: 'log' } },
+    { name: 'put', topic: 'orders', propagator: { use: 'log' }, handler: { use: put } },
+  ];
+  const changesOf = (topology: TestTopology) =>
+    topology.events('changes').map(({ atMs, event }) => `${atMs} ${event.type} ${event.subject}`);
+  const first = await start({ pipelines, znodes: { '/app/a': '1' } });
+  await first.advance(50);
+  await first.publish('orders', { type: 'order' });
+  await first.close();
+  first.znodes.put('/app/a', '3');
+  first.znodes.remove('/app/a');
+  const second = await start({ pipelines, znodes: first.znodes, clock: first.clock });
+  const listed = ['0 znode.present /', '0 znode.present /app', '0 znode.present /app/a', '0 znode.listed /'];
+  assert.equal(changesOf(first), [...listed, '50 znode.created /app/b']);
+  assert.equal(changesOf(second), ['0 znode.changed /app/a', '0 znode.deleted /app/a']);
+  assert.is(first.events('changes').at(-1)?.event.time, '2024-01-01T00:00:00.050Z');
+});
+
+const CLEANED = {
+  log: (options: object) => ({ use: 'log', options }),
+  kafka: (_: object, settings: object) => ({ use: 'kafka', options: { ...KAFKA.options, partitions: 1, settings } }),
+};
+
+for (const [name, propagatorOf] of Object.entries(CLEANED)) {
+  t(`over ${name}, retention removes what a stopped pipeline has not read, and the log says so`, async () => {
+    const propagator = propagatorOf({ retentionMs: 1000 }, { 'retention.ms': '1000' });
+    const writer = { name: 'p', topic: 'orders', propagator };
+    const shared = { clock: new VirtualClock(), znodes: new MapZnodes() };
+    const before = await start({ ...shared, pipelines: [{ ...writer, handler }] });
+    await before.publish('orders', { type: 'order', data: 0 });
+    await before.close();
+    const meanwhile = await start({ ...shared, pipelines: [writer] });
+    await meanwhile.publish('orders', { type: 'order', data: 1 });
+    await meanwhile.advance(1001);
+    await meanwhile.publish('orders', { type: 'order', data: 2 });
+    await meanwhile.close();
+    const after = await start({ ...shared, pipelines: [{ ...writer, handler }] });
+    assert.equal(seen, [0, 2]);
+    assert.match(after.lines.join(), /orders\/0: offsets 1 to 1 were removed before they were read/);
+  });
+
+  t(`over ${name}, compaction leaves the last event of each key, and all of the growing segment`, async () => {
+    const settings = { 'cleanup.policy': 'compact', 'segment.ms': '1000' };
+    const writer = {
+      name: 'p',
+      topic: 'orders',
+      propagator: propagatorOf({ cleanup: 'compact', segmentMs: 1000 }, settings),
+    };
+    const ordersOf = (...all: string[]) => all.map((data) => ({ type: 'order', partitionkey: data.slice(0, 1), data }));
+    const first = await start({ pipelines: [writer] });
+    await first.publish('orders', ordersOf('a1', 'b1', 'a2'));
+    await first.advance(1001);
+    await first.publish('orders', ordersOf('b2', 'b3'));
+    await first.advance(1);
+    await first.close();
+    const options = { pipelines: [{ ...writer, handler }], znodes: first.znodes, clock: first.clock };
+    await (await start(options)).close();
+    await start(options);
+    assert.equal(seen.sort(), ['a2', 'b1', 'b2', 'b3']);
+    assert.equal(first.znodes.json('/model/groups/p/orders/0'), { offset: 5, beyond: [] });
+  });
+}
+
+t('state and timers outlast the compaction of their topic', async () => {
+  const pipelines = [{ ...overLog({ segmentMs: 1000 }), handler: { use: reminder } }];
+  const options = { pipelines, clock: new VirtualClock(), znodes: new MapZnodes() };
+  const first = await start(options);
+  for (let round = 0; round < 5; round += 1) {
+    await first.publish('orders', { type: 'order', partitionkey: 'ada' });
+    await first.advance(2000);
+  }
+  await first.close();
+  await (await start(options)).advance(60_000);
+  assert.equal(seen, [['ada', 5]]);
+});
+
 t.run();
