@@ -1,23 +1,33 @@
 /** The requests of `threadkeeper events` about topics and consumer groups. */
 
+import { setTimeout as pause } from 'node:timers/promises';
+import { type EventQuery, matchesQuery, QUERY_FIELDS } from '../../../core/events/envelope/event-query.ts';
 import { fieldsOf } from '../../../core/events/registry/registry-input.ts';
-import { derived, flag, number, oneOf, optional, text } from '../../../core/kit/fields.ts';
+import { derived, type Field, flag, list, number, oneOf, optional, text } from '../../../core/kit/fields.ts';
 import { parseTime } from '../../../core/kit/written-time.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
 import type { TopicStatus } from '../../events/pipeline/pipeline-status.ts';
+import { membersOfGroup } from '../../events/topics/admin/group-members.ts';
 import type { GroupSummary, TopicSummary } from '../../events/topics/admin/summaries.ts';
+import { type SearchOptions, searchTopic } from '../../events/topics/consume/topic-search.ts';
 import {
   TAIL_LAST_MAX,
   type TailedEvent,
   type TailOptions,
   tailTopic,
 } from '../../events/topics/consume/topic-tail.ts';
+import { countTopic, type EventCount } from '../../events/topics/event-count.ts';
 import type { TopicLog } from '../../events/topics/topic-log.ts';
 import { monotonicMs, wallMs } from '../../kit/clock.ts';
 import { combineLags } from '../processes/combined-flows.ts';
 import type { Runtime } from '../runtime.ts';
 import { watchLive } from './live-events.ts';
-import { events, partition, place } from './request-fields.ts';
+import { count, events, partition, place } from './request-fields.ts';
+
+const SEARCH_LIMIT_MAX = 1000;
+/** What one list of the topics reads to count their events, and how long it waits for that. */
+const COUNT_BYTES = 16 << 20;
+const COUNT_WITHIN_MS = 2000;
 
 /** A topic as the event log, the pipelines of the process, or both know it. */
 export interface TopicReport {
@@ -26,6 +36,8 @@ export interface TopicReport {
   readonly log: TopicSummary | null;
   /** Null: no pipeline of the process uses it. */
   readonly flow: TopicStatus | null;
+  /** The events that it has now. Null: it is not in the event log. */
+  readonly count: EventCount | null;
 }
 
 export interface LagReport {
@@ -39,6 +51,16 @@ export interface LagReport {
   readonly lag: number | null;
 }
 
+const query = { text: optional(text()), field: oneOf(QUERY_FIELDS, 'all') };
+const offsets = list(count());
+
+const before: Field<SearchOptions['before']> = {
+  expected: `${place.expected}, or the list next of an earlier response`,
+  otherwise: { value: 'end' },
+  schema: (annotate) => ({ anyOf: [place.schema?.(annotate) ?? {}, offsets.schema?.(annotate) ?? {}] }),
+  read: (value, path, issues) => (Array.isArray(value) ? offsets : place).read(value, path, issues),
+};
+
 export const EVENT_REQUESTS: AdminRequestGroup<Runtime> = {
   'events.topics': answered({}, (_, { host }) => topicsOf(host)),
   'events.tail': streamed(
@@ -49,12 +71,37 @@ export const EVENT_REQUESTS: AdminRequestGroup<Runtime> = {
       last: optional(number({ min: 0, max: TAIL_LAST_MAX, whole: true })),
       partition,
       follow: flag(false),
+      ...query,
     },
-    ({ from, last, ...tail }, { host, signal }) => {
+    ({ from, last, text: wanted, field, ...tail }, { host, signal }) => {
       if (last === null && from === undefined) throw new TypeError('from: expected a place, or last, found nothing');
       const start = last === null ? from : { last };
-      return tailOf(host, { ...tail, partition: tail.partition ?? undefined, from: start, signal });
+      const pieces = tailOf(host, { ...tail, partition: tail.partition ?? undefined, from: start, signal });
+      return wanted === null ? pieces : matching(pieces, { text: wanted, field });
     },
+  ),
+  'events.search': answered(
+    {
+      topic: text(),
+      ...query,
+      partition,
+      before,
+      limit: number({ min: 1, max: SEARCH_LIMIT_MAX, whole: true, otherwise: 50 }),
+    },
+    async (params, { host, signal }) => {
+      const topic = await loggedTopic(host, params.topic);
+      if (topic === null)
+        throw new RangeError(`topic ${params.topic} is not in the event log, which keeps past events`);
+      const decode = await decoderOf(host, params.topic);
+      const select = async (found: TailedEvent): Promise<TailedEvent | null> => {
+        const shown = await decode(found);
+        return matchesQuery(params, shown) ? shown : null;
+      };
+      return await searchTopic(topic, { ...params, select, signal });
+    },
+  ),
+  'events.members': answered({ group: text() }, async ({ group }, { host }) =>
+    membersOfGroup((await host.eventLog()).groupServices.coordinator, group),
   ),
   'events.produce': answered({ topic: text(), events }, (params, { host }) =>
     host.publish(params.topic, params.events),
@@ -82,6 +129,10 @@ export const EVENT_REQUESTS: AdminRequestGroup<Runtime> = {
     const versions = await (await host.pipelines.registry())('GET', '/schemas');
     return (Array.isArray(versions) ? versions : []).map(fieldsOf);
   }),
+  'events.subjects': answered({}, async (_, { host }) => (await import('./subjects.ts')).subjectsOf(host)),
+  'events.schema': answered({ id: count() }, async ({ id }, { host }) =>
+    (await host.pipelines.registry())('GET', `/schemas/ids/${id}`),
+  ),
   'events.moveSchemas': streamed(
     { direction: oneOf(['to', 'from']), address: text() },
     async function* ({ direction, address }, { host, signal }) {
@@ -104,6 +155,10 @@ async function* tailOf(host: Runtime, { topic, ...options }: TailOptions & { rea
   for await (const piece of tailTopic(opened, options)) {
     yield piece.type === 'event' ? await decode(piece) : piece;
   }
+}
+
+async function* matching(pieces: ReturnType<typeof tailOf>, wanted: EventQuery) {
+  for await (const piece of pieces) if (piece.type !== 'event' || matchesQuery(wanted, piece)) yield piece;
 }
 
 /** Decodes keys and values by the topic's registry, or else by the ensemble's. */
@@ -137,7 +192,26 @@ async function topicsOf(host: Runtime): Promise<readonly TopicReport[]> {
   const flows = new Map(host.pipelines.status().topics.map((flow) => [flow.name, flow]));
   const logs = new Map((await host.topics()).map((log) => [log.topic, log]));
   const names = [...new Set([...logs.keys(), ...flows.keys()])].sort();
-  return names.map((topic) => ({ topic, log: logs.get(topic) ?? null, flow: flows.get(topic) ?? null }));
+  const counts = await countsOf(host, [...logs.keys()]);
+  return names.map((topic) => {
+    return { topic, log: logs.get(topic) ?? null, flow: flows.get(topic) ?? null, count: counts.get(topic) ?? null };
+  });
+}
+
+/** If an owner hangs, the counts are those that are known without reading. */
+async function countsOf(host: Runtime, names: readonly string[]): Promise<ReadonlyMap<string, EventCount>> {
+  const topics = await Promise.all(names.map(async (name) => await (await host.eventLog()).findTopic(name)));
+  const offsetsOf = ({ partitions }: TopicLog): number =>
+    partitions.reduce((sum, one) => sum + one.highWater - one.start, 0);
+  // A large topic must not use up the budget of the small ones.
+  const smallFirst = topics.filter((topic) => topic !== null).sort((a, b) => offsetsOf(a) - offsetsOf(b));
+  const countAll = async (budget: { bytes: number }): Promise<ReadonlyMap<string, EventCount>> => {
+    const counts = new Map<string, EventCount>();
+    for (const { name, partitions } of smallFirst) counts.set(name, await countTopic(partitions, budget));
+    return counts;
+  };
+  const late = pause(COUNT_WITHIN_MS, null, { ref: false });
+  return (await Promise.race([countAll({ bytes: COUNT_BYTES }), late])) ?? (await countAll({ bytes: 0 }));
 }
 
 async function groupsOf(host: Runtime, topic: string): Promise<readonly GroupSummary[]> {

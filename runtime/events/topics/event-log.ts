@@ -43,6 +43,7 @@ import { TopicUses } from './admin/topic-uses.ts';
 import { type KeptTopic, keepSettings } from './admin/topic-znodes.ts';
 import { topicReader } from './consume/topic-reader.ts';
 import { scanTopic } from './consume/topic-scan.ts';
+import type { ReadBudget } from './event-count.ts';
 import { ConsumerGroup, type MembershipOptions } from './groups/consumer-group.ts';
 import { GroupCoordinator } from './groups/group-coordinator.ts';
 import { OffsetsOfGroups } from './groups/group-offsets.ts';
@@ -289,6 +290,11 @@ export class EventLog implements EventLogAccess {
     return await Promise.all(
       groups.map((group) => summaryOfGroup(group, coordinator.clientsOf(group.name, group.topic))),
     );
+  }
+
+  /** See `ConsumerGroup.unreadGaps`. */
+  async unreadGaps({ group, topic }: Pick<GroupSummary, 'group' | 'topic'>, budget: ReadBudget): Promise<number> {
+    return (await this.#groups.get(`${group}/${topic}`)?.unreadGaps(budget)) ?? 0;
   }
 
   /**

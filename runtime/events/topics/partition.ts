@@ -141,6 +141,10 @@ export class Partition {
     return this.#extent.start;
   }
 
+  get isCompacted(): boolean {
+    return this.#options.settings().cleanup !== 'delete';
+  }
+
   /** The content of its znode, as last known. */
   get owned(): PartitionOwner {
     return this.#owned;

@@ -20,13 +20,15 @@ export async function printTopics(flags: AskFlags): Promise<number> {
   );
 }
 
-function formatTopic({ topic, log, flow }: TopicReport): readonly string[] {
+function formatTopic({ topic, log, flow, count }: TopicReport): readonly string[] {
   const here = flow === null ? '-' : String(flow.published);
   if (log === null) return [topic, 'not in the log', '-', '-', '-', here];
   const { partitions } = log;
-  const events = partitions.reduce((sum, { start, highWater }) => sum + highWater - start, 0);
+  // A process of an older version sends no count.
+  const offsets = partitions.reduce((sum, { start, highWater }) => sum + highWater - start, 0);
+  const events = `${count?.isExact === false ? '~' : ''}${count?.events ?? offsets}`;
   const owners = partitions.map(({ owner }) => owner ?? '-').join(',');
-  return [topic, 'log', String(partitions.length), String(events), owners, here];
+  return [topic, 'log', String(partitions.length), events, owners, here];
 }
 
 export async function printGroups(topic: string, flags: AskFlags): Promise<number> {

@@ -25,8 +25,9 @@ import { parentOf } from '../../../../core/kit/path.ts';
 import type { EventLogReport } from '../../../ensemble/admin/metrics/runtime-report.ts';
 import { creationsOf, type EventZnodes } from '../../shared/event-znodes.ts';
 import type { Seams } from '../../shared/seams.ts';
+import { countGaps, type ReadBudget } from '../event-count.ts';
 import type { Partition } from '../partition.ts';
-import { exactLag, type PartitionLag } from './exact-lag.ts';
+import { exactLags, type PartitionLag } from './exact-lag.ts';
 import type { GroupCoordinator } from './group-coordinator.ts';
 import type { GroupOffsets } from './group-offsets.ts';
 import { Member } from './member.ts';
@@ -228,13 +229,17 @@ export class ConsumerGroup {
   /** As `lags`, but counts only events, and works for a group without members too. */
   async exactLags(): Promise<readonly PartitionLag[]> {
     await this.load();
-    const { partitions } = this.#options;
-    return await Promise.all(
-      this.lags().map((known) => {
-        const partition = partitions[known.partition];
-        return partition === undefined ? known : exactLag(partition, known);
-      }),
-    );
+    return await exactLags(this.#options.partitions, this.lags());
+  }
+
+  /** How much `lag` is too high: the offsets without an event that its members have not passed yet. */
+  async unreadGaps(budget: ReadBudget): Promise<number> {
+    let gaps = 0;
+    for (const partition of this.#options.partitions) {
+      const position = this.#readerOf(partition.index)?.tracker.position ?? Infinity;
+      if (position < partition.highWater) gaps += await countGaps(partition, position, budget);
+    }
+    return gaps;
   }
 
   /** Reads the committed offsets, so that `lags` is right without members too. */

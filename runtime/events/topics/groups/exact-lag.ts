@@ -1,13 +1,14 @@
 /**
- * How many events a group has not read. Offsets alone count ends of transactions and aborted events too, so the last events are read and
- * counted. Above `COUNTED_MAX` offsets the difference does not matter.
+ * How many events a group has not read. Offsets alone count transaction markers and aborted events too, so the events are counted.
+ * Above `COUNTED_MAX` offsets, a call reads a bounded amount, and estimates the rest.
  */
 
-import { readEvents } from '../batches.ts';
+import { countGaps, type ReadBudget } from '../event-count.ts';
 import type { Partition } from '../partition.ts';
 
 const COUNTED_MAX = 1000;
-const READ_BYTES = 256 << 10;
+/** For all partitions of a topic. */
+const READ_BYTES = 4 << 20;
 
 export interface PartitionLag {
   readonly partition: number;
@@ -16,24 +17,23 @@ export interface PartitionLag {
   readonly lag: number;
 }
 
-export async function exactLag(partition: Partition, known: PartitionLag): Promise<PartitionLag> {
-  const { offset, lag } = known;
-  const { highWater: end, start } = partition;
-  const from = Math.max(offset, start);
-  if (lag === 0 || end - from > COUNTED_MAX) return known;
-  const gaps = end - from - (await countEvents(partition, from, end));
-  return { ...known, lag: Math.max(0, lag - gaps) };
+export async function exactLags(
+  partitions: readonly Partition[],
+  lags: readonly PartitionLag[],
+): Promise<readonly PartitionLag[]> {
+  const budget = { bytes: READ_BYTES };
+  return await Promise.all(lags.map((known) => exactLag(partitions[known.partition], known, budget)));
 }
 
-async function countEvents(partition: Partition, start: number, end: number): Promise<number> {
-  const { topic, index } = partition;
-  let count = 0;
-  for (let from = start; from < end; ) {
-    const reply = await partition.read(from, READ_BYTES);
-    if (reply === null || reply.next <= from) break;
-    const events = readEvents(reply, { topic, partition: index, from, onProblem: () => undefined });
-    for (let next = events.next(); next.done !== true && next.value.offset < end; next = events.next()) count += 1;
-    from = reply.next;
-  }
-  return count;
+async function exactLag(
+  partition: Partition | undefined,
+  known: PartitionLag,
+  shared: ReadBudget,
+): Promise<PartitionLag> {
+  const { offset, lag } = known;
+  if (partition === undefined || lag === 0) return known;
+  const isShort = partition.highWater - Math.max(offset, partition.start) <= COUNTED_MAX;
+  const gaps = await countGaps(partition, offset, isShort ? { bytes: Infinity } : shared);
+  // Only a complete count may say that nothing is left: a topic grows on that condition.
+  return { ...known, lag: Math.max(isShort ? 0 : 1, lag - gaps) };
 }

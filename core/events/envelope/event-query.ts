@@ -1,0 +1,48 @@
+/** Decides whether an event matches what somebody searches for. */
+
+import { type CloudEvent, keyOf } from './envelope.ts';
+import type { ShownRecord } from './shown-record.ts';
+
+/** `id` and `key` must equal the text. The others must contain it, in upper or lower case. */
+export const QUERY_FIELDS = ['all', 'id', 'type', 'key', 'content'] as const;
+
+export interface EventQuery {
+  /** Null matches every event. */
+  readonly text: string | null;
+  readonly field: (typeof QUERY_FIELDS)[number];
+}
+
+interface Candidate {
+  readonly event: CloudEvent;
+  /** Absent for topics that are not in the event log. */
+  readonly record?: ShownRecord;
+}
+
+export function matchesQuery({ text, field }: EventQuery, { event, record }: Candidate): boolean {
+  if (text === null) return true;
+  const wanted = text.toLowerCase();
+  const has = (value: unknown): boolean => typeof value === 'string' && value.toLowerCase().includes(wanted);
+  // A key with a schema is decoded in the record only.
+  const keys = [keyOf(event), record?.key];
+  const inContent = (): boolean =>
+    has(event.data) ||
+    has(JSON.stringify(event.data)) ||
+    has(Buffer.from(event.data_base64 ?? '', 'base64').toString());
+  switch (field) {
+    case 'id':
+      return event.id === text;
+    case 'key':
+      return keys.includes(text);
+    case 'type':
+      return has(event.type);
+    case 'content':
+      return inContent();
+    case 'all':
+      return (
+        [event.id, event.type, event.subject, ...keys].some(has) ||
+        inContent() ||
+        // The `ce_` headers repeat the event's attributes, so "1.0" or a year would match everything.
+        (record?.headers.some(([name, value]) => !/^(ce_|content-type$)/.test(name) && has(value)) ?? false)
+      );
+  }
+}
