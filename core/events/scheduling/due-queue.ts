@@ -26,6 +26,18 @@ export class DueQueue<Item extends DueItem> {
     return this.#heap[0];
   }
 
+  /** The items that are due first, in order. Looks at no more than twice as many. */
+  earliest(count: number): readonly Item[] {
+    const found: Item[] = [];
+    const candidates = this.#heap.slice(0, 1);
+    for (let item = candidates.pop(); item !== undefined && found.length < count; item = candidates.pop()) {
+      found.push(item);
+      candidates.push(...this.#heap.slice(2 * item.heapIndex + 1, 2 * item.heapIndex + 3));
+      candidates.sort((a, b) => (isBefore(a, b) ? 1 : -1));
+    }
+    return found;
+  }
+
   /** Adds the item, or moves it if it is in the queue. */
   add(dueMs: number, item: Item): void {
     this.remove(item);

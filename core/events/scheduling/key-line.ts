@@ -43,6 +43,8 @@ export class KeyLine implements DueItem {
   isStoreDeferred = false;
   poison: Poison | null = null;
   outage: Outage | null = null;
+  /** Why its last retry was needed. */
+  failure: string | null = null;
   /** When one of its events last started, or else the line began; elapsed time. */
   movedMs: number;
   dueMs = 0;

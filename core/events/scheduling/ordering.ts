@@ -27,6 +27,7 @@ import { KeyLine, NO_PAUSE, type Poison } from './key-line.ts';
 import { type ParkedKey, ParkedLines, type ParkedSelection } from './parked-lines.ts';
 import type { Outage, Retry } from './poison.ts';
 import { LONG_WAIT_MS, StorePlan, type ToStore } from './store-plan.ts';
+import { describeAttempt, type UnfinishedEvent, type UnfinishedSelection, unfinishedIn } from './unfinished.ts';
 
 /** When more lines than this are ready, overdue events wait in their queue, where they are smaller. */
 export const READY_MAX = 4096;
@@ -171,6 +172,12 @@ export class KeyedOrder {
       sinceMs = Math.min(sinceMs, line.first?.dueMs ?? Infinity);
     }
     return sinceMs === Infinity ? null : Math.max(0, elapsedMs - sinceMs);
+  }
+
+  /** The earliest events of a kind. Visits every line, unless the kind is `delayed`. */
+  unfinished({ kind, limit }: UnfinishedSelection, now: Moment): readonly UnfinishedEvent[] {
+    if (kind !== 'delayed') return unfinishedIn(this.#lines(), { kind, limit }, now);
+    return this.#delayed.earliest(limit).map((attempt) => describeAttempt(attempt, attempt.dueMs));
   }
 
   /** The outage that the event's key has met since it last had a result; null if none. */
@@ -319,6 +326,7 @@ export class KeyedOrder {
     attempt: Attempt,
     { atMs, attempt: number, isAlone, outage }: Omit<Retry, 'type' | 'isCounted'>,
     now: Moment,
+    failure: string | null = null,
   ): void {
     if (attempt.isDropped) return this.finish(attempt);
     const line = this.#comeBack(attempt);
@@ -327,6 +335,7 @@ export class KeyedOrder {
     attempt.isAnnounced = false;
     line.putBack(attempt);
     line.outage = outage;
+    line.failure = failure;
     this.#pause(line, atMs);
     if (outage === null && atMs - now.elapsedMs > LONG_WAIT_MS) this.plan.want(line);
   }

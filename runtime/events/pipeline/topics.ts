@@ -42,6 +42,8 @@ interface LostEvent {
 export class Topics {
   readonly #ids: CountedIds;
   readonly #clock: Clock;
+  /** By pipeline. Handlers do not declare their outputs, so the page's graph learns them here. */
+  readonly #emittedTo = new Map<string, Set<string>>();
   readonly #byName = new Map<string, Topic>();
   #timeMs = Number.NaN;
   #timeText = '';
@@ -74,6 +76,11 @@ export class Topics {
     throw new RangeError(
       `no pipeline has the topic ${name} (topics: ${[...this.#byName.keys()].join(', ') || 'none'})`,
     );
+  }
+
+  /** The topics that a pipeline has emitted events to since the start, if they still exist. */
+  emittedTo(pipeline: string): readonly string[] {
+    return [...(this.#emittedTo.get(pipeline) ?? [])].filter((name) => this.#byName.has(name));
   }
 
   all(): readonly Topic[] {
@@ -143,6 +150,7 @@ export class Topics {
       const refusal = await refusalOf(topic, events);
       if (refusal !== null) return refusal;
       if (topic.canPrepare) publishes.push({ topic, events });
+      this.#emittedTo.set(pipeline, (this.#emittedTo.get(pipeline) ?? new Set<string>()).add(topic.name));
     }
     return { publishes, later };
   }

@@ -251,7 +251,7 @@ export class Settlement implements StepListener {
       if (decision.type === 'retry') {
         const { isCounted, atMs, outage } = decision;
         if (isCounted) this.counts.retried += 1;
-        order.retry(attempt, decision, now);
+        order.retry(attempt, decision, now, failure.message);
         // While nothing succeeds, the backlog is better off in its topic.
         const isPartial = outage !== null && this.#succeededMs > outage.sinceMs;
         if (isPartial && atMs - outage.sinceMs > LONG_WAIT_MS) order.storeLineOf(attempt);

@@ -19,6 +19,7 @@ import { KeyedOrder } from '../../../../core/events/scheduling/ordering.ts';
 import type { ParkedKey, ParkedSelection } from '../../../../core/events/scheduling/parked-lines.ts';
 import { type Stall, stallOf } from '../../../../core/events/scheduling/stall.ts';
 import { STUCK_MS } from '../../../../core/events/scheduling/store-plan.ts';
+import type { UnfinishedEvent, UnfinishedSelection } from '../../../../core/events/scheduling/unfinished.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { momentOf } from '../../shared/seams.ts';
@@ -139,6 +140,11 @@ export class Sink {
   get parkedKeys(): readonly ParkedKey[] {
     this.#partitions.dropReassigned();
     return this.#order.parkedKeys;
+  }
+
+  list(selection: UnfinishedSelection): readonly UnfinishedEvent[] {
+    this.#partitions.dropReassigned();
+    return this.#order.unfinished(selection, momentOf(this.#parts.seams.clock));
   }
 
   status(): SinkStatus {
