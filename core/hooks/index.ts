@@ -1,5 +1,5 @@
 /**
- * The door `threadkeeper/plugin`: everything a plugin may import, and nothing else.
+ * The entry point `threadkeeper/plugin`: everything that a plugin may import.
  *
  *     import { defineHandler } from 'threadkeeper/plugin';
  *     export default defineHandler({
@@ -87,7 +87,7 @@ export {
 } from '../kit/fields.ts';
 export { parseJson } from '../kit/json-text.ts';
 export { pemText } from '../kit/pem-text.ts';
-// A propagator decides where an event goes; these are the ways to decide it.
+// Partitioning strategies for propagators.
 export { assignBounded, LOAD_SLACK, type LoadQuestion, loadLimit } from '../kit/placement/bounded-load.ts';
 export { HashRing, ringHash, VIRTUAL_NODES } from '../kit/placement/hash-ring.ts';
 export { placeByModulo } from '../kit/placement/modulo.ts';

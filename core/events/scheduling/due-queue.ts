@@ -5,7 +5,7 @@
  * removed, as a timer is. The caller provides the time, and bounds the size.
  */
 
-/** The queue writes these fields. An item is in one queue at most. */
+/** The queue writes these fields. An item can be in only one queue. */
 export interface DueItem {
   dueMs: number;
   turn: number;

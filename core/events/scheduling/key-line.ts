@@ -11,7 +11,7 @@ import type { Attempt } from './attempt.ts';
 import type { DueItem } from './due-queue.ts';
 import type { Outage } from './poison.ts';
 
-/** The event at a line's cursor, which has failed for good and blocks its key or its partition. */
+/** The event at a line's cursor, which has failed permanently and blocks its key or its partition. */
 export interface Poison {
   readonly scope: 'key' | 'partition';
   readonly letter: DeadLetter;
@@ -31,9 +31,12 @@ export class KeyLine implements DueItem {
   /** Events that hold a credit. */
   credits = 0;
   running = 0;
-  /** Reasons not to start the next event: void results to come back, a dead letter to commit, a late call to end. */
+  /**
+   * Counts the reasons not to start the next event: void results still to return, a dead letter to commit, or a
+   * timed-out call to finish.
+   */
   holds = 0;
-  /** Where it is filed. */
+  /** Which queue it is in. */
   place: 'none' | 'ready' | 'paused' | 'parked' = 'none';
   /** Elapsed time before which it may not start. */
   pausedUntilMs = NO_PAUSE;

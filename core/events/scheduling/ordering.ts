@@ -1,10 +1,10 @@
 /**
  * The scheduler: decides which event may start. Events of one key run one after another, those of different keys side by side.
  *
- * A state machine without a clock. Deliveries come in (`offer`), and runs go out (`takeRun`): the next events of one key. Each
- * comes back with a result (`end`, and `finish` after its commit), for a retry, unstarted (`putBack`), or as poison (`park`).
- * A key's next event starts when the one before has its result, without waiting for the commit. If that is refused, the later
- * results are void (`voidAfter`), and their events run again. The places of a key's line:
+ * A state machine without a clock. Deliveries come in (`offer`), and runs go out (`takeRun`): the next events of one
+ * key. Each comes back with a result (`end`, and `finish` after its commit), for a retry, unstarted (`putBack`), or as
+ * poison (`park`). A key's next event starts when the one before has its result, without waiting for the commit. If
+ * that is refused, the later results are void (`voidAfter`), and their events run again. The positions in a key's line:
  *
  *     ready ──takeRun──▶ running ──end──▶ ready, or forgotten once everything is finished
  *       ▲                   ├──retry──▶ paused ──its time has come──▶ ready
@@ -42,7 +42,7 @@ export interface OrderOptions {
   readonly hasTimes?: boolean;
 }
 
-/** An event from the index, with the wall time before which it does not start. */
+/** An event from the index, with the earliest wall time at which it can start. */
 export interface RestoredEvent {
   readonly attempt: Attempt;
   readonly dueMs: number;
@@ -85,7 +85,7 @@ export class KeyedOrder {
     return this.#credits;
   }
 
-  /** Those of `credits` that are parked or delayed. */
+  /** How many of `credits` are parked or delayed. */
   get creditsAside(): number {
     return this.#parked.credits + this.#delayedCredits;
   }
@@ -340,7 +340,7 @@ export class KeyedOrder {
     if (outage === null && atMs - now.elapsedMs > LONG_WAIT_MS) this.plan.want(line);
   }
 
-  /** Stores the event's line, although it only waits for a target that is away. */
+  /** Stores the event's line, although it only waits for an unavailable target. */
   storeLineOf(attempt: Attempt): void {
     if (attempt.line !== null) this.plan.want(lineOf(attempt));
   }

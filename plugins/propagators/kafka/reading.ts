@@ -43,7 +43,7 @@ export interface ReadBatches {
   readonly next: number;
 }
 
-/** The batches of partitions from an offset each; of one broker at a time, side by side. */
+/** Fetches the batches of partitions from an offset each, with concurrent requests to their brokers. */
 export async function fetchBatches(
   call: Call,
   layout: TopicLayout,
@@ -74,7 +74,7 @@ export async function fetchBatches(
   return (await Promise.all(fetches)).flat();
 }
 
-/** Tells committed batches from aborted ones. */
+/** Separates committed batches from aborted ones. */
 export function readCommitted(
   { partitionIndex: partition, records, abortedTransactions }: ReadablePartition,
   from: number,
@@ -105,7 +105,7 @@ export function eventsIn(topic: string, { partition, from, batches, next }: Read
     return batch.records.flatMap((record) => {
       const { offsetDelta, timestampDelta, key, value, headers } = record;
       const offset = Number(batch.firstOffset) + offsetDelta;
-      // A batch begins before the offset that was asked for, where that is within it.
+      // A batch can begin before the requested offset.
       if (offset < from) return [];
       const isAppendTime = (batch.attributes & LOG_APPEND_TIME) !== 0;
       const timeMs = Number(isAppendTime ? batch.maxTimestamp : batch.firstTimestamp + timestampDelta);

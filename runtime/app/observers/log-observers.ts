@@ -18,7 +18,7 @@ interface Followed {
   readonly topic: TopicLog;
   readonly open: () => Promise<TopicLog>;
   readonly decode: (deliveries: readonly Delivery[]) => readonly Delivery[] | Promise<readonly Delivery[]>;
-  /** Completes when the pipelines let go of the topic. */
+  /** Completes when the pipelines release the topic. */
   readonly life$: Observable<unknown>;
 }
 

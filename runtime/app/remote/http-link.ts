@@ -15,7 +15,7 @@ import { errorOf, HEARTBEAT_MS, type StreamPiece } from './messages.ts';
 
 const PAUSE_MS = { first: 50, max: 1000 };
 const SILENCE_MS = 4 * HEARTBEAT_MS;
-/** Below the 5 s after which the server closes an idle connection, so that no call meets that moment. */
+/** Shorter than the server's 5 s idle timeout, so that no call races with it. */
 const IDLE_MS = 3000;
 /** Connection pool sizes. Requests wait for handlers, so they get a separate pool and don't block other calls. */
 const SOCKETS = { calls: 32, requests: 256 };
@@ -50,7 +50,7 @@ interface Sending {
 }
 
 export interface Following<Piece> {
-  /** Asked at each attempt. */
+  /** Called for each attempt. */
   readonly params: () => object;
   readonly onPiece: (piece: Piece) => void;
   /** An attempt has failed, or the stream has ended. */
@@ -210,7 +210,7 @@ export class HttpLink {
     if (statusCode === 400) return new TypeError(reason);
     if (statusCode === 500) return new Error(reason);
     const { origin } = this.#options.url;
-    // A proxy answers like this while the process is away, and may have passed the call on.
+    // A proxy responds like this while the process is unreachable, and may have forwarded the call.
     if (statusCode > 500) return new RuntimeConnectionError('CONNECTION_LOST', `${origin} answers with ${reason}`);
     return new RuntimeConnectionError('REFUSED', `${origin} refuses: ${reason}`);
   }

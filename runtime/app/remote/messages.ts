@@ -7,7 +7,7 @@ import type { FollowPlace } from '../../../core/hooks/followed-topic.ts';
 import { OwnerError } from '../../events/shared/owner-errors.ts';
 import { PublishRefusedError } from '../../events/shared/publish-refused-error.ts';
 
-/** A stream with nothing to say sends a heartbeat this often. */
+/** An idle stream sends a heartbeat this often. */
 export const HEARTBEAT_MS = 5000;
 
 /** The response to a call, or the only piece of a stream, before the pipelines run. Nothing was done, so the client tries again. */

@@ -17,7 +17,7 @@ const LEAVE_WITHIN_MS = 2000;
 /** More than a member is ever assigned partitions. */
 const ASSIGNMENTS = 2 ** 32;
 
-/** One stay in the group. */
+/** One period of membership in the group. */
 class Membership {
   readonly id: string;
   readonly queue: Delivery[] = [];

@@ -196,7 +196,7 @@ export class RemoteRuntime {
     return Promise.all(this.#subscribing);
   }
 
-  /** Feeds a subscriber from a stream. @returns how to stop that */
+  /** Feeds a subscriber from a stream. @returns a function that stops it */
   #follow<Piece>(
     name: string,
     subscriber: { error(error: unknown): void; complete(): void },

@@ -196,7 +196,10 @@ async function* deliveriesOf(
   }
 }
 
-/** What an observable emits, as fast as it is asked for. The first batch comes right after subscribing, and may be empty. */
+/**
+ * Yields an observable's emissions in batches, on demand. The first batch comes right after subscribing, and may be
+ * empty.
+ */
 async function* batchesOf<Item>(source: Observable<Item>, signal: AbortSignal): AsyncGenerator<readonly Item[]> {
   const waiting: Item[] = [];
   const end: { error?: unknown; isReached: boolean } = { isReached: signal.aborted };

@@ -15,10 +15,10 @@ interface MapZnode {
 
 export type CommitFault = 'none' | 'request lost' | 'reply lost';
 
-/** Decides the fate of a transaction from its operations. */
+/** Chooses the fault for a transaction from its operations. */
 export type FaultOfCommit = (ops: readonly ZnodeOp[]) => CommitFault;
 
-/** How many texts of each znode are kept. */
+/** How many values of each znode are kept. */
 export const HISTORY_MAX = 10_000;
 
 const CHANGES = { create: 'created', set: 'changed', delete: 'deleted' } as const;
@@ -46,17 +46,17 @@ export class MapZnodes {
   #tree = new Map<string, MapZnode>();
   readonly #faults = new Set<FaultOfCommit>();
   readonly #watchers = new Set<() => void>();
-  /** Decides the fate of each commit from its number, which starts at 1. */
+  /** Chooses the fault for each commit from its number, starting at 1. */
   faultOf: (commit: number) => CommitFault = () => 'none';
   /** Runs before each commit, and may change the tree. */
   beforeCommit: () => void | Promise<void> = () => {};
-  /** The number of commits, lost ones included. */
+  /** The number of commits, including lost ones. */
   commits = 0;
-  /** The texts that commits wrote, by path, oldest first: the last 10,000 of each znode. */
+  /** The strings that commits wrote, by path, oldest first. Keeps the last 10,000 per znode. */
   readonly history = new Map<string, string[]>();
 
   /**
-   * The data of a znode and its version; null if it does not exist.
+   * Returns a znode's data and version, or null if it does not exist.
    *
    * @example
    * const znodes = new MapZnodes();
@@ -69,9 +69,9 @@ export class MapZnodes {
   }
 
   /**
-   * Applies all operations or none, as one transaction.
-   * @returns `conflict` if a znode already exists, is missing, or has another version
-   * @throws an error with `retryable` and `applied: 'unknown'`, like a client that lost its connection, if there is a fault
+   * Applies the operations atomically.
+   * @returns `conflict` if a znode already exists, is missing, or has a different version
+   * @throws an error with `retryable` and `applied: 'unknown'` if a fault fires, like a client that lost its connection
    *
    * @example
    * const znodes = new MapZnodes();
@@ -106,7 +106,7 @@ export class MapZnodes {
   }
 
   /**
-   * The data of a znode as text; null if it does not exist.
+   * Returns a znode's data as a string, or null if it does not exist.
    *
    * @example
    * const znodes = new MapZnodes();
@@ -119,7 +119,7 @@ export class MapZnodes {
   }
 
   /**
-   * The data of a znode, parsed as JSON; null if it does not exist.
+   * Returns a znode's data parsed as JSON, or null if it does not exist.
    * @throws SyntaxError for invalid JSON
    *
    * @example
@@ -132,7 +132,7 @@ export class MapZnodes {
   }
 
   /**
-   * Writes a znode as another client would: creates it, or raises its version. It needs no parent.
+   * Writes a znode as another client would: creates it or increments its version. The parent does not have to exist.
    *
    * @example
    * const znodes = new MapZnodes();
@@ -147,7 +147,7 @@ export class MapZnodes {
   }
 
   /**
-   * Removes a znode as another client would. A missing one is no error.
+   * Deletes a znode as another client would. Does nothing if it does not exist.
    *
    * @example
    * const znodes = new MapZnodes();
@@ -160,7 +160,7 @@ export class MapZnodes {
   }
 
   /**
-   * The operations that set the znode's data in the current tree, including missing parents.
+   * Returns the operations that set a znode's data in the current tree, creating it and its parents if necessary.
    *
    * @example
    * const znodes = new MapZnodes();
@@ -189,7 +189,7 @@ export class MapZnodes {
   }
 
   /**
-   * The present state of a znode, then each later one. Handlers of a test topology get it as `watch`.
+   * Emits a znode's current state, then each change. Handlers in a test topology get this as `watch`.
    *
    * @example
    * const znodes = new MapZnodes();

@@ -42,7 +42,7 @@ interface ModelTopicOptions {
   readonly disk?: ModelDisk;
   readonly partitions?: number;
   readonly batchMax?: number;
-  /** Most events that it keeps; more are refused. Default 1,000,000. */
+  /** The maximum number of stored events. More are rejected. Default 1,000,000. */
   readonly eventsMax?: number;
   /** The clock for pauses before a lost `publish` is repeated. Default: each pause is a turn of the event loop. */
   readonly time?: RetryTime;
@@ -70,7 +70,10 @@ interface Appended {
   readonly duplicates: CloudEvent[];
 }
 
-/** The settled offsets of a partition: all below `offset`, and those in `beyond`, where a range stands for each run of several. */
+/**
+ * The settled offsets of a partition: all below `offset`, and those in `beyond`, where a range represents each run of
+ * several.
+ */
 interface Offsets {
   readonly offset: number;
   readonly beyond: readonly (number | OffsetRange)[];
@@ -265,7 +268,7 @@ export class ModelTopic implements Propagator {
     return `/model/topics/${this.topic}/${partition}`;
   }
 
-  /** Appends the events that are no duplicates, and notes in `appended` what an abort has to undo. */
+  /** Appends the events that are not duplicates, and notes in `appended` what an abort has to undo. */
   #append(events: readonly CloudEvent[], appended: Appended): void {
     const { dedupe, stored } = this.#options;
     for (const event of events) {

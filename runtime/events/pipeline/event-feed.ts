@@ -27,7 +27,7 @@ export class EventFeed {
   #closed = false;
   #isOverfull = false;
 
-  /** @returns a function that ends listening; idempotent */
+  /** @returns a function that removes the listener; idempotent */
   listen(listener: FeedListener): () => void {
     if (this.#closed) {
       listener.complete();

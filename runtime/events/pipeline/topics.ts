@@ -92,7 +92,7 @@ export class Topics {
     return this.#complete(event, source, this.#now());
   }
 
-  /** Completes events with the same time. @throws EventFormatError */
+  /** Completes events, giving all of them the same time. @throws EventFormatError */
   completeAll(events: readonly EventInit[], source: string): readonly CloudEvent[] {
     const time = this.#now();
     return events.map((event) => this.#complete(event, source, time));
@@ -102,7 +102,7 @@ export class Topics {
     return completeEvent(event, { id: this.#ids.next(), source, time });
   }
 
-  /** The time as text. Formatting it costs more than the rest of an event, so it is done once a millisecond. */
+  /** The time as a string. Formatting it costs more than the rest of an event, so it is done once per millisecond. */
   #now(): string {
     const now = this.#clock.now();
     if (now !== this.#timeMs) {
@@ -156,7 +156,7 @@ export class Topics {
   }
 
   /**
-   * Publishes one event after another. Each waits for room for `ROOM_TIMEOUT_MS` at most.
+   * Publishes the events one at a time. Each waits up to `ROOM_TIMEOUT_MS` for space.
    * @returns the events that were not accepted, with the reason; once `signal` is aborted, only those known by then
    */
   async publishLater(events: readonly TopicEvent[], signal: AbortSignal): Promise<readonly LostEvent[]> {

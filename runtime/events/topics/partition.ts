@@ -31,7 +31,7 @@ export interface LogRange {
 /** Events of a producer for this partition. Exactly one of `resolve` and `reject` is called, once. */
 export interface ProduceItem extends QueueItem {
   readonly events: readonly CloudEvent[];
-  /** When each of them was appended in the log that it is copied from; only for an item with a stamp. Default: now. */
+  /** The original append time of each copied event. Only for an item with a stamp. Default: now. */
   readonly timesMs?: readonly number[] | undefined;
   /** Called once the events are durable. */
   readonly resolve: (place: LogRange) => void;
@@ -45,7 +45,7 @@ export interface PartitionOptions {
   readonly path: string;
   readonly settings: () => TopicSettings;
   readonly owned: PartitionOwner;
-  /** Of the znode. */
+  /** The version of its znode. */
   readonly version: number;
   readonly nowMs: () => number;
   readonly newProducerId: () => number;
@@ -58,14 +58,17 @@ export interface PartitionOptions {
 /** A batch that has become visible, as the log keeps it. */
 export interface CommittedBatch extends LogRange {
   readonly bytes: Buffer;
-  /** Copies of its events that the caller may keep; null if they must be decoded. Call it before the listener returns. */
+  /**
+   * Returns copies of its events that the caller can keep, or null if they must be decoded. Call it before the listener
+   * returns.
+   */
   copyEvents(): readonly CloudEvent[] | null;
 }
 
 export interface ReadReply extends ReadBatches {
   /** Where to continue. */
   readonly next: number;
-  /** Describes the part of the range that can no longer be read; null if all of it can. */
+  /** Describes the part of the range that is no longer readable, or null if all of it is. */
   readonly problem: string | null;
 }
 
@@ -79,7 +82,7 @@ interface OwnerHandle {
 }
 
 const READ_COMMITTED = 1;
-/** Of ListOffsets, instead of a time. */
+/** A special ListOffsets timestamp. */
 const LATEST = -1;
 
 export class Partition {
@@ -121,7 +124,7 @@ export class Partition {
     this.#queue = new WriteQueue(options.newProducerId);
   }
 
-  /** Readers see the events below: those that are durable, and whose transactions are decided. */
+  /** Readers see the events below this offset. They are durable, and their transactions are decided. */
   get highWater(): number {
     return this.#extent.stable;
   }
@@ -131,7 +134,7 @@ export class Partition {
     return Math.max(this.#extent.stable, this.#committedEnd);
   }
 
-  /** A transaction whose events end there was committed; its marker is on its way. */
+  /** Records that a transaction ending at this offset was committed, while its marker is still in flight. */
   committedTo(end: number): void {
     this.#committedEnd = Math.max(this.#committedEnd, end);
   }
@@ -155,7 +158,7 @@ export class Partition {
     return this.#version;
   }
 
-  /** The replica that serves it now; null: none. */
+  /** The replica that currently serves it, or null. */
   get servedBy(): number | null {
     return this.#opening?.link.replica ?? null;
   }
@@ -170,7 +173,7 @@ export class Partition {
     return this.#closedFor !== null;
   }
 
-  /** Why its log cannot be opened; null if the last attempt has succeeded, or is the first. */
+  /** Why its log cannot be opened. Null if the last attempt succeeded, or the first is still running. */
   get stoppedFor(): string | null {
     return this.#stoppedFor;
   }
@@ -186,7 +189,7 @@ export class Partition {
     this.#pumpSoon();
   }
 
-  /** Takes over the znode's present content. */
+  /** Updates it with the znode's current content. */
   ownedBy(owned: PartitionOwner, version: number): void {
     this.#owned = owned;
     this.#version = version;
@@ -209,7 +212,7 @@ export class Partition {
     this.#changed();
   }
 
-  /** Lets the present owner answer the batches that it has, and close its files. */
+  /** Lets the current owner finish its pending batches and close its files. */
   async release(): Promise<void> {
     const opening = this.#opening ?? this.#leaving;
     this.#leaving = opening;
@@ -240,7 +243,7 @@ export class Partition {
       if (link.isUp) await link.closePartition(handle).catch(ignoreGone);
       throw new OwnerGoneError(link.replica);
     }
-    // It has the present format from now on.
+    // It has the current format from now on.
     this.#owned = { ...this.#owned, highWater: null };
     const opening: OwnerHandle = { link, handle, asking: new Set(), answered: Promise.resolve() };
     this.#opening = opening;
@@ -261,7 +264,7 @@ export class Partition {
     );
   }
 
-  /** No owner can open it at the moment. That is no event's fault, so their producers may try again. */
+  /** No owner can open it right now. The events are not at fault, so producers can retry. */
   stop(failure: Error): void {
     this.#stoppedFor = failure.message;
     const message = `${this.topic}/${this.index} is stopped: ${failure.message}`;
@@ -301,13 +304,13 @@ export class Partition {
     return this.#closedFor === null ? this.highWater : null;
   }
 
-  /** The same, asked of the owner in any case. Null once closed. */
+  /** Like `visibleEnd`, but always asks the owner. Null once closed. */
   async latestEnd(): Promise<number | null> {
     await this.#askEnd();
     return this.#closedFor === null ? this.highWater : null;
   }
 
-  /** The first offset whose event is of that time or later, or else the high water. Null once closed. */
+  /** The first offset at or after this time, or else the high-water mark. Null once closed. */
   async offsetAt(timeMs: number): Promise<number | null> {
     return await this.#atOwner(async ({ link }) => {
       const offset = await this.#listOffset(link, Math.max(0, timeMs));
@@ -336,15 +339,17 @@ export class Partition {
     });
   }
 
-  /** Called after every change of owner or high water. @returns how to stop that */
+  /** Calls the listener when the owner or the high-water mark changes. @returns a function that removes the listener */
   watch(listener: () => void): () => void {
     this.#watchers.add(listener);
     return () => this.#watchers.delete(listener);
   }
 
   /**
-   * Called, before `watch`, with each batch that is written here and visible at once. Some may be missing. @returns how to stop that
-   * @param wantsCopies  asked when a batch is sent: its events are copied only if a follower says yes
+   * Calls the listener, before those of `watch`, with each batch that is written here and immediately visible. Some
+   * batches may be skipped.
+   * @returns a function that removes the listener
+   * @param wantsCopies  called when a batch is sent. Its events are copied only if a follower returns true.
    */
   follow(listener: (batch: CommittedBatch) => void, wantsCopies: () => boolean): () => void {
     this.#followers.set(listener, wantsCopies);
@@ -480,7 +485,7 @@ export class Partition {
     });
   }
 
-  /** Of committed events. @returns -1 if no event matches */
+  /** Looks up an offset among committed events. @returns -1 if no event matches */
   async #listOffset(link: OwnerLink, timestamp: number): Promise<number> {
     const topics = [{ name: this.topic, partitions: [{ partitionIndex: this.index, timestamp }] }];
     const answer = await link.request(apis.listOffsets, { replicaId: -1, isolationLevel: READ_COMMITTED, topics });
@@ -489,7 +494,10 @@ export class Partition {
     return offset;
   }
 
-  /** Asks the present owner, and the next one if that one is lost meanwhile. Null once closed. @throws any other error of `ask` */
+  /**
+   * Asks the current owner, and the next one if that one is lost meanwhile. Null once closed.
+   * @throws any other error of `ask`
+   */
   async #atOwner<Result>(ask: (opening: OwnerHandle) => Promise<Result>): Promise<Result | null> {
     for (;;) {
       await this.until(() => this.#opening !== null && this.#leaving === null);

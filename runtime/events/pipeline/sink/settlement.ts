@@ -26,17 +26,17 @@ export class Settlement implements StepListener {
   readonly commits: CommitQueue;
   /** Since the start. `fenced`: events whose partition had moved by the time they were handled; their effects were discarded. */
   readonly counts = { handled: 0, retried: 0, skipped: 0, expired: 0, fenced: 0 };
-  /** Events that are over but for their offsets, which are being committed outside a transaction. */
+  /** Finished events whose offsets are still being committed, outside a transaction. */
   committing = 0;
-  /** Elapsed time since which none of these commits has ended; null: there is none. */
+  /** The elapsed time since which none of these commits has finished, or null if no commit is pending. */
   committingSinceMs: number | null = null;
-  /** The failure of the last call, if that found its target away. */
+  /** The failure of the last call, if it reported an unavailable target. */
   away: string | null = null;
-  /** The stop's time is over: a failure is most likely the abort, and no event's fault. */
+  /** The stop timeout has expired, so a failure is most likely caused by the abort, not by the event. */
   isGivingUp = false;
   readonly #parts: SinkParts;
   readonly #causes: CauseLog;
-  /** By step that was refused and is tried again: how often. */
+  /** How many times each step was rejected and retried. */
   readonly #refusals = new WeakMap<Step, number>();
   /** Elapsed time of the last success. */
   #succeededMs = Number.NEGATIVE_INFINITY;
@@ -93,10 +93,11 @@ export class Settlement implements StepListener {
   }
 
   /**
-   * Gives an event up for good. Its key waits until that is committed, because the event would be lost without its dead letter.
+   * Gives up on an event permanently. Its key waits until that is committed, because the event would be lost without
+   * its dead letter.
    * @param letter  null: it is only counted
-   * @param why  for the caller of a request. Default: what the letter says
-   * @returns resolves once that is over
+   * @param why  the message for the caller of a request. Default: the dead letter's
+   * @returns a promise that resolves once that is committed
    */
   async giveUp(
     attempt: Attempt,
@@ -271,7 +272,7 @@ export class Settlement implements StepListener {
     this.#causes.warn(`${what} behind event ${partition}/${offset}, until it is released`, letter.cause);
   }
 
-  /** Another member has one of these events now. Of several it is unknown which, so each is tried again by itself. */
+  /** Another member now owns one of these events. It is unknown which, so each is retried separately. */
   #onFenced(step: Step): void {
     const { attempts } = step;
     const [only] = attempts;
@@ -322,7 +323,7 @@ export class Settlement implements StepListener {
     for (const attempt of attempts) this.#parts.order.putBack(attempt);
   }
 
-  /** Keeps their keys from starting anything. @returns how to end that */
+  /** Blocks their keys from starting anything. @returns a function that unblocks them */
   #hold(attempts: readonly Attempt[]): () => void {
     const releases = attempts.flatMap((one, at) =>
       one.line === attempts[at - 1]?.line ? [] : this.#parts.order.hold(one),

@@ -37,14 +37,14 @@ const ALARM_MAX_MS = 60_000;
 export const TICK_MS = 1000;
 /** How often a drain checks for remaining events while none arrive. */
 const LAG_MS = 20;
-/** After so many pulls the event loop gets a turn, in case neither propagator nor handler ever waits. */
+/** After this many pulls the event loop gets a turn, in case neither propagator nor handler ever waits. */
 const PULLS_PER_TURN = 32;
 /** The lag includes stored events, so it waits this long for them to be loaded. */
 const LOAD_WAIT_MS = 1000;
 /** After a pull has failed. */
 const PULL_AGAIN_MS = 5000;
 
-/** How to release poison events: retry them, or give them up. */
+/** How to release poison events: retry them, or give up on them. */
 export type ReleaseMode = (typeof RELEASE_MODES)[number];
 export const RELEASE_MODES = ['retry', 'skip', 'dead-letter'] as const;
 
@@ -101,7 +101,7 @@ export class Sink {
     return this.#parts.store;
   }
 
-  /** Started and not closed; it may be paused. */
+  /** Whether it is started and not closed. It may be paused. */
   get isRunning(): boolean {
     return this.#isStarted && !this.#closing.signal.aborted;
   }
@@ -122,7 +122,7 @@ export class Sink {
     };
   }
 
-  /** Events in progress, without parked and delayed ones. */
+  /** Events in flight, excluding parked and delayed ones. */
   get inFlight(): number {
     return this.#order.held - this.setAside + this.#settlement.committing + this.#arriving;
   }
@@ -132,7 +132,7 @@ export class Sink {
     return this.#order.parked + this.#order.delayed;
   }
 
-  /** Events that the handler has, or whose results are not committed yet. */
+  /** Events that are being handled, or whose results are not committed yet. */
   get unfinished(): number {
     return this.#order.out + this.#order.ended;
   }
@@ -171,7 +171,7 @@ export class Sink {
     };
   }
 
-  /** Why it is not moving; null if it is, or is paused, or has nothing to do. */
+  /** Why it is stalled. Null if it is making progress, paused or idle. */
   stall(): Stall | null {
     const { runner, seams, subscription } = this.#parts;
     const { commits, away } = this.#settlement;
@@ -210,7 +210,7 @@ export class Sink {
     }
   }
 
-  /** Resolves once the state of all partitions that it has is loaded. */
+  /** Resolves once the state of all its partitions is loaded. */
   async loaded(): Promise<void> {
     for (let load = this.#partitions.load(); load !== null; load = this.#partitions.load()) await load;
   }
@@ -226,7 +226,9 @@ export class Sink {
     this.#step();
   }
 
-  /** The stop's time is over: aborts the signals of the running events. Those that fail now keep their attempt. */
+  /**
+   * Aborts the signals of running events when the stop timeout expires. Failures after that don't count as attempts.
+   */
   abortRunning(): void {
     this.#settlement.isGivingUp = true;
     this.#parts.runner.abort(() => true, 'the pipeline stops, and its time is over');
@@ -234,7 +236,7 @@ export class Sink {
 
   /**
    * Releases poison events, so that the events behind them continue. @returns how many matched
-   * @param mode  `retry`: they get all their attempts again; otherwise they are given up, as with the policy of that name
+   * @param mode  `retry` resets their attempts. The other modes act like the poison policy of the same name.
    */
   async release(selection: ParkedSelection, mode: ReleaseMode): Promise<number> {
     this.#partitions.dropReassigned();
@@ -297,8 +299,8 @@ export class Sink {
   }
 
   /**
-   * Stops for good; another sink takes over. The caller has paused this one, and closes it afterwards.
-   * @param release  resolves the open pull
+   * Stops permanently so that another sink can take over. The caller pauses this one first, and closes it afterwards.
+   * @param release  resolves the pending pull
    * @returns all unsettled deliveries, whatever they were waiting for, by partition and offset. Stored ones stay in the store
    */
   async handOver(release: () => void): Promise<readonly Delivery[]> {
@@ -360,7 +362,7 @@ export class Sink {
       const deliveries = await this.#pullOnce();
       if (deliveries === null) return;
       this.#arriving = deliveries.length;
-      // Nothing may come between the last look and the offer.
+      // Nothing may run between the last check and the offer.
       for (let load = this.#partitions.load(); load !== null; load = this.#partitions.load()) await load;
       this.#arriving = 0;
       const now = momentOf(seams.clock);
@@ -444,7 +446,7 @@ export class Sink {
     const waitMs = Math.min(
       this.#order.waitMs(now) ?? Infinity,
       this.#dispatcher.timerWaitMs(now) ?? Infinity,
-      // At 0 the commit queue is at it.
+      // At 0, the commit queue is already working on it.
       this.#settlement.commits.index.waitMs() || Infinity,
       isBlocked ? STUCK_MS : Infinity,
     );

@@ -1,6 +1,6 @@
 /**
- * Follows a topic of the event log from a place on, without a group. Each piece says where it ends, so a reader can resume there.
- * Whatever is missing between two pieces is named as a gap. Events are in order within each partition.
+ * Follows a topic of the event log from a position, without a group. Each piece says where it ends, so a reader can
+ * resume there. Anything missing between two pieces is reported as a gap. Events are in order within each partition.
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
@@ -57,7 +57,7 @@ async function endOf(partition: Partition): Promise<number> {
   return (partition.stoppedFor === null ? await partition.visibleEnd() : null) ?? partition.highWater;
 }
 
-/** Makes a place one of this topic, which may have grown, lost its end, or been created again. */
+/** Adjusts a position to this topic, which may have grown, been truncated, or been recreated. */
 async function fit({ topicId, offsets }: FollowPlace, topic: TopicLog): Promise<FollowedPiece> {
   const ends = await Promise.all(topic.partitions.map(endOf));
   const isSame = topicId === topic.id;

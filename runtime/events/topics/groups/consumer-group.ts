@@ -56,16 +56,16 @@ export interface GroupOptions {
 }
 
 export interface MembershipOptions {
-  /** Where the group begins if it has never committed anything. */
+  /** Where the group starts if it has never committed an offset. */
   readonly from: Place;
   readonly prefetchBytes: number;
 }
 
-/** What a change of the assignment was like. */
+/** Statistics of one rebalance. */
 export interface Rebalance {
   readonly generation: number;
   readonly members: number;
-  /** Partitions that changed hands. */
+  /** The number of partitions that were reassigned. */
   readonly moved: number;
   /** How long they had no member, in milliseconds. */
   readonly pauseMs: number;
@@ -183,7 +183,7 @@ export class ConsumerGroup {
     }
   }
 
-  /** Resolves once the assignment fits the present members. */
+  /** Resolves once the assignment fits the current members. */
   settled(): Promise<void> {
     return this.#assigning ?? Promise.resolve();
   }
@@ -226,7 +226,7 @@ export class ConsumerGroup {
     return null;
   }
 
-  /** As `lags`, but counts only events, and works for a group without members too. */
+  /** Like `lags`, but counts only events, and works for a group without members too. */
   async exactLags(): Promise<readonly PartitionLag[]> {
     await this.load();
     return await exactLags(this.#options.partitions, this.lags());
@@ -249,7 +249,7 @@ export class ConsumerGroup {
     await this.#inTurn(partitions, () => this.#offsets.readAll(partitions));
   }
 
-  /** Continues at another place, in all partitions or in one. Unsettled deliveries are discarded. */
+  /** Moves to another position, in all partitions or in one. Unsettled deliveries are discarded. */
   async seek(place: Place, partition?: number): Promise<void> {
     const { coordinator } = this.#options;
     // They would continue where they are, and commit that.
