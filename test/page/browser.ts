@@ -21,7 +21,12 @@ export interface Served {
 
 /** A process in memory with the page on a free port, unless the configuration says otherwise. */
 export async function servePage(
-  config: { readonly ensemble?: object; readonly pipelines?: readonly object[]; readonly znodes?: object } = {},
+  config: {
+    readonly ensemble?: object;
+    readonly pipelines?: readonly object[];
+    readonly znodes?: object;
+    readonly schemas?: object;
+  } = {},
 ): Promise<Served> {
   let address = '';
   const runtime = await start({

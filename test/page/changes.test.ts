@@ -98,14 +98,14 @@ changes('dead letters are found by their cause, and redriven or discarded', asyn
   await served.runtime.publish('orders', events);
   await eventually(() => served.runtime.pipelines.deadLetters('orders').length === 3);
   const page = await open('letters?pipeline=orders');
-  await page.getByText('3 dead letters match.').waitFor();
-  await page.getByRole('searchbox', { name: 'Cause has' }).fill('for b');
-  await page.getByText('1 dead letters match.').waitFor();
+  await page.getByText('3 dead letters.').waitFor();
+  await page.getByRole('searchbox', { name: 'Error contains' }).fill('for b');
+  await page.getByText('1 dead letter.').waitFor();
   await page.getByRole('button', { name: 'Discard all' }).click();
   await page.getByRole('dialog').getByRole('button', { name: 'Discard' }).click();
-  await page.getByText('0 dead letters match.').waitFor();
-  await page.getByRole('searchbox', { name: 'Cause has' }).fill('');
-  await page.getByText('2 dead letters match.').waitFor();
+  await page.getByText('0 dead letters.').waitFor();
+  await page.getByRole('searchbox', { name: 'Error contains' }).fill('');
+  await page.getByText('2 dead letters.').waitFor();
   writeFileSync(join(directory, 'ready'), '');
   await page.getByRole('button', { name: 'Redrive all' }).click();
   await page.getByRole('dialog').getByRole('button', { name: 'Redrive' }).click();
@@ -139,7 +139,7 @@ changes('a configuration is planned, applied and taken back', async () => {
   await page.getByRole('dialog').getByText('add pipeline: more').waitFor();
   await page.getByRole('dialog').getByRole('button', { name: 'Apply' }).click();
   await eventually(() => served.runtime.pipelines.config.pipelines.length === 2);
-  await page.getByRole('button', { name: 'Go back to number 1' }).click();
+  await page.getByRole('button', { name: 'Roll back to version 1' }).click();
   await page.getByRole('dialog').getByRole('button', { name: 'Apply' }).click();
   await eventually(() => served.runtime.pipelines.config.pipelines.length === 1);
   await page.context().close();
@@ -148,11 +148,11 @@ changes('a configuration is planned, applied and taken back', async () => {
 changes('a page that is left open says when the process is gone, and goes on when it is back', async () => {
   const first = await servePage();
   const page = await looking.at(`${first.address}#/overview`);
-  await page.getByText('1 of 1 replicas serve').waitFor();
+  await page.getByText('1 of 1 replicas serving').waitFor();
   await first.runtime.close();
-  await page.getByText('The process does not answer.').waitFor();
+  await page.getByText('the process is not responding').waitFor();
   const second = await servePage({ ensemble: { ui: { port: Number(new URL(first.address).port) } } });
-  await page.getByText('The process does not answer.').waitFor({ state: 'hidden' });
+  await page.getByText('the process is not responding').waitFor({ state: 'hidden' });
   await page.context().close();
   await second.runtime.close();
 });

@@ -24,7 +24,10 @@ damage('the overview names a stopped partition with its cause', async () => {
   try {
     const page = await looking.at(`${served.address}#/overview`);
     await page.getByRole('row', { name: /orders\/0 stopped .*belongs to the topic another/ }).waitFor();
+    await page.getByRole('region', { name: 'Health' }).getByText('Partition stopped').waitFor();
     await assertAccessible(page);
+    await page.getByRole('link', { name: 'orders/0' }).click();
+    await page.getByRole('alert').getByText('orders/0 is stopped, and is left out').waitFor();
   } finally {
     await looking.end();
     await served.runtime.close();

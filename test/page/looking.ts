@@ -27,7 +27,7 @@ export class Looking {
     );
   }
 
-  /** A page whose errors fail the test that closes it. */
+  /** A page in a context of its own. */
   async at(url: string, options: BrowserContextOptions = {}): Promise<Page> {
     const context = await this.#browser.newContext(options);
     const page = await context.newPage();

@@ -1,4 +1,4 @@
-/** `npm run screenshots`: takes the pictures for the README, with the configuration of this folder. */
+/** `npm run screenshots`: takes the pictures for the docs, with the configuration of `npm start`. */
 
 import { mkdirSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
@@ -7,28 +7,34 @@ import { Looking } from './looking.ts';
 
 const FOLDER = 'docs/images';
 /** Long enough for the charts to have a shape. */
-const EVENTS_FOR_MS = 30_000;
-const SIZE = { width: 1200, height: 800 };
+const SECONDS = Number(process.argv[2] ?? 120);
+const PICTURES = {
+  pipelines: 'pipelines',
+  pipeline: 'pipelines?name=regions',
+  events: 'topics?topic=earthquakes',
+  tree: 'tree?path=/examples/earthquakes/by-magnitude',
+};
 
 let address = '';
 const runtime = await start({
-  flags: { clientPort: 0, inMemory: true, ui: { port: 0 } },
+  flags: { clientPort: 0, kafkaPort: 0, inMemory: true, ui: { port: 0 } },
   log: () => undefined,
   onReady: ({ page }) => {
     address = page ?? '';
   },
 });
+await pause(1000 * SECONDS);
 const looking = await Looking.begin();
 try {
   mkdirSync(FOLDER, { recursive: true });
-  const page = await looking.at(`${address}#/overview`, { viewport: SIZE });
-  await pause(EVENTS_FOR_MS);
-  await page.screenshot({ path: `${FOLDER}/overview.png` });
-  await page.goto(`${address}#/tree?path=/examples/earthquakes/by-magnitude`);
-  await page.getByRole('heading', { name: 'Children' }).waitFor();
-  await page.waitForLoadState('networkidle');
-  await page.screenshot({ path: `${FOLDER}/tree.png` });
-  console.log(`wrote ${FOLDER}/overview.png and ${FOLDER}/tree.png`);
+  for (const [name, view] of Object.entries(PICTURES)) {
+    const page = await looking.at(`${address}#/${view}`, { viewport: { width: 1360, height: 900 } });
+    await page.getByRole('table').first().waitFor();
+    await page.waitForLoadState('networkidle');
+    await page.screenshot({ path: `${FOLDER}/${name}.png` });
+    console.log(`wrote ${FOLDER}/${name}.png`);
+    await page.context().close();
+  }
 } finally {
   await looking.end();
   await runtime.close();

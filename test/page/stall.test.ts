@@ -1,29 +1,36 @@
-/** The overview says which pipeline is not moving, and why. */
+/** The opening view says which pipeline is not moving, and why. */
 
 import { UnavailableError } from '../../core/hooks/index.ts';
+import { assert } from '../support/suite.ts';
 import { assertAccessible, browserSuite, servePage } from './browser.ts';
 import { Looking } from './looking.ts';
 
 const stall = browserSuite('page/stall');
 
-stall('the overview names a stalled pipeline with its cause, until it moves again', async () => {
+stall('a stalled pipeline shows its reason and its events, until it moves again', async () => {
   let isAway = true;
   const use = (): void => {
     if (isAway) throw new UnavailableError('no database');
   };
   const served = await servePage({
-    pipelines: [{ name: 'billing', topic: 'orders', handler: { use, concurrency: 4, retry: { maxDelayMs: 100 } } }],
+    pipelines: [{ name: 'billing', topic: 'orders', handler: { use, concurrency: 4, retry: { maxDelayMs: 500 } } }],
   });
   const looking = await Looking.begin();
   try {
-    await served.runtime.publish('orders', [{ type: 'order' }]);
-    const page = await looking.at(`${served.address}#/overview`);
-    await page.getByText('Not moving: billing').waitFor();
-    await page.getByText(/target-away .*no database/).waitFor();
-    await page.getByRole('row', { name: /^billing \d of 4 / }).waitFor();
+    await served.runtime.publish('orders', [{ type: 'order', id: 'o-1', partitionkey: 'ada' }]);
+    const page = await looking.at(served.address);
+    const health = page.getByRole('region', { name: 'Health' });
+    await health.getByText('1 pipeline is not moving').waitFor();
+    await health.getByText(/no database \(target-away\)/).waitFor();
+    await page.getByRole('region', { name: 'Graph' }).getByRole('link', { name: 'billing Stalled' }).waitFor();
+    await page.getByRole('navigation').getByRole('link', { name: 'Unhealthy' }).waitFor();
+    assert.is(await page.getByText(/\bhealthy/i).count(), 0);
     await assertAccessible(page);
+    await health.getByRole('link', { name: 'billing' }).click();
+    await page.getByRole('row', { name: /^o-1 order ada .*no database/ }).waitFor();
     isAway = false;
-    await page.getByText('No pipeline is stalled').waitFor();
+    await page.getByRole('navigation').getByRole('link', { name: 'Healthy', exact: true }).click();
+    await health.getByText('The pipeline is healthy').waitFor();
   } finally {
     isAway = false;
     await looking.end();

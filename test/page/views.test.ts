@@ -10,7 +10,19 @@ const views = browserSuite('page/views');
 
 const HOSTILE = '<img src=x onerror=alert(1)>';
 const CHILDREN = 100_000;
-const VIEWS = ['overview', 'tree', 'topics', 'groups', 'letters', 'schedules', 'config', 'sessions'];
+const VIEWS = [
+  'pipelines',
+  'topics',
+  'groups',
+  'letters',
+  'schemas',
+  'schedules',
+  'tree',
+  'sessions',
+  'replicas',
+  'config',
+  'log',
+];
 
 let looking: Looking;
 let served: Served;
@@ -45,8 +57,8 @@ views('the first view is small and quick', async () => {
     bytes += encodedDataLength;
   });
   await page.goto(`${served.address}#/overview`);
-  await page.getByText('1 of 1 replicas serve').waitFor();
-  await page.locator('canvas').waitFor();
+  await page.getByText('1 of 1 replicas serving').waitFor();
+  await page.locator('canvas').first().waitFor();
   assert.ok(bytes < 150_000, `${bytes} bytes came over the network`);
   await page.context().close();
 });
@@ -74,7 +86,9 @@ views('text of users stays text, whatever it looks like', async () => {
   await served.runtime.publish('orders', [{ type: HOSTILE, partitionkey: HOSTILE, data: HOSTILE }]);
   const page = await open('topics?topic=orders');
   page.on('dialog', () => assert.unreachable('the text was run as a script'));
-  await page.getByRole('list', { name: 'Events of orders' }).getByText(HOSTILE).first().click();
+  await page.getByRole('row', { name: HOSTILE }).getByRole('button').click();
+  await page.getByRole('dialog').getByRole('region', { name: 'Event' }).getByText(HOSTILE).waitFor();
+  assert.is(await page.locator('img').count(), 0);
   await page.goto(`${served.address}#/tree`);
   await page.getByRole('link', { name: '=1+1' }).click();
   await page.getByRole('region', { name: 'Data' }).getByText(HOSTILE).waitFor();
@@ -89,12 +103,12 @@ views('a record shows whether it is text, bytes or a tombstone, and its headers'
     values.map((value) => plainRecord({ key: 'shown', value, headers: { tenant: HOSTILE } })),
   );
   const page = await open('topics?topic=orders');
-  const events = page.getByRole('list', { name: 'Events of orders' });
+  const events = page.getByRole('region', { name: 'Events of orders' });
   for (const kind of ['text', 'bytes, base64']) await events.getByText(kind, { exact: true }).waitFor();
-  await events.getByText('tombstone', { exact: true }).click();
-  await events
+  await events.getByRole('row', { name: 'tombstone' }).getByRole('button').click();
+  await page
     .getByRole('region', { name: 'Headers' })
-    .getByText(`tenant: ${JSON.stringify(HOSTILE)}`)
+    .getByRole('row', { name: `tenant ${HOSTILE}` })
     .waitFor();
   await page.context().close();
 });
@@ -126,7 +140,7 @@ views('a hundred thousand children come in pages, and are found by a part of the
   await page.getByText('1 to 100 of 100,000').waitFor();
   await page.getByRole('button', { name: 'Next' }).click();
   await page.getByText('101 to 200 of 100,000').waitFor();
-  await page.getByRole('searchbox', { name: 'Names with' }).fill('n77777');
+  await page.getByRole('searchbox', { name: 'Filter by name' }).fill('n77777');
   await page.getByRole('link', { name: 'n77777', exact: true }).click();
   await page.getByRole('heading', { name: 'Data' }).waitFor();
   await page.context().close();
@@ -139,7 +153,7 @@ views('a thousand topics are shown in part, and found by a part of their names',
     const page = await looking.at(`${address}#/overview`);
     await page.getByRole('link', { name: '1,000 topics' }).click();
     await page.getByText('The first 500 of 1,000').waitFor();
-    await page.getByRole('searchbox', { name: 'Names with' }).fill('topic-777');
+    await page.getByRole('searchbox', { name: 'Filter by name' }).fill('topic-777');
     await page.getByRole('link', { name: 'topic-777', exact: true }).click();
     await page.getByRole('heading', { name: 'topic-777' }).waitFor();
     await page.context().close();

@@ -4,6 +4,9 @@
  * Without a password, only requests to a loopback name or the configured host are accepted. Otherwise a website could point its own
  * name to this address (DNS rebinding) and read the page through a visitor's browser. Browsers also remember passwords, so requests
  * that come from other sites are refused, and changes need a content type that a form cannot send.
+ *
+ * A reverse proxy may replace `host`, so that it differs from the origin of the page's own requests. Those carry `x-requested-with`,
+ * which a browser lets no other origin send without a CORS response from us. Without a password, that origin must be loopback too.
  */
 
 import { createHash, timingSafeEqual } from 'node:crypto';
@@ -36,10 +39,7 @@ const ASK_PASSWORD = { 'www-authenticate': 'Basic realm="Threadkeeper", charset=
 export function admit({ method, isApi, headers }: PageHead, { host, password }: PageRules): Admission {
   const called = nameIn(one(headers.host));
   if (password === null && !isLoopback(called) && called !== host) {
-    return refuse(
-      421,
-      `this page answers to localhost and ${host}, not to ${called || 'no name'}: set ensemble.ui.password`,
-    );
+    return refuseName(called, host);
   }
   const login = password === null ? { user: null } : loginOf(one(headers.authorization), password);
   if (login === null) return refuse(401, 'a password is required', ASK_PASSWORD);
@@ -47,9 +47,11 @@ export function admit({ method, isApi, headers }: PageHead, { host, password }: 
   const site = one(headers['sec-fetch-site']);
   const origin = one(headers.origin);
   const isOwn = site === '' || site === 'same-origin' || site === 'none';
-  if (!isOwn || (origin !== '' && nameAndPort(origin) !== one(headers.host).toLowerCase())) {
-    return refuse(403, 'requests of other sites are refused');
-  }
+  const isOtherOrigin = origin !== '' && nameAndPort(origin) !== one(headers.host).toLowerCase();
+  const isProxied = isOtherOrigin && one(headers['x-requested-with']) === 'threadkeeper';
+  if (!isOwn || (isOtherOrigin && !isProxied)) return refuse(403, 'requests of other sites are refused');
+  const proxy = nameIn(nameAndPort(origin));
+  if (isProxied && password === null && !isLoopback(proxy)) return refuseName(proxy, host);
   if (method === 'POST' && !/^application\/json(;|$)/i.test(one(headers['content-type']))) {
     return refuse(415, 'expected content type application/json');
   }
@@ -86,6 +88,13 @@ function nameAndPort(origin: string): string {
 
 function one(value: string | readonly string[] | undefined): string {
   return value === undefined ? '' : typeof value === 'string' ? value : value.join(', ');
+}
+
+function refuseName(name: string, host: string): Admission {
+  return refuse(
+    421,
+    `this page answers to localhost and ${host}, not to ${name || 'no name'}: set ensemble.ui.password`,
+  );
 }
 
 function refuse(status: number, text: string, headers: Readonly<Record<string, string>> = {}): Admission {

@@ -20,17 +20,24 @@ const READS: ReadonlySet<string> = new Set([
   'config.entry',
   'config.history',
   'config.show',
+  'dashboard',
   'events.groups',
   'events.lag',
+  'events.members',
+  'events.schema',
   'events.schemas',
+  'events.search',
+  'events.subjects',
   'events.tail',
   'events.topics',
   'letters.list',
   'overview',
   'overview.follow',
+  'pipelines.history',
   'pipelines.parked',
   'pipelines.state',
   'pipelines.timers',
+  'pipelines.unfinished',
   'runtime.events',
   'runtime.hello',
   'runtime.stateChanges',
@@ -96,7 +103,9 @@ export async function answerCall(
     return;
   }
   const type = wantsEvents ? 'text/event-stream' : 'application/x-ndjson';
-  response.writeHead(200, { 'content-type': type });
+  // nginx would hold the pieces back until its buffer is full.
+  response.writeHead(200, { 'content-type': type, 'cache-control': 'no-store', 'x-accel-buffering': 'no' });
+  response.flushHeaders();
   const write = async (event: string, value: unknown): Promise<void> => {
     const text = JSON.stringify(value);
     const isFull = !response.write(wantsEvents ? `event: ${event}\ndata: ${text}\n\n` : `${text}\n`);

@@ -1,5 +1,5 @@
 /**
- * The files of the web page: its modules, its styles, and the two libraries that it uses, from `node_modules`. Each is read and
+ * The files of the web page: its modules, its styles, and the libraries that it uses, from `node_modules`. Each is read and
  * compressed at its first request, and kept.
  */
 
@@ -22,6 +22,7 @@ const FOLDER = new URL('./site/', import.meta.url);
 
 /** The page's import map: library modules by name. */
 const LIBRARIES: Readonly<Record<string, string>> = {
+  '@dagrejs/dagre': '@dagrejs/dagre',
   preact: 'preact',
   'preact/hooks': 'preact/hooks',
   'preact/jsx-runtime': 'preact/jsx-runtime',
@@ -33,6 +34,10 @@ const IMPORTS = JSON.stringify({
   imports: Object.fromEntries(Object.keys(LIBRARIES).map((name) => [name, `./lib/${fileNameOf(name)}`])),
 });
 
+/** The page's URLs are relative, so a proxy's prefix must end with a slash. Only the browser knows whether it does. */
+const ADD_SLASH =
+  "if (!location.pathname.endsWith('/')) location.replace(location.origin + location.pathname + '/' + location.search + location.hash);";
+
 const PAGE = `<!doctype html>
 <html lang="en">
 <head>
@@ -40,6 +45,7 @@ const PAGE = `<!doctype html>
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <meta name="color-scheme" content="light dark">
 <title>Threadkeeper</title>
+<script>${ADD_SLASH}</script>
 <link rel="icon" href="data:,">
 <link rel="stylesheet" href="./lib/uplot.css">
 <link rel="stylesheet" href="./site/style.css">
@@ -57,7 +63,7 @@ ${MODULES.map((name) => `<link rel="modulepreload" href="./site/${name}">`).join
 /** Allows only scripts from this server, and no frames around the page. */
 export const CONTENT_POLICY = [
   "default-src 'none'",
-  `script-src 'self' 'sha256-${createHash('sha256').update(IMPORTS).digest('base64')}'`,
+  `script-src 'self' ${hashSource(IMPORTS)} ${hashSource(ADD_SLASH)}`,
   "style-src 'self'",
   "img-src 'self' data:",
   "connect-src 'self'",
@@ -93,8 +99,12 @@ export function pageFile(path: string): PageFile | null {
   return file;
 }
 
+function hashSource(script: string): string {
+  return `'sha256-${createHash('sha256').update(script).digest('base64')}'`;
+}
+
 function fileNameOf(name: string): string {
-  return `${name.replace('/', '-')}.js`;
+  return `${name.replace('@', '').replace('/', '-')}.js`;
 }
 
 function readLibrary(path: string): Buffer {

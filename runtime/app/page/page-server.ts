@@ -1,5 +1,5 @@
 /**
- * The HTTP server of the web page: its files, and the API that it uses. Nothing is loaded or computed while nobody uses the page.
+ * The HTTP server of the web page: its files, and the API that it uses. While nobody uses the page, it only samples the history of the charts.
  *
  * The number of connections, the size of a request, the memory of all bodies and the time to send one are limited. A stream is produced only as fast as the
  * client reads it. A wrong password is answered after a pause.
@@ -16,9 +16,11 @@ import { listen } from '../../ensemble/net/sockets.ts';
 import type { EnsembleConfig, UiSettings } from '../../ensemble/replica/ensemble-config.ts';
 import type { Log } from '../../kit/logger.ts';
 import type { Runtime } from '../runtime.ts';
+import { FlowSampler } from './flow-sampler.ts';
 import { type Admission, admit, type PageHead, type Refusal } from './page-access.ts';
 import { answerCall, apiRefusal, describeProblem, isLogged, openApi, statusOf } from './page-api.ts';
 import { CONTENT_POLICY, pageFile } from './page-files.ts';
+import { withoutPrefix } from './page-route.ts';
 
 const CONNECTIONS_MAX = 1024;
 const BODY_BYTES_MAX = 8 << 20;
@@ -62,13 +64,18 @@ export async function openPage(options: PageOptions): Promise<PageServer> {
     headersTimeout: HEAD_WITHIN_MS,
     requestTimeout: REQUEST_WITHIN_MS,
   };
-  const page = new Page(options);
+  const sampler = new FlowSampler();
+  const page = new Page(options, sampler);
   const answer: http.RequestListener = (request, response) => void page.answer(request, response);
   const server = ui.tls
     ? https.createServer({ ...bounds, ...(await certificateOf(ensemble)) }, answer)
     : http.createServer(bounds, answer);
   server.maxConnections = CONNECTIONS_MAX;
   await listen(server, { host: ui.host, port: ui.port });
+  options
+    .runtime()
+    .then((runtime) => sampler.run(runtime))
+    .catch((error: unknown) => options.log('warn', `page: the charts get no more data: ${messageOf(error)}`));
   const bound = server.address();
   const port = bound !== null && typeof bound === 'object' ? bound.port : ui.port;
   const host = ui.host === '0.0.0.0' || ui.host === '::' ? 'localhost' : ui.host;
@@ -76,6 +83,7 @@ export async function openPage(options: PageOptions): Promise<PageServer> {
     address: `${ui.tls ? 'https' : 'http'}://${host.includes(':') ? `[${host}]` : host}:${port}/`,
     close: () =>
       new Promise((resolve) => {
+        sampler.close();
         server.close(() => resolve());
         server.closeAllConnections();
       }),
@@ -89,14 +97,16 @@ async function certificateOf(ensemble: EnsembleConfig) {
 
 class Page {
   readonly #options: PageOptions;
+  readonly #sampler: FlowSampler;
   readonly #bodies = new EvictingBudget<http.IncomingMessage>(BODIES_BYTES_MAX, (request) => {
     const reason = `unfinished requests take more than ${BODIES_BYTES_MAX} bytes`;
     this.#options.log('warn', `page: closing the connection from ${request.socket.remoteAddress}: ${reason}`);
     request.destroy();
   });
 
-  constructor(options: PageOptions) {
+  constructor(options: PageOptions, sampler: FlowSampler) {
     this.#options = options;
+    this.#sampler = sampler;
   }
 
   /** Never rejects. */
@@ -114,14 +124,15 @@ class Page {
   async #route(request: http.IncomingMessage, response: http.ServerResponse): Promise<void> {
     const { method = 'GET', headers } = request;
     const url = new URL(request.url ?? '/', 'http://localhost');
-    const isApi = url.pathname.startsWith('/api') || url.pathname === '/data';
+    const path = withoutPrefix(url.pathname, headers.accept);
+    const isApi = path.startsWith('/api') || path === '/data';
     const admission = await this.#admit({ method, isApi, headers });
     if ('refusal' in admission) return refuse(response, admission.refusal);
-    if (!isApi) return sendFile(request, response, url.pathname);
-    if (url.pathname === '/data') return await this.#sendData(response, url.searchParams.get('path') ?? '/');
+    if (!isApi) return sendFile(request, response, path);
+    if (path === '/data') return await this.#sendData(response, url.searchParams.get('path') ?? '/');
     const { requests, host } = await this.#answering();
-    if (url.pathname === '/api') return sendJson(response, 200, openApi(requests.describe()));
-    const name = url.pathname.slice(API.length);
+    if (path === '/api') return sendJson(response, 200, openApi(requests.describe()));
+    const name = path.slice(API.length);
     const { readOnly, password } = this.#options.ui;
     const why = apiRefusal(name, method, { readOnly, hasPassword: password !== null });
     if (why !== null) return refuse(response, { status: 403, text: why });
@@ -143,8 +154,11 @@ class Page {
   }
 
   async #answering() {
-    const { adminRequests } = await import('../requests/table.ts');
-    return { requests: adminRequests(), host: await this.#options.runtime() };
+    const [{ adminRequests }, { dashboardRequests }] = await Promise.all([
+      import('../requests/table.ts'),
+      import('./dashboard.ts'),
+    ]);
+    return { requests: adminRequests(dashboardRequests(this.#sampler)), host: await this.#options.runtime() };
   }
 
   /** The data of a znode as a download. It comes from users, so browsers must never show it as a page. */

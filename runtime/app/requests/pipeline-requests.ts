@@ -1,6 +1,7 @@
 /** The requests of `threadkeeper events` about pipelines: pause, resume, drain, parked events, dead letters. */
 
 import type { DeadLetter } from '../../../core/events/contracts.ts';
+import { UNFINISHED_KINDS } from '../../../core/events/scheduling/unfinished.ts';
 import { derived, flag, number, oneOf, optional, text } from '../../../core/kit/fields.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
 import { DEAD_LETTERS_MAX } from '../../events/pipeline/dead-letters/dead-letters.ts';
@@ -58,6 +59,10 @@ export const PIPELINE_REQUESTS: AdminRequestGroup<Runtime> = {
   'pipelines.parked': streamed({ pipeline }, async function* (params, { host }): AsyncGenerator<ParkedEvent> {
     yield* host.pipelines.parked(params.pipeline);
   }),
+  'pipelines.unfinished': answered(
+    { pipeline, kind: oneOf(UNFINISHED_KINDS), limit: number({ min: 1, max: 1000, whole: true, otherwise: 100 }) },
+    (params, { host }) => host.pipelines.unfinished(params.pipeline, params),
+  ),
   'pipelines.state': streamed(keySelection, async function* (params, { host }): AsyncGenerator<KeyState> {
     yield* await host.pipelines.keysOf(params.pipeline).states(params);
   }),

@@ -94,7 +94,7 @@ async function overviewOf(host: Runtime): Promise<Overview> {
   };
 }
 
-function outlineOf({ name, topic, generator, operators, handler, to }: PipelineConfig): PipelineOutline {
+export function outlineOf({ name, topic, generator, operators, handler, to }: PipelineConfig): PipelineOutline {
   return {
     name,
     topic,

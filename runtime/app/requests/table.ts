@@ -1,6 +1,6 @@
 /** All requests that a running `threadkeeper start` answers. Loaded with the first request. */
 
-import { AdminRequests } from '../../ensemble/admin/admin-requests.ts';
+import { type AdminRequestGroup, AdminRequests } from '../../ensemble/admin/admin-requests.ts';
 import type { Runtime } from '../runtime.ts';
 import { BACKUP_REQUESTS } from './backup-requests.ts';
 import { CONFIG_REQUESTS } from './config-requests.ts';
@@ -12,7 +12,8 @@ import { ZNODE_REQUESTS } from './znode-requests.ts';
 
 export { REPLICA_REQUESTS };
 
-export function adminRequests(): AdminRequests<Runtime> {
+/** @param more  requests that only the caller's port has */
+export function adminRequests(...more: readonly AdminRequestGroup<Runtime>[]): AdminRequests<Runtime> {
   return new AdminRequests([
     REPLICA_REQUESTS,
     PROCESS_REQUESTS,
@@ -22,5 +23,6 @@ export function adminRequests(): AdminRequests<Runtime> {
     CONFIG_REQUESTS,
     BACKUP_REQUESTS,
     REMOTE_REQUESTS,
+    ...more,
   ]);
 }

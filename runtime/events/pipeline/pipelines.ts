@@ -26,6 +26,7 @@ import { handlerPipelineOf } from '../../../core/events/plan/config-shape.ts';
 import type { Plan } from '../../../core/events/plan/plan.ts';
 import type { RequestOptions } from '../../../core/events/results/reply.ts';
 import type { ParkedSelection } from '../../../core/events/scheduling/parked-lines.ts';
+import type { UnfinishedEvent, UnfinishedSelection } from '../../../core/events/scheduling/unfinished.ts';
 import type { PluginHealth } from '../../../core/hooks/plugin-hooks.ts';
 import type { BrokerGroups, EventLogAccess, ExternalTopic, GeneratorInstances } from '../../../core/hooks/steps.ts';
 import type { TreeAccess, WatchZnode } from '../../../core/hooks/tree-access.ts';
@@ -284,6 +285,21 @@ export class Pipelines {
     const found = keyStates.get(name) ?? keyStates.get(handlerPipelineOf(name));
     if (found !== undefined) return found;
     throw new RangeError(`pipeline ${name} has no state: it needs a handler whose plugin declares state`);
+  }
+
+  /** Whether the pipeline's handler keeps state and timers. */
+  hasState(pipeline: string): boolean {
+    return this.#services.keyStates.has(pipeline);
+  }
+
+  /** The earliest events in this process that are running, wait for a retry, or are not due yet. */
+  unfinished(pipeline: string, selection: UnfinishedSelection): readonly UnfinishedEvent[] {
+    return this.#named(pipeline).stages.sink?.sink.list(selection) ?? [];
+  }
+
+  /** The topics that the pipeline has emitted events to since the process started. */
+  emittedTo(pipeline: string): readonly string[] {
+    return this.#services.topics.emittedTo(pipeline);
   }
 
   /** The dead letters in memory, oldest first: the last 1000 of one pipeline or of each. */

@@ -1,4 +1,4 @@
-/** The client of the process's API: single answers and streams. A refusal is an `ApiError` with the message of the process. */
+/** The client of the process's API: single responses and streams. A refusal is an `ApiError` with the message of the process. */
 
 /** The process refused a request. `code` is stable, for example BAD_VERSION or NO_NODE. */
 export class ApiError extends Error {
@@ -9,6 +9,8 @@ export class ApiError extends Error {
     this.code = code;
   }
 }
+
+const NO_RESPONSE = 'the process is not responding';
 
 export type Params = Readonly<Record<string, unknown>>;
 
@@ -37,12 +39,14 @@ export async function* stream<Piece>(name: string, params: Params, signal: Abort
 async function post(name: string, params: Params, signal: AbortSignal | undefined): Promise<Response> {
   const response = await fetch(`./api/${name}`, {
     method: 'POST',
-    headers: { 'content-type': 'application/json' },
+    headers: { 'content-type': 'application/json', 'x-requested-with': 'threadkeeper' },
     body: JSON.stringify(params),
     ...(signal === undefined ? {} : { signal }),
   });
   if (response.ok) return response;
-  throw new ApiError(await response.json());
+  // A proxy sends its own errors, in HTML.
+  const problem: unknown = await response.json().catch(() => null);
+  throw new ApiError(isProblem(problem) ? problem : { error: `${NO_RESPONSE} (HTTP ${response.status})`, code: null });
 }
 
 function isProblem(piece: unknown): piece is { readonly error: string; readonly code: string | null } {
@@ -52,7 +56,8 @@ function isProblem(piece: unknown): piece is { readonly error: string; readonly 
 /** The message to show for a failed request. */
 export function wordsOf(error: unknown): string {
   if (error instanceof ApiError) return error.message;
-  return error instanceof TypeError ? 'the process does not answer' : String(error);
+  if (error instanceof TypeError || (error instanceof Error && error.name === 'TimeoutError')) return NO_RESPONSE;
+  return error instanceof Error ? error.message : String(error);
 }
 
 /** The Stat of a znode, as in `cli --json`. */

@@ -6,7 +6,8 @@ import type { ConfigEntry, EntryHead } from '#runtime/app/live-config/config-ent
 import type { AppliedConfig, ConfigPlan } from '#runtime/app/live-config/live-config.js';
 import { ask } from './api.js';
 import type { ViewProps } from './main.js';
-import { Action, Dialog, Problem, Table, Text, TextArea, useAnswer, When } from './widgets.js';
+import { useAnswer } from './requests.js';
+import { Action, Dialog, Heading, Problem, Table, Text, TextArea, When } from './widgets.js';
 
 interface InForce {
   readonly file: string | null;
@@ -34,13 +35,14 @@ export function ConfigView(_: ViewProps): JSX.Element {
   };
   return (
     <>
+      <Heading title="Configuration" />
       <Problem text={inForce.problem} />
       {answer !== null && (
         <>
           <p>{answer.file === null ? 'The process was started without a file.' : `From ${answer.file}.`}</p>
           <h2>Pipelines and other sections</h2>
           {draft === null ? (
-            <Text label="Sections in force" text={said} />
+            <Text label="Current sections" text={said} />
           ) : (
             <TextArea label="Sections" value={draft} onValue={setDraft} />
           )}
@@ -83,7 +85,7 @@ function History({ entries, onBack }: { entries: readonly EntryHead[]; onBack: (
     <>
       <Table
         caption="Configurations that were applied"
-        heads={['Number', 'Time', 'By', 'Comment', '']}
+        heads={['Version', 'Time', 'By', 'Comment', 'Actions']}
         numbers={[0]}
         rows={entries
           .toSorted((a, b) => b.number - a.number)
@@ -94,11 +96,11 @@ function History({ entries, onBack }: { entries: readonly EntryHead[]; onBack: (
             comment,
             <span key="actions">
               <button type="button" onClick={() => setShown(number)}>
-                Show<span class="hidden"> number {number}</span>
+                Show<span class="hidden"> version {number}</span>
               </button>{' '}
               {number !== last && (
                 <button type="button" onClick={() => onBack(number)}>
-                  Go back<span class="hidden"> to number {number}</span>
+                  Roll back<span class="hidden"> to version {number}</span>
                 </button>
               )}
             </span>,
@@ -126,7 +128,7 @@ function Entry({ number, before }: { readonly number: number; readonly before: n
     <>
       {before !== null && (
         <>
-          <h3>Against number {before}</h3>
+          <h3>Changes since version {before}</h3>
           <pre class="difference">
             {gone.map((line) => (
               <del key={line}>{`- ${line}\n`}</del>
@@ -158,13 +160,13 @@ function Planned({ source, onApplied }: { readonly source: Source; readonly onAp
       {refusals.map(({ key, expected, found }) => (
         <Problem key={key} text={`${key}: expected ${expected}, found ${found}`} />
       ))}
-      {steps.length === 0 && refusals.length === 0 && <p>This is what runs already.</p>}
+      {steps.length === 0 && refusals.length === 0 && <p>This configuration is already running.</p>}
       <ul>
         {steps.map((step) => (
           <li key={JSON.stringify(step)}>{wordsFor(step)}</li>
         ))}
       </ul>
-      {restart.length > 0 && <p class="warning">After the next start: {restart.join(', ')}</p>}
+      {restart.length > 0 && <p class="warning">Needs a restart: {restart.join(', ')}</p>}
       {steps.length > 0 && refusals.length === 0 && (
         <Action kind="main" act={apply}>
           Apply
@@ -185,13 +187,13 @@ function Settings({ inForce: { config, origins } }: { readonly inForce: InForce 
   const [isWhole, setWhole] = useState(false);
   return (
     <>
-      <h2>Settings of the ensemble</h2>
+      <h2>Ensemble settings</h2>
       <label class="check">
         <input type="checkbox" checked={isWhole} onChange={({ currentTarget }) => setWhole(currentTarget.checked)} />
-        <span>with defaults</span>
+        <span>Show defaults</span>
       </label>
       <Table
-        caption="Settings of the ensemble"
+        caption="Ensemble settings"
         heads={['Setting', 'Value', 'From']}
         rows={rows
           .filter(({ origin }) => isWhole || origin !== 'default')

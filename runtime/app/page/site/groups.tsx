@@ -1,37 +1,51 @@
-/** Consumer groups: their topics, lag and offsets. */
+/** Consumer groups: their topics, members, lag and offsets. */
 
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { LagReport } from '#runtime/app/requests/event-requests.js';
+import type { GroupMembers } from '#runtime/events/topics/admin/group-members.js';
 import type { GroupSummary } from '#runtime/events/topics/admin/summaries.js';
 import { ask } from './api.js';
 import type { ViewProps } from './main.js';
+import { useAnswer } from './requests.js';
 import { linkTo } from './route.js';
-import { Action, Dialog, Field, Problem, Table, useAnswer } from './widgets.js';
+import { Action, Badge, Count, Dialog, Field, Heading, Problem, Table } from './widgets.js';
 
 export function GroupsView({ params }: ViewProps): JSX.Element {
   const { topic, group } = params;
+  if (topic === undefined || group === undefined) return <Groups />;
+  return <Group key={`${topic}/${group}`} topic={topic} group={group} />;
+}
+
+function Groups(): JSX.Element {
   const { answer, problem } = useAnswer<readonly LagReport[]>('events.lag', {}, { everyMs: 5000 });
-  if (topic !== undefined && group !== undefined) return <Group topic={topic} group={group} />;
+  // A pipeline that only generates or declares a topic has no group.
+  const groups = answer?.filter(({ members, lag }) => members !== null || lag !== null);
   return (
     <>
+      <Heading title="Consumer groups" />
       <Problem text={problem} />
-      {answer !== null && (
+      {groups !== undefined && (
         <Table
           caption="Consumer groups"
-          heads={['Group', 'Topic', 'Members', 'Waiting events']}
-          numbers={[2, 3]}
-          rows={answer.map((one) => [
-            one.members === null ? (
-              one.group
-            ) : (
-              <a key="group" href={linkTo('groups', { topic: one.topic, group: one.group })}>
-                {one.group}
-              </a>
-            ),
-            one.topic,
-            one.members ?? '–',
-            one.lag?.toLocaleString() ?? 'unknown',
+          heads={['Group', 'Topic', 'Kind', 'Members', 'Lag']}
+          numbers={[3, 4]}
+          empty="No consumer groups."
+          rows={groups.map(({ group, topic, isPipeline, members, lag }) => [
+            <a
+              key="group"
+              href={members === null ? linkTo('pipelines', { name: group }) : linkTo('groups', { topic, group })}
+            >
+              {group}
+            </a>,
+            <a key="topic" href={linkTo('topics', { topic })}>
+              {topic}
+            </a>,
+            <Badge key="kind" tone="quiet">
+              {isPipeline ? 'pipeline' : 'consumers'}
+            </Badge>,
+            <Count key="members" value={members} />,
+            <Count key="lag" value={lag} />,
           ])}
         />
       )}
@@ -42,48 +56,69 @@ export function GroupsView({ params }: ViewProps): JSX.Element {
 const PLACES = ['the start', 'the end', 'an offset', 'a time'] as const;
 
 function Group({ topic, group }: { readonly topic: string; readonly group: string }): JSX.Element {
-  const { answer, problem, again } = useAnswer<readonly GroupSummary[]>('events.groups', { topic });
+  const { answer, problem, again } = useAnswer<readonly GroupSummary[]>('events.groups', { topic }, { everyMs: 5000 });
+  const { answer: membership } = useAnswer<GroupMembers>('events.members', { group }, { everyMs: 5000 });
   const [isOpen, setOpen] = useState(false);
   const found = answer?.find((one) => one.group === group);
+  const badge = membership !== null && (
+    <Badge tone={membership.state === 'Stable' ? 'good' : 'quiet'}>{membership.state}</Badge>
+  );
+  const onReset = (): void => {
+    setOpen(false);
+    again();
+  };
   return (
     <>
-      <p>
-        <a href={linkTo('groups')}>All groups</a>
-      </p>
-      <h2>
-        {group} <span class="quiet">reads {topic}</span>
-      </h2>
-      <Problem text={problem} />
-      {answer !== null && found === undefined && <p class="quiet">This group has read nothing yet.</p>}
-      {found !== undefined && (
-        <>
-          <Table
-            caption="Partitions"
-            heads={['Partition', 'Next offset', 'Waiting events']}
-            numbers={[0, 1, 2]}
-            rows={found.partitions.map(({ partition, offset, lag }) => [
-              partition,
-              offset.toLocaleString(),
-              lag.toLocaleString(),
-            ])}
-          />
+      <Heading title={group} parent={{ title: 'Consumer groups', href: linkTo('groups') }} badge={badge}>
+        {found !== undefined && (
           <button type="button" onClick={() => setOpen(true)}>
             Reset offsets
           </button>
-        </>
+        )}
+      </Heading>
+      <p class="subtitle">
+        Reads <a href={linkTo('topics', { topic })}>{topic}</a>
+      </p>
+      <Problem text={problem} />
+      {membership !== null && <Members members={membership.members} />}
+      <h2>Offsets</h2>
+      {answer !== null && (
+        <Table
+          caption="Partitions"
+          heads={['Partition', 'Next offset', 'Lag']}
+          numbers={[1, 2]}
+          empty="This group has read nothing yet."
+          rows={(found?.partitions ?? []).map(({ partition, offset, lag }) => [
+            partition,
+            offset.toLocaleString(),
+            <Count key="lag" value={lag} />,
+          ])}
+        />
       )}
       {isOpen && (
         <Dialog title={`Reset ${group}`} onClose={() => setOpen(false)}>
-          <Reset
-            topic={topic}
-            group={group}
-            onDone={() => {
-              setOpen(false);
-              again();
-            }}
-          />
+          <Reset topic={topic} group={group} onDone={onReset} />
         </Dialog>
       )}
+    </>
+  );
+}
+
+function Members({ members }: Pick<GroupMembers, 'members'>): JSX.Element {
+  return (
+    <>
+      <h2>Members</h2>
+      <Table
+        caption="Members"
+        heads={['Client', 'Host', 'Member ID', 'Partitions']}
+        empty="No members."
+        rows={members.map(({ id, clientId, host, partitions }) => [
+          clientId,
+          host,
+          <code key="id">{id}</code>,
+          partitions.join(', '),
+        ])}
+      />
     </>
   );
 }
@@ -97,7 +132,7 @@ function Reset({ topic, group, onDone }: { topic: string; group: string; onDone:
   };
   return (
     <>
-      <p>The group continues there at once. Later events that it has already handled are handled again.</p>
+      <p>The group continues from there immediately. If you move it back, it handles events again.</p>
       <Field label="Continue at" value={to} onValue={setTo} list={PLACES} />
       {to === 'an offset' && <Field label="Offset" type="number" value={where} onValue={setWhere} />}
       {to === 'a time' && <Field label="Time" type="datetime-local" value={where} onValue={setWhere} />}

@@ -1,12 +1,25 @@
 /** Dead letters: their causes, and how to edit, redrive or discard them, one by one or many at once. */
 
-import type { JSX } from 'preact';
+import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { DeadLetter } from '#core/events/contracts.js';
 import type { LettersPiece } from '#runtime/app/requests/pipeline-requests.js';
 import { ask, stream, wordsOf } from './api.js';
 import type { ViewProps } from './main.js';
-import { Action, Dialog, Field, Problem, pretty, Text, TextArea, When } from './widgets.js';
+import { useSettled } from './requests.js';
+import {
+  Action,
+  countText,
+  Dialog,
+  Field,
+  Heading,
+  Loading,
+  Problem,
+  pretty,
+  Text,
+  TextArea,
+  When,
+} from './widgets.js';
 
 const SHOWN = 200;
 /** Dead letters per request: few enough for a smooth progress bar and a quick stop. */
@@ -20,28 +33,34 @@ interface Filter {
 
 const EVERYTHING: Filter = { type: '', key: '', cause: '' };
 
-export function LettersView({ live, params }: ViewProps): JSX.Element {
-  const pipelines = live.now?.pipelines.pipelines.map(({ name }) => name) ?? [];
+export function LettersView({ dashboard, params }: ViewProps): JSX.Element {
   const [chosen, setChosen] = useState(params.pipeline ?? '');
-  const pipeline = chosen || pipelines[0] || '';
-  if (pipeline === '')
-    return <p class="quiet">{live.now === null ? 'Asking the process…' : 'There are no pipelines.'}</p>;
+  const all = dashboard?.pipelines ?? [];
+  const pipeline = chosen || ((all.find(({ letters }) => letters > 0) ?? all[0])?.name ?? '');
+  // The choice must not move on when the last dead letter of this pipeline leaves.
+  useEffect(() => setChosen(pipeline), [pipeline]);
   return (
     <>
-      <Field label="Pipeline" value={pipeline} onValue={setChosen} list={pipelines} />
-      <Letters key={pipeline} pipeline={pipeline} />
+      <Heading title="Dead letters" />
+      {pipeline === '' && (dashboard === null ? <Loading /> : <p class="quiet">There are no pipelines.</p>)}
+      {pipeline !== '' && (
+        <Letters key={pipeline} pipeline={pipeline}>
+          <Field label="Pipeline" value={pipeline} onValue={setChosen} list={all.map(({ name }) => name)} />
+        </Letters>
+      )}
     </>
   );
 }
 
-function Letters({ pipeline }: { readonly pipeline: string }): JSX.Element {
+/** @param children  more fields for the filter's row */
+export function Letters({ pipeline, children }: { pipeline: string; children?: ComponentChildren }): JSX.Element {
   const [filter, setFilter] = useState(EVERYTHING);
   const [letters, setLetters] = useState<readonly DeadLetter[] | null>(null);
   const [matched, setMatched] = useState(0);
   const [problem, setProblem] = useState<string | null>(null);
   const [turn, setTurn] = useState(0);
   const again = (): void => setTurn((last) => last + 1);
-  const text = JSON.stringify(given(filter));
+  const text = useSettled(JSON.stringify(given(filter)));
   useEffect(() => {
     const ending = new AbortController();
     const read = async (): Promise<void> => {
@@ -63,17 +82,23 @@ function Letters({ pipeline }: { readonly pipeline: string }): JSX.Element {
   return (
     <>
       <div class="form">
+        {children}
         <Field label="Type" type="search" value={filter.type} onValue={change('type')} />
         <Field label="Key" type="search" value={filter.key} onValue={change('key')} />
-        <Field label="Cause has" type="search" value={filter.cause} onValue={change('cause')} />
+        <Field label="Error contains" type="search" value={filter.cause} onValue={change('cause')} />
+        <button type="button" onClick={again}>
+          Refresh
+        </button>
       </div>
       <Problem text={problem} />
-      <p aria-live="polite">
-        {letters === null ? 'Looking…' : `${matched.toLocaleString()} dead letters match.`}
-        {letters !== null && matched > letters.length && ` These are the first ${letters.length}.`}
-      </p>
-      {matched > 0 && <Bulk pipeline={pipeline} filter={given(filter)} count={matched} onDone={again} />}
-      <ol class="events" aria-label="Dead letters">
+      <div class="actions count">
+        <p aria-live="polite">
+          {letters === null ? 'Loading…' : `${countText(matched, 'dead letter')}.`}
+          {letters !== null && matched > letters.length && ` These are the first ${letters.length}.`}
+        </p>
+        {matched > 0 && <Bulk pipeline={pipeline} filter={JSON.parse(text)} count={matched} onDone={again} />}
+      </div>
+      <ol class="card letters" aria-label="Dead letters">
         {letters?.map((letter, index) => (
           <li key={index}>
             <Letter letter={letter} onDone={again} />
@@ -136,8 +161,8 @@ function Bulk({ pipeline, filter, count, onDone }: BulkProps): JSX.Element {
         >
           <p>
             {asked === 'redrive'
-              ? `${count.toLocaleString()} events go back to their topics.`
-              : `${count.toLocaleString()} events are removed for good.`}
+              ? `This publishes ${countText(count, 'event')} again.`
+              : `This permanently removes ${countText(count, 'event')}.`}
           </p>
           <progress max={count} value={done} aria-label="Done" />
           <Action kind={asked === 'redrive' ? 'main' : 'danger'} act={run}>
@@ -166,13 +191,14 @@ function Letter({ letter, onDone }: { readonly letter: DeadLetter; readonly onDo
   return (
     <details>
       <summary>
-        <b>{String(fields.type ?? 'no event')}</b> {String(fields.partitionkey ?? '')} <When ms={Date.parse(time)} />{' '}
-        <span class="excerpt">{cause.message}</span>
+        <When ms={Date.parse(time)} /> <b>{String(fields.type ?? 'no event')}</b>{' '}
+        <span>{String(fields.partitionkey ?? '')}</span>{' '}
+        <span class="problem">{cause.message.replace(`plugin ${cause.plugin} failed in ${cause.hook}: `, '')}</span>
       </summary>
       <p>
         {cause.plugin} failed in {cause.hook}, after {attempts} {attempts === 1 ? 'attempt' : 'attempts'}.
       </p>
-      <Text label="Cause" text={cause.stack ?? cause.message} />
+      <Text label="Error" text={cause.stack ?? cause.message} />
       {draft === null ? (
         <Text label="Event" text={pretty(JSON.stringify(event))} />
       ) : (

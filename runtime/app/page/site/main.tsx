@@ -1,66 +1,102 @@
-/** The page: navigation, the state of the connection, and the view that the address names. */
+/** The page: navigation, the health of the process, and the view that the address names. */
 
 import { type JSX, render } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
+import type { Dashboard } from '#runtime/app/page/dashboard.js';
 import { ConfigView } from './config.js';
 import { GroupsView } from './groups.js';
+import { summaryOf } from './health.js';
+import { Icon, type IconName } from './icons.js';
 import { LettersView } from './letters.js';
-import { type Live, useLive } from './live.js';
-import { OverviewView } from './overview.js';
+import { PipelinesView } from './pipelines.js';
+import { LogView, ReplicasView } from './process.js';
+import { useAnswer } from './requests.js';
 import { linkTo, type Route, useRoute } from './route.js';
 import { SchedulesView } from './schedules.js';
+import { SchemasView } from './schemas.js';
 import { SessionsView } from './sessions.js';
 import { TopicsView } from './topics.js';
 import { TreeView } from './tree.js';
+import { Heading } from './widgets.js';
 
 export interface ViewProps {
-  readonly live: Live;
+  /** Null until it has arrived for the first time. */
+  readonly dashboard: Dashboard | null;
+  /** Loads the dashboard now, after a change. */
+  readonly refresh: () => void;
   readonly params: Route['params'];
 }
 
-const VIEWS: Readonly<Record<string, { readonly title: string; readonly View: (props: ViewProps) => JSX.Element }>> = {
-  overview: { title: 'Overview', View: OverviewView },
-  tree: { title: 'Znodes', View: TreeView },
-  topics: { title: 'Topics', View: TopicsView },
-  groups: { title: 'Consumer groups', View: GroupsView },
-  letters: { title: 'Dead letters', View: LettersView },
-  schedules: { title: 'Schedules', View: SchedulesView },
-  config: { title: 'Configuration', View: ConfigView },
-  sessions: { title: 'Sessions', View: SessionsView },
+interface ViewEntry {
+  readonly name: IconName;
+  readonly title: string;
+  readonly View: (props: ViewProps) => JSX.Element;
+}
+
+const SECTIONS: Readonly<Record<string, readonly ViewEntry[]>> = {
+  Events: [
+    { name: 'pipelines', title: 'Pipelines', View: PipelinesView },
+    { name: 'topics', title: 'Topics', View: TopicsView },
+    { name: 'groups', title: 'Consumer groups', View: GroupsView },
+    { name: 'letters', title: 'Dead letters', View: LettersView },
+    { name: 'schemas', title: 'Schemas', View: SchemasView },
+    { name: 'schedules', title: 'Schedules', View: SchedulesView },
+  ],
+  ZooKeeper: [
+    { name: 'tree', title: 'Znodes', View: TreeView },
+    { name: 'sessions', title: 'Sessions', View: SessionsView },
+    { name: 'replicas', title: 'Replicas', View: ReplicasView },
+  ],
+  Process: [
+    { name: 'config', title: 'Configuration', View: ConfigView },
+    { name: 'log', title: 'Log', View: LogView },
+  ],
 };
 
 function Page(): JSX.Element {
   const { view, params } = useRoute();
-  const live = useLive();
+  const { answer: dashboard, problem, again } = useAnswer<Dashboard>('dashboard', {}, { everyMs: 2000 });
   const main = useRef<HTMLElement>(null);
-  const { title, View } = VIEWS[view] ?? { title: 'Not found', View: NotFound };
+  const entry = Object.values(SECTIONS).flatMap((entries) => entries.filter(({ name }) => name === view))[0];
+  const { title, View } = entry ?? { title: 'Not found', View: NotFound };
+  const health = problem === null && dashboard !== null ? summaryOf(dashboard) : null;
+  const isBad = problem !== null || health?.tone === 'bad';
   useEffect(() => {
-    document.title = `${title} · Threadkeeper`;
-  }, [title]);
+    document.title = `${isBad ? '⚠ ' : ''}${title} · Threadkeeper`;
+  }, [title, isBad]);
   return (
     <>
       <button type="button" class="skip" onClick={() => main.current?.focus()}>
         Skip to content
       </button>
       <nav aria-label="Views">
-        <strong>Threadkeeper</strong>
-        {Object.entries(VIEWS).map(([name, one]) => (
-          <a key={name} href={linkTo(name)} aria-current={name === view ? 'page' : undefined}>
-            {one.title}
-          </a>
-        ))}
+        <strong class="brand">
+          <Icon name="brand" /> Threadkeeper
+        </strong>
+        <a class={`pulse ${health?.tone ?? 'quiet'}`} href={linkTo('pipelines')}>
+          {health?.label ?? (problem === null ? 'Connecting' : 'Disconnected')}
+        </a>
+        <div class="links">
+          {Object.entries(SECTIONS).map(([section, entries]) => [
+            <span key={section}>{section}</span>,
+            entries.map(({ name, title: text }) => (
+              <a key={name} href={linkTo(name)} aria-current={name === view ? 'page' : undefined}>
+                <Icon name={name} /> {text}
+              </a>
+            )),
+          ])}
+        </div>
       </nav>
-      <main ref={main} tabIndex={-1}>
-        <output class="lost">{live.isLost && 'The process does not answer. This page tries again by itself.'}</output>
-        <h1>{title}</h1>
-        <View key={view} live={live} params={params} />
+      <main ref={main} tabIndex={-1} class={problem === null ? '' : 'stale'}>
+        <output class="lost">{problem !== null && `No updates: ${problem}. The page keeps trying.`}</output>
+        <View key={view} dashboard={dashboard} refresh={again} params={params} />
       </main>
     </>
   );
 }
 
 function NotFound(): JSX.Element {
-  return <p>There is no such view.</p>;
+  return <Heading title="Not found" parent={{ title: 'Pipelines', href: linkTo('pipelines') }} />;
 }
 
 const place = document.getElementById('page');

@@ -34,5 +34,9 @@ export function useRoute(): Route {
 
 function readRoute(): Route {
   const [view = '', query = ''] = location.hash.replace(/^#\/?/, '').split('?', 2);
-  return { view: view || 'overview', params: Object.fromEntries(new URLSearchParams(query)) };
+  // `overview` is in bookmarks.
+  return {
+    view: view === '' || view === 'overview' ? 'pipelines' : view,
+    params: Object.fromEntries(new URLSearchParams(query)),
+  };
 }

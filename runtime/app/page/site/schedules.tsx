@@ -2,20 +2,25 @@
 
 import type { JSX } from 'preact';
 import type { Schedule } from '#runtime/app/requests/process-requests.js';
-import { Problem, Table, useAnswer } from './widgets.js';
+import { useAnswer } from './requests.js';
+import { linkTo } from './route.js';
+import { Heading, Problem, Table } from './widgets.js';
 
 export function SchedulesView(): JSX.Element {
   const { answer, problem } = useAnswer<readonly Schedule[]>('schedules', {}, { everyMs: 10_000 });
   return (
     <>
+      <Heading title="Schedules" />
       <Problem text={problem} />
       {answer !== null && (
         <Table
           caption="Schedules"
-          heads={['Pipeline', 'Schedule', 'Time zone', 'Next times']}
+          heads={['Pipeline', 'Schedule', 'Time zone', 'Next runs']}
           empty="No pipeline has a schedule."
           rows={answer.map(({ pipeline, schedule, timezone, due }) => [
-            pipeline,
+            <a key="pipeline" href={linkTo('pipelines', { name: pipeline })}>
+              {pipeline}
+            </a>,
             <code key="schedule">{schedule}</code>,
             timezone,
             due.length === 0 ? 'never again' : due.map((ms) => new Date(ms).toLocaleString()).join(', '),

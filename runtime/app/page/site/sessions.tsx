@@ -4,8 +4,9 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ReplicaConnections } from '#runtime/app/ensemble.js';
 import type { ViewProps } from './main.js';
+import { useAnswer } from './requests.js';
 import { linkTo } from './route.js';
-import { Badge, Field, Problem, Table, useAnswer, When } from './widgets.js';
+import { Badge, Field, Heading, Problem, Table, When } from './widgets.js';
 
 const SHOWN = 500;
 
@@ -18,6 +19,7 @@ export function SessionsView({ params }: ViewProps): JSX.Element {
   );
   return (
     <>
+      <Heading title="Sessions" />
       <Problem text={problem} />
       <Field label="Session, address or znode" type="search" value={find} onValue={setFind} />
       {answer !== null && (

@@ -4,8 +4,9 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { type Changes, type Children, stream } from './api.js';
 import type { ViewProps } from './main.js';
+import { useAnswer } from './requests.js';
 import { go, linkTo } from './route.js';
-import { Action, Badge, bytesText, Field, Problem, Table, useAnswer, When } from './widgets.js';
+import { Action, Badge, bytesText, Field, Heading, Problem, Table, When } from './widgets.js';
 import { childOf, isEphemeral, ZnodeDetails } from './znode.js';
 
 const PAGE = 100;
@@ -15,6 +16,7 @@ export function TreeView({ params }: ViewProps): JSX.Element {
   const at = params.at === undefined ? null : Number(params.at);
   return (
     <>
+      <Heading title="Znodes" />
       <Breadcrumbs path={path} at={at} />
       <PastSlider path={path} at={at} />
       <Search path={path} />
@@ -66,14 +68,14 @@ function ChildList({ path, at }: { readonly path: string; readonly at: number | 
       <h2>Children {answer !== null && <span class="quiet">{answer.total.toLocaleString()}</span>}</h2>
       <Problem text={problem} />
       {answer !== null && (answer.total > PAGE || filter !== '') && (
-        <Field label="Names with" type="search" value={filter} onValue={find} />
+        <Field label="Filter by name" type="search" value={filter} onValue={find} />
       )}
       {answer !== null && (
         <Table
           caption={`Children of ${path}`}
           heads={at === null ? ['Name', 'Data', 'Children', 'Changed'] : ['Name']}
           numbers={[1, 2]}
-          empty="none"
+          empty="None."
           rows={answer.children.map(({ name, stat }) => {
             const link = (
               <a key="name" href={linkTo('tree', { path: childOf(path, name), at })}>
@@ -126,7 +128,7 @@ function Search({ path }: { readonly path: string }): JSX.Element {
   return (
     <details class="search">
       <summary>Search below {path}</summary>
-      <Field label="Names with" type="search" value={text} onValue={setText} />
+      <Field label="Filter by name" type="search" value={text} onValue={setText} />
       <Action act={search} disabled={text === ''}>
         Search
       </Action>
@@ -134,7 +136,7 @@ function Search({ path }: { readonly path: string }): JSX.Element {
         <Table
           caption="Znodes that were found"
           heads={[`${found.length} found${isWhole ? '' : ', and there are more'}`]}
-          empty="none"
+          empty="None."
           rows={found.map((one) => [
             <a key="path" href={linkTo('tree', { path: one })}>
               {one}
@@ -177,7 +179,7 @@ function PastSlider({ path, at }: { readonly path: string; readonly at: number |
           onChange={({ currentTarget }) => slide(Number(currentTarget.value))}
         />
       </label>
-      <Field label="The last" value={range} onValue={setRange} list={Object.keys(RANGES)} />
+      <Field label="Range" value={range} onValue={setRange} list={Object.keys(RANGES)} />
       {at !== null && <a href={linkTo('tree', { path })}>Back to now</a>}
     </fieldset>
   );
@@ -193,7 +195,7 @@ function ChangesSince({ path, at }: { readonly path: string; readonly at: number
         <Table
           caption={`What has changed at and below ${path}`}
           heads={['Znode', 'Change', 'Last', 'Session']}
-          empty="nothing"
+          empty="Nothing has changed."
           rows={answer.changes.map((change) => [
             <a key="path" href={linkTo('tree', { path: change.path, at: change.type === 'deleted' ? at : null })}>
               {change.path}

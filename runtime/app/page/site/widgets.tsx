@@ -1,40 +1,8 @@
 /** Components that all views share. Text from users is always a text node, never markup. */
 
 import type { ComponentChildren, JSX } from 'preact';
-import { useCallback, useEffect, useId, useRef, useState } from 'preact/hooks';
-import { ask, type Params, wordsOf } from './api.js';
-
-export interface Asked<Answer> {
-  readonly answer: Answer | null;
-  readonly problem: string | null;
-  readonly isAsking: boolean;
-  /** Repeats the request. */
-  readonly again: () => void;
-}
-
-/** Sends a request when the view appears, and whenever its name or parameters change. The last answer stays until the next arrives. */
-export function useAnswer<Answer>(name: string, params: Params = {}, { everyMs = 0 } = {}): Asked<Answer> {
-  const [state, setState] = useState<Omit<Asked<Answer>, 'again'>>({ answer: null, problem: null, isAsking: true });
-  const [turn, setTurn] = useState(0);
-  const key = `${name} ${JSON.stringify(params)}`;
-  useEffect(() => {
-    const ending = new AbortController();
-    setState((before) => ({ ...before, isAsking: true }));
-    ask<Answer>(name, params, ending.signal).then(
-      (answer) => setState({ answer, problem: null, isAsking: false }),
-      (error: unknown) => {
-        if (!ending.signal.aborted) setState({ answer: null, problem: wordsOf(error), isAsking: false });
-      },
-    );
-    const timer = everyMs === 0 ? 0 : setTimeout(() => setTurn((last) => last + 1), everyMs);
-    return () => {
-      ending.abort();
-      clearTimeout(timer);
-    };
-  }, [key, turn]);
-  const again = useCallback(() => setTurn((last) => last + 1), []);
-  return { ...state, again };
-}
+import { useEffect, useId, useRef, useState } from 'preact/hooks';
+import { wordsOf } from './api.js';
 
 export function Problem({ text }: { readonly text: string | null }): JSX.Element | null {
   return text === null ? null : (
@@ -85,9 +53,11 @@ export interface TableProps {
   /** Indexes of columns that are numbers. */
   readonly numbers?: readonly number[];
   readonly empty?: string;
+  /** Identify the rows of a table whose rows move, so that the focus moves with them. */
+  readonly keys?: readonly string[];
 }
 
-export function Table({ caption, heads, rows, numbers = [], empty = 'nothing yet' }: TableProps): JSX.Element {
+export function Table({ caption, heads, rows, numbers = [], keys, empty = 'Nothing yet.' }: TableProps): JSX.Element {
   const kindOf = (column: number): string => (numbers.includes(column) ? 'number' : '');
   return (
     <section class="table" aria-label={caption} tabIndex={0}>
@@ -105,13 +75,13 @@ export function Table({ caption, heads, rows, numbers = [], empty = 'nothing yet
         <tbody>
           {rows.length === 0 && (
             <tr>
-              <td colSpan={heads.length} class="quiet">
+              <td colSpan={heads.length} class="empty">
                 {empty}
               </td>
             </tr>
           )}
           {rows.map((cells, row) => (
-            <tr key={row}>
+            <tr key={keys?.[row] ?? row}>
               {cells.map((cell, column) => (
                 <td key={heads[column]} class={kindOf(column)}>
                   {cell}
@@ -134,7 +104,7 @@ export function Badge({ tone, children }: { readonly tone: Tone; readonly childr
 /** A time in the browser's time zone. Hovering shows the exact time. */
 export function When({ ms }: { readonly ms: number | null }): JSX.Element {
   if (ms === null) return <span class="quiet">unknown</span>;
-  if (ms <= 0) return <span class="quiet">always there</span>;
+  if (ms <= 0) return <span class="quiet">never changed</span>;
   const time = new Date(ms);
   const isToday = time.toDateString() === new Date().toDateString();
   return (
@@ -148,6 +118,79 @@ export function bytesText(bytes: number): string {
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
   const power = Math.min(units.length - 1, Math.floor(Math.log2(Math.max(1, bytes)) / 10));
   return `${(bytes / 2 ** (10 * power)).toLocaleString(undefined, { maximumFractionDigits: 1 })} ${units[power]}`;
+}
+
+export function Loading(): JSX.Element {
+  return <p class="quiet">Loading…</p>;
+}
+
+interface HeadingProps {
+  readonly title: string;
+  /** The view that lists this one's subject. */
+  readonly parent?: { readonly title: string; readonly href: string };
+  readonly badge?: ComponentChildren;
+  /** Buttons. */
+  readonly children?: ComponentChildren;
+}
+
+export function Heading({ title, parent, badge, children }: HeadingProps): JSX.Element {
+  return (
+    <header class="heading">
+      {parent !== undefined && (
+        <a class="parent" href={parent.href}>
+          {parent.title}
+        </a>
+      )}
+      <h1>{title}</h1>
+      {badge}
+      <div class="actions">{children}</div>
+    </header>
+  );
+}
+
+export function Facts({ facts }: { readonly facts: readonly (readonly [string, Cell])[] }): JSX.Element {
+  return (
+    <dl class="facts">
+      {facts.map(([name, value]) => (
+        <div key={name}>
+          <dt>{name}</dt>
+          <dd>{value}</dd>
+        </div>
+      ))}
+    </dl>
+  );
+}
+
+/** A count in a table. Zeros are faint, so that the others stand out. */
+export function Count({ value, tone = '' }: { readonly value: number | null; readonly tone?: string }): JSX.Element {
+  return <span class={value ? tone : 'quiet'}>{value?.toLocaleString() ?? '–'}</span>;
+}
+
+/** The start of a value, on one line. */
+export function Excerpt({ value }: { readonly value: unknown }): JSX.Element {
+  return <code class="excerpt">{(typeof value === 'string' ? value : JSON.stringify(value))?.slice(0, 200)}</code>;
+}
+
+export function countText(count: number, noun: string): string {
+  return `${count.toLocaleString()} ${noun}${count === 1 ? '' : 's'}`;
+}
+
+export function rateText(rate: number | null): string {
+  return rate?.toLocaleString(undefined, { maximumFractionDigits: rate < 10 ? 1 : 0 }) ?? '–';
+}
+
+const TIME_UNITS = [
+  ['d', 86_400_000, 2],
+  ['h', 3_600_000, 2],
+  ['min', 60_000, 2],
+  ['s', 1000, 1],
+] as const;
+
+export function durationText(ms: number | null): string {
+  if (ms === null) return '–';
+  const [unit, size] = TIME_UNITS.find(([, one, from]) => ms >= one * from) ?? ['ms', 1];
+  const value = ms / size;
+  return `${value.toLocaleString(undefined, { maximumSignificantDigits: value < 100 ? 2 : 3 })} ${unit}`;
 }
 
 /** Indents the text if it is JSON. */
@@ -165,7 +208,7 @@ export function Text({ text, label }: { readonly text: string; readonly label: s
       <section aria-label={label} tabIndex={0}>
         <pre>{text}</pre>
       </section>
-      <Action act={() => navigator.clipboard.writeText(text)}>Copy</Action>
+      {isSecureContext && <Action act={() => navigator.clipboard.writeText(text)}>Copy</Action>}
     </div>
   );
 }
@@ -199,9 +242,10 @@ interface FieldProps {
   readonly onValue: (value: string) => void;
   readonly type?: 'text' | 'search' | 'number' | 'datetime-local';
   readonly list?: readonly string[];
+  readonly placeholder?: string;
 }
 
-export function Field({ label, value, onValue, type = 'text', list }: FieldProps): JSX.Element {
+export function Field({ label, value, onValue, type = 'text', list, placeholder }: FieldProps): JSX.Element {
   const id = useId();
   const options = list?.map((one) => <option key={one}>{one}</option>);
   // The types of attributes differ by kind, and these are the same for all four.
@@ -210,7 +254,13 @@ export function Field({ label, value, onValue, type = 'text', list }: FieldProps
     <label for={id}>
       <span>{label}</span>
       {options === undefined ? (
-        <input {...kind} id={id} value={value} onInput={({ currentTarget }) => onValue(currentTarget.value)} />
+        <input
+          {...kind}
+          id={id}
+          value={value}
+          placeholder={placeholder}
+          onInput={({ currentTarget }) => onValue(currentTarget.value)}
+        />
       ) : (
         <select id={id} value={value} onChange={({ currentTarget }) => onValue(currentTarget.value)}>
           {options}
@@ -220,7 +270,7 @@ export function Field({ label, value, onValue, type = 'text', list }: FieldProps
   );
 }
 
-export function TextArea({ label, value, onValue }: Omit<FieldProps, 'type' | 'list'>): JSX.Element {
+export function TextArea({ label, value, onValue, placeholder }: Omit<FieldProps, 'type' | 'list'>): JSX.Element {
   return (
     <label class="wide">
       <span>{label}</span>
@@ -228,6 +278,7 @@ export function TextArea({ label, value, onValue }: Omit<FieldProps, 'type' | 'l
         value={value}
         rows={Math.min(24, Math.max(4, value.split('\n').length + 1))}
         spellcheck={false}
+        placeholder={placeholder}
         onInput={({ currentTarget }) => onValue(currentTarget.value)}
       />
     </label>

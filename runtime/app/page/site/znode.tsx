@@ -3,20 +3,9 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { type Acl, ApiError, ask, type Mark, type Stat, type Znode } from './api.js';
+import { useAnswer } from './requests.js';
 import { go, linkTo } from './route.js';
-import {
-  Action,
-  bytesText,
-  Dialog,
-  Field,
-  Problem,
-  pretty,
-  Table,
-  Text,
-  TextArea,
-  useAnswer,
-  When,
-} from './widgets.js';
+import { Action, bytesText, Dialog, Field, Problem, pretty, Table, Text, TextArea, When } from './widgets.js';
 
 export function childOf(path: string, name: string): string {
   return path === '/' ? `/${name}` : `${path}/${name}`;

@@ -47,6 +47,15 @@ access('requests from other sites are refused, with and without a password', () 
   assert.is(outcome({ headers: { 'sec-fetch-site': 'same-origin', origin: 'http://localhost:8088' } }, OPEN), null);
 });
 
+access('behind a proxy that replaces the host, the own requests of the page are admitted, and no others', () => {
+  const own = { 'x-requested-with': 'threadkeeper', origin: 'https://tools.example' };
+  const authorization = basic('ann:pass:word');
+  assert.is(outcome({ headers: { ...own, authorization } }, LOCKED), 'ann');
+  assert.is(outcome({ headers: { ...own, authorization, 'sec-fetch-site': 'cross-site' } }, LOCKED), 403);
+  assert.is(outcome({ headers: { ...own, origin: 'http://localhost:9999' } }, OPEN), null);
+  assert.is(outcome({ headers: own }, OPEN), 421, 'a public name needs a password');
+});
+
 access('a change needs a content type that a form of another site cannot send', () => {
   const change = (type: string) => outcome({ method: 'POST', headers: { 'content-type': type } }, OPEN);
   assert.is(change('application/json'), null);

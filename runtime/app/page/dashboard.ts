@@ -1,0 +1,108 @@
+/** The requests that only the page's port has, because they need its history: the dashboard, and the data of the charts. */
+
+import { outputsOf, sideOutputsOf } from '../../../core/events/plan/config-shape.ts';
+import { stateTopicOf } from '../../../core/events/state/state-log.ts';
+import { optional, text } from '../../../core/kit/fields.ts';
+import { type AdminRequestGroup, answered } from '../../ensemble/admin/admin-requests.ts';
+import type { PipelineConfig } from '../../events/pipeline/config/pipeline-config.ts';
+import type { PipelineStatus, TopicStatus } from '../../events/pipeline/pipeline-status.ts';
+import { monotonicMs, wallMs } from '../../kit/clock.ts';
+import { outlineOf, type PipelineOutline } from '../requests/process-requests.ts';
+import type { Runtime, RuntimeStatus } from '../runtime.ts';
+import type { FlowSeries } from './flow-history.ts';
+import type { FlowSampler } from './flow-sampler.ts';
+import { type Finding, findingsOfPipeline, findingsOfProcess, RECENT_SAMPLES } from './health.ts';
+
+export interface PipelineCard extends PipelineStatus {
+  readonly outline: PipelineOutline;
+  /** The topics that its configuration names as outputs, and those that it has emitted to since the start. */
+  readonly outputs: readonly string[];
+  readonly hasState: boolean;
+  /** Null: unknown, or it has neither a handler nor operators. */
+  readonly lag: number | null;
+  /** Events handled per second in the last ten seconds; null: there is no sample. */
+  readonly rate: number | null;
+  /** Dead letters that were neither redriven nor discarded, up to 1,000. */
+  readonly letters: number;
+  readonly findings: readonly Finding[];
+}
+
+export interface Dashboard {
+  readonly timeMs: number;
+  readonly pipelines: readonly PipelineCard[];
+  readonly topics: readonly TopicStatus[];
+  /** Those that concern no single pipeline. */
+  readonly findings: readonly Finding[];
+  readonly damaged: NonNullable<RuntimeStatus['damaged']>;
+  /** Null with an external ensemble. */
+  readonly replicas: { readonly serving: number; readonly total: number } | null;
+  /** How many processes share the pipelines. Counts are those of this one. */
+  readonly processes: number;
+}
+
+export interface History extends FlowSeries {
+  readonly timeMs: number;
+}
+
+export function dashboardRequests(sampler: FlowSampler): AdminRequestGroup<Runtime> {
+  return {
+    dashboard: answered({}, (_, { host }) => dashboardOf(host, sampler)),
+    'pipelines.history': answered(
+      { pipeline: optional(text()) },
+      ({ pipeline }): History => ({ timeMs: wallMs(), ...sampler.history.series(pipeline, monotonicMs()) }),
+    ),
+  };
+}
+
+async function dashboardOf(host: Runtime, sampler: FlowSampler): Promise<Dashboard> {
+  const lags = await sampler.lags(host);
+  const status = await host.status();
+  const { pipelines, topics } = status.pipelines;
+  const configs = new Map(pipelines.length === 0 ? [] : host.pipelines.config.pipelines.map((one) => [one.name, one]));
+  const cards = pipelines.flatMap((flow) => {
+    const config = configs.get(flow.name);
+    if (config === undefined) return []; // a reload adds or removes it
+    const recent = sampler.history.series(flow.name, monotonicMs(), RECENT_SAMPLES);
+    return cardOf(host, { flow, config, recent, lag: lags.get(flow.name) ?? null, status });
+  });
+  const serving = status.replicas.filter(({ role }) => role.active).length;
+  return {
+    timeMs: wallMs(),
+    pipelines: cards,
+    topics,
+    findings: findingsOfProcess(status),
+    damaged: status.damaged ?? [],
+    replicas: status.connection === undefined ? { serving, total: host.state.replicas.length } : null,
+    processes: Math.max(1, status.processes?.length ?? 0),
+  };
+}
+
+interface CardParts {
+  readonly flow: PipelineStatus;
+  readonly config: PipelineConfig;
+  readonly recent: FlowSeries;
+  readonly lag: number | null;
+  readonly status: RuntimeStatus;
+}
+
+function cardOf({ pipelines }: Runtime, { flow, config, recent, lag, status }: CardParts): PipelineCard {
+  const { name } = flow;
+  const dead = pipelines.deadLetters(name);
+  const letters = dead.length;
+  const lastCause = dead.at(-1)?.cause ?? null;
+  const [retry] = flow.retrying === 0 ? [] : pipelines.unfinished(name, { kind: 'retrying', limit: 1 });
+  const configured = [...outputsOf(config), ...sideOutputsOf(config), config.handling.deadLetter ?? []].flat();
+  const outputs = new Set([...configured.map(({ topic }) => topic), ...pipelines.emittedTo(name)]);
+  outputs.delete(stateTopicOf(name));
+  const rates = recent.handled.slice(-2).filter((rate) => rate !== null);
+  return {
+    ...flow,
+    outline: outlineOf(config),
+    outputs: [...outputs].sort(),
+    hasState: pipelines.hasState(name),
+    lag,
+    rate: rates.length === 0 ? null : rates.reduce((sum, rate) => sum + rate) / rates.length,
+    letters,
+    findings: findingsOfPipeline({ ...flow, letters, lastCause, failure: retry?.failure ?? null, recent }, status),
+  };
+}

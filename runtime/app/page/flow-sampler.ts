@@ -1,0 +1,82 @@
+/**
+ * Samples the pipelines for their history, from the start of the page's server to its close.
+ *
+ * A lag may need a broker that is away, which is when you need the page most. So each pipeline has at most one request for it under
+ * way, and a lag that does not come in time is unknown.
+ */
+
+import { setTimeout as pause } from 'node:timers/promises';
+import { isReader } from '../../../core/events/plan/config-shape.ts';
+import type { ReadBudget } from '../../events/topics/event-count.ts';
+import { monotonicMs } from '../../kit/clock.ts';
+import type { Runtime } from '../runtime.ts';
+import { FlowHistory, SAMPLE_MS } from './flow-history.ts';
+
+const LAG_WITHIN_MS = 1500;
+/** Read from the log to tell events from other offsets in backlogs, for all pipelines together. */
+const COUNT_BYTES = 4 << 20;
+
+export class FlowSampler {
+  readonly history = new FlowHistory();
+  readonly #asking = new Map<string, Promise<number | null>>();
+  readonly #closing = new AbortController();
+
+  /** Resolves on close. */
+  async run(host: Runtime): Promise<void> {
+    const { signal } = this.#closing;
+    while (!signal.aborted) {
+      const lags = await this.lags(host);
+      const readers =
+        pipelinesOf(host)
+          ?.status()
+          .pipelines.filter(({ slots }) => slots > 0) ?? [];
+      const flows = readers.map((flow) => ({ ...flow, lag: lags.get(flow.name) ?? null }));
+      this.history.add(flows, monotonicMs());
+      await pause(SAMPLE_MS, undefined, { signal, ref: false }).catch(() => undefined); // closed
+    }
+  }
+
+  /** The events that each pipeline with a handler or operators has not finished. A pipeline is missing if that is unknown. */
+  async lags(host: Runtime): Promise<ReadonlyMap<string, number>> {
+    const lags = new Map<string, number>();
+    const budget = { bytes: COUNT_BYTES };
+    const readers = pipelinesOf(host)?.config.pipelines.filter(isReader) ?? [];
+    const asked = readers.map(async ({ name, topic }) => {
+      const asking = this.#asking.get(name) ?? lagOf(host, { name, topic }, budget);
+      this.#asking.set(name, asking);
+      const lag = await asking;
+      this.#asking.delete(name);
+      if (lag !== null) lags.set(name, lag);
+    });
+    await Promise.race([Promise.all(asked), pause(LAG_WITHIN_MS, undefined, { ref: false })]);
+    return lags;
+  }
+
+  close(): void {
+    this.#closing.abort();
+  }
+}
+
+/** Null while they start, which a full disk or an external ensemble can delay. */
+function pipelinesOf(host: Runtime): Runtime['pipelines'] | null {
+  try {
+    return host.pipelines;
+  } catch {
+    return null;
+  }
+}
+
+/** Null also if the pipeline or its topic is removed meanwhile. */
+async function lagOf(
+  host: Runtime,
+  { name, topic }: { readonly name: string; readonly topic: string },
+  budget: ReadBudget,
+): Promise<number | null> {
+  try {
+    const lag = await host.pipelines.lag(name);
+    if (lag === null || lag === 0 || !host.isInEventLog(topic)) return lag;
+    return Math.max(0, lag - (await (await host.eventLog()).unreadGaps({ group: name, topic }, budget)));
+  } catch {
+    return null;
+  }
+}

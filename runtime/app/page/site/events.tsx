@@ -1,0 +1,207 @@
+/** The events of a topic as a table, newest first, with a search and the details of one event. */
+
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import type { ShownBytes } from '#core/events/envelope/shown-record.js';
+import { type Feed, type Row, useFeed } from './event-feed.js';
+import { useSettled } from './requests.js';
+import type { Route } from './route.js';
+import { Badge, countText, Dialog, Excerpt, Facts, Field, Problem, Table, Text, When } from './widgets.js';
+
+const FIELDS = { all: 'Everything', id: 'ID (exact)', type: 'Type', key: 'Key (exact)', content: 'Content' };
+const STARTS = ['Newest', 'Time', 'Offset'];
+const VALUE_KINDS = { text: 'text', bytes: 'bytes, base64', tombstone: 'tombstone', none: 'no value' } as const;
+
+interface EventsProps {
+  readonly topic: string;
+  /** Null: the topic is not in the event log. */
+  readonly partitions: number | null;
+  /** The initial search: `search`, `field`, `partition` and `offset`. */
+  readonly params: Route['params'];
+  /** Grows when the user publishes. */
+  readonly published: number;
+}
+
+export function Events({ topic, partitions, params, published }: EventsProps): JSX.Element {
+  const isLogged = partitions !== null;
+  const [form, setForm] = useState({
+    text: params.search ?? '',
+    field: Object.entries(FIELDS).find(([name]) => name === params.field)?.[1] ?? FIELDS.all,
+    partition: (isLogged ? params.partition : undefined) ?? 'All',
+    start: isLogged && params.offset !== undefined ? 'Offset' : 'Newest',
+    offset: params.offset ?? '',
+    time: '',
+  });
+  const [isLive, setLive] = useState(!isLogged);
+  const [turn, setTurn] = useState(0);
+  const bind = (name: keyof typeof form) => ({
+    value: form[name],
+    onValue: (value: string) => setForm((last) => ({ ...last, [name]: value })),
+  });
+  const query = {
+    topic,
+    text: useSettled(form.text) || null,
+    field: Object.entries(FIELDS).find(([, label]) => label === form.field)?.[0],
+    partition: form.partition === 'All' ? null : Number(form.partition),
+  };
+  const before = isLogged ? beforeOf(form) : null;
+  const canFollow = before === null || before === 'end';
+  const feed = useFeed({ query, before, isLive: isLive && canFollow, turn: isLogged ? turn + published : 0 });
+  return (
+    <>
+      <div class="form toolbar">
+        <Field label="Search" type="search" placeholder="ID, type, key or content" {...bind('text')} />
+        <Field label="In" list={Object.values(FIELDS)} {...bind('field')} />
+        {isLogged && partitions > 1 && (
+          <Field
+            label="Partition"
+            list={['All', ...Array.from({ length: partitions }, (_, at) => `${at}`)]}
+            {...bind('partition')}
+          />
+        )}
+        {isLogged && <Field label="Start at" list={STARTS} {...bind('start')} />}
+        {form.start === 'Offset' && <Field label="Offset" type="number" {...bind('offset')} />}
+        {form.start === 'Time' && <Field label="Time" type="datetime-local" {...bind('time')} />}
+        <button type="button" aria-pressed={isLive && canFollow} disabled={!canFollow} onClick={() => setLive(!isLive)}>
+          Live
+        </button>
+        {isLogged && (
+          <button type="button" onClick={() => setTurn(turn + 1)}>
+            Refresh
+          </button>
+        )}
+        <button type="button" disabled={feed.rows.length === 0} onClick={() => download(topic, feed.rows)}>
+          Download
+        </button>
+      </div>
+      {feed.problems.slice(0, 5).map((problem) => (
+        <Problem key={problem} text={problem} />
+      ))}
+      <EventTable
+        topic={topic}
+        isLogged={isLogged}
+        rows={feed.rows}
+        empty={emptyText(feed, { isLive, isSearch: query.text !== null })}
+      />
+      <p class="actions">
+        <span class="quiet">
+          {countText(feed.rows.length, 'event')} shown
+          {isLogged && query.text !== null && `, ${feed.examined.toLocaleString()} searched`}
+        </span>
+        {feed.next !== null && !(isLive && canFollow) && (
+          <button type="button" disabled={feed.isBusy} onClick={feed.older}>
+            {query.text === null ? 'Load older events' : 'Search older events'}
+          </button>
+        )}
+      </p>
+    </>
+  );
+}
+
+/** The table starts at the offset or minute that the user chose, and includes it. */
+function beforeOf({ start, offset, time }: Readonly<Record<'start' | 'offset' | 'time', string>>): unknown {
+  if (start === 'Offset' && offset !== '') return { offset: Math.max(0, Math.floor(Number(offset)) + 1) };
+  if (start === 'Time' && time !== '') return { timeMs: Math.max(0, new Date(time).getTime() + 60_000) };
+  return 'end';
+}
+
+function emptyText({ isBusy, next }: Feed, { isLive, isSearch }: { isLive: boolean; isSearch: boolean }): string {
+  if (isBusy) return isSearch ? 'Searching…' : 'Loading…';
+  if (isLive) return 'Waiting for new events…';
+  return !isSearch ? 'No events.' : next === null ? 'No event matches.' : 'No match so far.';
+}
+
+interface EventTableProps {
+  readonly topic: string;
+  readonly isLogged: boolean;
+  readonly rows: readonly Row[];
+  readonly empty: string;
+}
+
+function EventTable({ topic, isLogged, rows, empty }: EventTableProps): JSX.Element {
+  const [opened, setOpened] = useState<Row | null>(null);
+  return (
+    <div class="events-table">
+      <Table
+        caption={`Events of ${topic}`}
+        heads={['Time', ...(isLogged ? ['Partition', 'Offset'] : []), 'ID', 'Type', 'Key', 'Data']}
+        numbers={isLogged ? [1, 2] : []}
+        empty={empty}
+        {...(isLogged ? { keys: rows.map(({ partition, offset }) => `${partition}/${offset}`) } : {})}
+        rows={rows.map((row) => [
+          <When key="time" ms={timeOf(row)} />,
+          ...(isLogged ? [row.partition, row.offset?.toLocaleString()] : []),
+          <button key="id" type="button" class="link" onClick={() => setOpened(row)}>
+            {String(row.event.id)}
+          </button>,
+          String(row.event.type),
+          keyOf(row),
+          <Data key="data" row={row} />,
+        ])}
+      />
+      {opened !== null && (
+        <Dialog title={String(opened.event.type)} onClose={() => setOpened(null)}>
+          <Details row={opened} />
+        </Dialog>
+      )}
+    </div>
+  );
+}
+
+function Data({ row: { event, record } }: { readonly row: Row }): JSX.Element {
+  // A value with a schema is stored as bytes, and arrives decoded.
+  const kind = record?.value === 'bytes' && event.data !== undefined ? 'json' : (record?.value ?? 'json');
+  return (
+    <span class="data">
+      {kind !== 'json' && <Badge tone="quiet">{VALUE_KINDS[kind]}</Badge>}{' '}
+      <Excerpt value={event.data_base64 ?? event.data} />
+    </span>
+  );
+}
+
+function Details({ row }: { readonly row: Row }): JSX.Element {
+  const { partition, offset, event, record } = row;
+  return (
+    <>
+      <Facts
+        facts={[
+          ['Time', <When key="time" ms={timeOf(row)} />],
+          ['Key', keyOf(row) ?? '–'],
+          ['Partition and offset', offset === undefined ? '–' : `${partition} / ${offset}`],
+        ]}
+      />
+      <h3>Event</h3>
+      <Text label="Event" text={JSON.stringify(event, null, 2)} />
+      {record !== undefined && <h3>Headers</h3>}
+      {record !== undefined && (
+        <Table
+          caption="Headers"
+          heads={['Name', 'Value']}
+          empty="No headers."
+          rows={record.headers.map(([name, value]) => [name, textOf(value) ?? 'null'])}
+        />
+      )}
+    </>
+  );
+}
+
+function timeOf({ timeMs, event }: Row): number | null {
+  const ms = timeMs ?? Date.parse(String(event.time));
+  return ms > 0 ? ms : null;
+}
+
+function keyOf({ record, event: { partitionkey } }: Row): string | null {
+  return textOf(record?.key ?? null) ?? (typeof partitionkey === 'string' ? partitionkey : null);
+}
+
+function textOf(bytes: ShownBytes): string | null {
+  return bytes === null || typeof bytes === 'string' ? bytes : `base64:${bytes.base64}`;
+}
+
+/** Oldest first, so that publishing the file again keeps the order. */
+function download(topic: string, rows: readonly Row[]): void {
+  const lines = rows.toReversed().map(({ event }) => `${JSON.stringify(event)}\n`);
+  const href = URL.createObjectURL(new Blob(lines, { type: 'application/x-ndjson' }));
+  Object.assign(document.createElement('a'), { href, download: `${topic}.ndjson` }).click();
+  setTimeout(() => URL.revokeObjectURL(href), 60_000);
+}

@@ -1,0 +1,34 @@
+/** Line icons on a grid of 16 × 16. They only decorate: a text is always next to them. */
+
+import type { JSX } from 'preact';
+
+const PATHS = {
+  brand: 'M3.5 2h9M3.5 14h9M5 2v12M11 2v12M5 6.5l6-2M5 9l6-2M5 11.5l6-2',
+  pipelines: 'M1.5 6h4v4h-4zM10.5 2h4v4h-4zM10.5 10h4v4h-4zM5.5 8H8M10.5 4H8v8h2.5',
+  topics: 'M1.5 4.5h13v7h-13zM5 4.5v7M8 4.5v7M11 4.5v7',
+  groups:
+    'M6 7.5a2.5 2.5 0 1 0 0-5a2.5 2.5 0 0 0 0 5M1.5 13.5a4.5 3.5 0 0 1 9 0M11 3a2.4 2.4 0 0 1 0 4.2M12.5 10.3a3.5 3.5 0 0 1 2 3.2',
+  letters: 'M1.5 3.5h13v9h-13zM1.5 4.5L8 9l6.5-4.5',
+  schemas: 'M6 2.5c-3 0 0 5.5-3.5 5.5C6 8 3 13.5 6 13.5M10 2.5c3 0 0 5.5 3.5 5.5C10 8 13 13.5 10 13.5',
+  schedules: 'M8 14a6 6 0 1 0 0-12a6 6 0 0 0 0 12M8 4.5V8l2.5 1.5',
+  tree: 'M2 2h6v3H2zM4 5v7.5h4M4 8.5h4M8 8.5h6M8 12.5h6',
+  sessions: 'M2 5h12l-3-3M14 11H2l3 3',
+  replicas: 'M2 2.5h12V7H2zM2 9h12v4.5H2zM4.5 4.75H5M4.5 11.25H5',
+  config: 'M2 4h12M2 8h12M2 12h12M5 2.5v3M11 6.5v3M7 10.5v3',
+  log: 'M2.5 3.5h11M2.5 6.5h8M2.5 9.5h11M2.5 12.5h6',
+  generator: 'M9 1.5L3 9h4.5L7 14.5L13 7H8.5z',
+  good: 'M8 14.5a6.5 6.5 0 1 0 0-13a6.5 6.5 0 0 0 0 13M5.2 8.2l2 2l3.6-4.2',
+  warn: 'M8 2l6.5 11.5h-13zM8 6.5v3M8 11.5v.1',
+  bad: 'M8 14.5a6.5 6.5 0 1 0 0-13a6.5 6.5 0 0 0 0 13M8 4.5v4M8 11v.1',
+  quiet: 'M8 14.5a6.5 6.5 0 1 0 0-13a6.5 6.5 0 0 0 0 13M5.5 8h5',
+} as const;
+
+export type IconName = keyof typeof PATHS;
+
+export function Icon({ name }: { readonly name: IconName }): JSX.Element {
+  return (
+    <svg class="icon" viewBox="0 0 16 16" aria-hidden="true">
+      <path d={PATHS[name]} />
+    </svg>
+  );
+}

@@ -1,0 +1,154 @@
+/** One pipeline: its health, its counts, its last hour, and tabs with its events, state and timers. */
+
+import type { JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import type { Dashboard, PipelineCard } from '#runtime/app/page/dashboard.js';
+import { ask } from './api.js';
+import { HistoryCharts } from './chart.js';
+import { shortName } from './graph.js';
+import { Findings, HealthBadge, isReader } from './health.js';
+import { Letters } from './letters.js';
+import type { ViewProps } from './main.js';
+import { Keys, Parked, Unfinished } from './pipeline-lists.js';
+import { linkTo } from './route.js';
+import { Action, countText, durationText, Heading, Problem, rateText } from './widgets.js';
+
+const PARENT = { title: 'Pipelines', href: linkTo('pipelines') };
+/** The process keeps this many dead letters in memory, and counts no further. */
+const LETTERS_MAX = 1000;
+
+export function PipelineView({
+  dashboard,
+  refresh,
+  params,
+}: ViewProps & { readonly dashboard: Dashboard }): JSX.Element {
+  const pipeline = dashboard.pipelines.find(({ name }) => name === params.name);
+  if (pipeline === undefined) {
+    return (
+      <>
+        <Heading title={params.name ?? ''} parent={PARENT} />
+        <Problem text="There is no pipeline with this name." />
+      </>
+    );
+  }
+  const { name, state } = pipeline;
+  const findings = [...dashboard.findings, ...pipeline.findings];
+  const toggle = () =>
+    ask(state === 'running' ? 'pipelines.pause' : 'pipelines.resume', { pipeline: name }).then(refresh);
+  return (
+    <>
+      <Heading title={name} parent={PARENT} badge={<HealthBadge pipeline={pipeline} />}>
+        <Action act={toggle}>{state === 'running' ? 'Pause' : 'Resume'}</Action>
+      </Heading>
+      <Steps pipeline={pipeline} />
+      {findings.length > 0 && (
+        <div class="card summary">
+          <Findings findings={findings} />
+        </div>
+      )}
+      <Tiles pipeline={pipeline} />
+      {isReader(pipeline) && <HistoryCharts pipeline={name} />}
+      <Tabs pipeline={pipeline} params={params} />
+    </>
+  );
+}
+
+export function lettersText({ letters }: PipelineCard): string {
+  return `${letters.toLocaleString()}${letters >= LETTERS_MAX ? '+' : ''}`;
+}
+
+function Steps({ pipeline: { outline, outputs } }: { readonly pipeline: PipelineCard }): JSX.Element {
+  const { generator, topic, operators, handler } = outline;
+  const link = (name: string) => <a href={linkTo('topics', { topic: name })}>{name}</a>;
+  return (
+    <ol class="steps" aria-label="Steps">
+      {generator !== null && <li>generator {shortName(generator)}</li>}
+      <li>topic {link(topic)}</li>
+      {operators.map((operator, index) => (
+        <li key={index}>{shortName(operator)}</li>
+      ))}
+      {handler !== null && <li>handler {shortName(handler)}</li>}
+      {outputs.length > 0 && (
+        <li>
+          {outputs.length === 1 ? 'topic' : 'topics'} {outputs.map((name, index) => [index > 0 && ', ', link(name)])}
+        </li>
+      )}
+    </ol>
+  );
+}
+
+type Tile = readonly [name: string, value: string, note: string];
+
+function Tiles({ pipeline }: { readonly pipeline: PipelineCard }): JSX.Element {
+  const { outline, generated, dropped, skipped, expired, discarded = {} } = pipeline;
+  const lost = Object.entries({ dropped, skipped, expired, ...discarded }).filter(([, count]) => count > 0);
+  const tiles: Tile[] = isReader(pipeline) ? handlerTiles(pipeline) : [];
+  if (outline.generator !== null) tiles.unshift(['Generated', generated.toLocaleString(), 'since the start']);
+  if (lost.length > 0) {
+    const causes = lost.map(([cause, count]) => `${count.toLocaleString()} ${cause}`).join(', ');
+    tiles.push(['Discarded', lost.reduce((sum, [, count]) => sum + count, 0).toLocaleString(), causes]);
+  }
+  return (
+    <dl class="tiles">
+      {tiles.map(([name, value, note]) => (
+        <div key={name} class="card">
+          <dt>{name}</dt>
+          <dd>
+            {value} <small>{note}</small>
+          </dd>
+        </div>
+      ))}
+    </dl>
+  );
+}
+
+function handlerTiles(pipeline: PipelineCard): Tile[] {
+  const { handled, rate, lag, oldestMs, running, slots, retried, deadLetters, skipped, handlerMs, calls } = pipeline;
+  return [
+    ['Handled', handled.toLocaleString(), `${rateText(rate)} per second`],
+    ['Waiting', lag?.toLocaleString() ?? '–', oldestMs === null ? 'events' : `oldest ${durationText(oldestMs)}`],
+    ['Running', running.toLocaleString(), `of ${countText(slots, 'slot')}`],
+    ['Failed attempts', (retried + deadLetters + skipped).toLocaleString(), `${retried.toLocaleString()} retried`],
+    ['Per call', durationText(handlerMs), countText(calls, 'call')],
+  ];
+}
+
+function Tabs({
+  pipeline,
+  params,
+}: {
+  readonly pipeline: PipelineCard;
+  readonly params: ViewProps['params'];
+}): JSX.Element {
+  const { name, running, retrying, delayed, parked, hasState, findings } = pipeline;
+  const tabs = [
+    ...(isReader(pipeline) ? Object.entries({ running, retrying, delayed }) : []),
+    ...(parked > 0 || params.tab === 'parked' ? Object.entries({ parked }) : []),
+    ['failed', lettersText(pipeline)] as const,
+    ...(hasState ? Object.entries({ state: pipeline.keys }) : []),
+  ];
+  // Chosen once: the list must not change under the reader when the health does.
+  const [initial] = useState(findings[0]?.tab ?? (hasState ? 'state' : null));
+  const wanted = params.tab ?? initial;
+  const [tab = 'failed'] = tabs.find(([one]) => one === wanted) ?? tabs[0] ?? [];
+  return (
+    <>
+      <ul class="tabs" aria-label="Lists">
+        {tabs.map(([one, count]) => (
+          <li key={one}>
+            <a href={linkTo('pipelines', { name, tab: one })} aria-current={one === tab ? 'true' : undefined}>
+              {one === 'state' ? 'State and timers' : one.charAt(0).toUpperCase() + one.slice(1)}{' '}
+              <span>{count.toLocaleString()}</span>
+            </a>
+          </li>
+        ))}
+      </ul>
+      {(tab === 'running' || tab === 'retrying' || tab === 'delayed') && (
+        <Unfinished key={tab} pipeline={pipeline} kind={tab} />
+      )}
+      {tab === 'parked' && <Parked pipeline={name} />}
+      {tab === 'failed' && <Letters pipeline={name} />}
+      {tab === 'state' && <Keys key={params.key} pipeline={pipeline} initial={params.key ?? ''} />}
+    </>
+  );
+}

@@ -1,0 +1,77 @@
+import {
+  findingsOfPipeline,
+  findingsOfProcess,
+  type PipelineFacts,
+  RECENT_SAMPLES,
+} from '../../../../../runtime/app/page/health.ts';
+import type { RuntimeStatus } from '../../../../../runtime/app/runtime.ts';
+import { assert, suite } from '../../../../support/suite.ts';
+
+const health = suite('page/health');
+
+const STATUS: RuntimeStatus = { replicas: [], pipelines: { pipelines: [], topics: [] }, plugins: [] };
+const WELL = {
+  ...{ name: 'billing', topic: 'orders', state: 'running', generator: 'no generator', stall: null, failure: null },
+  ...{
+    parked: 0,
+    parkedKeys: 0,
+    stoppedPartitions: [],
+    retrying: 0,
+    letters: 0,
+    lastCause: null,
+    recent: { handled: [], waiting: [] },
+  },
+} as unknown as PipelineFacts;
+
+function labels(facts: Partial<PipelineFacts>, status: Partial<RuntimeStatus> = {}): string {
+  const findings = findingsOfPipeline({ ...WELL, ...facts }, { ...STATUS, ...status });
+  return findings.map(({ level, label }) => `${level} ${label}`).join(', ');
+}
+
+function minute(rate: number, waitingAt: (sample: number) => number): PipelineFacts['recent'] {
+  const samples = Array.from({ length: RECENT_SAMPLES }, (_, at) => at);
+  return { handled: samples.map(() => rate), waiting: samples.map(waitingAt) };
+}
+
+health('whatever holds events up is a finding, the worst first', () => {
+  assert.is(labels({}), '');
+  assert.is(
+    labels({
+      state: 'paused',
+      stoppedPartitions: [1],
+      letters: 2,
+      lastCause: { plugin: 'p', hook: 'h', message: 'm' },
+    }),
+    'bad Blocked, warn Paused, warn Dead letters',
+  );
+  assert.is(labels({ parked: 3, parkedKeys: 1 }), 'warn Parked');
+  assert.is(labels({ generator: 'failing', generatorProblem: 'no file' }), 'bad Generator failing');
+  const damaged = [{ topic: 'orders', partition: 0, stoppedFor: 'unreadable', losses: [] }];
+  assert.is(labels({}, { damaged }), 'bad Partition stopped');
+  assert.is(labels({ topic: 'other' }, { damaged }), '');
+});
+
+health('retries are a finding only while nothing succeeds', () => {
+  assert.is(labels({ retrying: 2, recent: minute(0, () => 2) }), 'warn Retrying');
+  assert.is(labels({ retrying: 2, recent: minute(5, () => 2) }), '');
+});
+
+health('a pipeline falls behind if its backlog keeps growing and is more than a moment of work', () => {
+  assert.is(labels({ recent: minute(10, (at) => 100 * at) }), 'warn Falling behind');
+  assert.is(labels({ recent: minute(1000, (at) => 100 * at) }), '');
+  assert.is(labels({ recent: minute(10, (at) => 10_000 - at) }), '');
+});
+
+health('a process without a quorum or a connection says so', () => {
+  assert.is(findingsOfProcess(STATUS)[0]?.label, 'No quorum');
+  const connection = {
+    connectString: 'zk:2181',
+    state: 'lost',
+    server: null,
+    failures: { 'zk:2181': 'refused' },
+  } as const;
+  assert.match(findingsOfProcess({ ...STATUS, connection })[0]?.detail ?? '', 'zk:2181: refused');
+  assert.equal(findingsOfProcess({ ...STATUS, connection: { ...connection, server: 'zk:2181' } }), []);
+});
+
+health.run();
