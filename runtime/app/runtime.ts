@@ -456,12 +456,13 @@ export class Runtime {
     await (isPlain || begin.pipelines === false ? this.#own.claimExisting() : this.#own.claim());
     await seed(loaded.config.znodes);
     const znodes = clientZnodes(() => this.client());
+    // Before `ready`: after it, clients may use up the file descriptors.
+    const live = begin.pipelines === false ? null : await import('./live-config/live-config.ts');
     const pipelines = await this.#startPipelines(loaded, begin, znodes);
-    if (begin.pipelines === false) return;
+    if (live === null) return;
     const { flags = {}, env, cwd } = begin;
     const processes = this.#processes;
-    const { openLiveConfig } = await import('./live-config/live-config.ts');
-    const liveConfig = await openLiveConfig({
+    const liveConfig = await live.openLiveConfig({
       pipelines,
       znodes,
       own: this.#own,

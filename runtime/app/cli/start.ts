@@ -39,7 +39,10 @@ export async function runStart(options: StartOptions, threads: StandbyThreads | 
       else unreported = ready;
     },
     onRunning: async (config, ports) => {
-      if (unreported !== null) await printReady({ ...unreported, ...ports, ms: monotonicMs() }, config);
+      if (unreported === null) return;
+      // Once the process is ready, its clients may use up the file descriptors.
+      await loadForCommands();
+      await printReady({ ...unreported, ...ports, ms: monotonicMs() }, config);
     },
   });
   try {
@@ -48,8 +51,8 @@ export async function runStart(options: StartOptions, threads: StandbyThreads | 
       Promise.race([begun.then(() => true), stopped.then(() => false)]),
       pipelines && import('../../events/pipeline/plugins/stray-rejections.ts').then((strays) => strays.declareNoHost()),
     ]);
-    const { startReloads } = await loadForCommands();
-    const reloads = hasBegun ? startReloads(() => runtime.liveConfig, { isDue: hangUp.handOver(), watches }) : null;
+    const loaded = await loadForCommands().catch(reportUnloaded);
+    const reloads = hasBegun ? loaded?.startReloads(() => runtime.liveConfig, { isDue: hangUp.handOver(), watches }) : null;
     await stopped;
     await reloads?.close();
     const code = (await runtime.stop()) ? ExitCode.ok : ExitCode.failure;
@@ -76,6 +79,12 @@ async function loadForCommands(): Promise<typeof import('./reloads.ts')> {
     import('../requests/table.ts'),
   ]);
   return reloads;
+}
+
+/** The process already serves its clients, so it continues, and a signal still stops it cleanly. */
+function reportUnloaded(error: unknown): null {
+  log('error', `commands such as status and reloads may fail until you restart the process: ${describeError(error)}`);
+  return null;
 }
 
 async function printReady(ready: Ready, config: Config): Promise<void> {
