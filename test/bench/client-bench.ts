@@ -38,7 +38,7 @@ export async function clientBench(options: BenchOptions): Promise<void> {
   const text = [
     "## Our client against npm's node-zookeeper-client",
     showConditions(taken),
-    `- ${options.repeats} start(s) of three replicas in memory, in the process of the clients; ${options.seconds} s a row after ${options.warmup} s of warm-up; every client on the leader, 100-byte values; the watch latency is from the start of another session's write to the watch's call`,
+    `- ${options.repeats} starts of three replicas in memory, in the process of the clients; ${options.seconds} s for each row after ${options.warmup} s of warm-up; every client on the leader, 100-byte values; the watch latency is from the start of another session's write to the watch's call`,
     table(samples),
   ].join('\n\n');
   process.stdout.write(`${text}\n`);

@@ -1,4 +1,4 @@
-/** Turns the samples of both sides into Markdown tables: figures with spread, ratio, target, and who used which core. */
+/** Turns the samples of both sides into Markdown tables: figures with their spread and ratio, and the CPU use. */
 
 import {
   foreignCoresKey,
@@ -26,13 +26,13 @@ export interface Names {
 
 export function comparisonTables(samples: Samples, names: Names, ceiling: Sample): string {
   return [
-    'Operations, thousands a second:',
+    'Operations, thousands per second:',
     comparison(THROUGHPUT, samples, names, 1000),
     'Latency, milliseconds:',
     comparison(LATENCY, samples, names, 1),
-    'Life of an ensemble:',
+    'Start, watches, failover and memory:',
     comparison(LIFE, samples, names, 1),
-    'CPU seconds used in a second of each row (others: everything else on the machine), and what the generator reaches against a server that only echoes:',
+    'Cores in use (others: everything else on the machine), and what the generator reaches against a server that only echoes:',
     coresTable(samples, names, ceiling),
   ].join('\n\n');
 }
@@ -43,10 +43,9 @@ function comparison(metrics: readonly Metric[], samples: Samples, names: Names, 
     const ours = spreadOf(valuesOf(samples.ours, metric.key));
     const theirs = spreadOf(valuesOf(samples.theirs, metric.key));
     const ratio = ours === undefined || theirs === undefined ? undefined : ours.median / theirs.median;
-    const title = metrics === LIFE ? `${metric.title}, ${metric.unit}` : metric.title;
-    return [title, showSpread(ours, divisor), showSpread(theirs, divisor), showRatio(ratio), showTarget(metric, ratio)];
+    return [metric.title, showSpread(ours, divisor), showSpread(theirs, divisor), showRatio(ratio)];
   });
-  return markdownTable([['', names.ours, names.theirs, 'ratio', 'target'], ...rows]);
+  return markdownTable([['', names.ours, names.theirs, 'ratio'], ...rows]);
 }
 
 function coresTable(samples: Samples, names: Names, ceiling: Sample): string {
@@ -73,16 +72,6 @@ function valuesOf(samples: readonly Sample[], key: string): readonly number[] {
 
 function showRatio(ratio: number | undefined): string {
   return ratio === undefined ? '–' : `${showNumber(ratio)}×`;
-}
-
-function showTarget({ target }: Metric, ratio: number | undefined): string {
-  if (target === undefined) return '';
-  const sign = target.direction === 'atLeast' ? '≥' : '≤';
-  const text = `${sign} ${target.least}× (${target.goal}×)`;
-  if (ratio === undefined) return text;
-  const reaches = (wanted: number) => (target.direction === 'atLeast' ? ratio >= wanted : ratio <= wanted);
-  if (reaches(target.goal)) return `${text} goal met`;
-  return `${text} ${reaches(target.least) ? 'met' : '**missed**'}`;
 }
 
 /**

@@ -21,7 +21,7 @@ export function conditions(directory: string): Conditions {
     command: `npm run bench -- ${process.argv.slice(2).join(' ')}`,
     commit: said('git', ['describe', '--always', '--dirty']),
     machine: `${cpus().length} × ${cpus()[0]?.model ?? 'unknown'}, ${Math.round(totalmem() / 2 ** 30)} GiB, ${type()} ${release()}`,
-    disk: said('findmnt', ['--noheadings', '--output', 'FSTYPE,OPTIONS', '--target', directory]),
+    disk: said('findmnt', ['--noheadings', '--output', 'FSTYPE', '--target', directory]),
     node: process.version,
     java: said('java', ['-version']).split('\n')[0] ?? 'none',
     loadBefore: loadavg()[0] ?? 0,
@@ -30,9 +30,8 @@ export function conditions(directory: string): Conditions {
 
 export function showConditions(taken: Conditions): string {
   return [
-    `- taken ${taken.date} UTC at commit ${taken.commit} by \`${taken.command}\`, load average before ${taken.loadBefore.toFixed(2)}`,
-    `- ${taken.machine}; data on ${taken.disk}`,
-    `- Node ${taken.node}; ${taken.java}`,
+    `- \`${taken.command}\` on ${taken.date} UTC at commit ${taken.commit}; load average before: ${taken.loadBefore.toFixed(2)}`,
+    `- ${taken.machine}, ${taken.disk}; Node.js ${taken.node}; ${taken.java}`,
   ].join('\n');
 }
 

@@ -58,7 +58,7 @@ interface Row {
 
 export async function eventsBench(options: BenchOptions): Promise<void> {
   const taken = conditions(options.directory);
-  const table = [['row', 'events/s', 'p50 ms', 'p99 ms', 'p99.9 ms', 'CPU µs an event']];
+  const table = [['row', 'events/s', 'p50 ms', 'p99 ms', 'p99.9 ms', 'CPU µs per event']];
   const all: Record<string, readonly EventsSample[]> = {};
   const alone = propagatorRows().map((row) => ({ name: row.name, run: () => measurePropagator(row, options) }));
   const piped = rows().map((row) => ({ name: row.name, run: () => measure(row, options) }));
@@ -66,7 +66,7 @@ export async function eventsBench(options: BenchOptions): Promise<void> {
   if (missing !== null) process.stderr.write(`${missing}\n`);
   const redis = { name: REDIS, run: () => measureRedis((turn) => batch(turn, 'x'.repeat(100)), options) };
   const rowsMeant = [...alone, ...piped, ...(missing === null ? [redis] : [])].filter(({ name }) =>
-    name.includes(options.only),
+    options.only.split('|').some((part) => name.includes(part)),
   );
   // The rows take turns, so that what else the machine does meets all of them.
   const samplesOf = new Map(rowsMeant.map((row) => [row, [] as EventsSample[]]));
@@ -86,7 +86,7 @@ export async function eventsBench(options: BenchOptions): Promise<void> {
     ]);
     process.stderr.write(`${row.name}: ${showNumber(samples[0]?.eventsPerSecond ?? 0)} events/s\n`);
   }
-  const load = `- ${options.connections} publishes of ${EVENTS_PER_PUBLISH} events under way, ${options.seconds} s a row`;
+  const load = `- ${options.connections} publishes of ${EVENTS_PER_PUBLISH} events under way, ${options.seconds} s for each row`;
   const text = ['## Events', showConditions(taken), load, markdownTable(table)].join('\n\n');
   process.stdout.write(`${text}\n`);
   writeSamples('events', { conditions: taken, all });

@@ -18,7 +18,7 @@ const run = promisify(execFile);
 export interface FanOut {
   /** From a single write until the last client has its event. */
   readonly singleMs: number;
-  /** Events a second while so many writes are outstanding. */
+  /** Events per second while so many writes are outstanding. */
   readonly eventsPerSecond: number;
 }
 

@@ -12,7 +12,7 @@ import { runLoad } from './run-load.ts';
 const ECHO_SERVER = join(import.meta.dirname, 'echo-server.js');
 const SECONDS = 1;
 
-/** @returns operations a second by the row's name */
+/** @returns operations per second by the row's name */
 export async function generatorCeiling(rows: readonly LoadRow[]): Promise<Sample> {
   const ceiling: Record<string, number> = {};
   for (const row of rows) {

@@ -88,7 +88,7 @@ export async function handlersBench(options: BenchOptions): Promise<void> {
   });
   const load = [
     '- Ours: a plugin on one pool thread, over `log` with its defaults. BullMQ 6: a worker in the same process, on Redis with `appendfsync always`. Both have the same concurrency',
-    `- ${PUBLISHERS} publishers of single events, each with its own key; ${options.seconds} s a row. Latency is from the publish to the handler's end, without its own wait`,
+    `- ${PUBLISHERS} publishers of single events, each with its own key; ${options.seconds} s for each row. Latency is from the publish to the handler's end, without its own wait`,
   ].join('\n');
   const text = ['## Handlers beside BullMQ', showConditions(taken), load, markdownTable([head, ...table])].join('\n\n');
   process.stdout.write(`${text}\n`);

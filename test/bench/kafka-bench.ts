@@ -55,7 +55,7 @@ export async function kafkaBench(options: BenchOptions): Promise<void> {
   const text = [
     "## Kafka's performance tools: three replicas of ours against Apache Kafka",
     showConditions(taken),
-    `- ${options.repeats} start(s) of each side, one partition, acks=all; latency at ${EQUAL_RATE} records a second`,
+    `- ${options.repeats} starts of each side, one partition, acks=all; latency at ${EQUAL_RATE} records per second`,
     tableOf(samples),
   ].join('\n\n');
   process.stdout.write(`${text}\n`);
@@ -72,8 +72,8 @@ async function measure({ addresses, pid }: Brokers, rows: readonly Row[], second
   for (const { name: topic, bytes } of rows) {
     const records = 2 * Math.round((seconds * (RECORDS_PER_SECOND[bytes] ?? EQUAL_RATE)) / 2);
     const full = await runProducer(addresses, { topic, records, bytes, rate: null });
-    note(`${topic}: produced a second`, full.perSecond);
-    note(`${topic}: consumed a second`, await runConsumer(addresses, topic, records));
+    note(`${topic}: produced per second`, full.perSecond);
+    note(`${topic}: consumed per second`, await runConsumer(addresses, topic, records));
     const steady = { topic, records: 2 * Math.round((seconds * EQUAL_RATE) / 2), bytes, rate: EQUAL_RATE };
     note(`${topic}: p99 ms at equal load`, (await runProducer(addresses, steady)).p99Ms);
   }

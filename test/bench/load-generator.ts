@@ -7,7 +7,7 @@
  *     node load-generator.js --servers host:port,… --work read|set|create|mixed|fill [--connections 1] [--outstanding 1]
  *          [--size 100] [--seconds 5] [--warmup 2] [--rate R] [--count 100000 (fill)]
  *
- * With --rate the requests come at that many a second over all connections, and `outstanding` is only their bound.
+ * With --rate the requests come at that many per second over all connections, and `outstanding` is only their bound.
  */
 
 import { parseArgs } from 'node:util';

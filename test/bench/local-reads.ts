@@ -13,7 +13,7 @@ import { markdownTable, type Spread, showSpread, spreadOf } from './spread.ts';
 
 export interface LocalReadRow {
   readonly name: string;
-  /** Reads a second, one figure for each repeat. */
+  /** Reads per second, one figure for each repeat. */
   readonly perSecond: readonly number[];
 }
 
@@ -36,7 +36,7 @@ export async function localReadsBench(options: BenchOptions): Promise<void> {
     "## Reads in the caller's thread",
     showConditions(taken),
     `- ${options.repeats} repeats of ${options.seconds} s in one process, three replicas in memory, values of ${DATA.length} bytes, ${options.znodes} znodes`,
-    markdownTable([['work', 'thousand a second'], ...rows.map(({ name, perSecond }) => [name, show(perSecond)])]),
+    markdownTable([['work', 'thousand per second'], ...rows.map(({ name, perSecond }) => [name, show(perSecond)])]),
   ].join('\n\n');
   process.stdout.write(`${text}\n`);
   writeSamples('local-reads', { conditions: taken, rows });

@@ -60,7 +60,7 @@ export async function measureStart(side: Side, plan: Plan): Promise<Sample> {
       sample['fan-out'] = singleMs;
       sample['fan-out events'] = eventsPerSecond / 1000;
       plan.say(
-        `${side.name}: ${WATCHERS} watchers have an event after ${singleMs} ms, ${Math.round(eventsPerSecond)} a second`,
+        `${side.name}: ${WATCHERS} watchers have an event after ${singleMs} ms, ${Math.round(eventsPerSecond)} per second`,
       );
       await measureFailover(side, running, sample, plan.say);
     }

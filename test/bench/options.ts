@@ -34,12 +34,12 @@ export const HELP = `npm run bench -- <name> [options]
   zookeeper   three durable replicas against three Apache ZooKeeper servers (3.9, fetched by Maven): throughput, latency,
               first write, write gap when the leader dies, memory
   client      our client over the bus and over TCP beside npm's node-zookeeper-client, on the same replica: reads and
-              writes a second, watch latency
+              writes per second, watch latency
   start       from the start of our process to its line "ready" and to the first acknowledged write
   handlers    handlers that return at once or wait, beside BullMQ (needs Debian's redis-server); behind delayed events; with state
   events      a pipeline from publish to handled: events per second and latency, by propagator, partitions, handler and size; operators;
               Redis Streams beside them, if Debian's redis-server is installed
-  kafka       Kafka's own performance tools against three replicas of ours and against Apache Kafka: records a second, latency, memory
+  kafka       Kafka's own performance tools against three replicas of ours and against Apache Kafka: records per second, latency, memory
   topics      durable topics of 8 partitions, each with a pipeline: first start, second start, status and metrics, end; files and memory
   segments    the log of one partition, on one thread: append, append and sync, read, decode; sizes and compressions
   testing     from startTestEnsemble() to the first acknowledged write, for one and three replicas; restore, fork, close
@@ -48,16 +48,16 @@ export const HELP = `npm run bench -- <name> [options]
               how long a large multi, a long list or the end of a large session keeps other clients waiting, beside Apache ZooKeeper
   profile     our server under one load with --cpu-prof: the functions with most self time, thread by thread
 
-  --quick              one start, one second a row; for a first look, never for a claim
+  --quick              one start, one second for each row; for a first look, never for a claim
   --repeats N          starts of each side (3; start: 15; testing: 100; kafka: 2; long-requests: 9 rounds)
   --seconds S          measured seconds of a row (5)
   --warmup S           seconds before them (2)
-  --only TEXT          only rows whose name contains TEXT (handlers: one of several, separated by |)
+  --only TEXT          only rows whose name contains TEXT (handlers, events: one of several, separated by |)
   --sides WHICH        both, ours or theirs (both)
   --no-life            without the leader's death and the memory of many znodes
   --record             write the tables into test/bench/RESULTS.md as well
   --dir DIR            where data directories go (/var/tmp); must be a disk
-  --znodes N           among which local-reads chooses at random (100000; the target is named for 1000000)
+  --znodes N           among which local-reads chooses at random (100000)
   --work KIND --connections C --outstanding D      the load of profile (set 10 100)
                        events: C publishes of 100 events under way (10)
 

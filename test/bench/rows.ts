@@ -6,7 +6,7 @@ export interface LoadRow {
   readonly connections: number;
   readonly outstanding: number;
   readonly size: number;
-  /** Requests a second, offered whether or not they are answered; without it, each connection is a closed loop. */
+  /** Requests per second, offered whether or not they are answered; without it, each connection is a closed loop. */
   readonly rate?: number;
 }
 

@@ -26,7 +26,7 @@ interface Row {
   readonly compression: Codec;
 }
 
-/** One start of one row: events a second, unless it says otherwise. */
+/** One start of one row: events per second, unless it says otherwise. */
 interface Sample {
   readonly append: number;
   readonly appendAndSync: number;
@@ -175,7 +175,7 @@ function decodeAll(batches: Buffer): void {
   }
 }
 
-/** Reads from the beginning, again and again, for so many seconds. @returns events a second */
+/** Reads from the beginning, again and again, for so many seconds. @returns events per second */
 function readThrough(log: PartitionLog, seconds: number, use: (batch: Buffer) => void): number {
   const beganMs = performance.now();
   let count = 0;

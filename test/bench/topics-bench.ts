@@ -74,7 +74,7 @@ export async function topicsBench(options: BenchOptions): Promise<void> {
       process.stderr.write(`${table.at(-1)?.join('  ')}\n`);
     }
   }
-  const text = ['## Topics', showConditions(taken), markdownTable(table)].join('\n\n');
+  const text = ['## Starting with many topics', showConditions(taken), markdownTable(table)].join('\n\n');
   process.stdout.write(`${text}\n`);
   writeSamples('topics', { conditions: taken, all });
   if (options.record) recordSection('topics', text);

@@ -52,7 +52,9 @@ export async function runStart(options: StartOptions, threads: StandbyThreads | 
       pipelines && import('../../events/pipeline/plugins/stray-rejections.ts').then((strays) => strays.declareNoHost()),
     ]);
     const loaded = await loadForCommands().catch(reportUnloaded);
-    const reloads = hasBegun ? loaded?.startReloads(() => runtime.liveConfig, { isDue: hangUp.handOver(), watches }) : null;
+    const reloads = hasBegun
+      ? loaded?.startReloads(() => runtime.liveConfig, { isDue: hangUp.handOver(), watches })
+      : null;
     await stopped;
     await reloads?.close();
     const code = (await runtime.stop()) ? ExitCode.ok : ExitCode.failure;

@@ -11,7 +11,7 @@ export interface ProducerRun {
   readonly topic: string;
   readonly records: number;
   readonly bytes: number;
-  /** Records a second; null: as many as go. */
+  /** Records per second; null: as many as go. */
   readonly rate: number | null;
 }
 
@@ -32,7 +32,7 @@ export async function runProducer(
   return { perSecond: Number(perSecond), p99Ms: Number(p99Ms) };
 }
 
-/** Reads a topic from its beginning. @returns records a second, without the time that joining the group took */
+/** Reads a topic from its beginning. @returns records per second, without the time that joining the group took */
 export async function runConsumer(addresses: string, topic: string, records: number): Promise<number> {
   const output = await run('ConsumerPerformance', [
     ...['--bootstrap-server', addresses, '--topic', topic, '--num-records', `${records}`],
