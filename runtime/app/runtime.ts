@@ -595,7 +595,7 @@ export class Runtime {
     return this.#closedAtEnd(await connectLocally({ ensemble: this.#replicas, options }));
   }
 
-  /** The replicas in this process. @throws RangeError with an ensemble elsewhere */
+  /** The replicas in this process. @throws RangeError with an external ensemble */
   get #replicas(): Ensemble {
     if (isHere(this.#ensemble)) return this.#ensemble;
     throw new RangeError(

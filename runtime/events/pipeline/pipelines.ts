@@ -55,30 +55,33 @@ import type { ReleaseMode } from './sink/sink.ts';
 import type { KeyStates } from './state/key-states.ts';
 import { Topics } from './topics.ts';
 
-/** @param signal  ends all waiting */
+/** @param signal  cancels all waits */
 export type OpenBrokerGroups = (seams: Seams, signal: AbortSignal) => Promise<BrokerGroups>;
 
 interface PipelinesOptions {
   readonly config: Config;
-  /** Relative paths start here: the directory of the configuration file. */
+  /** The configuration file's directory, which is the base of relative paths. */
   readonly directory: string;
-  /** What errors call the configuration. Default `configuration`. */
+  /** The configuration's name in error messages. Default `configuration`. */
   readonly origin?: string;
   readonly znodes: Znodes;
   /** For propagators that use the durable event log. */
   readonly eventLog?: EventLogAccess;
-  /** For propagators of brokers elsewhere. */
+  /** For propagators that use an external broker. */
   readonly brokerGroups?: OpenBrokerGroups;
   /** For generators that watch znodes. */
   readonly tree?: TreeAccess;
   /** For handlers that watch znodes. */
   readonly watch?: WatchZnode;
   readonly seams?: Seams;
-  /** What this process is called among those that run the same configuration. Default: it is alone. */
+  /** This process's names among the processes that share the configuration. Default: not shared. */
   readonly sharing?: SharingNames | null;
-  /** Called when a pipeline is paused or resumed; resolves once other processes will do the same. Default: there are none. */
+  /**
+   * Called when a pipeline is paused or resumed. Resolves once the other processes are sure to follow. Default: no
+   * other processes.
+   */
   readonly onPause?: (pipeline: string, isPaused: boolean) => Promise<void>;
-  /** Called with all events that a topic accepts, at once and in order; must not throw. Default: does nothing. */
+  /** Called immediately and in order with all events that a topic accepts. Must not throw. Default: does nothing. */
   readonly onPublished?: (topic: string, events: readonly CloudEvent[]) => void;
   /** Wraps handlers that run on the main thread. Default: does nothing. */
   readonly wrapHandler?: WrapHandler;
@@ -131,9 +134,9 @@ export class Pipelines {
   #checked: readonly CheckedPipeline[] = [];
   #reloading: Promise<unknown> | null = null;
   #reloads = 0;
-  /** Of the generators that other processes could run, by pipeline. */
+  /** The leases of generators that other processes could run, by pipeline. */
   readonly #leases = new Map<string, GeneratorLease>();
-  /** What replaces stages goes one after the other. Never rejects. */
+  /** Serializes the operations that replace stages. Never rejects. */
   #turn: Promise<unknown> = Promise.resolve();
   readonly #pipelines = new Map<string, Pipeline>();
   /** Stops the generators. */
@@ -186,13 +189,17 @@ export class Pipelines {
     };
   }
 
-  /** Hot, bounded, without replay; see `observeFeed`. @throws RangeError for an unknown topic */
+  /**
+   * Observes a topic's events. Hot, bounded, without replay; see `observeFeed`.
+   * @throws RangeError for an unknown topic
+   */
   events(topic: string): Observable<CloudEvent> {
     return this.#observeFeed(this.#services.topics.named(topic).feed);
   }
 
   /**
-   * Publishes events from outside. Resolves once the topic's propagator has accepted them; waits while it has no room.
+   * Publishes events from your program. Resolves once the topic's propagator has accepted them, and waits while the
+   * topic is full.
    * @throws EventFormatError for an invalid event, or data that violates the topic's schema, before anything is published;
    *   RangeError for an unknown topic
    */
@@ -205,7 +212,10 @@ export class Pipelines {
     await target.publish(complete, this.#draining.signal);
   }
 
-  /** Publishes one event, and resolves with its handler's reply once that is committed. @throws RequestError, and as `publish` */
+  /**
+   * Publishes one event, and resolves with the handler's reply once it is committed.
+   * @throws RequestError, or the errors of `publish`
+   */
   async request(topic: string, event: EventInit, options: RequestOptions = {}): Promise<unknown> {
     const send = (request: EventInit): Promise<void> => this.publish(topic, [request]);
     return await this.#services.requests.ask(event, { ...options, topic, send });
@@ -215,7 +225,7 @@ export class Pipelines {
     return this.#services.topics.get(topic) !== undefined;
   }
 
-  /** Whether the topic's propagator keeps nothing across a restart. */
+  /** Whether the topic loses its events on a restart. */
   isInMemory(topic: string): boolean {
     return this.#services.topics.get(topic)?.propagator.guarantee === 'at-most-once';
   }
@@ -225,18 +235,18 @@ export class Pipelines {
     return this.#services.topics.get(topic)?.propagator.external;
   }
 
-  /** Null: the configuration gives the topic none. */
+  /** Returns null if the topic has no configured schema. */
   schemaOf(topic: string): TopicSchema | null {
     return this.#services.topics.get(topic)?.schema ?? null;
   }
 
-  /** The deliveries of a topic, with the data that its schema decodes. */
+  /** Decodes the data of deliveries with their topic's schema. */
   decode(topic: string, deliveries: readonly Delivery[]): readonly Delivery[] | Promise<readonly Delivery[]> {
     const found = this.#services.topics.get(topic);
     return found?.schema?.encodes === true ? found.read(deliveries) : deliveries;
   }
 
-  /** The ensemble's schema registry, with the requests of its REST API. */
+  /** The ensemble's schema registry, with the operations of its REST API. */
   async registry(): Promise<RegistryApi> {
     const [{ apiOf }, { registryIn }] = await Promise.all([
       import('../registry/registry-api.ts'),
@@ -265,20 +275,24 @@ export class Pipelines {
     };
   }
 
-  /** The health that plugins report, if they do. Never rejects. */
+  /** The health of the plugins that report it. Never rejects. */
   health(): Promise<readonly PluginHealth[]> {
     return this.#loader.hooks.health();
   }
 
   /**
-   * Published events that the pipeline's consumer group has not settled; null if its propagator cannot say.
-   * @throws RangeError for an unknown pipeline, here and below
+   * The number of published events that the pipeline's consumer group has not settled, or null if its propagator cannot
+   * tell.
+   * @throws RangeError for an unknown pipeline, like every method that takes a pipeline's name
    */
   async lag(pipeline: string): Promise<number | null> {
     return await this.#named(pipeline).lag();
   }
 
-  /** The committed state and timers of a pipeline's keys. @throws RangeError also if its handler has no state */
+  /**
+   * The committed state and timers of a pipeline's keys.
+   * @throws RangeError for an unknown pipeline, or one whose handler has no state
+   */
   keysOf(pipeline: string): KeyStates {
     const { name } = this.#named(pipeline);
     const { keyStates } = this.#services;
@@ -302,12 +316,15 @@ export class Pipelines {
     return this.#services.topics.emittedTo(pipeline);
   }
 
-  /** The dead letters in memory, oldest first: the last 1000 of one pipeline or of each. */
+  /** The dead letters in memory, oldest first: the last 1000 of one pipeline or of each pipeline. */
   deadLetters(pipeline?: string): readonly DeadLetter[] {
     return this.#chosen(pipeline).flatMap(({ letters }) => letters.list());
   }
 
-  /** The poison events that block others, in the order in which they were parked, of one pipeline or of all. */
+  /**
+   * The poison events that block other events, in the order in which they were parked. Covers all pipelines unless you
+   * name one.
+   */
   parked(pipeline?: string): readonly ParkedEvent[] {
     return this.#chosen(pipeline).flatMap((chosen) => chosen.parked());
   }
@@ -318,26 +335,29 @@ export class Pipelines {
   }
 
   /**
-   * Takes no new events; running handlers finish. Idempotent. Holds here at once.
-   * @returns resolves once it holds in all processes that share the pipelines; rejects if it holds here alone
+   * Stops taking new events; running handlers finish. Takes effect in this process immediately. Idempotent.
+   * @returns a promise that resolves once the pause applies to all processes that share the pipeline, and rejects if it
+   * applies only to this one
    */
   pause(pipeline: string): Promise<void> {
     this.#named(pipeline).pause();
     return this.#share(pipeline, true);
   }
 
-  /** Ends a pause, or restarts a drained pipeline. Idempotent. Returns as `pause` does. */
+  /** Resumes a paused or drained pipeline. Idempotent. The promise settles as for `pause`. */
   resume(pipeline: string): Promise<void> {
     this.#named(pipeline).resume();
     return this.#share(pipeline, false);
   }
 
   /**
-   * With a name: pauses the pipeline's generator and waits until all published events are handled, except parked and delayed
-   * ones. It stays drained until `resume`. @returns false if that takes longer than `withinMs` (default 10,000)
+   * With a name, pauses that pipeline's generator and waits until all published events are handled, except parked and
+   * delayed ones. The pipeline stays drained until `resume`. Returns false if this takes longer than `withinMs`
+   * (default 10,000).
    *
-   * Without a name: ends all generators for good, and waits in the same way, by default for each pipeline's `stopTimeoutMs`. Then
-   * nothing new starts, and running events finish. Logs the names of pipelines that did not finish.
+   * Without a name, stops all generators permanently and waits in the same way, by default for each pipeline's
+   * `stopTimeoutMs`. After that, no new events start, and running ones finish. Pipelines that did not finish are
+   * logged.
    */
   async drain(pipeline?: string, { withinMs }: { readonly withinMs?: number } = {}): Promise<boolean> {
     if (pipeline === undefined) return await this.#end('handle', withinMs);
@@ -346,15 +366,15 @@ export class Pipelines {
   }
 
   /**
-   * Ends all generators, starts nothing new, and commits what is done. A durable topic keeps its backlog for the next start; one
-   * in memory is drained, because it would lose it.
+   * Stops all generators, starts no new events, and commits finished work. A durable topic keeps its backlog for the
+   * next start. An in-memory topic is drained, because it would lose its backlog.
    * @returns false if a generator or an event did not finish within its pipeline's `stopTimeoutMs`
    */
   async stop(): Promise<boolean> {
     return await this.#end('keep');
   }
 
-  /** Sends dead letters back to their topics. Only one redrive of a pipeline runs at a time: a second one is refused. */
+  /** Sends dead letters back to their topics. Rejects if the pipeline already has a redrive in progress. */
   async redrive(options: RedriveOptions): Promise<RedriveReport> {
     const { name } = this.#named(options.pipeline);
     await this.#recalling;
@@ -368,16 +388,16 @@ export class Pipelines {
     }
   }
 
-  /** The running configuration, as far as it concerns pipelines. */
+  /** The running configuration of the pipelines. */
   get config(): Config {
     return this.#config;
   }
 
   /**
-   * Replaces what differs from the wanted configuration, stage by stage, or changes nothing: see `Reload`.
-   * `Runtime.liveConfig` records the change; this does not.
-   * @throws ConfigError, PluginError, Error: everything runs as before. Only one reload runs at a time: a second one is
-   * refused
+   * Switches to a new configuration, replacing only the stages that differ. It is all or nothing: see `Reload`. Unlike
+   * `Runtime.liveConfig`, it does not record the change.
+   * @throws ConfigError, PluginError or Error, with the old configuration still running. Also rejects if another reload
+   * is in progress.
    */
   async reload(options: ReloadOptions): Promise<ReloadOutcome> {
     this.#draining.signal.throwIfAborted();
@@ -393,7 +413,7 @@ export class Pipelines {
     return await reloading;
   }
 
-  /** What a reload would do. Changes nothing. @throws ConfigError, PluginError as `reload` */
+  /** Returns what a reload would do, without changing anything. @throws ConfigError or PluginError, like `reload` */
   async plan(wanted: Config, origin = this.#origin): Promise<Plan> {
     const { planReload } = await import('./reload/plan-reload.ts');
     const { seams, directory, znodes } = this.#services;
@@ -401,7 +421,7 @@ export class Pipelines {
     return await planReload({ running: this.#config, wanted, loaded: this.#loader, ...place });
   }
 
-  /** The generators that other processes can run as well as this one, and how many of each should run. */
+  /** The generators that any of the sharing processes can run, and how many instances of each should run. */
   get sharedGenerators(): ReadonlyMap<string, Exclude<GeneratorInstances, 'one-per-process'>> {
     return new Map(
       this.#checked.flatMap(({ config, generator }) => {
@@ -411,7 +431,10 @@ export class Pipelines {
     );
   }
 
-  /** Runs the generator of a pipeline from its checkpoint on, until `withdraw`. Does nothing for a pipeline that is gone. */
+  /**
+   * Runs a pipeline's generator from its checkpoint until `withdraw` is called. Does nothing if the pipeline was
+   * removed.
+   */
   async lend(pipeline: string, lease: GeneratorLease): Promise<void> {
     this.#leases.set(pipeline, lease);
     await this.#inTurn(async () => {
@@ -425,13 +448,16 @@ export class Pipelines {
     });
   }
 
-  /** Ends the generator of a pipeline. Resolves once its events and its checkpoint are written; no longer if the lease is lost. */
+  /** Stops a pipeline's generator. Resolves once its events and checkpoint are written, or the lease is lost. */
   async withdraw(pipeline: string): Promise<void> {
     if (!this.#leases.delete(pipeline)) return;
     await this.#inTurn(async () => await this.#pipelines.get(pipeline)?.removeSource(this.#closing.signal));
   }
 
-  /** Ends all pipelines. Without a drain before it, events in progress may be lost, as the guarantee allows. Idempotent. */
+  /**
+   * Closes all pipelines. Unless you drain them first, in-flight events may be lost, as far as the topic's guarantee
+   * allows. Idempotent.
+   */
   close(): Promise<void> {
     this.#closed ??= this.#close();
     return this.#closed;
@@ -529,7 +555,7 @@ export class Pipelines {
     }
   }
 
-  /** A caller may do without the outcome, so its rejection is handled here too. */
+  /** A caller may ignore the promise, so its rejection is handled here too. */
   #share(pipeline: string, isPaused: boolean): Promise<void> {
     const shared = this.#options.onPause?.(pipeline, isPaused) ?? Promise.resolve();
     shared.catch((error: unknown) => {
