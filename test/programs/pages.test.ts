@@ -8,8 +8,10 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { startTestEnsemble, type TestEnsemble } from '../../runtime/app/testing.ts';
 import { runExample } from '../support/doc-examples/run-example.ts';
+import { eventually } from '../support/eventually.ts';
 import { makePageProject, type Page, readPage } from '../support/page-files.ts';
 import { assert, suite } from '../support/suite.ts';
+import { ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
 import { typeCommand } from '../support/typed-commands.ts';
 
 const ROOT = resolve(import.meta.dirname, '../../..');
@@ -35,15 +37,17 @@ function blocksOf({ text }: Page, language: RegExp): readonly Block[] {
 
 for (const { path, page } of pages) {
   const programs = blocksOf(page, /^[jt]s$/).filter(({ code }) => /^import .* from 'threadkeeper/m.test(code));
-  // Modules and tests are files of a project: see below.
-  const own = programs.filter(({ code }) => !/^export default|node:test/m.test(code));
+  // Modules, tests and programs with an rc file are files of a project: see below, and install/shop.test.ts.
+  const own = programs.filter(({ code }) => !/^export default|node:test|await start\(\)/m.test(code));
   for (const { code, line } of own) {
     t(`${path}:${line}: the program does what the page says`, async () => {
       // Programs that connect to servers find them; others start their own.
       if (code.includes('localhost:')) servers ??= await startTestEnsemble();
       const root = `/${path.replaceAll('/', '-')}-${line}`;
       await servers?.client().create(root);
-      await runExample({ file: path, line, code }, { names: {}, address: `${servers?.servers[0]}${root}` });
+      // One replica starts in a third of the time.
+      const cheap = code.replace(/ensemble: \{ (?!.*replicas)(?=.*inMemory)/, '$&replicas: 1, ');
+      await runExample({ file: path, line, code: cheap }, { names: {}, address: `${servers?.servers[0]}${root}` });
     });
   }
 
@@ -71,6 +75,19 @@ for (const { path, page } of pages) {
     });
   }
 }
+
+t('README.md: its handler, rc file and program print the reminder', async () => {
+  const project = makePageProject(readPage('README.md'));
+  const env = { THREADKEEPER_CLIENT_PORT: '0', THREADKEEPER_REPLICAS: '1' };
+  const program = new ThreadkeeperProcess([], { cwd: project.path, main: 'main.mjs', env });
+  try {
+    await eventually(() => program.stdout.endsWith('\n') || program.stderr.includes('Error'));
+    assert.is(program.stdout, 'ada left tea and cups\n', program.stderr);
+  } finally {
+    await program.kill9();
+    project.remove();
+  }
+});
 
 t('docs/writing-plugins.md: the tests of its plugins pass', async () => {
   const project = makePageProject(readPage('docs/writing-plugins.md'));

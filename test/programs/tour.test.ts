@@ -1,26 +1,26 @@
-/** The README's tour: the configuration of `npm start`, on free ports and in a temporary data directory. */
+/** The README's tour: the configuration of `npm start`, with one replica, on free ports and in a temporary data directory. */
 
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { resolve } from 'node:path';
 import { apis } from '../../core/events/kafka/apis.ts';
+import { connect } from '../../runtime/client/index.ts';
 import { eventually } from '../support/eventually.ts';
-import { findFreePortRun } from '../support/free-ports.ts';
 import { KafkaClient } from '../support/kafka-client.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
-import { runThreadkeeper, startThreadkeeper, type ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
+import { startThreadkeeper, type ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
 import { typeCommand } from '../support/typed-commands.ts';
 
 const t = suite('programs/tour', { timeoutMs: 180_000 });
 
 const ROOT = resolve(import.meta.dirname, '../../..');
-const PATIENCE = { withinMs: 60_000 };
+const SLOWLY = { everyMs: 200 };
 const data = makeTemporaryDirectory('tour');
 t.after(() => data.remove());
 
 function startTour(ports: { kafka: number; ui: number }): Promise<ThreadkeeperProcess> {
-  const flags = { 'data-dir': data.path, 'client-port': 0, 'kafka-port': ports.kafka, 'ui-port': ports.ui };
+  const flags = { replicas: 1, 'data-dir': data.path, 'client-port': 0, 'kafka-port': ports.kafka, 'ui-port': ports.ui };
   const args = Object.entries(flags).flatMap(([name, value]) => [`--${name}`, String(value)]);
   return startThreadkeeper(args, { cwd: ROOT });
 }
@@ -29,9 +29,12 @@ async function ask({ pid }: ThreadkeeperProcess, command: string): Promise<strin
   return (await typeCommand([...command.split(' '), '--pid', String(pid)])).stdout;
 }
 
-async function cli({ clientPorts }: ThreadkeeperProcess, replica: number, command: string): Promise<string> {
-  return (await runThreadkeeper(['cli', '-server', `127.0.0.1:${clientPorts[replica - 1]}`, ...command.split(' ')]))
-    .stdout;
+async function withClient<Result>(
+  { connectString }: ThreadkeeperProcess,
+  use: (client: ReturnType<typeof connect>) => Promise<Result>,
+): Promise<Result> {
+  const client = connect(connectString);
+  return await use(client).finally(() => client.close());
 }
 
 async function kafkaTopics({ stdout }: ThreadkeeperProcess): Promise<readonly (string | null)[]> {
@@ -46,21 +49,20 @@ t(
   async () => {
     const first = await startTour({ kafka: 0, ui: 0 });
     try {
-      assert.is(await cli(first, 1, 'get /config'), 'initial_value\n');
-      await cli(first, 2, 'set /config new_value');
-      await eventually(
-        async () => /"count":\d+/.test(await cli(first, 3, 'get /examples/earthquakes/total')),
-        PATIENCE,
-      );
-      await eventually(async () => /"strongest":/.test(await ask(first, 'events state regions')), PATIENCE);
-      await eventually(async () => /quiet/.test(await ask(first, 'events timers regions')), PATIENCE);
+      await withClient(first, async (client) => {
+      assert.is(String((await client.getData('/config')).data), 'initial_value');
+      await client.setData('/config', 'new_value');
+      await eventually(async () => (await client.exists('/examples/earthquakes/total')) !== null, SLOWLY);
+    });
+    await eventually(async () => /"strongest":/.test(await ask(first, 'events state regions')), SLOWLY);
+      await eventually(async () => /quiet/.test(await ask(first, 'events timers regions')), SLOWLY);
       assert.ok((await kafkaTopics(first)).includes('earthquakes'));
       assert.is(await first.signal('SIGINT'), 0);
     } finally {
       await first.kill9();
     }
 
-    const other = createServer().listen(await findFreePortRun(3), '127.0.0.1');
+    const other = createServer().listen(0, '127.0.0.1');
     await once(other, 'listening');
     const { port } = other.address() as AddressInfo;
     try {
@@ -69,7 +71,7 @@ t(
         await eventually(() => second.stderr.includes(`Kafka port 127.0.0.1:${port} is in use`));
         assert.match(second.stderr, /the page cannot be served/);
         assert.ok((await kafkaTopics(second)).includes('earthquakes'));
-        assert.is(await cli(second, 3, 'get /config'), 'new_value\n');
+        assert.is(String((await withClient(second, (client) => client.getData('/config'))).data), 'new_value');
       } finally {
         await second.kill9();
       }

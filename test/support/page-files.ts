@@ -9,7 +9,7 @@ import { makeTemporaryDirectory, type TemporaryDirectory } from './temporary-dir
 
 const ROOT = resolve(import.meta.dirname, '../../..');
 /** Text between the name and the colon may follow: "Save this as `test.mjs`, and run `node --test`:". */
-const FILE = /`([\w./-]+\.(?:mjs|json|properties|conf))`[^`\n]*(?:`[^`\n]*`[^`\n]*)*:\n\n```\w*\n([\s\S]*?)^```$/gm;
+const FILE = /`([\w./-]+\.(?:mjs|ts|json|properties|conf))`[^`\n]*(?:`[^`\n]*`[^`\n]*)*:\n\n```\w*\n([\s\S]*?)^```$/gm;
 
 export interface Page {
   readonly text: string;
