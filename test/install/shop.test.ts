@@ -1,15 +1,20 @@
 // timeout: 600s
-/** examples/shop as its README says: copied out of the checkout, installed, type-checked, tested, run, and killed. */
+/**
+ * examples/shop as its README says: copied out of the checkout, installed, type-checked, tested, run, and killed. The TypeScript of the
+ * guide uses the same installation.
+ */
 
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, readdirSync, readFileSync } from 'node:fs';
+import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { connect } from '../../runtime/client/index.ts';
 import { eventually } from '../support/eventually.ts';
+import { readPage } from '../support/page-files.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+import { runThreadkeeper, ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
 
 const t = suite('install/shop', { timeoutMs: 300_000 });
 
@@ -114,6 +119,27 @@ t('it takes orders and payments, follows its flag, and cancels an unpaid order a
   const third = await openShop(2000);
   await untilState(await fetch(`${third.url}/customers/ada`), { open: [], paidCents: 500 });
   await eventually(() => (second.output() + third.output()).includes('Order cups was not paid in time'));
+});
+
+t('the files of getting-started.md and typescript.md compile; the test passes, and the program prints its reminder', async () => {
+  const cwd = join(project, 'guide');
+  mkdirSync(cwd);
+  for (const page of ['docs/getting-started.md', 'docs/typescript.md']) {
+    for (const [name, content] of readPage(page).files) writeFileSync(join(cwd, name), content);
+  }
+  await run('npx', 'tsc', '--project', 'guide', '--skipLibCheck');
+  const nodeArgs = ['--import', 'tsx'];
+  assert.match((await runThreadkeeper([], { cwd, nodeArgs, main: 'carts.test.ts' })).stdout, /pass 1\n/);
+
+  const ports = { THREADKEEPER_CLIENT_PORT: '0', THREADKEEPER_UI: '{"port":0}', THREADKEEPER_REPLICAS: '1' };
+  const program = new ThreadkeeperProcess([], { cwd, nodeArgs, main: 'main.ts', env: ports });
+  try {
+    await eventually(() => program.stdout.endsWith('\n') || program.stderr.includes('Error'));
+    assert.is(program.stdout, 'ada left tea\n', program.stderr);
+    assert.is(await program.signal('SIGINT'), 0);
+  } finally {
+    await program.kill9();
+  }
 });
 
 t.run();

@@ -327,8 +327,8 @@ export class Supervisor {
 
   #onRole(slot: ReplicaSlot, { role, reason }: FromReplicaThread & { type: 'role' }): void {
     slot.role = role;
-    // The line `ready` stands for the result of the first election.
-    const change = this.#wasReady ? describeRole(role, reason) : null;
+    // The line `ready` stands for the first election. During a shutdown, losing the leader is expected.
+    const change = this.#wasReady && !this.#isStopping ? describeRole(role, reason) : null;
     if (change !== null) this.#options.log('info', `replica ${slot.id} ${change}`);
     this.#epoch = Math.max(this.#epoch, role.epoch ?? 0);
     if (role.active) slot.hasLostHistory = false;
