@@ -121,25 +121,28 @@ t('it takes orders and payments, follows its flag, and cancels an unpaid order a
   await eventually(() => (second.output() + third.output()).includes('Order cups was not paid in time'));
 });
 
-t('the files of getting-started.md and typescript.md compile; the test passes, and the program prints its reminder', async () => {
-  const cwd = join(project, 'guide');
-  mkdirSync(cwd);
-  for (const page of ['docs/getting-started.md', 'docs/typescript.md']) {
-    for (const [name, content] of readPage(page).files) writeFileSync(join(cwd, name), content);
-  }
-  await run('npx', 'tsc', '--project', 'guide', '--skipLibCheck');
-  const nodeArgs = ['--import', 'tsx'];
-  assert.match((await runThreadkeeper([], { cwd, nodeArgs, main: 'carts.test.ts' })).stdout, /pass 1\n/);
+t(
+  'the files of getting-started.md and typescript.md compile; the test passes, and the program prints its reminder',
+  async () => {
+    const cwd = join(project, 'guide');
+    mkdirSync(cwd);
+    for (const page of ['docs/getting-started.md', 'docs/typescript.md']) {
+      for (const [name, content] of readPage(page).files) writeFileSync(join(cwd, name), content);
+    }
+    await run('npx', 'tsc', '--project', 'guide', '--skipLibCheck');
+    const nodeArgs = ['--import', 'tsx'];
+    assert.match((await runThreadkeeper([], { cwd, nodeArgs, main: 'carts.test.ts' })).stdout, /pass 1\n/);
 
-  const ports = { THREADKEEPER_CLIENT_PORT: '0', THREADKEEPER_UI: '{"port":0}', THREADKEEPER_REPLICAS: '1' };
-  const program = new ThreadkeeperProcess([], { cwd, nodeArgs, main: 'main.ts', env: ports });
-  try {
-    await eventually(() => program.stdout.endsWith('\n') || program.stderr.includes('Error'));
-    assert.is(program.stdout, 'ada left tea\n', program.stderr);
-    assert.is(await program.signal('SIGINT'), 0);
-  } finally {
-    await program.kill9();
-  }
-});
+    const ports = { THREADKEEPER_CLIENT_PORT: '0', THREADKEEPER_UI: '{"port":0}', THREADKEEPER_REPLICAS: '1' };
+    const program = new ThreadkeeperProcess([], { cwd, nodeArgs, main: 'main.ts', env: ports });
+    try {
+      await eventually(() => program.stdout.endsWith('\n') || program.stderr.includes('Error'));
+      assert.is(program.stdout, 'ada left tea\n', program.stderr);
+      assert.is(await program.signal('SIGINT'), 0);
+    } finally {
+      await program.kill9();
+    }
+  },
+);
 
 t.run();

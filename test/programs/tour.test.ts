@@ -20,7 +20,13 @@ const data = makeTemporaryDirectory('tour');
 t.after(() => data.remove());
 
 function startTour(ports: { kafka: number; ui: number }): Promise<ThreadkeeperProcess> {
-  const flags = { replicas: 1, 'data-dir': data.path, 'client-port': 0, 'kafka-port': ports.kafka, 'ui-port': ports.ui };
+  const flags = {
+    replicas: 1,
+    'data-dir': data.path,
+    'client-port': 0,
+    'kafka-port': ports.kafka,
+    'ui-port': ports.ui,
+  };
   const args = Object.entries(flags).flatMap(([name, value]) => [`--${name}`, String(value)]);
   return startThreadkeeper(args, { cwd: ROOT });
 }
@@ -50,11 +56,11 @@ t(
     const first = await startTour({ kafka: 0, ui: 0 });
     try {
       await withClient(first, async (client) => {
-      assert.is(String((await client.getData('/config')).data), 'initial_value');
-      await client.setData('/config', 'new_value');
-      await eventually(async () => (await client.exists('/examples/earthquakes/total')) !== null, SLOWLY);
-    });
-    await eventually(async () => /"strongest":/.test(await ask(first, 'events state regions')), SLOWLY);
+        assert.is(String((await client.getData('/config')).data), 'initial_value');
+        await client.setData('/config', 'new_value');
+        await eventually(async () => (await client.exists('/examples/earthquakes/total')) !== null, SLOWLY);
+      });
+      await eventually(async () => /"strongest":/.test(await ask(first, 'events state regions')), SLOWLY);
       await eventually(async () => /quiet/.test(await ask(first, 'events timers regions')), SLOWLY);
       assert.ok((await kafkaTopics(first)).includes('earthquakes'));
       assert.is(await first.signal('SIGINT'), 0);

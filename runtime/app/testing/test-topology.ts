@@ -274,11 +274,12 @@ export class TestTopology {
    * await topology.publish('orders', [{ type: 'order', id: 'a' }]);
    * topology.events('orders').map(({ atMs, event }) => [atMs, event.id]); // → [[0, 'a']]
    */
-  events(ref: TopicRef): readonly SeenEvent[] {
+  events<Topic extends TopicRef>(ref: Topic): readonly SeenEvent<EventInitOf<Topic>['data']>[] {
     const topic = topicName(ref);
     const { pipelines, record } = this.#parts;
     if (!pipelines.hasTopic(topic)) throw new RangeError(`no pipeline uses topic ${topic}`);
-    return record.eventsOf(topic);
+    // Publishers that use the definition have validated this data.
+    return record.eventsOf(topic) as readonly SeenEvent<EventInitOf<Topic>['data']>[];
   }
 
   /**

@@ -7,14 +7,15 @@
 
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import type { PluginLog } from '../../../core/hooks/steps.ts';
+import type { TypedEvent } from '../../../core/hooks/topic-definition.ts';
 
 export const EVENTS_MAX = 100_000;
 export const LINES_MAX = 10_000;
 
 /** An event in a topic, with its time in milliseconds since the topology started. */
-export interface SeenEvent {
+export interface SeenEvent<Data = unknown> {
   readonly atMs: number;
-  readonly event: CloudEvent;
+  readonly event: TypedEvent<Data>;
 }
 
 interface SeenTopic {
