@@ -34,7 +34,7 @@ async function run(command: string, ...args: readonly string[]): Promise<string>
 
 t.before(async () => {
   cpSync(join(ROOT, 'examples/shop'), project, { recursive: true });
-  // `npm pack` would build anew, under the other tests.
+  // `npm pack` would rebuild while the other tests run.
   for (const part of ['package.json', 'dist/core', 'dist/runtime', 'dist/plugins']) {
     cpSync(join(ROOT, part), join(place.path, 'package', part), { recursive: true, preserveTimestamps: true });
   }

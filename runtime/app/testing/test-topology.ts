@@ -38,35 +38,37 @@ import { type SeenEvent, TopologyRecord } from './topology-record.ts';
 import { VirtualClock } from './virtual-clock.ts';
 
 export interface TestTopologyOptions {
-  /** As in the configuration. For a plugin beside the test, use `new URL('./own.js', import.meta.url).href`. */
+  /** As in the configuration. For a plugin next to the test file, use `new URL('./own.js', import.meta.url).href`. */
   readonly plugins?: readonly unknown[];
-  /** As in the configuration, except that `threads` of handlers is always 0. */
+  /** As in the configuration, except that handlers always run with `threads: 0`. */
   readonly pipelines?: readonly unknown[] | undefined;
   /** As in the configuration. Default: none. */
   readonly schemas?: Readonly<Record<string, unknown>>;
   /** Values for `${env:NAME}` in the configuration, in addition to the process's environment. */
   readonly env?: Readonly<Record<string, string>>;
-  /** Seed for all random numbers: jitter and the ids of events. A whole number; default 1. */
+  /** The integer seed for all randomness, such as jitter and event ids. Default 1. */
   readonly seed?: number;
-  /** Directory for relative paths, as a path or a `file:` URL. Default: the working directory. */
+  /** The base of relative paths, as a path or a `file:` URL. Default: the working directory. */
   readonly directory?: string;
   /** Milliseconds per frame of a marble diagram. Default 10. */
   readonly frameMs?: number;
   /** Topologies and ensembles may share a clock. Default: a new one that starts on 1 January 2024. */
   readonly clock?: VirtualClock;
   /**
-   * Texts by path, as in the configuration. Or pass the znodes of an earlier topology to continue it, with its durable topics, as after
-   * a restart. Default: none.
+   * Initial znodes as strings by path, as in the configuration. To simulate a restart, pass an earlier topology's
+   * `znodes`: its durable topics carry over too. Default: none.
    */
   readonly znodes?: MapZnodes | Readonly<Record<string, unknown>>;
-  /** How many events of each topic are kept for `events` and `expect`; with more, these throw. Default 100,000. */
+  /**
+   * How many events per topic are recorded for `events` and `expect`. Both throw if there are more. Default 100,000.
+   */
   readonly eventsMax?: number;
 }
 
 /**
- * Starts pipelines for a test. Resolves once everything that happens without time passing is done.
- * @throws ConfigError, PluginError like `threadkeeper start`; RangeError for an invalid seed, `frameMs` or `eventsMax`; Error if something
- *   never becomes idle (see `VirtualClock.advance`). Nothing is left running then
+ * Starts pipelines for a test. Resolves once they are idle, without advancing the clock.
+ * @throws ConfigError or PluginError, like `threadkeeper start`; RangeError for an invalid `seed`, `frameMs` or
+ * `eventsMax`; Error if something never becomes idle (see `VirtualClock.advance`). Nothing is left running.
  *
  * @example
  * const topology = await testTopology({
@@ -126,7 +128,7 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
 
 interface TopologyParts {
   readonly clock: VirtualClock;
-  /** Elapsed time of the clock at the start. */
+  /** The clock's elapsed time at the start. */
   readonly startMs: number;
   readonly znodes: MapZnodes;
   readonly record: TopologyRecord;
@@ -160,9 +162,9 @@ export class TestTopology {
   }
 
   /**
-   * Publishes events. Resolves once everything that follows without time passing is done.
-   * @throws EventFormatError for an invalid event, RangeError for a topic without a pipeline: nothing is published then. Error as
-   *   `advance`
+   * Publishes events. Resolves once the pipelines are idle, without advancing the clock.
+   * @throws EventFormatError for an invalid event, or RangeError for a topic without a pipeline. Nothing is published.
+   * @throws Error if something never becomes idle (see `advance`)
    *
    * @example
    * await topology.publish('orders', [{ type: 'order', data: { cups: 2 } }]);
@@ -177,7 +179,7 @@ export class TestTopology {
   }
 
   /**
-   * Advances the clock, and stops whenever something is due.
+   * Advances the clock, and runs everything that is due on the way.
    * @throws RangeError for a negative time; Error if something never becomes idle (see `VirtualClock.advance`)
    *
    * @example
@@ -192,10 +194,11 @@ export class TestTopology {
   }
 
   /**
-   * Publishes events according to a marble diagram that begins now, and advances the clock. Each character or group is a frame of
-   * `frameMs` (10 ms): `-` publishes nothing, a letter or digit one event, `(ab)` two at once. Spaces are ignored, `|` may end it.
+   * Publishes events from a marble diagram that starts now, and advances the clock. Each character or group is one
+   * frame of `frameMs` (10 ms). `-` publishes nothing, a letter or digit publishes one event, and `(ab)` publishes two
+   * at once. Spaces are ignored, and a final `|` is optional.
    * @param values  the event for each marble; default: an event with the marble as its type
-   * @throws SyntaxError for an invalid diagram; as `publish` and `advance`
+   * @throws SyntaxError for an invalid diagram; the errors of `publish` and `advance`
    *
    * @example
    * await topology.play('orders', 'a-(bb)', { a: { type: 'order', data: 1 }, b: { type: 'order', data: 2 } });
@@ -212,12 +215,12 @@ export class TestTopology {
   }
 
   /**
-   * Compares the events of a topic with a marble diagram, from the beginning of the last `play`, or from the start. Advances the clock to
-   * the end of the diagram first. `(ab)` means two events in the same frame. With `|` at the end no event may follow; without it, later
-   * events are ignored.
-   * @param values  the attributes that an event needs to match each marble; default: the marble as its type
-   * @throws Error that shows both diagrams, with `?` for an event that matches no marble. SyntaxError for an invalid diagram; RangeError
-   *   as `events`
+   * Checks a topic's events against a marble diagram. The diagram starts where the last `play` started, or else at the
+   * topology's start. The clock first advances to the end of the diagram. `(ab)` means two events in the same frame. A
+   * final `|` forbids later events; without it, they are ignored.
+   * @param values  the attributes that an event must have to match each marble; default: the marble as its type
+   * @throws Error that shows both diagrams, with `?` for an event that matches no marble
+   * @throws SyntaxError for an invalid diagram; RangeError as in `events`
    *
    * @example
    * topology.fail('ship', { at: 'handler' });
@@ -247,8 +250,8 @@ export class TestTopology {
   /**
    * Injects a fault: a handler that throws or hangs, or a transaction whose request or reply is lost. Several faults occur in the order in
    * which they were injected.
-   * @returns the state of the fault. Check `hits` in the test, so that it cannot pass because nothing went wrong
-   * @throws RangeError for an unknown pipeline, or one without a handler; for an invalid `times`; if 1000 faults are pending
+   * @returns the fault's state. Assert on `hits` to make sure that the fault really fired.
+   * @throws RangeError if the pipeline is unknown or has no handler, `times` is invalid, or 1000 faults are pending
    *
    * @example
    * const fault = topology.fail('ship', { at: 'handler', times: 2, when: ({ type }) => type === 'order' });
@@ -267,7 +270,7 @@ export class TestTopology {
   }
 
   /**
-   * All events of a topic since the start, or since `forget`, in order, with their data as it was published.
+   * Returns a topic's events since the start or the last `forget`, in order, with their data as it was published.
    * @throws RangeError for a topic without a pipeline, or with more than `eventsMax` (100,000) events
    *
    * @example
@@ -283,7 +286,8 @@ export class TestTopology {
   }
 
   /**
-   * Forgets the recorded events and log lines, so that a long test stays below `eventsMax`. The pipelines are not affected.
+   * Clears the recorded events and log lines, so that a long test stays below `eventsMax`. The pipelines are not
+   * affected.
    *
    * @example
    * await topology.publish('orders', [{ type: 'order' }]);
@@ -295,7 +299,7 @@ export class TestTopology {
   }
 
   /**
-   * The dead letters of one pipeline or of all, oldest first: the last 1000 of each.
+   * The last 1000 dead letters of one pipeline or of each pipeline, oldest first.
    * @throws RangeError for an unknown pipeline
    *
    * @example
@@ -309,7 +313,7 @@ export class TestTopology {
   }
 
   /**
-   * As `runtime.request`. Advances the clock until the reply comes, or the request times out.
+   * Like `runtime.request`. Advances the clock until the reply arrives or the request times out.
    *
    * @example
    * topology.fail('ship', { at: 'handler' });
@@ -331,7 +335,7 @@ export class TestTopology {
   }
 
   /**
-   * The committed state of a key; undefined if it has none.
+   * Returns a key's committed state, or undefined if it has none.
    * @throws RangeError for an unknown pipeline, or one whose handler has no state
    *
    * @example
