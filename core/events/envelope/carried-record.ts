@@ -46,20 +46,47 @@ export interface UnpackedRecord extends RawRecord {
   readonly decoded: string | null;
 }
 
+/** From this size on, copies of a record matter more than the time to make them. */
+export const LARGE_RECORD_BYTES = 4 << 20;
+
+/** A large record. Threads share its content, so it is not copied for them. */
+interface SharedRecord {
+  /** As a packed string, up to the content. */
+  readonly head: string;
+  readonly content: SharedArrayBuffer;
+}
+
 /**
  * One string: `topic partition offset timeMs`, the decoded data, and the record from its key on in Kafka's format as Latin-1,
  * with a line break between the three. A string holds no fetched batch in memory, is immutable, and crosses threads cheaply.
  */
 export class CarriedRecord {
   // Private, so that printing an event does not print its bytes again.
-  readonly #packed: string;
+  readonly #stored: string | SharedRecord;
 
-  constructor(packed: string) {
-    this.#packed = packed;
+  constructor(stored: string | SharedRecord) {
+    this.#stored = stored;
   }
 
+  get stored(): string | SharedRecord {
+    return this.#stored;
+  }
+
+  /** Makes a copy of a large record. */
   get packed(): string {
-    return this.#packed;
+    const stored = this.#stored;
+    return typeof stored === 'string' ? stored : stored.head + Buffer.from(stored.content).toString('latin1');
+  }
+
+  /** The length of `packed`. */
+  get size(): number {
+    const stored = this.#stored;
+    return typeof stored === 'string' ? stored.length : stored.head.length + stored.content.byteLength;
+  }
+
+  /** `packed`, at least up to the content. */
+  get head(): string {
+    return typeof this.#stored === 'string' ? this.#stored : this.#stored.head;
   }
 }
 
@@ -79,16 +106,23 @@ export function carry<Event extends object>(event: Event, record: CarriedRecord 
   return event;
 }
 
-/** @param content  the record from its key on, as Latin-1 */
-export function packContent(content: string, place: RecordPlace, decoded: string | null = null): CarriedRecord {
-  const { topic, partition, offset, timeMs } = place;
-  return new CarriedRecord(`${topic} ${partition} ${offset} ${timeMs ?? ''}\n${decoded ?? ''}\n${content}`);
+/** @param bytes  hold the record from its key on, between `from` and `to` */
+export function packContent(
+  { bytes, from, to }: { readonly bytes: Buffer; readonly from: number; readonly to: number },
+  { topic, partition, offset, timeMs }: RecordPlace,
+  decoded: string | null = null,
+): CarriedRecord {
+  const head = `${topic} ${partition} ${offset} ${timeMs ?? ''}\n${decoded ?? ''}\n`;
+  if (to - from < LARGE_RECORD_BYTES) return new CarriedRecord(head + bytes.toString('latin1', from, to));
+  const content = new SharedArrayBuffer(to - from);
+  bytes.copy(new Uint8Array(content), 0, from, to);
+  return new CarriedRecord({ head, content });
 }
 
 export function pack(record: RawRecord, place: RecordPlace, decoded: string | null = null): CarriedRecord {
   try {
     const end = scratch.putContent(0, record);
-    return packContent(scratch.reach(end).toString('latin1', 0, end), place, decoded);
+    return packContent({ bytes: scratch.reach(end), from: 0, to: end }, place, decoded);
   } finally {
     scratch.reset();
   }
@@ -112,29 +146,36 @@ export function unpack(carried: CarriedRecord): UnpackedRecord {
   return { key, value, headers, place: placeOf(carried), decoded };
 }
 
-export function placeOf({ packed }: CarriedRecord): RecordPlace {
-  const [topic = '', partition, offset, time] = packed.slice(0, packed.indexOf('\n')).split(' ');
+export function placeOf({ head }: CarriedRecord): RecordPlace {
+  const [topic = '', partition, offset, time] = head.slice(0, head.indexOf('\n')).split(' ');
   return { topic, partition: Number(partition), offset: Number(offset), timeMs: time === '' ? null : Number(time) };
 }
 
 /** Whether a program has built the record, so that it was not read from a topic. */
-export function isBuilt({ packed }: CarriedRecord): boolean {
-  return packed[0] === ' ';
+export function isBuilt({ head }: CarriedRecord): boolean {
+  return head[0] === ' ';
 }
 
 /** Records on their way to another thread, by the index of their events; null if no event has one. */
-export type PackedRecords = readonly (string | null)[] | null;
+export type PackedRecords = readonly (string | SharedRecord | null)[] | null;
 
 export function packRecords(holders: readonly { readonly event: object }[]): PackedRecords {
   if (!holders.some(({ event }) => RECORD in event)) return null;
-  return holders.map(({ event }) => carriedBy(event)?.packed ?? null);
+  return holders.map(({ event }) => carriedBy(event)?.stored ?? null);
+}
+
+/** The bytes of the large ones among them. */
+export function largeBytesIn(records: PackedRecords): number {
+  let bytes = 0;
+  for (const one of records ?? []) if (typeof one === 'object') bytes += one?.content.byteLength ?? 0;
+  return bytes;
 }
 
 /** Gives the events that have arrived their records back. */
 export function unpackRecords(holders: readonly { readonly event: object }[], records: PackedRecords): void {
   if (records === null) return;
   for (const [index, { event }] of holders.entries()) {
-    const packed = records[index];
-    if (typeof packed === 'string') carry(event, new CarriedRecord(packed));
+    const stored = records[index] ?? null;
+    if (stored !== null) carry(event, new CarriedRecord(stored));
   }
 }

@@ -121,7 +121,7 @@ function usualEvent(record: RecordView, place: PartitionPlace): CloudEvent | nul
     const dataType = dataTypeOf(event, usual);
     if (types === null ? dataType === null : remarks.types === typesOf(event, dataType)) return event;
   }
-  const content = record.body.bytes.toString('latin1', record.keyBegin, record.end);
+  const content = { bytes: record.body.bytes, from: record.keyBegin, to: record.end };
   return carry(event, packContent(content, placeOf(record, place)));
 }
 

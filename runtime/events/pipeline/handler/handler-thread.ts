@@ -7,10 +7,16 @@
 
 import { getHeapStatistics } from 'node:v8';
 import { type MessagePort, workerData } from 'node:worker_threads';
-import { type PackedRecords, packRecords, unpackRecords } from '../../../../core/events/envelope/carried-record.ts';
+import {
+  largeBytesIn,
+  type PackedRecords,
+  packRecords,
+  unpackRecords,
+} from '../../../../core/events/envelope/carried-record.ts';
 import { failureOf } from '../../../../core/events/results/failure.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import type { WatchZnode } from '../../../../core/hooks/tree-access.ts';
+import { noteLargeGarbage } from '../../../kit/large-garbage.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { CauseLog, logPluginErrors } from '../../shared/pipeline-log.ts';
 import { systemClock, systemTimer } from '../../shared/seams.ts';
@@ -119,6 +125,7 @@ interface Serving {
 function serve(loaded: LoadedHandler, { origin, enter, port, outbox, board }: Serving): void {
   const { concurrency, timeoutMs, memoryMiB } = origin;
   let isWorn = false;
+  let largeBytes = 0;
   const report = (report: SlotReport): void => {
     // Before the report, which makes room for more events.
     if (!isWorn && getHeapStatistics().external_memory > memoryMiB * MIB) {
@@ -126,13 +133,19 @@ function serve(loaded: LoadedHandler, { origin, enter, port, outbox, board }: Se
       outbox.send({ type: 'worn' });
     }
     outbox.send({ type: 'report', report, carried: packRecords(emittedIn(report)) });
+    // In the next turn, when the calls have let go of their events.
+    if (largeBytes > 0) setImmediate(noteLargeGarbage, largeBytes);
+    largeBytes = 0;
   };
   const onOverdue = (): void => outbox.send({ type: 'overdue' });
   const slots = new Slots({ loaded, enter, board, concurrency, timeoutMs, startTimer: systemTimer, report, onOverdue });
   setInterval(() => board.beat(), pulseMsOf(timeoutMs));
   outbox.send({ type: 'loaded', unit: slots.unit });
   port.on('message', (message: SlotMessage) => {
-    if (message.type === 'runs') unpackRecords(message.deliveries, message.carried ?? null);
+    if (message.type === 'runs') {
+      unpackRecords(message.deliveries, message.carried ?? null);
+      largeBytes += largeBytesIn(message.carried ?? null);
+    }
     slots.take(message);
   });
 }

@@ -28,6 +28,7 @@ import { unpackZstd } from './zstd-frames.ts';
 /** Speed before size: a batch waits for this. */
 const GZIP_LEVEL = 1;
 const FOREIGN_BYTES_MAX = 256 << 20;
+const GZIP_RATIO_MAX = 1032;
 const SNAPPY_BLOCK_BYTES = 32 << 10;
 const SNAPPY_MAGIC = Buffer.from('\x82SNAPPY\0', 'latin1');
 /** Its version, and the oldest that can read it. */
@@ -42,7 +43,7 @@ const { zstdCompressSync, zstdDecompressSync } = native;
 
 const UNPACK: Readonly<Record<Codec, (bytes: Buffer, bytesMax: number) => Buffer>> = {
   none: (bytes) => bytes,
-  gzip: (bytes, maxOutputLength) => gunzipSync(bytes, { maxOutputLength }),
+  gzip: unpackGzip,
   snappy: unpackSnappy,
   lz4: unpackLz4,
   zstd:
@@ -84,8 +85,8 @@ export function decompress(codec: Codec, bytes: Buffer, bytesMax: number): Buffe
 }
 
 /** For batches of another broker, which its own limits have let in. @throws CorruptBatchError */
-export function decompressForeign(codec: Codec, bytes: Uint8Array): Buffer {
-  return decompress(codec, Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length), FOREIGN_BYTES_MAX);
+export function decompressForeign(codec: Codec, bytes: Uint8Array, bytesMax = FOREIGN_BYTES_MAX): Buffer {
+  return decompress(codec, Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length), bytesMax);
 }
 
 /**
@@ -105,6 +106,14 @@ export function compressBatch(batch: Buffer, wanted: Codec): Buffer {
   packed.copy(result, BATCH_HEADER_SIZE);
   writeBatchHeader(result, 0, { ...header, codec, bytes });
   return result;
+}
+
+/** The last four bytes claim the unpacked size. If that fits one chunk, zlib need not join chunks, which takes twice the memory. */
+function unpackGzip(bytes: Buffer, maxOutputLength: number): Buffer {
+  const claimed = bytes.length < 4 ? 0 : bytes.readUInt32LE(bytes.length - 4);
+  const isPlausible = claimed <= Math.min(maxOutputLength, bytes.length * GZIP_RATIO_MAX);
+  const chunkSize = Math.max(zlib.constants.Z_DEFAULT_CHUNK, isPlausible ? claimed + 1 : 0);
+  return gunzipSync(bytes, { maxOutputLength, chunkSize });
 }
 
 function packGzip(bytes: Buffer): Buffer {

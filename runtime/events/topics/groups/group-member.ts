@@ -6,8 +6,10 @@
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
+import { LARGE_RECORD_BYTES } from '../../../../core/events/envelope/carried-record.ts';
 import type { OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
 import type { TransactionPart } from '../../../../core/hooks/steps.ts';
+import { noteLargeGarbage } from '../../../kit/large-garbage.ts';
 import { type OffsetCommits, type OffsetHolder, offsetsOf, type SettledOffsets } from './offset-commits.ts';
 import type { PulledEvent } from './partition-cursor.ts';
 import { UnsettledBytes } from './unsettled-bytes.ts';
@@ -83,7 +85,9 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
 
   /** For pipelines. A program that pulls by itself may want any number of events before it settles one. */
   limitUnsettled(bytesMax: number): void {
-    this.#unsettled = new UnsettledBytes(bytesMax, (text) => this.#onProblem(`${this.topic}: ${text}`));
+    // Later, because the caller may be in the middle of revoking partitions.
+    const onRoom = (): void => queueMicrotask(() => this.serve());
+    this.#unsettled = new UnsettledBytes(bytesMax, (text) => this.#onProblem(`${this.topic}: ${text}`), onRoom);
   }
 
   hold(partition: number, cursor: Held): void {
@@ -98,7 +102,7 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
     this.#cursors.get(partition)?.revoke();
     this.#cursors.delete(partition);
     if (this.#grants.delete(partition)) for (const listener of this.#listeners) listener();
-    this.#makeRoom((unsettled) => unsettled.revoke(partition));
+    this.#unsettled?.revoke(partition);
   }
 
   onAssigned(listener: () => void): () => void {
@@ -173,17 +177,7 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
   }
 
   #onSettled(offsets: SettledOffsets): void {
-    this.#makeRoom((unsettled) => {
-      for (const [partition, settled] of offsets) unsettled.settle(partition, settled);
-    });
-  }
-
-  #makeRoom(release: (unsettled: UnsettledBytes) => void): void {
-    if (this.#unsettled === null) return;
-    const wasFull = this.#unsettled.isFull;
-    release(this.#unsettled);
-    // Later, because the caller may be in the middle of revoking partitions.
-    if (wasFull) queueMicrotask(() => this.serve());
+    for (const [partition, settled] of offsets) this.#unsettled?.settle(partition, settled);
   }
 
   /** Whether its partition was granted again since, after another member had it or after a seek: the event is then delivered again. */
@@ -220,6 +214,7 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
       taken.deliveries.push({ topic, partition, offset, key, event, timeMs, assignment, topicId });
       taken.bytes += bytes;
       this.#unsettled?.add(partition, offset, bytes);
+      if (bytes >= LARGE_RECORD_BYTES) noteLargeGarbage(bytes);
     }
   }
 }

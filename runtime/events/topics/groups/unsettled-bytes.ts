@@ -4,7 +4,9 @@
  * Small events are not counted: the subscriber's limit on their number bounds them, and most events are small.
  */
 
-import { clearTimeout, setTimeout } from 'node:timers';
+import { clearTimeout, setImmediate, setTimeout } from 'node:timers';
+import { LARGE_RECORD_BYTES } from '../../../../core/events/envelope/carried-record.ts';
+import { noteLargeGarbage } from '../../../kit/large-garbage.ts';
 
 const COUNTED_BYTES_MIN = 512;
 /** A slow handler fills the budget too, so only a standstill is reported. */
@@ -13,13 +15,16 @@ const REPORT_AFTER_MS = 10_000;
 export class UnsettledBytes {
   readonly #max: number;
   readonly #warn: (text: string) => void;
+  readonly #onRoom: () => void;
   /** By partition and offset. */
   readonly #sizes = new Map<number, Map<number, number>>();
   #total = 0;
   #report: NodeJS.Timeout | null = null;
   #reportAfterMs = REPORT_AFTER_MS;
 
-  constructor(max: number, warn: (text: string) => void) {
+  /** @param onRoom  it was full, and no longer is */
+  constructor(max: number, warn: (text: string) => void, onRoom: () => void) {
+    this.#onRoom = onRoom;
     this.#max = max;
     this.#warn = warn;
   }
@@ -41,12 +46,26 @@ export class UnsettledBytes {
     const sizes = this.#sizes.get(partition);
     if (sizes === undefined || sizes.size === 0) return;
     for (const offset of offsets) {
-      this.#total -= sizes.get(offset) ?? 0;
+      const bytes = sizes.get(offset) ?? 0;
       sizes.delete(offset);
+      if (bytes < LARGE_RECORD_BYTES) this.#release(bytes);
+      else setImmediate(() => this.#releaseLarge(bytes));
     }
-    if (this.isFull || this.#report === null) return;
-    clearTimeout(this.#report);
+  }
+
+  /** By now the subscriber has let go of the event, so its memory can be freed before the next one is read. */
+  #releaseLarge(bytes: number): void {
+    noteLargeGarbage(bytes);
+    this.#release(bytes);
+  }
+
+  #release(bytes: number): void {
+    const wasFull = this.isFull;
+    this.#total -= bytes;
+    if (!wasFull || this.isFull) return;
+    if (this.#report !== null) clearTimeout(this.#report);
     this.#report = null;
+    this.#onRoom();
   }
 
   revoke(partition: number): void {
