@@ -63,6 +63,13 @@ export class RecordView {
     reader.end = bodyEnd;
   }
 
+  /** A view of a copy of the record, which does not keep the batch in memory. */
+  detached(): RecordView {
+    const bytes = Buffer.from(this.body.bytes.subarray(this.begin, this.end));
+    const body = { bytes, header: this.body.header, known: new KnownHeaders(bytes) };
+    return new RecordView(body, new VarintReader(bytes, 0, bytes.length));
+  }
+
   get key(): Buffer | null {
     return this.keySize < 0 ? null : this.body.bytes.subarray(this.keyEnd - this.keySize, this.keyEnd);
   }

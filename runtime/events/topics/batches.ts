@@ -23,6 +23,8 @@ export interface LoggedEvent {
   event(): CloudEvent;
   /** As it is stored. Its bytes are part of the fetched batch. */
   record(): RawRecord;
+  /** A copy that does not keep the batch in memory. */
+  detached(): LoggedEvent;
 }
 
 /** Batches one after the other, as an owner serves them to readers of committed events. */
@@ -152,6 +154,10 @@ class LoggedRecord implements LoggedEvent {
   record(): RawRecord {
     return rawRecordIn(this.#view);
   }
+
+  detached(): LoggedEvent {
+    return new LoggedRecord(this.#view.detached(), this.#place);
+  }
 }
 
 function* batchesIn(bytes: Buffer): Iterable<{ readonly at: number; readonly header: BatchHeader }> {
@@ -185,7 +191,7 @@ function committedOnly(
 /** About what an event takes in memory and in the log. @throws RangeError for data that JSON or a batch cannot hold */
 export function eventBytes(event: CloudEvent): number {
   const carried = carriedBy(event);
-  if (carried !== undefined) return passedBytes(event, carried.packed.length);
+  if (carried !== undefined) return passedBytes(event, carried.size);
   const { data, data_base64: base64 } = event;
   const bytes = ATTRIBUTES_BYTES + (base64 === undefined ? valueBytes(data, 0) : base64.length);
   return bytes < LARGE_BYTES ? bytes : checkedBytes(Buffer.byteLength(base64 ?? JSON.stringify(data)));

@@ -4,16 +4,17 @@
  *
  * Unlike a scan, it skips unreadable events, and reports them in their place among the others. Events of several partitions are ordered by
  * the times of appending; within a partition by their offsets, even if the clock was set back. It reads ahead one fetch of each partition,
- * `READ_BYTES` for all together, or one batch of each if they are larger. It ends when the signal is aborted; if it waits for an
+ * `READ_BYTES` for all together (tail-cursor.ts). It ends when the signal is aborted; if it waits for an
  * owner then, when that is there.
  */
 
 import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { type ShownRecord, shownRecord } from '../../../../core/events/envelope/shown-record.ts';
-import { type LoggedEvent, readEvents } from '../batches.ts';
+import type { LoggedEvent } from '../batches.ts';
 import { offsetAtPlace, type Place } from '../groups/place.ts';
 import type { Partition } from '../partition.ts';
 import type { TopicLog } from '../topic-log.ts';
+import { TailCursor } from './tail-cursor.ts';
 
 /** Bytes of one fetch from each partition, all together. */
 const READ_BYTES = 4 << 20;
@@ -67,21 +68,33 @@ export async function* tailTopic(topic: TopicLog, options: TailOptions): AsyncGe
     const start = starts[index] ?? one.highWater;
     return new TailCursor(one, { start, end: follow ? Infinity : one.highWater, bytes });
   });
-  while (!signal.aborted) {
-    await Promise.all(cursors.filter(({ isDry }) => isDry).map((cursor) => cursor.fill()));
-    const earliest = earliestOf(cursors);
-    if (earliest !== null) yield pieceOf(earliest);
-    else if (!follow) return;
-    else if (partitions.some(({ isClosed }) => isClosed)) throw new Error(`topic ${topic.name} was closed`);
-    else await untilMore(cursors, signal);
+  try {
+    while (!signal.aborted) {
+      await Promise.all(cursors.filter(({ isDry }) => isDry).map((cursor) => cursor.fill()));
+      const earliest = earliestOf(cursors);
+      if (earliest !== null) {
+        const piece = await takePiece(earliest);
+        if (piece !== null) yield piece;
+      } else if (!follow) return;
+      else if (partitions.some(({ isClosed }) => isClosed)) throw new Error(`topic ${topic.name} was closed`);
+      else await untilMore(cursors, signal);
+    }
+  } finally {
+    for (const cursor of cursors) cursor.unload();
   }
 }
 
-function pieceOf(cursor: TailCursor): TailPiece {
+/** Null: the event had to be fetched again, and is not taken yet. */
+async function takePiece(cursor: TailCursor): Promise<TailPiece | null> {
   const problem = cursor.takeProblem();
   if (problem !== null) return { type: 'problem', problem };
-  const { index: partition, topic } = cursor.partition;
-  const logged = cursor.take();
+  const head = cursor.take();
+  if (head.logged !== null) return pieceOf(head.logged, cursor.partition);
+  await cursor.load(head);
+  return null;
+}
+
+function pieceOf(logged: LoggedEvent, { index: partition, topic }: Partition): TailPiece {
   const { offset, timeMs } = logged;
   try {
     const event = logged.event();
@@ -96,90 +109,6 @@ function pieceOf(cursor: TailCursor): TailPiece {
     };
   } catch (error) {
     return { type: 'problem', problem: `${topic}/${partition}: offset ${offset}: ${String(error)}` };
-  }
-}
-
-interface HeadEvent {
-  readonly logged: LoggedEvent;
-  /** When it was appended, or a time before it if that is later, because the clock was set back. */
-  readonly timeMs: number;
-}
-
-class TailCursor {
-  readonly partition: Partition;
-  readonly #end: number;
-  readonly #bytes: number;
-  readonly #problems: string[] = [];
-  #events: Iterator<LoggedEvent> = [].values();
-  #head: HeadEvent | null = null;
-  #next: number;
-  #timeMs = 0;
-
-  constructor(partition: Partition, place: { readonly start: number; readonly end: number; readonly bytes: number }) {
-    this.partition = partition;
-    this.#next = place.start;
-    this.#end = place.end;
-    this.#bytes = place.bytes;
-  }
-
-  /** Whether more can be fetched. */
-  get isBehind(): boolean {
-    return this.#next < Math.min(this.#end, this.partition.highWater);
-  }
-
-  /** When the next event was appended; null: none is fetched. Problems come first. */
-  get headMs(): number | null {
-    return this.#problems.length > 0 ? 0 : (this.#head?.timeMs ?? null);
-  }
-
-  get head(): HeadEvent | null {
-    return this.#head;
-  }
-
-  /** Whether nothing is fetched, but something can be. */
-  get isDry(): boolean {
-    return this.headMs === null && this.isBehind;
-  }
-
-  /** Fetches until there is something to take, or nothing left. */
-  async fill(): Promise<void> {
-    while (this.isDry) {
-      await this.#fetch();
-      this.#advance();
-    }
-  }
-
-  takeProblem(): string | null {
-    return this.#problems.shift() ?? null;
-  }
-
-  take(): LoggedEvent {
-    const head = this.#head;
-    if (head === null) throw new RangeError('nothing is there to be taken');
-    this.#head = null;
-    this.#advance();
-    return head.logged;
-  }
-
-  #advance(): void {
-    const { done, value } = this.#events.next();
-    if (done === true || value.offset >= this.#end) return;
-    this.#timeMs = Math.max(this.#timeMs, value.timeMs);
-    this.#head = { logged: value, timeMs: this.#timeMs };
-  }
-
-  async #fetch(): Promise<void> {
-    const { partition } = this;
-    const from = this.#next;
-    const reply = await partition.read(from, this.#bytes);
-    if (reply === null) throw new Error(`topic ${partition.topic} was closed while it was read`);
-    if (reply.problem !== null) this.#problems.push(reply.problem);
-    if (reply.next <= from) {
-      throw new Error(`topic ${partition.topic}, partition ${partition.index}: nothing follows offset ${from}`);
-    }
-    this.#next = reply.next;
-    const onProblem = (text: string): void => void this.#problems.push(text);
-    this.#events = readEvents(reply, { topic: partition.topic, partition: partition.index, from, onProblem });
   }
 }
 
@@ -239,9 +168,9 @@ async function startsOf(
 /** Adds the places of all events of a cursor. Unreadable ones are reported when they are read again. */
 async function gather(newest: NewestPlaces, index: number, cursor: TailCursor | undefined): Promise<void> {
   for (await cursor?.fill(); cursor !== undefined && cursor.headMs !== null; await cursor.fill()) {
-    const { head } = cursor;
-    if (cursor.takeProblem() !== null || head === null) continue;
-    newest.add({ index, offset: cursor.take().offset, timeMs: head.timeMs });
+    if (cursor.takeProblem() !== null) continue;
+    const { offset, timeMs } = cursor.take();
+    newest.add({ index, offset, timeMs });
   }
 }
 

@@ -163,4 +163,45 @@ tailing('a batch that does not read is told of where it stands, and the rest is 
   }
 });
 
+tailing(
+  'batches and events beyond the share of a partition are read in parts, and nothing is missed or repeated',
+  async () => {
+    // Each of 256 partitions may keep 64 KiB.
+    const topic = await openTopic(256);
+    const ids: string[] = [];
+    for (const key of ['a', 'b', 'a']) {
+      const sizes = [20_000, 20_000, 200_000, 10, 20_000, 20_000, 20_000, 20_000, 200_000];
+      const events = sizes.map((size, index) => event(`e${ids.length + index}`, key, 'x'.repeat(size)));
+      await topic.publish(events, forever);
+      ids.push(...events.map(({ id }) => id));
+      const appendedMs = Date.now();
+      await eventually(() => Date.now() > appendedMs, { everyMs: 1 });
+    }
+    assert.equal(await idsOf(topic, { from: 'start' }), ids);
+    assert.equal(await idsOf(topic, { from: { last: 12 } }), ids.slice(-12));
+  },
+);
+
+tailing('viewers that stand still lose what they have read ahead to others, and continue without a gap', async () => {
+  const topic = await openTopic(1);
+  const ids = ['e0', 'e1', 'e2', 'e3'];
+  await topic.publish(
+    ids.map((id) => event(id, 'k', 'x'.repeat(900_000))),
+    forever,
+  );
+  const partition = topic.partition(0);
+  const read = partition.read.bind(partition);
+  const offsets: number[] = [];
+  partition.read = (from, bytes) => {
+    offsets.push(from);
+    return read(from, bytes);
+  };
+  const [first, ...others] = Array.from({ length: 20 }, () => tailTopic(topic, { from: 'start', signal: forever }));
+  for (const viewer of [first, ...others]) await viewer?.next();
+  const rest: string[] = [];
+  for await (const piece of first ?? []) rest.push(piece.type === 'event' ? piece.event.id : piece.problem);
+  for (const viewer of others) await viewer.return(undefined);
+  assert.equal([rest, offsets.slice(20)], [ids.slice(1), [1]]);
+});
+
 tailing.run();
