@@ -24,6 +24,7 @@ export interface PipelineShape {
   readonly inFlightMax: number | null;
   readonly overflow: string;
   readonly overflowMax: number;
+  readonly overflowBytesMax?: number;
 }
 
 export interface ConfigShape {

@@ -64,7 +64,7 @@ export function codeOf(use: string): string {
   return `the code of ${use}`;
 }
 
-const SOURCE_KEYS = ['generator', 'overflow', 'overflowMax'] as const;
+const SOURCE_KEYS = ['generator', 'overflow', 'overflowMax', 'overflowBytesMax'] as const;
 const SINK_KEYS = ['operators', 'to', 'handler', 'handling', 'inFlightMax'] as const;
 
 export function plan(question: PlanQuestion): Plan {

@@ -1,12 +1,13 @@
 /**
  * What happens to generated events while the topic is full: a bounded buffer, and a policy for when it is full too.
  *
- * With `wait` there is no buffer: the generator pauses. Otherwise at most `capacity` events wait here. Beyond that the newest
- * or the oldest are dropped and counted, or the generator fails. Each batch keeps its checkpoint; checkpoints of dropped
- * events still count, because those events were dropped on purpose.
+ * With `wait` there is no buffer: the generator pauses. Otherwise at most `capacity` events wait here, and `capacityBytes` of large
+ * ones, which one event may exceed. Beyond that the newest or the oldest are dropped and counted, or the generator fails. Each batch
+ * keeps its checkpoint; checkpoints of dropped events still count, because those events were dropped on purpose.
  */
 
 import { Fifo } from '../../kit/fifo.ts';
+import { largeBytesOf } from '../../kit/large-bytes.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
 
 export const OVERFLOW_POLICIES = ['wait', 'drop-newest', 'drop-oldest', 'fail'] as const;
@@ -20,25 +21,31 @@ export interface GeneratedBatch {
 
 interface Waiting {
   events: readonly CloudEvent[];
+  /** The bytes of each event. */
+  sizes: readonly number[];
   checkpoint: unknown;
+}
+
+interface OverflowOptions {
+  readonly capacity: number;
+  /** Default: no limit. */
+  readonly capacityBytes?: number;
+  readonly policy: Exclude<OverflowPolicy, 'wait'>;
 }
 
 export class OverflowBuffer {
   readonly #capacity: number;
-  readonly #policy: 'drop-newest' | 'drop-oldest' | 'fail';
+  readonly #capacityBytes: number;
+  readonly #policy: OverflowOptions['policy'];
   readonly #batches = new Fifo<Waiting>();
   #last: Waiting | undefined;
   #size = 0;
+  #bytes = 0;
   #dropped = 0;
 
-  constructor({
-    capacity,
-    policy,
-  }: {
-    readonly capacity: number;
-    readonly policy: 'drop-newest' | 'drop-oldest' | 'fail';
-  }) {
+  constructor({ capacity, capacityBytes = Infinity, policy }: OverflowOptions) {
     this.#capacity = capacity;
+    this.#capacityBytes = capacityBytes;
     this.#policy = policy;
   }
 
@@ -58,37 +65,53 @@ export class OverflowBuffer {
 
   /** @returns false if the policy is `fail` and the batch does not fit: none of it was added */
   offer({ events, checkpoint }: GeneratedBatch): boolean {
-    const room = this.#capacity - this.#size;
-    if (events.length > room && this.#policy === 'fail') return false;
-    const kept = this.#policy === 'drop-newest' ? events.slice(0, room) : events.slice(-this.#capacity);
-    this.#dropped += events.length - kept.length;
-    this.#makeRoom(kept.length);
-    this.#append({ events: kept, checkpoint });
+    const sizes = events.map(largeBytesOf);
+    const count = this.#policy === 'drop-oldest' ? events.length : this.#countFitting(sizes);
+    if (count < events.length && this.#policy === 'fail') return false;
+    this.#dropped += events.length - count;
+    this.#append({ events: events.slice(0, count), sizes: sizes.slice(0, count), checkpoint });
+    this.#dropExcess();
     return true;
   }
 
   /** The oldest batch; null if nothing waits. */
   take(): GeneratedBatch | null {
-    const first = this.#batches.shift() ?? null;
-    if (first !== null) this.#size -= first.events.length;
+    const first = this.#batches.shift();
+    if (first === undefined) return null;
+    this.#size -= first.events.length;
+    for (const bytes of first.sizes) this.#bytes -= bytes;
     if (this.isEmpty) this.#last = undefined;
-    return first;
+    return { events: first.events, checkpoint: first.checkpoint };
   }
 
-  /** Drops the oldest events until there is room for `count`. */
-  #makeRoom(count: number): void {
-    for (let excess = this.#size + count - this.#capacity; excess > 0; excess = this.#size + count - this.#capacity) {
-      const first = this.#batches.peek();
-      if (first === undefined) return;
-      const cut = Math.min(excess, first.events.length);
-      first.events = first.events.slice(cut);
-      this.#size -= cut;
+  #holds(count: number, bytes: number): boolean {
+    return count <= this.#capacity && (bytes <= this.#capacityBytes || count === 1);
+  }
+
+  #countFitting(sizes: readonly number[]): number {
+    let bytes = this.#bytes;
+    for (const [index, size] of sizes.entries()) {
+      bytes += size;
+      if (!this.#holds(this.#size + index + 1, bytes)) return index;
+    }
+    return sizes.length;
+  }
+
+  /** Drops the oldest events until the rest fits. */
+  #dropExcess(): void {
+    for (let first = this.#batches.peek(); first !== undefined; first = this.#batches.peek()) {
+      let cut = 0;
+      for (; cut < first.sizes.length && !this.#holds(this.#size, this.#bytes); cut++) {
+        this.#size -= 1;
+        this.#bytes -= first.sizes[cut] ?? 0;
+      }
+      if (cut === 0 && this.#holds(this.#size, this.#bytes)) return;
       this.#dropped += cut;
-      if (first.events.length > 0) continue;
+      Object.assign(first, { events: first.events.slice(cut), sizes: first.sizes.slice(cut) });
+      const next = this.#batches.peek(1);
+      if (first.events.length > 0 || next === undefined) return;
       this.#batches.shift();
-      const next = this.#batches.peek();
-      if (next === undefined) this.#last = undefined;
-      else next.checkpoint ??= first.checkpoint;
+      next.checkpoint ??= first.checkpoint;
     }
   }
 
@@ -100,5 +123,6 @@ export class OverflowBuffer {
     this.#batches.push(batch);
     this.#last = batch;
     this.#size += batch.events.length;
+    for (const bytes of batch.sizes) this.#bytes += bytes;
   }
 }

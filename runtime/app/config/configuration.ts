@@ -101,7 +101,7 @@ export interface StepSettings
 
 export interface PipelineSettings
   extends Pick<ValuesOf<Pipeline>, 'name' | 'topic'>,
-    Loose<Pick<ValuesOf<Pipeline>, 'to' | 'inFlightMax' | 'overflow' | 'overflowMax'>>,
+    Loose<Pick<ValuesOf<Pipeline>, 'to' | 'inFlightMax' | 'overflow' | 'overflowMax' | 'overflowBytesMax'>>,
     Key<Pipeline, 'generator', StepSettings | null>,
     Key<Pipeline, 'propagator', StepSettings>,
     Key<Pipeline, 'operators', readonly StepSettings[]>,

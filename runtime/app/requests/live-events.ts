@@ -1,13 +1,16 @@
 /**
  * Shows a topic that is not in the event log: new events only, without offsets, because its propagator keeps none. Publishers never
- * wait for a viewer: at most `WAITING_MAX` events are buffered. A slower viewer misses the oldest ones, and learns how many.
+ * wait for a viewer: at most `WAITING_MAX` events or `WAITING_BYTES_MAX` are buffered. A slower viewer misses the oldest ones, and
+ * learns how many.
  */
 
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
+import { largeBytesOf } from '../../../core/kit/large-bytes.ts';
 import type { TailOptions, TailProblem } from '../../events/topics/consume/topic-tail.ts';
 import type { Runtime } from '../runtime.ts';
 
 export const WAITING_MAX = 1024;
+const WAITING_BYTES_MAX = 16 << 20;
 
 export interface LiveEvent {
   readonly type: 'event';
@@ -46,15 +49,18 @@ export async function* watchLive(
 
 /** Events of one viewer that it has not read yet. */
 export class EventBuffer {
-  readonly #events: CloudEvent[] = [];
+  readonly #events: { readonly event: CloudEvent; readonly bytes: number }[] = [];
+  #bytes = 0;
   #skipped = 0;
   #hasEnded = false;
   #wake: (() => void) | null = null;
 
   add(event: CloudEvent): void {
-    this.#events.push(event);
-    if (this.#events.length > WAITING_MAX) {
-      this.#events.shift();
+    const bytes = largeBytesOf(event);
+    this.#events.push({ event, bytes });
+    this.#bytes += bytes;
+    while (this.#events.length > (this.#bytes > WAITING_BYTES_MAX ? 1 : WAITING_MAX)) {
+      this.#shift();
       this.#skipped += 1;
     }
     this.#wake?.();
@@ -78,7 +84,13 @@ export class EventBuffer {
       this.#skipped = 0;
       return { type: 'problem', problem };
     }
-    const event = this.#events.shift();
+    const event = this.#shift();
     return event === undefined ? null : { type: 'event', event };
+  }
+
+  #shift(): CloudEvent | undefined {
+    const first = this.#events.shift();
+    this.#bytes -= first?.bytes ?? 0;
+    return first?.event;
   }
 }

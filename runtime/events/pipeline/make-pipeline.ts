@@ -205,7 +205,7 @@ async function makeSource(
   { checked, generator, topic, letters }: SourceParts,
   services: PipelineServices,
 ): Promise<SourceStage> {
-  const { name: pipeline, overflow, overflowMax } = checked.config;
+  const { name: pipeline, overflow, overflowMax, overflowBytesMax } = checked.config;
   const { znodes, seams, hooks, run, topics, sharing } = services;
   const lease = sharing?.leases.get(pipeline) ?? null;
   const place = placeOf(checked, sharing);
@@ -244,6 +244,7 @@ async function makeSource(
     checkpoint: new Checkpoint({ path, topic, seams, writer, lease, report }),
     overflow,
     overflowMax,
+    overflowBytesMax,
     hooks,
     seams,
     run,

@@ -125,6 +125,8 @@ export const PIPELINE_SETTINGS = {
   overflow: oneOf(OVERFLOW_POLICIES, 'wait'),
   /** Events that wait for room before `overflow` applies. Has no effect with `wait`. */
   overflowMax: whole(1, 1_000_000, 1024),
+  /** The same in bytes. Events below 4 KiB count only against `overflowMax`. */
+  overflowBytesMax: whole(1, 2 ** 40, 64 << 20),
 };
 
 const REGISTRY = '"registry", or the http or https URL of a schema registry';
@@ -184,7 +186,7 @@ export interface HandlingConfig extends Omit<ValuesOf<typeof HANDLING_SETTINGS>,
 type PoolKeys = 'threads' | 'concurrency' | 'order' | 'timeoutMs' | 'memoryMiB';
 export interface HandlerConfig extends StepConfig, HandlingConfig, Pick<ValuesOf<typeof HANDLER_SETTINGS>, PoolKeys> {}
 
-type FlowKeys = 'name' | 'topic' | 'to' | 'inFlightMax' | 'overflow' | 'overflowMax';
+type FlowKeys = 'name' | 'topic' | 'to' | 'inFlightMax' | 'overflow' | 'overflowMax' | 'overflowBytesMax';
 export interface PipelineConfig extends Pick<ValuesOf<typeof PIPELINE_SETTINGS>, FlowKeys> {
   readonly generator: StepConfig | null;
   readonly propagator: StepConfig;

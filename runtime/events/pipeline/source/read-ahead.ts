@@ -4,17 +4,21 @@
  * Nothing waits for a batch to fill, so a single event is as fast as without this. A batch has the last checkpoint among its
  * events. Events whose sender waits for an answer are not read past. What was read is still handed on after the generator has
  * thrown or was told to stop.
- * Bound: `batchMax` events gather, plus one yield that did not fit.
+ * Bound: `batchMax` events or `BATCH_BYTES_MAX` gather, plus one yield that did not fit.
  */
 
 import { readYielded, type Yielded } from '../../../../core/events/envelope/yielded.ts';
 import type { Generator } from '../../../../core/hooks/steps.ts';
+import { largeBytesOf } from '../../../../core/kit/large-bytes.ts';
+
+const BATCH_BYTES_MAX = 16 << 20;
 
 export class ReadAhead {
   readonly #batchMax: number;
   #gathered: { values: unknown[]; checkpoint: unknown; refused: Yielded['refused'] } | null = null;
   /** How many yields have gathered. */
   #yields = 0;
+  #bytes = 0;
   /** Events of a yield that waits for the next batch. */
   #heldBack = 0;
   /** Whether the last batch that was handed on is still being stored. */
@@ -77,11 +81,12 @@ export class ReadAhead {
     if (this.#gathered === null) return true;
     // Yields count too, or a generator that only reports checkpoints would never let go of the thread.
     const size = Math.max(this.#gathered.values.length + values.length, this.#yields + 1);
-    return refused === null && size <= this.#batchMax;
+    return refused === null && size <= this.#batchMax && this.#bytes < BATCH_BYTES_MAX;
   }
 
   #add({ values, refused }: Yielded, checkpoint: unknown): void {
     this.#yields = this.#gathered === null ? 1 : this.#yields + 1;
+    this.#bytes = (this.#gathered === null ? 0 : this.#bytes) + largeBytesOf(values);
     this.#gathered ??= { values: [], checkpoint, refused };
     for (const value of values) this.#gathered.values.push(value);
     if (checkpoint !== undefined) this.#gathered.checkpoint = checkpoint;

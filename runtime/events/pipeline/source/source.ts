@@ -49,6 +49,7 @@ interface SourceOptions {
   readonly checkpoint: Checkpoint;
   readonly overflow: OverflowPolicy;
   readonly overflowMax: number;
+  readonly overflowBytesMax: number;
   readonly hooks: HookTable;
   readonly seams: Seams;
   /** Part of generated event ids; unique for each start of the process. */
@@ -84,10 +85,11 @@ export class Source {
   constructor(options: SourceOptions) {
     this.#options = options;
     this.#ids = new CountedIds(`${options.run}-`);
-    const { overflow, overflowMax, generator, topic } = options;
+    const { overflow, overflowMax, overflowBytesMax, generator, topic } = options;
     const aheadMax = Math.min(READ_AHEAD_MAX, topic.batchMax, overflow === 'wait' ? READ_AHEAD_MAX : overflowMax);
     this.#readAhead = 'readAhead' in generator && generator.readAhead === true ? new ReadAhead(aheadMax) : null;
-    this.#buffer = overflow === 'wait' ? null : new OverflowBuffer({ capacity: overflowMax, policy: overflow });
+    const room = { capacity: overflowMax, capacityBytes: overflowBytesMax };
+    this.#buffer = overflow === 'wait' ? null : new OverflowBuffer({ ...room, policy: overflow });
   }
 
   get state(): SourceState {
@@ -192,7 +194,7 @@ export class Source {
     if (this.#pumping === null) this.#pumping = this.#pump(batch, this.#buffer);
     else if (!this.#buffer.offer(batch))
       throw new Error(
-        `its topic is full, and ${this.#buffer.size} events are waiting: ${batch.events.length} more would exceed overflowMax`,
+        `its topic is full, and ${this.#buffer.size} events are waiting: ${batch.events.length} more would exceed overflowMax or overflowBytesMax`,
       );
   }
 

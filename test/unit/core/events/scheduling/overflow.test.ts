@@ -52,7 +52,7 @@ overflow('a batch larger than the buffer is reduced to what fits', () => {
   const oldest = new OverflowBuffer({ capacity: 2, policy: 'drop-oldest' });
   oldest.offer(batch([0], 'zero'));
   oldest.offer(batch([1, 2, 3], undefined));
-  assert.equal([oldest.dropped, drain(oldest)], [2, [[[2, 3], undefined]]]);
+  assert.equal([oldest.dropped, drain(oldest)], [2, [[[2, 3], 'zero']]]);
 });
 
 overflow('fail accepts nothing of a batch that does not fit', () => {
@@ -66,6 +66,27 @@ overflow('checkpoints without events do not accumulate', () => {
   const buffer = new OverflowBuffer({ capacity: 2, policy: 'drop-newest' });
   for (let place = 1; place <= 1000; place += 1) buffer.offer(batch([], place));
   assert.equal(drain(buffer), [[[], 1000]]);
+});
+
+overflow('large events overflow by their bytes, and one that exceeds them all still waits alone', () => {
+  const large = (ids: readonly number[], bytes: number) => {
+    const events = batch(ids).events.map((event) => ({ ...event, data: 'x'.repeat(bytes) }));
+    return { events, checkpoint: ids.at(-1) };
+  };
+  const bufferOf = (policy: 'drop-newest' | 'drop-oldest' | 'fail') =>
+    new OverflowBuffer({ capacity: 100, capacityBytes: 25_000, policy });
+  for (const [policy, kept] of [
+    ['drop-newest', [1, 2]],
+    ['drop-oldest', [3, 4]],
+  ] as const) {
+    const buffer = bufferOf(policy);
+    buffer.offer(large([1, 2, 3, 4], 10_000));
+    assert.equal([drain(buffer), buffer.dropped], [[[kept, 4]], 2]);
+    buffer.offer(large([5], 50_000));
+    assert.equal(drain(buffer), [[[5], 5]]);
+  }
+  const failing = bufferOf('fail');
+  assert.equal([failing.offer(large([1, 2], 10_000)), failing.offer(large([3], 10_000))], [true, false]);
 });
 
 overflow.run();

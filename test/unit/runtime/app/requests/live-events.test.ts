@@ -39,4 +39,13 @@ waiting('the end follows the buffered events, and ends a wait', async () => {
   assert.is(await ended, null);
 });
 
+waiting('large events are dropped by their bytes, but never the newest', async () => {
+  const events = new EventBuffer();
+  const data = 'x'.repeat(6 << 20);
+  for (let id = 1; id <= 5; id++) events.add({ ...event(id), data });
+  assert.equal([(await nextOf(events))?.slice(0, 8), await nextOf(events)], ['3 events', '4']);
+  events.add({ ...event(6), data: [data, data, data] });
+  assert.equal([(await nextOf(events))?.slice(0, 8), await nextOf(events)], ['1 events', '6']);
+});
+
 waiting.run();

@@ -105,4 +105,15 @@ t('a pipeline needs few transactions with readAhead; without it, being asked for
   }
 });
 
+t('large events gather only up to their bytes', async () => {
+  const data = 'x'.repeat(6 << 20);
+  async function* generate() {
+    for (let id = 1; id <= 20; id++) yield { ...event(id), data };
+  }
+  const stored: string[] = [];
+  const batches = await store(generate(), stored);
+  assert.equal(stored, numbers(20));
+  assert.is(Math.max(...batches.map(([size]) => size)), 3);
+});
+
 t.run();

@@ -1,0 +1,25 @@
+/** Measures values for the byte budgets of queues. Small values count as nothing, because a queue also limits their number. */
+
+const COUNTED_BYTES_MIN = 4096;
+/** Data may have cycles, so measuring it stops at this depth and after this many values. */
+const DEPTH_MAX = 16;
+const VALUES_MAX = 100_000;
+
+/** About what a value takes in memory; 0 below 4 KiB. */
+export function largeBytesOf(value: unknown): number {
+  const bytes = bytesOf(value, { values: VALUES_MAX }, 0);
+  return bytes < COUNTED_BYTES_MIN ? 0 : bytes;
+}
+
+function bytesOf(value: unknown, left: { values: number }, depth: number): number {
+  left.values -= 1;
+  if (typeof value === 'string') return 16 + value.length;
+  if (typeof value !== 'object' || value === null || depth === DEPTH_MAX) return 8;
+  if (ArrayBuffer.isView(value)) return value.byteLength;
+  let bytes = 32;
+  for (const inner of Array.isArray(value) ? value : Object.values(value)) {
+    if (left.values <= 0) break;
+    bytes += bytesOf(inner, left, depth + 1);
+  }
+  return bytes;
+}
