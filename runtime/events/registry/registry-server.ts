@@ -19,6 +19,7 @@ import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
 import { readSecurity } from '../../ensemble/security/read-security.ts';
 import type { TlsSettings } from '../../ensemble/security/tls-settings.ts';
 import type { Log } from '../../kit/logger.ts';
+import { UnreadResponses } from '../../kit/unread-responses.ts';
 import type { Znodes } from '../shared/znodes.ts';
 import { apiOf, PlainText, type RegistryApi } from './registry-api.ts';
 import { registryIn } from './schema-registry.ts';
@@ -77,7 +78,11 @@ export async function openRegistryServer({ znodes, config, port, log }: ServerOp
   const service: Service = { api: apiOf(registryIn(znodes)), users, log, bodies };
   const secure = config.kafkaTls ? tls : null;
   const server = await createServer(secure);
-  server.on('request', (request, response) => void serve(service, request, response));
+  const unread = new UnreadResponses((text) => log('warn', `schema registry: ${text}`));
+  server.on(
+    'request',
+    (request, response) => void serve(service, request, response).then(() => unread.count(response)),
+  );
   server.maxConnections = CONNECTIONS_MAX;
   server.setTimeout(SILENCE_MS_MAX);
   const { host } = config;

@@ -27,6 +27,7 @@ import {
   type MemberGroup,
   type SyncRequest,
 } from './group-members.ts';
+import { excessOf, partsOfProtocols } from './member-bytes.ts';
 import { type SavedClassicGroup, savedMember } from './saved-group.ts';
 
 /** For the first answer of a join: until then the client cannot send heartbeats. */
@@ -146,6 +147,14 @@ export class ClassicGroup implements MemberGroup {
 
   get size(): number {
     return this.#members.size + this.#promised.size;
+  }
+
+  get excessBytes(): number {
+    let bytes = excessOf([this.#protocolType]);
+    for (const id of this.#promised.keys()) bytes += excessOf([id]);
+    for (const { id, instanceId, caller, protocols, assignment } of this.#members.values())
+      bytes += excessOf([id, instanceId, caller.clientId, ...partsOfProtocols(protocols)]) + excessOf([assignment]);
+    return bytes;
   }
 
   get generation(): number {

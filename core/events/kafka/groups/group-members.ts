@@ -48,6 +48,8 @@ export interface MemberGroup {
   readonly protocolType: string;
   /** Members, and those that were promised an id. */
   readonly size: number;
+  /** What large ids, subscriptions and assignments of its clients take: see member-bytes.ts. */
+  readonly excessBytes: number;
   readonly generation: number;
   /** When `expire` is to be called; Infinity: not before something else happens. */
   readonly deadlineMs: number;

@@ -39,6 +39,7 @@ import {
   type MemberGroup,
   type SyncRequest,
 } from './group-members.ts';
+import { excessOf } from './member-bytes.ts';
 import { type SavedModernGroup, savedMember } from './saved-group.ts';
 import { splitPartition, type TopicPartition, topicPartition } from './topic-partition.ts';
 
@@ -206,6 +207,13 @@ export class ModernGroup implements MemberGroup {
   /** Includes partitions that this process has not revoked yet. */
   get size(): number {
     return this.#members.size + Math.min(1, this.#processHolds);
+  }
+
+  get excessBytes(): number {
+    let bytes = 0;
+    for (const { id, instanceId, caller, rackId, pattern, protocol, topics } of this.#members.values())
+      bytes += excessOf([id, instanceId, caller.clientId, rackId, pattern, protocol, ...topics]);
+    return bytes;
   }
 
   /** The epoch of the group. */

@@ -1,7 +1,8 @@
 /**
  * The memory that the connections of one Kafka port may hold together.
  *
- *     before authentication   few connections and few bytes     the longest silent connection is closed
+ *     connections             a limited number                  the longest silent connection is closed
+ *     before authentication   few connections and few bytes     the same
  *     requests                arriving, or waiting for long     the same
  *     responses               not yet read by their clients     the same, and Fetch responses get smaller before that
  *     Produce requests        waiting for the disk              producers wait
@@ -12,6 +13,7 @@
 import { EvictingBudget } from '../../../../core/kit/evicting-budget.ts';
 
 export interface PortLimits {
+  readonly connectionsMax: number;
   readonly loginsMax: number;
   readonly loginBytesMax: number;
   readonly requestBytesMax: number;
@@ -20,6 +22,7 @@ export interface PortLimits {
 }
 
 const PORT_LIMITS: PortLimits = Object.freeze({
+  connectionsMax: 8192,
   loginsMax: 2048,
   loginBytesMax: 4 << 20,
   requestBytesMax: 64 << 20,
@@ -43,6 +46,7 @@ export interface MemoryUser {
 
 export class PortMemory {
   readonly #limits: PortLimits;
+  readonly #connections: EvictingBudget<MemoryUser>;
   readonly #logins: EvictingBudget<MemoryUser>;
   readonly #loginBytes: EvictingBudget<MemoryUser>;
   readonly #requests: EvictingBudget<MemoryUser>;
@@ -54,8 +58,9 @@ export class PortMemory {
 
   constructor(limits: Partial<PortLimits> = {}) {
     this.#limits = { ...PORT_LIMITS, ...limits };
-    const { loginsMax, loginBytesMax, requestBytesMax, responseBytesMax } = this.#limits;
+    const { connectionsMax, loginsMax, loginBytesMax, requestBytesMax, responseBytesMax } = this.#limits;
     const budget = (max: number, reason: string) => new EvictingBudget<MemoryUser>(max, (user) => user.evict(reason));
+    this.#connections = budget(connectionsMax, `more than ${connectionsMax} connections are open`);
     this.#logins = budget(loginsMax, `more than ${loginsMax} connections have not authenticated`);
     this.#loginBytes = budget(loginBytesMax, `requests before authentication take more than ${loginBytesMax} bytes`);
     this.#requests = budget(requestBytesMax, `unfinished requests take more than ${requestBytesMax} bytes`);
@@ -87,6 +92,7 @@ export class PortMemory {
   }
 
   holdRequests(user: MemoryUser, bytes: number): void {
+    this.#connections.hold(user, 1);
     this.#requests.hold(user, counted(bytes));
   }
 
@@ -131,6 +137,7 @@ export class PortMemory {
 
   forget(user: MemoryUser): void {
     this.endLogin(user);
+    this.#connections.release(user);
     this.#requests.release(user);
     this.#responses.release(user);
     this.#waiting.delete(user);

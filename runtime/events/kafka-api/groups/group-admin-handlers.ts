@@ -17,7 +17,7 @@ const MemberType = { classic: 0, consumer: 1, process: 1 } as const;
 /** Of a group that has offsets, and has never had a Kafka client as a member. */
 const OFFSETS_ONLY: GroupKind = { type: 'classic', protocolType: CONSUMER_PROTOCOL, generation: 0 };
 
-export function groupAdminHandlers({ coordinator, offsets, topics, saved, cluster }: GroupParts): ApiHandlers {
+export function groupAdminHandlers({ coordinator, offsets, topics, saved, budget, cluster }: GroupParts): ApiHandlers {
   const exists = async (groupId: string): Promise<boolean> => saved.kinds.has(groupId) || (await offsets.has(groupId));
   const emptyGroup = (groupId: string) => ({ ...(saved.kinds.get(groupId) ?? OFFSETS_ONLY), state: 'Empty' });
   return {
@@ -80,6 +80,7 @@ export function groupAdminHandlers({ coordinator, offsets, topics, saved, cluste
         if (coordinator.members(groupId) !== null) return { groupId, errorCode: KafkaErrorCode.nonEmptyGroup };
         if (!(await exists(groupId))) return { groupId, errorCode: KafkaErrorCode.groupIdNotFound };
         await offsets.removeGroup(groupId);
+        budget.releaseOffsets(groupId);
         if (coordinator.members(groupId) === null) await saved.remove(groupId);
         coordinator.forget(groupId);
         return { groupId, errorCode: KafkaErrorCode.none };

@@ -11,6 +11,7 @@ import type { PlanOffsets } from '../../topics/transactions/transaction-coordina
 import type { GroupMember, GroupsOfTransactions } from '../transactions/transaction-apis.ts';
 import { ClientOffsets } from './client-offsets.ts';
 import { groupAdminHandlers } from './group-admin-handlers.ts';
+import { GroupBudget } from './group-budget.ts';
 import { type GroupParts, membershipHandlers } from './membership-handlers.ts';
 import { checkCommit, offsetHandlers } from './offset-handlers.ts';
 import { SavedGroups } from './saved-groups.ts';
@@ -28,6 +29,7 @@ export class KafkaGroups implements GroupsOfTransactions {
   readonly #services: GroupServices;
   readonly #offsets: ClientOffsets;
   readonly #saved: SavedGroups;
+  readonly #budget: GroupBudget;
   readonly #topics: KnownTopics;
   readonly #startedMs: number;
 
@@ -40,8 +42,10 @@ export class KafkaGroups implements GroupsOfTransactions {
     const known = new KnownTopics({ topics, clock: seams.clock, onChange: (sizes) => coordinator.setTopics(sizes) });
     this.#topics = known;
     this.#saved = new SavedGroups(services);
+    this.#budget = new GroupBudget(coordinator, (text) => seams.log.warn(text));
     const parts = {
       coordinator,
+      budget: this.#budget,
       saved: this.#saved,
       topics: known,
       cluster,
@@ -76,7 +80,7 @@ export class KafkaGroups implements GroupsOfTransactions {
   /** Whether this member may commit these offsets in a transaction. @throws KafkaError if not */
   checkMember(
     { groupId, generationIdOrMemberEpoch: generation, memberId, groupInstanceId }: GroupMember,
-    offsets: readonly Pick<PendingOffset, 'topic' | 'partition'>[],
+    offsets: readonly Pick<PendingOffset, 'topic' | 'partition' | 'metadata'>[],
   ): void {
     const { coordinator } = this.#services;
     const committer = { generation, memberId, instanceId: groupInstanceId, isTransactional: true };
@@ -85,6 +89,7 @@ export class KafkaGroups implements GroupsOfTransactions {
     const members = coordinator.members(groupId);
     if (offsets.some(({ topic, partition }) => members?.isReserved(topic, partition) === true))
       throw new KafkaError(KafkaErrorCode.illegalGeneration);
+    for (const offset of offsets) this.#budget.holdOffset(groupId, offset);
   }
 
   readonly planOffsets: PlanOffsets = async (offsets) => {
@@ -122,6 +127,7 @@ export class KafkaGroups implements GroupsOfTransactions {
       for (const group of await this.#offsets.groups()) {
         if (coordinator.members(group) !== null) continue;
         await this.#offsets.expire(group, times).catch((error: unknown) => this.#warn(group, error));
+        if (!(await this.#offsets.has(group))) this.#budget.releaseOffsets(group);
       }
       // As in Kafka, a group with neither members nor offsets ends.
       for (const group of [...this.#saved.kinds.keys()])

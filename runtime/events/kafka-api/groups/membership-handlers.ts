@@ -6,7 +6,8 @@
 import type { RequestOf } from '../../../../core/events/kafka/api.ts';
 import type { apis } from '../../../../core/events/kafka/apis.ts';
 import { errorCodeOf, KafkaError, KafkaErrorCode } from '../../../../core/events/kafka/error-code.ts';
-import type { Caller } from '../../../../core/events/kafka/groups/group-members.ts';
+import type { Caller, JoinRequest, SyncRequest } from '../../../../core/events/kafka/groups/group-members.ts';
+import { excessOf, partsOfProtocols } from '../../../../core/events/kafka/groups/member-bytes.ts';
 import { partitionsByTopic, topicPartition } from '../../../../core/events/kafka/groups/topic-partition.ts';
 import type { PendingOffset } from '../../../../core/events/kafka/transactions/transactional-producer.ts';
 import type { ApiCall, ApiHandlers, RequestContext } from '../../shared/api-handlers.ts';
@@ -15,6 +16,7 @@ import type { Cluster } from '../../topics/admin/cluster-view.ts';
 import type { GroupCoordinator } from '../../topics/groups/group-coordinator.ts';
 import type { KnownTopics } from '../../topics/groups/known-topics.ts';
 import type { ClientOffsets } from './client-offsets.ts';
+import type { GroupBudget } from './group-budget.ts';
 import type { SavedGroups } from './saved-groups.ts';
 
 /** Apache Kafka's group.min.session.timeout.ms and group.max.session.timeout.ms. */
@@ -31,6 +33,7 @@ export interface GroupParts {
   readonly coordinator: GroupCoordinator;
   readonly offsets: ClientOffsets;
   readonly saved: SavedGroups;
+  readonly budget: GroupBudget;
   readonly topics: KnownTopics;
   readonly cluster: Pick<Cluster, 'brokers'>;
   readonly seams: Seams;
@@ -51,7 +54,7 @@ export function membershipHandlers(parts: GroupParts): ApiHandlers {
 }
 
 /** The classic protocol: a member assigns the partitions. */
-function classicHandlers({ coordinator, topics, saved }: GroupParts): ApiHandlers {
+function classicHandlers({ coordinator, topics, saved, budget }: GroupParts): ApiHandlers {
   return {
     async joinGroup(request, call) {
       try {
@@ -60,7 +63,11 @@ function classicHandlers({ coordinator, topics, saved }: GroupParts): ApiHandler
         if (sessionTimeoutMs < SESSION_MS_MIN || sessionTimeoutMs > SESSION_MS_MAX)
           throw new KafkaError(KafkaErrorCode.invalidSessionTimeout);
         await topics.refresh();
-        const response = await coordinator.join(request, callerOf(call, coordinator), call.context.signal);
+        const response = await coordinator.join(
+          admitJoin(request, call, budget),
+          callerOf(call, coordinator),
+          call.context.signal,
+        );
         await saved.written(request.groupId);
         return response;
       } catch (error) {
@@ -72,7 +79,7 @@ function classicHandlers({ coordinator, topics, saved }: GroupParts): ApiHandler
 
     async syncGroup(request, { context }) {
       try {
-        const response = await coordinator.sync(request, context.signal);
+        const response = await coordinator.sync(admitSync(request, budget), context.signal);
         await saved.written(request.groupId);
         return response;
       } catch (error) {
@@ -134,6 +141,26 @@ function coordinatorFor(keyType: number, cluster: GroupParts['cluster'], context
   return { errorCode: KafkaErrorCode.none, nodeId: broker.id, host: broker.host, port: broker.port };
 }
 
+/** @returns the request with copies of its bytes, which would keep the whole frame in memory @throws KafkaError */
+function admitJoin(request: JoinRequest, { context }: ApiCall, budget: GroupBudget): JoinRequest {
+  const { groupId, memberId, groupInstanceId, protocolType, protocols } = request;
+  // It stays after the last member has left.
+  if (protocolType.length > GROUP_NAME_MAX) throw new KafkaError(KafkaErrorCode.inconsistentGroupProtocol);
+  if (memberId === '') budget.checkNewMember(groupId);
+  budget.checkExcess(groupId, excessOf([memberId, groupInstanceId, context.clientId, ...partsOfProtocols(protocols)]));
+  return { ...request, protocols: protocols.map(({ name, metadata }) => ({ name, metadata: Buffer.from(metadata) })) };
+}
+
+/** As `admitJoin`. */
+function admitSync(request: SyncRequest, budget: GroupBudget): SyncRequest {
+  const { groupId, assignments } = request;
+  budget.checkExcess(
+    groupId,
+    assignments.reduce((sum, { assignment }) => sum + excessOf([assignment]), 0),
+  );
+  return { ...request, assignments: assignments.map((one) => ({ ...one, assignment: Buffer.from(one.assignment) })) };
+}
+
 function callerOf({ version, context: { clientId, clientHost } }: ApiCall, coordinator: GroupCoordinator): Caller {
   return { version, clientId, clientHost, unique: coordinator.unique() };
 }
@@ -142,7 +169,7 @@ function callerOf({ version, context: { clientId, clientHost } }: ApiCall, coord
 async function beatAsConsumer(
   request: RequestOf<typeof apis.consumerGroupHeartbeat>,
   call: ApiCall,
-  { coordinator, topics }: GroupParts,
+  { coordinator, topics, budget }: GroupParts,
 ) {
   checkHeartbeat(request, call.version);
   await topics.refresh(request.subscribedTopicNames ?? []);
@@ -154,6 +181,9 @@ async function beatAsConsumer(
   // RE2 takes a while to load, and few clients subscribe by a pattern.
   const matches = pattern ? { matches: (await import('./topic-pattern.ts')).topicPattern(pattern) } : {};
   const heartbeat = { ...request, ...matches, owned: owned === undefined ? null : new Set(owned) };
+  const ids = [request.memberId, request.instanceId, call.context.clientId, request.rackId];
+  if (request.memberEpoch === 0) budget.checkNewMember(request.groupId);
+  budget.checkExcess(request.groupId, excessOf([...ids, pattern, ...(request.subscribedTopicNames ?? [])]));
   const { memberId, memberEpoch, assigned } = coordinator.actModern(request.groupId, (group, nowMs) =>
     group.consumerHeartbeat(heartbeat, callerOf(call, coordinator), nowMs),
   );

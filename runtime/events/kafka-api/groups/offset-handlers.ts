@@ -61,6 +61,7 @@ export function offsetHandlers(parts: GroupParts): ApiHandlers {
           if (isRead) return { partitionIndex, errorCode: KafkaErrorCode.groupSubscribedToTopic };
           if (!isKnown) return { partitionIndex, errorCode: KafkaErrorCode.unknownTopicOrPartition };
           await offsets.remove(groupId, name, partitionIndex);
+          parts.budget.holdOffset(groupId, { topic: name, partition: partitionIndex, metadata: '' });
           return { partitionIndex, errorCode: KafkaErrorCode.none };
         });
         return { name, partitions: await Promise.all(results) };
@@ -71,7 +72,7 @@ export function offsetHandlers(parts: GroupParts): ApiHandlers {
 }
 
 async function commitOffsets(
-  { coordinator, offsets, topics, seams }: GroupParts,
+  { coordinator, offsets, topics, budget, seams }: GroupParts,
   request: CommitRequest,
   version: number,
 ): Promise<ResponseOf<typeof apis.offsetCommit>> {
@@ -88,8 +89,9 @@ async function commitOffsets(
       const { partitionIndex, committedOffset: offset, committedLeaderEpoch: leaderEpoch } = partition;
       const fault =
         name === null ? KafkaErrorCode.unknownTopicId : faultOfOffset(partition, topics.sizes.get(name) ?? 0);
-      const errorCode = refused || fault;
       const note = { ...client, leaderEpoch, metadata: partition.committedMetadata ?? '' };
+      const held = { topic: name ?? '', partition: partitionIndex, metadata: note.metadata };
+      const errorCode = refused || fault || errorCodeOf(() => budget.holdOffset(groupId, held));
       const commit = { partition: partitionIndex, offset, member: memberId, generation, client: note };
       // The partition has moved to this process, whose offset is newer.
       const isLate = name !== null && coordinator.members(groupId)?.isReserved(name, partitionIndex) === true;

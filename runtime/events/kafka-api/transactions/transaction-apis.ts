@@ -54,7 +54,7 @@ interface TransactionApiParts {
 /** What transactions need of consumer groups. */
 export interface GroupsOfTransactions {
   /** Whether this member may commit these offsets for the group. @throws KafkaError if not */
-  checkMember(member: GroupMember, offsets: readonly Pick<PendingOffset, 'topic' | 'partition'>[]): void;
+  checkMember(member: GroupMember, offsets: readonly Pick<PendingOffset, 'topic' | 'partition' | 'metadata'>[]): void;
   readonly planOffsets: PlanOffsets;
 }
 

@@ -33,6 +33,13 @@ interface GroupCoordinatorOptions {
   readonly signal: AbortSignal;
 }
 
+interface GroupsHeld {
+  readonly members: number;
+  readonly excessBytes: number;
+}
+
+const NOTHING_HELD: GroupsHeld = { members: 0, excessBytes: 0 };
+
 interface LiveGroup {
   readonly name: string;
   readonly group: Group;
@@ -41,6 +48,8 @@ interface LiveGroup {
   revision: number;
   /** Its members and their revision when `onChange` was called last. */
   reported: { readonly members: MemberGroup; readonly revision: number };
+  /** Its part of the coordinator's `held`. */
+  held: GroupsHeld;
   /** When the timer ends; Infinity: there is none. */
   timerMs: number;
   stopTimer: () => void;
@@ -61,6 +70,7 @@ export class GroupCoordinator {
   #onChange: (name: string, group: MemberGroup) => void = () => undefined;
   #topics: TopicSizes = new Map();
   #calls = 0;
+  #held = NOTHING_HELD;
 
   constructor(options: GroupCoordinatorOptions) {
     this.#options = options;
@@ -70,6 +80,11 @@ export class GroupCoordinator {
   /** Those with members, by name. */
   get groups(): ReadonlyMap<string, MemberGroup> {
     return new Map(Array.from(this.#groups, ([name, { group }]) => [name, group.members]));
+  }
+
+  /** Of all groups together. */
+  get held(): GroupsHeld {
+    return this.#held;
   }
 
   /** Null for a group without members. */
@@ -185,6 +200,8 @@ export class GroupCoordinator {
       waiting.set(call, resolve);
       try {
         this.act(name, (group, nowMs) => ask(call, group, nowMs));
+        // A member that joins again during a rebalance changes no revision.
+        this.#measure(this.#groups.get(name));
       } catch (error) {
         waiting.delete(call);
         reject(error);
@@ -207,6 +224,7 @@ export class GroupCoordinator {
       hasMembers: false,
       revision: 0,
       reported: { members: group.members, revision: group.members.revision },
+      held: NOTHING_HELD,
       timerMs: Number.POSITIVE_INFINITY,
       stopTimer: () => undefined,
     };
@@ -217,7 +235,9 @@ export class GroupCoordinator {
   #afterwards(live: LiveGroup): void {
     const { name, group } = live;
     const { members } = group;
-    if (members !== live.reported.members || members.revision !== live.reported.revision) {
+    const isChanged = members !== live.reported.members || members.revision !== live.reported.revision;
+    if (isChanged || members.size !== live.held.members) this.#measure(live);
+    if (isChanged) {
       live.reported = { members, revision: members.revision };
       // A refused first member leaves no trace.
       if (live.hasMembers || members.size > 0) this.#onChange(name, members);
@@ -236,6 +256,16 @@ export class GroupCoordinator {
       this.#remember(name, group.members.generation);
     }
     if (isOther) for (const follower of this.#followers.get(name) ?? []) follower();
+  }
+
+  #measure(live: LiveGroup | undefined): void {
+    if (live === undefined) return;
+    const { size: members, excessBytes } = live.group.members;
+    this.#held = {
+      members: this.#held.members - live.held.members + members,
+      excessBytes: this.#held.excessBytes - live.held.excessBytes + (members === 0 ? 0 : excessBytes),
+    };
+    live.held = members === 0 ? NOTHING_HELD : { members, excessBytes };
   }
 
   #remember(name: string, generation: number): void {

@@ -524,4 +524,12 @@ t('a request with too many topics or partitions is refused before it is served',
   }
 });
 
+t('beyond the limit of connections, the one that was silent longest is closed', () => {
+  const memory = new PortMemory({ connectionsMax: 2 });
+  const [active, silent] = [connect(groups, { memory }), connect(groups, { memory })];
+  active.connection.onChunk(frame(apis.apiVersions, 2, {}));
+  assert.equal(ended([active, silent, connect(groups, { memory })]), [false, true, false]);
+  assert.match(silent.lines.join(), /more than 2 connections are open/);
+});
+
 t.run();

@@ -434,4 +434,48 @@ t('saved members that do not parse cost only a warning', async () => {
   await joinAlone();
 });
 
+t(
+  'large subscriptions and assignments share a budget: beyond it they are refused, and ordinary members join',
+  async () => {
+    world.coordinator.initialDelayMs = 0;
+    const large = Buffer.alloc(10 << 20);
+    const protocols = [{ name: 'range', metadata: large }];
+    const join = (groupId: string) => world.ask(apis.joinGroup, 3, { ...joinRequest(groupId, ''), protocols });
+    const { memberId, generationId } = await join('a');
+    const assign = async (assignment: Buffer) => {
+      const request = { groupId: 'a', generationId, memberId, assignments: [{ memberId, assignment }] };
+      return (await world.ask(apis.syncGroup, 3, request)).errorCode;
+    };
+    assert.is(await assign(Buffer.alloc(30 << 20)), KafkaErrorCode.groupMaxSizeReached);
+    assert.equal([await assign(large), (await join('b')).errorCode], [0, 0]);
+    assert.is((await join('c')).errorCode, KafkaErrorCode.groupMaxSizeReached);
+    assert.is((await world.ask(apis.joinGroup, 3, joinRequest('ordinary', ''))).errorCode, 0);
+    await world.ask(apis.leaveGroup, 1, { groupId: 'a', memberId });
+    assert.is((await join('c')).errorCode, 0);
+  },
+);
+
+t('all groups together have a limited number of members, and room again once sessions expire', async () => {
+  const join = async (groupId: string) => (await world.ask(apis.joinGroup, 9, joinRequest(groupId, ''))).errorCode;
+  for (let member = 0; member < 16_384; member++)
+    assert.is(await join(`g${member % 256}`), KafkaErrorCode.memberIdRequired);
+  assert.is(await join('late'), KafkaErrorCode.groupMaxSizeReached);
+  await world.clock.advance(11_000);
+  assert.equal(world.coordinator.held, { members: 0, excessBytes: 0 });
+});
+
+t(
+  'long metadata of offsets has a budget, which deleting a group frees, and short metadata is always stored',
+  async () => {
+    const metadata = 'x'.repeat(4096);
+    const fill = (group: number) =>
+      Promise.all([0, 1, 2, 3].map((partition) => commit(`g${group}`, { partition, metadata })));
+    for (let group = 0; group < 512; group++) assert.equal(await fill(group), [0, 0, 0, 0]);
+    assert.is(await commit('late', { metadata }), KafkaErrorCode.offsetMetadataTooLarge);
+    assert.equal([await commit('late'), await commit('g1', { metadata })], [0, 0]);
+    await world.ask(apis.deleteGroups, 2, { groupsNames: ['g0'] });
+    assert.is(await commit('late', { metadata }), 0);
+  },
+);
+
 t.run();

@@ -1,0 +1,29 @@
+/** A budget for the HTTP responses of a server that clients have not read yet. Over it, those that have waited longest are closed. */
+
+import type { ServerResponse } from 'node:http';
+import { EvictingBudget } from '../../core/kit/evicting-budget.ts';
+
+const UNREAD_BYTES_MAX = 64 << 20;
+
+export class UnreadResponses {
+  readonly #budget: EvictingBudget<ServerResponse>;
+  readonly #followed = new WeakSet<ServerResponse>();
+
+  constructor(warn: (text: string) => void) {
+    this.#budget = new EvictingBudget(UNREAD_BYTES_MAX, (response) => {
+      const reason = `unread responses take more than ${UNREAD_BYTES_MAX} bytes`;
+      warn(`closing the connection from ${response.req.socket.remoteAddress}: ${reason}`);
+      response.req.socket.destroy();
+    });
+  }
+
+  /** Call it after a write. */
+  count(response: ServerResponse): void {
+    if (response.destroyed || response.writableFinished) return;
+    if (!this.#followed.has(response)) {
+      const release = (): void => this.#budget.release(response);
+      this.#followed.add(response.on('drain', release).on('close', release));
+    }
+    this.#budget.hold(response, response.writableLength);
+  }
+}
