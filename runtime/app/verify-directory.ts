@@ -18,6 +18,7 @@ import { readSessionSecret, SESSION_SECRET_FILE } from '../ensemble/storage/sess
 import { type Finding, type VerifiedReplica, verifyReplica } from '../ensemble/storage/verify-replica.ts';
 import { readJournal } from '../events/broker/journal-replay.ts';
 import { verifyPartition } from '../events/storage/partition/verify-partition.ts';
+import { WRITTEN_FOLDER, WrittenPartitions } from '../events/storage/partition/written-partitions.ts';
 import { wallMs } from '../kit/clock.ts';
 import { PARTIAL_FOLDER, readManifest } from './backup/folder.ts';
 
@@ -64,8 +65,9 @@ export function verifyDirectory({ directory, logDirectory, onProgress }: VerifyO
         .filter((path) => path.endsWith(JOURNAL_EXTENSION))
         .flatMap((path) => guarded(path, () => verifyJournal(files, path))),
       ...foldersIn(events)
-        .filter((name) => name !== JOURNAL_FOLDER)
+        .filter((name) => name !== JOURNAL_FOLDER && name !== WRITTEN_FOLDER)
         .flatMap((topic) => verifyTopic(files, join(events, topic), tree)),
+      ...guarded(events, () => findMissingPartitions(events)),
       ...paths.filter((path) => PUT_ASIDE.test(path)).map(putAsideNote),
     ],
   };
@@ -158,6 +160,14 @@ function verifyTopic(files: FileSystem, folder: string, tree: DataTree | null): 
       return guarded(directory, () => verifyPartition(files, { directory, ...known }));
     });
   });
+}
+
+function* findMissingPartitions(events: string): Generator<Finding, void> {
+  const written = new WrittenPartitions(nodeFileSystem, events);
+  for (const partition of written.list()) {
+    const missing = written.findMissing(partition);
+    if (missing !== null) yield { level: 'damage', ...missing };
+  }
 }
 
 function putAsideNote(path: string): Finding {

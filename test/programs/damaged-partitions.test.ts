@@ -1,6 +1,6 @@
 /** What a user sees of damaged partitions: in `verify`, the log, `status`, the metrics, `events tail` and a Kafka client. */
 
-import { cpSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Kafka, logLevel } from 'kafkajs';
 import { start } from '../../runtime/app/index.ts';
@@ -105,6 +105,33 @@ t('a partition that does not open stops only itself, is named everywhere, and co
     assert.is(log.match(/offsets 9 to 9 are lost/g)?.length, 1);
   } finally {
     await run.kill9();
+  }
+});
+
+t('a removed folder of a partition or a topic is damage: verify names it, and the partition stops', async () => {
+  rmSync(at('data/events/orders/1'), { recursive: true });
+  rmSync(at('data/events/audit'), { recursive: true });
+  const { exitCode, stdout } = await runThreadkeeper(['verify', 'data'], { cwd });
+  assert.is(exitCode, 1);
+  assert.match(stdout, /orders\/1\n +the folder is missing.*\n +put it back/);
+  assert.match(stdout, /audit\/0\n +the folder is missing/);
+  const ensemble = { clientPort: 0, dataDir: at('data') };
+  const runtime = await start({ config: { ensemble, pipelines: [orders, audit] }, log: () => undefined });
+  try {
+    const damaged = async () => (await runtime.status()).damaged ?? [];
+    const names = (await damaged()).map(({ topic, partition }) => `${topic}/${partition}`);
+    assert.equal(names.sort(), ['audit/0', 'orders/1']);
+    assert.match((await damaged())[0]?.stoppedFor ?? '', /the folder is missing.* remove .*@partitions/);
+    cpSync(at('whole/events/orders/1'), at('data/back'), { recursive: true });
+    renameSync(at('data/back'), at('data/events/orders/1'));
+    rmSync(at('data/events/@partitions/audit/0'));
+    await eventually(async () => (await damaged()).length === 0, { withinMs: 60_000 });
+    const log = await runtime.eventLog();
+    const endOf = async (topic: string, partition: number) =>
+      await (await log.reader(topic)).offsetAt(partition, 'end');
+    assert.equal([await endOf('orders', 1), await endOf('audit', 0)], [5, 0]);
+  } finally {
+    await runtime.close();
   }
 });
 

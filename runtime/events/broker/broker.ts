@@ -18,6 +18,8 @@ import type { ApiHandlers, ServeRequest } from '../shared/api-handlers.ts';
 import { settled } from '../storage/partition/group-sync.ts';
 import { PartitionLog } from '../storage/partition/partition-log.ts';
 import { segmentSettingsOf } from '../storage/partition/segment-settings.ts';
+import { WrittenPartitions } from '../storage/partition/written-partitions.ts';
+import { MissingPartitionError } from '../storage/segments/errors.ts';
 import { appendRecords } from './append.ts';
 import { CleaningRounds } from './cleaning-rounds.ts';
 import { fetchRecords } from './fetch.ts';
@@ -58,6 +60,7 @@ export class Broker {
   readonly #onFailed: (error: unknown) => void;
   readonly #journal: Journal | null;
   readonly #rounds: SyncRounds;
+  readonly #written: WrittenPartitions;
   readonly #ahead = new ReadAhead();
   readonly #cleaner: NodeJS.Timeout;
   readonly #cleaning = new CleaningRounds<PartitionHome>({
@@ -79,6 +82,7 @@ export class Broker {
     };
     this.#journal = name === undefined ? null : new Journal({ directory, name, files, warn, onFailed: this.#onFailed });
     this.#rounds = new SyncRounds(this.#journal);
+    this.#written = new WrittenPartitions(files, options.directory);
     this.#cleaner = setInterval(() => this.#clean(), CLEAN_EVERY_MS);
     this.#cleaner.unref();
   }
@@ -126,6 +130,8 @@ export class Broker {
     if (before !== null) await this.close(before);
     // If that has failed, the journal must be replayed first.
     if (this.#isClosed) throw new Error('the owner is closing');
+    const missing = this.#written.findMissing(request);
+    if (missing !== null) throw new MissingPartitionError(missing);
     const segmentSettings = segmentSettingsOf(settings);
     const log = await PartitionLog.open({
       directory: `${directory}/${topic}/${partition}`,
@@ -153,7 +159,18 @@ export class Broker {
     });
     this.#homes.set(keyOf(topic, partition), home);
     this.#topicNames.set(topicId, topic);
+    this.#noteFirstRecord(home);
     return home;
+  }
+
+  #noteFirstRecord(home: PartitionHome): void {
+    const note = (): void => {
+      if (home.log.durableOffset === 0) return;
+      stop();
+      this.#written.note(home);
+    };
+    const stop = home.watch(note);
+    note();
   }
 
   /** Syncs and answers everything that was appended, and closes the files. */
@@ -178,7 +195,7 @@ export class Broker {
   /** Removes the files of a topic, also those of earlier owners. They must not be open. */
   async remove(topic: string): Promise<void> {
     const { directory, files } = this.#options;
-    checkName('topic', topic);
+    await this.#written.forget(checkName('topic', topic));
     if (!files.exists(`${directory}/${topic}`)) return;
     await settled((done) => files.removeTree(`${directory}/${topic}`, done));
     // The parent is synced too: after a power failure, the files could come back, and appear in a new topic of this name.

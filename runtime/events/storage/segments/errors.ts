@@ -57,6 +57,14 @@ export class ForeignPartitionError extends StorageError {
   }
 }
 
+/** The partition has had records, and its files are gone. Nothing was changed. */
+export class MissingPartitionError extends StorageError {
+  static override readonly code = 'PARTITION_MISSING';
+  constructor({ path, problem, advice }: Readonly<Record<'path' | 'problem' | 'advice', string>>) {
+    super(`${path}: ${problem}: ${advice}`, path);
+  }
+}
+
 /** The partition refuses this batch. Nothing of it is in the log. */
 export class RefusedBatchError extends StorageError {
   static override readonly code = 'BATCH_REFUSED';
