@@ -19,7 +19,12 @@ import { AdminClient } from '../../runtime/ensemble/admin/admin-client.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
-import { type Ended, runThreadkeeper, ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
+import {
+  type Ended,
+  runThreadkeeper,
+  startThreadkeeper,
+  ThreadkeeperProcess,
+} from '../support/threadkeeper-process.ts';
 import { visibleIn } from '../support/topic-progress.ts';
 
 const t = suite('programs/cli backup');
@@ -151,5 +156,30 @@ t('verify accepts a backup, and notices a partition that is gone from it', async
   assert.is(exitCode, 1);
   assert.match(stdout, /orders\/1\/0+\.log\n +the backup wrote \d+ bytes, and none are there/);
 });
+
+t(
+  'the folder of a backup needs no hard links, and a data directory without them is refused with the reason',
+  async () => {
+    const nodeArgs = ['--import', new URL('../support/no-hard-links.js', import.meta.url).href];
+    const options = { cwd: directory.path, nodeArgs };
+    const runtime = await startOn('linked');
+    await publish(runtime, 'orders', 10);
+    const saved = await runThreadkeeper(['backup', 'stick', '--client-port', String(runtime.clientPorts[0])], options);
+    assert.is(saved.exitCode, 0, saved.stderr);
+    const args = ['--data-dir', 'stick', '--replicas', '1', '--client-port', '0'];
+    const restored = await startThreadkeeper(args, options);
+    try {
+      assert.match((await runThreadkeeper(['start', ...args], options)).stderr, `process ${restored.pid}`);
+      const refused = await runThreadkeeper(
+        ['backup', 'other', '--client-port', String(restored.clientPorts[0])],
+        options,
+      );
+      assert.is.not(refused.exitCode, 0);
+      assert.match(refused.stderr, /stick\S* has no hard links.*stop the process and copy/);
+    } finally {
+      await restored.kill9();
+    }
+  },
+);
 
 t.run();

@@ -23,7 +23,7 @@ import type { PinnedPartition } from '../../ensemble/replica/link-service.ts';
 import { makeRendezvous } from '../../ensemble/replica/rendezvous.ts';
 import type { Supervisor } from '../../ensemble/replica/supervisor.ts';
 import type { PinnedReplica, ReplicaPosition } from '../../ensemble/replica/thread-messages.ts';
-import { systemCodeOf } from '../../ensemble/storage/errors.ts';
+import { lacksHardLinks, systemCodeOf } from '../../ensemble/storage/errors.ts';
 import { listFiles, logsAfter, type NamedFile } from '../../ensemble/storage/file-names.ts';
 import { nodeFileSystem, readSmallFile, replaceFile } from '../../ensemble/storage/file-system.ts';
 import { historyOf, type ReplicaPlace, VERSION_DIRECTORY } from '../../ensemble/storage/replica-place.ts';
@@ -246,6 +246,7 @@ export class MomentKeeper {
     nodeFileSystem.makeDirectory(directory);
     fs.mkdirSync(folder, { mode: 0o700 });
     this.#folders.add(folder);
+    checkHardLinks(directory, join(folder, 'probe'));
     return folder;
   }
 
@@ -264,6 +265,21 @@ export class MomentKeeper {
     return this.#source.supervisor.control(id).catch(() => {
       throw new TryAgain(RESTARTING);
     });
+  }
+}
+
+/** @param probe  a new file in the directory's file system @throws BackupError */
+function checkHardLinks(directory: string, probe: string): void {
+  fs.writeFileSync(probe, '');
+  try {
+    fs.linkSync(probe, `${probe}.link`);
+  } catch (cause) {
+    if (!lacksHardLinks(cause)) throw cause;
+    const problem = `the file system of ${directory} has no hard links, which keep the files of a running process while they are copied`;
+    throw new BackupError(
+      `${problem}: stop the process and copy the data directory, or move it to another file system`,
+      { cause },
+    );
   }
 }
 

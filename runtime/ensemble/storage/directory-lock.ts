@@ -14,6 +14,9 @@
  * > a is the end of a chain of links, each made by a process that saw the holder of the number before dead or released,
  * and the first of these holders is that of a.
  *
+ * A file system without hard links (FAT, some network shares) shows a new file before its content, so its holder may look dead. There
+ * a process checks the lower numbers again after it has written its file: of two processes, at least one sees the other.
+ *
  * We cannot look up whether a process in another container is alive. So the holder touches its file regularly, and
  * counts as dead after `STALE_AFTER_MS` without that. If it was only suspended, it notices that it lost the lock, and
  * calls `onLost`. Directories shared between machines by a network file system are not supported.
@@ -30,7 +33,7 @@
 import fs, { readFileSync, readlinkSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { sharedNs } from '../../kit/clock.ts';
-import { DirectoryInUseError } from './errors.ts';
+import { DirectoryInUseError, lacksHardLinks, systemCodeOf } from './errors.ts';
 
 const PREFIX = 'threadkeeper.lock.';
 const TOUCH_EVERY_MS = 5_000;
@@ -61,7 +64,7 @@ export function lockDirectory(directory: string, options: LockOptions): Director
     const highest = highestNumber(directory);
     if (highest > 0) refuseIfHeld(directory, highest, options.now());
     const own = highest + 1;
-    if (!linkLock(directory, own, me)) continue;
+    if (!createLock(directory, own, me, options)) continue;
     if (highestNumber(directory) > own) {
       fs.rmSync(pathOf(directory, own), { force: true });
       continue;
@@ -169,16 +172,40 @@ function isOvertaken(directory: string, number: number, me: ProcessIdentity): bo
 
 let temporaryCount = 0;
 
-/** Creates the lock file with its content in one step. @returns false if it already exists */
-function linkLock(directory: string, number: number, me: ProcessIdentity): boolean {
+/** @returns false if the file already exists @throws DirectoryInUseError */
+function createLock(directory: string, number: number, me: ProcessIdentity, { now }: LockOptions): boolean {
+  const content = JSON.stringify({ ...me, released: false } satisfies Holder);
+  try {
+    if (!linkLock(directory, number, me, content)) writeLock(directory, number, content, now());
+    return true;
+  } catch (error) {
+    if (systemCodeOf(error) === 'EEXIST') return false;
+    throw error;
+  }
+}
+
+function writeLock(directory: string, number: number, content: string, now: number): void {
+  fs.writeFileSync(pathOf(directory, number), content, { flag: 'wx' });
+  try {
+    for (const other of fs.readdirSync(directory).map(numberOf)) {
+      if (other > 0 && other < number) refuseIfHeld(directory, other, now);
+    }
+  } catch (error) {
+    fs.rmSync(pathOf(directory, number), { force: true });
+    throw error;
+  }
+}
+
+/** Creates the lock file with its content in one step. @returns false if the file system has no hard links */
+function linkLock(directory: string, number: number, me: ProcessIdentity, content: string): boolean {
   temporaryCount += 1;
   const temporary = `${directory}/${PREFIX}${me.pid}-${me.start}-${temporaryCount}.tmp`;
-  fs.writeFileSync(temporary, JSON.stringify({ ...me, released: false } satisfies Holder));
+  fs.writeFileSync(temporary, content);
   try {
     fs.linkSync(temporary, pathOf(directory, number));
     return true;
   } catch (error) {
-    if (error instanceof Error && 'code' in error && error.code === 'EEXIST') return false;
+    if (lacksHardLinks(error)) return false;
     throw error;
   } finally {
     fs.rmSync(temporary, { force: true });

@@ -120,6 +120,11 @@ export class HistoryLostError extends StorageError {
   }
 }
 
+/** Whether a call of `link` has failed because the file system has no hard links. Windows reports that as EISDIR. */
+export function lacksHardLinks(cause: unknown): boolean {
+  return ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EISDIR'].includes(systemCodeOf(cause));
+}
+
 /** The error code of the operating system (ENOSPC …), or `UNKNOWN`. */
 export function systemCodeOf(cause: unknown): string {
   if (cause instanceof StorageWriteError) return cause.systemCode;
