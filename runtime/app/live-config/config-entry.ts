@@ -69,6 +69,11 @@ export function sectionsOf(
   };
 }
 
+/** Whether an earlier release has stored URLs or headers in it that are hidden now. */
+export function hasSecrets({ config }: ConfigEntry): boolean {
+  return canonicalJson(redact(config).value) !== canonicalJson(config);
+}
+
 /** @throws RangeError for one that is too large */
 export function encodeEntry(entry: ConfigEntry): Uint8Array {
   const data = Buffer.from(JSON.stringify(entry));

@@ -6,9 +6,10 @@
  * ConfigConflictError. Numbers have no gaps.
  */
 
+import { shown } from '../../../core/events/plan/redaction.ts';
 import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';
 import type { EventZnodes } from '../../events/shared/event-znodes.ts';
-import { type ConfigEntry, type EntryHead, encodeEntry, parseEntry } from './config-entry.ts';
+import { type ConfigEntry, type EntryHead, encodeEntry, hasSecrets, parseEntry } from './config-entry.ts';
 
 export const APPLIED_PATH = '/threadkeeper/config/applied';
 export const HISTORY_PATH = '/threadkeeper/config/history';
@@ -75,6 +76,12 @@ export class ConfigHistory {
     });
   }
 
+  /** The numbers of the entries in which an earlier release has stored what is hidden now. */
+  async withSecrets(): Promise<readonly number[]> {
+    const entries = await Promise.all((await this.#numbers()).map((number) => this.entry(number).catch(() => null)));
+    return entries.flatMap((entry) => (entry !== null && hasSecrets(entry) ? entry.number : []));
+  }
+
   /**
    * Appends an entry, and deletes the oldest beyond `HISTORY_MAX`.
    * @throws ConfigConflictError if another one was appended meanwhile; RangeError if it is too large
@@ -104,6 +111,18 @@ export class ConfigHistory {
       .filter((name) => /^\d{1,15}$/.test(name))
       .map(Number)
       .sort((a, b) => a - b);
+  }
+}
+
+/** The data of a znode as it may be shown: earlier releases stored URLs and headers in the history. */
+export function shownZnodeData(path: string, data: Buffer): Buffer {
+  if (path !== APPLIED_PATH && !path.startsWith(`${HISTORY_PATH}/`)) return data;
+  try {
+    const entry = JSON.parse(data.toString());
+    return Buffer.from(JSON.stringify({ ...entry, config: shown(entry.config) }));
+  } catch {
+    // It is not an entry.
+    return data;
   }
 }
 

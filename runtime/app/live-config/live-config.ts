@@ -223,6 +223,7 @@ export class LiveConfig {
       const last = await this.#history.applied();
       this.#next = last.next;
       const { digest } = entryOf(this.#sections);
+      if (last.entry !== null && last.entry.digest !== digest) await this.#warnOfSecrets();
       if (last.entry !== null && (await own.readTrusted(APPLIED_PATH)) === null) {
         await own.claim();
         await this.#append(this.#sections, last, { comment: 'start' });
@@ -248,6 +249,15 @@ export class LiveConfig {
       if (isShared && error instanceof ConfigConflictError) return;
       log('warn', `the configuration was not recorded: ${String(error)}`);
     }
+  }
+
+  /** They are not rewritten: a rollback needs them, and a znode that is written again would count as trusted. */
+  async #warnOfSecrets(): Promise<void> {
+    const numbers = await this.#history.withSecrets();
+    if (numbers.length === 0) return;
+    const found = `an earlier release has stored URLs or headers in configurations ${numbers.join(', ')}`;
+    const advice = `replace their tokens, or delete these znodes below ${HISTORY_PATH}`;
+    this.#options.log('warn', `${found}; clients that may read the znodes can see them: ${advice}`);
   }
 
   async #follow(data: Uint8Array): Promise<void> {

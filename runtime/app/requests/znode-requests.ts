@@ -11,6 +11,7 @@ import { childOf, nameOf } from '../../client/requests/path.ts';
 import { deleteSubtree } from '../../client/requests/subtree.ts';
 import type { PastView } from '../../client/watches/past.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
+import { shownZnodeData } from '../live-config/config-history.ts';
 import type { Runtime } from '../runtime.ts';
 import { JSON_SHAPES, type JsonObject, readPermissions } from './json-shapes.ts';
 import { count } from './request-fields.ts';
@@ -103,7 +104,7 @@ export const ZNODE_REQUESTS: AdminRequestGroup<Runtime> = {
 
 /** The whole data of a znode, for a download. */
 export async function znodeBytes(host: Runtime, path: string): Promise<Buffer> {
-  return (await clientOf(host).getData(path)).data ?? Buffer.alloc(0);
+  return shownZnodeData(path, (await clientOf(host).getData(path)).data ?? Buffer.alloc(0));
 }
 
 /** All requests of the page share one session per runtime, which is closed with the runtime. */
@@ -162,7 +163,7 @@ async function readZnode(host: Runtime, { path, at }: ZnodePlace): Promise<JsonO
   return {
     path,
     stat: JSON_SHAPES.stat(stat),
-    ...JSON_SHAPES.data(data === null ? null : startOf(data)),
+    ...JSON_SHAPES.data(data === null ? null : startOf(shownZnodeData(path, data))),
     isCut: (data?.length ?? 0) > SHOWN_BYTES,
     acl: acl === null ? null : JSON_SHAPES.acl(acl),
   };
