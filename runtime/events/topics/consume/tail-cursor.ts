@@ -5,12 +5,15 @@
  * it remembers the place, and reads it again when it is the event's turn.
  */
 
+import { LARGE_RECORD_BYTES } from '../../../../core/events/envelope/carried-record.ts';
 import { EvictingBudget } from '../../../../core/kit/evicting-budget.ts';
 import { Fifo } from '../../../../core/kit/fifo.ts';
+import { noteLargeGarbage } from '../../../kit/large-garbage.ts';
+import { unpackedBytesSoFar } from '../../storage/records/batch-compression.ts';
 import { decodedBytes, type LoggedEvent, readEvents } from '../batches.ts';
 import type { Partition, ReadReply } from '../partition.ts';
 
-const ALL_BYTES_MAX = 64 << 20;
+const ALL_BYTES_MAX = 32 << 20;
 /** A cursor's share, in the bytes that it fetches at once. */
 const SHARE_FACTOR = 4;
 
@@ -105,7 +108,10 @@ export class TailCursor {
       throw new Error(`topic ${partition.topic}, partition ${partition.index}: nothing follows offset ${from}`);
     }
     if (reply.problem !== null) this.#report(reply.problem);
+    const unpackedBefore = unpackedBytesSoFar();
     ALL_CURSORS.hold(this, this.#keep(reply, keepFirst));
+    const unpacked = unpackedBytesSoFar() - unpackedBefore;
+    if (unpacked >= LARGE_RECORD_BYTES) noteLargeGarbage(unpacked);
   }
 
   /** @returns the bytes that it keeps */
