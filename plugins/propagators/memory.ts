@@ -133,7 +133,7 @@ function placeOf({ partition, offset }: Delivery): number {
   return offset * PARTITIONS_MAX + partition;
 }
 
-/** About what a value takes in memory. */
+/** Estimates a value's size in memory. */
 function bytesOf(value: unknown, left: { values: number }, depth = 0): number {
   left.values -= 1;
   if (typeof value === 'string') return 16 + value.length;
@@ -152,7 +152,7 @@ class MemorySubscription implements Subscription {
   readonly #onClose: () => void;
   #queue: Delivery[] = [];
   #unsettled = 0;
-  /** Of the large events that are published but not settled, by `placeOf`. */
+  /** The sizes of large events that are published but not settled, by `placeOf`. */
   readonly #sizes = new Map<number, number>();
   heldBytes = 0;
   /** Events that are published but not settled, by partition. */

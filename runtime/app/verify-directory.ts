@@ -24,7 +24,7 @@ import { PARTIAL_FOLDER, readManifest } from './backup/folder.ts';
 
 export interface VerifyOptions {
   readonly directory: string;
-  /** Of the txn logs. */
+  /** The directory of the txn logs. */
   readonly logDirectory: string;
   /** Called after each read, with the bytes so far and in all. */
   readonly onProgress: (bytes: number, totalBytes: number) => void;
@@ -39,7 +39,10 @@ export interface Verdict {
 /** What a recovery has put aside. */
 const PUT_ASIDE = /(\.damaged|\.log\.cut-\d+)(-\d+)?$/;
 
-/** @throws DataDirectoryError if it is none, DirectoryInUseError, a system error for a folder that cannot be listed */
+/**
+ * @throws DataDirectoryError if it is not a data directory; DirectoryInUseError; a system error if a folder cannot be
+ * listed
+ */
 export function verifyDirectory({ directory, logDirectory, onProgress }: VerifyOptions): Verdict {
   const replicas = ['', ...numberedIn(directory)].filter((folder) =>
     existsSync(join(directory, folder, VERSION_DIRECTORY)),

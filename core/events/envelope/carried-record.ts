@@ -1,13 +1,14 @@
 /**
- * The Kafka record that an event was read from travels with the event, so that what is passed on stays as it came.
+ * An event carries the Kafka record that it was read from, so forwarding it preserves the original bytes.
  *
- * It is the event's property `[RECORD]`. JSON and `for … in` do not see a symbol; a spread and `Object.assign` copy it. An event
- * has none if writing it gives the same record anyway, as with the events that we publish: those cost nothing.
+ * The record is in the event's `[RECORD]` property. JSON and `for … in` ignore symbols; a spread and `Object.assign`
+ * copy them. The property is absent if writing the event produces the same record anyway, so events that we publish
+ * have no overhead.
  *
- * To pass an event on:
- * - To a topic: publish the event, or a spread of it. The writers find what differs from the record (`passed-record.ts`). If
- *   nothing does, they write the record itself. An added attribute makes a plain record a CloudEvent for good, so do not use
- *   attributes for notes that you want to remove later: nest the event instead.
+ * To forward an event:
+ * - To a topic: publish the event, or a spread of it. The writers find what differs from the record
+ *   (`passed-record.ts`), and write the original record if nothing does. Adding an attribute permanently turns a plain
+ *   record into a CloudEvent, so don't use attributes for temporary notes: nest the event instead.
  * - Nested in the data of another event, or in any JSON: store `recordJsonOf(event)` beside it, and join the two again with
  *   `withRecordJson` (`record-json.ts`).
  * - To another thread: structured clone drops symbols. Send `packRecords(events)` along, and call `unpackRecords` there.
@@ -20,29 +21,31 @@ import { VarintReader } from '../records/varint-reader.ts';
 /** Registered, because a plugin may bring its own copy of this module. */
 export const RECORD: unique symbol = Symbol.for('threadkeeper.record');
 
-/** A name may be repeated, and a value may be null. */
+/** Header names can repeat, and values can be null. */
 export type RecordHeader = readonly [name: string, value: Buffer | null];
 
-/** What a record consists of, byte for byte. */
+/** The raw bytes of a Kafka record. */
 export interface RawRecord {
   readonly key: Buffer | null;
-  /** Null: a tombstone. */
+  /** Null for a tombstone. */
   readonly value: Buffer | null;
   readonly headers: readonly RecordHeader[];
 }
 
-/** Where a record was read. A record that a program has built has the topic `''`, and the partition that it asks for, or -1. */
+/**
+ * Where a record was read from. A record that your program built has the topic `''` and its requested partition, or -1.
+ */
 export interface RecordPlace {
   readonly topic: string;
   readonly partition: number;
   readonly offset: number;
-  /** The record's timestamp; null if it gets one when it is written. */
+  /** The record's timestamp, or null if it is assigned on write. */
   readonly timeMs: number | null;
 }
 
 export interface UnpackedRecord extends RawRecord {
   readonly place: RecordPlace;
-  /** The JSON of the data that a schema has decoded from the value; null if none has. */
+  /** The data that a schema decoded from the value, as JSON, or null. */
   readonly decoded: string | null;
 }
 
@@ -171,7 +174,7 @@ export function largeBytesIn(records: PackedRecords): number {
   return bytes;
 }
 
-/** Gives the events that have arrived their records back. */
+/** Reattaches the records to events that have arrived from another thread. */
 export function unpackRecords(holders: readonly { readonly event: object }[], records: PackedRecords): void {
   if (records === null) return;
   for (const [index, { event }] of holders.entries()) {

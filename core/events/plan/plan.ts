@@ -25,9 +25,9 @@ export type PlanStep =
 
 export interface PipelineChange {
   readonly pipeline: string;
-  /** The stages to replace; the other one keeps running. */
+  /** The stages to replace. Any other stage keeps running. */
   readonly stages: readonly Stage[];
-  /** Whether it will read another topic. */
+  /** Whether it will read a different topic. */
   readonly moves: boolean;
   readonly keys: readonly string[];
 }

@@ -23,7 +23,7 @@ import { isStringified } from './json-spelling.ts';
 import type { RecordView } from './record-view.ts';
 import { VarintReader } from './varint-reader.ts';
 
-/** As a number, a longer one could lose some. */
+/** A longer one could lose digits as a number. */
 const LONG_DIGITS = 16;
 const OPEN_OBJECT = 0x7b;
 
@@ -178,7 +178,7 @@ function readKeyAndTrace(record: RecordView, fields: EventFields, remarks: Remar
   fields.partitionkey = keyText(record.key);
 }
 
-// By name, so that events of one shape share it: by computed names they would cost three times as much.
+// Assigns by literal name, so that similar events share a hidden class. Computed names would cost three times as much.
 function setAttribute(fields: EventFields, name: string, text: string): void {
   switch (name) {
     case 'specversion':
@@ -243,8 +243,8 @@ function readData(record: RecordView, fields: EventFields, kind: string, remarks
 }
 
 /**
- * Whether `JSON.parse` alone is enough: `parseJson` also looks for too many levels, which need as many bytes, and for numbers
- * of 16 digits and more. Of those, two in a row stand at multiples of eight.
+ * Whether `JSON.parse` alone is enough: `parseJson` also looks for too many levels, which need as many bytes, and for
+ * numbers of 16 digits and more. Such a number has digits at two consecutive multiples of eight.
  */
 function isPlain(bytes: Buffer, from: number, to: number): boolean {
   let wasDigit = false;

@@ -1,6 +1,6 @@
 /**
- * Reads the records of a batch one by one. A record is a view: its parts are found when they are asked for, and are bytes of
- * the batch itself. Keep one, and you keep the batch. See batch-buffer.ts for the layout.
+ * Reads the records of a batch one by one. A record is a view: its parts are located on demand, and share the batch's
+ * memory, so keeping one keeps the whole batch. See batch-buffer.ts for the layout.
  */
 
 import type { RecordHeader } from '../envelope/carried-record.ts';

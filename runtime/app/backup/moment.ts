@@ -5,8 +5,9 @@
  *     open all topics ─▶ the replicas' threads stop together (rendezvous.ts): each notes its zxid and the ends of its partitions
  *       ─▶ they continue, and pin the files of their partitions (partition-pins.ts) ─▶ pin the history of one replica
  *
- * The result is what a crash at that moment would have left, so the usual recovery completes or aborts the transactions that were under
- * way. If a replica is late, a partition moves or a topic is deleted meanwhile, the attempt is dropped and repeated.
+ * The result is what a crash at that moment would have left, so the usual recovery completes or aborts the transactions
+ * that were in progress. If a replica is late, a partition moves or a topic is deleted meanwhile, the attempt is
+ * dropped and repeated.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -43,11 +44,11 @@ const POLL_MS = 5;
 const DAMAGED_MAX = 100;
 
 export interface MomentFile {
-  /** In the backup. */
+  /** Its path in the backup. */
   readonly path: string;
   /** The path of a hard link to its content. */
   readonly link: string;
-  /** Where it ends: at a byte, after the txn of the moment, or with the file (null). */
+  /** Where to cut it: at a byte offset, after the backup's last txn, or nowhere (null). */
   readonly end: number | 'zxid' | null;
 }
 
@@ -59,7 +60,7 @@ export interface Moment {
   readonly zxid: Zxid;
   readonly topics: number;
   readonly partitions: number;
-  /** The longest that a replica stood still, including failed attempts. */
+  /** The longest pause of any replica, including failed attempts. */
   readonly pauseMs: number;
   /** The first partitions in which the process has found damage, as `topic/number`. The backup has that damage too. */
   readonly damaged: readonly string[];
@@ -70,7 +71,7 @@ export interface MomentSource {
   readonly config: EnsembleConfig;
   readonly supervisor: Supervisor;
   readonly eventLog: EventLog;
-  /** Makes a client with a new session. */
+  /** Creates a client with a new session. */
   readonly connect: () => Pick<Client, 'exists' | 'close'>;
 }
 
@@ -90,7 +91,10 @@ export class MomentKeeper {
     this.#source = source;
   }
 
-  /** Yields the reason for each failed attempt, and then the moment. Call `release` in any case. @throws BackupError */
+  /**
+   * Yields the reason for each failed attempt, and then the backup point. Always call `release` afterwards.
+   * @throws BackupError
+   */
   async *take(signal: AbortSignal): AsyncGenerator<string | Moment> {
     const startMs = monotonicMs();
     const deadline = AbortSignal.timeout(ATTEMPTS_FOR_MS);

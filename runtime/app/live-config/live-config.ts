@@ -118,9 +118,9 @@ export class LiveConfig {
   readonly #history: ConfigHistory;
   /** The running configuration, with its secrets. */
   #sections: ConfigSections;
-  /** Those that ran before it, for the URLs and headers of a rollback. */
+  /** The configurations that ran before it, for the URLs and headers of a rollback. */
   #earlier: readonly ConfigSections[] = [];
-  /** Of all that were loaded. */
+  /** The placeholders of all loaded configurations. */
   readonly #placeholders: Map<string, string>;
   /** The number of the one being applied; null: none is. */
   #applying: number | null = null;

@@ -23,7 +23,7 @@ const FRAME_BYTES_MAX = 64 << 20;
 const SHOWN_BYTES = 64 << 10;
 const CHANGES_MAX = 1000;
 const MATCHES_MAX = 1000;
-/** Most requests under way during a search. */
+/** The maximum number of requests in flight during a search. */
 const SEARCH_WINDOW = 64;
 
 type SearchPiece =

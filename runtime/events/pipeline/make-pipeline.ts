@@ -53,7 +53,7 @@ export interface PipelineServices {
   readonly znodes: Znodes;
   /** For propagators that use the durable event log; null without an ensemble. */
   readonly eventLog: EventLogAccess | null;
-  /** For propagators of brokers elsewhere; null without an ensemble. */
+  /** For propagators that use an external broker. Null without an ensemble. */
   readonly brokerGroups: (() => Promise<BrokerGroups>) | null;
   /** For generators that watch znodes; null without an ensemble. */
   readonly tree: TreeAccess | null;
@@ -66,7 +66,7 @@ export interface PipelineServices {
   /** Opens one more topic with a pipeline's propagator, or finds it open. */
   readonly openTopic: (pipeline: CheckedPipeline, name: string, purpose: 'letters' | 'state') => Promise<Topic>;
   readonly requests: Requests;
-  /** Of the pipelines whose handler has state, by name. */
+  /** The key states of the pipelines whose handler has state, by name. */
   readonly keyStates: Map<string, KeyStates>;
   /** Distinguishes this run of the process from earlier ones, and new stages from those that they replaced. */
   readonly run: string;
@@ -364,7 +364,7 @@ function makeStore(
   return new PipelineStore({ pipeline, kind, topic, topics: services.topics, seams: services.seams });
 }
 
-/** State must not start in a place that cannot keep it. */
+/** Rejects state on a topic that cannot store it. */
 async function requireStore({ kind, topic }: PipelineStore): Promise<void> {
   if (kind === 'none')
     throw new Error('it has state, which needs a propagator with prepare, scan and progress, such as log');

@@ -26,7 +26,7 @@ import { registryIn } from './schema-registry.ts';
 
 const CONNECTIONS_MAX = 1024;
 export const BODY_BYTES_MAX = 1 << 20;
-/** Of all bodies that are being read or answered. */
+/** The total size limit for the bodies of all requests in progress. */
 const BODIES_BYTES_MAX = 32 << 20;
 const CHUNKS_MAX = 16_384;
 /** What a chunk takes in memory beside its bytes. */

@@ -16,9 +16,9 @@ export interface LoggedEvent {
   readonly offset: number;
   /** When it was appended, or the time that its producer gave it. */
   readonly timeMs: number;
-  /** Of its record, unpacked. */
+  /** The uncompressed size of its record. */
   readonly bytes: number;
-  /** Of all records of its batch, unpacked. They stay in memory as long as this object does. */
+  /** The uncompressed size of all records in its batch. They stay in memory as long as this object does. */
   readonly batchBytes: number;
   event(): CloudEvent;
   /** As it is stored. Its bytes are part of the fetched batch. */
@@ -27,7 +27,7 @@ export interface LoggedEvent {
   detached(): LoggedEvent;
 }
 
-/** Batches one after the other, as an owner serves them to readers of committed events. */
+/** Consecutive batches, as an owner serves them to readers of committed events. */
 export interface ReadBatches {
   readonly bytes: Buffer;
   /** Aborted transactions. Their events are among the bytes too. */
@@ -99,7 +99,7 @@ export function* readEvents(batches: ReadBatches, place: ReadPlace): Iterator<Lo
   for (const { events } of readBatches(batches, place)) yield* events;
 }
 
-/** As `readEvents`, batch by batch, for a reader that decides when to unpack the next one. */
+/** Like `readEvents`, but batch by batch, so the reader decides when to decompress the next one. */
 export function* readBatches({ bytes, aborted }: ReadBatches, place: ReadPlace): Generator<LoggedBatch, void> {
   const isVisible = committedOnly(bytes, aborted);
   for (const { at, header } of batchesIn(bytes)) {
@@ -197,7 +197,7 @@ export function eventBytes(event: CloudEvent): number {
   return bytes < LARGE_BYTES ? bytes : checkedBytes(Buffer.byteLength(base64 ?? JSON.stringify(data)));
 }
 
-/** Its value is either the record's, or written anew. A record that stays as it came may be as deep as it likes. */
+/** Its value is either the record's or newly written. An unchanged record can be nested to any depth. */
 function passedBytes(event: CloudEvent, recordBytes: number): number {
   try {
     const bytes = ATTRIBUTES_BYTES + recordBytes + (event.data_base64?.length ?? valueBytes(event.data, 0));

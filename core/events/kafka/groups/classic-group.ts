@@ -42,18 +42,18 @@ interface Member {
   readonly caller: Caller;
   sessionTimeoutMs: number;
   rebalanceTimeoutMs: number;
-  /** The one it likes best comes first. */
+  /** In order of preference. */
   protocols: JoinRequest['protocols'];
-  /** As the leader sent it last. */
+  /** The last assignment that the leader sent. */
   assignment: Uint8Array;
-  /** Requests that wait. */
+  /** Its pending requests. */
   joinCall: number | null;
   syncCall: number | null;
   /** In this generation. */
   hasSynced: boolean;
-  /** Never had an answer to a join. */
+  /** It has never received a join response. */
   isNew: boolean;
-  /** Removed then, unless it gives a sign of life. */
+  /** It is removed at this time unless it sends a heartbeat. */
   aliveUntilMs: number;
 }
 
@@ -245,7 +245,7 @@ export class ClassicGroup implements MemberGroup {
     return false;
   }
 
-  /** Members that wait are asked to join again: a `ModernGroup` replaces this one. */
+  /** Asks waiting members to rejoin, because a `ModernGroup` replaces this one. */
   disband(nowMs: number): readonly GroupAnswer[] {
     for (const member of this.#members.values()) {
       this.#answerJoin(member, KafkaErrorCode.rebalanceInProgress, nowMs);
@@ -343,7 +343,7 @@ export class ClassicGroup implements MemberGroup {
     else this.#answerJoin(member, KafkaErrorCode.none, nowMs);
   }
 
-  /** A static member has started again: what it was before is fenced, and its place goes to the new one. */
+  /** A static member has restarted. The new instance replaces the old one, which is fenced. */
   #replace(before: Member, member: Member, call: number, request: JoinRequest, nowMs: number): void {
     const leader = this.#leader;
     this.#revision += 1;
@@ -409,7 +409,7 @@ export class ClassicGroup implements MemberGroup {
     this.#extendableUntilMs = null;
     this.#phaseEndsMs = nowMs + this.#rebalanceTimeoutMs();
     const [first] = joined;
-    // Static members that are away keep the group until their sessions end.
+    // Absent static members keep the group alive until their sessions expire.
     if (first === undefined && this.#members.size > 0) return;
     this.#generation += 1;
     this.#revision += 1;

@@ -15,7 +15,7 @@ export type SyncRequest = RequestOf<typeof syncGroup>;
 export type SyncResponse = ResponseOf<typeof syncGroup>;
 export type HeartbeatRequest = RequestOf<typeof heartbeat>;
 export type LeavingMember = Pick<RequestOf<typeof leaveGroup>['members'][number], 'memberId' | 'groupInstanceId'>;
-/** Of an answer to DescribeGroups, without the group's id. */
+/** One group in a DescribeGroups response, without its id. */
 export type ClassicDescription = Omit<ResponseOf<typeof describeGroups>['groups'][number], 'groupId'>;
 
 export type GroupAnswer =
@@ -24,11 +24,11 @@ export type GroupAnswer =
 
 /** The client that sent the request. */
 export interface Caller {
-  /** Of the request. */
+  /** The request's version. */
   readonly version: number;
   readonly clientId: string;
   readonly clientHost: string;
-  /** Unique, for the id of a member that has none yet. */
+  /** A unique string, for members that don't have an id yet. */
   readonly unique: string;
 }
 
@@ -46,14 +46,14 @@ export interface MemberGroup {
   readonly type: 'classic' | 'consumer';
   readonly state: string;
   readonly protocolType: string;
-  /** Members, and those that were promised an id. */
+  /** The number of members, including pending ones that were promised an id. */
   readonly size: number;
   /** What large ids, subscriptions and assignments of its clients take: see member-bytes.ts. */
   readonly excessBytes: number;
   readonly generation: number;
-  /** When `expire` is to be called; Infinity: not before something else happens. */
+  /** When to call `expire`. Infinity means not until something else happens. */
   readonly deadlineMs: number;
-  /** Grows whenever `save` has something new to keep; 0 at first. */
+  /** Starts at 0, and increases whenever `save` has something new to store. */
   readonly revision: number;
   save(): SavedGroup;
   join(call: number, request: JoinRequest, caller: Caller, nowMs: number): void;
@@ -61,19 +61,19 @@ export interface MemberGroup {
   heartbeat(request: HeartbeatRequest, nowMs: number): void;
   /** @returns an error code for each */
   leave(members: readonly LeavingMember[], nowMs: number): readonly number[];
-  /** The client has disconnected and does not get this answer. */
+  /** The client has disconnected and will not get this response. */
   onDisconnect(call: number, nowMs: number): void;
-  /** A sign of life; throws if these offsets may not be committed. */
+  /** Counts as a heartbeat. Throws if this client may not commit offsets. */
   checkCommit(committer: Committer, nowMs: number): void;
-  /** Whether members of this process read the partition, so that only they commit offsets of it. */
+  /** Whether members in this process read the partition, so that only they can commit its offsets. */
   isReserved(topic: string, partition: number): boolean;
-  /** Whether a member reads it, or may. */
+  /** Whether a member reads the topic, or might. */
   reads(topic: string): boolean;
   /** How many Kafka clients have subscribed to each topic. */
   clientsByTopic(): ReadonlyMap<string, number>;
   expire(nowMs: number): void;
   describe(): ClassicDescription;
-  /** What has been decided since the last call, in order. */
+  /** The responses decided since the last call, in order. */
   takeAnswers(): readonly GroupAnswer[];
 }
 

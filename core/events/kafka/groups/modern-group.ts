@@ -43,7 +43,7 @@ import { excessOf } from './member-bytes.ts';
 import { type SavedModernGroup, savedMember } from './saved-group.ts';
 import { splitPartition, type TopicPartition, topicPartition } from './topic-partition.ts';
 
-/** Of members that do not name one themselves. */
+/** For members that don't specify a timeout. */
 const SESSION_TIMEOUT_MS = 45_000;
 /** The epoch that a static member leaves with if it will be back. */
 const AWAY = -2;
@@ -59,7 +59,7 @@ interface Identity {
 
 interface Member extends Identity {
   epoch: number;
-  /** Its answer with the newer epoch may have been lost. */
+  /** Still accepted, because the response with the newer epoch may have been lost. */
   previousEpoch: number;
   rackId: string | null;
   topics: readonly string[];
@@ -68,11 +68,11 @@ interface Member extends Identity {
   assignor: AssignorName | null;
   sessionTimeoutMs: number;
   rebalanceTimeoutMs: number;
-  /** Of a classic member, the protocol that it likes best. */
+  /** A classic member's preferred protocol. */
   protocol: string;
-  /** What it has and may keep. */
+  /** The partitions that it owns and can keep. */
   readonly assigned: Set<TopicPartition>;
-  /** What it has to revoke, and has not yet. */
+  /** The partitions that it still has to revoke. */
   readonly revoking: Set<TopicPartition>;
   aliveUntilMs: number;
   /** Its deadline to revoke partitions, join again, or sync. */
@@ -85,7 +85,7 @@ export type TopicPattern = (topic: string) => boolean;
 /** ConsumerGroupHeartbeat, with names in place of topic ids. */
 export interface ConsumerHeartbeat
   extends Omit<RequestOf<typeof consumerGroupHeartbeat>, 'groupId' | 'topicPartitions'> {
-  /** What it has; null: the same as before. */
+  /** The partitions that it owns, or null if unchanged. */
   readonly owned: ReadonlySet<TopicPartition> | null;
   /** `subscribedTopicRegex`, compiled; missing if that is null or empty. */
   readonly matches?: TopicPattern;
@@ -94,7 +94,7 @@ export interface ConsumerHeartbeat
 interface ConsumerAnswer {
   readonly memberId: string;
   readonly memberEpoch: number;
-  /** All that it may have; null: the same as before. */
+  /** All partitions that it may own, or null if unchanged. */
   readonly assigned: ReadonlySet<TopicPartition> | null;
 }
 
@@ -103,7 +103,7 @@ interface ProcessMember {
   /** Unique among all members. */
   readonly name: string;
   readonly topic: string;
-  /** How many the topic has. */
+  /** The topic's partition count. */
   readonly partitions: number;
 }
 
@@ -136,7 +136,7 @@ export class ModernGroup implements MemberGroup {
 
   /**
    * Takes over the members of a classic group. Each keeps its partitions until it joins again.
-   * @throws KafkaError if they are no consumers
+   * @throws KafkaError if they are not consumers
    */
   static from(group: ClassicGroup, topics: TopicSizes, nowMs: number): ModernGroup {
     const modern = new ModernGroup({ topics, generation: group.generation });
@@ -157,7 +157,7 @@ export class ModernGroup implements MemberGroup {
     return modern;
   }
 
-  /** @param compile  makes a subscription's pattern of its text */
+  /** @param compile  compiles a subscription's pattern */
   static restore(
     saved: SavedModernGroup,
     { topics, compile }: { readonly topics: TopicSizes; readonly compile: (pattern: string) => TopicPattern | null },
@@ -235,7 +235,7 @@ export class ModernGroup implements MemberGroup {
     return first;
   }
 
-  /** Another number whenever `processShare` may say something else. */
+  /** Changes whenever `processShare` may have changed. */
   get processRevision(): number {
     return this.#processRevision;
   }
@@ -246,7 +246,7 @@ export class ModernGroup implements MemberGroup {
     return answers;
   }
 
-  /** What the member has and may keep. */
+  /** The partitions that the member owns and can keep. */
   assignedTo(memberId: string): readonly TopicPartition[] {
     const member = this.#members.get(memberId);
     if (member?.kind !== 'process') return [...(member?.assigned ?? [])];
@@ -258,7 +258,7 @@ export class ModernGroup implements MemberGroup {
     return this.#targets.get(memberId) ?? [];
   }
 
-  /** Topics were made, deleted, or have grown. */
+  /** Call it when topics are created, deleted or extended. */
   setTopics(all: TopicSizes): void {
     const before = this.#topics;
     const topics = new Map(all);
@@ -286,7 +286,10 @@ export class ModernGroup implements MemberGroup {
     if (this.#members.delete(name)) this.#retarget();
   }
 
-  /** What this process has of the topic: the member for each partition, or an empty name for one that it has to revoke. */
+  /**
+   * This process's share of the topic: the member for each partition, or an empty name for a partition that it must
+   * revoke.
+   */
   processShare(topic: string): ReadonlyMap<number, string> {
     const share = new Map<number, string>();
     for (const [name, holder] of this.#holders) {
@@ -298,7 +301,7 @@ export class ModernGroup implements MemberGroup {
     return share;
   }
 
-  /** This process has done what `processShare` said: others may have what it has revoked. */
+  /** Confirms that this process has applied `processShare`, so others can take the partitions that it revoked. */
   applyProcessShare(topic: string, share: ReadonlyMap<number, string>): void {
     for (const [partition, member] of share) {
       const name = topicPartition(topic, partition);
@@ -638,7 +641,7 @@ export class ModernGroup implements MemberGroup {
     return this.#members.get(this.#target.get(partition) ?? '')?.kind === 'process';
   }
 
-  /** Of those that there are. */
+  /** The existing topics that the member subscribes to. */
   #topicsOf({ topics: named, matches }: Member, topics: TopicSizes): readonly string[] {
     const all = new Set(named.filter((topic) => topics.has(topic)));
     if (matches !== null) for (const topic of topics.keys()) if (matches(topic)) all.add(topic);

@@ -14,7 +14,7 @@ const NOT_ASKED = -2147483648;
 /** ConsumerGroupDescribeResponse: MemberType. */
 const MemberType = { classic: 0, consumer: 1, process: 1 } as const;
 
-/** Of a group that has offsets, and has never had a Kafka client as a member. */
+/** The kind of a group that has offsets, but has never had a Kafka client as a member. */
 const OFFSETS_ONLY: GroupKind = { type: 'classic', protocolType: CONSUMER_PROTOCOL, generation: 0 };
 
 export function groupAdminHandlers({ coordinator, offsets, topics, saved, budget, cluster }: GroupParts): ApiHandlers {
@@ -90,7 +90,7 @@ export function groupAdminHandlers({ coordinator, offsets, topics, saved, budget
   };
 }
 
-/** As Apache Kafka says it: tools pass it on to their users. */
+/** Apache Kafka's wording, which tools show to their users. */
 function notFound(groupId: string): string {
   return `Group ${groupId} not found.`;
 }

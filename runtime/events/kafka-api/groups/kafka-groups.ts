@@ -19,7 +19,7 @@ import { SavedGroups } from './saved-groups.ts';
 const LOOKS_EVERY_MS = 3600_000;
 
 interface KafkaGroupsOptions extends Pick<GroupParts, 'pendingOffsets' | 'cluster'> {
-  /** Those of the event log. */
+  /** The event log's group services. */
   readonly services: GroupServices;
   readonly topics: Pick<Topics, 'topicViews' | 'revision'>;
 }

@@ -46,7 +46,7 @@ export interface HandlerOrigin {
 
 export interface HandlerTask {
   readonly port: MessagePort;
-  /** Of its `SlotBoard`. */
+  /** The memory of its `SlotBoard`. */
   readonly memory: Int32Array;
 }
 

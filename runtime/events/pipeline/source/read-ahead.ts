@@ -69,7 +69,7 @@ export class ReadAhead {
       if (this.#isClosed) return;
       this.#heldBack = 0;
       this.#add(next, checkpoint);
-      // The generator answers its sender when it is asked for more.
+      // The generator responds to its sender when it is asked for more.
       while (next.refused !== null && !this.#isClosed && (this.#gathered !== null || this.#isStoring)) {
         await this.#change();
       }
@@ -79,7 +79,7 @@ export class ReadAhead {
 
   #fits({ values, refused }: Yielded): boolean {
     if (this.#gathered === null) return true;
-    // Yields count too, or a generator that only reports checkpoints would never let go of the thread.
+    // Yields count too, or a generator that only reports checkpoints would never release the thread.
     const size = Math.max(this.#gathered.values.length + values.length, this.#yields + 1);
     return refused === null && size <= this.#batchMax && this.#bytes < BATCH_BYTES_MAX;
   }
@@ -110,7 +110,10 @@ export class ReadAhead {
   }
 }
 
-/** A generator may go on changing the object that it yielded, and a checkpoint ahead of its events would skip some after a crash. */
+/**
+ * A generator may keep changing the object that it yielded, and a checkpoint ahead of its events would skip some after
+ * a crash.
+ */
 function copyOf(checkpoint: unknown): unknown {
   return typeof checkpoint === 'object' && checkpoint !== null ? JSON.parse(JSON.stringify(checkpoint)) : checkpoint;
 }

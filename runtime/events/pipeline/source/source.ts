@@ -32,9 +32,11 @@ import type { RemoveUnacceptable, Topic } from '../topic.ts';
 import type { Checkpoint } from './checkpoint.ts';
 import { ReadAhead } from './read-ahead.ts';
 
-/** After so many batches the event loop gets a turn, in case the generator never waits. */
+/** After this many batches the event loop gets a turn, in case the generator never waits. */
 const BATCHES_PER_TURN = 32;
-/** Most events that are read ahead. A durable topic takes each batch with a sync, which costs as much as a thousand events. */
+/**
+ * The maximum number of events read ahead. A durable topic syncs each batch, which costs as much as a thousand events.
+ */
 const READ_AHEAD_MAX = 1024;
 
 type SourceState = 'running' | 'ended' | 'failed';
@@ -117,7 +119,10 @@ export class Source {
     return (this.#buffer?.size ?? 0) + (this.#readAhead?.size ?? 0);
   }
 
-  /** Stops the generator before its next batch; events already yielded wait, unless their sender does: it is refused. Idempotent. */
+  /**
+   * Pauses the generator before its next batch. Events already yielded wait, except those with a waiting sender, which
+   * are rejected. Idempotent.
+   */
   pause(): void {
     this.#gate.close();
     this.#pause.abort();

@@ -1,6 +1,6 @@
 /**
- * Reads a topic for people who look at it, without a group: from a place on, in the order in which its events were appended, up to the
- * events that are visible at the beginning, or without an end.
+ * Reads a topic for viewers, without a group. It starts at a position and reads in append order, either up to the
+ * events that were visible at the start or indefinitely.
  *
  * Unlike a scan, it skips unreadable events, and reports them in their place among the others. Events of several partitions are ordered by
  * the times of appending; within a partition by their offsets, even if the clock was set back. It reads ahead one fetch of each partition,
@@ -165,7 +165,7 @@ async function startsOf(
   return partitions.map(({ highWater }, index) => starts.get(index) ?? highWater);
 }
 
-/** Adds the places of all events of a cursor. Unreadable ones are reported when they are read again. */
+/** Adds the positions of all events of a cursor. Unreadable ones are reported when they are read again. */
 async function gather(newest: NewestPlaces, index: number, cursor: TailCursor | undefined): Promise<void> {
   for (await cursor?.fill(); cursor !== undefined && cursor.headMs !== null; await cursor.fill()) {
     if (cursor.takeProblem() !== null) continue;
@@ -180,7 +180,7 @@ interface EventPlace {
   readonly timeMs: number;
 }
 
-/** The newest places among those added. Older ones are dropped now and then, many at a time. */
+/** Keeps the newest positions that were added. Older ones are dropped periodically, in bulk. */
 class NewestPlaces {
   readonly #count: number;
   #places: EventPlace[] = [];

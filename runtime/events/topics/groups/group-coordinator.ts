@@ -29,7 +29,7 @@ const GENERATIONS_MAX = 10_000;
 
 interface GroupCoordinatorOptions {
   readonly seams: Seams;
-  /** Ends all that waits. */
+  /** Cancels all waits. */
   readonly signal: AbortSignal;
 }
 
@@ -44,19 +44,19 @@ interface LiveGroup {
   readonly name: string;
   readonly group: Group;
   hasMembers: boolean;
-  /** That of its `processShare` when the followers were called last. */
+  /** The revision of its `processShare` when the followers were last called. */
   revision: number;
   /** Its members and their revision when `onChange` was called last. */
   reported: { readonly members: MemberGroup; readonly revision: number };
   /** Its part of the coordinator's `held`. */
   held: GroupsHeld;
-  /** When the timer ends; Infinity: there is none. */
+  /** When the timer fires, or Infinity if no timer is set. */
   timerMs: number;
   stopTimer: () => void;
 }
 
 export class GroupCoordinator {
-  /** How long a group that was empty waits for more members of the classic protocol. */
+  /** How long a previously empty group waits for more classic members. */
   initialDelayMs = INITIAL_DELAY_MS;
   readonly #options: GroupCoordinatorOptions;
   readonly #groups = new Map<string, LiveGroup>();
@@ -77,7 +77,7 @@ export class GroupCoordinator {
     options.signal.addEventListener('abort', () => this.#end(), { once: true });
   }
 
-  /** Those with members, by name. */
+  /** The groups that have members, by name. */
   get groups(): ReadonlyMap<string, MemberGroup> {
     return new Map(Array.from(this.#groups, ([name, { group }]) => [name, group.members]));
   }
@@ -92,7 +92,7 @@ export class GroupCoordinator {
     return this.#groups.get(group)?.group.members ?? null;
   }
 
-  /** Null for a group that has no members, or whose clients assign. */
+  /** Null for a group that has no members, or that uses client-side assignment. */
   modern(group: string): ModernGroup | null {
     return this.#groups.get(group)?.group.modern ?? null;
   }
@@ -103,17 +103,17 @@ export class GroupCoordinator {
     return live !== undefined && (live.modern?.hasClients ?? live.members.size > 0);
   }
 
-  /** @param listener  is called when a group has its first member, and when it has lost its last one */
+  /** @param listener  called when a group gains its first member or loses its last one */
   onMembers(listener: (group: string, has: boolean) => void): void {
     this.#onMembers = listener;
   }
 
-  /** @param listener  is called when a group has something new to save, before its members get their answers */
+  /** @param listener  called when a group has changes to save, before its members get their responses */
   onChange(listener: (name: string, group: MemberGroup) => void): void {
     this.#onChange = listener;
   }
 
-  /** Gives a group its members of the last run. If it has new ones already, the old ones have to join again. */
+  /** Restores a group's members from the last run. If it already has new members, the old ones must rejoin. */
   restore(name: string, saved: SavedGroup, compile: (pattern: string) => TopicPattern | null): void {
     if (this.#groups.has(name)) return;
     if (saved.members.length === 0) return this.#remember(name, saved.generation);
@@ -129,7 +129,10 @@ export class GroupCoordinator {
     return this.#groups.get(group)?.group.members.clientsByTopic().get(topic) ?? 0;
   }
 
-  /** Calls back when `ModernGroup.processShare` may have changed. @returns how to end it */
+  /**
+   * Calls the listener when `ModernGroup.processShare` may have changed.
+   * @returns a function that removes the listener
+   */
   follow(group: string, listener: () => void): () => void {
     const followers = this.#followers.get(group) ?? new Set();
     this.#followers.set(group, followers.add(listener));
@@ -138,7 +141,7 @@ export class GroupCoordinator {
     };
   }
 
-  /** For the id of a member. */
+  /** A unique string for a member id. */
   unique(): string {
     const { random } = this.#options.seams;
     return [1, 2, 3].map(() => Math.floor(random() * 2 ** 42).toString(36)).join('');
@@ -149,26 +152,26 @@ export class GroupCoordinator {
     for (const name of [...this.#groups.keys()]) this.act(name, ({ modern }) => modern?.setTopics(topics));
   }
 
-  /** Answers when the join phase has ended. @throws KafkaError */
+  /** Resolves when the join phase ends. @throws KafkaError */
   join(request: JoinRequest, caller: Caller, signal: AbortSignal): Promise<JoinResponse> {
     return this.#wait(this.#joins, request.groupId, signal, (call, group, nowMs) =>
       group.forClassic().join(call, request, caller, nowMs),
     );
   }
 
-  /** Answers when the leader has assigned. @throws KafkaError */
+  /** Resolves when the leader has sent its assignment. @throws KafkaError */
   sync(request: SyncRequest, signal: AbortSignal): Promise<SyncResponse> {
     return this.#wait(this.#syncs, request.groupId, signal, (call, group, nowMs) =>
       group.members.sync(call, request, nowMs),
     );
   }
 
-  /** Lets a member that clients of the classic protocol cannot assign to do something. */
+  /** Runs an action for a member that classic clients cannot assign partitions to. */
   actModern<Result>(name: string, act: (group: ModernGroup, nowMs: number) => Result): Result {
     return this.act(name, (group, nowMs) => act(group.forModern(this.#topics, nowMs), nowMs));
   }
 
-  /** A group of this name that comes later is another one. */
+  /** Forgets a group. A later group with the same name starts fresh. */
   forget(name: string): void {
     this.#generations.delete(name);
   }

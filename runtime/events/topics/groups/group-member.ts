@@ -16,7 +16,7 @@ import { UnsettledBytes } from './unsettled-bytes.ts';
 
 const PULL_BYTES_MAX = 16 << 20;
 
-/** One partition while the member has it. */
+/** A partition while it is assigned to the member. */
 interface Cursor {
   readonly tracker: OffsetTracker;
   /** The next event that is not settled yet; null if all are. */
@@ -83,7 +83,7 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
     return this.#cursors.get(partition) ?? null;
   }
 
-  /** For pipelines. A program that pulls by itself may want any number of events before it settles one. */
+  /** For pipelines. A program that pulls directly may want any number of events before it settles one. */
   limitUnsettled(bytesMax: number): void {
     // Later, because the caller may be in the middle of revoking partitions.
     const onRoom = (): void => queueMicrotask(() => this.serve());
@@ -130,7 +130,7 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
     });
   }
 
-  /** Gives new events to the pull that waits. @returns whether it took any */
+  /** Passes new events to the waiting pull. @returns whether it took any */
   serve(): boolean {
     const pending = this.#pending;
     const deliveries = pending === null ? [] : this.#take(pending.max);
@@ -140,7 +140,7 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
     return true;
   }
 
-  /** Ends the pull that waits: with null, or with an error. */
+  /** Ends the waiting pull with null or an error. */
   endPull(failure: { readonly error: unknown } | null): void {
     if (failure === null) this.#pending?.resolve(null);
     else this.#pending?.reject(failure.error);
@@ -160,7 +160,7 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
     return this.#commits.settle(this, offsets);
   }
 
-  /** For a caller that waits for `settle` before it goes on: see `CommitPace`. */
+  /** For a caller that awaits `settle` before it continues: see `CommitPace`. */
   hurry(): void {
     this.#commits.hurry();
   }

@@ -1,4 +1,6 @@
-/** A topic as whoever looks at it sees it: from a place on, in order, up to now or further, whatever does not read. */
+/**
+ * A topic as a viewer sees it: from a position, in order, up to now or beyond, even if parts are unreadable.
+ */
 import { join } from 'node:path';
 import type { CloudEvent } from '../../../../../../core/events/envelope/envelope.ts';
 import { TOPIC_DEFAULTS } from '../../../../../../core/events/topics/topic-settings.ts';
@@ -106,7 +108,7 @@ tailing('what is asked for and is not there is refused by number', async () => {
   );
 });
 
-tailing('whoever follows gets what comes, from every partition, until he has enough', async () => {
+tailing('a follower gets new events from every partition until it has enough', async () => {
   const topic = await openTopic(3);
   await topic.publish([event('before', 'k0')], forever);
   const stop = new AbortController();
@@ -124,7 +126,7 @@ tailing('whoever follows gets what comes, from every partition, until he has eno
   await following;
 });
 
-tailing('whoever follows is told when the topic is closed: it does not stand still for ever', async () => {
+tailing('a follower gets an error when the topic closes, instead of hanging', async () => {
   const topic = await openTopic(2);
   const following = idsOf(topic, { from: 'end', follow: true });
   const ended = assert.rejects(following, /topic t was closed/);
