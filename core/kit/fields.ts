@@ -310,13 +310,16 @@ function field<Value>(expected: string, { form, isValue, otherwise }: Kind<Value
   };
 }
 
-interface Given {
+interface FieldInput {
   readonly value: unknown;
   readonly path: readonly PropertyKey[];
   readonly issues: StandardIssue[];
 }
 
-function readGiven<Shape extends Fields>(shape: Shape, { value, path, issues }: Given): Written<Shape> | undefined {
+function readGiven<Shape extends Fields>(
+  shape: Shape,
+  { value, path, issues }: FieldInput,
+): Written<Shape> | undefined {
   const given = asObject(value, path, issues);
   if (given === undefined) return undefined;
   const values: Record<string, unknown> = {};

@@ -98,16 +98,16 @@ export default defineGenerator({
 });
 
 /** A schedule's progress. */
-interface Reached {
+interface ScheduleProgress {
   /** The last time that fired, milliseconds since 1970. */
   readonly lastMs: number;
   /** Events so far. */
   readonly made: number;
 }
 
-const NOTHING: Reached = Object.freeze({ lastMs: -Infinity, made: 0 });
+const NOTHING: ScheduleProgress = Object.freeze({ lastMs: -Infinity, made: 0 });
 
-function reachedBy(checkpoint: unknown, nowMs: number): Reached {
+function reachedBy(checkpoint: unknown, nowMs: number): ScheduleProgress {
   if (typeof checkpoint !== 'object' || checkpoint === null) return NOTHING;
   const { lastMs, made } = { ...NOTHING, ...checkpoint };
   if (typeof lastMs !== 'number' || typeof made !== 'number') return NOTHING;

@@ -37,7 +37,7 @@ const options = fields({
  * State: `e/<identity>` holds the time from which an event is remembered, and `t/<time>/<identity>` orders events by it. Where that is
  * not the event's own time, the value is a list of both.
  */
-type Remembered = number | readonly [sinceMs: number, timeMs: number];
+type SeenTimes = number | readonly [sinceMs: number, timeMs: number];
 const BY_EVENT = 'e/';
 const BY_TIME = 't/';
 const AFTER_BY_TIME = 't0';
@@ -71,7 +71,7 @@ export default defineOperator({
         const observed = clock.observe(state, timeMs, nowMs);
         const watermarkMs = observed ?? clock.atTick({ state, nowMs, runningMs: 0 });
         for (const [place] of state.range(BY_TIME, BY_TIME + timeKey(watermarkMs), FORGET_MAX)) forgetOne(state, place);
-        const before = state.get(BY_EVENT + identity) as Remembered | undefined;
+        const before = state.get(BY_EVENT + identity) as SeenTimes | undefined;
         if (before !== undefined) {
           const sinceMs = typeof before === 'number' ? before : before[0];
           const isNear = typeof before === 'number' || Math.abs(timeMs - before[1]) <= withinMs;
@@ -89,7 +89,7 @@ export default defineOperator({
   },
 });
 
-function remember(state: StateStore, identity: string, value: Remembered): void {
+function remember(state: StateStore, identity: string, value: SeenTimes): void {
   state.put(BY_EVENT + identity, value);
   state.put(placeOf(typeof value === 'number' ? value : value[0], identity), 0);
   state.put(COUNT, countIn(state) + 1);

@@ -137,7 +137,7 @@ interface Arrival {
   readonly event: CloudEvent;
 }
 
-export interface Waiting {
+export interface BufferedEvent {
   readonly side: Side;
   readonly event: CloudEvent;
   readonly isMatched: boolean;
@@ -145,7 +145,7 @@ export interface Waiting {
 
 interface Expired {
   /** By time. */
-  readonly events: readonly Waiting[];
+  readonly events: readonly BufferedEvent[];
   /** The lowest watermark at which they all expire; -Infinity if there are none. */
   readonly reachedMs: number;
 }
@@ -178,7 +178,7 @@ class JoinBuffer {
    * @returns its partners so far, by time; null if it has expired without any, which may be because they are gone
    * @throws RangeError at the bound of its key
    */
-  add(state: StateStore, { side, key, timeMs, event }: Arrival, watermarkMs: number): readonly Waiting[] | null {
+  add(state: StateStore, { side, key, timeMs, event }: Arrival, watermarkMs: number): readonly BufferedEvent[] | null {
     // Older events may still be stored because much was due at once. The result must not depend on that.
     const oldestMs = watermarkMs - this.#withinMs;
     const own = keyPlace(side, key);
@@ -190,7 +190,7 @@ class JoinBuffer {
     const from = others + SEPARATOR + timeKey(Math.max(oldestMs, timeMs - this.#withinMs));
     const below = others + SEPARATOR + timeKey(timeMs + this.#withinMs) + AFTER;
     const partners = state.range(from, below).map(([place, value]) => {
-      const partner = value as Waiting;
+      const partner = value as BufferedEvent;
       if (!partner.isMatched) state.put(place, { ...partner, isMatched: true });
       return partner;
     });
@@ -209,7 +209,7 @@ class JoinBuffer {
       state.delete(place);
       if (typeof value !== 'string' || waiting === undefined) return [];
       state.delete(value);
-      return waiting as Waiting;
+      return waiting as BufferedEvent;
     });
     const lastTime = over.at(-1)?.[0].split(SEPARATOR)[1];
     const reachedMs = lastTime === undefined ? Number.NEGATIVE_INFINITY : timeOfKey(lastTime) + this.#withinMs + 1;

@@ -9,10 +9,10 @@ import type { EnsembleConfig, ServerConfig } from '../ensemble/replica/ensemble-
 import {
   checkDataDirectory,
   type DataDirectory,
-  type DataDirectoryPlace,
+  type DataDirectorySpec,
   openDataDirectory,
 } from '../ensemble/storage/data-directory.ts';
-import type { ReplicaPlace } from '../ensemble/storage/replica-place.ts';
+import type { ReplicaDirectories } from '../ensemble/storage/replica-place.ts';
 import type { Log } from '../kit/logger.ts';
 import { removeLinks, restoreInPlace } from './backup/folder.ts';
 
@@ -20,7 +20,7 @@ import { removeLinks, restoreInPlace } from './backup/folder.ts';
 export const EVENTS_FOLDER = 'events';
 
 export interface DataDirectories {
-  placeOf(id: PeerId): ReplicaPlace;
+  placeOf(id: PeerId): ReplicaDirectories;
   release(): void;
 }
 
@@ -60,7 +60,7 @@ export function openDirectories(config: EnsembleConfig, log: Log): DataDirectori
 }
 
 /** The directories of a configuration, with their layouts. */
-export function placesOf(config: EnsembleConfig): readonly DataDirectoryPlace[] {
+export function placesOf(config: EnsembleConfig): readonly DataDirectorySpec[] {
   const { servers, dataDir, dataLogDir } = config;
   if (servers.length > 1 && servers.every((server) => isInFolder(server, config))) {
     const replicas = servers.map(({ id }) => toPeerId(id));

@@ -112,7 +112,7 @@ export interface RunningPorts {
 const BEGIN_GRACE_MS = 5000;
 
 /** Options of the start that configuration files applied later also need. */
-interface Begin {
+interface StartContext {
   /** False: run only the ensemble. Default true. */
   readonly pipelines?: boolean;
   readonly flags?: Readonly<Record<string, unknown>>;
@@ -436,7 +436,7 @@ export class Runtime {
   }
 
   /** Creates the configured znodes and pipelines. `openOn` calls it once. A failure closes the runtime. */
-  async begin(loaded: LoadedConfig, options: Begin): Promise<void> {
+  async begin(loaded: LoadedConfig, options: StartContext): Promise<void> {
     const beginning = this.#begin(loaded, options);
     this.#beginning = Promise.allSettled([beginning]).then(() => true);
     try {
@@ -447,7 +447,7 @@ export class Runtime {
     }
   }
 
-  async #begin(loaded: LoadedConfig, begin: Begin): Promise<void> {
+  async #begin(loaded: LoadedConfig, begin: StartContext): Promise<void> {
     await begin.whenReached?.(this.#ending.signal);
     const { clientZnodes, seedZnodes } = await import('../events/shared/client-znodes.ts');
     const seed = (znodes: Readonly<Record<string, string>>): Promise<void> =>
@@ -480,7 +480,7 @@ export class Runtime {
 
   async #startPipelines(
     { config: whole, directory, file }: LoadedConfig,
-    { pipelines: wantsPipelines = true, onRunning }: Begin,
+    { pipelines: wantsPipelines = true, onRunning }: StartContext,
     znodes: ZnodesWithChildren,
   ): Promise<Pipelines> {
     const [{ startPipelines }, { clientTree }] = await Promise.all([

@@ -8,7 +8,7 @@ import { topicPath } from '../../core/events/topics/names.ts';
 import { parseTopic } from '../../core/events/topics/topic-settings.ts';
 import { messageOf } from '../../core/kit/errors.ts';
 import { toPeerId } from '../../core/kit/ids.ts';
-import { checkDataDirectory, type DataDirectoryPlace } from '../ensemble/storage/data-directory.ts';
+import { checkDataDirectory, type DataDirectorySpec } from '../ensemble/storage/data-directory.ts';
 import { refuseIfInUse } from '../ensemble/storage/directory-lock.ts';
 import { DataDirectoryError } from '../ensemble/storage/errors.ts';
 import { type FileSystem, nodeFileSystem } from '../ensemble/storage/file-system.ts';
@@ -110,7 +110,7 @@ function verifyEnsemble(
 }
 
 /** Why the process would not start with a replica's folder; null if it would. */
-function refusalOf(place: DataDirectoryPlace): string | null {
+function refusalOf(place: DataDirectorySpec): string | null {
   try {
     checkDataDirectory(place);
     return null;

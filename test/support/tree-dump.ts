@@ -12,7 +12,7 @@ import { formatSessionId } from '../../core/kit/ids.ts';
 import type { Zxid } from '../../core/kit/zxid.ts';
 import { nodeFileSystem } from '../../runtime/ensemble/storage/file-system.ts';
 import { recoverDirectory } from '../../runtime/ensemble/storage/recovery.ts';
-import { historyOf, type ReplicaPlace } from '../../runtime/ensemble/storage/replica-place.ts';
+import { historyOf, type ReplicaDirectories } from '../../runtime/ensemble/storage/replica-place.ts';
 
 export interface DirectoryContent {
   readonly tree: DataTree;
@@ -27,7 +27,7 @@ export interface DirectoryContent {
 }
 
 /** @param place  or the path of a directory that holds both snapshots and logs */
-export function readDirectory(place: string | ReplicaPlace): DirectoryContent {
+export function readDirectory(place: string | ReplicaDirectories): DirectoryContent {
   const { replicaPath, logPath } = typeof place === 'string' ? { replicaPath: place, logPath: place } : place;
   const copy = `${replicaPath}.copy`;
   const logCopy = replicaPath === logPath ? copy : `${logPath}.copy`;

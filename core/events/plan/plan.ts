@@ -50,7 +50,7 @@ export interface Plan {
   readonly untouched: readonly string[];
 }
 
-interface PlanQuestion {
+interface PlanInput {
   readonly running: ConfigShape;
   readonly wanted: ConfigShape;
   /** Propagators, by `use`, that accept new options while they run. */
@@ -67,7 +67,7 @@ export function codeOf(use: string): string {
 const SOURCE_KEYS = ['generator', 'overflow', 'overflowMax', 'overflowBytesMax'] as const;
 const SINK_KEYS = ['operators', 'to', 'handler', 'handling', 'inFlightMax'] as const;
 
-export function plan(question: PlanQuestion): Plan {
+export function plan(question: PlanInput): Plan {
   const { running, wanted } = question;
   const before = byName(running.pipelines);
   const after = byName(wanted.pipelines);
@@ -129,7 +129,7 @@ interface TopicSteps {
   readonly closing: readonly PlanStep[];
 }
 
-function topicSteps({ running, wanted, changeable }: PlanQuestion): TopicSteps {
+function topicSteps({ running, wanted, changeable }: PlanInput): TopicSteps {
   const before = topicsOf(running.pipelines);
   const after = topicsOf(wanted.pipelines);
   const refusals: PlanRefusal[] = [];

@@ -27,13 +27,13 @@ import { VarintReader } from './varint-reader.ts';
 const LONG_DIGITS = 16;
 const OPEN_OBJECT = 0x7b;
 
-export interface PartitionPlace {
+export interface RecordOrigin {
   readonly topic: string;
   readonly partition: number;
 }
 
 /** The event of a record, decoded again with each call. Any record becomes an event: this never throws. */
-export function eventIn(record: RecordView, place: PartitionPlace): CloudEvent {
+export function eventIn(record: RecordView, place: RecordOrigin): CloudEvent {
   try {
     const event = usualEvent(record, place);
     if (event !== null) return event;
@@ -58,7 +58,7 @@ function isFault(error: unknown): boolean {
   return error instanceof EventFormatError || error instanceof CorruptBatchError;
 }
 
-function placeOf({ offset, timeMs }: RecordView, { topic, partition }: PartitionPlace) {
+function placeOf({ offset, timeMs }: RecordView, { topic, partition }: RecordOrigin) {
   return { topic, partition, offset, timeMs };
 }
 
@@ -79,7 +79,7 @@ interface EventFields {
 }
 
 /** What the headers say beside attributes. */
-interface Remarks {
+interface SpecialHeaders {
   contentType: string | undefined;
   types: string | undefined;
   traceparent: string | undefined;
@@ -94,9 +94,9 @@ interface Remarks {
  * Null for a record that needs a closer look.
  * @throws EventFormatError, CorruptBatchError  for one that needs it, too
  */
-function usualEvent(record: RecordView, place: PartitionPlace): CloudEvent | null {
+function usualEvent(record: RecordView, place: RecordOrigin): CloudEvent | null {
   const attributes: EventFields = {};
-  const remarks: Remarks = {
+  const remarks: SpecialHeaders = {
     contentType: undefined,
     types: undefined,
     traceparent: undefined,
@@ -125,12 +125,12 @@ function usualEvent(record: RecordView, place: PartitionPlace): CloudEvent | nul
   return carry(event, packContent(content, placeOf(record, place)));
 }
 
-function plainEvent({ offset, timeMs }: RecordView, { topic, partition }: PartitionPlace): CloudEvent {
+function plainEvent({ offset, timeMs }: RecordView, { topic, partition }: RecordOrigin): CloudEvent {
   return eventAt({ topic, partition, offset, time: isoTime(timeMs) });
 }
 
 /** Returns the number of attributes; -1 if something is unusual. */
-function readHeaders(record: RecordView, attributes: EventFields, remarks: Remarks): number {
+function readHeaders(record: RecordView, attributes: EventFields, remarks: SpecialHeaders): number {
   const { bytes, known } = record.body;
   const reader = new VarintReader(bytes, record.valueEnd, record.end);
   let count = 0;
@@ -163,7 +163,7 @@ function readHeaders(record: RecordView, attributes: EventFields, remarks: Remar
   return reader.at === record.end ? count : -1;
 }
 
-function readKeyAndTrace(record: RecordView, fields: EventFields, remarks: Remarks): void {
+function readKeyAndTrace(record: RecordView, fields: EventFields, remarks: SpecialHeaders): void {
   const { traceparent, tracestate } = remarks;
   if (traceparent !== fields.traceparent || tracestate !== fields.tracestate) {
     remarks.isExact = false;
@@ -207,7 +207,7 @@ function setAttribute(fields: EventFields, name: string, text: string): void {
   }
 }
 
-function setTypes(fields: EventFields, types: ReadonlyMap<string, string>, remarks: Remarks): void {
+function setTypes(fields: EventFields, types: ReadonlyMap<string, string>, remarks: SpecialHeaders): void {
   for (const [name, type] of types) {
     const text = fields[name];
     if (typeof text !== 'string') continue;
@@ -216,7 +216,7 @@ function setTypes(fields: EventFields, types: ReadonlyMap<string, string>, remar
   }
 }
 
-function readData(record: RecordView, fields: EventFields, kind: string, remarks: Remarks): void {
+function readData(record: RecordView, fields: EventFields, kind: string, remarks: SpecialHeaders): void {
   const { valueEnd, valueSize, body } = record;
   if (valueSize < 0) return;
   const from = valueEnd - valueSize;

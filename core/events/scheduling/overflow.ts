@@ -19,7 +19,7 @@ export interface GeneratedBatch {
   readonly checkpoint: unknown;
 }
 
-interface Waiting {
+interface BufferedBatch {
   events: readonly CloudEvent[];
   /** The bytes of each event. */
   sizes: readonly number[];
@@ -37,8 +37,8 @@ export class OverflowBuffer {
   readonly #capacity: number;
   readonly #capacityBytes: number;
   readonly #policy: OverflowOptions['policy'];
-  readonly #batches = new Fifo<Waiting>();
-  #last: Waiting | undefined;
+  readonly #batches = new Fifo<BufferedBatch>();
+  #last: BufferedBatch | undefined;
   #size = 0;
   #bytes = 0;
   #dropped = 0;
@@ -115,7 +115,7 @@ export class OverflowBuffer {
     }
   }
 
-  #append(batch: Waiting): void {
+  #append(batch: BufferedBatch): void {
     if (batch.events.length === 0 && this.#last !== undefined) {
       this.#last.checkpoint = batch.checkpoint ?? this.#last.checkpoint;
       return;

@@ -36,8 +36,8 @@ import {
 } from 'threadkeeper/plugin';
 import { type FollowedNames, isCompressed } from './found-files.ts';
 import { LINE_FIELDS, type LineOptions, lineReader, type ReadLines } from './line-event.ts';
-import type { Place } from './tailed-file.ts';
-import { type Places, QUIET_MS, type Reached, TailedFiles } from './tailed-files.ts';
+import type { FilePosition } from './tailed-file.ts';
+import { type FilePositions, QUIET_MS, type TailCheckpoint, TailedFiles } from './tailed-files.ts';
 
 /** Default if the context has no `batchSize`. */
 const BATCH_SIZE = 256;
@@ -69,10 +69,10 @@ export default defineGenerator({
   },
 });
 
-interface Following {
+interface TailSetup {
   readonly place: string;
   readonly names: FollowedNames;
-  readonly reached: Reached | null;
+  readonly reached: TailCheckpoint | null;
   readonly how: LineOptions & {
     readonly from: 'start' | 'end';
     readonly pollMs: number;
@@ -81,7 +81,7 @@ interface Following {
 
 /** Ends when a directory appears where a file was expected. */
 async function* follow(
-  { place, names, reached, how: { from, pollMs, ...line } }: Following,
+  { place, names, reached, how: { from, pollMs, ...line } }: TailSetup,
   { log, clock, signal, report, batchSize = BATCH_SIZE }: StepContext,
 ): AsyncGenerator<CheckpointedEvents> {
   const warn = (message: string): void => log.warn(message);
@@ -178,11 +178,11 @@ async function untilChange(bell: DirectoryBell, { clock, waitMs, signal }: WaitO
  * How far each file was read: `{ "<device>:<inode>": [position, head, tail] }`. A file that was read to its end and closed also has
  * the time of its last change.
  */
-function checkpointOf(places: Places): unknown {
+function checkpointOf(places: FilePositions): unknown {
   return Object.fromEntries([...places].map(([identity, place]) => [identity, written(place)]));
 }
 
-function written({ position, prints, closedAtMs }: Place): readonly unknown[] {
+function written({ position, prints, closedAtMs }: FilePosition): readonly unknown[] {
   return [position, prints?.head ?? null, prints?.tail ?? null, ...(closedAtMs === undefined ? [] : [closedAtMs])];
 }
 
@@ -190,9 +190,9 @@ function written({ position, prints, closedAtMs }: Place): readonly unknown[] {
  * Null for the checkpoint of another generator. Earlier versions wrote `{ "<device>:<inode>:<time of birth>": position }`, which
  * is read as well.
  */
-function reachedBy(checkpoint: unknown): Reached | null {
+function reachedBy(checkpoint: unknown): TailCheckpoint | null {
   if (typeof checkpoint !== 'object' || checkpoint === null || Array.isArray(checkpoint)) return null;
-  const places = new Map<string, Place>();
+  const places = new Map<string, FilePosition>();
   let knowsBackups = true;
   for (const [identity, value] of Object.entries(checkpoint)) {
     const place = Array.isArray(value) ? placeOf(value) : null;
@@ -204,7 +204,7 @@ function reachedBy(checkpoint: unknown): Reached | null {
   return { places, knowsBackups };
 }
 
-function placeOf([position, head, tail, closedAtMs]: readonly unknown[]): Place | null {
+function placeOf([position, head, tail, closedAtMs]: readonly unknown[]): FilePosition | null {
   if (typeof position !== 'number') return null;
   const prints = typeof head === 'string' && typeof tail === 'string' ? { head, tail } : null;
   return { position, prints, ...(typeof closedAtMs === 'number' ? { closedAtMs } : {}) };

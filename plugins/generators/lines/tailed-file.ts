@@ -17,7 +17,7 @@ const HEAD_BYTES = 256;
 const TAIL_BYTES = 1024;
 
 /** How far a file was read, with hashes of its first bytes and of the last ones before the position. */
-export interface Place {
+export interface FilePosition {
   readonly position: number;
   /** Null: unknown. */
   readonly prints: { readonly head: string; readonly tail: string } | null;
@@ -25,7 +25,7 @@ export interface Place {
   readonly closedAtMs?: number;
 }
 
-export const BEGINNING: Place = { position: 0, prints: null };
+export const BEGINNING: FilePosition = { position: 0, prints: null };
 
 export interface TailedFileOptions {
   readonly lineBytesMax: number;
@@ -83,17 +83,17 @@ export class TailedFile {
   }
 
   /** How far it was read. */
-  get place(): Place {
+  get place(): FilePosition {
     return this.#placeAt(this.#position);
   }
 
   /** How far it was read, for a file that is complete. */
-  async lastPlace(): Promise<Place> {
+  async lastPlace(): Promise<FilePosition> {
     return { ...this.place, closedAtMs: Math.floor((await this.#handle.stat()).mtimeMs) };
   }
 
   /** Whether its content up to this position is what was read, from this file or from the one that it is a copy of. */
-  async holds({ position, prints }: Place): Promise<boolean> {
+  async holds({ position, prints }: FilePosition): Promise<boolean> {
     if ((await this.#size()) < position) return false;
     if (prints === null) return true;
     const head = await this.#bytes(0, Math.min(HEAD_BYTES, position));
@@ -111,7 +111,7 @@ export class TailedFile {
   /**
    * Whether it starts like the other file did before that was rewritten, and ends before the position reached there.
    */
-  async isPartOfPast(other: TailedFile, { position, prints }: Place): Promise<boolean> {
+  async isPartOfPast(other: TailedFile, { position, prints }: FilePosition): Promise<boolean> {
     const size = await this.#size();
     if (size === 0 || size >= position) return false;
     const head = await this.#bytes(0, Math.min(HEAD_BYTES, position));
@@ -161,11 +161,11 @@ export class TailedFile {
   }
 
   /** The position after a line of the last read. */
-  placeAfter({ end }: Line): Place {
+  placeAfter({ end }: Line): FilePosition {
     return this.#placeAt(end);
   }
 
-  #placeAt(end: number): Place {
+  #placeAt(end: number): FilePosition {
     const until = this.#recent.length - (this.#position - end);
     const head = this.#head.subarray(0, Math.min(HEAD_BYTES, end));
     const tail = this.#recent.subarray(Math.max(0, until - TAIL_BYTES), until);

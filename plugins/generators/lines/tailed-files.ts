@@ -10,7 +10,7 @@
 
 import { type FollowedNames, type FoundFile, listFiles } from './found-files.ts';
 import type { Line } from './line-splitter.ts';
-import { BEGINNING, type Place, TailedFile, type TailedFileOptions } from './tailed-file.ts';
+import { BEGINNING, type FilePosition, TailedFile, type TailedFileOptions } from './tailed-file.ts';
 
 const FILES_MAX = 500;
 export const QUIET_MS = 5000;
@@ -18,7 +18,7 @@ export const QUIET_MS = 5000;
 const PLACES_MAX = 750;
 
 /** Positions by file identity, including those of closed backups that are still in the directory. */
-export type Places = ReadonlyMap<string, Place>;
+export type FilePositions = ReadonlyMap<string, FilePosition>;
 
 interface TailedFilesOptions extends FollowedNames, TailedFileOptions {
   /** Where to begin in files that exist at the very first scan. */
@@ -26,8 +26,8 @@ interface TailedFilesOptions extends FollowedNames, TailedFileOptions {
 }
 
 /** The content of a checkpoint. */
-export interface Reached {
-  readonly places: Places;
+export interface TailCheckpoint {
+  readonly places: FilePositions;
   /** Whether it includes backups: earlier versions ignored them. */
   readonly knowsBackups: boolean;
 }
@@ -35,7 +35,7 @@ export interface Reached {
 export class TailedFiles {
   readonly #options: TailedFilesOptions;
   readonly #byIdentity = new Map<string, TailedFile>();
-  readonly #places: Map<string, Place>;
+  readonly #places: Map<string, FilePosition>;
   /** Copies of files that are followed themselves, by identity: their size, and since when they have had it. */
   readonly #copies = new Map<string, { readonly size: number; readonly sinceMs: number }>();
   #hasNews = false;
@@ -45,7 +45,7 @@ export class TailedFiles {
   #problem: string | null = null;
 
   /** @param reached  null where there was no checkpoint */
-  constructor(options: TailedFilesOptions, reached: Reached | null) {
+  constructor(options: TailedFilesOptions, reached: TailCheckpoint | null) {
     this.#options = options;
     this.#places = new Map(reached?.places);
     this.#isFirstScan = reached === null;
@@ -68,7 +68,7 @@ export class TailedFiles {
   }
 
   /** For the next checkpoint. */
-  takePlaces(): Places {
+  takePlaces(): FilePositions {
     this.#hasNews = false;
     return this.#places;
   }
@@ -244,13 +244,13 @@ export class TailedFiles {
     this.#add(file, file.place, nowMs);
   }
 
-  #add(file: TailedFile, place: Place, nowMs: number): void {
+  #add(file: TailedFile, place: FilePosition, nowMs: number): void {
     file.changedMs = nowMs;
     this.#byIdentity.set(file.identity, file);
     this.#note(file.identity, place);
   }
 
-  #note(identity: string, place: Place): void {
+  #note(identity: string, place: FilePosition): void {
     this.#hasNews = true;
     this.#places.set(identity, place);
   }
@@ -283,6 +283,6 @@ function isOnlyBackup({ isFollowed, original }: FoundFile): boolean {
   return !isFollowed && original !== null;
 }
 
-function isUnchanged({ size, changedAtMs }: FoundFile, { position, closedAtMs }: Place): boolean {
+function isUnchanged({ size, changedAtMs }: FoundFile, { position, closedAtMs }: FilePosition): boolean {
   return position === size && closedAtMs === Math.floor(changedAtMs);
 }

@@ -27,7 +27,7 @@ import {
   text,
 } from 'threadkeeper/plugin';
 import { PartitionTape } from './partition-tape.ts';
-import { beginReplay, place, type ReplayPlace, readReplayPlace, type Selection } from './selection.ts';
+import { beginReplay, place, type ReplayCheckpoint, readReplayPlace, type Selection } from './selection.ts';
 
 const options = fields({
   /** The topic to replay. It cannot be the pipeline's own topic. */
@@ -130,7 +130,7 @@ async function openReader(
 
 async function* play(
   tapes: readonly PartitionTape[],
-  { selection, run }: ReplayPlace,
+  { selection, run }: ReplayCheckpoint,
   { selection: { topic }, how, context }: ReplayParts,
 ): AsyncGenerator<CheckpointedEvents> {
   const { clock, signal, batchSize = BATCH_MAX } = context;

@@ -25,7 +25,7 @@ export interface ReplayRange {
   readonly end: number;
 }
 
-export interface ReplayPlace {
+export interface ReplayCheckpoint {
   /** The selection as text. */
   readonly selection: string;
   /** Distinguishes this replay from others of the same events. Part of new ids. */
@@ -68,7 +68,7 @@ function timeOfNumber(time: number): number {
 }
 
 /** @throws RangeError for a partition that does not exist */
-export async function beginReplay(selection: Selection, reader: TopicReader, run: string): Promise<ReplayPlace> {
+export async function beginReplay(selection: Selection, reader: TopicReader, run: string): Promise<ReplayCheckpoint> {
   const { from, to, partitions } = selection;
   const all = Array.from({ length: reader.partitions }, (_, partition) => partition);
   const chosen = partitions.length === 0 ? all : [...new Set(partitions)].sort((a, b) => a - b);
@@ -82,7 +82,7 @@ export async function beginReplay(selection: Selection, reader: TopicReader, run
 }
 
 /** Null for a checkpoint of another selection. */
-export function readReplayPlace(checkpoint: unknown, selection: Selection): ReplayPlace | null {
+export function readReplayPlace(checkpoint: unknown, selection: Selection): ReplayCheckpoint | null {
   if (typeof checkpoint !== 'object' || checkpoint === null) return null;
   if (!('selection' in checkpoint) || checkpoint.selection !== JSON.stringify(selection)) return null;
   if (!('run' in checkpoint) || typeof checkpoint.run !== 'string') return null;

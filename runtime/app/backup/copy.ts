@@ -27,7 +27,7 @@ import {
   readManifest,
   sizeOf,
 } from './folder.ts';
-import type { Moment, MomentFile } from './moment.ts';
+import type { BackupPoint, MomentFile } from './moment.ts';
 
 /** Files that are copied at the same time: most are small, and wait for their sync. */
 const FILES_AT_ONCE = 4;
@@ -76,7 +76,7 @@ export class BackupRun {
   }
 
   /** Resolves once the folder holds the moment, durably. After a failure it still holds the backup before, or this one. */
-  async copy(moment: Moment): Promise<void> {
+  async copy(moment: BackupPoint): Promise<void> {
     const folder = this.#folder;
     // Again: before the lock, a process could start on it.
     checkFolder(folder);
@@ -190,7 +190,7 @@ function makePrivateFolder(path: string): void {
   if (!fs.existsSync(path)) fs.mkdirSync(path, { mode: 0o700 });
 }
 
-function sourcesOf({ files, zxid }: Moment): readonly FileToCopy[] {
+function sourcesOf({ files, zxid }: BackupPoint): readonly FileToCopy[] {
   // All replicas have the same history.
   const known = new Map<string, Omit<FileToCopy, 'path'>>();
   return files.map((file) => {

@@ -27,7 +27,7 @@ import type { PinnedReplica, ReplicaPosition } from '../../ensemble/replica/thre
 import { lacksHardLinks, systemCodeOf } from '../../ensemble/storage/errors.ts';
 import { listFiles, logsAfter, type NamedFile } from '../../ensemble/storage/file-names.ts';
 import { nodeFileSystem, readSmallFile, replaceFile } from '../../ensemble/storage/file-system.ts';
-import { historyOf, type ReplicaPlace, VERSION_DIRECTORY } from '../../ensemble/storage/replica-place.ts';
+import { historyOf, type ReplicaDirectories, VERSION_DIRECTORY } from '../../ensemble/storage/replica-place.ts';
 import { SESSION_SECRET_FILE } from '../../ensemble/storage/session-secret.ts';
 import type { EventLog } from '../../events/topics/event-log.ts';
 import type { TopicLog } from '../../events/topics/topic-log.ts';
@@ -52,7 +52,7 @@ export interface MomentFile {
   readonly end: number | 'zxid' | null;
 }
 
-export interface Moment {
+export interface BackupPoint {
   /** Identifies the data directory, and directories that were restored from it. */
   readonly origin: string;
   readonly dataDir: string;
@@ -95,7 +95,7 @@ export class MomentKeeper {
    * Yields the reason for each failed attempt, and then the backup point. Always call `release` afterwards.
    * @throws BackupError
    */
-  async *take(signal: AbortSignal): AsyncGenerator<string | Moment> {
+  async *take(signal: AbortSignal): AsyncGenerator<string | BackupPoint> {
     const startMs = monotonicMs();
     const deadline = AbortSignal.timeout(ATTEMPTS_FOR_MS);
     let reason = 'the topics are not open yet, or a replica does not respond';
@@ -126,7 +126,7 @@ export class MomentKeeper {
   }
 
   /** @param signal  once it is aborted, the attempt creates no more folders */
-  async #attempt(signal: AbortSignal): Promise<Moment> {
+  async #attempt(signal: AbortSignal): Promise<BackupPoint> {
     const { config, eventLog } = this.#source;
     const { topics, revision } = await openTopics(eventLog, signal);
     const wanted = topics.flatMap(({ partitions }) => partitions);
@@ -350,7 +350,7 @@ function partitionFiles(wanted: readonly WantedPartition[], replicas: readonly P
   });
 }
 
-function placeOf({ servers }: EnsembleConfig, replica: PeerId): ReplicaPlace {
+function placeOf({ servers }: EnsembleConfig, replica: PeerId): ReplicaDirectories {
   const server = servers.find(({ id }) => toPeerId(id) === replica);
   if (server === undefined) throw new RangeError(`there is no replica ${replica}`);
   return { replicaPath: server.dataDir, logPath: server.dataLogDir ?? server.dataDir };

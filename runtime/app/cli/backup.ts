@@ -7,7 +7,7 @@ import type { AdminClient } from '../../ensemble/admin/admin-client.ts';
 import { systemCodeOf } from '../../ensemble/storage/errors.ts';
 import { BackupRun, type CopyProgress } from '../backup/copy.ts';
 import { BackupError, LINKS_PREFIX } from '../backup/folder.ts';
-import type { Moment, MomentFile } from '../backup/moment.ts';
+import type { BackupPoint, MomentFile } from '../backup/moment.ts';
 import { type AskFlags, asking, askStream } from './asking.ts';
 import { ExitCode } from './exit-code.ts';
 
@@ -52,7 +52,7 @@ export async function runBackup(given: string, { clientPort, json }: AskFlags): 
 }
 
 /** The process keeps the files until the client is closed. */
-async function takeMoment(client: AdminClient): Promise<Moment> {
+async function takeMoment(client: AdminClient): Promise<BackupPoint> {
   const files: MomentFile[] = [];
   const told = new Set<string>();
   for await (const piece of askStream(client, 'backup.hold', {})) {
@@ -66,7 +66,7 @@ async function takeMoment(client: AdminClient): Promise<Moment> {
   throw new BackupError('the process ended before the backup began');
 }
 
-async function copyWithProgress(run: BackupRun, moment: Moment): Promise<void> {
+async function copyWithProgress(run: BackupRun, moment: BackupPoint): Promise<void> {
   const { isTTY } = process.stderr;
   const show = (): void => {
     process.stderr.write(isTTY ? CLEAR_LINE + progressText(run.progress) : `${progressText(run.progress)}\n`);
@@ -90,7 +90,7 @@ function progressText({ bytes, doneBytes, copiedBytes }: CopyProgress): string {
   return `${sizeText(doneBytes)} of ${sizeText(bytes)} (${percent} %), ${sizeText(copiedBytes)} copied`;
 }
 
-function reportOf(directory: string, moment: Moment, { bytes, copiedBytes }: CopyProgress): BackupReport {
+function reportOf(directory: string, moment: BackupPoint, { bytes, copiedBytes }: CopyProgress): BackupReport {
   const { timeMs, zxid, topics, partitions, files, pauseMs } = moment;
   const at = { time: new Date(timeMs).toISOString(), zxid: formatZxid(zxid) };
   const sizes = { topics, partitions, files: files.length, bytes, copiedBytes };

@@ -24,7 +24,7 @@ import { dirname, join } from 'node:path';
 import { ConfigError, messageOf } from '../../../core/kit/errors.ts';
 import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
 import { allPorts } from '../../ensemble/replica/ensemble-ports.ts';
-import { checkDataDirectory, type DataDirectoryPlace } from '../../ensemble/storage/data-directory.ts';
+import { checkDataDirectory, type DataDirectorySpec } from '../../ensemble/storage/data-directory.ts';
 import { refuseIfInUse } from '../../ensemble/storage/directory-lock.ts';
 import { preciseMs, wallMs } from '../../kit/clock.ts';
 import { loadConfig } from '../config/load.ts';
@@ -124,7 +124,7 @@ function readMemAvailable(): number | null {
 }
 
 /** Why `start` would refuse a data directory: in use, of another layout, damaged. Null: it would not. */
-function whyRefused(place: DataDirectoryPlace, nowMs: number): DirectoryFact | null {
+function whyRefused(place: DataDirectorySpec, nowMs: number): DirectoryFact | null {
   const { path, logPath = path } = place;
   try {
     // This check comes first, because the files of a running ensemble change all the time.

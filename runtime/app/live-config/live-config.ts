@@ -107,7 +107,7 @@ export interface AppliedConfig extends ConfigPlan {
 }
 
 /** A configuration that could be applied. */
-interface Wanted {
+interface CandidateConfig {
   readonly config: Config;
   readonly sections: ConfigSections;
   readonly origin: string;
@@ -286,19 +286,19 @@ export class LiveConfig {
   }
 
   /** Taken from the file of this process if both are the same, because the file also has the secrets. */
-  async #followed(entry: ConfigEntry): Promise<Wanted> {
+  async #followed(entry: ConfigEntry): Promise<CandidateConfig> {
     const own = this.file === null ? null : await this.#load({}).catch(() => null);
     if (own !== null && entryOf(own.sections).digest === entry.digest) return own;
     return await this.#wantedBy(entry, own === null ? [] : [own.sections]);
   }
 
-  async #planOf({ config, origin }: Wanted): Promise<ConfigPlan> {
+  async #planOf({ config, origin }: CandidateConfig): Promise<ConfigPlan> {
     const { entry } = await this.#history.applied();
     const plan = await this.#options.pipelines.plan(config, origin);
     return { ...plan, number: entry?.number ?? 0, origin };
   }
 
-  async #apply(wanted: Wanted, last: Applied, applying: Applying): Promise<AppliedConfig> {
+  async #apply(wanted: CandidateConfig, last: Applied, applying: Applying): Promise<AppliedConfig> {
     const { sections, origin } = wanted;
     const plan = await this.#planned(wanted);
     if (plan.steps.length === 0) return { ...plan, number: last.entry?.number ?? 0, origin, changed: false };
@@ -313,13 +313,13 @@ export class LiveConfig {
   }
 
   /** @throws ConfigError for changes that need a restart */
-  async #planned({ config, origin }: Wanted): Promise<Plan> {
+  async #planned({ config, origin }: CandidateConfig): Promise<Plan> {
     const plan = await this.#options.pipelines.plan(config, origin);
     if (plan.refusals.length > 0) throw new ConfigError(plan.refusals.map((refusal) => ({ origin, ...refusal })));
     return plan;
   }
 
-  async #reload({ config, origin }: Wanted, { steps }: Plan, commit = async () => {}): Promise<void> {
+  async #reload({ config, origin }: CandidateConfig, { steps }: Plan, commit = async () => {}): Promise<void> {
     const { pipelines, seed, onReload } = this.#options;
     const fresh = steps.flatMap((step) => (step.type === 'create-znode' ? step.path : []));
     await seed(Object.fromEntries(fresh.map((path) => [path, config.znodes[path] ?? ''])));
@@ -357,7 +357,7 @@ export class LiveConfig {
     return await applied;
   }
 
-  async #entry(number: number): Promise<Wanted> {
+  async #entry(number: number): Promise<CandidateConfig> {
     // It says which numbers are kept, if this one is not.
     await this.#history.entry(number);
     return await this.#wantedBy(await this.#trusted(`${HISTORY_PATH}/${number}`, number));
@@ -369,7 +369,7 @@ export class LiveConfig {
     return parseEntry(path, data);
   }
 
-  async #wantedBy(entry: ConfigEntry, others: readonly ConfigSections[] = []): Promise<Wanted> {
+  async #wantedBy(entry: ConfigEntry, others: readonly ConfigSections[] = []): Promise<CandidateConfig> {
     const origin = `configuration ${entry.number}`;
     const content = sectionsOf(entry, this.#sections, [...others, ...this.#earlier]);
     const { sections, config } = await this.#complete(content, origin);
@@ -377,7 +377,7 @@ export class LiveConfig {
     return { sections, config: { ...config, ensemble: this.#options.pipelines.config.ensemble }, origin };
   }
 
-  async #load({ file, content }: ConfigSource): Promise<Wanted> {
+  async #load({ file, content }: ConfigSource): Promise<CandidateConfig> {
     const { loaded, start } = this.#options;
     if (content !== undefined) return await this.#complete(content, 'the program');
     const path = file === undefined ? loaded.file : resolve(start.cwd, file);
@@ -389,7 +389,7 @@ export class LiveConfig {
     return await this.#complete(found.content ?? {}, path);
   }
 
-  async #complete(content: unknown, origin: string): Promise<Wanted> {
+  async #complete(content: unknown, origin: string): Promise<CandidateConfig> {
     const { loaded, start } = this.#options;
     const source = { inline: content, origin, directory: loaded.directory };
     const { config, sections, placeholders } = await loadConfig({ ...start, ...source });

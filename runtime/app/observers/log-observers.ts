@@ -14,7 +14,7 @@ import type { EventsAndGaps } from './typed-events.ts';
 /** How long a closing runtime lets its subscribers read the rest. */
 const FINISH_WITHIN_MS = 5000;
 
-interface Followed {
+interface ObservedTopic {
   readonly topic: TopicLog;
   readonly open: () => Promise<TopicLog>;
   readonly decode: (deliveries: readonly Delivery[]) => readonly Delivery[] | Promise<readonly Delivery[]>;
@@ -43,7 +43,7 @@ export class LogObservers {
     return [...this.#inUse].findLast(({ topic }) => topic.name === name)?.topic;
   }
 
-  observe({ topic, open, decode, life$ }: Followed): EventsAndGaps {
+  observe({ topic, open, decode, life$ }: ObservedTopic): EventsAndGaps {
     return new Observable((subscriber) => {
       const ending = new AbortController();
       subscriber.add(life$.subscribe({ complete: () => ending.abort() }));

@@ -44,12 +44,12 @@ export interface LinkOptions {
   readonly warn: (text: string) => void;
 }
 
-interface Sending {
+interface SendOptions {
   readonly lane?: keyof typeof SOCKETS;
   readonly signal?: AbortSignal | undefined;
 }
 
-export interface Following<Piece> {
+export interface StreamSubscription<Piece> {
   /** Called for each attempt. */
   readonly params: () => object;
   readonly onPiece: (piece: Piece) => void;
@@ -77,7 +77,7 @@ export class HttpLink {
    * @param body  JSON
    * @throws RuntimeConnectionError; TypeError if the process rejects the parameters
    */
-  async call<Answer>(name: string, body: string, { lane = 'calls', signal }: Sending = {}): Promise<Answer> {
+  async call<Answer>(name: string, body: string, { lane = 'calls', signal }: SendOptions = {}): Promise<Answer> {
     const startedMs = monotonicMs();
     return await withAnySignal([this.#closing.signal, ...(signal === undefined ? [] : [signal])], async (until) => {
       for (let attempt = 0; ; attempt += 1) {
@@ -101,7 +101,7 @@ export class HttpLink {
    * @throws any error response before the first chunk, unless the process is just unreachable. Later errors may come
    * from a restart, so they are retried.
    */
-  async follow<Piece>(name: string, following: Following<Piece>): Promise<void> {
+  async follow<Piece>(name: string, following: StreamSubscription<Piece>): Promise<void> {
     await withAnySignal([this.#closing.signal, following.signal], async (signal) => {
       let hasBegun = false;
       let warned: string | null = null;
@@ -133,7 +133,7 @@ export class HttpLink {
   async #read<Piece>(
     name: string,
     body: string,
-    { signal, onPiece }: Pick<Following<Piece>, 'signal' | 'onPiece'>,
+    { signal, onPiece }: Pick<StreamSubscription<Piece>, 'signal' | 'onPiece'>,
   ): Promise<never> {
     const response = await this.#post(name, body, { agent: this.#agents.streams, signal, timeout: SILENCE_MS });
     try {

@@ -24,7 +24,7 @@ import { createLog, type Log } from '../../kit/logger.ts';
 import { Observable } from '../../kit/rxjs.ts';
 import { jsonWarnings } from '../json-warnings.ts';
 import { type EventsOptions, typedEvents } from '../observers/typed-events.ts';
-import { type Following, HttpLink } from './http-link.ts';
+import { HttpLink, type StreamSubscription } from './http-link.ts';
 import { type EventsPiece, type Outcome, type StatePiece, valueIn } from './messages.ts';
 import { RemoteMember } from './remote-member.ts';
 import { RemotePublisher } from './remote-publisher.ts';
@@ -200,7 +200,7 @@ export class RemoteRuntime {
   #follow<Piece>(
     name: string,
     subscriber: { error(error: unknown): void; complete(): void },
-    following: Omit<Following<Piece>, 'signal'>,
+    following: Omit<StreamSubscription<Piece>, 'signal'>,
   ): () => void {
     const leaving = new AbortController();
     let begin = (): void => {};

@@ -2,7 +2,7 @@
 
 import { type AdminRequestGroup, streamed } from '../../ensemble/admin/admin-requests.ts';
 import { untilAborted } from '../../kit/race-abort.ts';
-import type { Moment, MomentFile } from '../backup/moment.ts';
+import type { BackupPoint, MomentFile } from '../backup/moment.ts';
 import type { Runtime } from '../runtime.ts';
 
 /** Keeps a line far below its limit, even with the longest paths. */
@@ -12,7 +12,7 @@ const FILES_PER_PIECE = 500;
 export type BackupPiece =
   | { readonly type: 'waiting'; readonly reason: string }
   | { readonly type: 'files'; readonly files: readonly MomentFile[] }
-  | { readonly type: 'moment'; readonly moment: Omit<Moment, 'files'> };
+  | { readonly type: 'moment'; readonly moment: Omit<BackupPoint, 'files'> };
 
 export const BACKUP_REQUESTS: AdminRequestGroup<Runtime> = {
   'backup.hold': streamed({}, async function* (_, { host, signal }): AsyncGenerator<BackupPiece> {
@@ -28,7 +28,7 @@ export const BACKUP_REQUESTS: AdminRequestGroup<Runtime> = {
   }),
 };
 
-function* piecesOf({ files, ...moment }: Moment): Generator<BackupPiece> {
+function* piecesOf({ files, ...moment }: BackupPoint): Generator<BackupPiece> {
   for (let at = 0; at < files.length; at += FILES_PER_PIECE) {
     yield { type: 'files', files: files.slice(at, at + FILES_PER_PIECE) };
   }

@@ -118,7 +118,7 @@ function clientOf(host: Runtime): ObservableClient {
   return client;
 }
 
-interface ZnodePlace {
+interface ZnodeAtTime {
   readonly path: string;
   /** Milliseconds since 1970; null: now. */
   readonly at: number | null;
@@ -129,7 +129,7 @@ function viewOf(host: Runtime, at: number | null): ObservableClient | PastView {
   return at === null ? client : client.at(new Date(at));
 }
 
-interface Listing extends ZnodePlace {
+interface Listing extends ZnodeAtTime {
   readonly from: number;
   readonly limit: number;
   readonly filter: string | null;
@@ -157,7 +157,7 @@ async function statOf(host: Runtime, path: string): Promise<JsonObject | null> {
   return stat === null ? null : JSON_SHAPES.stat(stat);
 }
 
-async function readZnode(host: Runtime, { path, at }: ZnodePlace): Promise<JsonObject> {
+async function readZnode(host: Runtime, { path, at }: ZnodeAtTime): Promise<JsonObject> {
   const { data, stat } = await viewOf(host, at).getData(path);
   const acl = at === null ? await readableAcl(clientOf(host), path) : null;
   return {

@@ -110,7 +110,7 @@ function newTopic(settings: TopicSettings): KeptTopic {
   return { disk, cleanups: disk.map((events) => new PartitionCleanup(events)), settings, windows: null };
 }
 
-interface EventPlace {
+interface EventLocation {
   readonly topic: string;
   readonly partition: number;
   readonly offset: number;
@@ -120,7 +120,7 @@ interface EventPlace {
 const NO_PRODUCER = { producerId: -1, producerEpoch: -1, baseSequence: -1, isTransactional: false };
 
 /** What a reader of the durable log would get, and what it takes there. @throws EventFormatError */
-function asStored(given: CloudEvent, { topic, partition, offset, timeMs: nowMs }: EventPlace) {
+function asStored(given: CloudEvent, { topic, partition, offset, timeMs: nowMs }: EventLocation) {
   const bytes = Buffer.from(encodeEvents([given], { stamp: NO_PRODUCER, nowMs }));
   // A batch begins with its first offset.
   bytes.writeBigInt64BE(BigInt(offset));

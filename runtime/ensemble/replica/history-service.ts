@@ -12,10 +12,10 @@ import type { HistoryAnswer, HistoryTicket } from '../../../core/ensemble/histor
 import type { TreeOptions } from '../../../core/ensemble/tree/tree-state.ts';
 import { counterOf, ZXID_ZERO, type Zxid } from '../../../core/kit/zxid.ts';
 import { describeError, type Log } from '../../kit/logger.ts';
-import type { ReplicaPlace } from '../storage/replica-place.ts';
+import type { ReplicaDirectories } from '../storage/replica-place.ts';
 
 export interface HistoryThreadData {
-  readonly place: ReplicaPlace;
+  readonly place: ReplicaDirectories;
   readonly tree: TreeOptions;
 }
 export type ToHistoryThread = HistoryTicket;

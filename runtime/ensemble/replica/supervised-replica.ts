@@ -5,7 +5,7 @@ import type { PeerId } from '../../../core/kit/ids.ts';
 import type { Log } from '../../kit/logger.ts';
 import type { PipelinesReport } from '../admin/metrics/runtime-report.ts';
 import type { MemoryHistory } from '../storage/memory-storage.ts';
-import type { ReplicaPlace } from '../storage/replica-place.ts';
+import type { ReplicaDirectories } from '../storage/replica-place.ts';
 import type { SessionSecret } from '../storage/session-secret.ts';
 import type { StorageSettings } from '../storage/storage-settings.ts';
 import type { ReplicaWorker } from './replica-worker.ts';
@@ -25,7 +25,7 @@ export interface SupervisorOptions {
     readonly secureClientPort: number | null;
     readonly admin: AdminPorts;
     /** The replica's directories, or null if it runs in memory. */
-    readonly place: ReplicaPlace | null;
+    readonly place: ReplicaDirectories | null;
   }[];
   readonly threads: StandbyThreads;
   readonly settings: ReplicaSettings;

@@ -13,7 +13,7 @@ import type { RuntimeReport } from '../admin/metrics/runtime-report.ts';
 import type { AuthSettings } from '../security/auth-policy.ts';
 import type { TlsSettings } from '../security/tls-settings.ts';
 import type { MemoryHistory } from '../storage/memory-storage.ts';
-import type { ReplicaPlace } from '../storage/replica-place.ts';
+import type { ReplicaDirectories } from '../storage/replica-place.ts';
 import type { SessionSecret } from '../storage/session-secret.ts';
 import type { StorageSettings } from '../storage/storage-settings.ts';
 import type { EnsembleConfig } from './ensemble-config.ts';
@@ -62,7 +62,7 @@ export interface ReplicaThreadData {
   /** Whether its metrics include those of the whole process. True for one replica only, so that sums are right. */
   readonly reportsProcess: boolean;
   readonly storage:
-    | { readonly type: 'files'; readonly place: ReplicaPlace; readonly settings: StorageSettings }
+    | { readonly type: 'files'; readonly place: ReplicaDirectories; readonly settings: StorageSettings }
     | {
         readonly type: 'memory';
         readonly start: 'first' | 'restart';

@@ -20,9 +20,9 @@ import { DataDirectoryError, EpochFileError, ForeignFileError, systemCodeOf } fr
 import { type Compression, listFiles, SNAPSHOT_MAGIC } from './file-names.ts';
 import { nodeFileSystem, readFully } from './file-system.ts';
 import { myIdText } from './my-id.ts';
-import { type HistoryDirectories, historyOf, type ReplicaPlace, VERSION_DIRECTORY } from './replica-place.ts';
+import { type HistoryDirectories, historyOf, type ReplicaDirectories, VERSION_DIRECTORY } from './replica-place.ts';
 
-export interface DataDirectoryPlace {
+export interface DataDirectorySpec {
   readonly path: string;
   /** The directory of the txn logs, with the same layout. Default: `path`. */
   readonly logPath?: string;
@@ -30,7 +30,7 @@ export interface DataDirectoryPlace {
   readonly layout: { readonly single: PeerId } | { readonly replicas: readonly PeerId[] };
 }
 
-interface DataDirectoryOptions extends DataDirectoryPlace {
+interface DataDirectoryOptions extends DataDirectorySpec {
   /**
    * Another process has taken over the directory while this one was suspended: stop at once, and write nothing more.
    */
@@ -38,7 +38,7 @@ interface DataDirectoryOptions extends DataDirectoryPlace {
 }
 
 export interface DataDirectory {
-  placeOf(peer: PeerId): ReplicaPlace;
+  placeOf(peer: PeerId): ReplicaDirectories;
   /** Unlocks the directory. Close the storage of all replicas first. */
   release(): void;
 }
@@ -59,7 +59,7 @@ export function openDataDirectory(options: DataDirectoryOptions): DataDirectory 
 }
 
 /** All checks but the lock. Changes nothing. @throws as `openDataDirectory` */
-export function checkDataDirectory(place: DataDirectoryPlace): void {
+export function checkDataDirectory(place: DataDirectorySpec): void {
   const { roots, replicas, placeOf } = partsOf(place);
   for (const root of roots) checkRoot(root, place.layout);
   for (const peer of replicas) checkReplica(placeOf(peer), peer);
@@ -89,26 +89,26 @@ function openChecked({ onLost, ...place }: DataDirectoryOptions): DataDirectory 
   return { placeOf, release };
 }
 
-function partsOf({ path, logPath = path, layout }: DataDirectoryPlace) {
+function partsOf({ path, logPath = path, layout }: DataDirectorySpec) {
   const pathBelow = (root: string, peer: PeerId): string => ('single' in layout ? root : `${root}/${peer}`);
   return {
     roots: path === logPath ? [path] : [path, logPath],
     replicas: 'single' in layout ? [layout.single] : layout.replicas,
-    placeOf: (peer: PeerId): ReplicaPlace => ({
+    placeOf: (peer: PeerId): ReplicaDirectories => ({
       replicaPath: pathBelow(path, peer),
       logPath: pathBelow(logPath, peer),
     }),
   };
 }
 
-function ensembleChangeOf(place: DataDirectoryPlace): EnsembleChange {
+function ensembleChangeOf(place: DataDirectorySpec): EnsembleChange {
   const { path } = place;
   const { replicas: wanted, placeOf } = partsOf(place);
   const names = fs.existsSync(path) ? fs.readdirSync(path).filter((name) => isReplicaDirectory(path, name)) : [];
   return { path, onDisk: names.map((name) => toPeerId(Number(name))), wanted, placeOf };
 }
 
-function checkRoot(path: string, layout: DataDirectoryPlace['layout']): void {
+function checkRoot(path: string, layout: DataDirectorySpec['layout']): void {
   const stat = fs.statSync(path, { throwIfNoEntry: false });
   if (stat === undefined) return;
   if (!stat.isDirectory()) throw new DataDirectoryError(path, 'it is not a directory');
@@ -139,7 +139,7 @@ function isReplicaDirectory(path: string, name: string): boolean {
   return fs.existsSync(`${path}/${name}/${VERSION_DIRECTORY}`) || fs.existsSync(`${path}/${name}/myid`);
 }
 
-function checkReplica(place: ReplicaPlace, peer: PeerId): void {
+function checkReplica(place: ReplicaDirectories, peer: PeerId): void {
   const { replicaPath, logPath } = place;
   for (const path of [replicaPath, logPath]) {
     const stat = fs.statSync(path, { throwIfNoEntry: false });
@@ -247,7 +247,7 @@ function closeToOthers(path: string): void {
 }
 
 /** @returns the directories in which something was created */
-function prepareReplica({ replicaPath, logPath }: ReplicaPlace, peer: PeerId): string[] {
+function prepareReplica({ replicaPath, logPath }: ReplicaDirectories, peer: PeerId): string[] {
   // The myid need not be synced: after a crash it is simply written again.
   if (!fs.existsSync(`${replicaPath}/myid`)) {
     nodeFileSystem.makeDirectory(replicaPath);

@@ -15,7 +15,7 @@ import { DataDirectoryError } from './errors.ts';
 import { listFiles } from './file-names.ts';
 import { nodeFileSystem } from './file-system.ts';
 import { needsResync, withholdVote } from './quarantine.ts';
-import { historyOf, type ReplicaPlace } from './replica-place.ts';
+import { historyOf, type ReplicaDirectories } from './replica-place.ts';
 
 export interface EnsembleChange {
   readonly path: string;
@@ -23,7 +23,7 @@ export interface EnsembleChange {
   readonly onDisk: readonly PeerId[];
   /** The replicas that are about to start. */
   readonly wanted: readonly PeerId[];
-  readonly placeOf: (peer: PeerId) => ReplicaPlace;
+  readonly placeOf: (peer: PeerId) => ReplicaDirectories;
 }
 
 /** Changes nothing. @throws DataDirectoryError if acknowledged writes could be lost */

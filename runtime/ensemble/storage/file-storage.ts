@@ -21,7 +21,7 @@ import { type FileSystem, nodeFileSystem, placeFile } from './file-system.ts';
 import { finishInstall, installName, purge, truncateHistory } from './history-cleanup.ts';
 import { clearResync, needsResync, prepareResync, quarantine, type ReplicaFiles, withholdVote } from './quarantine.ts';
 import { recoverDirectory } from './recovery.ts';
-import { type HistoryDirectories, historyOf, type ReplicaPlace } from './replica-place.ts';
+import { type HistoryDirectories, historyOf, type ReplicaDirectories } from './replica-place.ts';
 import type { RecoveredState, ReplicaStorage, SnapshotSink, StorageListener } from './replica-storage.ts';
 import { SnapshotCompressor } from './snapshot-compression.ts';
 import { openSink } from './snapshot-files.ts';
@@ -32,7 +32,7 @@ const HOUR_MS = 3_600_000;
 
 export interface FileStorageOptions {
   /** The replica's directories. The data directory is already checked and locked. */
-  readonly place: ReplicaPlace;
+  readonly place: ReplicaDirectories;
   readonly listener: StorageListener;
   readonly tree?: TreeOptions;
   readonly settings: StorageSettings;

@@ -25,11 +25,11 @@ import type { Epoch } from '../../../core/kit/zxid.ts';
 import { readEpoch, saveEpoch } from './epoch-files.ts';
 import { EpochFileError, StorageWriteError } from './errors.ts';
 import { type FileSystem, replaceFile } from './file-system.ts';
-import type { ReplicaPlace } from './replica-place.ts';
+import type { ReplicaDirectories } from './replica-place.ts';
 
 const MARK = 'resync';
 
-export interface ReplicaFiles extends ReplicaPlace {
+export interface ReplicaFiles extends ReplicaDirectories {
   readonly fileSystem: FileSystem;
 }
 

@@ -5,7 +5,7 @@
 
 export const VERSION_DIRECTORY = 'version-2';
 
-export interface ReplicaPlace {
+export interface ReplicaDirectories {
   /** Contains myid, version-2, and the `resync` marker (quarantine.ts). */
   readonly replicaPath: string;
   /** Contains version-2 with the logs. May be the same as `replicaPath`. */
@@ -18,7 +18,7 @@ export interface HistoryDirectories {
   readonly logs: string;
 }
 
-export function historyOf({ replicaPath, logPath }: ReplicaPlace): HistoryDirectories {
+export function historyOf({ replicaPath, logPath }: ReplicaDirectories): HistoryDirectories {
   return { snapshots: `${replicaPath}/${VERSION_DIRECTORY}`, logs: `${logPath}/${VERSION_DIRECTORY}` };
 }
 

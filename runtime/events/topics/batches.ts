@@ -6,7 +6,7 @@ import { recordBytesOf, recordToWrite } from '../../../core/events/envelope/pass
 import type { ProducerStamp } from '../../../core/events/records/batch-buffer.ts';
 import { type BatchHeader, nextOffsetOf, readBatchHeader } from '../../../core/events/records/batch-header.ts';
 import { EventBatchWriter } from '../../../core/events/records/event-batch-writer.ts';
-import { eventIn, type PartitionPlace, rawRecordIn } from '../../../core/events/records/event-reader.ts';
+import { eventIn, type RecordOrigin, rawRecordIn } from '../../../core/events/records/event-reader.ts';
 import { type RecordView, recordsIn } from '../../../core/events/records/record-view.ts';
 import { readMarker } from '../../../core/events/records/transaction-marker.ts';
 import { decompress } from '../storage/records/batch-compression.ts';
@@ -82,7 +82,7 @@ export function firstOffsetIn(bytes: Buffer): number | null {
   return bytes.length === 0 ? null : readBatchHeader(bytes, 0).baseOffset;
 }
 
-interface ReadPlace extends PartitionPlace {
+interface BatchReadOptions extends RecordOrigin {
   readonly from: number;
   readonly onProblem: (text: string) => void;
 }
@@ -95,12 +95,12 @@ export interface LoggedBatch {
 }
 
 /** Committed events, ascending, from `from` on. Skips batches that do not decode. */
-export function* readEvents(batches: ReadBatches, place: ReadPlace): Iterator<LoggedEvent> {
+export function* readEvents(batches: ReadBatches, place: BatchReadOptions): Iterator<LoggedEvent> {
   for (const { events } of readBatches(batches, place)) yield* events;
 }
 
 /** Like `readEvents`, but batch by batch, so the reader decides when to decompress the next one. */
-export function* readBatches({ bytes, aborted }: ReadBatches, place: ReadPlace): Generator<LoggedBatch, void> {
+export function* readBatches({ bytes, aborted }: ReadBatches, place: BatchReadOptions): Generator<LoggedBatch, void> {
   const isVisible = committedOnly(bytes, aborted);
   for (const { at, header } of batchesIn(bytes)) {
     if (!isVisible(at, header) || nextOffsetOf(header) <= place.from) continue;
@@ -108,7 +108,7 @@ export function* readBatches({ bytes, aborted }: ReadBatches, place: ReadPlace):
   }
 }
 
-function* eventsOf(batch: Buffer, header: BatchHeader, place: ReadPlace): Generator<LoggedEvent, void> {
+function* eventsOf(batch: Buffer, header: BatchHeader, place: BatchReadOptions): Generator<LoggedEvent, void> {
   try {
     for (const record of recordsIn(batch, header, decompress)) {
       if (record.offset >= place.from) yield new LoggedRecord(record, place);
@@ -130,9 +130,9 @@ class LoggedRecord implements LoggedEvent {
   readonly offset: number;
   readonly timeMs: number;
   readonly #view: RecordView;
-  readonly #place: PartitionPlace;
+  readonly #place: RecordOrigin;
 
-  constructor(view: RecordView, place: PartitionPlace) {
+  constructor(view: RecordView, place: RecordOrigin) {
     this.offset = view.offset;
     this.timeMs = view.timeMs;
     this.#view = view;

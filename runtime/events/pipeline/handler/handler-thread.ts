@@ -114,7 +114,7 @@ export default async function run({ port, memory }: HandlerTask): Promise<never>
   return await new Promise(() => {});
 }
 
-interface Serving {
+interface HandlerThreadParts {
   readonly enter: EnterContexts | null;
   readonly origin: HandlerOrigin;
   readonly port: MessagePort;
@@ -122,7 +122,7 @@ interface Serving {
   readonly board: SlotBoard;
 }
 
-function serve(loaded: LoadedHandler, { origin, enter, port, outbox, board }: Serving): void {
+function serve(loaded: LoadedHandler, { origin, enter, port, outbox, board }: HandlerThreadParts): void {
   const { concurrency, timeoutMs, memoryMiB } = origin;
   let isWorn = false;
   let largeBytes = 0;

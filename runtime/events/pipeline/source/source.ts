@@ -66,7 +66,7 @@ interface SourceOptions {
 
 export class Source {
   readonly #options: SourceOptions;
-  readonly #gate = new Gate();
+  readonly #gate = new PauseGate();
   /** Aborted during a pause. */
   #pause = new AbortController();
   #hasRefusedInPause = false;
@@ -333,7 +333,7 @@ export class Source {
 }
 
 /** Pauses a flow: callers of `pass` wait while it is closed. */
-class Gate {
+class PauseGate {
   readonly #waiting = new Set<() => void>();
   #isOpen = true;
 

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { toZxid } from '../../../../../core/kit/zxid.ts';
 import { BackupRun } from '../../../../../runtime/app/backup/copy.ts';
 import { CHUNK_BYTES, MANIFEST_FILE, restoreInPlace } from '../../../../../runtime/app/backup/folder.ts';
-import type { Moment } from '../../../../../runtime/app/backup/moment.ts';
+import type { BackupPoint } from '../../../../../runtime/app/backup/moment.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 import { makeTemporaryDirectory } from '../../../../support/temporary-directory.ts';
 
@@ -20,7 +20,7 @@ function freshPath(): string {
   return join(fs.mkdtempSync(join(directory.path, 'case')), 'backup');
 }
 
-function momentOf(content: Content, origin = 'ours'): Moment {
+function momentOf(content: Content, origin = 'ours'): BackupPoint {
   const links = fs.mkdtempSync(join(directory.path, 'links'));
   const files = Object.entries(content).map(([path, text], index) => {
     // As a growing segment, the source has more than belongs to the moment.
@@ -41,7 +41,7 @@ function momentOf(content: Content, origin = 'ours'): Moment {
 }
 
 /** @returns the bytes that it has copied */
-async function backUp(folder: string, moment: Moment): Promise<number> {
+async function backUp(folder: string, moment: BackupPoint): Promise<number> {
   const run = new BackupRun(folder);
   try {
     await run.copy(moment);
@@ -78,7 +78,7 @@ function outcomeOf(folder: string): string {
 const CHANGES = ['renameSync', 'rmSync', 'writeSync', 'fdatasyncSync', 'fsyncSync'] as const;
 
 /** Ends a run before its nth change on the disk. @returns false if it has fewer */
-async function interrupt(folder: string, moment: Moment, nth: number): Promise<boolean> {
+async function interrupt(folder: string, moment: BackupPoint, nth: number): Promise<boolean> {
   const run = new BackupRun(folder);
   const real = { ...fs };
   const end = new Error('interrupted');
