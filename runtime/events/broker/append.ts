@@ -70,8 +70,8 @@ function appendTo(
 function refused({ partition, log }: PartitionHome, error: unknown): PartitionAnswer {
   const failure = error instanceof Error ? error : new Error(String(error));
   if (failure instanceof RefusedBatchError) {
-    const { errorCode, recordIndex: batchIndex } = failure;
-    const recordErrors = batchIndex === null ? [] : [{ batchIndex, batchIndexErrorMessage: failure.message }];
+    const { errorCode, recordIndexes } = failure;
+    const recordErrors = recordIndexes.map((batchIndex) => ({ batchIndex, batchIndexErrorMessage: failure.message }));
     return { ...failed(partition, errorCode, failure), recordErrors };
   }
   // Nothing of the batch is in the log, unless the log has failed before.

@@ -20,6 +20,8 @@ import { type Refusal, refusal } from './refusal.ts';
 
 /** What a batch may unpack to, unless the topic allows larger batches than this. */
 const UNPACKED_BYTES = 16 << 20;
+/** Clients tell the records that a refusal names from the others of the batch. The limit keeps the response small. */
+const NAMED_RECORDS_MAX = 1000;
 
 export interface BatchRules {
   readonly batchBytesMax: number;
@@ -74,15 +76,15 @@ function checkRecords(
     return decompress(codec, packed, limit);
   };
   try {
+    const keyless: number[] = [];
     let index = 0;
     for (const record of recordsIn(bytes, header, unpack)) {
       checkHeaders(record);
-      if (needsKeys && record.keySize < 0) {
-        return refusal(KafkaErrorCode.invalidRecord, `record ${index} has no key, and the topic is compacted`, index);
-      }
+      if (needsKeys && record.keySize < 0 && keyless.push(index) === NAMED_RECORDS_MAX) break;
       index += 1;
     }
-    return null;
+    if (keyless.length === 0) return null;
+    return refusal(KafkaErrorCode.invalidRecord, 'a record has no key, and the topic is compacted', keyless);
   } catch (error) {
     if (error instanceof OversizedBatchError) {
       return refusal(KafkaErrorCode.messageTooLarge, `the batch unpacks to more than ${limit} bytes`);

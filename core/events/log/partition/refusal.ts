@@ -5,10 +5,10 @@ export interface Refusal {
   /** A code from Kafka's `Errors`. */
   readonly errorCode: number;
   readonly reason: string;
-  /** Index of the invalid record, if it is a single one. */
-  readonly recordIndex: number | null;
+  /** Indexes of the invalid records; empty if the batch is invalid as a whole. */
+  readonly recordIndexes: readonly number[];
 }
 
-export function refusal(errorCode: number, reason: string, recordIndex: number | null = null): Refusal {
-  return { type: 'refused', errorCode, reason, recordIndex };
+export function refusal(errorCode: number, reason: string, recordIndexes: readonly number[] = []): Refusal {
+  return { type: 'refused', errorCode, reason, recordIndexes };
 }

@@ -70,13 +70,13 @@ export class RefusedBatchError extends StorageError {
   static override readonly code = 'BATCH_REFUSED';
   /** The error code in Kafka's answer to Produce. */
   readonly errorCode: number;
-  /** Index of the invalid record, if it is a single one. */
-  readonly recordIndex: number | null;
+  /** Indexes of the invalid records; empty if the batch is invalid as a whole. */
+  readonly recordIndexes: readonly number[];
 
-  constructor(path: string, { errorCode, reason, recordIndex }: Refusal) {
+  constructor(path: string, { errorCode, reason, recordIndexes }: Refusal) {
     super(`partition ${path} refused a batch: ${reason}`, path);
     this.errorCode = errorCode;
-    this.recordIndex = recordIndex;
+    this.recordIndexes = recordIndexes;
   }
 }
 

@@ -17,7 +17,7 @@ const RULES: BatchRules = { batchBytesMax: 500, needsKeys: false, timesMs: { fro
 /** Kafka's error code and the record that is to blame; null if the batch is taken. */
 function check(bytes: Buffer, rules: Partial<BatchRules> = {}): readonly [number, number | null] | null {
   const refusal = checkClientBatch(bytes, { ...RULES, ...rules }, decompress);
-  return refusal === null ? null : [refusal.errorCode, refusal.recordIndex];
+  return refusal === null ? null : [refusal.errorCode, refusal.recordIndexes[0] ?? null];
 }
 
 checks('a batch is taken or refused with the error that Kafka has for it', () => {
@@ -56,6 +56,13 @@ checks('a batch is taken or refused with the error that Kafka has for it', () =>
     assert.is(found?.[0] ?? null, code, `time ${timeMs}`);
   }
   assert.is(check(batch([{ value: 'a', timeMs: 5 }]), { timesMs: null }), null);
+});
+
+checks('a refusal names every record without a key, up to a thousand', () => {
+  const rules = { ...RULES, needsKeys: true, batchBytesMax: 1 << 20 };
+  const named = (bytes: Buffer) => checkClientBatch(bytes, rules, decompress)?.recordIndexes;
+  assert.equal(named(batch(['a', { value: 'b', key: 'k' }, 'c'])), [0, 2]);
+  assert.is(named(batch(Array.from({ length: 1500 }, () => 'a')))?.length, 1000);
 });
 
 checks('in a compacted topic each record needs a key, packed or not', () => {
