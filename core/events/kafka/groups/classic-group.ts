@@ -537,10 +537,10 @@ export class ClassicGroup implements MemberGroup {
 }
 
 function termsOf({ sessionTimeoutMs, rebalanceTimeoutMs, protocols }: JoinRequest) {
-  // Version 0 has no rebalance timeout, and some clients send -1.
+  // Version 0 has no rebalance timeout, and some clients send -1 or 0, which would leave them no time to sync.
   return {
     sessionTimeoutMs,
-    rebalanceTimeoutMs: rebalanceTimeoutMs < 0 ? sessionTimeoutMs : rebalanceTimeoutMs,
+    rebalanceTimeoutMs: rebalanceTimeoutMs <= 0 ? sessionTimeoutMs : rebalanceTimeoutMs,
     protocols,
   };
 }

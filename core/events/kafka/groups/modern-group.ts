@@ -358,7 +358,7 @@ export class ModernGroup implements MemberGroup {
     const { sessionTimeoutMs, rebalanceTimeoutMs } = request;
     const isOther = !isSame(member.topics, subscription.terms.topics);
     Object.assign(member, subscription.terms, { sessionTimeoutMs });
-    member.rebalanceTimeoutMs = rebalanceTimeoutMs < 0 ? sessionTimeoutMs : rebalanceTimeoutMs;
+    member.rebalanceTimeoutMs = rebalanceTimeoutMs <= 0 ? sessionTimeoutMs : rebalanceTimeoutMs;
     if (isOther || !this.#targets.has(member.id)) this.#retarget();
     this.#reconcile(member, subscription.owned, nowMs);
     member.aliveUntilMs = nowMs + sessionTimeoutMs;

@@ -215,8 +215,8 @@ function checkHeartbeat(request: RequestOf<typeof apis.consumerGroupHeartbeat>, 
   if (memberEpoch < -2) refuse(`${memberEpoch} is not a valid member epoch`);
   if (memberEpoch === -2 && instanceId === null) refuse('only a static member can be back later');
   if (memberEpoch !== 0) return;
-  // A client that has lost its connection while it joined may repeat the request with only what has changed. Kafka ends such a
-  // client; this error makes it join from the start.
+  // librdkafka sends such a heartbeat while it revokes its partitions after ILLEGAL_GENERATION. Kafka ends the client; this error
+  // makes it join from the start.
   if (request.rebalanceTimeoutMs < 0 || topicPartitions === null || topicPartitions.length > 0)
     throw new KafkaError(
       KafkaErrorCode.unknownMemberId,

@@ -107,7 +107,8 @@ async function commitOffsets(
 /** @throws KafkaError if it may not commit offsets for the group */
 export function checkCommit(coordinator: GroupCoordinator, group: string, committer: Committer): void {
   const isEmpty = coordinator.members(group) === null;
-  if (isEmpty && committer.generation >= 0) throw new KafkaError(KafkaErrorCode.illegalGeneration);
+  // Not ILLEGAL_GENERATION: with the new protocol, librdkafka then sends a heartbeat that has epoch 0 and none of the fields of a join.
+  if (isEmpty && committer.generation >= 0) throw new KafkaError(KafkaErrorCode.unknownMemberId);
   if (!isEmpty) coordinator.act(group, ({ members }, nowMs) => members.checkCommit(committer, nowMs));
 }
 

@@ -195,6 +195,13 @@ t('who does not join again in time loses its place, and who waits for it is answ
   assert.is(talk.heartbeat(one, talk.group.generation), KafkaErrorCode.unknownMemberId);
 });
 
+t('a member with a rebalance timeout of 0 has its session timeout to assign', () => {
+  const talk = new Talk();
+  talk.join('', { version: 3, rebalanceTimeoutMs: 0 });
+  talk.wait(SESSION_MS - 1);
+  assert.is(talk.answer(talk.sync('c-1', 1))?.errorCode, KafkaErrorCode.none);
+});
+
 t('a leader that never assigns is removed, and the others are asked to join again', () => {
   const talk = new Talk();
   const [one, other] = talk.pair();

@@ -105,6 +105,7 @@ t('a client joins, commits, leaves; its offsets stay', async () => {
   const left = await world.ask(apis.leaveGroup, 5, { groupId: 'g', members: [{ memberId }] });
   assert.is(left.members[0]?.errorCode, KafkaErrorCode.none);
   assert.is((await beat()).errorCode, KafkaErrorCode.unknownMemberId);
+  assert.is(await commit('g', { memberId, generation, offset: 9 }), KafkaErrorCode.unknownMemberId);
   assert.equal(await fetched('g'), [['t', 0, 5, 0]]);
 });
 
