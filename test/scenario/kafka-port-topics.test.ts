@@ -11,6 +11,7 @@ import { startTestEnsemble } from '../../runtime/app/testing.ts';
 import { eventually } from '../support/eventually.ts';
 import { KafkaClient } from '../support/kafka-client.ts';
 import { batch } from '../support/partition-records.ts';
+import { testPlugin } from '../support/pipelines.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 
@@ -119,6 +120,41 @@ t('partitions are added to a compacted topic while a client writes and a group l
   assert.equal(codes, [0, 0, 0, 0]);
   assert.equal(await use(client, 't'), [KafkaErrorCode.none, 5]);
   await eventually(async () => (await log.topics())[0]?.partitions[0]?.highWater === written);
+});
+
+t('partitions are added to the topics of a running pipeline, which handles each event once', async () => {
+  const propagator = { use: 'log', options: { partitions: 1 } };
+  const { runtime, client } = await begin([
+    { name: 'relay', topic: 'in', propagator, handler: { use: testPlugin('relay-handler'), threads: 0 } },
+    { name: 'out', topic: 'out', propagator },
+  ]);
+  const seen: { readonly partitionkey?: string | undefined; readonly data?: unknown }[] = [];
+  const watching = runtime.events('out').subscribe((event) => void seen.push(event));
+  let sent = 0;
+  const send = () => runtime.publish('in', { type: 'n', partitionkey: `k${sent % 9}`, data: sent++ });
+  let isWriting = true;
+  const writing = (async () => {
+    while (isWriting) await send();
+  })();
+  for (const count of [2, 3, 4]) {
+    for (const name of ['in', 'out']) {
+      const growth = { topics: [{ name, count, assignments: null }], timeoutMs: 60_000, validateOnly: false };
+      // On a slow machine the pipeline may not catch up in time.
+      await eventually(async () => (await client.ask(apis.createPartitions, 2, growth)).results[0]?.errorCode === 0);
+    }
+  }
+  isWriting = false;
+  await writing;
+  for (let more = 0; more < 18; more += 1) await send();
+  await eventually(() => seen.length >= sent);
+  watching.unsubscribe();
+  const numbers = seen.map(({ data }) => Number(data));
+  assert.equal(
+    numbers.toSorted((a, b) => a - b),
+    Array.from({ length: sent }, (_, index) => index),
+  );
+  const handled = (await (await runtime.eventLog()).groups('in'))[0]?.partitions ?? [];
+  assert.equal([handled.length, handled.slice(1).some(({ offset }) => offset > 0)], [4, true]);
 });
 
 t('other clients get their metadata while topics are deleted', async () => {

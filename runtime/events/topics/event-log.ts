@@ -38,9 +38,9 @@ import {
   markDeleted,
   TopicInUseError,
 } from './admin/topic-deletion.ts';
-import { checkGrowth, checkNoState, checkRead, groupsOf, growTopic, publishedMeanwhile } from './admin/topic-growth.ts';
+import { catchUp, checkGrowth, checkNoState, groupsOf, growTopic } from './admin/topic-growth.ts';
 import { TopicUses } from './admin/topic-uses.ts';
-import { type KeptTopic, keepSettings } from './admin/topic-znodes.ts';
+import { type KeptTopic, keepSettings, MorePartitionsError } from './admin/topic-znodes.ts';
 import { topicReader } from './consume/topic-reader.ts';
 import { scanTopic } from './consume/topic-scan.ts';
 import type { ReadBudget } from './event-count.ts';
@@ -96,6 +96,7 @@ export class EventLog implements EventLogAccess {
   /** By topic, the last opening, or deletion (null). The next one waits for it. */
   readonly #opening = new Map<string, Promise<TopicLog | null>>();
   readonly #uses = new TopicUses();
+  readonly #intakes = new TopicUses();
   readonly #topics = new Map<string, TopicLog>();
   readonly #groups = new Map<string, ConsumerGroup>();
   /** Topics that a generator or an operator has read without a group. */
@@ -156,7 +157,7 @@ export class EventLog implements EventLogAccess {
   /** For propagators: opens a topic whose subscriptions use the given `reading` options. */
   async topic(name: string, settings: NamedSettings, reading: TopicReading): Promise<Propagator> {
     const release = this.#uses.begin(name);
-    const topic = await this.openTopic(name, settings).catch((error: unknown) => {
+    const topic = await this.#openGrown(name, settings).catch((error: unknown) => {
       release();
       throw error;
     });
@@ -221,12 +222,10 @@ export class EventLog implements EventLogAccess {
   }
 
   /**
-   * Adds partitions to a topic, which moves keys between partitions. To preserve key order, the groups of pipelines and
-   * programs must have consumed the whole topic. Kafka clients can lag and keep writing. Waiting producers in this
-   * process are rejected.
-   * @throws TopicInUseError if a pipeline uses the topic or keeps state for its partitions, or if such a group has
-   * members or lags. Nothing is changed.
-   * @throws RangeError for an unknown topic or an invalid count
+   * Adds partitions to a topic, which moves keys between partitions. To keep the order of a key, writes of this process pause for
+   * up to 5 seconds while pipelines and consumers catch up. Kafka clients may lag and write.
+   * @throws TopicInUseError, with nothing changed, if such a group does not catch up, or a pipeline keeps state by the topic's
+   *   partitions; RangeError for an unknown topic or an invalid number
    */
   async growTopic(name: string, partitions: number): Promise<void> {
     await this.#alone(name, (open) => this.#grow(name, open, partitions));
@@ -273,7 +272,7 @@ export class EventLog implements EventLogAccess {
    */
   async intake(name: string, from: IntakeSource): Promise<TopicIntake> {
     this.#checkUnused(name);
-    const close = this.#uses.begin(name);
+    const close = this.#intakes.begin(name);
     try {
       const topic = await this.openTopic(name, { partitions: from.partitions });
       return await TopicIntake.open({ topic, from, close, znodes: this.#znodes, signal: this.#closing.signal });
@@ -429,6 +428,17 @@ export class EventLog implements EventLogAccess {
     await acting;
   }
 
+  /** A pipeline must start again after somebody has added partitions, although its options name the earlier number. */
+  async #openGrown(name: string, settings: NamedSettings): Promise<TopicLog> {
+    try {
+      return await this.openTopic(name, settings);
+    } catch (error) {
+      if (!(error instanceof MorePartitionsError)) throw error;
+      this.#options.seams.log.warn(error.message);
+      return await this.openTopic(name, { ...settings, partitions: undefined });
+    }
+  }
+
   async #delete(name: string, open: TopicLog | null): Promise<void> {
     this.#closing.signal.throwIfAborted();
     this.#checkUnused(name);
@@ -443,22 +453,33 @@ export class EventLog implements EventLogAccess {
     const { settings, id } = open;
     checkGrowth({ topic: name, settings, partitions });
     if (partitions === settings.partitions) return;
-    this.#checkUnused(name);
+    if (this.#intakes.has(name)) throw new TopicInUseError(name, 'cannot grow while events move fills it');
     await this.#checkNoTable(open);
-    const groups = await groupsOf(this.#znodes, name);
-    const ends = await Promise.all(open.partitions.map((partition) => partition.visibleEnd()));
-    for (const group of groups) {
-      await checkRead(this.#groupOf(group, open));
-      const stateTopic = stateTopicOf(group);
-      const state = stateTopic === name ? null : await this.findTopic(stateTopic);
-      if (state !== null)
-        await checkNoState({ topic: name, pipeline: group }, scanTopic(state.partitions, this.#closing.signal));
+    const joined = this.#groupsOn(name).filter(({ memberCount }) => memberCount > 0);
+    const earlier = (await groupsOf(this.#znodes, name)).map((group) => this.#groupOf(group, open));
+    const groups = [...new Set([...joined, ...earlier])];
+    const { clock, log } = this.#options.seams;
+    const resume = open.pauseWrites();
+    try {
+      if (groups.length > 0) await catchUp(open, groups, { clock, signal: this.#closing.signal });
+      for (const group of groups) await this.#checkNoState(group);
+      await growTopic(this.#znodes, { topic: name, settings, id, partitions });
+      const grown = { settings: { ...settings, partitions }, id };
+      open.addPartitions(await this.#partitionsOf(name, grown, () => open.settings, settings.partitions));
+    } finally {
+      resume();
     }
-    await this.#closeTopic(name, open);
-    const hasMore = open.partitions.some(({ highWater }, index) => highWater !== ends[index]);
-    if (groups.length > 0 && hasMore) throw publishedMeanwhile(name);
-    await growTopic(this.#znodes, { topic: name, settings, id, partitions });
+    log.info(`topic ${name} has grown from ${settings.partitions} to ${partitions} partitions`);
+    // All partitions: readers that wait at the old ones wake up, and see the new ones.
+    await this.#placement.reopen(open);
     this.#topicsRevision += 1;
+    for (const group of this.#groupsOn(name)) group.onGrown();
+  }
+
+  async #checkNoState({ name: pipeline, topic }: ConsumerGroup): Promise<void> {
+    const stateTopic = stateTopicOf(pipeline);
+    const state = stateTopic === topic ? null : await this.findTopic(stateTopic);
+    if (state !== null) await checkNoState({ topic, pipeline }, scanTopic(state.partitions, this.#closing.signal));
   }
 
   /** After growth the last event of a key could be in two partitions. @throws TopicInUseError if a pipeline relies on it */
@@ -475,6 +496,7 @@ export class EventLog implements EventLogAccess {
     const readers = this.#groupsOn(topic).filter(({ memberCount }) => memberCount > 0);
     const users = readers.map(({ name }) => `group ${name}`);
     if (this.#uses.has(topic)) users.unshift('a pipeline');
+    if (this.#intakes.has(topic)) users.unshift('events move');
     if (users.length > 0) throw new TopicInUseError(topic, `is in use by ${users.join(', ')}: stop them first`);
   }
 
@@ -529,16 +551,17 @@ export class EventLog implements EventLogAccess {
     name: string,
     { settings: { partitions }, id }: KeptTopic,
     settings: () => TopicSettings,
+    first = 0,
   ): Promise<Partition[]> {
-    const paths = Array.from({ length: partitions }, (_, partition) => partitionPath(name, partition));
+    const paths = Array.from({ length: partitions - first }, (_, at) => partitionPath(name, first + at));
     const found = await this.#znodes.readMany(paths);
     return await Promise.all(
-      paths.map(async (path, partition) => {
-        const { data, version } = found[partition] ?? (await this.#znodes.ensure(path, encodeOwner(UNOWNED)));
+      paths.map(async (path, at) => {
+        const { data, version } = found[at] ?? (await this.#znodes.ensure(path, encodeOwner(UNOWNED)));
         return new Partition({
           topic: name,
           topicId: id,
-          partition,
+          partition: first + at,
           path,
           settings,
           owned: parseOwner(path, data),

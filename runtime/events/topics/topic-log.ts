@@ -69,13 +69,18 @@ export class TopicLog implements Propagator {
   readonly name: string;
   readonly id: string;
   readonly partitions: readonly Partition[];
+  /** The same array, which grows in place: groups keep it. */
+  readonly #partitions: Partition[];
   readonly #options: TopicLogOptions;
   #settings: TopicSettings;
   /** As it was when the topic was opened: a window that begins later does not know earlier events. */
   readonly #looksForRepetitions: boolean;
-  readonly #partitioner: Partitioner;
+  #partitioner: Partitioner;
   /** By partition. */
-  readonly #repetitions: readonly DuplicateFilter[];
+  readonly #repetitions: DuplicateFilter[];
+  /** Calls that wait for the end of a pause, in order; null: there is no pause. */
+  #paused: (() => void)[] | null = null;
+  #writes = 0;
   #published = 0;
   #repeated = 0;
   #isClosed = false;
@@ -85,7 +90,8 @@ export class TopicLog implements Propagator {
     this.#options = options;
     this.name = name;
     this.id = id;
-    this.partitions = partitions;
+    this.#partitions = [...partitions];
+    this.partitions = this.#partitions;
     this.#settings = settings;
     this.#looksForRepetitions = settings.dedupeMs > 0;
     this.#partitioner = new Partitioner(partitions.length);
@@ -99,6 +105,29 @@ export class TopicLog implements Propagator {
   /** Sets new settings, which apply when each partition is next opened. */
   change(settings: TopicSettings): void {
     this.#settings = settings;
+  }
+
+  /** Calls of `publish` and `prepare` that have chosen their partitions, and whose outcome is open. */
+  get writes(): number {
+    return this.#writes;
+  }
+
+  /** Makes new calls of `publish` and `prepare` wait. @returns how to end the pause */
+  pauseWrites(): () => void {
+    const paused: (() => void)[] = [];
+    this.#paused = paused;
+    return () => {
+      this.#paused = null;
+      for (const call of paused) call();
+    };
+  }
+
+  /** Later events are spread over these too. */
+  addPartitions(added: readonly Partition[]): void {
+    this.#partitions.push(...added);
+    this.#settings = { ...this.#settings, partitions: this.#partitions.length };
+    this.#partitioner = new Partitioner(this.#partitions.length);
+    for (const one of added) this.#repetitions.push(new DuplicateFilter(one, this.#settings, this.#options.clock));
   }
 
   /** The number of events published since the start, and of duplicates dropped. */
@@ -125,10 +154,14 @@ export class TopicLog implements Propagator {
    * @throws PublishRefusedError if the rejection is temporary, for example because the disk is full
    */
   async publish(events: readonly CloudEvent[], signal: AbortSignal, onDuplicates?: OnDuplicates): Promise<void> {
+    if (this.#paused !== null) return await this.#afterPause(() => this.publish(events, signal, onDuplicates));
     const routed = this.#route(events);
     const bytes = totalBytes(routed);
-    await this.#options.budget.take(bytes, signal);
+    let taken = 0;
+    this.#writes += 1;
     try {
+      await this.#options.budget.take(bytes, signal);
+      taken = bytes;
       if (this.#looksForRepetitions) await this.#windowsReady(routed);
       const { shares, pending } = this.#admit(routed);
       const [refused, awaited] = await Promise.all([this.#publishShares(shares), Promise.allSettled(pending)]);
@@ -141,7 +174,7 @@ export class TopicLog implements Propagator {
       const fresh = new Set(shares.flatMap((share) => share.events));
       onDuplicates(events.filter((event) => !fresh.has(event)));
     } finally {
-      this.#options.budget.release(bytes);
+      this.#endWrite(taken);
     }
   }
 
@@ -153,11 +186,13 @@ export class TopicLog implements Propagator {
    */
   async prepare(events: readonly CloudEvent[], signal: AbortSignal): Promise<TransactionPart> {
     signal.throwIfAborted();
+    if (this.#paused !== null) return await this.#afterPause(() => this.prepare(events, signal));
     const routed = this.#route(events);
     const bytes = totalBytes(routed);
     this.#options.budget.claim(bytes);
+    this.#writes += 1;
     const shares = await this.#admitDecided(routed).catch((error: unknown) => {
-      this.#options.budget.release(bytes);
+      this.#endWrite(bytes);
       throw error;
     });
     return await this.#hold(shares, bytes, signal);
@@ -171,6 +206,7 @@ export class TopicLog implements Propagator {
     });
     const bytes = totalBytes(shares);
     this.#options.budget.claim(bytes);
+    this.#writes += 1;
     return await this.#hold(shares, bytes, signal);
   }
 
@@ -195,10 +231,18 @@ export class TopicLog implements Propagator {
     await Promise.all(this.partitions.map((partition) => partition.close(reason)));
   }
 
+  #afterPause<Result>(call: () => Promise<Result>): Promise<Result> {
+    return new Promise((resolve) => this.#paused?.push(() => resolve(call())));
+  }
+
+  #endWrite(bytes: number): void {
+    this.#writes -= 1;
+    this.#options.budget.release(bytes);
+  }
+
   async #hold(shares: readonly Share[], bytes: number, signal: AbortSignal): Promise<PreparedPart> {
-    const { transactions, budget } = this.#options;
-    return await transactions.prepare(shares, signal, (failure) => {
-      budget.release(bytes);
+    return await this.#options.transactions.prepare(shares, signal, (failure) => {
+      this.#endWrite(bytes);
       for (const share of shares) this.#conclude(share, failure);
     });
   }

@@ -282,6 +282,12 @@ export class ModernGroup implements MemberGroup {
     this.#retarget();
   }
 
+  /** A topic that members of this process read has more partitions. */
+  growTopic(topic: string, partitions: number): void {
+    this.#topics = new Map(this.#topics).set(topic, partitions);
+    this.#retarget();
+  }
+
   leaveProcess(name: string): void {
     if (this.#members.delete(name)) this.#retarget();
   }

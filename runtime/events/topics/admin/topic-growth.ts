@@ -1,8 +1,10 @@
 /**
- * Gives a topic more partitions. A key may move to another partition, so a group that has not read its events in the old one would lose
- * their order. Therefore a topic grows only once every group of pipelines and programs has read all of it, and nothing was published
- * since. Kafka clients get no such promise, as in Kafka. While a topic grows, its partitions have no owner, and producers try again.
+ * Gives a topic more partitions while it is in use. A key may move to another partition, so a group that has not read the key's events
+ * in the old one would lose their order:
  *
+ *     pause the writes of this process ─▶ its groups read to the end ─▶ znodes ─▶ new partitions ─▶ resume
+ *
+ * Kafka clients are neither paused nor waited for. As in Kafka, a producer moves its keys when it next asks for metadata.
  * The alternative, groups that wait for old partitions, would tie independent partitions together: each fetch, commit and rebalance would
  * have to know the history of each key. Growing is rare; reading is not.
  * Refused: a topic whose pipelines have state, timers or waiting events, which are kept by partition and would stay behind.
@@ -23,10 +25,17 @@ import {
 } from '../../../../core/events/topics/names.ts';
 import { encodeOwner, UNOWNED } from '../../../../core/events/topics/partition-owner.ts';
 import { encodeTopic, TOPIC_PARTITIONS_MAX, type TopicContent } from '../../../../core/events/topics/topic-settings.ts';
+import type { Clock } from '../../../../core/hooks/steps.ts';
+import { raceAbort } from '../../../kit/race-abort.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';
 import type { ConsumerGroup } from '../groups/consumer-group.ts';
 import { PARTITIONS_MAX } from '../owners/owner-placement.ts';
+import type { TopicLog } from '../topic-log.ts';
 import { TopicInUseError } from './topic-deletion.ts';
+
+/** The longest pause of this process's writes. */
+const CATCH_UP_MS = 5000;
+const LOOK_EVERY_MS = 10;
 
 export interface Growth extends TopicContent {
   readonly topic: string;
@@ -73,15 +82,43 @@ export async function checkNoState(
   throw new TopicInUseError(topic, `cannot grow: ${why}; wait until it has none, or use a new topic`);
 }
 
-/** @throws TopicInUseError if the group has unread events, including parked and delayed ones */
-export async function checkRead(group: ConsumerGroup): Promise<void> {
-  const lag = (await group.exactLags()).reduce((sum, one) => sum + one.lag, 0);
-  if (lag === 0) return;
-  const why = `group ${group.name} has not read ${lag} events, whose keys would move: let it read them first`;
-  throw new TopicInUseError(group.topic, `cannot grow: ${why}`);
+/**
+ * Resolves once the groups have read what the topic has when its open writes have ended. Pause its writes first.
+ * @throws TopicInUseError if that takes too long, or a group without members has unread events
+ */
+export async function catchUp(
+  topic: TopicLog,
+  groups: readonly ConsumerGroup[],
+  { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
+): Promise<void> {
+  const waiting = new AbortController();
+  const refusal = (why: string) => new TopicInUseError(topic.name, `cannot grow: ${why}`);
+  let obstacle = 'a write has not ended, or a partition is not served; try again';
+  clock.wait(CATCH_UP_MS, waiting.signal).then(
+    () => waiting.abort(refusal(obstacle)),
+    () => undefined, // it has ended in time
+  );
+  const wait = async (): Promise<void> => {
+    while (topic.writes > 0) await clock.wait(LOOK_EVERY_MS, waiting.signal);
+    const ends = await Promise.all(topic.partitions.map((partition) => partition.visibleEnd()));
+    for (const group of groups) {
+      for (let unread = await unreadBelow(group, ends); unread > 0; unread = await unreadBelow(group, ends)) {
+        obstacle = `group ${group.name} has not read ${unread} events, whose keys would move: let it read them first`;
+        if (group.memberCount === 0) throw refusal(obstacle);
+        await clock.wait(LOOK_EVERY_MS, waiting.signal);
+      }
+    }
+  };
+  await raceAbort(raceAbort(wait(), waiting.signal), signal).finally(() => waiting.abort());
 }
 
-/** Adds the partitions. The present ones must have no owner, and each group must have read all of them. */
+/** The lag in the partitions that the group has not read up to `ends`. It includes parked and delayed events. */
+async function unreadBelow(group: ConsumerGroup, ends: readonly (number | null)[]): Promise<number> {
+  const behind = (await group.exactLags()).filter(({ partition, offset }) => offset < (ends[partition] ?? 0));
+  return behind.reduce((sum, { lag }) => sum + lag, 0);
+}
+
+/** Creates the znodes of the new partitions. The last transaction decides. */
 export async function growTopic(znodes: EventZnodes, { topic, settings, id, partitions }: Growth): Promise<void> {
   const path = topicPath(topic);
   const added = Array.from({ length: partitions - settings.partitions }, (_, index) => settings.partitions + index);
@@ -97,10 +134,6 @@ export async function growTopic(znodes: EventZnodes, { topic, settings, id, part
     const found = await znodes.read(path);
     isSet = (await znodes.commit([{ type: 'set', path, data, version: found?.version ?? -1 }])) === 'committed';
   }
-}
-
-export function publishedMeanwhile(topic: string): TopicInUseError {
-  return new TopicInUseError(topic, 'cannot grow: something was published meanwhile; try again when that is read');
 }
 
 async function offsetsOf(

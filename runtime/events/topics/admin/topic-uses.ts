@@ -1,4 +1,4 @@
-/** Topics that are in use, by a propagator that is not closed. They can neither be deleted nor get more partitions. */
+/** Counts the users of each topic. A topic in use cannot be deleted. */
 
 export class TopicUses {
   readonly #counts = new Map<string, number>();

@@ -22,6 +22,9 @@ import { creationsOf, type EventZnodes } from '../../shared/event-znodes.ts';
 import type { ZnodeValue } from '../../shared/znodes.ts';
 import { PARTITIONS_MAX } from '../owners/owner-placement.ts';
 
+/** The topic has more partitions than the settings name. */
+export class MorePartitionsError extends RangeError {}
+
 export interface KeptTopic {
   readonly settings: TopicSettings;
   readonly id: string;
@@ -51,14 +54,11 @@ export async function keepSettings(
   if (isBeingDeleted(path, found.data)) throw new RangeError(`topic ${name} is being deleted: wait until that is done`);
   const { settings: before, id } = parseTopic(path, found.data);
   const kept = { settings: checkSettings(name, withNamed(before, wanted ?? {})), id: id ?? newId };
-  if (before.partitions !== kept.settings.partitions) {
-    throw new RangeError(
-      `topic ${name} has ${before.partitions} partitions, not ${kept.settings.partitions}: keys would move between partitions; ` +
-        (kept.settings.partitions > before.partitions
-          ? 'use growTopic once all events are consumed'
-          : 'it cannot shrink: use its current count, or omit the option'),
-    );
-  }
+  const mismatch = `topic ${name} has ${before.partitions} partitions, not ${kept.settings.partitions}`;
+  if (kept.settings.partitions > before.partitions)
+    throw new RangeError(`${mismatch}: keys would move between partitions; use growTopic once all events are consumed`);
+  if (kept.settings.partitions < before.partitions)
+    throw new MorePartitionsError(`${mismatch}, and it cannot shrink: use its current count, or omit the option`);
   const data = encodeTopic(kept);
   if (id !== null && (wanted === undefined || Buffer.from(found.data).equals(data))) return kept;
   const isSet = (await znodes.commit([{ type: 'set', path, data, version: found.version }])) === 'committed';

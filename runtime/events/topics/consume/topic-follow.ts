@@ -15,7 +15,7 @@ const READ_BYTES = 1 << 20;
 const READ_BYTES_MIN = 16 << 10;
 
 export interface FollowOptions {
-  /** The topic as it is now: it is opened again when it grows. */
+  /** The topic as it is now: it may have been deleted and created again. */
   readonly open: () => Promise<TopicLog>;
   readonly from: FollowPlace;
   /** Ends the reading once everything visible has been read. */
@@ -36,6 +36,9 @@ export async function* followTopic({ open, from, signal }: FollowOptions): Async
       place = fitted.place;
       yield fitted;
     }
+    // The topic has grown: new partitions are read from their start.
+    if (place.offsets.length < topic.partitions.length)
+      place = { ...place, offsets: topic.partitions.map(({ index }) => place.offsets[index] ?? 0) };
     const stops = topic.partitions.filter((one) => one.stoppedFor !== null && !stopped.has(one));
     for (const one of stops) stopped.add(one);
     const gaps = stops.map(({ index, stoppedFor }) => `partition ${index} is stopped: ${stoppedFor}`);

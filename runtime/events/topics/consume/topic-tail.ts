@@ -54,7 +54,7 @@ export type TailPiece = TailedEvent | TailProblem;
 /** @throws RangeError for an unknown partition, or too many last events; Error if the topic is closed meanwhile */
 export async function* tailTopic(topic: TopicLog, options: TailOptions): AsyncGenerator<TailPiece> {
   const { from, partition, follow = false, signal } = options;
-  const chosen = partition === undefined ? topic.partitions : [topic.partition(partition)];
+  const chosen = partition === undefined ? [...topic.partitions] : [topic.partition(partition)];
   const partitions = chosen.filter(({ stoppedFor }) => stoppedFor === null);
   const problems = chosen.flatMap(({ index, stoppedFor }) =>
     stoppedFor === null ? [] : `${topic.name}/${index} is stopped, and is left out: ${stoppedFor}`,
@@ -68,8 +68,12 @@ export async function* tailTopic(topic: TopicLog, options: TailOptions): AsyncGe
     const start = starts[index] ?? one.highWater;
     return new TailCursor(one, { start, end: follow ? Infinity : one.highWater, bytes });
   });
+  let known = topic.partitions.length;
+  const hasGrown = (): boolean => follow && partition === undefined && known < topic.partitions.length;
   try {
     while (!signal.aborted) {
+      for (; hasGrown(); known += 1)
+        cursors.push(new TailCursor(topic.partition(known), { start: 0, end: Infinity, bytes }));
       await Promise.all(cursors.filter(({ isDry }) => isDry).map((cursor) => cursor.fill()));
       const earliest = earliestOf(cursors);
       if (earliest !== null) {
@@ -77,7 +81,7 @@ export async function* tailTopic(topic: TopicLog, options: TailOptions): AsyncGe
         if (piece !== null) yield piece;
       } else if (!follow) return;
       else if (partitions.some(({ isClosed }) => isClosed)) throw new Error(`topic ${topic.name} was closed`);
-      else await untilMore(cursors, signal);
+      else await untilMore(cursors, hasGrown, signal);
     }
   } finally {
     for (const cursor of cursors) cursor.unload();
@@ -122,11 +126,11 @@ function earliestOf(cursors: readonly TailCursor[]): TailCursor | null {
   return earliest;
 }
 
-/** Resolves when a partition shows more than was read, is closed, or the signal is aborted. */
-function untilMore(cursors: readonly TailCursor[], signal: AbortSignal): Promise<void> {
+/** Resolves when a partition has more than was read or is closed, the topic has grown, or the signal is aborted. */
+function untilMore(cursors: readonly TailCursor[], hasGrown: () => boolean, signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     const look = (): void => {
-      const isNews = cursors.some(({ isBehind, partition }) => isBehind || partition.isClosed);
+      const isNews = hasGrown() || cursors.some(({ isBehind, partition }) => isBehind || partition.isClosed);
       if (!isNews && !signal.aborted) return;
       for (const stop of stops) stop();
       signal.removeEventListener('abort', look);

@@ -164,6 +164,12 @@ export class ConsumerGroup {
     return member;
   }
 
+  /** The topic has more partitions: the members get their share of them. */
+  onGrown(): void {
+    const { coordinator, topic, partitions } = this.#options;
+    if (this.#members.size > 0) coordinator.actModern(this.name, (group) => group.growTopic(topic, partitions.length));
+  }
+
   /** Resolves once the other members have its partitions. */
   async leave(member: Member): Promise<void> {
     if (!this.#members.delete(member.name)) return;

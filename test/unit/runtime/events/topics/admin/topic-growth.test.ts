@@ -4,23 +4,27 @@ import type { CloudEvent } from '../../../../../../core/events/envelope/envelope
 import { storeEvent } from '../../../../../../core/events/state/store-records.ts';
 import { TOPIC_DEFAULTS } from '../../../../../../core/events/topics/topic-settings.ts';
 import { MapZnodes } from '../../../../../../runtime/app/testing.ts';
+import { systemClock } from '../../../../../../runtime/events/shared/seams.ts';
 import { memoryFileSystem } from '../../../../../../runtime/events/storage/segments/memory-file-system.ts';
 import { TopicInUseError } from '../../../../../../runtime/events/topics/admin/topic-deletion.ts';
+import { tailTopic } from '../../../../../../runtime/events/topics/consume/topic-tail.ts';
 import { EventLogWorld } from '../../../../../support/event-log-world.ts';
+import { eventually } from '../../../../../support/eventually.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
 
 const t = suite('runtime/event-log/topic-growth');
 const signal = new AbortController().signal;
 const SETTINGS = { ...TOPIC_DEFAULTS, partitions: 2 };
 const KEYS = 9;
+const READING = { from: 'start', prefetchBytes: 1 << 16 } as const;
 const worlds: EventLogWorld[] = [];
 
 t.after.each(async () => {
   await Promise.all(worlds.splice(0).map(({ log }) => log.close()));
 });
 
-function begin(znodes = new MapZnodes(), files = memoryFileSystem()): EventLogWorld {
-  const world = new EventLogWorld({ files, directory: '/events', znodes });
+function begin(znodes = new MapZnodes(), files = memoryFileSystem(), clock = systemClock): EventLogWorld {
+  const world = new EventLogWorld({ files, directory: '/events', znodes, clock });
   worlds.push(world);
   return world;
 }
@@ -90,18 +94,15 @@ t('a group that begins at the end, and was there before, misses nothing in the p
 });
 
 t(
-  'it is refused while a group has not read all, is in use, or keeps state by partition; the topic goes on as it was',
+  'it is refused while a group has not read all, or keeps state by partition; the topic goes on as it was',
   async () => {
     const world = begin();
     const { log } = world;
-    const propagator = await log.topic('t', SETTINGS, { from: 'start', prefetchBytes: 1 << 16 });
+    const propagator = await log.topic('t', SETTINGS, READING);
     await propagator.publish(numbers(0, 30), signal);
-    await assert.rejects(log.growTopic('t', 4), /in use by a pipeline: stop/);
-    await propagator.close();
     await read(world, 'quick', 30);
     const member = await log.join('t', 'slow');
     await member.settle((await member.pull(10)) ?? []);
-    await assert.rejects(log.growTopic('t', 4), /in use by group slow: stop/);
     await member.close();
     const error = await assert.rejects(log.growTopic('t', 4), TopicInUseError);
     assert.match(error.message, /topic t cannot grow: group slow has not read \d+ events, whose keys would move/);
@@ -133,6 +134,73 @@ t(
   },
 );
 
+/** A topic with 30 events that a member has not read. Its growth waits for the member until `expire` is called. */
+async function beginGrowth() {
+  let expire = (): void => {};
+  const expired = new Promise<void>((resolve) => {
+    expire = resolve;
+  });
+  const wait: typeof systemClock.wait = (ms, ended) => (ms === 5000 ? expired : systemClock.wait(ms, ended));
+  const { log } = begin(new MapZnodes(), memoryFileSystem(), { ...systemClock, wait });
+  const topic = await log.openTopic('t', SETTINGS);
+  await topic.publish(numbers(0, 30), signal);
+  const member = await log.join('t', 'g');
+  const first = (await member.pull(1)) ?? [];
+  const group = (await log.groups('t'))[0];
+  assert.is(group?.lag, 30);
+  let isPaused = false;
+  const pauseWrites = topic.pauseWrites.bind(topic);
+  topic.pauseWrites = () => {
+    isPaused = true;
+    return pauseWrites();
+  };
+  const growing = log.growTopic('t', 6);
+  await eventually(() => isPaused);
+  return { topic, member, first, growing, expire };
+}
+
+t('writes wait while a running member catches up; then it reads all partitions, each key in order', async () => {
+  const { topic, member, first, growing } = await beginGrowth();
+  const writes = [30, 60, 90].map((from) => topic.publish(numbers(from, 30), signal));
+  assert.is(topic.writes, 0);
+  const seen = [...first];
+  await member.settle(first);
+  while (seen.length < 120) {
+    const pulled = (await member.pull(7)) ?? [];
+    seen.push(...pulled);
+    await member.settle(pulled);
+  }
+  await Promise.all([growing, ...writes]);
+  for (let key = 0; key < KEYS; key += 1)
+    assert.ok(isAscending(seen.filter((one) => one.key === `k${key}`).map(({ event }) => Number(event.data))));
+  assert.ok(seen.some(({ partition }) => partition >= 2));
+  assert.equal([...member.partitions].sort(), [0, 1, 2, 3, 4, 5]);
+});
+
+t('a running member that does not catch up in time keeps the topic as it is, and writes resume', async () => {
+  const { topic, growing, expire } = await beginGrowth();
+  const writing = topic.publish(numbers(30, 30), signal);
+  expire();
+  await assert.rejects(growing, TopicInUseError);
+  await writing;
+  assert.equal([topic.partitions.length, topic.counts.published], [2, 60]);
+});
+
+t('a tail that follows the topic reads the new partitions too', async () => {
+  const { log } = begin();
+  const topic = await log.openTopic('t', SETTINGS);
+  await topic.publish(numbers(0, 1), signal);
+  const tail = tailTopic(topic, { from: 'start', follow: true, signal });
+  await tail.next();
+  const second = tail.next();
+  await log.growTopic('t', 6);
+  await topic.publish(numbers(1, 30), signal);
+  const pieces = [await second];
+  while (pieces.length < 30) pieces.push(await tail.next());
+  await tail.return(undefined);
+  assert.ok(pieces.some(({ value }) => value?.type === 'event' && value.partition >= 2));
+});
+
 t('a topic grows once all entries in the state topic of its pipeline are deleted', async () => {
   const world = begin();
   const { log } = world;
@@ -145,8 +213,8 @@ t('a topic grows once all entries in the state topic of its pipeline are deleted
   assert.is((await log.openTopic('t', {})).partitions.length, 4);
 });
 
-t('a configuration that names the number has to name the new one afterwards', async () => {
-  const { log } = begin();
+t('a pipeline that names the earlier number gets all partitions, and a warning', async () => {
+  const { log, lines } = begin();
   await log.openTopic('t', SETTINGS);
   await assert.rejects(
     log.openTopic('t', { ...SETTINGS, partitions: 3 }),
@@ -154,7 +222,8 @@ t('a configuration that names the number has to name the new one afterwards', as
   );
   await log.growTopic('t', 3);
   await assert.rejects(log.openTopic('t', SETTINGS), /has 3 partitions, not 2.*it cannot shrink/);
-  assert.is((await log.openTopic('t', { ...SETTINGS, partitions: 3 })).partitions.length, 3);
+  assert.is((await log.topic('t', SETTINGS, READING)).partitionCount?.(), 3);
+  assert.match(lines.join(), /topic t has 3 partitions, not 2/);
 });
 
 t('cut short at any transaction by a crash, it has grown or not, and the next one grows', async () => {
