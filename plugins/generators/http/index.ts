@@ -145,7 +145,7 @@ class EventServer implements AsyncIterable<AnsweredEvents> {
     } catch (error) {
       if (report === undefined) throw error;
       const reason = error instanceof Error ? error.message : String(error);
-      report({ state: 'failing', detail: `cannot listen at ${host}:${port}: ${reason}; it tries again` });
+      report({ state: 'failing', detail: `cannot listen at ${host}:${port}: ${reason}; retrying` });
       return;
     }
     report?.({ state: 'ok' });

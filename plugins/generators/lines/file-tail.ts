@@ -113,7 +113,7 @@ async function* follow(
 function reportOn({ problem, files }: TailedFiles, report: StepContext['report']): void {
   if (problem === null) return report?.({ state: 'ok' });
   if (report === undefined) throw new Error(problem);
-  report({ state: files.length === 0 ? 'failing' : 'degraded', detail: `${problem}; it tries again` });
+  report({ state: files.length === 0 ? 'failing' : 'degraded', detail: `${problem}; retrying` });
 }
 
 /** Reads at most one chunk of each file. @returns whether there was anything new */

@@ -58,7 +58,7 @@ export default defineGenerator({
     if (eventLog === undefined) throw new Error('the topic-replay generator needs the runtime with its ensemble');
     if (topic === context.topic)
       throw new Error(
-        `topic ${topic} is the pipeline's own: to read it again, seek its group; to replay it, name another`,
+        `topic ${topic} is the pipeline's own topic: seek its group to read it again, or replay it into another topic`,
       );
     return replayTopic({ selection: { topic, from, to, partitions }, how, eventLog, context });
   },
@@ -122,7 +122,7 @@ async function openReader(
       return reader;
     } catch (error) {
       if (report === undefined || !(error instanceof RangeError)) throw error;
-      report({ state: 'failing', detail: `${error.message}; it tries again` });
+      report({ state: 'failing', detail: `${error.message}; retrying` });
     }
     await clock.wait(LOOK_EVERY_MS, signal);
   }

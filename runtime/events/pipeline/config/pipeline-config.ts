@@ -153,7 +153,7 @@ export const TOPIC_SCHEMA_SETTINGS = {
   /** The Protobuf message that published data is encoded as. Default: the first one in the schema. */
   message: derived(textLike({ expected: 'the name of a Protobuf message' })),
   /** A name for this version. Needed for a Standard Schema, which is code and cannot be compared. */
-  version: optional(textLike({ expected: 'a version, as its author calls it' })),
+  version: optional(textLike({ expected: 'a version name' })),
   /** What a new version must be to the latest one. */
   compatibility: oneOf(['none', 'backward', 'forward', 'full'], 'backward'),
 };

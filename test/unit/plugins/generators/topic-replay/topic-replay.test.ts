@@ -359,7 +359,7 @@ t('a replay waits for a missing topic, reports it, and then replays it', async (
   const generator = await makeGenerator(topicReplay, { topic: 'orders', speed: 'max' }, { ...bench, context });
   const played = await play(bench, generator);
   assert.equal([played.ids, played.end], [MERGED, 'ended']);
-  assert.equal(states[0], { state: 'failing', detail: 'there is no topic orders; it tries again' });
+  assert.equal(states[0], { state: 'failing', detail: 'there is no topic orders; retrying' });
   assert.equal(states.at(-1), { state: 'ok' });
 });
 
