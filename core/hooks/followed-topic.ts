@@ -4,7 +4,7 @@ import type { Delivery } from '../events/contracts.ts';
 
 export interface FollowPlace {
   readonly topicId: string;
-  /** By partition, the next offset to read. */
+  /** The next offset to read in each partition. */
   readonly offsets: readonly number[];
 }
 

@@ -111,14 +111,14 @@ export interface RunningPorts {
 /** How long `close` waits for pipelines that are still starting. */
 const BEGIN_GRACE_MS = 5000;
 
-/** Options of the start that configuration files applied later also need. */
+/** Startup options that also apply to configuration files loaded later. */
 interface StartContext {
-  /** False: run only the ensemble. Default true. */
+  /** Set it to false to run only the ensemble. Default true. */
   readonly pipelines?: boolean;
   readonly flags?: Readonly<Record<string, unknown>>;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly cwd: string;
-  /** Called once everything is made and listens, right before the first event. */
+  /** Called once all pipelines are created and all ports are open, right before the first event. */
   readonly onRunning?: (config: Config, ports: RunningPorts) => void | Promise<void>;
   /** Waits until the ensemble can be used. Default: no wait. */
   readonly whenReached?: (signal: AbortSignal) => Promise<void>;

@@ -19,11 +19,11 @@ export interface UnfinishedEvent {
   readonly partition: number;
   /** Null for a timer. */
   readonly offset: number | null;
-  /** The attempt that runs or comes next, from 1. */
+  /** The number of the current or next attempt, starting at 1. */
   readonly attempt: number;
-  /** When it started if it runs, otherwise when it will. Milliseconds since 1970. */
+  /** When it started, or else when it will start, in milliseconds since 1970. */
   readonly atMs: number;
-  /** The message of its last failure; null if there was none in this process. */
+  /** The message of its last failure, or null if it has not failed in this process. */
   readonly failure: string | null;
 }
 

@@ -22,7 +22,7 @@ import { OwnerError, OwnerGoneError, ownerError } from '../shared/owner-errors.t
 import { encodeEvents, endOfBatches, type ReadBatches } from './batches.ts';
 import type { Marker, OwnerLink, ProduceAnswer } from './owners/owner-link.ts';
 
-/** Offsets first … next - 1. */
+/** Offsets from `first` (inclusive) to `next` (exclusive). */
 export interface LogRange {
   readonly first: number;
   readonly next: number;

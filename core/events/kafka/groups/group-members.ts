@@ -48,7 +48,7 @@ export interface MemberGroup {
   readonly protocolType: string;
   /** The number of members, including pending ones that were promised an id. */
   readonly size: number;
-  /** What large ids, subscriptions and assignments of its clients take: see member-bytes.ts. */
+  /** The memory used by its clients' large ids, subscriptions and assignments: see member-bytes.ts. */
   readonly excessBytes: number;
   readonly generation: number;
   /** When to call `expire`. Infinity means not until something else happens. */

@@ -82,7 +82,7 @@ export class GroupCoordinator {
     return new Map(Array.from(this.#groups, ([name, { group }]) => [name, group.members]));
   }
 
-  /** Of all groups together. */
+  /** The totals of all groups. */
   get held(): GroupsHeld {
     return this.#held;
   }
