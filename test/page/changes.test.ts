@@ -72,7 +72,7 @@ changes('a znode that somebody changes meanwhile is not overwritten unseen', asy
   await page.getByRole('textbox', { name: 'Data of /config' }).fill('mine');
   await client.setData('/config', 'theirs');
   await page.getByRole('button', { name: 'Save' }).click();
-  await page.getByRole('region', { name: 'What is there now' }).getByText('theirs').waitFor();
+  await page.getByRole('region', { name: 'Current data' }).getByText('theirs').waitFor();
   assert.is(String((await client.getData('/config')).data), 'theirs');
   await page.getByRole('button', { name: 'Save' }).click();
   await eventually(async () => String((await client.getData('/config')).data) === 'mine');

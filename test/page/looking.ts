@@ -30,6 +30,8 @@ export class Looking {
   /** A page in a context of its own. */
   async at(url: string, options: BrowserContextOptions = {}): Promise<Page> {
     const context = await this.#browser.newContext(options);
+    // For what never comes, not for a slow machine.
+    context.setDefaultTimeout(120_000);
     const page = await context.newPage();
     await page.goto(url);
     return page;

@@ -228,8 +228,9 @@ pipelines('the group of a Kafka client shows its members and their partitions', 
 pipelines('the charts have what happened before the page was opened', async () => {
   const history = async () =>
     (await (await fetch(`${served.address}api/pipelines.history`)).json()) as { handled: number[] };
-  await eventually(async () => (await history()).handled.length >= 2, { everyMs: 200 });
-  assert.ok((await history()).handled.some((rate) => rate > 0));
+  await served.runtime.publish('bookings', { type: 'booking' });
+  const isRecorded = ({ handled }: { handled: number[] }) => handled.length >= 2 && handled.some((rate) => rate > 0);
+  await eventually(async () => isRecorded(await history()), { everyMs: 200 });
   await look('pipelines', (page) =>
     page.getByRole('img', { name: /^Events per second: ([2-9]|\d\d+) samples/ }).waitFor(),
   );

@@ -116,7 +116,7 @@ views('a record shows whether it is text, bytes or a tombstone, and its headers'
 views('a value of five megabytes shows its beginning, and comes whole as a download', async () => {
   await served.runtime.client({ frameBytesMax: 16 << 20 }).create('/large', Buffer.alloc(5 << 20, 'ä'));
   const page = await open('tree?path=/large');
-  await page.getByText('This is the beginning.').waitFor();
+  await page.getByText('Only the beginning is shown.').waitFor();
   const downloading = page.waitForEvent('download');
   await page.getByRole('link', { name: 'Download 5 MiB' }).click();
   const chunks: Buffer[] = [];

@@ -123,7 +123,7 @@ function optionsOf(
   return {
     width: element.clientWidth,
     height: HEIGHT,
-    padding: [8, 28, 0, 0],
+    padding: [8, 34, 0, 0],
     legend: { show: false },
     cursor: { y: false, drag: { x: false, y: false } },
     hooks: { setCursor: [({ cursor }) => onPoint(cursor.idx ?? null)] },
@@ -143,7 +143,7 @@ function optionsOf(
         ...axis,
         grid: { show: false },
         size: 26,
-        space: 80,
+        space: (_, __, first, last) => (last - first > 600 ? 58 : 80),
         incrs: TIME_STEPS,
         values: (_, all, __, ___, step) => all.map((one) => timeText(one, step)),
       },

@@ -33,7 +33,7 @@ interface Layout {
 }
 
 /** Smaller text is hard to read, so the graph scrolls instead. */
-const SCALE_MIN = 0.75;
+const SCALE_MIN = 0.7;
 
 /** Unconnected pipelines get a drawing each, so that they wrap like words. */
 export function connectedParts<Node extends GraphNode, Edge extends GraphEdge>(
@@ -58,7 +58,7 @@ function graphOf({ nodes, edges }: Shape): Graph {
 export function layOut(shape: Shape, room: number): Layout & { readonly scale: number } {
   const across = place(shape, 'x');
   const down = across.width * SCALE_MIN <= room ? null : place(shape, 'y');
-  const chosen = down !== null && down.width * SCALE_MIN <= Math.max(room, across.width / 2) ? down : across;
+  const chosen = down !== null && down.width < across.width ? down : across;
   return { ...chosen, scale: Math.max(SCALE_MIN, Math.min(1, room / chosen.width)) };
 }
 

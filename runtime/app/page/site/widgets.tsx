@@ -188,6 +188,7 @@ const TIME_UNITS = [
 
 export function durationText(ms: number | null): string {
   if (ms === null) return '–';
+  if (ms < 0.1) return '< 0.1 ms';
   const [unit, size] = TIME_UNITS.find(([, one, from]) => ms >= one * from) ?? ['ms', 1];
   const value = ms / size;
   return `${value.toLocaleString(undefined, { maximumSignificantDigits: value < 100 ? 2 : 3 })} ${unit}`;

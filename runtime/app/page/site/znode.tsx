@@ -53,8 +53,8 @@ function Data({ znode, isPast, onChanged }: { znode: Znode; isPast: boolean; onC
       ) : (
         <Text label="Data" text={isText ? pretty(data) : data} />
       )}
-      {encoding === 'base64' && <p class="quiet">These bytes are not text; they are shown in base 64.</p>}
-      {isCut && <p class="quiet">This is the beginning.</p>}
+      {encoding === 'base64' && <p class="quiet">Binary data, shown in base64.</p>}
+      {isCut && <p class="quiet">Only the beginning is shown.</p>}
       <p>
         {!isPast && isText && !isCut && (
           <button type="button" onClick={() => setDraft(data ?? '')}>
@@ -97,7 +97,7 @@ function Editor({ path, stat, draft, setDraft, onChanged }: EditorProps): JSX.El
       {theirs !== null && (
         <>
           <Problem text="Another client has changed this znode in the meantime. Its new data is below; save again to replace it." />
-          <Text label="What is there now" text={theirs} />
+          <Text label="Current data" text={theirs} />
         </>
       )}
       <Action kind="main" act={save}>
@@ -185,7 +185,7 @@ function Numbers({ stat }: { readonly stat: Stat }): JSX.Element {
         ))}
         {isEphemeral(stat.ephemeralOwner) && (
           <div>
-            <dt>ephemeral of</dt>
+            <dt>ephemeral owner</dt>
             <dd>
               <a href={linkTo('sessions', { find: stat.ephemeralOwner })}>{stat.ephemeralOwner}</a>
             </dd>
@@ -218,7 +218,7 @@ function AclEditor({
       {draft === null ? (
         <>
           <Table
-            caption="Who may do what"
+            caption="Permissions"
             heads={['Scheme', 'Id', 'Permissions']}
             rows={acl.map(({ scheme, id, perms }) => [scheme, id, perms])}
           />
