@@ -9,7 +9,7 @@ import { Admin, Producer } from '@platformatic/kafka';
 import { AdminClient } from '../../runtime/ensemble/admin/admin-client.ts';
 import type { MoveProgress, MoveReport } from '../../runtime/events/move/move-topic.ts';
 import type { GroupSummary } from '../../runtime/events/topics/admin/summaries.ts';
-import type { Place } from '../../runtime/events/topics/groups/place.ts';
+import type { StartPosition } from '../../runtime/events/topics/groups/place.ts';
 import { sharedApacheKafka } from '../support/apache-kafka.ts';
 import { askAdmin } from '../support/ask-admin.ts';
 import { numbered } from '../support/event-runtime.ts';
@@ -118,7 +118,7 @@ function byPartition(events: readonly Consumed[]): readonly (readonly number[])[
   });
 }
 
-async function seek(group: string, to: Place, partition?: number): Promise<GroupSummary> {
+async function seek(group: string, to: StartPosition, partition?: number): Promise<GroupSummary> {
   return (await askAdmin(port(), 'events.seek', { topic: 'orders', group, to, partition })) as GroupSummary;
 }
 

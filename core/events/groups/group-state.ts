@@ -7,7 +7,7 @@
 
 import { EventZnodeError, type JsonFields, jsonBytes, parseJsonZnode, wholeNumber } from '../topics/json-znode.ts';
 import type { Assignment } from './assignment.ts';
-import type { OffsetPlace, OffsetRange } from './offset-tracker.ts';
+import type { GroupPosition, OffsetRange } from './offset-tracker.ts';
 
 interface GroupState {
   /** Grows by one with each change of the assignment. */
@@ -27,7 +27,7 @@ export interface ClientNote {
   readonly negativeOffset?: number;
 }
 
-export interface CommittedOffset extends OffsetPlace {
+export interface CommittedOffset extends GroupPosition {
   /** The generation in which the current member got the partition. */
   readonly generation: number;
   /** The member that committed it; empty before the first commit. */

@@ -13,7 +13,7 @@ import { Fifo } from '../../kit/fifo.ts';
 /** Offsets from `first` (inclusive) to `next` (exclusive). */
 export type OffsetRange = readonly [first: number, next: number];
 
-export interface OffsetPlace {
+export interface GroupPosition {
   /** The first offset that is not settled. */
   readonly offset: number;
   /** Settled ranges beyond it, ascending. */
@@ -43,7 +43,7 @@ export class OffsetTracker {
   #ahead: readonly OffsetRange[];
   #position: number;
 
-  constructor({ offset, ahead }: OffsetPlace) {
+  constructor({ offset, ahead }: GroupPosition) {
     this.#position = offset;
     this.#ahead = ahead;
   }
@@ -87,7 +87,7 @@ export class OffsetTracker {
   }
 
   /** What could be committed if these offsets were settled too. Changes nothing. */
-  placeWith(offsets: readonly number[] = []): OffsetPlace {
+  placeWith(offsets: readonly number[] = []): GroupPosition {
     const coming = new Map<Run, number>();
     for (const offset of offsets) {
       const run = this.#find(offset);
@@ -163,7 +163,7 @@ function bitOf({ first }: Run, offset: number): number {
 }
 
 /** The union of what is settled at two positions. */
-export function combinePlaces(one: OffsetPlace, other: OffsetPlace): OffsetPlace {
+export function combinePlaces(one: GroupPosition, other: GroupPosition): GroupPosition {
   let offset = Math.max(one.offset, other.offset);
   const ahead: [number, number][] = [];
   for (const [first, next] of [...one.ahead, ...other.ahead].sort(([a], [b]) => a - b)) {

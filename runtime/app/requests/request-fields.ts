@@ -5,7 +5,7 @@
 import type { EventInit } from '../../../core/events/envelope/envelope.ts';
 import type { RedriveFilter } from '../../../core/events/results/redrive.ts';
 import { type Field, list, number, object, optional, text } from '../../../core/kit/fields.ts';
-import type { Place } from '../../events/topics/groups/place.ts';
+import type { StartPosition } from '../../events/topics/groups/place.ts';
 
 export const COUNT_MAX = Number.MAX_SAFE_INTEGER;
 
@@ -14,7 +14,7 @@ export function count(otherwise?: number): Field<number> {
 }
 
 /** `start`, `end`, `{ offset }` or `{ timeMs }`. */
-export const place: Field<Place> = {
+export const place: Field<StartPosition> = {
   expected: 'start, end, { offset } or { timeMs }',
   schema: () => ({
     anyOf: [

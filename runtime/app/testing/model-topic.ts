@@ -9,7 +9,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Delivery } from '../../../core/events/contracts.ts';
 import { type CloudEvent, keyOf } from '../../../core/events/envelope/envelope.ts';
 import { Partitioner, partitionOfKey, partitionWantedBy } from '../../../core/events/envelope/partitioner.ts';
-import { combinePlaces, type OffsetPlace, type OffsetRange } from '../../../core/events/groups/offset-tracker.ts';
+import { combinePlaces, type GroupPosition, type OffsetRange } from '../../../core/events/groups/offset-tracker.ts';
 import { FencedError } from '../../../core/events/results/failure.ts';
 import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';
 import { type DedupeWindow, identityOf } from '../../../core/events/topics/dedupe-window.ts';
@@ -306,7 +306,7 @@ export class ModelSubscription implements Subscription {
   /** The next offset to deliver, by partition. */
   readonly #next: number[];
   /** By partition, the holes that it has passed. They are committed with the next settled event. */
-  readonly #passed = new Map<number, OffsetPlace>();
+  readonly #passed = new Map<number, GroupPosition>();
   #waiting: (() => void) | null = null;
   #closed = false;
   /** Whether another consumer has taken over the group. */
@@ -449,12 +449,12 @@ export class ModelSubscription implements Subscription {
     return [[from, start]];
   }
 
-  #reached(partition: number): OffsetPlace {
+  #reached(partition: number): GroupPosition {
     const passed = this.#passed.get(partition);
     return passed === undefined ? this.#place(partition) : combinePlaces(this.#place(partition), passed);
   }
 
-  #place(partition: number): OffsetPlace {
+  #place(partition: number): GroupPosition {
     const { offset, beyond } = (this.#topic.znodes.json(this.#path(partition)) as Offsets | null) ?? NO_OFFSETS;
     return { offset, ahead: beyond.map((one) => (typeof one === 'number' ? [one, one + 1] : one)) };
   }
@@ -479,7 +479,7 @@ export class ModelSubscription implements Subscription {
   }
 }
 
-function isAhead({ ahead }: OffsetPlace, offset: number): boolean {
+function isAhead({ ahead }: GroupPosition, offset: number): boolean {
   return ahead.some(([first, next]) => offset >= first && offset < next);
 }
 

@@ -48,7 +48,7 @@ import { ConsumerGroup, type MembershipOptions } from './groups/consumer-group.t
 import { GroupCoordinator } from './groups/group-coordinator.ts';
 import { OffsetsOfGroups } from './groups/group-offsets.ts';
 import type { Member } from './groups/member.ts';
-import type { Place } from './groups/place.ts';
+import type { StartPosition } from './groups/place.ts';
 import type { OwnerHosts } from './owners/owner-hosts.ts';
 import { type MoveReport, OwnerPlacement } from './owners/owner-placement.ts';
 import { Partition } from './partition.ts';
@@ -329,7 +329,7 @@ export class EventLog implements EventLogAccess {
   /**
    * Moves a group to another position, in one partition or in all of them. Its members continue from there immediately.
    */
-  async seek(topic: string, group: string, to: Place, partition?: number): Promise<void> {
+  async seek(topic: string, group: string, to: StartPosition, partition?: number): Promise<void> {
     await this.#groupOf(checkName('group', group), await this.openTopic(topic)).seek(to, partition);
   }
 

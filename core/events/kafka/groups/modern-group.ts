@@ -145,7 +145,7 @@ export class ModernGroup implements MemberGroup {
       const { instanceId, caller, sessionTimeoutMs, rebalanceTimeoutMs } = member;
       const subscription = isConsumers ? subscriptionIn(member) : null;
       if (subscription === null) {
-        throw new KafkaError(KafkaErrorCode.inconsistentGroupProtocol, 'the group has members that are no consumers');
+        throw new KafkaError(KafkaErrorCode.inconsistentGroupProtocol, 'the group has members that are not consumers');
       }
       const place = modern.#put({ id: member.id, kind: 'classic', instanceId, caller });
       Object.assign(place, { epoch: group.generation, sessionTimeoutMs, rebalanceTimeoutMs, ...subscription.terms });

@@ -7,7 +7,7 @@ import { InvalidArgumentError } from 'commander';
 import { checkFilter, type RedriveFilter } from '../../../../core/events/results/redrive.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { parseTime } from '../../../../core/kit/written-time.ts';
-import type { Place } from '../../../events/topics/groups/place.ts';
+import type { StartPosition } from '../../../events/topics/groups/place.ts';
 
 const AGE = /^(\d{1,9})(ms|s|m|h|d)$/;
 const UNIT_MS = { ms: 1, s: 1000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
@@ -21,7 +21,7 @@ export const PLACE_HELP =
  * events. Shorter numbers can be either, and are checked against the end of the topic (requests/event-requests.ts).
  * @throws InvalidArgumentError
  */
-export function parsePlace(text: string, nowMs: number): Place {
+export function parsePlace(text: string, nowMs: number): StartPosition {
   if (text === 'start' || text === 'end') return text;
   const [, count, unit] = AGE.exec(text) ?? [];
   if (count !== undefined && isUnit(unit)) return { timeMs: Math.max(0, nowMs - Number(count) * UNIT_MS[unit]) };

@@ -3,7 +3,7 @@
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { ShownBytes, ShownRecord } from '../../../../core/events/envelope/shown-record.ts';
 import type { TailedEvent } from '../../../events/topics/consume/topic-tail.ts';
-import type { Place } from '../../../events/topics/groups/place.ts';
+import type { StartPosition } from '../../../events/topics/groups/place.ts';
 import type { LiveEvent } from '../../requests/live-events.ts';
 import { type AskFlags, asking, askStream } from '../asking.ts';
 import { ExitCode } from '../exit-code.ts';
@@ -13,7 +13,7 @@ import { printable, printLine } from '../printing.ts';
 const LAST_SHOWN = 10;
 
 interface TailFlags extends AskFlags {
-  readonly from?: Place;
+  readonly from?: StartPosition;
   readonly partition?: number;
   /** With `from`, the most events to print; without, how many of the last events. */
   readonly n?: number;

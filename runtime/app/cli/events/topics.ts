@@ -1,7 +1,7 @@
 /** `threadkeeper events topics`, `groups`, `offsets`, `seek` and `lag`: topics, their consumer groups, and the groups' positions. */
 
 import type { GroupSummary } from '../../../events/topics/admin/summaries.ts';
-import type { Place } from '../../../events/topics/groups/place.ts';
+import type { StartPosition } from '../../../events/topics/groups/place.ts';
 import type { TopicReport } from '../../requests/event-requests.ts';
 import { type AskFlags, ask, asking, printAnswer } from '../asking.ts';
 import { ExitCode } from '../exit-code.ts';
@@ -10,7 +10,7 @@ import { formatTable } from '../printing.ts';
 const TOPIC_HEADS = ['topic', 'kept', 'partitions', 'events', 'owners', 'published here'];
 
 interface SeekFlags extends AskFlags {
-  readonly to: Place;
+  readonly to: StartPosition;
   readonly partition?: number;
 }
 

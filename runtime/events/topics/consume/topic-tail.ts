@@ -11,7 +11,7 @@
 import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { type ShownRecord, shownRecord } from '../../../../core/events/envelope/shown-record.ts';
 import type { LoggedEvent } from '../batches.ts';
-import { offsetAtPlace, type Place } from '../groups/place.ts';
+import { offsetAtPlace, type StartPosition } from '../groups/place.ts';
 import type { Partition } from '../partition.ts';
 import type { TopicLog } from '../topic-log.ts';
 import { TailCursor } from './tail-cursor.ts';
@@ -24,7 +24,7 @@ export const TAIL_LAST_MAX = 10_000;
 
 export interface TailOptions {
   /** A place, or a number of the last events of the topic. */
-  readonly from: Place | { readonly last: number };
+  readonly from: StartPosition | { readonly last: number };
   /** Default: all. */
   readonly partition?: number | undefined;
   /** Whether it waits for new events. Default false. */
@@ -142,7 +142,7 @@ function untilMore(cursors: readonly TailCursor[], hasGrown: () => boolean, sign
   });
 }
 
-interface StartsQuestion {
+interface StartOffsetsRequest {
   readonly from: TailOptions['from'];
   readonly bytes: number;
   readonly signal: AbortSignal;
@@ -150,7 +150,7 @@ interface StartsQuestion {
 
 async function startsOf(
   partitions: readonly Partition[],
-  { from, bytes, signal }: StartsQuestion,
+  { from, bytes, signal }: StartOffsetsRequest,
 ): Promise<readonly number[]> {
   if (typeof from === 'string' || !('last' in from)) {
     return await Promise.all(partitions.map((partition) => offsetAtPlace(partition, from)));
@@ -158,19 +158,19 @@ async function startsOf(
   const { last } = from;
   await Promise.all(partitions.map((partition) => partition.visibleEnd()));
   if (last > TAIL_LAST_MAX)
-    throw new RangeError(`the last ${last} events are more than ${TAIL_LAST_MAX}: give a place`);
+    throw new RangeError(`the last ${last} events are more than ${TAIL_LAST_MAX}: give a start position`);
   const cursors = partitions.map((partition) => {
     const { highWater } = partition;
     return new TailCursor(partition, { start: Math.max(0, highWater - last), end: highWater, bytes });
   });
-  const newest = new NewestPlaces(last);
+  const newest = new NewestPositions(last);
   for (let index = 0; index < cursors.length && !signal.aborted; index++) await gather(newest, index, cursors[index]);
   const starts = newest.firstOffsets();
   return partitions.map(({ highWater }, index) => starts.get(index) ?? highWater);
 }
 
 /** Adds the positions of all events of a cursor. Unreadable ones are reported when they are read again. */
-async function gather(newest: NewestPlaces, index: number, cursor: TailCursor | undefined): Promise<void> {
+async function gather(newest: NewestPositions, index: number, cursor: TailCursor | undefined): Promise<void> {
   for (await cursor?.fill(); cursor !== undefined && cursor.headMs !== null; await cursor.fill()) {
     if (cursor.takeProblem() !== null) continue;
     const { offset, timeMs } = cursor.take();
@@ -178,22 +178,22 @@ async function gather(newest: NewestPlaces, index: number, cursor: TailCursor | 
   }
 }
 
-interface EventPlace {
+interface EventPosition {
   readonly index: number;
   readonly offset: number;
   readonly timeMs: number;
 }
 
 /** Keeps the newest positions that were added. Older ones are dropped periodically, in bulk. */
-class NewestPlaces {
+class NewestPositions {
   readonly #count: number;
-  #places: EventPlace[] = [];
+  #places: EventPosition[] = [];
 
   constructor(count: number) {
     this.#count = count;
   }
 
-  add(place: EventPlace): void {
+  add(place: EventPosition): void {
     this.#places.push(place);
     if (this.#places.length >= 4 * this.#count + 64) this.#trim();
   }

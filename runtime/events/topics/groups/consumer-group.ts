@@ -18,7 +18,11 @@ import {
   membersOf,
   parseGroup,
 } from '../../../../core/events/groups/group-state.ts';
-import { combinePlaces, type OffsetPlace, type OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
+import {
+  combinePlaces,
+  type GroupPosition,
+  type OffsetTracker,
+} from '../../../../core/events/groups/offset-tracker.ts';
 import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
 import { GROUPS_PATH, groupPath } from '../../../../core/events/topics/names.ts';
 import { parentOf } from '../../../../core/kit/path.ts';
@@ -32,7 +36,7 @@ import type { GroupCoordinator } from './group-coordinator.ts';
 import type { GroupOffsets } from './group-offsets.ts';
 import { Member } from './member.ts';
 import { OffsetCommits } from './offset-commits.ts';
-import { offsetAtPlace, type Place } from './place.ts';
+import { offsetAtPlace, type StartPosition } from './place.ts';
 
 const ASSIGN_AGAIN_MS = 1000;
 
@@ -57,7 +61,7 @@ export interface GroupOptions {
 
 export interface MembershipOptions {
   /** Where the group starts if it has never committed an offset. */
-  readonly from: Place;
+  readonly from: StartPosition;
   readonly prefetchBytes: number;
 }
 
@@ -81,7 +85,7 @@ export class ConsumerGroup {
   readonly #released = new Map<number, { readonly member: string; readonly tracker: OffsetTracker }>();
   readonly #unfollow: () => void;
   /** Where partitions without an offset begin. */
-  #from: readonly Promise<Place>[] = [];
+  #from: readonly Promise<StartPosition>[] = [];
   #assigning: Promise<void> | null = null;
   #isStale = false;
   /** Whether the last change of the assignment failed, which is logged once. */
@@ -256,7 +260,7 @@ export class ConsumerGroup {
   }
 
   /** Moves to another position, in all partitions or in one. Unsettled deliveries are discarded. */
-  async seek(place: Place, partition?: number): Promise<void> {
+  async seek(place: StartPosition, partition?: number): Promise<void> {
     const { coordinator } = this.#options;
     // They would continue where they are, and commit that.
     if (coordinator.hasClients(this.name)) throw new Error(`group ${this.name} has Kafka clients: stop them first`);
@@ -279,7 +283,7 @@ export class ConsumerGroup {
   }
 
   /** Its member gets the partition again, at the new offset, with the next assignment. */
-  async #moveTo(partition: Partition, place: Place) {
+  async #moveTo(partition: Partition, place: StartPosition) {
     const { index } = partition;
     for (const member of this.#members.values()) member.revoke(index);
     this.#released.delete(index);
@@ -417,7 +421,7 @@ export class ConsumerGroup {
     const partition = this.#options.partitions[index];
     if (partition === undefined) throw new RangeError(`there is no partition ${index}`);
     const known = this.#offsets.known(index);
-    const place: OffsetPlace & Pick<CommittedOffset, 'client'> = known?.committed ?? {
+    const place: GroupPosition & Pick<CommittedOffset, 'client'> = known?.committed ?? {
       offset: await offsetAtPlace(partition, (await this.#from[index]) ?? 'start'),
       ahead: [],
     };
@@ -430,13 +434,13 @@ export class ConsumerGroup {
   }
 
   /** Without fsync, a machine that went down may have lost events that were already read. New events get their offsets. */
-  async #withinLog(partition: Partition, place: OffsetPlace): Promise<OffsetPlace> {
+  async #withinLog(partition: Partition, place: GroupPosition): Promise<GroupPosition> {
     if (partition.servedBy === null || place.offset <= partition.highWater) return place;
     const end = await partition.latestEnd();
     if (end === null || place.offset <= end) return place;
     const { seams, topic } = this.#options;
     const lost = `offsets ${end} to ${place.offset - 1} of ${topic}/${partition.index} were read, and are lost`;
-    seams.log.warn(`group ${this.name}: ${lost}; it goes on at offset ${end}`);
+    seams.log.warn(`group ${this.name}: ${lost}; it resumes at offset ${end}`);
     return { offset: end, ahead: [] };
   }
 
@@ -451,6 +455,6 @@ export class ConsumerGroup {
 }
 
 /** Never rejects: a closed partition has no end. */
-async function beginningOf(partition: Partition, from: Place): Promise<Place> {
+async function beginningOf(partition: Partition, from: StartPosition): Promise<StartPosition> {
   return from === 'end' ? { offset: (await partition.visibleEnd()) ?? 0 } : from;
 }

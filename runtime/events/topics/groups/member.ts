@@ -5,7 +5,7 @@
 
 import { clearImmediate, setImmediate } from 'node:timers';
 import type { Delivery } from '../../../../core/events/contracts.ts';
-import type { OffsetPlace } from '../../../../core/events/groups/offset-tracker.ts';
+import type { GroupPosition } from '../../../../core/events/groups/offset-tracker.ts';
 import type { Subscription } from '../../../../core/hooks/steps.ts';
 import type { Partition } from '../partition.ts';
 import { GroupMember } from './group-member.ts';
@@ -57,7 +57,7 @@ export class Member extends GroupMember<PartitionCursor> implements Subscription
   }
 
   /** Assigns a partition to the member, starting at this position. */
-  grant(partition: Partition, place: OffsetPlace): PartitionCursor {
+  grant(partition: Partition, place: GroupPosition): PartitionCursor {
     const events: CursorEvents = {
       room: () => this.#options.prefetchBytes - this.#bytes,
       share: () => this.#share(),

@@ -10,7 +10,7 @@
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { CommittedOffset } from '../../../../core/events/groups/group-state.ts';
-import type { OffsetPlace, OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
+import type { GroupPosition, OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import type { TransactionPart } from '../../../../core/hooks/steps.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';
@@ -209,7 +209,7 @@ export class OffsetCommits {
     throw fenced(this.#options.group, partition);
   }
 
-  #committedBy(member: OffsetHolder, { offset, ahead }: OffsetPlace): CommittedOffset {
+  #committedBy(member: OffsetHolder, { offset, ahead }: GroupPosition): CommittedOffset {
     return { offset, ahead, member: member.name, generation: this.#options.generation() };
   }
 }

@@ -7,7 +7,7 @@
  */
 
 import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
-import { type OffsetPlace, OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
+import { type GroupPosition, OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
 import { readBatchHeader } from '../../../../core/events/records/batch-header.ts';
 import { firstOffsetIn, type ReadBatches, readBatches } from '../batches.ts';
 import type { CommittedBatch, Partition } from '../partition.ts';
@@ -68,7 +68,7 @@ export class PartitionCursor {
   #bytes = 0;
   #unpackedBytes = 0;
 
-  constructor(partition: Partition, place: OffsetPlace, events: CursorEvents) {
+  constructor(partition: Partition, place: GroupPosition, events: CursorEvents) {
     this.partition = partition;
     this.tracker = new OffsetTracker(place);
     this.#events = events;
