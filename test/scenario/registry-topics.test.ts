@@ -7,6 +7,7 @@ import { type CloudEvent, EventFormatError } from '../../core/events/envelope/en
 import { recordToWrite } from '../../core/events/envelope/passed-record.ts';
 import { ConfigError } from '../../core/kit/errors.ts';
 import type { Configuration } from '../../runtime/app/config/configuration.ts';
+import { EVENT_REQUESTS } from '../../runtime/app/requests/event-requests.ts';
 import { startTestEnsemble } from '../../runtime/app/testing.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
@@ -86,7 +87,7 @@ async function open({ ensemble = {}, pipelines = [], schemas = {} }: Configurati
   };
   const command = (...args: string[]) => typeCommand([...args, '--client-port', String(runtime.clientPorts[0])]);
   const causes = () => runtime.pipelines.deadLetters('orders').map(({ cause }) => cause.message);
-  return { runtime, url, handled, produce, stored, command, causes };
+  return { runtime, url, broker, handled, produce, stored, command, causes };
 }
 
 t('what you publish is encoded; handlers, consumers and observables get the value', async () => {
@@ -128,6 +129,35 @@ t('an operator sees the value of a record, and what passes it keeps its bytes an
   await eventually(async () => (await stored('teas')).length > 0 && (await stored('copies')).length === 2);
   const originals = await stored('orders');
   assert.equal([await stored('teas'), await stored('copies')], [originals.slice(1), originals]);
+});
+
+t('over kafka, the live view decodes keys and values too', async () => {
+  const { runtime, url, broker, produce } = await open({});
+  await register(url, 'orders-value', ORDER);
+  const pipelines = [{ name: 'orders', topic: 'orders', propagator: { use: 'kafka', options: { brokers: broker } } }];
+  const config = { ensemble: { connect: runtime.connectString }, pipelines, schemas: { orders: { from: url } } };
+  const host = await start({ config, log: () => {} });
+  try {
+    const leaving = new AbortController();
+    const answer = EVENT_REQUESTS['events.tail']?.answer(
+      { topic: 'orders', from: 'end', follow: true },
+      { host, signal: leaving.signal },
+    );
+    assert.ok(answer?.type === 'stream');
+    const first = answer.pieces[Symbol.asyncIterator]()
+      .next()
+      .finally(() => leaving.abort());
+    while (!leaving.signal.aborted) await produce(FRAME);
+    const { event, record } = Object((await first).value);
+    assert.equal([record.key, event.data], ['{"item":"k","id":1}', TEA]);
+  } finally {
+    await host.close();
+  }
+});
+
+t('registryPort with connect is refused, with the way out', async () => {
+  const config = { ensemble: { connect: '127.0.0.1:9', registryPort: 0 } };
+  await assert.rejects(start({ config }), /registryPort.*external registry/);
 });
 
 t('events tail decodes keys and values, also on a topic without a configured schema', async () => {

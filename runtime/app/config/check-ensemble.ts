@@ -57,7 +57,13 @@ function* connectConflicts(ensemble: EnsembleConfig, originOf: (key: string) => 
   }
   for (const key of Object.keys(ensemble) as Key[]) {
     if (WITHOUT_REPLICAS.has(key) || originOf(`ensemble.${key}`) === 'default') continue;
-    if (!CLIENT_TLS.has(key)) {
+    if (key === 'registryPort') {
+      yield {
+        key,
+        expected: 'no registry port with connect: name an external registry in schemas.<topic>.from',
+        found: 'both',
+      };
+    } else if (!CLIENT_TLS.has(key)) {
       yield { key, expected: 'no such setting with connect, because this process has no replicas', found: 'both' };
     } else if (!ensemble.connectTls) yield { key, expected: 'connectTls as well', found: 'connections without TLS' };
   }

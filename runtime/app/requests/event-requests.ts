@@ -2,6 +2,8 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { type EventQuery, matchesQuery, QUERY_FIELDS } from '../../../core/events/envelope/event-query.ts';
+import { recordToWrite } from '../../../core/events/envelope/passed-record.ts';
+import { shownRecord } from '../../../core/events/envelope/shown-record.ts';
 import { fieldsOf } from '../../../core/events/registry/registry-input.ts';
 import { derived, type Field, flag, list, number, oneOf, optional, text } from '../../../core/kit/fields.ts';
 import { parseTime } from '../../../core/kit/written-time.ts';
@@ -149,7 +151,12 @@ export const EVENT_REQUESTS: AdminRequestGroup<Runtime> = {
 
 async function* tailOf(host: Runtime, { topic, ...options }: TailOptions & { readonly topic: string }) {
   const opened = await loggedTopic(host, topic);
-  if (opened === null) return yield* watchLive(host, { topic, ...options });
+  if (opened === null) {
+    const pieces = watchLive(host, { topic, ...options });
+    return yield* host.pipelines.externalTopic(topic) === undefined
+      ? pieces
+      : withRecords(pieces, await decoderOf(host, topic));
+  }
   if (typeof options.from === 'object' && 'offset' in options.from) checkTypedOffset(opened, options.from.offset);
   const decode = await decoderOf(host, topic);
   for await (const piece of tailTopic(opened, options)) {
@@ -157,12 +164,22 @@ async function* tailOf(host: Runtime, { topic, ...options }: TailOptions & { rea
   }
 }
 
+/** A topic at an external broker has records too, although its live events have no offsets. */
+async function* withRecords(pieces: ReturnType<typeof watchLive>, decode: Decoder) {
+  for await (const piece of pieces) {
+    if (piece.type !== 'event') yield piece;
+    else yield await decode({ ...piece, record: shownRecord(recordToWrite(piece.event), piece.event) });
+  }
+}
+
 async function* matching(pieces: ReturnType<typeof tailOf>, wanted: EventQuery) {
   for await (const piece of pieces) if (piece.type !== 'event' || matchesQuery(wanted, piece)) yield piece;
 }
 
+type Decoder = <Piece extends Pick<TailedEvent, 'event' | 'record'>>(piece: Piece) => Promise<Piece>;
+
 /** Decodes keys and values by the topic's registry, or else by the ensemble's. */
-async function decoderOf({ pipelines }: Runtime, topic: string): Promise<(piece: TailedEvent) => Promise<TailedEvent>> {
+async function decoderOf({ pipelines }: Runtime, topic: string): Promise<Decoder> {
   const [{ decodedIfPossible }, { SchemaCache }] = await Promise.all([
     import('../../events/pipeline/schemas/topic-schema.ts'),
     import('../../events/registry/schema-cache.ts'),
