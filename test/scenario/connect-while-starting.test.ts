@@ -1,18 +1,13 @@
-/** The short form of `soak/remote-kills`, and a restart whose pipelines take long to start. */
+/** The page's port opens before the pipelines run. */
 
 import { start } from 'threadkeeper';
 import { connectRuntime, RuntimeConnectionError } from 'threadkeeper/client';
 import { defineHandler } from 'threadkeeper/plugin';
-import { remoteRun } from '../kills/remote-run.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePortRun } from '../support/free-ports.ts';
 import { assert, suite } from '../support/suite.ts';
 
-const t = suite('faults/remote kill', { timeoutMs: 300_000 });
-
-t('after kill -9 of either side, subscribers and consumers miss nothing, and replies are committed', async () => {
-  assert.equal(await remoteRun({ propagator: { use: 'log', options: { partitions: 3 } }, kills: 1 }), []);
-});
+const t = suite('scenario/connect while starting', { timeoutMs: 150_000 });
 
 t('while the pipelines start, the process counts as away, so no call bypasses them', async () => {
   const port = await findFreePortRun(1);
