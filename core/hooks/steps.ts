@@ -199,6 +199,8 @@ export interface Propagator {
    * such an event before they take any. Absent: nothing ever does.
    */
   faultOf?(event: CloudEvent): string | null;
+  /** Why `publish` or `prepare` waits at the moment, although it keeps trying; null: nothing does. `status` shows it. */
+  problem?(): string | null;
   /**
    * `publish` in two steps, for propagators that can: resolves once the events are durable and nobody sees them yet; the
    * ops of the part show them. Absent: events that a handler emits are published after its transaction.
@@ -355,7 +357,7 @@ export interface BrokerMembership {
   confirm(offsets: ReadonlyMap<number, number>): Promise<void>;
   /** Where the group begins in partitions of which it has consumed nothing. Waits while the broker is away. */
   begin(partitions: readonly number[]): Promise<ReadonlyMap<number, number>>;
-  /** Where partitions end for readers now. */
+  /** Where partitions end for readers now. It may leave out those that cannot be reached. */
   ends(partitions: readonly number[]): Promise<ReadonlyMap<number, number>>;
   /** Offsets were committed, each the first that is not consumed: the broker may be told, for its own tools. Must not throw. */
   onCommitted(offsets: ReadonlyMap<number, number>): void;

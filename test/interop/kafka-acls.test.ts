@@ -2,11 +2,14 @@
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Acl, Admin } from '@platformatic/kafka';
+import { type Acl, Admin, Producer } from '@platformatic/kafka';
+import { formatStatus } from '../../runtime/app/cli/status.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
 import { withBench } from '../../runtime/app/testing/propagator-checks.ts';
 import { type ApacheKafka, SHORT_SESSION, startApacheKafka } from '../support/apache-kafka.ts';
 import { eventually } from '../support/eventually.ts';
+import { useRecommendedKafkaClient } from '../support/kafka-client-version.ts';
+import { moveIn } from '../support/move-topic.ts';
 import { testPlugin } from '../support/pipelines.ts';
 import { resetScript, script } from '../support/plugins/scripted-handler.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -16,7 +19,7 @@ const acls = suite('interop/kafka with ACLs');
 
 const NEVER = new AbortController().signal;
 const RESOURCES = { topic: 2, group: 3, transactionalId: 5 } as const;
-const OPERATIONS = { read: 3, write: 4 } as const;
+const OPERATIONS = { read: 3, write: 4, create: 5, describeConfigs: 10 } as const;
 const [LITERAL, PREFIXED, ALLOW] = [3, 4, 3] as const;
 
 let broker: ApacheKafka;
@@ -67,7 +70,16 @@ async function begin(topic: string): Promise<Runtime> {
   return runtime;
 }
 
+/** An unsigned token, which the test's broker accepts. */
+function writeToken(directory: string, user: string): string {
+  const file = join(directory, 'token');
+  const parts = [{ alg: 'none' }, { sub: user, exp: Math.floor(Date.now() / 1000) + 3600 }];
+  writeFileSync(file, `${parts.map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.')}.\n`);
+  return file;
+}
+
 acls.before(async () => {
+  await useRecommendedKafkaClient();
   console.error = (line: string) => void lines.push(line);
   const config = {
     'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
@@ -104,9 +116,21 @@ acls('a handler emits with the least rights, and its events wait while it may no
   await withdraw(right('write', 'transactionalId', 'threadkeeper-*'));
   await one.publish('emitting', [event('b')]);
   await eventually(() => lines.some((line) => line.includes('TRANSACTIONAL_ID_AUTHORIZATION_FAILED')));
+  await eventually(() => /TRANSACTIONAL_ID_AUTH/.test(one.pipelines.status().pipelines[0]?.stall?.detail ?? ''));
   await grant(right('write', 'transactionalId', 'threadkeeper-*'));
   await eventually(() => script.calls.includes('b!'));
   assert.equal(script.calls, ['first', 'a', 'a!', 'b', 'b!']);
+});
+
+acls('status says why a publisher waits', async () => {
+  const one = await begin('unwritable');
+  await withdraw(right('write', 'topic', 'unwritable'));
+  const published = one.publish('unwritable', [event('a')]);
+  const cause = /^topic unwritable cannot be written: .*TOPIC_AUTHORIZATION_FAILED/m;
+  await eventually(async () => cause.test(formatStatus(await one.status())), { everyMs: 100 });
+  await grant(right('write', 'topic', 'unwritable'));
+  await published;
+  await eventually(() => script.calls.includes('a') && !status().includes('AUTHORIZATION_FAILED'));
 });
 
 acls('status says why a pipeline may not read, and it resumes when it may', async () => {
@@ -131,6 +155,34 @@ acls('a topic that is created again is read from its start', async () => {
   await eventually(() => script.calls.length >= 9);
   assert.equal(script.calls.slice(5).sort(), ['e', 'f', 'g', 'h']);
 });
+
+acls(
+  'transactions are recorded under the new id of a topic that is created again, also with fewer partitions',
+  async () => {
+    const one = await begin('recorded');
+    script.act = ({ id }) => (id.endsWith('!') ? {} : { events: [{ topic: 'recorded', event: event(`${id}!`) }] });
+    let count = 0;
+    const emit = async (): Promise<void> => {
+      const ids = [...'abcdef'].map((key) => `${key}${count}`);
+      count += 1;
+      await one.publish('recorded', ids.map(event));
+      await eventually(() => ids.every((id) => script.calls.includes(`${id}!`)));
+    };
+    const directory = async (): Promise<string> => {
+      const { id, topics } = await admin.metadata({ topics: ['recorded'], forceUpdate: true });
+      return `/threadkeeper/brokers/${id}/${topics.get('recorded')?.id}/transactions`;
+    };
+    const client = one.client();
+    await emit();
+    const old = await directory();
+    assert.is((await client.getChildren(old)).children.length, 1);
+    await admin.deleteTopics({ topics: ['recorded'] });
+    await admin.createTopics({ topics: ['recorded'], partitions: 1 });
+    await emit();
+    assert.is((await client.getChildren(await directory())).children.length, 1);
+    assert.equal((await client.getChildren(old)).children, []);
+  },
+);
 
 acls('a record that is refused for good holds up no other, and none is stored twice', async () => {
   const compacted = propagator('broker', { partitions: 2, settings: { 'cleanup.policy': 'compact' } });
@@ -178,17 +230,33 @@ acls('every codec is read as Java writes it', async () => {
 
 acls('OAUTHBEARER logs in with the token in a file', async () => {
   const directory = makeTemporaryDirectory('token');
-  const tokenFile = join(directory.path, 'token');
-  const parts = [{ alg: 'none' }, { sub: 'broker', exp: Math.floor(Date.now() / 1000) + 3600 }];
-  writeFileSync(
-    tokenFile,
-    `${parts.map((part) => Buffer.from(JSON.stringify(part)).toString('base64url')).join('.')}.\n`,
-  );
+  const tokenFile = writeToken(directory.path, 'broker');
   await withBench(propagator('', { sasl: { mechanism: 'OAUTHBEARER', tokenFile } }), async ({ open }) => {
     const topic = await open();
     await topic.publish([event('a')], NEVER);
     assert.is((await topic.subscribe('token').pull(1))?.[0]?.event.id, 'a');
   });
+  directory.remove();
+});
+
+acls('a move logs in with OAUTHBEARER, needs only the listed rights, and reads what Java has compressed', async () => {
+  const operations = ['read', 'write', 'create', 'describeConfigs'] as const;
+  await grant(...operations.map((operation) => right(operation, 'topic', 'moved-*')));
+  const one = await begin('mover');
+  const directory = makeTemporaryDirectory('token');
+  const addressOf = (topic: string) =>
+    `kafka://${broker.address}/${topic}?tokenFile=${writeToken(directory.path, 'ada')}`;
+  const sasl = { mechanism: 'PLAIN', username: 'broker', password: 'broker' } as const;
+  const producer = new Producer({ clientId: 'other', bootstrapBrokers: [broker.address], sasl, retries: 30 });
+  for (const codec of ['snappy', 'zstd']) {
+    const topic = `moved-${codec}`;
+    await admin.createTopics({ topics: [topic], configs: [{ name: 'compression.type', value: codec }] });
+    await eventually(async () => (await admin.listTopics()).includes(topic));
+    await producer.send({ messages: [{ topic, value: Buffer.from(codec.repeat(30_000)) }] });
+    assert.is(await moveIn(one, topic, 'from', addressOf(topic)), 1);
+  }
+  assert.is(await moveIn(one, 'moved-zstd', 'to', addressOf('moved-back')), 1);
+  await producer.close();
   directory.remove();
 });
 

@@ -1,4 +1,7 @@
-/** The `kafka` propagator when a part of the cluster fails. Our own Kafka port is the broker, and proxies make the faults. */
+/**
+ * The `kafka` propagator and `events move` when a part of the cluster fails. Our own Kafka port is the broker, and proxies make the faults.
+ * CI runs this file on Node.js 24 too, where the product gets version 2 of its client.
+ */
 
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server } from 'node:net';
@@ -6,8 +9,10 @@ import { createServer as createTlsServer } from 'node:tls';
 import { Admin, Producer } from '@platformatic/kafka';
 import type { Subscription } from '../../core/hooks/steps.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
-import { withBench } from '../../runtime/app/testing/propagator-checks.ts';
+import { CHECKS, withBench } from '../../runtime/app/testing/propagator-checks.ts';
 import { eventually } from '../support/eventually.ts';
+import { useRecommendedKafkaClient } from '../support/kafka-client-version.ts';
+import { moveIn } from '../support/move-topic.ts';
 import { assert, suite } from '../support/suite.ts';
 import { startTcpProxy } from '../support/tcp-proxy.ts';
 
@@ -19,6 +24,7 @@ let admin: Admin;
 let producer: Producer;
 
 faults.before(async () => {
+  assert.match(await useRecommendedKafkaClient(), process.version.startsWith('v20.') ? /^1\./ : /^2\./);
   const ensemble = { clientPort: 0, inMemory: true, kafkaPort: 0, replicas: 1 };
   broker = await start({ config: { ensemble }, log: () => undefined });
   port = (await broker.status()).replicas[0]?.kafkaPort ?? 0;
@@ -32,6 +38,15 @@ faults.after(async () => {
 });
 
 const kafka = (brokers: string, more: object = {}) => ({ use: 'kafka', options: { brokers, partitions: 2, ...more } });
+
+const NEVER = new AbortController().signal;
+/** Keys of the partitions 0 and 1. */
+const KEYS = ['a', 'd'];
+const event = (id: string, partition: number) =>
+  ({ specversion: '1.0', id, source: '/t', type: 't', partitionkey: KEYS[partition] ?? '' }) as const;
+
+const startEmpty = () =>
+  start({ config: { ensemble: { clientPort: 0, inMemory: true, replicas: 1 } }, log: () => undefined });
 
 async function listen(server: Server): Promise<number> {
   await once(server.listen(0, '127.0.0.1'), 'listening');
@@ -48,6 +63,27 @@ async function fillNewTopic(known: readonly string[]): Promise<string> {
 async function nextPartitions(group: Subscription): Promise<readonly number[]> {
   return ((await group.pull(10)) ?? []).map(({ partition }) => partition);
 }
+
+faults('events are published, committed in transactions and read, also compressed', async () => {
+  const checks = Object.entries(CHECKS).filter(([name]) => /^(events arrive|prepare: events|progress)/.test(name));
+  assert.is(checks.length, 3);
+  for (const [index, [, check]] of checks.entries()) {
+    await withBench(kafka(`127.0.0.1:${port}`, { compression: ['gzip', 'snappy', 'zstd'][index] }), check);
+  }
+});
+
+faults('a move passes over a frozen first bootstrap broker, in both directions', async () => {
+  const frozen = await startTcpProxy(port);
+  frozen.freeze();
+  const known = await admin.listTopics();
+  await admin.createTopics({ topics: ['moved'], partitions: 2 });
+  await fillNewTopic(known);
+  const here = await startEmpty();
+  const address = `kafka://127.0.0.1:${frozen.port},127.0.0.1:${port}`;
+  assert.is(await moveIn(here, 'moved', 'from', address), 2);
+  assert.is(await moveIn(here, 'moved', 'to', `${address}/moved-again`), 2);
+  await Promise.all([here.close(), frozen.stop()]);
+});
 
 faults('a frozen first bootstrap broker is passed over', async () => {
   const frozen = await startTcpProxy(port);
@@ -73,36 +109,47 @@ faults('an offset beyond the end is reported, and the other partitions are read'
   });
 });
 
-faults('a partition without a leader is reported, holds up no other, and is read when it has one', async () => {
-  let leaderless: string | null = null;
-  // In a Metadata response, the name of a topic is followed by its id, a flag, a count, and its first partition.
-  const proxy = createServer((client) => {
-    const upstream = connect(port, '127.0.0.1');
-    for (const socket of [client, upstream]) socket.on('error', () => undefined);
-    client.pipe(upstream);
-    client.on('close', () => upstream.destroy());
-    upstream.on('data', (chunk: Buffer) => {
-      if (leaderless !== null && chunk.includes(leaderless)) {
-        const at = chunk.indexOf(leaderless) + leaderless.length + 18;
-        chunk.writeInt16BE(5, at); // LEADER_NOT_AVAILABLE
-        chunk.writeInt32BE(-1, at + 6);
-      }
-      client.write(chunk);
+faults(
+  'a partition without a leader is reported, and holds up neither readers, publishers nor the lag of others',
+  async () => {
+    let leaderless: string | null = null;
+    // In a Metadata response, the name of a topic is followed by its id, a flag, a count, and its first partition.
+    const proxy = createServer((client) => {
+      const upstream = connect(port, '127.0.0.1');
+      for (const socket of [client, upstream]) socket.on('error', () => undefined);
+      client.pipe(upstream);
+      client.on('close', () => upstream.destroy());
+      upstream.on('data', (chunk: Buffer) => {
+        if (leaderless !== null && chunk.includes(leaderless)) {
+          const at = chunk.indexOf(leaderless) + leaderless.length + 18;
+          chunk.writeInt16BE(5, at); // LEADER_NOT_AVAILABLE
+          chunk.writeInt32BE(-1, at + 6);
+        }
+        client.write(chunk);
+      });
     });
-  });
-  const known = await admin.listTopics();
-  await withBench(kafka(`127.0.0.1:${await listen(proxy)}`), async ({ open }) => {
-    await open();
-    leaderless = await fillNewTopic(known);
-    const group = (await open()).subscribe('leaderless');
-    assert.equal(await nextPartitions(group), [1]);
-    assert.match(await eventually(() => group.problem?.() ?? ''), /partition 0: .*no leader/);
-    leaderless = null;
-    assert.equal(await nextPartitions(group), [0]);
-    await eventually(() => group.problem?.() === null);
-  });
-  proxy.close();
-});
+    const known = await admin.listTopics();
+    await withBench(kafka(`127.0.0.1:${await listen(proxy)}`), async ({ open }) => {
+      await open();
+      leaderless = await fillNewTopic(known);
+      const topic = await open();
+      const group = topic.subscribe('leaderless');
+      assert.equal(await nextPartitions(group), [1]);
+      assert.match(await eventually(() => group.problem?.() ?? ''), /partition 0: .*no leader/);
+      const waiting = topic.publish([event('waits', 0), event('beside', 1)], NEVER);
+      const prepared = topic.prepare?.([event('aborted', 0)], NEVER).then((part) => part.aborted());
+      await topic.publish([event('passes', 1)], NEVER);
+      (await topic.prepare?.([event('aborted', 1)], NEVER))?.aborted();
+      assert.match(await eventually(() => topic.problem?.() ?? ''), /partition 0 has no leader/);
+      await eventually(async () => ((await group.lag?.()) ?? 0) >= 3);
+      leaderless = null;
+      await Promise.all([waiting, prepared]);
+      await eventually(async () => (await nextPartitions(group)).includes(0));
+      await eventually(() => group.problem?.() === null && topic.problem?.() === null);
+    });
+    proxy.close();
+  },
+);
 
 faults('the lag of a pipeline is in the metrics', async () => {
   let release = (): void => {};
@@ -126,7 +173,7 @@ faults('the lag of a pipeline is in the metrics', async () => {
   }
 });
 
-faults('TLS names the server', async () => {
+faults('TLS names the server, for a move too', async () => {
   const names: string[] = [];
   const server = createTlsServer({
     SNICallback: (name, done) => {
@@ -134,7 +181,13 @@ faults('TLS names the server', async () => {
       done(new Error('the name is all that the test needs'));
     },
   });
-  await withBench(kafka(`localhost:${await listen(server)}`, { tls: {} }), async ({ open }) => void (await open()));
+  const address = `localhost:${await listen(server)}`;
+  await withBench(kafka(address, { tls: {} }), async ({ open }) => void (await open()));
+  assert.is(names[0], 'localhost');
+  const here = await startEmpty();
+  names.length = 0;
+  await assert.rejects(moveIn(here, 'none', 'from', `kafkas://${address}`), /Kafka at localhost/);
+  await here.close();
   server.close();
   assert.is(names[0], 'localhost');
 });

@@ -68,6 +68,12 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   },
   { from: 'runtime/app/build/', areas: ['core/', 'runtime/'], packages: ['esbuild'], node: true },
   { from: 'runtime/app/cli/', areas: ['core/', 'runtime/'], packages: 'dependencies', node: true },
+  // `events move` creates its Kafka clients as the propagator does.
+  {
+    ...events('move', EVENT_FOLDERS.slice(0, -1)),
+    from: 'runtime/events/move/kafka-topic.ts',
+    areas: [...events('move', EVENT_FOLDERS.slice(0, -1)).areas, 'plugins/propagators/kafka/client.ts'],
+  },
   ...EVENT_FOLDERS.map((folder, index) => events(folder, EVENT_FOLDERS.slice(0, index))),
   // Pipelines run over any propagator, so they know nothing of the log.
   events('pipeline', ['shared', 'registry']),

@@ -3,7 +3,7 @@
 /**
  * - `source-failed`: the generator has failed, or the topic cannot be read.
  * - `loading`: the pipeline is loading its state and waiting events.
- * - `commit-waits`: a transaction is stuck, because the ensemble or a broker is unavailable or a disk is full.
+ * - `commit-waits`: a write is stuck, because the ensemble or a broker is unavailable, a broker refuses it, or a disk is full.
  * - `target-away`: the handler throws `UnavailableError`.
  * - `no-room`: waiting events have used up `inFlightMax`, and cannot move to the index.
  * - `slots-busy`: all slots are occupied by calls that don't finish.
@@ -33,6 +33,8 @@ export interface StallFacts {
   readonly loadingMs: number;
   readonly loadProblem: string | null;
   readonly committingMs: number;
+  /** What the present transaction waits for, if that is known. */
+  readonly commitProblem: string | null;
   /** The failure of the last call, if it reported an unavailable target and its event is still waiting. */
   readonly away: string | null;
   /** Since a call last started or ended. */
@@ -57,8 +59,8 @@ export function stallOf(facts: StallFacts): Stall | null {
   if (loadingMs >= STALL_MS)
     return { cause: 'loading', detail: `it has been reading its state for ${seconds(loadingMs)}` };
   if (committingMs >= STALL_MS) {
-    const detail = `a commit has waited for ${seconds(committingMs)}: the ensemble or a broker is away, or a disk is full`;
-    return { cause: 'commit-waits', detail };
+    const why = facts.commitProblem ?? 'the ensemble or a broker is away, or a disk is full';
+    return { cause: 'commit-waits', detail: `a commit has waited for ${seconds(committingMs)}: ${why}` };
   }
   if (away !== null) return { cause: 'target-away', detail: `its target is away, and events wait for it: ${away}` };
   if (running >= slots && (ready > 0 || !hasRoom) && quietMs >= STALL_MS) {

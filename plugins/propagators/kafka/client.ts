@@ -1,58 +1,212 @@
-/** Adapts a client of `@platformatic/kafka` to clusters that have ACLs, and brokers that are down or frozen. */
+/**
+ * Creates the clients of `@platformatic/kafka`, 1.35 or 2, for the propagator and for `events move`. Adapts them to clusters that have
+ * ACLs, and to brokers that are down or frozen.
+ */
 
+import { isIP } from 'node:net';
+import { promisify } from 'node:util';
 import {
+  Admin,
+  type API,
   addPartitionsToTxnV3,
-  apiVersionsV3,
   type Base,
+  type BaseOptions,
   type Broker,
   type Connection,
+  Consumer,
+  type ConsumerOptions,
   compressionsAlgorithms,
+  fetchV15,
   kGetApi,
   kGetBootstrapConnection,
-  MultipleErrors,
+  kGetConnection,
+  listTransactionsV0,
   type metadataV12,
+  NetworkError,
+  Producer,
+  type ProducerOptions,
   parseBroker,
+  produceV9,
   ResponseError,
 } from '@platformatic/kafka';
 import type { BrokerGroups } from 'threadkeeper/plugin';
+import { type Api, BrokerWatch, type Done, REQUEST_TIMEOUT_MS } from './broker-watch.ts';
+import { readFetchResponse } from './fetch-response.ts';
+import { type KafkaOptions, saslOptions, tlsOptions } from './options.ts';
 
-/** How long a broker may take to respond before the next one is asked too. */
-const HEAD_START_MS = 1000;
+const CONNECT_TIMEOUT_MS = 5000;
+const METADATA_AGE_MS = 10_000;
+/** `BrokerWatch` times requests out. After a timeout of its own, version 1 of the client cannot read the connection any more. */
+const NO_TIMEOUT_MS = 2 ** 31 - 1;
+/** The first version that names topics by id. */
+const FETCH_VERSION_MIN = 13;
 
-type Metadata = metadataV12.MetadataResponse;
-type Done<Result> = (error: Error | null, result?: Result) => void;
-type Api = (...request: unknown[]) => void;
+/** Where the newest version that both sides know is the wrong one. */
+const NEWEST: Readonly<Record<string, { readonly version: number }>> = {
+  // Later versions are for brokers: they need the right ClusterAction.
+  AddPartitionsToTxn: addPartitionsToTxnV3.api,
+  // Later responses name a new leader in tagged fields, which version 1 of the client misreads.
+  Fetch: fetchV15.api,
+  Produce: produceV9.api,
+  // Version 1 of the client expects a field that later responses do not have.
+  ListTransactions: listTransactionsV0.api,
+};
 
-export function adapt<Client extends Base>(client: Client, bootstrap: readonly string[]): Client {
-  const configured = bootstrap.map((address) => parseBroker(address));
-  let discovered: readonly Broker[] = [];
-  let last: readonly Broker[] = [];
-  const getApi = client[kGetApi].bind(client) as (name: string, done: Done<Api>) => void;
-  return Object.assign(client, {
-    [kGetApi](name: string, done: Done<unknown>): void {
-      // Later versions are for brokers: they need the right ClusterAction.
-      if (name === 'AddPartitionsToTxn') done(null, addPartitionsToTxnV3.api);
-      else if (name !== 'Metadata') getApi(name, done);
-      else {
-        getApi(name, (error, api) => done(error, api && tolerant(api, ({ brokers }) => (discovered = brokers))));
-      }
-    },
-    // The client would take the first broker that accepts a connection, and a frozen one does.
-    [kGetBootstrapConnection](done: Done<Connection>): void {
-      const brokers = new Map([...last, ...configured, ...discovered].map((one) => [`${one.host}:${one.port}`, one]));
-      firstToRespond(client, [...brokers.values()]).then(
-        ({ broker, connection }) => {
-          last = [broker];
-          done(null, connection);
-        },
-        (error: Error) => done(error),
-      );
-    },
+/** Errors that come with another one, which names the cause. */
+const VAGUE = new Set(['UNKNOWN_SERVER_ERROR', 'OPERATION_NOT_ATTEMPTED']);
+
+export type KafkaAccess = Pick<KafkaOptions, 'brokers' | 'tls' | 'sasl'>;
+type Own<Options> = Options extends unknown
+  ? Omit<Options, 'clientId' | 'bootstrapBrokers'> & { readonly clientId?: string }
+  : never;
+
+export class KafkaClients {
+  readonly brokers: readonly string[];
+  readonly #options: BaseOptions;
+
+  /**
+   * @param directory  for relative paths of files
+   * @throws Error for a file that cannot be used
+   */
+  constructor({ brokers: written, tls, sasl }: KafkaAccess, directory: string) {
+    const brokers = written.flatMap((text) => text.split(',')).map((address) => address.trim());
+    // Managed clusters route by the server name. TLS does not allow an IP address there.
+    const tlsServerName = brokers.some((address) => isIP(parseBroker(address).host.replace(/^\[|\]$/g, '')) === 0);
+    this.brokers = brokers;
+    this.#options = {
+      clientId: 'threadkeeper',
+      bootstrapBrokers: brokers,
+      connectTimeout: CONNECT_TIMEOUT_MS,
+      requestTimeout: NO_TIMEOUT_MS,
+      timeout: REQUEST_TIMEOUT_MS,
+      retries: 0,
+      metadataMaxAge: METADATA_AGE_MS,
+      autocreateTopics: false,
+      ...(tls === null ? {} : { tls: tlsOptions(tls, directory), tlsServerName }),
+      ...(sasl === null ? {} : { sasl: saslOptions(sasl, directory) }),
+    };
+  }
+
+  admin(options: Own<BaseOptions> = {}): Admin {
+    return this.#adapt(new Admin({ ...this.#options, ...options }));
+  }
+
+  consumer(options: Own<ConsumerOptions<Buffer, Buffer, Buffer, Buffer>>): Consumer {
+    return this.#adapt(new Consumer({ ...this.#options, ...options }));
+  }
+
+  producer(options: Own<ProducerOptions<Buffer, Buffer, Buffer, Buffer>>): Producer {
+    return this.#adapt(new Producer({ ...this.#options, ...options }));
+  }
+
+  #adapt<Client extends Base>(client: Client): Client {
+    const watch = new BrokerWatch(
+      client,
+      this.brokers.map((address) => parseBroker(address)),
+    );
+    const getApi = client[kGetApi].bind(client) as (name: string, done: Done<Api & { version: number }>) => void;
+    trackConnections(client);
+    return Object.assign(client, {
+      [kGetApi](name: string, done: Done<unknown>): void {
+        getApi(name, (error, api) => done(error, api && adaptApi(name, api, watch)));
+      },
+      // The client would take the first broker that accepts a connection, and a frozen one does.
+      [kGetBootstrapConnection](done: Done<Connection>): void {
+        watch.firstToRespond().then((connection) => done(null, connection), done);
+      },
+      // Version 1 would end the process with a TypeError.
+      [kGetConnection](broker: Broker | undefined, done: Done<Connection>): void {
+        if (broker === undefined) done(new NetworkError('the broker has left the cluster'));
+        else client.connections.get(broker, done);
+      },
+    });
+  }
+}
+
+/** Why the brokers are too old; null: they are not. */
+export async function versionFault(client: Base): Promise<string | null> {
+  const { version } = await apiOf(client, 'Fetch');
+  if (version >= FETCH_VERSION_MIN) return null;
+  return `the brokers speak Fetch up to version ${version}, and ${FETCH_VERSION_MIN} is needed: use Kafka 3.1 or newer`;
+}
+
+/** One request to a broker. @throws the client's error; Error for a broker that no longer exists */
+export async function callBroker<Request extends unknown[], Response>(
+  client: Base,
+  name: string,
+  node: number,
+  request: Request,
+): Promise<Response> {
+  const { brokers } = await client.metadata({ topics: [] });
+  const broker = brokers.get(node);
+  if (broker === undefined) {
+    // A broker may have joined since the client last asked.
+    if (node >= 0) client.clearMetadata();
+    throw new Error(node < 0 ? 'the partition has no leader' : `there is no broker ${node}`);
+  }
+  const connection = await client.connections.get(broker);
+  return await (await apiOf<Request, Response>(client, name)).async(connection, ...request);
+}
+
+/** Kafka's name of the error, which the client may have wrapped; null for other errors. */
+export function kafkaCode(error: unknown): string | null {
+  if (typeof error !== 'object' || error === null) return null;
+  if ('apiId' in error && typeof error.apiId === 'string') return error.apiId;
+  const inner: readonly unknown[] = 'errors' in error && Array.isArray(error.errors) ? error.errors : [];
+  const codes = ['cause' in error ? error.cause : null, ...inner].flatMap((one) => kafkaCode(one) ?? []);
+  return codes.find((code) => !VAGUE.has(code)) ?? codes[0] ?? null;
+}
+
+function apiOf<Request extends unknown[], Response>(client: Base, name: string): Promise<API<Request, Response>> {
+  return new Promise((resolve, reject) => {
+    client[kGetApi]<Request, Response>(name, (error, found) => (found === undefined ? reject(error) : resolve(found)));
   });
 }
 
-/** The client cannot read the frames in which Java writes snappy, nor zstd before Node.js 22.15. It has one table for all its readers. */
-export function readAllCodecs({ decompress }: BrokerGroups): void {
+function adaptApi(name: string, offered: Api & { version: number }, watch: BrokerWatch): unknown {
+  const newest = NEWEST[name];
+  const api = newest !== undefined && newest.version < offered.version ? (newest as typeof offered) : offered;
+  const send: Api = (connection, ...request) => {
+    const done = request.pop() as Done<unknown>;
+    const write = (onResponse: Done<unknown>) =>
+      api(name === 'Fetch' ? forFetching(connection) : connection, ...request, onResponse);
+    watch.send(connection, write, name === 'Metadata' ? tolerant(done, watch) : done);
+  };
+  return Object.assign(send, api, { async: promisify(send) });
+}
+
+/** The client would fail a whole Metadata request because one partition has no leader. */
+function tolerant(done: Done<unknown>, watch: BrokerWatch): Done<unknown> {
+  return (error, response) => {
+    const metadata: metadataV12.MetadataResponse | undefined =
+      error instanceof ResponseError ? error.response : response;
+    if (!metadata || metadata.topics.some(({ errorCode }) => errorCode !== 0)) return done(error, response);
+    watch.onMetadata(metadata.brokers);
+    done(null, metadata);
+  };
+}
+
+/** The client writes the request, and the response is read within a budget. */
+function forFetching(connection: Connection): Connection {
+  const send = (...[key, version, write, , ...rest]: Parameters<Connection['send']>): void =>
+    connection.send(key, version, write, readFetchResponse, ...rest);
+  return { send } as Connection;
+}
+
+/** Version 1 hears only the first error of a connection, and may forget a new connection when an old one to the same broker closes. */
+function trackConnections(client: Base): void {
+  const open = new Set<Connection>();
+  client.connections.on('connecting', ({ connection }) => {
+    open.add(connection);
+    connection.on('error', () => open.delete(connection)).on('close', () => open.delete(connection));
+  });
+  client.once('client:close', () => {
+    for (const connection of open) connection.close(() => {});
+  });
+}
+
+/** Version 1 cannot read the frames in which Java writes snappy, nor zstd before Node.js 22.15. It has one table for all its readers. */
+export function readAllCodecs(decompress: BrokerGroups['decompress']): void {
   for (const codec of ['snappy', 'zstd'] as const) {
     const decompressSync = (data: Buffer | { readonly buffer: Buffer }): Buffer => {
       const { buffer, byteOffset, length } = decompress(codec, Buffer.isBuffer(data) ? data : data.buffer);
@@ -60,43 +214,4 @@ export function readAllCodecs({ decompress }: BrokerGroups): void {
     };
     Object.assign(compressionsAlgorithms[codec], { decompressSync });
   }
-}
-
-/** The client would fail a whole Metadata request because one partition has no leader. */
-function tolerant(api: Api, onMetadata: (metadata: Metadata) => void): Api {
-  const send: Api = (...request) => {
-    const done = request.pop() as Done<Metadata>;
-    api(...request, (error: Error | null, response?: Metadata) => {
-      const metadata: Metadata | undefined = error instanceof ResponseError ? error.response : response;
-      if (!metadata || metadata.topics.some(({ errorCode }) => errorCode !== 0)) return done(error, response);
-      onMetadata(metadata);
-      done(null, metadata);
-    });
-  };
-  return Object.assign(send, api);
-}
-
-/** Asks the brokers in order. The next one starts when this one has failed, or has had its head start. */
-async function firstToRespond(client: Base, brokers: readonly Broker[]) {
-  const attempts: Promise<{ readonly broker: Broker; readonly connection: Connection }>[] = [];
-  for (const broker of brokers) {
-    const attempt = client.connections.get(broker).then(async (connection) => {
-      await apiVersionsV3.api.async(connection, 'threadkeeper', '1');
-      return { broker, connection };
-    });
-    attempts.push(attempt);
-    const hasResponded = await new Promise<boolean>((resolve) => {
-      const timer = setTimeout(resolve, HEAD_START_MS, false);
-      Promise.any(attempts).then(
-        () => resolve(true),
-        () => {}, // reported below
-      );
-      attempt.catch(() => resolve(false)).finally(() => clearTimeout(timer));
-    });
-    if (hasResponded) break;
-  }
-  return await Promise.any(attempts).catch(({ errors }: AggregateError) => {
-    // The client calls methods that only its own errors have.
-    throw new MultipleErrors('no broker responds', errors);
-  });
 }

@@ -6,28 +6,17 @@
  * them, and they are no event's fault. Only at the start is a refusal an error, with the next step.
  */
 
-import { isIP } from 'node:net';
-import {
-  Admin,
-  type API,
-  type BaseOptions,
-  type Connection,
-  kGetApi,
-  kGetConnection,
-  parseBroker,
-} from '@platformatic/kafka';
+import type { Admin } from '@platformatic/kafka';
 import type { StepContext } from 'threadkeeper/plugin';
-import { adapt } from './client.ts';
-import { readFetchResponse } from './fetch-response.ts';
-import { type KafkaOptions, saslOptions, tlsOptions } from './options.ts';
+import { callBroker, KafkaClients, kafkaCode, versionFault } from './client.ts';
+import type { KafkaOptions } from './options.ts';
 
-const CONNECT_TIMEOUT_MS = 5000;
-const REQUEST_TIMEOUT_MS = 30_000;
+export { kafkaCode };
+
 const PAUSE_MIN_MS = 5;
 const PAUSE_MAX_MS = 2000;
 /** Shorter waits are not reported: a leader that moves is ordinary. */
 const REPORT_MS = 1000;
-const METADATA_AGE_MS = 10_000;
 
 /** Refusals by Kafka's error, with the next step. */
 const REFUSALS: Readonly<Record<string, string>> = {
@@ -64,7 +53,7 @@ export function leadersOf({ partitions }: TopicLayout, chosen: Iterable<number>)
   return leaders;
 }
 
-/** One request to a broker, in the newest version that both sides know. */
+/** One request to a broker. */
 export type Call = <Request extends unknown[], Response>(
   name: string,
   node: number,
@@ -74,44 +63,32 @@ export type Call = <Request extends unknown[], Response>(
 /** A permanent failure: retries cannot help. */
 export class KafkaRefusal extends Error {
   override readonly name: string = 'KafkaRefusal';
-  readonly retryable = false;
+  readonly retryable: boolean = false;
 }
 
 export class KafkaCluster {
   readonly topic: string;
-  readonly clientOptions: BaseOptions & { readonly bootstrapBrokers: string[] };
+  readonly clients: KafkaClients;
   readonly context: StepContext;
   readonly #client: Admin;
   readonly #brokers: string;
   readonly #closing = new AbortController();
   /** By transactional id, until something fails. */
   readonly #coordinators = new Map<string, number>();
-  /** What the log has said waits, with Kafka's error. */
-  readonly #reported = new Map<string, string | null>();
+  /** The calls of `withRetries` that are under way, oldest first. */
+  readonly #waits = new Set<Wait>();
+  /** What the log has said waits, with Kafka's errors. */
+  readonly #reported = new Map<string, Set<string | null>>();
   #hasStarted = false;
   /** As last seen. */
   topicId = '';
 
-  constructor({ brokers: written, tls, sasl }: KafkaOptions, context: StepContext) {
-    const brokers = written.flatMap((text) => text.split(',')).map((address) => address.trim());
-    // Managed clusters route by the server name. TLS does not allow an IP address there.
-    const tlsServerName = brokers.some((address) => isIP(parseBroker(address).host.replace(/^\[|\]$/g, '')) === 0);
+  constructor(options: KafkaOptions, context: StepContext) {
     this.topic = context.topic;
     this.context = context;
-    this.#brokers = brokers.join(', ');
-    this.clientOptions = {
-      clientId: 'threadkeeper',
-      bootstrapBrokers: brokers,
-      connectTimeout: CONNECT_TIMEOUT_MS,
-      requestTimeout: REQUEST_TIMEOUT_MS,
-      timeout: REQUEST_TIMEOUT_MS,
-      retries: 0,
-      metadataMaxAge: METADATA_AGE_MS,
-      autocreateTopics: false,
-      ...(tls === null ? {} : { tls: tlsOptions(tls, context.directory), tlsServerName }),
-      ...(sasl === null ? {} : { sasl: saslOptions(sasl, context.directory) }),
-    };
-    this.#client = adapt(new Admin(this.clientOptions), brokers);
+    this.clients = new KafkaClients(options, context.directory);
+    this.#brokers = this.clients.brokers.join(', ');
+    this.#client = this.clients.admin();
   }
 
   /** Aborted when the topic closes. */
@@ -119,10 +96,16 @@ export class KafkaCluster {
     return this.#closing.signal;
   }
 
-  /** The partitions and their leaders, not older than `METADATA_AGE_MS`. */
-  async layout(): Promise<TopicLayout> {
+  /** @throws KafkaRefusal if the brokers are too old */
+  async checkVersions(): Promise<void> {
+    const fault = await versionFault(this.#client);
+    if (fault !== null) throw this.refusal(fault);
+  }
+
+  /** The partitions and their leaders. @param age  default: up to ten seconds */
+  async layout(age: { readonly metadataMaxAge?: number } = {}): Promise<TopicLayout> {
     const { topic } = this;
-    const metadata = await this.#client.metadata({ topics: [topic] });
+    const metadata = await this.#client.metadata({ topics: [topic], ...age });
     const found = metadata.topics.get(topic);
     if (found === undefined) throw new Error(`Kafka returned nothing about topic ${topic}`);
     this.topicId = found.id;
@@ -158,50 +141,78 @@ export class KafkaCluster {
 
   /**
    * Repeats `act` until it succeeds, however long the brokers are unreachable or refuse it.
-   * @param what  what waits, for the log
+   * @param what  what waits, for the log and for `problem`
    * @throws KafkaRefusal if `act` throws one, or the brokers refuse the first attempt to open the topic; the signal's reason
    */
   async withRetries<Result>(
     what: string,
     act: () => Promise<Result>,
-    { signal = this.signal, onFailure = () => {}, onWait = () => {} }: RetryOptions = {},
+    { signal = this.signal, onFailure = () => {} }: RetryOptions = {},
   ): Promise<Result> {
-    const { clock, log } = this.context;
+    const { clock } = this.context;
     const throwIfAborted = (): void => {
       signal.throwIfAborted();
       this.signal.throwIfAborted();
     };
     // Only made after a failure: both signals keep an entry for it as long as they live.
     let either = signal === this.signal ? signal : null;
-    const startMs = clock.elapsedMs();
-    for (let pauseMs = PAUSE_MIN_MS; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MAX_MS)) {
-      throwIfAborted();
-      const isStart = !this.#hasStarted;
-      this.#hasStarted = true;
-      try {
-        const result = await act();
-        if (pauseMs > PAUSE_MIN_MS && this.#reported.delete(what)) log.info(`topic ${this.topic}: Kafka answers again`);
-        return result;
-      } catch (error) {
+    const wait: Wait = { what, sinceMs: clock.elapsedMs(), cause: null };
+    this.#waits.add(wait);
+    try {
+      for (let pauseMs = PAUSE_MIN_MS; ; pauseMs = Math.min(2 * pauseMs, PAUSE_MAX_MS)) {
         throwIfAborted();
-        if (error instanceof KafkaRefusal) throw error;
-        const code = kafkaCode(error);
-        const isRefused = code !== null && Object.hasOwn(REFUSALS, code);
-        if (isStart && error instanceof TypeError) throw error;
-        if (isStart && isRefused) throw this.refusal(this.explain(error));
-        onFailure(error);
-        // The previous transaction is still ending: leaders and coordinators have not moved.
-        if (code !== 'CONCURRENT_TRANSACTIONS') this.forgetLeaders();
-        if (isRefused || clock.elapsedMs() - startMs >= REPORT_MS) {
-          const text = `${what} waits for Kafka at ${this.#brokers}: ${this.explain(error)}`;
-          if (this.#reported.get(what) !== code) log.warn(`topic ${this.topic}: ${text}`);
-          this.#reported.set(what, code);
-          onWait(text);
+        const isStart = !this.#hasStarted;
+        this.#hasStarted = true;
+        try {
+          const result = await act();
+          if (wait.cause !== null) this.#reportEnd(wait);
+          return result;
+        } catch (error) {
+          throwIfAborted();
+          if (error instanceof KafkaRefusal || (isStart && error instanceof TypeError)) throw error;
+          if (isStart && isRefusal(kafkaCode(error))) throw this.refusal(this.explain(error));
+          onFailure(error);
+          this.#onFailure(wait, error);
         }
+        either ??= AbortSignal.any([signal, this.signal]);
+        await clock.wait(pauseMs, either);
       }
-      either ??= AbortSignal.any([signal, this.signal]);
-      await clock.wait(pauseMs, either);
+    } finally {
+      this.#waits.delete(wait);
     }
+  }
+
+  /**
+   * Why calls of `withRetries` for `what` wait; null: they don't.
+   * @param silentMs  after this time, a request without a response counts too
+   */
+  problem(what: string, silentMs: number): string | null {
+    const waits = [...this.#waits].filter((wait) => wait.what === what);
+    const nowMs = this.context.clock.elapsedMs();
+    const waitedMs = nowMs - (waits[0]?.sinceMs ?? nowMs);
+    const cause = waits.find((wait) => wait.cause !== null)?.cause ?? (waitedMs < silentMs ? null : silence(waitedMs));
+    return cause === null ? null : this.#describe(what, cause);
+  }
+
+  #onFailure(wait: Wait, error: unknown): void {
+    const { clock, log } = this.context;
+    const code = kafkaCode(error);
+    // The previous transaction is still ending: leaders and coordinators have not moved.
+    if (code !== 'CONCURRENT_TRANSACTIONS') this.forgetLeaders();
+    if (!isRefusal(code) && clock.elapsedMs() - wait.sinceMs < REPORT_MS) return;
+    wait.cause = this.explain(error);
+    const codes = this.#reported.get(wait.what) ?? new Set();
+    if (!codes.has(code)) log.warn(`topic ${this.topic}: ${this.#describe(wait.what, wait.cause)}`);
+    this.#reported.set(wait.what, codes.add(code));
+  }
+
+  #reportEnd(ended: Wait): void {
+    const isLast = [...this.#waits].every((wait) => wait === ended || wait.what !== ended.what || wait.cause === null);
+    if (isLast && this.#reported.delete(ended.what)) this.context.log.info(`topic ${this.topic}: Kafka answers again`);
+  }
+
+  #describe(what: string, cause: string): string {
+    return `${what} waits for Kafka at ${this.#brokers}: ${cause}`;
   }
 
   /** The next request looks up leaders and coordinators again. */
@@ -213,7 +224,7 @@ export class KafkaCluster {
   /** The cause of a failure, with the next step if the brokers refuse. */
   explain(error: unknown): string {
     const code = kafkaCode(error);
-    return code !== null && Object.hasOwn(REFUSALS, code) ? `it refuses (${code}): ${REFUSALS[code]}` : reasonOf(error);
+    return isRefusal(code) ? `it refuses (${code}): ${REFUSALS[code]}` : reasonOf(error);
   }
 
   refusal(text: string): KafkaRefusal {
@@ -230,51 +241,24 @@ interface RetryOptions {
   readonly signal?: AbortSignal;
   /** Called with each failure that is retried. */
   readonly onFailure?: (error: unknown) => void;
-  /** Called with the cause, once the wait is worth reporting. */
-  readonly onWait?: (text: string) => void;
+}
+
+interface Wait {
+  readonly what: string;
+  readonly sinceMs: number;
+  /** Of the last failure, once the wait is worth reporting. */
+  cause: string | null;
 }
 
 const TRANSACTION = 1;
-/** Errors that come with another one, which names the cause. */
-const VAGUE = new Set(['UNKNOWN_SERVER_ERROR', 'OPERATION_NOT_ATTEMPTED']);
 
-/** @throws the client's error; Error for a broker that no longer exists */
-export async function callBroker<Request extends unknown[], Response>(
-  client: Pick<Admin, 'metadata' | 'clearMetadata' | typeof kGetApi | typeof kGetConnection>,
-  name: string,
-  node: number,
-  request: Request,
-): Promise<Response> {
-  const { brokers } = await client.metadata({ topics: [] });
-  const broker = brokers.get(node);
-  if (broker === undefined) {
-    // A broker may have joined since the client last asked.
-    if (node >= 0) client.clearMetadata();
-    throw new Error(node < 0 ? 'the partition has no leader' : `there is no broker ${node}`);
-  }
-  const connection = await new Promise<Connection>((resolve, reject) => {
-    client[kGetConnection](broker, (error, found) => (found === undefined ? reject(error) : resolve(found)));
-  });
-  const api = await new Promise<API<Request, Response>>((resolve, reject) => {
-    client[kGetApi]<Request, Response>(name, (error, found) => (found === undefined ? reject(error) : resolve(found)));
-  });
-  return await api.async(name === 'Fetch' ? forFetching(connection) : connection, ...request);
+/** The cause of a wait in which nothing has failed. */
+export function silence(waitedMs: number): string {
+  return `no response for ${Math.round(waitedMs / 1000)} s`;
 }
 
-/** The client writes the request in the version that it has chosen, and the response is read within a budget. */
-function forFetching(connection: Connection): Connection {
-  const send = (...[key, version, write, , ...rest]: Parameters<Connection['send']>): void =>
-    connection.send(key, version, write, readFetchResponse, ...rest);
-  return { send } as Connection;
-}
-
-/** Kafka's name of the error, which the client may have wrapped; null for other errors. */
-export function kafkaCode(error: unknown): string | null {
-  if (typeof error !== 'object' || error === null) return null;
-  if ('apiId' in error && typeof error.apiId === 'string') return error.apiId;
-  const inner: readonly unknown[] = 'errors' in error && Array.isArray(error.errors) ? error.errors : [];
-  const codes = ['cause' in error ? error.cause : null, ...inner].flatMap((one) => kafkaCode(one) ?? []);
-  return codes.find((code) => !VAGUE.has(code)) ?? codes[0] ?? null;
+function isRefusal(code: string | null): code is string {
+  return code !== null && Object.hasOwn(REFUSALS, code);
 }
 
 function reasonOf(error: unknown): string {

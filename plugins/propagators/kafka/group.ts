@@ -3,13 +3,13 @@
  * lag. The group's offsets are in znodes (`BrokerGroups`), and are copied to Kafka for its tools.
  */
 
-import { Consumer, type describeGroupsV5, type offsetCommitV9, type offsetFetchV9 } from '@platformatic/kafka';
+import type { Consumer, describeGroupsV5, offsetCommitV9, offsetFetchV9 } from '@platformatic/kafka';
 import type { BrokerGroups, BrokerMember, ExternalMember, TopicPlace } from 'threadkeeper/plugin';
 import { assignBySubscription } from './assigner.ts';
-import { adapt } from './client.ts';
-import { callBroker, type KafkaCluster, type TopicLayout } from './cluster.ts';
+import { callBroker } from './client.ts';
+import { type KafkaCluster, leadersOf, type TopicLayout } from './cluster.ts';
 import type { KafkaOptions } from './options.ts';
-import { PartitionReader } from './partition-reader.ts';
+import { PartitionReader, SILENT_MS } from './partition-reader.ts';
 import { offsetsAt, offsetsAtPlace } from './reading.ts';
 
 const HEARTBEAT_MS = 2000;
@@ -46,8 +46,6 @@ class GroupSupply {
   readonly #options: GroupOptions;
   readonly #closing = new AbortController();
   readonly #reader: PartitionReader;
-  /** Why requests wait, by request. */
-  readonly #waits = new Map<unknown, string>();
   /** Lets the reading loop look for work. */
   #wake = (): void => {};
   /** Whether the topic was deleted and created again while this member read it. */
@@ -58,6 +56,8 @@ class GroupSupply {
   #partitions = 0;
   /** Null until it has joined. */
   #consumer: Consumer | null = null;
+  /** After a failure the member joins with its old id. Otherwise the group would wait until that one's session ends. */
+  #memberId: string | null = null;
   #joining: Promise<void> | null = null;
   #telling: Promise<void> | null = null;
   /** Offsets that are committed, but not copied to Kafka yet. */
@@ -77,7 +77,7 @@ class GroupSupply {
       },
       confirm: (offsets) => this.#withRetries(() => this.#commit(offsets)),
       begin: (partitions) => this.#withRetries(() => this.#firstOffsets(partitions)),
-      ends: (partitions) => offsetsAt(cluster, partitions, 'end'),
+      ends: (partitions) => this.#ends(partitions),
       onCommitted: (offsets) => {
         for (const [partition, offset] of offsets) this.#untold.set(partition, offset);
       },
@@ -88,7 +88,7 @@ class GroupSupply {
       signal: this.#closing.signal,
       onFetched: () => this.#wake(),
     });
-    this.member.problem = () => this.#waits.values().next().value ?? this.#reader.problem();
+    this.member.problem = () => cluster.problem(`group ${group}`, SILENT_MS) ?? this.#reader.problem();
     this.member.limitUnsettled?.(options.unsettledBytesMax);
     whenOpen.then((layout) => this.#run(layout)).catch((error: unknown) => this.#onFailure(error));
   }
@@ -116,13 +116,17 @@ class GroupSupply {
   }
 
   /** Until the group is left. */
-  async #withRetries<Result>(act: () => Promise<Result>): Promise<Result> {
-    const options = { signal: this.#closing.signal, onWait: (text: string) => void this.#waits.set(act, text) };
-    try {
-      return await this.#cluster.withRetries(`group ${this.#options.group}`, act, options);
-    } finally {
-      this.#waits.delete(act);
-    }
+  #withRetries<Result>(act: () => Promise<Result>): Promise<Result> {
+    return this.#cluster.withRetries(`group ${this.#options.group}`, act, { signal: this.#closing.signal });
+  }
+
+  /** Leaves out the partitions whose leaders fail, unless all do. */
+  async #ends(partitions: readonly number[]): Promise<ReadonlyMap<number, number>> {
+    const leaders = leadersOf(await this.#cluster.layout(), partitions);
+    const asked = Array.from(leaders.values(), (led) => offsetsAt(this.#cluster, led, 'end'));
+    const ends = (await Promise.allSettled(asked)).flatMap((one) => (one.status === 'fulfilled' ? [...one.value] : []));
+    if (ends.length === 0) await Promise.all(asked);
+    return new Map(ends);
   }
 
   /** For partitions of which the ensemble has no offset yet: Kafka's offset of the group, or else by the option `from`. */
@@ -143,8 +147,13 @@ class GroupSupply {
   }
 
   /** Joins with a new client: the old one keeps a coordinator that has moved. */
-  #join(): Promise<void> {
-    this.#joining ??= this.#withRetries(() => this.#joinOnce()).finally(() => {
+  #join(as: 'new member' | 'same member' = 'new member'): Promise<void> {
+    const left = as === 'new member' && this.#joining === null ? this.#leave() : null;
+    const joinOnce = async (): Promise<void> => {
+      await left;
+      await this.#joinOnce();
+    };
+    this.#joining ??= this.#withRetries(joinOnce).finally(() => {
       this.#joining = null;
     });
     return this.#joining;
@@ -152,13 +161,17 @@ class GroupSupply {
 
   async #joinOnce(): Promise<void> {
     const { group: groupId, sessionTimeoutMs: sessionTimeout } = this.#options;
-    const { topic, clientOptions } = this.#cluster;
+    const { topic, clients } = this.#cluster;
     const { signal } = this.#closing;
-    await this.#leave();
+    if (this.#consumer !== null) {
+      // Without its id, the client closes without leaving the group.
+      this.#memberId = this.#consumer.memberId;
+      this.#consumer.memberId = null;
+      await this.#leave();
+    }
     const { neighbours } = this.#cluster.context;
     signal.throwIfAborted();
-    const consumer = new Consumer({
-      ...clientOptions,
+    const consumer = clients.consumer({
       ...(neighbours === undefined ? {} : { clientId: clientIdOf(neighbours.ownId) }),
       groupId,
       sessionTimeout,
@@ -166,17 +179,19 @@ class GroupSupply {
       rebalanceTimeout: REBALANCE_TIMEOUT_MS,
       partitionAssigner: assignBySubscription,
     });
-    this.#consumer = adapt(consumer, clientOptions.bootstrapBrokers);
+    this.#consumer = consumer;
+    [consumer.memberId, this.#memberId] = [this.#memberId, null];
     consumer.topics.track(topic);
     consumer.on('consumer:group:join', ({ assignments = [] }) => {
+      if (this.#consumer !== consumer) return;
       const partitions = assignments.flatMap((one) => (one.topic === topic ? one.partitions : []));
       this.member.assign(partitions).catch((error: unknown) => this.#onFailure(error));
     });
     const joinAgain = (): void => {
-      if (this.#consumer === consumer) this.#join().catch((error: unknown) => this.#onFailure(error));
+      if (this.#consumer === consumer) this.#join('same member').catch((error: unknown) => this.#onFailure(error));
     };
     consumer.on('error', joinAgain);
-    // The client sends no more heartbeats after one has failed, whatever the error.
+    // Version 1 of the client sends no more heartbeats after one has failed, whatever the error.
     consumer.on('consumer:heartbeat:error', joinAgain);
     await consumer.joinGroup({});
     if (signal.aborted) await this.#leave();
@@ -303,7 +318,10 @@ class GroupSupply {
     const consumer = this.#consumer;
     this.#consumer = null;
     // Without an answer the group waits for the session to end.
-    await consumer?.close().catch(() => consumer.connections.close());
+    await consumer?.close().catch(() => {
+      consumer.memberId = null;
+      return consumer.close();
+    });
   }
 
   async #close(): Promise<void> {

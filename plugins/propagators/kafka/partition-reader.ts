@@ -1,7 +1,7 @@
 /** Fetches the partitions of a group member. Each broker has its own request, and a partition that fails holds up no other. */
 
 import type { BrokerMember } from 'threadkeeper/plugin';
-import { type Call, type KafkaCluster, kafkaCode, leadersOf, type TopicLayout } from './cluster.ts';
+import { type Call, type KafkaCluster, kafkaCode, leadersOf, silence, type TopicLayout } from './cluster.ts';
 import { eventsIn, fetchBatches, offsetsAt } from './reading.ts';
 
 /** How long a broker may wait for the first event; shorter while a partition is left out that may have room again soon. */
@@ -10,6 +10,8 @@ const SHORT_WAIT_MS = 20;
 const RETRY_MS = 400;
 /** Shorter failures are not reported: a leader that moves is ordinary. */
 const REPORT_MS = 1000;
+/** A request without a response is reported after this time. It may wait for a rebalance, which waits for a dead member's session. */
+export const SILENT_MS = 20_000;
 
 interface Failure {
   readonly reason: string;
@@ -30,8 +32,8 @@ export class PartitionReader {
   readonly #cluster: KafkaCluster;
   readonly #member: BrokerMember;
   readonly #options: ReaderOptions;
-  /** Brokers with a request under way. */
-  readonly #busy = new Set<number>();
+  /** Brokers with a request under way, and since when. */
+  readonly #busy = new Map<number, number>();
   readonly #failures = new Map<number, Failure>();
 
   constructor(cluster: KafkaCluster, member: BrokerMember, options: ReaderOptions) {
@@ -45,9 +47,15 @@ export class PartitionReader {
     const assigned = this.#member.assignments?.();
     const failed = [...this.#failures].filter(([partition, { isReported }]) => isReported && assigned?.has(partition));
     const [first] = failed;
-    if (first === undefined) return null;
+    if (first === undefined) return this.#silence();
     const others = failed.length === 1 ? '' : ` and ${failed.length - 1} more`;
     return `partition ${first[0]}${others}: ${first[1].reason}`;
+  }
+
+  #silence(): string | null {
+    const nowMs = this.#cluster.context.clock.elapsedMs();
+    const [[broker, sinceMs] = [-1, nowMs]] = this.#busy;
+    return nowMs - sinceMs < SILENT_MS ? null : `broker ${broker}: ${silence(nowMs - sinceMs)}`;
   }
 
   /** Starts a request to each idle broker that leads a partition with room. */
@@ -58,7 +66,7 @@ export class PartitionReader {
     const due = [...wanted.keys()].filter((partition) => (this.#failures.get(partition)?.retryAtMs ?? nowMs) <= nowMs);
     for (const [leader, partitions] of leadersOf(layout, due)) {
       if (this.#busy.has(leader)) continue;
-      this.#busy.add(leader);
+      this.#busy.set(leader, nowMs);
       const offsets = new Map(partitions.map((partition) => [partition, wanted.get(partition) ?? 0]));
       const bytesMax = Math.ceil((this.#options.bytesMax * partitions.length) / due.length);
       this.#fetchFrom(call, layout, offsets, { maxWaitMs, bytesMax })

@@ -2,23 +2,20 @@
  * Writes events to a topic, idempotently: batches are numbered, so a batch can be sent again after a lost answer without being stored
  * twice.
  *
- * One call of `write` at a time; it ends when all of its events are on every replica in sync. Keys choose partitions as in Kafka's
- * Java client, so events of other programs with the same key are in the same partition.
+ * Each partition has its own line of batches, so one without a leader holds up no other. A batch is written once it is on every replica
+ * in sync. Keys choose partitions as in Kafka's Java client, so events of other programs with the same key are in the same partition.
  */
 
 import {
   type CompressionAlgorithmValue,
-  compressionsAlgorithms,
   type initProducerIdV5,
   type MessageRecord,
   NumericMap,
-  type produceV11,
 } from '@platformatic/kafka';
 import { type CloudEvent, Partitioner, recordToWrite } from 'threadkeeper/plugin';
-import { type KafkaCluster, KafkaRefusal, kafkaCode, leadersOf } from './cluster.ts';
+import { type KafkaCluster, KafkaRefusal, kafkaCode } from './cluster.ts';
+import { ProduceRequests, type ProducerIdentity, type Sender } from './produce-requests.ts';
 
-const ALL_REPLICAS = -1;
-const WRITE_TIMEOUT_MS = 30_000;
 const NO_PRODUCER = -1n;
 /** Beside keys and values: lengths and numbers of a record. */
 const RECORD_OVERHEAD = 100;
@@ -40,13 +37,6 @@ const LOST_COUNT = new Set([
 /** The broker will never take the batch, because of a record in it or because of its size. */
 const BAD_BATCH = new Set(['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE', 'INVALID_RECORD', 'INVALID_TIMESTAMP']);
 
-export interface ProducerIdentity {
-  readonly producerId: bigint;
-  readonly producerEpoch: number;
-  /** Of a transactional producer. */
-  readonly transactionalId?: string;
-}
-
 export interface Placed {
   readonly partition: number;
   readonly offset: number;
@@ -62,9 +52,21 @@ interface ProducerOptions {
 /** A record with its partition. */
 export type PlacedRecord = MessageRecord & { readonly partition: number; readonly event?: CloudEvent };
 
+/** The records of one partition, and how far they are written. */
+interface PartitionWrite {
+  readonly partition: number;
+  /** Still to write. */
+  readonly batches: (readonly PlacedRecord[])[];
+  readonly placed: Placed[];
+  readonly refused: PlacedRecord[];
+  /** Why the last of them was refused. */
+  fault: string;
+}
+
 export class KafkaWriter {
   readonly #cluster: KafkaCluster;
   readonly #options: ProducerOptions;
+  readonly #requests: ProduceRequests;
   /** Why the brokers have refused these events. */
   readonly #faults = new WeakMap<CloudEvent, string>();
   #partitioner = new Partitioner(1);
@@ -72,6 +74,7 @@ export class KafkaWriter {
   constructor(cluster: KafkaCluster, options: ProducerOptions) {
     this.#cluster = cluster;
     this.#options = options;
+    this.#requests = new ProduceRequests(cluster.call, options.compression);
   }
 
   /** Why the event can never be written; null: it can. */
@@ -95,69 +98,66 @@ export class KafkaWriter {
     return events.map((event) => {
       const fault = this.#partitioner.faultOf(event);
       if (fault !== null) throw this.#cluster.refusal(`event ${event.id}: ${fault}`);
-      return this.#recordOf(event, this.#partitioner.partitionOfEvent(event), now);
+      let partition = this.#partitioner.partitionOfEvent(event);
+      // Events without a key take the partitions in turn, and can skip those without a leader.
+      for (let turn = 1; turn < partitions.length && partitions[partition]?.leader === -1; turn += 1) {
+        partition = this.#partitioner.partitionOfEvent(event);
+      }
+      return this.#recordOf(event, partition, now);
+    });
+  }
+
+  /** Cuts records into batches that a broker takes. */
+  plan(records: readonly PlacedRecord[]): readonly PartitionWrite[] {
+    return Array.from(batchesOf(records, this.#options.eventBytesMax), ([partition, batches]) => {
+      return { partition, batches, placed: [], refused: [], fault: '' };
     });
   }
 
   /**
-   * Sends records that a broker takes as one batch each; again until all are answered.
-   * @param sequences  the next number of each partition; moved on
-   * @throws LostCountError when sequence numbers have to start again; RefusedRecordsError, once all other records are written
+   * Sends the batches one after another, each until it is stored or refused for good.
+   * @throws LostCountError when sequence numbers have to start again; PartitionGoneError
    */
-  async write(
-    records: readonly PlacedRecord[],
-    identity: ProducerIdentity,
-    sequences: NumericMap,
-    signal: AbortSignal,
-  ): Promise<readonly Placed[]> {
-    const placed: Placed[] = [];
-    const refused: PlacedRecord[] = [];
-    const rounds = [...roundsOf(records, this.#options.eventBytesMax)];
-    let fault = '';
-    for (let round = rounds.shift(); round !== undefined; round = rounds.shift()) {
-      const send = () => this.#send(round, identity, sequences).catch(badBatchFault);
-      const answers = await this.#cluster.withRetries('an event', send, { signal });
-      if (typeof answers === 'string') {
-        const [record] = round;
-        if (record === undefined || round.length > 1) rounds.unshift(...split(round));
-        else {
-          fault = answers;
-          refused.push(record);
-          if (record.event !== undefined) this.#faults.set(record.event, fault);
-        }
-        continue;
-      }
-      for (const { partition, offset } of answers) {
-        const count = round.filter((record) => record.partition === partition).length;
-        sequences.postIncrement(`${this.#cluster.topic}:${partition}`, count, 0);
-        placed.push({ partition, offset, count });
+  async write(work: PartitionWrite, sender: Sender, signal: AbortSignal): Promise<void> {
+    const { partition, batches } = work;
+    for (let records = batches[0]; records !== undefined; records = batches[0]) {
+      const send = async (): Promise<number | string> => {
+        const leader = await this.leaderOf(partition);
+        return await this.#requests.send(sender, leader, { partition, records }).catch(rethrow).catch(badBatchFault);
+      };
+      const outcome = await this.#cluster.withRetries('an event', send, { signal });
+      const [first] = records;
+      const count = records.length;
+      batches.shift();
+      if (typeof outcome === 'number') {
+        sender.sequences.postIncrement(`${this.#cluster.topic}:${partition}`, count, 0);
+        work.placed.push({ partition, offset: outcome, count });
+      } else if (first === undefined || count > 1) {
+        batches.unshift(records.slice(0, count >> 1), records.slice(count >> 1));
+      } else {
+        work.fault = `topic ${this.#cluster.topic}: ${outcome}`;
+        work.refused.push(first);
+        if (first.event !== undefined) this.#faults.set(first.event, outcome);
       }
     }
-    if (refused.length > 0) throw new RefusedRecordsError(`topic ${this.#cluster.topic}: ${fault}`, refused);
-    return placed;
   }
 
-  async #send(
-    records: readonly PlacedRecord[],
-    identity: ProducerIdentity,
-    sequences: NumericMap,
-  ): Promise<readonly { readonly partition: number; readonly offset: number }[]> {
-    const layout = await this.#cluster.layout();
-    // Node.js writes zstd from 22.15 on. Each batch names its own codec.
-    const compression = compressionsAlgorithms[this.#options.compression].available
-      ? this.#options.compression
-      : 'gzip';
-    const used = new Set(records.map(({ partition }) => partition));
-    const answers = Array.from(leadersOf(layout, used), async ([leader, partitions]) => {
-      // The client writes into the records that it sends.
-      const theirs = records.filter(({ partition }) => partitions.includes(partition)).map((record) => ({ ...record }));
-      const request: Produce = [ALL_REPLICAS, WRITE_TIMEOUT_MS, theirs, { compression, sequences, ...identity }];
-      const response = await this.#cluster.call<Produce, produceV11.ProduceResponse>('Produce', leader, request);
-      return response.responses.flatMap(({ partitionResponses }) =>
-        partitionResponses.map(({ index, baseOffset }) => ({ partition: index, offset: Number(baseOffset) })),
-      );
-    });
-    return (await Promise.all(answers).catch(rethrow)).flat();
+  /** For a transaction. @throws as `write`; KafkaRefusal if a record is refused */
+  async writeAll(records: readonly PlacedRecord[], sender: Sender, signal: AbortSignal): Promise<readonly Placed[]> {
+    const works = this.plan(records);
+    await allEnded(works.map((work) => this.write(work, sender, signal)));
+    const refusing = works.find(({ refused }) => refused.length > 0);
+    if (refusing !== undefined) throw new KafkaRefusal(refusing.fault);
+    return works.flatMap(({ placed }) => placed);
+  }
+
+  /** @throws Error while it has none; PartitionGoneError */
+  async leaderOf(partition: number): Promise<number> {
+    const leader = (await this.#cluster.layout()).partitions[partition]?.leader;
+    if (leader === -1) throw new Error(`partition ${partition} has no leader`);
+    if (leader !== undefined) return leader;
+    this.#cluster.forgetLeaders();
+    throw new PartitionGoneError(`topic ${this.#cluster.topic} has no partition ${partition} any more`);
   }
 
   #recordOf(event: CloudEvent, partition: number, now: bigint): PlacedRecord {
@@ -176,18 +176,12 @@ export class KafkaWriter {
   }
 }
 
-type Produce = produceV11.ProduceRequest;
-
 /** The broker has forgotten this producer, or fenced it: only a new identity helps. */
 export class LostCountError extends KafkaRefusal {}
 
-class RefusedRecordsError extends KafkaRefusal {
-  readonly events: readonly CloudEvent[];
-
-  constructor(message: string, records: readonly PlacedRecord[]) {
-    super(message);
-    this.events = records.flatMap(({ event }) => event ?? []);
-  }
+/** The topic was created again with fewer partitions, so its events need new ones. */
+export class PartitionGoneError extends KafkaRefusal {
+  override readonly retryable = true;
 }
 
 /** Why a batch is refused for good. @throws any other error */
@@ -197,11 +191,10 @@ function badBatchFault(error: unknown): string {
   return `Kafka refuses the record (${code}): check its size, key and time against the topic's settings`;
 }
 
-/** By partition first, so that a batch that was stored is sent again unchanged and recognized. Then in halves. */
-function split(round: readonly PlacedRecord[]): readonly (readonly PlacedRecord[])[] {
-  const partitions = [...new Set(round.map(({ partition }) => partition))];
-  if (partitions.length > 1) return partitions.map((one) => round.filter(({ partition }) => partition === one));
-  return [round.slice(0, round.length >> 1), round.slice(round.length >> 1)];
+/** Like `Promise.all`, but nothing is under way any more when it rejects. */
+async function allEnded(writes: readonly Promise<unknown>[]): Promise<void> {
+  await Promise.allSettled(writes);
+  await Promise.all(writes);
 }
 
 /** @throws LostCountError in place of errors that mean it */
@@ -215,62 +208,97 @@ export function rethrow(error: unknown): never {
 export class IdempotentProducer {
   readonly #cluster: KafkaCluster;
   readonly #writer: KafkaWriter;
-  readonly #sequences = new NumericMap();
-  #identity: ProducerIdentity | null = null;
+  /** By partition: the end of the last write. */
+  readonly #lines = new Map<number, Promise<unknown>>();
+  #sender: Sender | null = null;
+  #opening: Promise<Sender> | null = null;
 
   constructor(cluster: KafkaCluster, writer: KafkaWriter) {
     this.#cluster = cluster;
     this.#writer = writer;
   }
 
-  async publish(events: readonly CloudEvent[], signal: AbortSignal): Promise<void> {
+  /** Resolves once the events stand in the lines of their partitions. One call at a time keeps their order. */
+  async enqueue(events: readonly CloudEvent[], signal: AbortSignal): Promise<{ readonly written: Promise<void> }> {
     const records = await this.#cluster.withRetries('an event', () => this.#writer.place(events), { signal });
+    const works = this.#writer.plan(records);
+    const writes = works.map((work) => {
+      const write = (this.#lines.get(work.partition) ?? Promise.resolve()).then(() => this.#write(work, signal));
+      this.#lines.set(
+        work.partition,
+        write.catch(() => {}),
+      );
+      return write;
+    });
+    return { written: allEnded(writes).then(() => this.#conclude(works, signal)) };
+  }
+
+  async #conclude(works: readonly PartitionWrite[], signal: AbortSignal): Promise<void> {
+    const left = works.flatMap(({ batches }) => eventsOf(batches.flat()));
+    if (left.length > 0) await (await this.enqueue(left, signal)).written;
+    const refused = works.flatMap((work) => eventsOf(work.refused));
+    if (refused.length === 0) return;
+    // The caller must not publish the others again. When it retries these, `faultOf` knows them.
+    throw Object.assign(new Error(works.find(({ fault }) => fault !== '')?.fault), { retryable: true, refused });
+  }
+
+  /** Leaves batches over if their partition is gone. */
+  async #write(work: PartitionWrite, signal: AbortSignal): Promise<void> {
     for (;;) {
-      this.#identity ??= await this.#cluster.withRetries('an event', () => this.#open(), { signal });
+      const sender = this.#sender ?? (await this.#cluster.withRetries('an event', () => this.#open(), { signal }));
       try {
-        await this.#writer.write(records, this.#identity, this.#sequences, signal);
-        return;
+        return await this.#writer.write(work, sender, signal);
       } catch (error) {
-        if (error instanceof RefusedRecordsError) {
-          // The caller must not publish the others again. When it retries these, `faultOf` knows them.
-          throw Object.assign(new Error(error.message), { retryable: true, refused: error.events });
-        }
-        // It is unknown which batches were stored, so a new producer begins.
-        this.#identity = null;
-        this.#sequences.clear();
+        // The next sequence number is unknown, so a new producer begins. Other partitions finish their writes with the old one.
+        if (this.#sender === sender) this.#sender = null;
+        if (error instanceof PartitionGoneError) return;
         if (!(error instanceof LostCountError)) throw error;
       }
     }
   }
 
-  async #open(): Promise<ProducerIdentity> {
+  /** One attempt for all partitions that wait for it. */
+  async #open(): Promise<Sender> {
+    if (this.#sender !== null) return this.#sender;
+    this.#opening ??= this.#askForIdentity().finally(() => (this.#opening = null));
+    return await this.#opening;
+  }
+
+  async #askForIdentity(): Promise<Sender> {
     const layout = await this.#cluster.layout();
     const request: initProducerIdV5.InitProducerIdRequest = [null, 0, NO_PRODUCER, -1];
     const leader = layout.partitions.find((partition) => partition.leader >= 0)?.leader ?? -1;
-    return await this.#cluster.call<typeof request, ProducerIdentity>('InitProducerId', leader, request);
+    const identity = await this.#cluster.call<typeof request, ProducerIdentity>('InitProducerId', leader, request);
+    this.#sender = {
+      producerId: identity.producerId,
+      producerEpoch: identity.producerEpoch,
+      sequences: new NumericMap(),
+    };
+    return this.#sender;
   }
 }
 
-/** Rounds in which no partition gets more bytes, or times that are further apart, than one batch may have. */
-function roundsOf(records: readonly PlacedRecord[], bytesMax: number): readonly (readonly PlacedRecord[])[] {
-  const rounds: PlacedRecord[][] = [];
-  const places = new Map<number, { round: number; bytes: number; timeMs: number }>();
+function eventsOf(records: readonly PlacedRecord[]): readonly CloudEvent[] {
+  return records.flatMap(({ event }) => event ?? []);
+}
+
+/** By partition. No batch has more bytes, or times that are further apart, than a batch may have. */
+function batchesOf(records: readonly PlacedRecord[], bytesMax: number): ReadonlyMap<number, PlacedRecord[][]> {
+  const partitions = new Map<number, PlacedRecord[][]>();
+  const open = new Map<number, { readonly batch: PlacedRecord[]; readonly timeMs: number; bytes: number }>();
   for (const record of records) {
-    const bytes = bytesOf(record);
-    const timeMs = Number(record.timestamp);
-    const place = places.get(record.partition) ?? { round: 0, bytes: 0, timeMs };
-    if (place.bytes > 0 && (place.bytes + bytes > bytesMax || Math.abs(timeMs - place.timeMs) > BATCH_SPAN_MS)) {
-      place.round += 1;
-      place.bytes = 0;
-      place.timeMs = timeMs;
+    const { partition } = record;
+    const [bytes, timeMs] = [bytesOf(record), Number(record.timestamp)];
+    let last = open.get(partition);
+    if (last === undefined || last.bytes + bytes > bytesMax || Math.abs(timeMs - last.timeMs) > BATCH_SPAN_MS) {
+      last = { batch: [], timeMs, bytes: 0 };
+      open.set(partition, last);
+      partitions.set(partition, [...(partitions.get(partition) ?? []), last.batch]);
     }
-    place.bytes += bytes;
-    places.set(record.partition, place);
-    const round = rounds[place.round];
-    if (round === undefined) rounds[place.round] = [record];
-    else round.push(record);
+    last.batch.push(record);
+    last.bytes += bytes;
   }
-  return rounds;
+  return partitions;
 }
 
 function bytesOf({ key, value, headers }: MessageRecord): number {

@@ -22,6 +22,8 @@ import { KafkaTransactions } from './transactions.ts';
 const BATCH_MAX = 1000;
 /** How long a transaction under way may hold up the end. */
 const CLOSE_MS = 5000;
+/** A write without a response is reported after this time. */
+const SILENT_MS = 5000;
 
 /** The change log of operators is read as a whole, and dead letters have the keys of their events. */
 const KEPT = {
@@ -73,7 +75,7 @@ class KafkaTopic implements Propagator {
   readonly #transactions: KafkaTransactions;
   readonly #followers: Followers;
   readonly #subscriptions = new Set<Subscription>();
-  /** Publishers wait in turn. */
+  /** Events get their partitions in the order of the calls. */
   #line: Promise<unknown> = Promise.resolve();
   #partitionCount: number | null = null;
 
@@ -99,10 +101,11 @@ class KafkaTopic implements Propagator {
     this.#transactions = new KafkaTransactions(this.#cluster, this.#writer, groups.znodes, this.#whenOpen);
   }
 
-  publish(events: readonly CloudEvent[], signal: AbortSignal): Promise<void> {
+  async publish(events: readonly CloudEvent[], signal: AbortSignal): Promise<void> {
     const { starting } = this.#followers;
     if (starting !== null) void this.#inTurn(() => starting);
-    return this.#inTurn(() => this.#producer.publish(events, signal));
+    const { written } = await this.#inTurn(() => this.#producer.enqueue(events, signal));
+    await written;
   }
 
   async prepare(events: readonly CloudEvent[], signal: AbortSignal): Promise<TransactionPart> {
@@ -112,6 +115,10 @@ class KafkaTopic implements Propagator {
 
   faultOf(event: CloudEvent): string | null {
     return this.#writer.faultOf(event);
+  }
+
+  problem(): string | null {
+    return this.#cluster.problem('an event', SILENT_MS) ?? this.#cluster.problem('a transaction', SILENT_MS);
   }
 
   async *scan(signal: AbortSignal): AsyncGenerator<readonly CloudEvent[]> {
@@ -156,6 +163,7 @@ class KafkaTopic implements Propagator {
 
   async #open(): Promise<TopicLayout> {
     const cluster = this.#cluster;
+    await cluster.checkVersions();
     try {
       return await cluster.layout();
     } catch (error) {

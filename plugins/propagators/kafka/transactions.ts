@@ -11,15 +11,16 @@
  */
 
 import { randomUUID } from 'node:crypto';
-import { type endTxnV4, type initProducerIdV5, type listTransactionsV1, NumericMap } from '@platformatic/kafka';
+import { type endTxnV4, type initProducerIdV5, type listTransactionsV0, NumericMap } from '@platformatic/kafka';
 import type { CloudEvent, TransactionPart, ZnodeAccess, ZnodeOp } from 'threadkeeper/plugin';
 import { type KafkaCluster, kafkaCode, type TopicLayout } from './cluster.ts';
+import type { ProducerIdentity } from './produce-requests.ts';
 import {
   type KafkaWriter,
   LostCountError,
+  PartitionGoneError,
   type Placed,
   type PlacedRecord,
-  type ProducerIdentity,
   rethrow,
 } from './producer.ts';
 import { fetchBatches } from './reading.ts';
@@ -29,6 +30,8 @@ const OPEN_MS = 15_000;
 const LOOK_MS = 10_000;
 const READ_BYTES = 4 << 20;
 const READ_WAIT_MS = 100;
+/** Writes name their topic, and so succeed in one that was created again. Only fresh metadata shows its new id. */
+const TOPIC_ID_AGE = { metadataMaxAge: 1000 };
 
 /** The transaction has ended, one way or the other, or its producer has begun another. */
 const ENDED = new Set([
@@ -79,10 +82,12 @@ export class KafkaTransactions {
 
   /** Resolves once the events are on all replicas in sync; readers do not see them yet. */
   async prepare(events: readonly CloudEvent[], signal: AbortSignal): Promise<TransactionPart> {
+    // Before the turn: an open transaction that waits for a leader would hold up other writers, and the readers of its partitions.
+    const place = async () => await this.#withLeaders(await this.#writer.place(events));
+    const records = await this.#cluster.withRetries('an event', place, { signal });
     const end = await this.#turn();
     try {
-      const records = await this.#cluster.withRetries('an event', () => this.#writer.place(events), { signal });
-      return this.#partOf(await this.#write(records, signal), await this.#ownRecord(), { end, signal });
+      return this.#partOf(await this.#write(records, signal), await this.#ownRecord(signal), { end, signal });
     } catch (error) {
       end();
       throw error;
@@ -91,7 +96,8 @@ export class KafkaTransactions {
 
   /** Ends what ZooKeeper has committed and a process that died has left open. */
   async finishOthers(): Promise<void> {
-    const directory = await this.#directory();
+    await this.#whenOpen;
+    const directory = directoryOf(await this.#cluster.withRetries('the topic', () => this.#cluster.layout()));
     for (const name of await this.#znodes.children(directory)) {
       const path = `${directory}/${name}`;
       const znode = name === this.#transactionalId ? null : await this.#znodes.read(path);
@@ -113,8 +119,7 @@ export class KafkaTransactions {
   async close(): Promise<void> {
     const end = await this.#turn();
     try {
-      const own = this.#own;
-      if (own !== null && own.version >= 0) await this.#znodes.remove(own.path, own.version);
+      await this.#removeOwn();
     } finally {
       end();
     }
@@ -123,11 +128,12 @@ export class KafkaTransactions {
   /** Ends the transactions of a process that has ended. Readers would wait until Kafka aborts them. */
   async #endThoseOf(process: string): Promise<void> {
     await this.finishOthers();
-    const request: listTransactionsV1.ListTransactionsRequest = [['ONGOING'], [], -1n, null];
+    // The client's types spell the state in capitals, which brokers do not know.
+    const request = [['Ongoing'], []];
     for (const node of await this.#cluster.nodes()) {
       const { transactionStates } = await this.#cluster.call<
         typeof request,
-        listTransactionsV1.ListTransactionsResponse
+        listTransactionsV0.ListTransactionsResponse
       >('ListTransactions', node, request);
       const left = transactionStates.filter(({ transactionalId }) =>
         transactionalId.startsWith(this.#prefixOf(process)),
@@ -167,7 +173,8 @@ export class KafkaTransactions {
       const identity = await this.#begin(signal);
       try {
         await this.#addPartitions(identity, records, signal);
-        return { ...identity, batches: await this.#writer.write(records, identity, new NumericMap(), signal) };
+        const sender = { ...identity, sequences: new NumericMap() };
+        return { ...identity, batches: await this.#writer.writeAll(records, sender, signal) };
       } catch (error) {
         if (error instanceof LostCountError) continue;
         // Readers would wait for the open transaction until Kafka aborts it.
@@ -194,8 +201,17 @@ export class KafkaTransactions {
     const partitions = [...new Set(records.map(({ partition }) => partition))];
     const topics = [{ name: this.#cluster.topic, partitions }];
     const request = [[{ ...identity, verifyOnly: false, topics }]];
-    const ask = () => this.#ask('AddPartitionsToTxn', transactionalId, request).catch(rethrow);
+    const ask = async (): Promise<void> => {
+      await this.#withLeaders(records);
+      await this.#ask('AddPartitionsToTxn', transactionalId, request).catch(rethrow);
+    };
     await this.#cluster.withRetries('a transaction', ask, { signal });
+  }
+
+  /** @throws as `KafkaWriter.leaderOf` */
+  async #withLeaders(records: readonly PlacedRecord[]): Promise<readonly PlacedRecord[]> {
+    for (const partition of new Set(records.map((record) => record.partition))) await this.#writer.leaderOf(partition);
+    return records;
   }
 
   /** A request to the coordinator of the transactional id. */
@@ -247,11 +263,15 @@ export class KafkaTransactions {
   /** The transaction's events are in the topic when this resolves. */
   async #finish(record: TransactionRecord | null, known: KnownRecord): Promise<void> {
     if (record === null || (await this.#end(record, 'commit'))) return;
-    const aborted = await this.#abortedRecords(record);
+    const aborted = await this.#abortedRecords(record, known);
     if (aborted.length === 0) return;
     const { signal } = this.#cluster;
-    const again = await this.#write(aborted, signal);
-    const own = await this.#ownRecord();
+    const again = await this.#write(aborted, signal).catch((error: unknown) => {
+      if (error instanceof PartitionGoneError) return null;
+      throw error;
+    });
+    if (again === null) return await this.#finish(record, known);
+    const own = await this.#ownRecord(signal);
     const isOwn = own.path === known.path;
     const ops = isOwn ? [recordOp(again, known)] : [{ type: 'delete', ...known } as const, recordOp(again, own)];
     const outcome = await this.#znodes.commit(ops);
@@ -277,30 +297,36 @@ export class KafkaTransactions {
   }
 
   /** The records of an aborted transaction that are still in the log. */
-  async #abortedRecords({ producerId, producerEpoch, batches }: TransactionRecord): Promise<readonly PlacedRecord[]> {
-    const { topic, call } = this.#cluster;
+  async #abortedRecords(
+    { producerId, producerEpoch, batches }: TransactionRecord,
+    known: KnownRecord,
+  ): Promise<readonly PlacedRecord[]> {
+    const { topic } = this.#cluster;
     const records: PlacedRecord[] = [];
     for (const { partition, offset } of batches) {
-      const found = await this.#batchAt(call, partition, offset);
+      const found = await this.#batchAt(partition, offset, known);
       const isTheirs = found?.batch.producerId === producerId && found.batch.producerEpoch === producerEpoch;
       if (found === null || !isTheirs || !found.isAborted) continue;
-      for (const { key, value, headers } of found.batch.records) {
-        const timestamp = found.batch.firstTimestamp;
+      for (const { key, value, headers, timestampDelta } of found.batch.records) {
+        const timestamp = found.batch.firstTimestamp + timestampDelta;
         records.push({ topic, partition, timestamp, headers: new Map(headers), key, value } as PlacedRecord);
       }
     }
     return records;
   }
 
-  /** Waits until it is decided. Null where retention has removed it. */
-  async #batchAt(call: KafkaCluster['call'], partition: number, offset: number) {
+  /** Waits until it is decided. Null where retention has removed it, or its topic was deleted. */
+  async #batchAt(partition: number, offset: number, { path }: KnownRecord) {
+    const { call } = this.#cluster;
+    const removed = [{ partition, from: offset, batches: [], next: offset + 1 }];
     const limits = { maxWaitMs: READ_WAIT_MS, bytesMax: READ_BYTES };
     for (;;) {
       const [read] = await this.#cluster.withRetries('a transaction', async () => {
         const layout = await this.#cluster.layout();
+        if (!path.startsWith(directoryOf(layout))) return removed;
         return await fetchBatches(call, layout, new Map([[partition, offset]]), limits).catch((error: unknown) => {
           if (kafkaCode(error) !== 'OFFSET_OUT_OF_RANGE') throw error;
-          return [{ partition, from: offset, batches: [], next: offset + 1 }];
+          return removed;
         });
       });
       if (read === undefined || read.next <= offset) continue;
@@ -308,20 +334,27 @@ export class KafkaTransactions {
     }
   }
 
-  async #ownRecord(): Promise<KnownRecord> {
-    if (this.#own === null) {
-      const directory = await this.#directory();
-      await this.#znodes.ensure(directory);
-      const path = `${directory}/${this.#transactionalId}`;
-      this.#own = { path, version: (await this.#znodes.read(path))?.version ?? -1 };
-    }
+  /** Other processes look for it under the topic's present id. */
+  async #ownRecord(signal: AbortSignal): Promise<KnownRecord> {
+    const layout = await this.#cluster.withRetries('a transaction', () => this.#cluster.layout(TOPIC_ID_AGE), {
+      signal,
+    });
+    const path = `${directoryOf(layout)}/${this.#transactionalId}`;
+    if (this.#own?.path === path) return this.#own;
+    await this.#removeOwn();
+    await this.#znodes.ensure(directoryOf(layout));
+    this.#own = { path, version: (await this.#znodes.read(path))?.version ?? -1 };
     return this.#own;
   }
 
-  async #directory(): Promise<string> {
-    const { cluster, topicId } = await this.#whenOpen;
-    return `/threadkeeper/brokers/${cluster}/${topicId}/transactions`;
+  async #removeOwn(): Promise<void> {
+    const own = this.#own;
+    if (own !== null && own.version >= 0) await this.#znodes.remove(own.path, own.version);
   }
+}
+
+function directoryOf({ cluster, topicId }: TopicLayout): string {
+  return `/threadkeeper/brokers/${cluster}/${topicId}/transactions`;
 }
 
 /** @param record  null: there is nothing to finish */

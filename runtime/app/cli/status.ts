@@ -42,6 +42,9 @@ export function formatStatus(status: RuntimeStatus): string {
     ...pipelines.topics.flatMap(({ name, registryProblem }) =>
       registryProblem === undefined ? [] : `topic ${name} waits for its schema registry: ${registryProblem}`,
     ),
+    ...pipelines.topics.flatMap(({ name, writeProblem }) =>
+      writeProblem === undefined ? [] : `topic ${name} cannot be written: ${writeProblem}`,
+    ),
     ...formatDamage(damaged),
     ...(plugins.length === 0
       ? []

@@ -7,11 +7,12 @@
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
-import type { Admin, Consumer, Producer, RecordsBatch } from '@platformatic/kafka';
+import type { Admin, fetchV17, Producer, RecordsBatch } from '@platformatic/kafka';
 import { parseOffset } from '../../../core/events/groups/group-state.ts';
 import { CommittedBatches } from '../../../core/events/move/committed-batches.ts';
 import { isSameRecord, type PlacedRecord } from '../../../core/events/move/moved-records.ts';
 import type { EventZnodes } from '../shared/event-znodes.ts';
+import { decompressForeign } from '../storage/records/batch-compression.ts';
 import { brokerGroupsPath } from '../topics/groups/broker-member.ts';
 import type { KafkaAddress } from './kafka-address.ts';
 import { type CopiedRecords, HAS_MEMBERS, type MovedGroup, type MoveSide, type MoveTarget } from './move-sides.ts';
@@ -23,6 +24,10 @@ const FETCH_WAIT_MS = 100;
 const EMPTY_MAX = 100;
 /** For requests, and for transactions that are not ended. */
 const TIMEOUT_MS = 60_000;
+/** A read is repeated until the cluster has had the time to replace a broker. Other failures end the move, and you repeat it. */
+const RETRIES = 20;
+const RETRY_MS = 1000;
+const TOPIC_RESOURCE = 2;
 const EARLIEST = -2n;
 const LATEST = -1n;
 const READ_COMMITTED = 1;
@@ -45,17 +50,22 @@ interface ToldOffset {
   readonly isOurs: boolean;
 }
 
-type KafkaClient = typeof import('@platformatic/kafka');
+type KafkaClient = typeof import('../../../plugins/propagators/kafka/client.ts');
 type Transaction = Awaited<ReturnType<Producer['beginTransaction']>>;
 
-/** @throws Error that names the package where it is not installed */
+/** The `kafka` propagator's way of creating clients. @throws Error that names the package where it is not installed */
 export async function loadKafkaClient(): Promise<KafkaClient> {
   try {
-    return await import('@platformatic/kafka');
+    const client = await import('../../../plugins/propagators/kafka/client.ts');
+    client.readAllCodecs(decompressForeign);
+    return client;
   } catch (error) {
     const isMissing = error instanceof Error && 'code' in error && error.code === 'ERR_MODULE_NOT_FOUND';
     if (!isMissing) throw error;
-    throw new Error('the package @platformatic/kafka is missing: npm install @platformatic/kafka@1', { cause: error });
+    const version = Number.parseInt(process.versions.node, 10) < 22 ? 1 : 2;
+    throw new Error(`the package @platformatic/kafka is missing: npm install @platformatic/kafka@${version}`, {
+      cause: error,
+    });
   }
 }
 
@@ -78,34 +88,38 @@ export class KafkaTopic implements MoveSide {
   readonly #client: KafkaClient;
   readonly #znodes: EventZnodes;
   readonly #admin: Admin;
-  readonly #consumer: Consumer;
   readonly #makeProducer: () => Producer;
 
   constructor({ client, address, topic, znodes }: KafkaTopicOptions) {
-    const { brokers, ...login } = address.options;
-    const options = { clientId: 'threadkeeper-move', timeout: TIMEOUT_MS, bootstrapBrokers: [...brokers], ...login };
+    const { brokers, tls, sasl } = address.options;
+    const access = {
+      brokers,
+      tls: tls === undefined ? null : { ca: null, cert: null, key: null, ...tls },
+      sasl:
+        sasl === undefined ? null : { username: null, password: null, passwordFile: null, tokenFile: null, ...sasl },
+    };
+    const clients = new client.KafkaClients(access, process.cwd());
+    const options = { clientId: 'threadkeeper-move', timeout: TIMEOUT_MS, retries: 3 };
     this.#client = client;
     this.#znodes = znodes;
     this.topic = topic;
     this.name = `topic ${topic} at ${brokers.join(',')}`;
-    this.#admin = new client.Admin(options);
-    // It joins no group: each fetch names its offset.
-    this.#consumer = new client.Consumer({ ...options, groupId: 'threadkeeper-move' });
+    this.#admin = clients.admin(options);
     this.#makeProducer = () =>
-      new client.Producer({ ...options, transactionalId: `threadkeeper-move-${topic}`, idempotent: true });
+      clients.producer({ ...options, transactionalId: `threadkeeper-move-${topic}`, idempotent: true });
   }
 
   /** Reads its partitions and settings. @returns false if there is no such topic */
   async find(): Promise<boolean> {
+    const fault = await this.#client.versionFault(this.#admin);
+    if (fault !== null) throw new RangeError(`${this.name}: ${fault}`);
     if (!(await this.#admin.listTopics()).includes(this.topic)) return false;
     const found = (await this.#admin.metadata({ topics: [this.topic], forceUpdate: true })).topics.get(this.topic);
     this.id = found?.id ?? '';
     this.#isServed = found?.partitions.every(({ leader }) => leader >= 0) ?? false;
     const configurationKeys = ['retention.ms', 'retention.bytes', 'cleanup.policy'];
-    const resources = [
-      { resourceType: this.#client.ConfigResourceTypes.TOPIC, resourceName: this.topic, configurationKeys },
-    ];
-    const [described] = await this.#admin.describeConfigs({ resources });
+    const resources = [{ resourceType: TOPIC_RESOURCE, resourceName: this.topic, configurationKeys } as const];
+    const [described] = await this.#patiently(() => this.#admin.describeConfigs({ resources }));
     const configs = new Map(described?.configs.map(({ name, value }) => [name, value ?? '']));
     const policy = configs.get('cleanup.policy') ?? 'delete';
     this.settings = {
@@ -166,7 +180,7 @@ export class KafkaTopic implements MoveSide {
   async groups(): Promise<readonly MovedGroup[]> {
     const { id: cluster } = await this.#admin.metadata({ topics: [this.topic] });
     const own = await placesInZnodes(this.#znodes, { broker: `${cluster}/${this.id}`, topic: this.topic });
-    const told = await this.#committed();
+    const told = await this.#patiently(() => this.#committed());
     const names = [...new Set([...told.keys(), ...own.keys()])];
     const groups = names.map((group) => {
       const offsets = Array.from({ length: this.settings.partitions }, (_, partition) => {
@@ -180,7 +194,7 @@ export class KafkaTopic implements MoveSide {
   }
 
   async setOffsets({ group, offsets }: MovedGroup): Promise<string | null> {
-    const known = (await this.#admin.listGroups()).get(group);
+    const known = (await this.#patiently(() => this.#admin.listGroups())).get(group);
     if (known !== undefined && known.state !== 'EMPTY' && known.state !== 'DEAD') return HAS_MEMBERS;
     const partitionOffsets = offsets.flatMap((offset, partition) =>
       offset === null ? [] : [{ partition, offset: BigInt(offset) }],
@@ -195,7 +209,7 @@ export class KafkaTopic implements MoveSide {
   }
 
   async close(): Promise<void> {
-    await Promise.all([this.#admin.close(), this.#consumer.close(true)]);
+    await this.#admin.close();
   }
 
   /** By group and partition. */
@@ -222,14 +236,12 @@ export class KafkaTopic implements MoveSide {
     const length = this.settings.partitions;
     const partitions = Array.from({ length }, (_, partitionIndex) => ({ partitionIndex, timestamp }));
     const topics = [{ name: this.topic, partitions }];
-    const [found] = await this.#admin.listOffsets({ topics, isolationLevel: READ_COMMITTED });
+    const [found] = await this.#patiently(() => this.#admin.listOffsets({ topics, isolationLevel: READ_COMMITTED }));
     const offsets = new Map(found?.partitions.map((one) => [one.partitionIndex, Number(one.offset)]));
     return partitions.map(({ partitionIndex }) => offsets.get(partitionIndex) ?? 0);
   }
 
   async #fetch(partition: number, offset: number): Promise<readonly RecordsBatch[]> {
-    const metadata = await this.#consumer.metadata({ topics: [this.topic] });
-    const node = metadata.topics.get(this.topic)?.partitions[partition]?.leader ?? -1;
     const asked = {
       partition,
       fetchOffset: BigInt(offset),
@@ -237,16 +249,27 @@ export class KafkaTopic implements MoveSide {
       currentLeaderEpoch: -1,
       lastFetchedEpoch: -1,
     };
-    const answer = await this.#consumer.fetch({
-      node,
-      topics: [{ topicId: this.id, partitions: [asked] }],
-      maxBytes: FETCH_BYTES,
-      minBytes: 1,
-      maxWaitTime: FETCH_WAIT_MS,
-      // Version 1.35 of the package fails, or returns aborted records, if it is asked for committed ones.
-      isolationLevel: READ_UNCOMMITTED,
+    const topics = [{ topicId: this.id, partitions: [asked] }];
+    const request: fetchV17.FetchRequest = [FETCH_WAIT_MS, 1, FETCH_BYTES, READ_UNCOMMITTED, 0, -1, topics, [], ''];
+    const { responses } = await this.#patiently(async (): Promise<fetchV17.FetchResponse> => {
+      const metadata = await this.#admin.metadata({ topics: [this.topic] });
+      const leader = metadata.topics.get(this.topic)?.partitions[partition]?.leader ?? -1;
+      return await this.#client.callBroker(this.#admin, 'Fetch', leader, request);
     });
-    return answer.responses[0]?.partitions[0]?.records ?? [];
+    return responses[0]?.partitions[0]?.records ?? [];
+  }
+
+  async #patiently<Result>(read: () => Promise<Result>): Promise<Result> {
+    for (let retry = 0; ; retry += 1) {
+      try {
+        return await read();
+      } catch (error) {
+        const isLasting = /AUTH|CORRUPT/.test(this.#client.kafkaCode(error) ?? '');
+        if (retry === RETRIES || isLasting || this.#admin.closed) throw error;
+        this.#admin.clearMetadata();
+        await pause(RETRY_MS);
+      }
+    }
   }
 }
 

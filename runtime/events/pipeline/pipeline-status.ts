@@ -93,6 +93,8 @@ export interface TopicStatus {
   readonly dropped: number;
   /** Why the topic's events are waiting for the schema registry. Absent if they are not. */
   readonly registryProblem?: string;
+  /** Why writes to it wait, such as a broker's refusal. Absent: they do not. */
+  readonly writeProblem?: string;
 }
 
 export interface PipelinesStatus {

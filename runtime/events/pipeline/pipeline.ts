@@ -321,6 +321,9 @@ export class Pipeline {
       cause: 'source-failed',
       detail: `its generator has failed: ${condition.generatorProblem}`,
     } as const;
+    const problem = this.#source === null || this.#state !== 'running' ? null : this.topic.writeProblem;
+    const held =
+      problem === null ? null : ({ cause: 'commit-waits', detail: `its topic cannot be written: ${problem}` } as const);
     return {
       name: this.name,
       topic: this.topic.name,
@@ -329,7 +332,7 @@ export class Pipeline {
       waiting: this.#source?.waiting ?? 0,
       deadLetters: this.letters.count,
       ...sink,
-      stall: sink.stall ?? (condition.generator === 'failed' ? failed : null),
+      stall: sink.stall ?? (condition.generator === 'failed' ? failed : held),
       ...this.#counts(),
     };
   }

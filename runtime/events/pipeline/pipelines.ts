@@ -264,13 +264,14 @@ export class Pipelines {
         const isStandby = status.generator === 'no generator' && elsewhere.has(status.name);
         return isStandby ? { ...status, generator: 'standby' } : status;
       }),
-      topics: this.#services.topics.all().map(({ name, propagator, canPrepare, published, schema }) => ({
+      topics: this.#services.topics.all().map(({ name, propagator, canPrepare, published, schema, writeProblem }) => ({
         name,
         guarantee: propagator.guarantee,
         transactional: canPrepare,
         published,
         dropped: 0,
         ...(schema?.registry.problem == null ? {} : { registryProblem: schema.registry.problem }),
+        ...(writeProblem === null ? {} : { writeProblem }),
       })),
     };
   }

@@ -37,6 +37,11 @@ export class Topic {
     return this.#published;
   }
 
+  /** Why writes wait; null: they do not. */
+  get writeProblem(): string | null {
+    return this.propagator.problem?.() ?? null;
+  }
+
   /** Null: any data is valid. */
   get schema(): TopicSchema | null {
     return this.#schema;

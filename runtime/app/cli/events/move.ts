@@ -62,7 +62,7 @@ function nextStep(
     return `next: ${behind} events were published meanwhile; stop the publishers of the topic and repeat this command`;
   }
   const { topic: name, options: given } = parseKafkaAddress(address);
-  const options = given.sasl === undefined ? given : { ...given, sasl: { ...given.sasl, password: '...' } };
+  const options = given.sasl?.password === undefined ? given : { ...given, sasl: { ...given.sasl, password: '...' } };
   // Both propagators take the topic's name from the pipeline.
   const there = direction === 'to' ? (name ?? topic) : topic;
   const propagator = direction === 'to' ? { use: 'kafka', options } : { use: 'log', options: { partitions } };

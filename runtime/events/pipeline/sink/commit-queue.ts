@@ -68,6 +68,8 @@ export class CommitQueue {
   readonly #parts: SinkParts;
   readonly #listener: StepListener;
   readonly #steps = new Fifo<Step>();
+  /** What the present transaction publishes. */
+  #publishes: readonly TopicEvents[] = [];
   /** By line: the end of what still follows a transaction. Later steps of the line wait for it; other keys do not. */
   readonly #tails = new Map<unknown, Promise<void>>();
 
@@ -79,6 +81,15 @@ export class CommitQueue {
 
   get isIdle(): boolean {
     return this.busySinceMs === null && this.#steps.size === 0 && this.#tails.size === 0;
+  }
+
+  /** Why a topic holds up the present transaction; null: none does. */
+  get problem(): string | null {
+    if (this.busySinceMs === null) return null;
+    const { topics, store } = this.#parts;
+    const written = [...this.#publishes.map(({ topic }) => topics.get(topic.name)), store.topic.current];
+    const topic = written.find((one) => one?.writeProblem);
+    return topic ? `topic ${topic.name} cannot be written: ${topic.writeProblem}` : null;
   }
 
   add(step: Step): void {
@@ -187,7 +198,12 @@ export class CommitQueue {
       dropReassigned();
       return !group.some(isVoid);
     };
-    await writer.apply(znodes, { publishes, settles, guards: [...guards], isCurrent });
+    this.#publishes = publishes;
+    try {
+      await writer.apply(znodes, { publishes, settles, guards: [...guards], isCurrent });
+    } finally {
+      this.#publishes = [];
+    }
     this.#conclude(group, later, isSettled);
   }
 

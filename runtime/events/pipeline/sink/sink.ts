@@ -184,6 +184,7 @@ export class Sink {
       loadingMs: nowMs - (this.#partitions.loadingSinceMs ?? nowMs),
       loadProblem: this.#partitions.problem,
       committingMs: nowMs - (commits.busySinceMs ?? this.#settlement.committingSinceMs ?? nowMs),
+      commitProblem: commits.problem,
       away: inner?.away ?? (order.retrying + order.out + order.ready > 0 ? away : null),
       quietMs: nowMs - Math.max(this.#outcomeMs, this.#dispatcher.startedMs),
       unmovedMs: nowMs - commits.index.movedMs,

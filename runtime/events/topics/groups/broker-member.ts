@@ -218,16 +218,23 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
 
   /** Counts partitions that it is about to take over too: a drain waits for their events. */
   async lag(): Promise<number> {
-    return (await this.lags()).reduce((sum, { lag }) => sum + lag, 0);
+    return (await this.#measure()).reduce((sum, { lag }) => sum + lag, 0);
   }
 
+  /** A partition that cannot be reached may have a backlog, so operators must not take it for silent. */
   async lags(): Promise<readonly { readonly partition: number; readonly lag: number }[]> {
+    const lags = await this.#measure();
+    return lags.map(({ partition, lag, isReached }) => ({ partition, lag: isReached ? lag : Math.max(1, lag) }));
+  }
+
+  /** A partition that cannot be reached counts with its last known end. */
+  async #measure() {
     const ends = await this.#options.ends([...this.#assigned]);
-    this.#ends = ends;
+    this.#ends = new Map([...this.#ends, ...ends]);
     return [...this.#assigned].map((partition) => {
       const known = this.#offsets.known(partition)?.committed ?? { offset: 0, ahead: [] };
       const tracker = this.cursor(partition)?.tracker ?? new OffsetTracker(known);
-      return { partition, lag: tracker.lagTo(ends.get(partition) ?? 0, 0) };
+      return { partition, lag: tracker.lagTo(this.#ends.get(partition) ?? 0, 0), isReached: ends.has(partition) };
     });
   }
 

@@ -19,6 +19,18 @@ t('brokers, a topic, a user and TLS are read', () => {
   });
 });
 
+t('a token and certificates are named by absolute paths', () => {
+  assert.equal(parseKafkaAddress('kafkas://k:1/t?sasl=OAUTHBEARER&tokenFile=/run/a+b%26c&ca=/ca.pem').options, {
+    brokers: ['k:1'],
+    tls: { ca: '/ca.pem' },
+    sasl: { mechanism: 'OAUTHBEARER', tokenFile: '/run/a+b&c' },
+  });
+  assert.throws(() => parseKafkaAddress('kafkas://k:1?ca=ca.pem'), /absolute path after ca=/);
+  assert.throws(() => parseKafkaAddress('kafka://k:1?ca=/ca.pem'), /expected kafkas:/);
+  assert.throws(() => parseKafkaAddress('kafka://k:1?sasl=OAUTHBEARER'), /tokenFile=PATH/);
+  assert.throws(() => parseKafkaAddress('kafka://k:1?token=abc'), /not token/);
+});
+
 t('anything else is refused with what was expected', () => {
   for (const text of [
     '',
