@@ -6,6 +6,7 @@ import { JUMPING_CLOCK } from '../kills/hardships.ts';
 import { accountsSoak } from './accounts-soak.ts';
 import { backupSoak } from './backup-soak.ts';
 import { busySoak } from './busy-soak.ts';
+import { clusterSoak } from './cluster/phases.ts';
 import { differentialSoak } from './differential-soak.ts';
 import { exactlyOnceSoak } from './exactly-once-soak.ts';
 import { framesSoak } from './frames-soak.ts';
@@ -35,6 +36,7 @@ const SOAKS: Readonly<Record<string, (options: SoakOptions) => Promise<string | 
   'keyed-state': (options) => keyedStateSoak('log', options),
   'keyed-state-kafka': (options) => keyedStateSoak('kafka', options),
   'shared-partitions': sharedPartitionsSoak,
+  cluster: clusterSoak,
 };
 
 /** The same command once more: node hears what all its threads are to load when it starts, and not later. */

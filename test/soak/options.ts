@@ -11,6 +11,7 @@ export interface SoakOptions {
   readonly length: number;
   /** Indexes of actions, ascending. */
   readonly only: readonly number[] | undefined;
+  readonly phases: readonly string[] | undefined;
   readonly classPath: string | undefined;
   readonly cases: number;
   readonly seconds: number;
@@ -93,6 +94,10 @@ export const HELP = `npm run soak -- <name> [options]
                  started again: every count must be exact, and the longest pause of a partition is printed
     --events N         how many (1000000)
 
+  cluster        the kafka propagator against three Apache brokers with TLS, SCRAM and the least ACLs, while brokers are killed and
+                 frozen and rights are withdrawn: nothing may be lost or duplicated, and status must show each stall within 30 s
+    --phases A,B       only these: codecs, move, rights, freeze-bootstrap, freeze-coordinator, freeze-all, kill-bootstrap,
+                       kill-coordinator, no-leader
 
   --clock-jumps  the wall clock jumps forward and back every two seconds, by up to a day, in all threads and processes
   --seed S       of the first sequence or case, of the events and the kills (1)
@@ -110,6 +115,7 @@ export function parseOptions(args: readonly string[]): SoakOptions {
     sequences: count('sequences', values.sequences, values.only === undefined ? 1000 : 1),
     length: count('length', values.length, 300),
     only: values.only?.split(',').map((text) => count('only', text, 0)),
+    phases: values.phases?.split(','),
     classPath: values['class-path'],
     cases: count('cases', values.cases, 1_000_000),
     seconds: count('seconds', values.seconds, name === 'busy' || name === 'backup' ? 300 : 60),
@@ -133,6 +139,7 @@ function parse(args: readonly string[]) {
         sequences: { type: 'string' },
         length: { type: 'string' },
         only: { type: 'string' },
+        phases: { type: 'string' },
         'class-path': { type: 'string' },
         cases: { type: 'string' },
         seconds: { type: 'string' },

@@ -93,6 +93,31 @@ export async function startApacheKafka(options: ApacheKafkaOptions = {}): Promis
   }
 }
 
+/**
+ * Starts brokers that are also the controllers of their cluster. Their ids count from 1.
+ * @param configs  further lines of server.properties, for each broker; its own `listeners` are added to the usual two
+ */
+export async function startApacheCluster(configs: readonly Properties[]): Promise<readonly ApacheKafka[]> {
+  fetchKafkaJars();
+  await makeOnce(FORMATTED, () => existsSync(FORMATTED), format);
+  const java = [...JVM_FLAGS, ...(await brokerArchive())];
+  const ports = await findFreePorts(2 * configs.length);
+  const voters = configs.map((_, index) => `${index + 1}@127.0.0.1:${ports[2 * index + 1]}`).join(',');
+  const brokers = configs.map((own, index) => {
+    const [port = 0, controllerPort = 0] = ports.slice(2 * index);
+    const listeners = `CLIENTS://127.0.0.1:${port},CONTROLLER://127.0.0.1:${controllerPort},${own.listeners}`;
+    const config = { ...own, listeners, 'node.id': index + 1, 'controller.quorum.voters': voters };
+    return new Broker(port, controllerPort, { config, java });
+  });
+  try {
+    await Promise.all(brokers.map((broker) => broker.start()));
+  } catch (error) {
+    await Promise.all(brokers.map((broker) => broker.stop()));
+    throw error;
+  }
+  return brokers;
+}
+
 let shared: Promise<Broker> | undefined;
 
 /** One broker for all files of this process that leave it running (`ONE_SERVER` in test-files.ts). It ends with the process. */
@@ -137,6 +162,10 @@ class Broker implements ApacheKafka {
     this.#configFile = join(this.#directory.path, 'server.properties');
     const dataDir = join(this.#directory.path, 'data');
     cpSync(FORMATTED, dataDir, { recursive: true });
+    // Without `directory.id`, each broker chooses its own.
+    const { 'node.id': id } = config;
+    if (id !== undefined)
+      writeProperties(join(dataDir, 'meta.properties'), { version: 1, 'cluster.id': CLUSTER_ID, 'node.id': id });
     writeProperties(this.#configFile, {
       ...brokerProperties(dataDir, this.address, `127.0.0.1:${controllerPort}`),
       ...(users === undefined ? {} : authentication(users)),
