@@ -1,9 +1,9 @@
 /**
- * What the three kinds of plugin implement: generators, propagators, handlers, and what they are given.
+ * The interfaces of generators, propagators and handlers, and the context that they receive.
  *
- * Everything that touches the machine (time, logging, cancelling) is in the context that is handed over, so a plugin can
- * be tested on a virtual clock. Back-pressure is pulling: a generator is asked for the next batch only when there is
- * room for it, and a propagator's `publish` resolves only when it has taken the events.
+ * Plugins get time, logging and cancellation from their context, so you can test them on a virtual clock. Back-pressure
+ * is pull-based: the runtime asks a generator for its next batch only when there is room, and a propagator's `publish`
+ * resolves only after it has accepted the events.
  */
 
 import type { Delivery, HandlerResult, StatefulResult } from '../events/contracts.ts';
@@ -18,66 +18,72 @@ import type { TopicPlace, TopicReader } from './topic-access.ts';
 import type { TreeAccess, WatchZnode } from './tree-access.ts';
 
 export interface Clock {
-  /** Wall time, milliseconds since 1970: for timestamps and calendars. It jumps when somebody sets the machine's clock. */
+  /**
+   * Wall-clock time in milliseconds since 1970, for timestamps and calendars. It jumps when the system clock is set.
+   */
   now(): number;
   /**
-   * Elapsed time, milliseconds: for pauses, rates, ages and deadlines. It never goes back, and means nothing outside this thread:
-   * only the difference of two readings counts.
+   * Monotonic time in milliseconds, for delays, rates, ages and deadlines. Only the difference between two readings on
+   * the same thread is meaningful.
    */
   elapsedMs(): number;
-  /** Resolves after `ms`; rejects with the signal's reason when it is aborted first. */
+  /** Resolves after `ms`. Rejects with the signal's reason if the signal aborts first. */
   wait(ms: number, signal: AbortSignal): Promise<void>;
 }
 
 export interface PluginLog {
   info(text: string): void;
-  /** @param stack  of the error that the text tells of, if there is one */
+  /** @param stack  the stack trace of the error, if there is one */
   warn(text: string, stack?: string): void;
 }
 
-/** How a plugin, or one of its generators, says that it is. */
+/** The health that a plugin or one of its generators reports. */
 export interface HealthReport {
-  /** `degraded`: it works, and something is wrong; `failing`: it does not. */
+  /** `degraded`: it works, but something is wrong. `failing`: it does not work. */
   readonly state: 'ok' | 'degraded' | 'failing';
   /** One sentence for operators. */
   readonly detail?: string;
 }
 
-/** What every step is given. */
+/** The context that every generator, propagator, operator and handler receives. */
 export interface StepContext {
   /** Name of the pipeline, unique in the process. */
   readonly pipeline: string;
   readonly topic: string;
   /**
-   * For propagators: what the topic is for. `state` is a change log, of which the last event of each key has to stay, and
-   * which is read as a whole (`scan`). `letters` are dead letters, each by itself, whatever its key. `replies` are read at once,
-   * and need not be kept for long. Absent: events.
+   * For propagators: what the topic is used for. Defaults to `events`.
+   * - `state`: a change log. Keep the last event of each key; the runtime reads the whole topic with `scan`.
+   * - `letters`: dead letters. Keep each one, regardless of its key.
+   * - `replies`: read immediately, so a short retention is enough.
    */
   readonly purpose?: 'events' | 'letters' | 'state' | 'replies';
-  /** Directory of the configuration file: relative paths in options start here. */
+  /** The directory of the configuration file. Resolve relative paths in options against it. */
   readonly directory: string;
   readonly log: PluginLog;
   readonly clock: Clock;
   /** Aborted when the pipeline drains or closes. */
   readonly signal: AbortSignal;
-  /** The durable event log, for propagators; absent on handler threads and where pipelines run without an ensemble. */
+  /** For propagators: the durable event log. Absent on handler threads and when pipelines run without an ensemble. */
   readonly eventLog?: EventLogAccess;
-  /** The other processes that run the pipeline; absent where there are none. */
+  /** The other processes that run the pipeline. Absent if the pipeline is not shared. */
   readonly neighbours?: Neighbours;
-  /** For propagators of brokers elsewhere; absent on handler threads and where pipelines run without an ensemble. */
+  /**
+   * For propagators that use an external broker. Absent on handler threads and when pipelines run without an ensemble.
+   */
   readonly brokerGroups?: () => Promise<BrokerGroups>;
-  /** The tree, for generators; absent on handler threads and where pipelines run without an ensemble. */
+  /** For generators: the znode tree. Absent on handler threads and when pipelines run without an ensemble. */
   readonly tree?: TreeAccess;
-  /** See `HandlerContext`. Absent where pipelines run without an ensemble. */
+  /** See `HandlerContext`. Absent when pipelines run without an ensemble. */
   readonly watch?: WatchZnode;
   /**
-   * For generators whose senders wait for an answer: what keeps each of these events out of the topic for good, by its schema for
-   * instance; null for one that may come in. Those that are yielded all the same become dead letters. Absent for other steps.
+   * For generators whose senders wait for a response. Returns, for each event, why the topic will never accept it (a
+   * schema violation, for example), or null if it is acceptable. If you yield a rejected event anyway, it becomes a
+   * dead letter. Absent for other steps.
    */
   readonly faultsOf?: (events: readonly EventInit[]) => Promise<readonly (string | null)[]>;
   /**
-   * For generators whose senders wait for the handler: as `runtime.request`, but `send` gets the event, and has to yield it. This
-   * pipeline replies if it has a handler. Absent for other steps.
+   * For generators whose senders wait for the handler's reply. Works like `runtime.request`, but passes the event to
+   * `send`, which must yield it. This pipeline replies if it has a handler. Absent for other steps.
    */
   readonly request?: (
     event: EventInit,
@@ -85,55 +91,65 @@ export interface StepContext {
     send: (event: EventInit) => Promise<void>,
   ) => Promise<unknown>;
   /**
-   * For generators: says how this one is, whenever that changes. `status` shows it with its `detail`, the log has the start of
-   * each trouble, and while a generator is `failing`, `/readyz` answers 503. So a generator that cannot work yet reports that and
-   * tries again; one that throws has ended for good. Absent for other steps, and where nobody watches: throw there.
+   * For generators: call it whenever the generator's health changes. `status` shows the health and its `detail`, the
+   * start of each problem is logged, and `/readyz` returns 503 while a generator is `failing`. A generator that throws
+   * is not restarted, so report temporary problems here and retry. Absent for other steps and when nothing monitors
+   * health: throw in that case.
    */
   readonly report?: (health: HealthReport) => void;
   /**
-   * For generators: the last checkpoint that was committed, of this run or an earlier one; null when there is none, and
-   * for other steps. Plain JSON.
+   * For generators: the last committed checkpoint of this or an earlier run, as plain JSON. Null if there is no
+   * checkpoint, and for other steps.
    */
   readonly checkpoint: unknown;
   /**
-   * For generators that run in one of several processes: since when this one has been ready to take over, milliseconds since 1970.
-   * What fell due after that and after the checkpoint, nobody has made. Absent where no other process could run it.
+   * For generators that run in only one of several processes: when this process became ready to take over, in
+   * milliseconds since 1970. No process has generated the events that were due after both this time and the checkpoint.
+   * Absent if no other process can run the generator.
    */
   readonly standbySince?: number;
   /**
-   * For generators: how many events to yield at once when many are due. So many fit into one transaction with their checkpoint, and
-   * into `overflowMax` where that applies. Absent for other steps.
+   * For generators: the best batch size when many events are due. This many events fit into one transaction with their
+   * checkpoint, and into `overflowMax` if that applies. Absent for other steps.
    */
   readonly batchSize?: number;
 }
 
-/** What a handler's `create` is given. */
+/** The context that a handler's `create` receives. */
 export interface HandlerContext extends StepContext {
   /**
-   * As `runtime.watch`, on pool threads too. No event is handled before the subscriptions made in `create` have their first value.
-   * It outlives sessions, never errors, and completes when the handler closes. @throws RangeError for an invalid path
+   * Like `runtime.watch`, and also works on pool threads. No event is handled until every subscription that you start
+   * in `create` has its first value. The observable survives session expiry, never errors, and completes when the
+   * handler closes.
+   * @throws RangeError for an invalid path
    */
   readonly watch: WatchZnode;
 }
 
-/** For propagators whose brokers learn later than the runtime that a process has died. */
+/** Lets a propagator learn that a process has died before its broker notices. */
 export interface Neighbours {
-  /** Of this process; no two have the same, one after the other neither. */
+  /** The id of this process. Ids are unique and never reused. */
   readonly ownId: string;
-  /** Calls back with the id of each process that has left or died. @returns how to stop that */
+  /**
+   * Calls the listener with the id of each process that leaves or dies.
+   * @returns a function that removes the listener
+   */
   onGone(listener: (id: string) => void): () => void;
 }
 
 /**
- * How many of a generator run where several processes share its pipeline. `one`: in one of them, and another takes over when that
- * one dies. `one-per-machine`: each follows what is on its machine. `one-per-process`: each takes what is sent to it.
+ * How many instances of a generator run when several processes share its pipeline.
+ * - `one`: a single process runs it, and another takes over if that process dies.
+ * - `one-per-machine`: for generators that read local resources, such as files.
+ * - `one-per-process`: for generators that receive requests.
  */
 export type GeneratorInstances = 'one' | 'one-per-machine' | 'one-per-process';
 
 /**
- * Events and the place that the generator has reached with them. The place is any JSON, at most 64 KiB of text, and is kept
- * in the znode `/threadkeeper/pipelines/<pipeline>/checkpoint`: in the transaction that publishes the events where the
- * propagator can `prepare`, and right after they were published where it cannot; then a crash in between repeats them.
+ * Events, and the generator's position after them. The checkpoint is any JSON of up to 64 KiB, and is stored in the
+ * znode `/threadkeeper/pipelines/<pipeline>/checkpoint`. If the propagator has `prepare`, events and checkpoint are
+ * committed in one transaction. Otherwise the checkpoint is saved right after the events, and a crash in between causes
+ * duplicates.
  */
 export interface CheckpointedEvents {
   readonly events: readonly (EventInit | UndecodedEvent)[];
@@ -141,9 +157,10 @@ export interface CheckpointedEvents {
 }
 
 /**
- * Events of a sender who waits for an answer. When the topic refuses them for the moment (its disk is full), `refused` is
- * called with the reason, once, and the generator is asked for more; others wait until they are taken. Some of them may be in
- * the topic then. Overflow policies other than `wait` take them into their buffer first, and never call it.
+ * Events whose sender is waiting for a response. If the topic rejects them temporarily (for example, its disk is full),
+ * the runtime calls `refused` once with the reason and asks the generator for more. Some of the events may be in the
+ * topic by then. Events yielded in any other form wait until the topic accepts them. Overflow policies other than
+ * `wait` buffer the events first and never call `refused`.
  */
 export interface AnsweredEvents {
   readonly events: readonly EventInit[];
@@ -151,90 +168,108 @@ export interface AnsweredEvents {
 }
 
 /**
- * E = G(t). Yields events, singly or in batches, each missing what the runtime can fill in, or a batch with the place that
- * it reaches, or with whom to tell. Asked for more, it knows that what it yielded is in the topic, or refused. Its end ends
- * the source.
+ * A source of events: E = G(t). It yields single events, batches, batches with a checkpoint, or batches with a
+ * `refused` callback. The runtime fills in missing attributes. When the runtime asks for the next value, the previous
+ * events have been published or rejected. When the iterator ends, the source ends.
  */
 export type Generator = AsyncIterable<
   EventInit | readonly (EventInit | UndecodedEvent)[] | CheckpointedEvents | AnsweredEvents
 >;
 
 /**
- * What a durable propagator contributes to a transaction of the runtime: its marks move together with a handler's znodes,
- * or not at all. The runtime calls exactly one of `committed` and `aborted`, once; neither, when it closes before it could
- * find out which is true: then the znodes tell.
+ * A durable propagator's share of a runtime transaction, so that its offsets and a handler's znodes change atomically.
+ * The runtime calls either `committed` or `aborted`, exactly once. If it closes before it knows the outcome, it calls
+ * neither, and the znodes show what happened.
  */
 export interface TransactionPart {
   /**
-   * With the versions that they expect, which hold until one of the two is called. The same ops may be sent more than once,
-   * when an answer was lost; a marker in the same transaction keeps them from being applied twice. When they turn out not to
-   * hold any more, `aborted` is called and a new part is asked for.
+   * The operations, with expected versions that stay valid until `committed` or `aborted` is called. The runtime may
+   * resend them after a lost response; a marker in the same transaction prevents them from being applied twice. If a
+   * version no longer matches, the runtime calls `aborted` and asks for a new part.
    */
   readonly ops: readonly ZnodeOp[];
-  /** Of `prepare`: the events that the topic drops as duplicates. Absent: none, or it does not say. */
+  /**
+   * For `prepare`: the events that the topic drops as duplicates. Absent if there are no duplicates, or the propagator
+   * does not report them.
+   */
   readonly duplicates?: readonly CloudEvent[];
-  /** The transaction was applied. */
+  /** Called when the transaction has been applied. */
   committed(): void;
-  /** It was not, and never will be: what was prepared is to be forgotten. */
+  /** Called when the transaction has failed for good. Discard what you prepared. */
   aborted(): void;
 }
 
 export type OnDuplicates = (events: readonly CloudEvent[]) => void;
 
-/** P = T(E). Carries the events of one topic from whoever publishes to whoever subscribes. */
+/** Carries the events of one topic from publishers to subscribers: P = T(E). */
 export interface Propagator {
-  /** What a crash may cost: events ('at-most-once') or repetition ('at-least-once'). */
+  /** What a crash can cause: lost events ('at-most-once') or duplicates ('at-least-once'). */
   readonly guarantee: 'at-most-once' | 'at-least-once';
-  /** Most events a call of `publish` may bring. */
+  /** The maximum number of events per `publish` call. */
   readonly batchMax: number;
   /**
-   * Takes events in order; resolves once they are taken as firmly as the guarantee says, which may mean waiting for room.
-   * Rejects with the signal's reason when it is aborted first: then none of them was taken. An error with `retryable: true` is
-   * waited out: those that its `refused` lists are published again, or all where it lists none.
-   * @param onDuplicates  a propagator that drops duplicates calls it with those, before it resolves
+   * Publishes events in order. Resolves once they are stored as safely as `guarantee` promises, which may mean waiting
+   * for space. If the signal aborts first, rejects with its reason and publishes none of them. After an error with
+   * `retryable: true`, the runtime waits and republishes the events in the error's `refused` list, or all of them if it
+   * lists none.
+   * @param onDuplicates  if you drop duplicates, call this with them before you resolve
    */
   publish(events: readonly CloudEvent[], signal: AbortSignal, onDuplicates?: OnDuplicates): Promise<void>;
   /**
-   * What keeps an event from ever being taken, however long it is waited for; null: nothing. `publish` and `prepare` throw for
-   * such an event before they take any. Absent: nothing ever does.
+   * Returns why the topic will never accept the event, or null if it is acceptable. `publish` and `prepare` throw for
+   * such an event before they store anything. If absent, every event is acceptable.
    */
   faultOf?(event: CloudEvent): string | null;
   /** Why `publish` or `prepare` waits at the moment, although it keeps trying; null: nothing does. `status` shows it. */
   problem?(): string | null;
   /**
-   * `publish` in two steps, for propagators that can: resolves once the events are durable and nobody sees them yet; the
-   * ops of the part show them. Absent: events that a handler emits are published after its transaction.
-   * The runtime holds at most one part of a topic in one transaction, and prepares topics in the order of their names, so
-   * a `prepare` may wait for the parts of other transactions that are pending. An error with `retryable: true` is waited out.
+   * The first phase of a two-phase `publish`. Resolves once the events are durable but still invisible; the ops of the
+   * returned part make them visible. If absent, the events that a handler emits are published after its transaction.
+   * The runtime puts at most one part per topic into a transaction and prepares topics in name order, so `prepare` can
+   * safely wait for the pending parts of other transactions. The runtime retries after an error with `retryable: true`.
    */
   prepare?(events: readonly CloudEvent[], signal: AbortSignal): Promise<TransactionPart>;
   /**
-   * All that is visible now, for whoever rebuilds something from it: in the order of the offsets within a partition, in
-   * pieces that fit into memory. Belongs to no group and moves no offset. Absent: operators keep their state in memory alone.
-   * Rejects with the signal's reason when it is aborted, and for what cannot be read: nothing is left out unseen.
+   * Reads all events that are visible now, to rebuild state. Yields chunks that fit into memory, in offset order within
+   * each partition. Uses no consumer group and commits no offset. Rejects with the signal's reason on abort. Also
+   * rejects if any data is unreadable, so nothing is skipped silently. If absent, operators keep their state in memory
+   * only.
    */
   scan?(signal: AbortSignal): AsyncIterable<readonly CloudEvent[]>;
   /**
-   * Like `scan`, but it can continue. For topics that several processes share. Absent: replies and `stateOf$` reach only the process
-   * that ran the handler.
+   * Like `scan`, but resumable. For topics that several processes share. If absent, replies and `stateOf$` reach only
+   * the process that ran the handler.
    */
   cursor?(from: 'start' | 'end', signal: AbortSignal): Promise<TopicCursor>;
-  /** For a topic at an external broker. Absent: `runtime.events` shows what this process publishes, and `runtime.consumer` reads the event log. */
+  /**
+   * Set for a topic on an external broker. If absent, `runtime.events` shows what this process publishes, and
+   * `runtime.consumer` reads the event log.
+   */
   readonly external?: ExternalTopic;
-  /** Null: not known yet. Absent: `stateOf` scans the state topic for a key that this process does not have. */
+  /**
+   * Returns null while the count is unknown. If absent, `stateOf` scans the state topic for keys that this process does
+   * not hold.
+   */
   partitionCount?(): number | null;
   /**
-   * Joins as a consumer group. A second member of one group shares the partitions with the first, or is refused.
-   * @param from  `start`: a new group begins with the first event that is kept. Default: where the propagator's options say
+   * Joins a consumer group. A second member of the same group either shares the partitions with the first or is
+   * rejected.
+   * @param from  with `start`, a new group begins at the oldest retained event. By default, the propagator's options
+   * decide.
    */
   subscribe(group: string, from?: 'start'): Subscription;
-  /** Lets go of everything; pending pulls resolve with null. Idempotent. */
+  /** Releases all resources. Pending pulls resolve with null. Idempotent. */
   close(): Promise<void>;
 }
 
-/** A position in a topic, outside all consumer groups. Both methods reject with the signal's reason when it is aborted. */
+/**
+ * A read position in a topic, independent of consumer groups. Both methods reject with the signal's reason on abort.
+ */
 export interface TopicCursor {
-  /** The events from the position up to all that was committed before the call. Moves the position. One call at a time. */
+  /**
+   * Reads from the position through the last event committed before the call, and advances the position. Calls must not
+   * overlap.
+   */
   rest(signal: AbortSignal): AsyncIterable<readonly CloudEvent[]>;
   /** Resolves once there may be events after the position. */
   untilMore(signal: AbortSignal): Promise<void>;
@@ -242,49 +277,61 @@ export interface TopicCursor {
 
 export interface Subscription {
   /**
-   * The next deliveries, at least one and at most `max`, in order within each partition; waits for the first. Null once
-   * the subscription is closed. One pull at a time.
+   * Waits for deliveries and returns 1 to `max` of them, in order within each partition. Returns null once the
+   * subscription is closed. Calls must not overlap.
    */
   pull(max: number): Promise<readonly Delivery[] | null>;
   /**
-   * These deliveries are done with: handled, or dead letters. Frees their room; a durable propagator moves its offsets.
-   * Calls overlap, and come in the order in which the events of a key were handled: they must take effect in that order.
+   * Marks deliveries as finished: handled or dead-lettered. This frees their space, and a durable propagator advances
+   * its offsets. Calls can overlap. They arrive in the order in which each key's events were handled, and must take
+   * effect in that order.
    */
   settle(deliveries: readonly Delivery[]): Promise<void>;
   /**
-   * `settle` as part of a transaction, for propagators whose offsets are znodes: the ops move them past these deliveries.
-   * Deliveries may be settled in any order; the offset is that of the first one that is not, and what is settled beyond it
-   * has to be kept with it: delivered again after a crash, its effects would be applied a second time.
-   * An event that is parked or delayed may stay unsettled for days while millions behind it pass: what is kept must not
-   * grow with those.
-   * @throws FencedError when one of the deliveries is not this member's any more, or is settled already because it was
-   *   delivered a second time: nothing of the batch is applied then. Of several deliveries each is then tried by itself.
-   * @param guarded  partitions of which nothing is settled, and which have to be this member's all the same. Default: none
+   * The transactional form of `settle`, for propagators that store offsets in znodes. The returned ops advance the
+   * offsets past these deliveries. Deliveries can be settled in any order. The offset is that of the first unsettled
+   * delivery, so also store which later ones are settled: otherwise a crash would apply their effects twice. A parked
+   * or delayed event can stay unsettled for days while millions of later events pass, so what you store must not grow
+   * with their number.
+   * @throws FencedError if a delivery no longer belongs to this member, or was delivered twice and is already settled.
+   * Nothing in the batch is applied, and the runtime retries each delivery separately.
+   * @param guarded  other partitions that this member must still own, though it settles nothing in them. Default: none
    */
   progress?(deliveries: readonly Delivery[], guarded?: readonly number[]): TransactionPart | Promise<TransactionPart>;
   /**
-   * The partitions that are this member's at the moment, each with a number that is another one whenever it has come to him
-   * anew: what he knew of it before is void then. Absent: they never move.
+   * This member's current partitions, each with an assignment number. The number changes whenever the partition is
+   * reassigned to this member, which invalidates anything cached about it. If absent, partitions never move.
    */
   assignments?(): ReadonlyMap<number, number>;
-  /** From now on, `pull` waits while unsettled deliveries take this many unpacked bytes. Absent: only their number is limited. */
+  /**
+   * Makes `pull` wait while unsettled deliveries hold this many uncompressed bytes. If absent, only their count is
+   * limited.
+   */
   limitUnsettled?(bytesMax: number): void;
-  /** Calls back whenever `assignments` has changed. @returns how to stop that. Absent: the next pull shows a change. */
+  /**
+   * Calls the listener whenever `assignments` changes. If absent, the runtime notices changes at the next pull.
+   * @returns a function that removes the listener
+   */
   onAssigned?(listener: () => void): () => void;
   /**
-   * Identifies the last time that somebody set the offset of one of this member's partitions; 0: nobody has. Delayed events that
-   * were stored before that are cleared. Absent: 0.
+   * Identifies the latest seek (manual offset change) on one of this member's partitions. Delayed events stored before
+   * that seek are cleared. 0, or an absent method, means that there has been no seek.
    */
   seekOf?(partition: number): number;
-  /** Whether pulls wait because too many bytes are not settled. Absent: they never do. */
+  /** Whether pulls are waiting because too many bytes are unsettled. If absent, they never wait for that. */
   isFull?(): boolean;
-  /** Why nothing can be read at the moment, although `pull` keeps trying; null: it can. `status` shows it. */
+  /** Why `pull` cannot read right now and keeps retrying, or null if reading works. `status` shows it. */
   problem?(): string | null;
-  /** Resolves once the member has its first assignment. For subscriptions that do not know their lag before. */
+  /** Resolves once the member has its first assignment. For subscriptions that don't know their lag until then. */
   joined?(): Promise<void>;
-  /** Events published and not settled by this group, those under way included. Absent: nobody can tell. */
+  /**
+   * The number of published events that this group has not settled, including those in flight. If absent, the lag is
+   * unknown.
+   */
   lag?(): number | Promise<number>;
-  /** The same for each partition that is known here; those of which nothing is said have none. Absent: nobody can tell. */
+  /**
+   * The lag of each partition known to this process. Omitted partitions have no lag. If absent, the lags are unknown.
+   */
   lags?(): PartitionLags | Promise<PartitionLags>;
   close(): Promise<void>;
 }
@@ -293,130 +340,145 @@ type PartitionLags = readonly { readonly partition: number; readonly lag: number
 
 /** How a propagator's subscriptions read a topic of the event log. */
 export interface TopicReading {
-  /** Where a consumer group begins that has never committed an offset. */
+  /** Where a consumer group starts if it has never committed an offset. */
   readonly from: 'start' | 'end';
-  /** Bytes fetched for a member ahead of what it has pulled. */
+  /** How many bytes to prefetch for each member. */
   readonly prefetchBytes: number;
 }
 
 /**
- * The durable event log of the runtime: topics whose events survive the process, and whose marks and offsets are znodes. A
- * plugin chooses how a topic is kept and read; the service does the rest.
+ * The runtime's durable event log. Its events survive a restart, and its marks and offsets are stored in znodes. A
+ * plugin chooses how a topic is stored and read, and the log does the rest.
  */
 export interface EventLogAccess {
   /**
-   * Opens a topic; creates it where it does not exist. Settings that are named replace those that it has.
-   * @throws RangeError for a name that is none, or another number of partitions than the topic has
+   * Opens a topic, and creates it if necessary. The settings that you pass replace its current ones.
+   * @throws RangeError if the name is invalid, or the partition count differs from the topic's
    */
   topic(name: string, settings: NamedSettings, reading: TopicReading): Promise<Propagator>;
-  /** Reads a topic that exists, for no group. @throws RangeError for an unknown topic */
+  /** Reads an existing topic without a consumer group. @throws RangeError for an unknown topic */
   reader(name: string): Promise<TopicReader>;
 }
 
 /**
- * Consumer groups of a broker elsewhere, for propagators: the broker says who reads which partition, and ZooKeeper how far. A
- * group's offsets are znodes, so they move in one transaction with what a handler changes. A member that gets a partition first
- * takes over its znode: what the member before it still wants to commit is refused, however late it comes.
+ * Consumer groups for propagators that use an external broker. The broker assigns partitions, and ZooKeeper stores
+ * offsets, so they commit in one transaction with a handler's changes. A member takes over a partition's znode before
+ * it reads the partition. That fences off late commits from the previous owner.
  */
 export interface BrokerGroups {
-  /** One more member of a group. It reads nothing before the broker has assigned it partitions. */
+  /** Adds a member to a group. It reads nothing until the broker assigns partitions to it. */
   join(membership: BrokerMembership): BrokerMember;
-  /** For what a propagator keeps itself. Waits while the ensemble is away. */
+  /** For the propagator's own data. Calls wait while the ensemble is unavailable. */
   readonly znodes: ZnodeAccess;
-  /** Unpacks the records of a Kafka batch, also where Node.js lacks the codec. @throws Error if they are corrupt or too large */
+  /**
+   * Decompresses the records of a Kafka batch, even if Node.js lacks the codec.
+   * @throws Error if they are corrupt or too large
+   */
   decompress(codec: 'snappy' | 'zstd', bytes: Uint8Array): Uint8Array;
 }
 
 export interface ZnodeAccess {
-  /** Null where there is no znode. */
+  /** Returns null if the znode does not exist. */
   read(path: string): Promise<{ readonly data: Uint8Array; readonly version: number } | null>;
-  /** The names below a znode; none where it is not there. */
+  /** The names of a znode's children. Empty if the znode does not exist. */
   children(path: string): Promise<readonly string[]>;
   /**
-   * All operations or none; one of them sets or creates a znode, and parents are not created. `conflict`: a version or a znode is
-   * not as they say.
+   * Applies all operations atomically. At least one must set or create a znode. Parents are not created. Returns
+   * `conflict` if a version does not match, or a znode is unexpectedly present or missing.
    */
   commit(ops: readonly ZnodeOp[]): Promise<'committed' | 'conflict'>;
-  /** Creates a znode with its parents, unless it is there. */
+  /** Creates a znode and its parents if they don't exist. */
   ensure(path: string): Promise<unknown>;
-  /** Removes a znode, unless it has another version. */
+  /** Deletes a znode if its version matches. */
   remove(path: string, version: number): Promise<void>;
 }
 
 export interface BrokerMembership {
-  /** Names the topic's data whatever address it has, by ids of the broker's. Asked once a partition is assigned. */
+  /**
+   * Identifies the topic's data by the broker's ids, independent of its address. Called once a partition is assigned.
+   */
   readonly broker: () => string;
   readonly topic: string;
   readonly group: string;
   /**
-   * Offsets that somebody else has set at the broker for this group, by its tools for instance: the group goes on there. Waits while
-   * the broker is away.
+   * Returns the offsets that were set for this group externally, for example with the broker's tools. The group resumes
+   * from them. Waits while the broker is unavailable.
    */
   setElsewhere(partitions: readonly number[]): Promise<ReadonlyMap<number, number>>;
-  /** The group goes on at these, and `setElsewhere` must not return them again. Resolves once the broker has that. */
+  /**
+   * Records that the group resumes from these offsets, so `setElsewhere` must not return them again. Resolves once the
+   * broker has stored that.
+   */
   confirm(offsets: ReadonlyMap<number, number>): Promise<void>;
-  /** Where the group begins in partitions of which it has consumed nothing. Waits while the broker is away. */
+  /**
+   * Returns the start offsets for partitions that the group has never consumed. Waits while the broker is unavailable.
+   */
   begin(partitions: readonly number[]): Promise<ReadonlyMap<number, number>>;
   /** Where partitions end for readers now. It may leave out those that cannot be reached. */
   ends(partitions: readonly number[]): Promise<ReadonlyMap<number, number>>;
-  /** Offsets were committed, each the first that is not consumed: the broker may be told, for its own tools. Must not throw. */
+  /**
+   * Called after a commit, with the first unconsumed offset of each partition. You can copy them to the broker for its
+   * own tools. Must not throw.
+   */
   onCommitted(offsets: ReadonlyMap<number, number>): void;
-  /** The member has left; `close` of the subscription waits for it. */
+  /** Called after the member has left. The subscription's `close` waits for it. */
   onClose(): Promise<void>;
 }
 
-/** What was read from a partition. */
+/** The result of reading a partition. */
 export interface ReadEvents {
   readonly partition: number;
-  /** The offset that was asked for. */
+  /** The requested offset. */
   readonly from: number;
-  /** Ascending by offset. */
+  /** In offset order. */
   readonly events: readonly {
     readonly offset: number;
     readonly event: CloudEvent;
     /** The timestamp of its record. */
     readonly timeMs?: number;
-    /** About what it takes in memory. Without it, only the number of events is limited. */
+    /** Its approximate size in memory. If absent, only the number of events is limited. */
     readonly bytes?: number;
   }[];
-  /** The offset to go on from. */
+  /** The next offset to read. */
   readonly next: number;
 }
 
 export interface BrokerMember extends Subscription {
-  /** All partitions that are this member's now. Resolves once it has taken over those that are new. */
+  /** Sets the member's complete list of partitions. Resolves once it has taken over the new ones. */
   assign(partitions: readonly number[]): Promise<void>;
-  /** By partition, the offset to read from: those that have room. */
+  /** The next offset to read, for each partition that has buffer space. */
   wanted(): ReadonlyMap<number, number>;
-  /** Resolves when `wanted` may have changed, and when the member has closed. */
+  /** Resolves when `wanted` may have changed, or when the member closes. */
   change(): Promise<void>;
-  /** Takes what was read; ignores it if the partition has moved meanwhile. */
+  /** Passes fetched events to the member. It ignores them if the partition has moved in the meantime. */
   offer(read: ReadEvents): void;
-  /** Nothing can ever be read: pulls reject with this. */
+  /** Reports a permanent read failure. Pulls reject with this error. */
   fail(error: unknown): void;
-  /** Its present partitions, ascending. */
+  /** Its current partitions, in ascending order. */
   readonly partitions: readonly number[];
-  /** Whether it was delivered to this member, which may still settle it. */
+  /** Whether the event was delivered to this member, and the member can still settle it. */
   isOut(delivery: Delivery): boolean;
-  /** The next commit does not wait for more events to be settled. */
+  /** Makes the next commit happen without waiting for more settled events. */
   hurry(): void;
-  /** As `lag`, but by the ends that were last seen. */
+  /** Like `lag`, but based on the last known end offsets. */
   knownLag(): number;
-  /** Sets the group's offsets, by partition. Other members notice it with their next `assign` or commit. */
+  /** Sets the group's offsets, by partition. Other members notice at their next `assign` or commit. */
   moveTo(offsets: ReadonlyMap<number, number>): Promise<void>;
 }
 
-/** What `runtime.events` and `runtime.consumer` need of a topic at an external broker, which other processes write to as well. */
+/**
+ * Lets `runtime.events` and `runtime.consumer` read a topic on an external broker, which other processes also write to.
+ */
 export interface ExternalTopic {
   /**
-   * Where the topic ends now. What this process publishes after the call comes after that place.
-   * @returns null if the broker does not answer within a few seconds. Never rejects
+   * The topic's current end. Anything that this process publishes after the call comes after this position.
+   * @returns null if the broker does not respond within a few seconds. Never rejects.
    */
   end(): Promise<FollowPlace | null>;
   /**
-   * The committed events from a place on, in order within each partition. Waits while the broker is away. Ends when the signal is
-   * aborted, or when the propagator closes and the rest has been read.
-   * @param from  null: the end, as soon as the broker answers
+   * Yields the committed events from a position, in order within each partition. Waits while the broker is unavailable.
+   * Ends when the signal aborts, or when the propagator has closed and the rest has been read.
+   * @param from  null starts at the end, as soon as the broker responds
    */
   follow(from: FollowPlace | null, signal: AbortSignal): AsyncIterable<FollowedPiece>;
   /** Joins a consumer group. The member closes with the propagator. */
@@ -428,19 +490,19 @@ export interface ExternalTopic {
 
 export interface ExternalMember {
   readonly member: BrokerMember;
-  /** Moves the whole group, in all partitions or in one. @throws RangeError for an unknown partition */
+  /** Moves the whole group, in one partition or in all of them. @throws RangeError for an unknown partition */
   seek(to: TopicPlace, partition?: number): Promise<void>;
 }
 
 /** The second argument of `handle`: where the event comes from, and which attempt this is. */
 export interface Handling<State = unknown> extends Delivery {
-  /** From 1. */
+  /** The attempt number, starting at 1. */
   readonly attempt: number;
-  /** Aborted at the event's timeout, when the time of a stop is over, and when its partition moves. Pass it to `fetch`. */
+  /** Aborts when the event times out, the shutdown timeout expires, or the partition moves. Pass it to `fetch`. */
   readonly signal: AbortSignal;
   /** The Kafka record of the event: key, value, headers and timestamp. It is decoded when you first use it. */
   readonly record: DeliveredRecord;
-  /** The state that the key's previous event returned, if the plugin declares `state`. Undefined: the key has none. */
+  /** The key's current state, if the plugin declares `state`. Undefined if the key has no state. */
   readonly state?: State | undefined;
 }
 
@@ -450,39 +512,45 @@ export interface Timer {
   readonly key: string;
   /** When it was due, in milliseconds since 1970. */
   readonly atMs: number;
-  /** As it was set. */
+  /** The `data` that the timer was set with. */
   readonly data: unknown;
 }
 
 // biome-ignore lint/suspicious/noConfusingVoidType: a function without a return statement returns void, not undefined
 type Returned<Result> = Result | undefined | void | Promise<Result | undefined | void>;
 
-/** H = P(E). It has `handle` or `handleBatch`. */
+/** Processes events: H = P(E). Implement either `handle` or `handleBatch`. */
 export interface Handler<State = unknown> {
-  /** Handles one event. Events of one key come one after another. A throw fails this event alone. */
+  /** Handles one event. Events with the same key run one at a time, in order. Throwing fails only this event. */
   handle?(event: CloudEvent, handling: Handling<State>): Returned<StatefulResult<State>>;
-  /** Handles a batch. A throw fails the batch, and its events come again one by one. Events of one key are in order. */
+  /**
+   * Handles a batch. Events with the same key are in order. Throwing fails the batch, and its events are retried one by
+   * one.
+   */
   handleBatch?(events: readonly CloudEvent[], handlings: readonly Handling[]): Returned<HandlerResult>;
-  /** Handles a timer of a key, in turn with the key's events and with the same retries. */
+  /** Handles a key's timer. It never overlaps with that key's events, and is retried like them. */
   onTimer?(timer: Timer, handling: Handling<State>): Returned<StatefulResult<State>>;
   close?(): void | Promise<void>;
 }
 
-/** How a step is made: options are checked by the schema first, then handed to `create`. */
+/** How to create a step. The runtime validates the options with the schema, then passes them to `create`. */
 export interface StepRecipe<Step> {
   readonly options?: StandardSchema | undefined;
-  /** Of an operator: whether it keeps nothing in its state. A pipeline of such operators needs no change log. Default false. */
+  /**
+   * For operators: true if it keeps no state. A pipeline with only stateless operators needs no change log. Default
+   * false.
+   */
   readonly stateless?: boolean;
-  /** Of a handler: its default for `concurrency`. Default 1. */
+  /** For handlers: the default `concurrency`. Default 1. */
   readonly concurrency?: number | undefined;
-  /** Of a handler: it has state and timers for each key. A schema checks the state. Default: it has none. */
+  /** For handlers: enables state and timers for each key. A schema also validates the state. Default: no state. */
   readonly state?: StandardSchema | true | undefined;
-  /** Of a generator. Default `one`. */
+  /** For generators. Default `one`. */
   readonly instances?: GeneratorInstances;
   create(options: unknown, context: StepContext): Step | Promise<Step>;
   /**
-   * Of a propagator: has the topic go on with other options, while it carries events. Absent: other options need a restart. The
-   * number of partitions never changes: the runtime refuses that before it asks.
+   * For propagators: applies new options to a running topic. If absent, changing the options requires a restart. The
+   * runtime rejects a change of the partition count before it calls this.
    */
   change?(options: unknown, context: StepContext): void | Promise<void>;
 }

@@ -1,9 +1,11 @@
 /**
- * A connection to a Kafka cluster, for one topic: finds leaders and coordinators, and waits while brokers are away.
+ * A connection to a Kafka cluster, for one topic: finds leaders and coordinators, and waits while brokers are
+ * unavailable.
  *
- * `@platformatic/kafka` speaks the protocol. Its own retries are off: they are bounded, silent, and cannot be cancelled. Here a
- * failure is retried until it succeeds (`withRetries`), and logged once. That includes refusals, such as a missing ACL: somebody can lift
- * them, and they are no event's fault. Only at the start is a refusal an error, with the next step.
+ * `@platformatic/kafka` implements the protocol. Its own retries are disabled, because they are bounded, silent and
+ * cannot be cancelled. Here a failure is retried until it succeeds (`withRetries`), and logged once. That includes
+ * rejections such as a missing ACL, which an operator can fix and which are not the event's fault. Only at startup is a
+ * rejection an error, with advice on what to do.
  */
 
 import type { Admin } from '@platformatic/kafka';
@@ -18,7 +20,7 @@ const PAUSE_MAX_MS = 2000;
 /** Shorter waits are not reported: a leader that moves is ordinary. */
 const REPORT_MS = 1000;
 
-/** Refusals by Kafka's error, with the next step. */
+/** Advice for each Kafka error that means a rejection. */
 const REFUSALS: Readonly<Record<string, string>> = {
   SASL_AUTHENTICATION_FAILED: 'check username and password, or the token, in the option sasl',
   UNSUPPORTED_SASL_MECHANISM: 'choose another mechanism in the option sasl',
@@ -36,7 +38,7 @@ const REFUSALS: Readonly<Record<string, string>> = {
 export interface TopicLayout {
   /** Kafka's id of the cluster. */
   readonly cluster: string;
-  /** Another one when a topic is deleted and created again. */
+  /** Changes when a topic is deleted and recreated. */
   readonly topicId: string;
   readonly partitions: readonly { readonly leader: number }[];
 }
@@ -154,7 +156,7 @@ export class KafkaCluster {
       signal.throwIfAborted();
       this.signal.throwIfAborted();
     };
-    // Only made after a failure: both signals keep an entry for it as long as they live.
+    // Created only after a failure, because both signals keep an entry for it as long as they live.
     let either = signal === this.signal ? signal : null;
     const wait: Wait = { what, sinceMs: clock.elapsedMs(), cause: null };
     this.#waits.add(wait);

@@ -24,7 +24,7 @@ export interface GroupOptions extends Pick<KafkaOptions, 'prefetchBytes' | 'unse
   readonly from: TopicPlace;
   /** The member has left. */
   readonly onClosed: () => void;
-  /** Resolves once the topic is there. */
+  /** Resolves once the topic exists. */
   readonly whenOpen: Promise<TopicLayout>;
 }
 
@@ -50,9 +50,9 @@ class GroupSupply {
   #wake = (): void => {};
   /** Whether the topic was deleted and created again while this member read it. */
   #isRecreated = false;
-  /** Ids of cluster and topic. */
+  /** The cluster and topic ids. */
   #data = '';
-  /** How many there were when it joined. */
+  /** The partition count when it joined. */
   #partitions = 0;
   /** Null until it has joined. */
   #consumer: Consumer | null = null;
@@ -115,7 +115,7 @@ class GroupSupply {
     await Promise.all([this.#read(), this.#keepTelling(), this.#keepWaking()]);
   }
 
-  /** Until the group is left. */
+  /** Retries until the member leaves the group. */
   #withRetries<Result>(act: () => Promise<Result>): Promise<Result> {
     return this.#cluster.withRetries(`group ${this.#options.group}`, act, { signal: this.#closing.signal });
   }
@@ -129,7 +129,10 @@ class GroupSupply {
     return new Map(ends);
   }
 
-  /** For partitions of which the ensemble has no offset yet: Kafka's offset of the group, or else by the option `from`. */
+  /**
+   * For partitions that have no offset in the ensemble yet: uses the group's offset in Kafka, or else the `from`
+   * option.
+   */
   async #firstOffsets(partitions: readonly number[]): Promise<ReadonlyMap<number, number>> {
     const first = new Map(partitions.map((partition) => [partition, 0]));
     if (this.#isRecreated) return first;
@@ -242,7 +245,7 @@ class GroupSupply {
     }
   }
 
-  /** For Kafka's tools alone: what counts is in the znodes, so a failure is of no consequence. */
+  /** Only for Kafka's tools. The znodes are authoritative, so a failure does not matter. */
   async #tell(): Promise<void> {
     const offsets = this.#untold;
     if (offsets.size === 0) return;
@@ -290,7 +293,10 @@ class GroupSupply {
     await callBroker(consumer, 'OffsetCommit', coordinator, request);
   }
 
-  /** Offsets that Kafka has of the group. Those of others were set by its tools, or by a program that was this group before. */
+  /**
+   * The group's offsets in Kafka. Those that are not ours were set by its tools, or by a program that used this group
+   * before.
+   */
   async #committed(partitions: readonly number[]): Promise<readonly CommittedAtKafka[]> {
     const { consumer, coordinator } = this.#joined();
     const topics = [{ name: this.#cluster.topic, partitionIndexes: [...partitions] }];

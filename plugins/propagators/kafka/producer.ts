@@ -17,10 +17,13 @@ import { type KafkaCluster, KafkaRefusal, kafkaCode } from './cluster.ts';
 import { ProduceRequests, type ProducerIdentity, type Sender } from './produce-requests.ts';
 
 const NO_PRODUCER = -1n;
-/** Beside keys and values: lengths and numbers of a record. */
+/** The size of a record's lengths and numbers, in addition to its key and value. */
 const RECORD_OVERHEAD = 100;
 
-/** Between the first record of a batch and any other. The client package writes distances of 2^31 ms and more wrongly. */
+/**
+ * The maximum time between the first record of a batch and any other. The client package encodes deltas of 2^31 ms or
+ * more incorrectly.
+ */
 const BATCH_SPAN_MS = 2 ** 31 - 1;
 
 /** The broker no longer knows the batch before this one: sequence numbers start again. */
@@ -184,7 +187,7 @@ export class PartitionGoneError extends KafkaRefusal {
   override readonly retryable = true;
 }
 
-/** Why a batch is refused for good. @throws any other error */
+/** Why a batch is rejected permanently. @throws any other error */
 function badBatchFault(error: unknown): string {
   const code = kafkaCode(error);
   if (code === null || !BAD_BATCH.has(code)) throw error;
@@ -197,7 +200,7 @@ async function allEnded(writes: readonly Promise<unknown>[]): Promise<void> {
   await Promise.all(writes);
 }
 
-/** @throws LostCountError in place of errors that mean it */
+/** @throws LostCountError instead of the errors that imply it */
 export function rethrow(error: unknown): never {
   const code = kafkaCode(error);
   if (code !== null && LOST_COUNT.has(code)) throw new LostCountError(code, { cause: error });

@@ -20,7 +20,7 @@ import { IdempotentProducer, KafkaWriter } from './producer.ts';
 import { KafkaTransactions } from './transactions.ts';
 
 const BATCH_MAX = 1000;
-/** How long a transaction under way may hold up the end. */
+/** How long an open transaction can delay closing. */
 const CLOSE_MS = 5000;
 /** A write without a response is reported after this time. */
 const SILENT_MS = 5000;
@@ -36,7 +36,7 @@ const KEPT = {
   },
 } as const;
 
-/** Resolves once the topic is there, or the first attempt has failed for the moment. @throws KafkaRefusal */
+/** Resolves once the topic exists, or the first attempt has failed temporarily. @throws KafkaRefusal */
 export async function openKafkaTopic(
   options: KafkaOptions,
   context: StepContext,
@@ -93,7 +93,7 @@ class KafkaTopic implements Propagator {
       ({ partitions }) => {
         this.#partitionCount = [...partitions.keys()].length;
       },
-      () => {}, // reported by `opened`, and to all who use the topic
+      () => {}, // reported by `opened`, and to every user of the topic
     );
     this.opened = Promise.race([this.#whenOpen, firstFailure]);
     this.#writer = new KafkaWriter(this.#cluster, options);

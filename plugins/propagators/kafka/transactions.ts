@@ -1,5 +1,6 @@
 /**
- * Events that a ZooKeeper transaction decides about, together with a handler's znodes and offsets: all of it once, or nothing.
+ * Publishes events as part of a ZooKeeper transaction, together with a handler's znodes and offsets: all exactly once,
+ * or nothing.
  *
  *     prepare    writes the events into an open Kafka transaction: readers do not see them
  *     ZooKeeper  applies znodes, offsets and a record of the Kafka transaction, or nothing
@@ -44,7 +45,7 @@ const ENDED = new Set([
 
 type TransactionIdentity = Required<ProducerIdentity>;
 
-/** What a znode says of the last transaction of a producer that ZooKeeper has committed. */
+/** The znode's record of a producer's last transaction that ZooKeeper has committed. */
 interface TransactionRecord extends TransactionIdentity {
   readonly batches: readonly Placed[];
 }
@@ -61,11 +62,11 @@ export class KafkaTransactions {
   readonly #znodes: ZnodeAccess;
   readonly #transactionalId: string;
   readonly #whenOpen: Promise<TopicLayout>;
-  /** Of the last transaction; null: it has to be read. */
+  /** The record of the last transaction, or null if it has to be read. */
   #own: KnownRecord | null = null;
   /** Transactions take turns: a Kafka producer has one at a time. */
   #line: Promise<unknown> = Promise.resolve();
-  /** Records of others that are finished, by path, with their versions. */
+  /** The versions of other processes' finished records, by path. */
   readonly #finished = new Map<string, number>();
 
   constructor(cluster: KafkaCluster, writer: KafkaWriter, znodes: ZnodeAccess, whenOpen: Promise<TopicLayout>) {
@@ -80,7 +81,7 @@ export class KafkaTransactions {
     this.#keepLooking().catch(() => {}); // closed; or the topic was refused, and `opened` reports that
   }
 
-  /** Resolves once the events are on all replicas in sync; readers do not see them yet. */
+  /** Resolves once the events are on all in-sync replicas; readers do not see them yet. */
   async prepare(events: readonly CloudEvent[], signal: AbortSignal): Promise<TransactionPart> {
     // Before the turn: an open transaction that waits for a leader would hold up other writers, and the readers of its partitions.
     const place = async () => await this.#withLeaders(await this.#writer.place(events));
@@ -94,7 +95,7 @@ export class KafkaTransactions {
     }
   }
 
-  /** Ends what ZooKeeper has committed and a process that died has left open. */
+  /** Finishes transactions that ZooKeeper has committed and a dead process has left open. */
   async finishOthers(): Promise<void> {
     await this.#whenOpen;
     const directory = directoryOf(await this.#cluster.withRetries('the topic', () => this.#cluster.layout()));
@@ -157,7 +158,7 @@ export class KafkaTransactions {
     }
   }
 
-  /** @returns ends the turn */
+  /** @returns a function that ends the turn */
   async #turn(): Promise<() => void> {
     const before = this.#line;
     let end = (): void => {};
@@ -250,7 +251,7 @@ export class KafkaTransactions {
     if ((await this.#znodes.commit([recordOp(null, own)])) === 'committed') return false;
     const znode = await this.#znodes.read(own.path);
     const found = znode === null ? null : parseRecord(znode.data);
-    // Without a znode, another process has finished what there was, and to abort it changes nothing.
+    // Without a znode, another process has finished the transaction, and aborting it changes nothing.
     return found !== null && found.producerId === producerId && found.producerEpoch === producerEpoch;
   }
 
@@ -276,7 +277,7 @@ export class KafkaTransactions {
     const ops = isOwn ? [recordOp(again, known)] : [{ type: 'delete', ...known } as const, recordOp(again, own)];
     const outcome = await this.#znodes.commit(ops);
     this.#own = null;
-    // Another process was faster where it conflicts.
+    // A conflict means that another process was faster.
     if (outcome === 'conflict') await this.#end(again, 'abort');
     else await this.#finish(again, { path: own.path, version: own.version + 1 });
   }

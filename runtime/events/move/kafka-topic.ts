@@ -73,7 +73,7 @@ interface KafkaTopicOptions {
   readonly client: KafkaClient;
   readonly address: KafkaAddress;
   readonly topic: string;
-  /** Of the ensemble that the pipelines use. */
+  /** The znodes of the ensemble that the pipelines use. */
   readonly znodes: EventZnodes;
 }
 
@@ -454,8 +454,8 @@ function limitIn(text: string | undefined): number | null {
 }
 
 /**
- * How far our own groups have come in a topic elsewhere: offsets by group and partition. They are in znodes (`BrokerGroups`); what the
- * broker knows of them may be a little older.
+ * The offsets of our own groups in an external topic, by group and partition. They are stored in znodes
+ * (`BrokerGroups`); the broker's copy may be slightly older.
  * @param broker  as the propagator names the topic's data
  */
 export async function placesInZnodes(

@@ -230,7 +230,7 @@ export class Pipelines {
     return this.#services.topics.get(topic)?.propagator.guarantee === 'at-most-once';
   }
 
-  /** Undefined: no pipeline has this topic at an external broker. */
+  /** Returns undefined unless a pipeline has this topic on an external broker. */
   externalTopic(topic: string): ExternalTopic | undefined {
     return this.#services.topics.get(topic)?.propagator.external;
   }
@@ -307,7 +307,7 @@ export class Pipelines {
     return this.#services.keyStates.has(pipeline);
   }
 
-  /** The earliest events in this process that are running, wait for a retry, or are not due yet. */
+  /** The earliest events in this process that are running, waiting for a retry, or not due yet. */
   unfinished(pipeline: string, selection: UnfinishedSelection): readonly UnfinishedEvent[] {
     return this.#named(pipeline).stages.sink?.sink.list(selection) ?? [];
   }

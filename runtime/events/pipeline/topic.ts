@@ -42,7 +42,7 @@ export class Topic {
     return this.propagator.problem?.() ?? null;
   }
 
-  /** Null: any data is valid. */
+  /** Null if any data is valid. */
   get schema(): TopicSchema | null {
     return this.#schema;
   }
@@ -53,7 +53,7 @@ export class Topic {
     this.#schema = schema;
   }
 
-  /** Most events in one slice or one transaction. */
+  /** The maximum number of events per slice or transaction. */
   get batchMax(): number {
     return this.propagator.batchMax;
   }
@@ -77,7 +77,7 @@ export class Topic {
     });
   }
 
-  /** The deliveries with their data decoded. Those that the schema refuses stay as they came, and get a `schemaFault`. */
+  /** Decodes the deliveries' data. Those that fail the schema stay unchanged, and get a `schemaFault`. */
   async read(deliveries: readonly Delivery[]): Promise<readonly Delivery[]> {
     return await this.#withSchema(deliveries, async (schema) => {
       const read: Delivery[] = [];
@@ -107,7 +107,7 @@ export class Topic {
     return without;
   }
 
-  /** Why the propagator can never accept the event; null: it can. */
+  /** Returns why the propagator can never accept the event, or null if it can. */
   faultOf(event: CloudEvent): string | null {
     return this.propagator.faultOf?.(this.#encoded.get(event) ?? event) ?? null;
   }
@@ -154,7 +154,10 @@ export class Topic {
     this.#show(dropped.size === 0 ? slice : slice.filter((_, at) => !dropped.has(stored[at])));
   }
 
-  /** A redrive has not asked for faults. What it sends stays as it is if the schema refuses it, and is refused again when it is read. */
+  /**
+   * A redrive does not check for faults first. Events that fail the schema are stored unchanged, and fail again when
+   * they are read.
+   */
   async #encode(events: readonly CloudEvent[]): Promise<readonly CloudEvent[]> {
     if (this.#schema?.encodes === true) await this.faultsOf(events.filter((event) => !this.#encoded.has(event)));
     return events.map((event) => this.#encoded.get(event) ?? event);

@@ -1,6 +1,7 @@
 /**
- * A member of a consumer group of a broker elsewhere, which keeps and assigns the partitions (`BrokerGroups`). Offsets are kept
- * as for groups of the event log: in znodes that name their member, committed alone or as part of a handler's transaction.
+ * A member of a consumer group on an external broker, which stores and assigns the partitions (`BrokerGroups`). As for
+ * groups of the event log, offsets are stored in znodes that name their member, and are committed alone or in a
+ * handler's transaction.
  *
  *     assign ─▶ take over the offset's znode ─▶ wanted ─▶ offer ─▶ pull ─▶ settle, progress
  *
@@ -45,7 +46,7 @@ interface BrokerMemberOptions extends BrokerMembership {
 /** A partition that this member has, and what was read of it. */
 class Share {
   readonly tracker: OffsetTracker;
-  /** Of the events that wait to be pulled. */
+  /** The size of the events waiting to be pulled. */
   bytes = 0;
   /** The number of the last read that brought it something. */
   lastRead = 0;
@@ -81,7 +82,7 @@ class Share {
     for (let read = this.#queue.shift(); read !== undefined; read = this.#queue.shift()) {
       const { offset, event, timeMs, bytes = 0 } = read;
       this.bytes -= bytes;
-      // What was settled ahead of an unsettled event before a restart does not come again.
+      // Events that were settled ahead of an unsettled one before a restart are not redelivered.
       const isNew = offset >= this.tracker.position && this.tracker.deliver(offset);
       this.#passEmpty();
       if (isNew) return { offset, key: keyOf(event), event, timeMs, bytes };
@@ -101,7 +102,7 @@ export function brokerGroupsPath(broker: string): string {
   return `${BROKERS_PATH}/${broker}/groups`;
 }
 
-/** The groups of brokers elsewhere, for propagators. */
+/** The groups of external brokers, for propagators. */
 export function openBrokerGroups(store: ZnodesWithChildren, seams: Seams, signal: AbortSignal): BrokerGroups {
   const znodes = new EventZnodes(store, seams, signal);
   const run = Math.floor(seams.random() * 2 ** 48).toString(36);
