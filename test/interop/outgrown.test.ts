@@ -17,12 +17,13 @@ const t = suite('interop/outgrown', { timeoutMs: 280_000 });
 const ROOT = resolve(import.meta.dirname, '../../..');
 const EARTHQUAKES = readFileSync(join(ROOT, 'examples/earthquakes/earthquakes.ndjson'), 'utf8').trimEnd().split('\n');
 
-/** As in the file, but the week passes once, and within a second. One partition keeps the order of all events. */
+/** The file's first pipeline, but the week passes once, within a second. Keys would let events overtake each other, and change `last`. */
 function configuration(ensemble: object, propagator: object): object {
   const content = JSON.parse(readFileSync(join(ROOT, 'cosmiconfig.json'), 'utf8'));
-  Object.assign(content.pipelines[0].generator.options, { loop: false, speed: 1e6 });
-  for (const pipeline of content.pipelines) pipeline.propagator &&= propagator;
-  return { ...content, ensemble };
+  const [pipeline] = content.pipelines;
+  const { key: _, ...options } = pipeline.generator.options;
+  pipeline.generator.options = { ...options, loop: false, speed: 1e6 };
+  return { ...content, ensemble, pipelines: [{ ...pipeline, propagator }] };
 }
 
 async function aggregates(config: object): Promise<readonly string[]> {
