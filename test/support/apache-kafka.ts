@@ -118,11 +118,14 @@ export async function startApacheCluster(configs: readonly Properties[]): Promis
   return brokers;
 }
 
+/** Tests write records with old timestamps. By default, retention would delete them 30 seconds after the broker's start. */
+const NO_RETENTION = { 'log.initial.task.delay.ms': 3_600_000 };
+
 let shared: Promise<Broker> | undefined;
 
 /** One broker for all files of this process that leave it running (`ONE_SERVER` in test-files.ts). It ends with the process. */
 export async function sharedApacheKafka(): Promise<Pick<ApacheKafka, 'address' | 'tool'>> {
-  shared ??= startApacheKafka().then((broker) => broker.endWithProcess());
+  shared ??= startApacheKafka({ config: NO_RETENTION }).then((broker) => broker.endWithProcess());
   return await shared;
 }
 
