@@ -55,13 +55,13 @@ export const SECTIONS = {
   $schema: derived(json()),
   /** The replicas, their ports, files and limits. */
   ensemble: derived(written(ENSEMBLE_SETTINGS)),
-  /** Znodes to create at start if they do not exist: path to text. Existing ones are never changed. */
+  /** Znodes to create at startup if they do not exist, as a map from paths to strings. Existing znodes are never changed. */
   znodes: record(znodeText, znodePath),
-  /** Plugins to load before any pipeline is made, in this order: each a path or a package, or a list of that and its options. */
+  /** Plugins to load, in this order, before any pipeline is created. Each is a path or a package name, or a `[name, options]` pair. */
   plugins: list(inPlace(plugin, NO_STEP)),
   /** Where events come from, what carries them, and what handles them. */
   pipelines: list(inPlace(written(PIPELINE_SETTINGS), {})),
-  /** What the data of a topic's events must be, by topic. */
+  /** The schema of each topic's event data, by topic name. */
   schemas: record(written(TOPIC_SCHEMA_SETTINGS), plainName()),
 };
 
