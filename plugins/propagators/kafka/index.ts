@@ -1,15 +1,15 @@
 /**
- * The `kafka` propagator: topics of Apache Kafka, or of any broker that speaks its protocol.
+ * The `kafka` propagator: stores topics in Apache Kafka, or in any broker that speaks its protocol.
  *
  *     { "use": "kafka", "options": { "brokers": "kafka-1:9092,kafka-2:9092", "partitions": 8 } }
  *
- * Install its client beside Threadkeeper: `npm install @platformatic/kafka@2` on Node.js 22.22, 24.6 or newer, and version 1 on
+ * Install the Kafka client in your project: `npm install @platformatic/kafka@2` on Node.js 22.22, 24.6 or newer, and version 1 on
  * Node.js 20.19.4 or newer.
  *
- * Events are Kafka records by the CloudEvents binding, so other programs read and write the same topics, and equal keys meet in one
- * partition. A record without CloudEvents headers becomes an event whose type is the topic's name. Consumer groups are Kafka's: its
- * tools show members and lag, and reset the offsets of a group that has stopped. How far a group has come is in ZooKeeper, so a
- * handler's znodes, the events that it emits and its offsets are one transaction, as with `log`.
+ * Events are stored as Kafka records using the CloudEvents binding, so other programs can read and write the same topics, and equal keys go
+ * to the same partition. A record without CloudEvents headers becomes an event whose type is the topic's name. Pipelines use Kafka's
+ * consumer groups, so Kafka's tools show their members and lag, and can reset the offsets of a stopped group. A group's progress is stored
+ * in ZooKeeper, so a handler's znode changes, emitted events and offsets are committed in one transaction, as with `log`.
  *
  * With a password and TLS:
  *

@@ -24,9 +24,9 @@ import {
 const count = { min: 1, whole: true };
 
 export const options = fields({
-  /** Addresses of brokers, `host:port`. A few are enough: they know the others. */
+  /** Bootstrap brokers, as `host:port`. A few are enough, because the client discovers the others. */
   brokers: checked(textOrList(), (brokers) => (brokers.length === 0 ? 'expected at least one broker' : null)),
-  /** TLS, if the brokers want it: `{}`, or files in PEM with authorities to trust (`ca`), a certificate (`cert`) and its `key`. */
+  /** Connect with TLS: `{}`, or PEM files with the certificate authorities to trust (`ca`), a client certificate (`cert`) and its `key`. */
   tls: optional(
     object({
       ca: optional(text()),
@@ -34,7 +34,7 @@ export const options = fields({
       key: optional(text()),
     }),
   ),
-  /** If the brokers ask who you are: `mechanism` (default `SCRAM-SHA-512`), `username`, and `password` or `passwordFile`. `OAUTHBEARER` takes a `tokenFile` instead, which is read for each login. */
+  /** Log in with SASL: `mechanism` (default `SCRAM-SHA-512`), `username`, and `password` or `passwordFile`. `OAUTHBEARER` takes a `tokenFile` instead, which is read for each login. */
   sasl: optional(
     object({
       mechanism: oneOf(['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512', 'OAUTHBEARER'], 'SCRAM-SHA-512'),
@@ -46,23 +46,23 @@ export const options = fields({
   ),
   /** Create the topic if it does not exist. */
   create: flag(true),
-  /** Partitions of a new topic; without it, as many as the brokers' `num.partitions` says. */
+  /** Partitions of a new topic. By default, the brokers' `num.partitions`. */
   partitions: optional(number({ ...count, max: 65_536 })),
-  /** Copies of each partition of a new topic; without it, as many as the brokers' `default.replication.factor` says. */
+  /** Replication factor of a new topic. By default, the brokers' `default.replication.factor`. */
   replicas: optional(number({ ...count, max: 1000 })),
-  /** Settings of a new topic by Kafka's names, such as `{ "retention.ms": "604800000" }`. */
+  /** Kafka configs for a new topic, such as `{ "retention.ms": "604800000" }`. */
   settings: record(text()),
-  /** Of what is written here. Before Node.js 22.15, `zstd` writes `gzip`. All are read. */
+  /** Compression for writing. Before Node.js 22.15, `zstd` falls back to `gzip`. All formats can be read. */
   compression: oneOf(['none', 'gzip', 'snappy', 'lz4', 'zstd'], 'none'),
-  /** Largest event in bytes: what the topic's `max.message.bytes` allows. */
+  /** Maximum event size in bytes. Set it to what the topic's `max.message.bytes` allows. */
   eventBytesMax: number({ ...count, min: 1024, otherwise: 1_000_000 }),
-  /** Where a new consumer group begins. */
+  /** Where a new consumer group starts. */
   from: oneOf(['start', 'end'], 'start'),
-  /** Bytes to read at once for each member of a group. */
+  /** Bytes to fetch at once for each member of a group. */
   prefetchBytes: number({ ...count, min: 64 << 10, max: 64 << 20, otherwise: 1 << 20 }),
-  /** Unpacked bytes of the events that a pipeline has read and not finished, at which it stops reading. */
+  /** A pipeline stops reading when its unfinished events reach this many bytes, decompressed. */
   unsettledBytesMax: number({ ...count, min: 64 << 10, otherwise: 16 << 20 }),
-  /** Milliseconds after which the partitions of a process that is gone go to others. */
+  /** Milliseconds without a heartbeat after which a process's partitions are reassigned. */
   sessionTimeoutMs: number({ ...count, min: 6000, max: 1_800_000, otherwise: 15_000 }),
 });
 

@@ -34,8 +34,8 @@ export function declareEvents(program: Command, run: RunCommand): void {
 
 function declareReading(events: Command, run: RunCommand): void {
   askingCommand(events, 'tail', 'print the events of a topic, one per line, without joining a consumer group')
-    .argument('<TOPIC>', 'a topic; one outside the event log shows only new events, with --follow')
-    .option('--from <PLACE>', `${PLACE_HELP}; default: the last 10 events`, (text) => parsePlace(text, wallMs()))
+    .argument('<TOPIC>', 'a topic; unless it is a log topic, only --follow works, and shows new events')
+    .option('--from <POSITION>', `${PLACE_HELP}; default: the last 10 events`, (text) => parsePlace(text, wallMs()))
     .option('--partition <P>', 'only this partition', wholeNumber({ min: 0, max: PARTITION_MAX }))
     .option(
       '-n <N>',
@@ -62,8 +62,8 @@ function declareSchemas(events: Command, run: RunCommand): void {
     run(async () => (await import('./events/schemas.ts')).printSchemas),
   );
   askingCommand(events, 'move-schemas', 'copy all schemas, with their ids, to an external schema registry or from one')
-    .addOption(new Option('--to <URL>', 'copy them there').conflicts('from'))
-    .option('--from <URL>', 'copy them from there')
+    .addOption(new Option('--to <URL>', 'the registry to copy to').conflicts('from'))
+    .option('--from <URL>', 'the registry to copy from')
     .addHelpText('after', examples('threadkeeper events move-schemas --to https://user:password@registry.example.com'))
     .action(run(async () => (await import('./events/schemas.ts')).moveSchemas));
 }
@@ -95,14 +95,14 @@ function declareMove(events: Command, run: RunCommand): void {
   askingCommand(
     events,
     'move',
-    'copy a topic with the positions of its groups to Apache Kafka, or back, and compare both sides',
+    'copy a topic and the offsets of its groups to Apache Kafka, or back, and compare both sides',
   )
     .argument('<TOPIC>', 'a topic of the event log')
     .addOption(new Option('--to <ADDRESS>', address).argParser(kafkaAddress).conflicts('from'))
     .addOption(new Option('--from <ADDRESS>', 'the address to copy from, in the same form').argParser(kafkaAddress))
     .addHelpText(
       'after',
-      `\nYou can interrupt and repeat it: events that are already there are not copied again.\n${examples(
+      `\nYou can interrupt it and run it again: it skips the events that it has already copied.\n${examples(
         'threadkeeper events move orders --to kafka://kafka-1:9092,kafka-2:9092',
         'threadkeeper events move orders --from kafka://kafka-1:9092',
       )}`,
@@ -114,14 +114,14 @@ function declareGroups(events: Command, run: RunCommand): void {
   askingCommand(events, 'groups', 'list the consumer groups of a topic')
     .argument('<TOPIC>', 'a topic of the event log')
     .action(run(async () => (await import('./events/topics.ts')).printGroups));
-  askingCommand(events, 'offsets', "show a group's position in each partition")
+  askingCommand(events, 'offsets', "show a group's offset in each partition")
     .argument('<GROUP>', "a consumer group; a pipeline's group has the pipeline's name")
     .argument('<TOPIC>', 'a topic of the event log')
     .action(run(async () => (await import('./events/topics.ts')).printOffsets));
-  askingCommand(events, 'seek', 'set where a group continues; its unsettled deliveries are discarded')
+  askingCommand(events, 'seek', 'reset the offsets of a group; its unsettled deliveries are discarded')
     .argument('<GROUP>', 'a consumer group; a new one is created at this position')
     .argument('<TOPIC>', 'a topic of the event log')
-    .requiredOption('--to <PLACE>', PLACE_HELP, (text) => parsePlace(text, wallMs()))
+    .requiredOption('--to <POSITION>', PLACE_HELP, (text) => parsePlace(text, wallMs()))
     .option('--partition <P>', 'only in this partition', wholeNumber({ min: 0, max: PARTITION_MAX }))
     .addHelpText(
       'after',
@@ -180,7 +180,7 @@ function declareState(events: Command, run: RunCommand): void {
   ofKeys('state', "list the committed state of a pipeline's keys")
     .addHelpText('after', examples("threadkeeper events state customers --key ada --json | jq '.[0].state'"))
     .action(run(async () => (await import('./events/state.ts')).printState));
-  ofKeys('timers', "list the timers of a pipeline's keys, the earliest first").action(
+  ofKeys('timers', "list the timers of a pipeline's keys, earliest first").action(
     run(async () => (await import('./events/state.ts')).printTimers),
   );
 }
@@ -194,7 +194,7 @@ function declareDeadLetters(events: Command, run: RunCommand): void {
   lettersOf(dlq, 'list', 'list dead letters that were not redriven, one per line').action(
     run(async () => (await import('./events/dead-letters.ts')).listLetters),
   );
-  lettersOf(dlq, 'show', 'print whole dead letters as JSON').action(
+  lettersOf(dlq, 'show', 'print complete dead letters as JSON').action(
     run(async () => (await import('./events/dead-letters.ts')).showLetters),
   );
   filtered(dlq, 'redrive', 'publish dead letters again')

@@ -36,96 +36,101 @@ export const plainName = () =>
   textLike({ expected: 'a name of letters, digits and . _ -', pattern: /^[A-Za-z0-9._-]+$/ });
 
 export const STEP_SETTINGS = {
-  /** Name of a built-in step, a package, or the path of a module. In a program also the plugin itself. */
+  /** The name of a built-in step or a package, or the path of a module. In a program, it can also be the plugin itself. */
   use: stepUse,
-  /** As the step describes them. */
+  /** The step's own options. */
   options: derived(json()),
 };
 
 export const LIMIT_SETTINGS = {
-  /** Attempts under way at once. `null`: no limit. */
+  /** Maximum number of attempts running at once. `null`: no limit. */
   concurrent: optional(number({ min: 1, max: 1_000_000, whole: true })),
-  /** Attempts that may start in a second. `null`: no limit. */
+  /** Maximum number of attempts started per second. `null`: no limit. */
   perSecond: optional(checked(number({ min: 0, max: 1_000_000 }), (rate) => (rate > 0 ? null : 'a number above 0'))),
-  /** Attempts that may start at once after a pause. Default: as many as a second brings. */
+  /** Number of attempts that can start at once after an idle period. Default: one second's worth. */
   burst: derived(number({ min: 1, max: 1_000_000, whole: true })),
 };
 
 const DEAD_LETTER_SETTINGS = { topic: plainName() };
 
 export const HANDLING_SETTINGS = {
-  /** Most events in one call of `handleBatch`, or in one batch of operators. With operators the default is 500. */
+  /** Maximum number of events per `handleBatch` call, or per batch of operators. With operators, the default is 500. */
   batchMax: whole(1, 10_000, 100),
-  /** When a failed event is tried again. */
+  /** How failed events are retried. */
   retry: derived(written(EVENT_RETRY_SETTINGS)),
   /**
-   * What happens to an event that has failed for good: `dead-letter` and `skip` give it up, `park` makes its key wait and `stop` its
-   * partition, until you release it.
+   * What to do with an event that has failed permanently. `dead-letter` keeps it as a dead letter, and `skip` drops it. `park` blocks its
+   * key and `stop` blocks its partition, until you release it.
    */
   onPoison: oneOf(POISON_POLICIES, 'dead-letter'),
-  /** What happens to an event past its `expiresat`: it is dropped and counted, or also kept as a dead letter. */
+  /** What to do with an event past its `expiresat`: drop and count it, or also keep it as a dead letter. */
   onExpired: oneOf(['drop', 'dead-letter'], 'drop'),
   /**
-   * `{ "topic": … }`: where dead letters go, in the transaction that moves the offset where the propagators can. A topic that no
-   * pipeline has is created with this pipeline's propagator. Default on a durable topic: `<pipeline>.dead-letters`. The last 1000 are
-   * also kept in memory.
+   * `{ "topic": … }`: the dead-letter topic. If the propagators support it, a dead letter and its offset are committed in one transaction.
+   * A topic that no pipeline uses is created with this pipeline's propagator. On a durable topic, the default is `<pipeline>.dead-letters`.
+   * The last 1000 dead letters are also kept in memory.
    */
   deadLetter: optional(written(DEAD_LETTER_SETTINGS)),
-  /** Parked or delayed events outside the index of waiting events that do not count as `inFlightMax`. Further ones do. */
+  /** Number of parked or delayed events that can wait outside the index of waiting events without counting against `inFlightMax`. */
   setAsideMax: whole(0, SET_ASIDE_MAX, 1000),
-  /** Memory for the state, timers and waiting events of this process. Beyond it, state cannot grow, and events wait in their topic. */
+  /** Memory limit for state, timers and waiting events in this process. At the limit, state cannot grow, and events wait in their topic. */
   stateMiB: whole(1, 65_536, 1024),
-  /** How long a stop waits for running events before it aborts their signals. */
+  /** How long a shutdown waits for running handlers before it aborts their signals. */
   stopTimeoutMs: whole(0, 2 ** 31 - 1, 10_000),
 };
 
 export const HANDLER_SETTINGS = {
-  /** As for every step. In a program also a function, which is called for each event. */
+  /** The same as for any step. In a program, it can also be a function, which is called for each event. */
   use: handlerUse,
-  /** As the handler describes them. */
+  /** The handler's own options. */
   options: derived(json()),
-  /** Pool threads. 0: the handler runs on the main thread. Default: 1; 0 for a handler that a program defines itself. */
+  /**
+   * Number of worker threads. 0: the handler runs on the main thread. Default: 1, or 0 for a handler that is defined inline in a program.
+   */
   threads: derived(number({ min: 0, max: 64, whole: true })),
-  /** Events of different keys that run at once on each thread. `null`: what the plugin declares, or else 1. */
+  /** Number of events, with different keys, that each thread handles at once. `null`: the plugin's own default, or else 1. */
   concurrency: optional(number({ min: 1, max: 10_000, whole: true })),
   /**
-   * After operators. `partition`: the handler is part of the operators' transaction, and a retry holds up its batch. `key`: it
-   * becomes the pipeline `<pipeline>.handler` on a topic of that name, where a retry holds up only its key.
+   * For a handler after operators. `partition`: the handler is part of the operators' transaction, so a retry blocks its batch. `key`: it
+   * runs as the pipeline `<pipeline>.handler`, on a topic of that name, so a retry blocks only its key.
    */
   order: oneOf(['partition', 'key'], 'partition'),
-  /** An event that takes longer (`handleBatch`: a batch) has its signal aborted, and has failed. */
+  /** Time limit per event, or per batch with `handleBatch`. When it passes, the signal is aborted and the attempt fails. */
   timeoutMs: whole(1, 2 ** 31 - 1, 30_000),
-  /** JavaScript heap of one thread. */
+  /** JavaScript heap limit per thread. */
   memoryMiB: whole(16, 65_536, 256),
-  /** How many attempts may run at once and start in a second, over all keys; the same for each key in `perKey`. */
+  /** Concurrency and rate limits across all keys. `perKey` sets the same limits for each key. */
   limits: derived(written({ ...LIMIT_SETTINGS, perKey: derived(written(LIMIT_SETTINGS)) })),
   ...HANDLING_SETTINGS,
 };
 
 export const PIPELINE_SETTINGS = {
-  /** Unique. Also the name of the pipeline's consumer group. */
+  /** A unique name, which is also the name of the pipeline's consumer group. */
   name: plainName(),
-  /** The topic that events go into and are handled from. Pipelines may share one. */
+  /** The topic that the generator publishes to and the handler reads from. Pipelines can share a topic. */
   topic: plainName(),
-  /** Makes the events. Without one, the topic is fed by another pipeline, by a handler or by your program. */
+  /** Produces the events. Without a generator, events come from another pipeline, a handler or your program. */
   generator: optional(written(STEP_SETTINGS)),
-  /** Carries the events. Default: `memory`, or what another pipeline says of the same topic. */
+  /** Carries the events. Default: the one that another pipeline sets for the same topic, or else `memory`. */
   propagator: derived(written(STEP_SETTINGS)),
-  /** What events go through on their way from the topic, in this order. */
+  /** Operators that transform the topic's events, in this order. */
   operators: list(inPlace(written(STEP_SETTINGS), {})),
-  /** The topic for events that pass the last operator, if there is no handler. Created if no pipeline has it. */
+  /** The topic for the output of the last operator, if there is no handler. It is created if no pipeline uses it. */
   to: optional(plainName()),
-  /** Handles the events: those of the topic, or those that pass the operators. */
+  /** Handles the topic's events, or the output of the operators. */
   handler: optional(written(HANDLER_SETTINGS)),
-  /** For operators without a handler: how batches and failures are dealt with. */
+  /** Batching and failure settings, for operators without a handler. */
   handling: derived(written(HANDLING_SETTINGS)),
-  /** Most events between their delivery and their commit. `null`: 4 for each slot, from 1024 to 25000; 4096 for operators alone. */
+  /**
+   * Maximum number of events that are delivered but not yet committed. `null`: 4 per concurrent call, at least 1024 and at most 25000, or
+   * 4096 for operators without a handler.
+   */
   inFlightMax: optional(number({ min: 1, max: 1_000_000, whole: true })),
-  /** What to do with generated events when the topic is full: let the generator wait, drop events and count them, or fail. */
+  /** What to do with generated events when the topic is full: make the generator wait, drop and count events, or fail. */
   overflow: oneOf(OVERFLOW_POLICIES, 'wait'),
-  /** Events that wait for room before `overflow` applies. Has no effect with `wait`. */
+  /** Number of events to buffer before `overflow` applies. It has no effect with `wait`. */
   overflowMax: whole(1, 1_000_000, 1024),
-  /** The same in bytes. Events below 4 KiB count only against `overflowMax`. */
+  /** Size of the events to buffer before `overflow` applies. Events below 4 KiB count only against `overflowMax`. */
   overflowBytesMax: whole(1, 2 ** 40, 64 << 20),
 };
 
@@ -133,8 +138,8 @@ const REGISTRY = '"registry", or the http or https URL of a schema registry';
 
 export const TOPIC_SCHEMA_SETTINGS = {
   /**
-   * A JSON Schema, or a path: of a JSON Schema (`.json`), an Avro schema (`.avsc`), a Protobuf schema (`.proto`), or a module whose
-   * default export is a Standard Schema. It is registered at the start. Default: the latest version in the registry.
+   * A JSON Schema, or the path to a JSON Schema (`.json`), an Avro schema (`.avsc`), a Protobuf schema (`.proto`) or a module whose default
+   * export is a Standard Schema. It is registered at startup. Default: the latest version in the registry.
    */
   schema: derived({ expected: 'a value', read: (value: unknown) => value } satisfies Field<unknown>),
   /**
@@ -146,15 +151,15 @@ export const TOPIC_SCHEMA_SETTINGS = {
       from === 'registry' || (/^https?:\/\//i.test(from) && URL.canParse(from)) ? null : REGISTRY,
     ),
   ),
-  /** The subject in the registry. Default: the topic's name and `-value`. */
+  /** The subject in the registry. Default: `<topic>-value`. */
   subject: derived(textLike({ expected: 'the name of a subject', pattern: /^\P{Cc}{1,1000}$/u })),
-  /** Also accept records with schemas of other subjects, for topics with several record types. Default false. */
+  /** Also accept records with schemas of other subjects, for topics with several record types. Default: `false`. */
   anySubject: derived(flag(false)),
   /** The Protobuf message that published data is encoded as. Default: the first one in the schema. */
   message: derived(textLike({ expected: 'the name of a Protobuf message' })),
-  /** A name for this version. Needed for a Standard Schema, which is code and cannot be compared. */
+  /** A name for this version. Required for a Standard Schema, which is code and cannot be compared. */
   version: optional(textLike({ expected: 'a version name' })),
-  /** What a new version must be to the latest one. */
+  /** The compatibility that a new version must have with the latest one. */
   compatibility: oneOf(['none', 'backward', 'forward', 'full'], 'backward'),
 };
 
