@@ -7,12 +7,11 @@ import { Looking } from './looking.ts';
 
 const FOLDER = 'docs/images';
 /** Long enough for the charts to have a shape. */
-const SECONDS = Number(process.argv[2] ?? 120);
+const SECONDS = Number(process.argv[2] ?? 150);
 const PICTURES = {
   pipelines: 'pipelines',
   pipeline: 'pipelines?name=regions',
   events: 'topics?topic=earthquakes',
-  tree: 'tree?path=/examples/earthquakes/by-magnitude',
 };
 
 let address = '';
