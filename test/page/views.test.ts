@@ -48,13 +48,18 @@ async function open(view: string, options = {}): Promise<Page> {
   return await looking.at(`${served.address}#/${view}`, options);
 }
 
-views('the first view is small and quick', async () => {
+views('the files of the first view are small', async () => {
   const page = await looking.at('about:blank');
   let bytes = 0;
   const session = await page.context().newCDPSession(page);
   await session.send('Network.enable');
-  session.on('Network.loadingFinished', ({ encodedDataLength }) => {
-    bytes += encodedDataLength;
+  // How often the page polls meanwhile depends on the machine.
+  const files = new Set<string>();
+  session.on('Network.requestWillBeSent', ({ requestId, request }) => {
+    if (request.method === 'GET') files.add(requestId);
+  });
+  session.on('Network.loadingFinished', ({ requestId, encodedDataLength }) => {
+    if (files.has(requestId)) bytes += encodedDataLength;
   });
   await page.goto(`${served.address}#/overview`);
   await page.getByText('1 of 1 replicas serving').waitFor();
