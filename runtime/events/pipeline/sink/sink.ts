@@ -354,25 +354,30 @@ export class Sink {
   }
 
   async #pull(): Promise<void> {
-    const { seams } = this.#parts;
     for (let pulls = 1; !this.#pulls.signal.aborted; ) {
       if (this.#room === 0 || this.#isPaused || this.#isOverdue()) {
         await this.#change();
         continue;
       }
-      const deliveries = await this.#pullOnce();
-      if (deliveries === null) return;
-      this.#arriving = deliveries.length;
-      // Nothing may run between the last check and the offer.
-      for (let load = this.#partitions.load(); load !== null; load = this.#partitions.load()) await load;
-      this.#arriving = 0;
-      const now = momentOf(seams.clock);
-      this.#dispatcher.offerTimers(now);
-      this.#order.offer(this.#forThisPipeline(this.#partitions.stillAssigned(deliveries)), now);
-      this.#step();
+      if (!(await this.#takeDeliveries())) return;
       pulls += 1;
       if (pulls % PULLS_PER_TURN === 0) await nextTurn();
     }
+  }
+
+  /** Apart from the loop, which would keep the deliveries in memory until the next ones have come. @returns false at the end */
+  async #takeDeliveries(): Promise<boolean> {
+    const deliveries = await this.#pullOnce();
+    if (deliveries === null) return false;
+    this.#arriving = deliveries.length;
+    // Nothing may come between the last look and the offer.
+    for (let load = this.#partitions.load(); load !== null; load = this.#partitions.load()) await load;
+    this.#arriving = 0;
+    const now = momentOf(this.#parts.seams.clock);
+    this.#dispatcher.offerTimers(now);
+    this.#order.offer(this.#forThisPipeline(this.#partitions.stillAssigned(deliveries)), now);
+    this.#step();
+    return true;
   }
 
   /** A failure is reported, and the pull is tried again: a right may be restored, or a topic created. */

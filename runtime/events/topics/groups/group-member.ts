@@ -156,8 +156,9 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
   /** Resolves once the offsets are committed. Skips partitions that have moved to another member meanwhile. */
   settle(deliveries: readonly Delivery[]): Promise<void> {
     const offsets = offsetsOf(deliveries.filter((delivery) => !this.#isVoid(delivery)));
-    this.#onSettled(offsets);
-    return this.#commits.settle(this, offsets);
+    const committed = this.#commits.settle(this, offsets);
+    this.#onSettled(offsets, committed);
+    return committed;
   }
 
   /** For a caller that awaits `settle` before it continues: see `CommitPace`. */
@@ -176,8 +177,8 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
     return { ...part, committed };
   }
 
-  #onSettled(offsets: SettledOffsets): void {
-    for (const [partition, settled] of offsets) this.#unsettled?.settle(partition, settled);
+  #onSettled(offsets: SettledOffsets, committed?: Promise<void>): void {
+    for (const [partition, settled] of offsets) this.#unsettled?.settle(partition, settled, committed);
   }
 
   /** Whether its partition was granted again since, after another member had it or after a seek: the event is then delivered again. */

@@ -42,19 +42,22 @@ export class UnsettledBytes {
     if (this.isFull) this.#report ??= setTimeout(() => this.#reportStandstill(), this.#reportAfterMs).unref();
   }
 
-  settle(partition: number, offsets: Iterable<number>): void {
+  /** @param committed  the subscriber holds the events until then */
+  settle(partition: number, offsets: Iterable<number>, committed?: Promise<void>): void {
     const sizes = this.#sizes.get(partition);
     if (sizes === undefined || sizes.size === 0) return;
     for (const offset of offsets) {
       const bytes = sizes.get(offset) ?? 0;
       sizes.delete(offset);
       if (bytes < LARGE_RECORD_BYTES) this.#release(bytes);
-      else setImmediate(() => this.#releaseLarge(bytes));
+      else void this.#releaseLarge(bytes, committed);
     }
   }
 
-  /** By now the subscriber has let go of the event, so its memory can be freed before the next one is read. */
-  #releaseLarge(bytes: number): void {
+  /** Waits until the subscriber has let go of the event, so that its memory is freed before the next one is read. */
+  async #releaseLarge(bytes: number, committed: Promise<void> | undefined): Promise<void> {
+    await committed?.catch(() => {}); // the subscriber gets the error
+    await new Promise((resolve) => setImmediate(resolve));
     noteLargeGarbage(bytes);
     this.#release(bytes);
   }
