@@ -66,6 +66,7 @@ export type { StateStore } from '../events/state/state-table.ts';
 export { TOPIC_DEFAULTS, TOPIC_PARTITIONS_MAX, type TopicSettings } from '../events/topics/topic-settings.ts';
 export { CompactedError } from '../kit/errors.ts';
 export { EvictingBudget } from '../kit/evicting-budget.ts';
+export { largeBytesOf } from '../kit/large-bytes.ts';
 export {
   checked,
   type Field,

@@ -14,17 +14,14 @@ import {
   definePropagator,
   fields,
   keyOf,
+  largeBytesOf,
   number,
   Partitioner,
   type Propagator,
   type Subscription,
 } from 'threadkeeper/plugin';
 
-const COUNTED_BYTES_MIN = 4096;
 const PARTITIONS_MAX = 65_536;
-/** Data may have cycles, so measuring it stops at this depth and after this many values. */
-const DEPTH_MAX = 16;
-const VALUES_MAX = 100_000;
 
 const options = fields({
   /** Events that a consumer group may hold, from publishing until they are handled. */
@@ -133,20 +130,6 @@ function placeOf({ partition, offset }: Delivery): number {
   return offset * PARTITIONS_MAX + partition;
 }
 
-/** Estimates a value's size in memory. */
-function bytesOf(value: unknown, left: { values: number }, depth = 0): number {
-  left.values -= 1;
-  if (typeof value === 'string') return 16 + value.length;
-  if (typeof value !== 'object' || value === null || depth === DEPTH_MAX) return 8;
-  if (ArrayBuffer.isView(value)) return value.byteLength;
-  let bytes = 32;
-  for (const inner of Array.isArray(value) ? value : Object.values(value)) {
-    if (left.values <= 0) break;
-    bytes += bytesOf(inner, left, depth + 1);
-  }
-  return bytes;
-}
-
 class MemorySubscription implements Subscription {
   readonly #onRoom: () => void;
   readonly #onClose: () => void;
@@ -174,8 +157,8 @@ class MemorySubscription implements Subscription {
     this.#queue.push(...deliveries);
     this.#count(deliveries, 1);
     for (const delivery of deliveries) {
-      const bytes = bytesOf(delivery.event.data_base64 ?? delivery.event.data, { values: VALUES_MAX });
-      if (bytes < COUNTED_BYTES_MIN) continue;
+      const bytes = largeBytesOf(delivery.event.data_base64 ?? delivery.event.data);
+      if (bytes === 0) continue;
       this.#sizes.set(placeOf(delivery), bytes);
       this.heldBytes += bytes;
     }

@@ -87,13 +87,15 @@ export interface ApiCall {
   readonly name: string;
   readonly params: Readonly<Record<string, unknown>>;
   readonly wantsEvents: boolean;
+  /** A stream waits for the client to read. */
+  readonly onFull: () => void;
   readonly signal: AbortSignal;
 }
 
 /** Answers a call. Rejects only if nothing has been sent. */
 export async function answerCall(
   response: ServerResponse,
-  { name, params, wantsEvents, signal }: ApiCall,
+  { name, params, wantsEvents, onFull, signal }: ApiCall,
   { requests, host }: { readonly requests: AdminRequests<Runtime>; readonly host: Runtime },
 ): Promise<void> {
   const answer = requests.answer(name, params, { host, signal });
@@ -109,7 +111,9 @@ export async function answerCall(
   const write = async (event: string, value: unknown): Promise<void> => {
     const text = JSON.stringify(value);
     const isFull = !response.write(wantsEvents ? `event: ${event}\ndata: ${text}\n\n` : `${text}\n`);
-    if (isFull) await once(response, 'drain', { signal });
+    if (!isFull) return;
+    onFull();
+    await once(response, 'drain', { signal });
   };
   try {
     for await (const piece of answer.pieces) {

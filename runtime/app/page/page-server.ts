@@ -15,6 +15,7 @@ import { decodeText } from '../../../core/kit/saved-text.ts';
 import { listen } from '../../ensemble/net/sockets.ts';
 import type { EnsembleConfig, UiSettings } from '../../ensemble/replica/ensemble-config.ts';
 import type { Log } from '../../kit/logger.ts';
+import { UnreadResponses } from '../../kit/unread-responses.ts';
 import type { Runtime } from '../runtime.ts';
 import { FlowSampler } from './flow-sampler.ts';
 import { type Admission, admit, type PageHead, type Refusal } from './page-access.ts';
@@ -103,6 +104,7 @@ class Page {
     this.#options.log('warn', `page: closing the connection from ${request.socket.remoteAddress}: ${reason}`);
     request.destroy();
   });
+  readonly #unread = new UnreadResponses((text) => this.#options.log('warn', `page: ${text}`));
 
   constructor(options: PageOptions, sampler: FlowSampler) {
     this.#options = options;
@@ -119,6 +121,7 @@ class Page {
       if (response.headersSent || response.destroyed) response.destroy();
       else sendJson(response, statusOf(error), describeProblem(error));
     }
+    this.#unread.count(response);
   }
 
   async #route(request: http.IncomingMessage, response: http.ServerResponse): Promise<void> {
@@ -142,7 +145,8 @@ class Page {
     const gone = new AbortController();
     response.once('close', () => gone.abort(new Error('the client has gone')));
     const wantsEvents = (headers.accept ?? '').includes('text/event-stream');
-    await answerCall(response, { name, params, wantsEvents, signal: gone.signal }, { requests, host });
+    const onFull = (): void => this.#unread.countStream(response);
+    await answerCall(response, { name, params, wantsEvents, onFull, signal: gone.signal }, { requests, host });
   }
 
   async #admit(head: PageHead): Promise<Admission> {

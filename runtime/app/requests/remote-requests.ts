@@ -4,6 +4,7 @@ import { randomUUID } from 'node:crypto';
 import { type CloudEvent, EventFormatError } from '../../../core/events/envelope/envelope.ts';
 import type { FollowedPiece, FollowPlace } from '../../../core/hooks/followed-topic.ts';
 import { derived, json, list, number, optional, text } from '../../../core/kit/fields.ts';
+import { largeBytesOf } from '../../../core/kit/large-bytes.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
 import {
   type ConsumerOptions,
@@ -30,6 +31,7 @@ import { count, eventInit, events, place } from './request-fields.ts';
 
 /** How much an observable may have emitted that its reader has not taken. Beyond that the stream ends, and the client reports a gap. */
 const WAITING_MAX = 100_000;
+const WAITING_BYTES_MAX = 64 << 20;
 const PIECE_MAX = 256;
 
 interface RemoteConsumer {
@@ -201,7 +203,8 @@ async function* deliveriesOf(
  * empty.
  */
 async function* batchesOf<Item>(source: Observable<Item>, signal: AbortSignal): AsyncGenerator<readonly Item[]> {
-  const waiting: Item[] = [];
+  const waiting: { readonly item: Item; readonly bytes: number }[] = [];
+  let waitingBytes = 0;
   const end: { error?: unknown; isReached: boolean } = { isReached: signal.aborted };
   let wake = (): void => {};
   const finish = (error?: unknown): void => {
@@ -209,16 +212,25 @@ async function* batchesOf<Item>(source: Observable<Item>, signal: AbortSignal): 
     wake();
   };
   const next = (item: Item): void => {
-    if (waiting.length === WAITING_MAX) finish(new Error(`the reader is ${WAITING_MAX} events behind`));
-    if (!end.isReached) waiting.push(item);
+    const isFull = waiting.length === WAITING_MAX || waitingBytes > WAITING_BYTES_MAX;
+    if (isFull) finish(new Error(`the reader is ${waiting.length} events behind`));
+    if (end.isReached) return;
+    const bytes = largeBytesOf(item);
+    waiting.push({ item, bytes });
+    waitingBytes += bytes;
     wake();
+  };
+  const take = (): Item[] => {
+    const taken = waiting.splice(0, PIECE_MAX);
+    for (const { bytes } of taken) waitingBytes -= bytes;
+    return taken.map(({ item }) => item);
   };
   const subscription = source.subscribe({ next, error: finish, complete: finish });
   signal.addEventListener('abort', () => finish(), { once: true });
   try {
     yield [];
     while (waiting.length > 0 || !end.isReached) {
-      if (waiting.length > 0) yield waiting.splice(0, PIECE_MAX);
+      if (waiting.length > 0) yield take();
       else await new Promise<void>((resolve) => (wake = resolve));
     }
     if (end.error !== undefined) throw end.error;
