@@ -1,7 +1,8 @@
 /**
  * A real process writes transactions of a Kafka client, and is stopped or killed. Then one file of one partition, or a journal, is
  * damaged, and a runtime starts on the directory. It loses nothing or reports exactly what it lost, `verify` names the same offsets,
- * no aborted record is read, and no other partition notices. CI takes one kind of damage for each kind of file; with `SEEDS`, all.
+ * no aborted record is read, and no other partition notices. CI takes one kind of damage for segments and for half of the other
+ * kinds of files; with `SEEDS` (`npm run soak -- seeds`), all.
  */
 import { cpSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -171,7 +172,8 @@ for (const seed of seedsToPlay(1)) {
         const kinds = filesByKind();
         for (const kind of ['log', 'index', 'timeindex', 'txnindex', 'snapshot', 'synced-end'])
           assert.ok(kinds.has(kind), kind);
-        for (const paths of kinds.values()) {
+        for (const [index, [kind, paths]] of [...kinds].entries()) {
+          if (!IS_LONG && !kind.endsWith('log') && index % 2 === Number(signal === 'SIGKILL')) continue;
           for (const harm of IS_LONG ? HARMS : [prng.pick(HARMS)]) {
             const path = prng.pick(paths);
             const outcome = await play(whole, path, { harm, prng }).catch((error: unknown) => {

@@ -1,12 +1,14 @@
-// timeout: 600s
 /**
- * Floods each port of a real process with what takes the most memory. The process stays under 512 MiB unless a test says otherwise, and serves an ordinary client
- * afterwards, while the flood's connections are still open. `npm run soak -- memory` sends at least ten times as much, and prints the peaks.
+ * Floods each port of a real process with what takes the most memory. The process stays under 512 MiB, and serves an ordinary client
+ * afterwards, while the flood's connections are still open. CI takes a few small ones, with one replica.
+ * `npm run soak -- memory` takes all, at least ten times as large and with three replicas, and prints the peaks.
  */
 
 import { readFileSync, writeFileSync } from 'node:fs';
+import { get, type IncomingMessage } from 'node:http';
 import { connect, type Socket } from 'node:net';
 import { join } from 'node:path';
+import { createInterface } from 'node:readline';
 import { gzipSync } from 'node:zlib';
 import { apis } from '../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../core/events/kafka/error-code.ts';
@@ -19,16 +21,19 @@ import { KafkaClient } from '../support/kafka-client.ts';
 import { IS_LONG_RUN } from '../support/long-run.ts';
 import { batch } from '../support/partition-records.ts';
 import { testPlugin } from '../support/pipelines.ts';
-import { assert, suite } from '../support/suite.ts';
+import { assert, suite, type TestBody } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { startThreadkeeper, type ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
 
 const t = suite('faults/memory bounds', { timeoutMs: IS_LONG_RUN ? 1_200_000 : 240_000 });
 
-const SCALE = IS_LONG_RUN ? 10 : 1;
-const FLOOD = IS_LONG_RUN ? 20_000 : 1000;
+/** Adds a test to the soak alone. */
+const long = (claim: string, body: TestBody): void => (IS_LONG_RUN ? t(claim, body) : undefined);
+
+const BOMBS = IS_LONG_RUN ? 100 : 3;
+const FLOOD = IS_LONG_RUN ? 20_000 : 200;
 const MIB = 1 << 20;
-const PATIENCE = { withinMs: SCALE * 100_000 };
+const PATIENCE = { withinMs: IS_LONG_RUN ? 1_000_000 : 100_000 };
 
 const cleanups: (() => unknown)[] = [];
 t.after.each(async () => {
@@ -42,17 +47,18 @@ function makeHome(): string {
 }
 
 async function begin(ensemble: object, pipelines: readonly object[] = [], cwd = makeHome()) {
-  const config = { ensemble: { clientPort: 0, kafkaPort: 0, dataDir: 'data', ...ensemble }, pipelines };
+  const replicas = IS_LONG_RUN ? 3 : 1;
+  const config = { ensemble: { replicas, clientPort: 0, kafkaPort: 0, dataDir: 'data', ...ensemble }, pipelines };
   writeFileSync(join(cwd, '.threadkeeperrc.json'), JSON.stringify(config));
   const server = await startThreadkeeper([], { cwd });
   cleanups.push(() => server.kill9());
   return { server, kafkaPort: Number(/ kafkaPorts=(\d+)/.exec(server.stdout)?.[1]) };
 }
 
-function checkPeak({ pid }: ThreadkeeperProcess, input: string, mibMax = 512): void {
+function checkPeak({ pid }: ThreadkeeperProcess, input: string): void {
   const mib = Number(/^VmHWM:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]) >> 10;
   if (IS_LONG_RUN) process.stdout.write(`peak ${mib} MiB: ${input}\n`);
-  assert.ok(mib > 0 && mib < mibMax, `${mib} MiB after ${input}`);
+  assert.ok(mib > 0 && mib < 512, `${mib} MiB after ${input}`);
 }
 
 /** Opens connections one after the other, sends the bytes on each, and leaves it open. */
@@ -132,31 +138,44 @@ t('batches that unpack to 60 MiB are refused, and the next ordinary one is store
   const { server, kafkaPort } = await begin({}, [topicOf(1)]);
   const leader = await kafkaAt(await leaderPort(kafkaPort, 0));
   const bomb = packed(1, 60 * MIB);
-  for (let left = 10 * SCALE; left > 0; left--) {
+  for (let left = BOMBS; left > 0; left--) {
     assert.is(await produce(leader, 0, bomb), KafkaErrorCode.messageTooLarge);
   }
   assert.is(await produce(leader, 0, packed(1, 1000)), KafkaErrorCode.none);
-  checkPeak(server, `${10 * SCALE} produced batches of 60 MiB`);
+  checkPeak(server, `${BOMBS} produced batches of 60 MiB`);
 });
 
-for (const [count, mib, records, use, mibMax] of [
-  [10 * SCALE, 15, 15, 'log', 512],
-  // The client library unpacks a whole batch for each of the three brokers.
-  [10 * SCALE, 15, 15, 'kafka', 640],
-  // As earlier versions stored them. One such event and its copies for the handler's thread take more than 512 MiB.
-  ...(IS_LONG_RUN ? ([[10, 60, 1, 'log', 1024]] as const) : []),
+t('a batch that does not unpack, or whose count is false, is refused', async () => {
+  const { kafkaPort } = await begin({}, [topicOf(1)]);
+  const leader = await kafkaAt(await leaderPort(kafkaPort, 0));
+  const [garbled, miscounted] = [packed(2, 1000), packed(2, 1000)];
+  writeBatchHeader(garbled.fill(7, BATCH_HEADER_SIZE), 0, readBatchHeader(garbled, 0));
+  writeBatchHeader(miscounted, 0, { ...readBatchHeader(miscounted, 0), recordCount: 3, lastOffsetDelta: 2 });
+  const codes = [await produce(leader, 0, garbled), await produce(leader, 0, miscounted)];
+  assert.equal(codes, [KafkaErrorCode.invalidRecord, KafkaErrorCode.invalidRecord]);
+});
+
+/** Fills the ten partitions of a new topic `t` with copies of a batch. */
+async function fill(kafkaPort: number, count: number, large: Buffer): Promise<void> {
+  const configs = [{ name: 'max.message.bytes', value: String(64 * MIB) }];
+  const topics = [{ name: 't', numPartitions: 10, replicationFactor: 1, assignments: [], configs }];
+  await (await kafkaAt(kafkaPort)).ask(apis.createTopics, 5, { topics, timeoutMs: 60_000 });
+  for (let partition = 0; partition < 10; partition++) {
+    const leader = await kafkaAt(await leaderPort(kafkaPort, partition));
+    for (let left = count / 10; left > 0; left--) assert.is(await produce(leader, partition, large), 0);
+  }
+}
+
+for (const [count, mib, records, use] of [
+  [100, 15, 15, 'log'],
+  [100, 15, 15, 'kafka'],
+  // As earlier versions stored them.
+  [10, 60, 1, 'log'],
 ] as const) {
-  t(`a pipeline over ${use} handles a backlog of batches that unpack to ${mib} MiB, in ten partitions`, async () => {
+  long(`a pipeline over ${use} handles a backlog of batches that unpack to ${mib} MiB, in ten partitions`, async () => {
     const home = makeHome();
     const writing = await begin({}, [], home);
-    const configs = [{ name: 'max.message.bytes', value: String(64 * MIB) }];
-    const topics = [{ name: 't', numPartitions: 10, replicationFactor: 1, assignments: [], configs }];
-    await (await kafkaAt(writing.kafkaPort)).ask(apis.createTopics, 5, { topics, timeoutMs: 60_000 });
-    const large = packed(records, (mib * MIB) / records);
-    for (let partition = 0; partition < 10; partition++) {
-      const leader = await kafkaAt(await leaderPort(writing.kafkaPort, partition));
-      for (let left = count / 10; left > 0; left--) assert.is(await produce(leader, partition, large), 0);
-    }
+    await fill(writing.kafkaPort, count, packed(records, (mib * MIB) / records));
     if (use === 'log') await writing.server.kill9();
     const brokers = use === 'kafka' ? { brokers: [`127.0.0.1:${writing.kafkaPort}`] } : {};
     const propagator = { use, options: { partitions: 10, ...brokers } };
@@ -168,9 +187,48 @@ for (const [count, mib, records, use, mibMax] of [
       () => {},
     );
     assert.is(output().split(line).length - 1, count * records, output().slice(-2000));
-    checkPeak(server, `${count} stored batches of ${mib} MiB, handled over ${use}`, mibMax);
+    checkPeak(server, `${count} stored batches of ${mib} MiB, handled over ${use}`);
   });
 }
+
+long('viewers of a topic that do not read leave room for one that reads all of it', async () => {
+  const [port = 0] = await findFreePorts(1);
+  const { server, kafkaPort } = await begin({ ui: { port } });
+  await fill(kafkaPort, 10, packed(15, MIB));
+  const url = `http://127.0.0.1:${port}/api/events.tail?params=${JSON.stringify({ topic: 't', from: 'start' })}`;
+  const view = () =>
+    new Promise<IncomingMessage>((resolve, reject) => get(url, { agent: false }, resolve).on('error', reject));
+  for (let left = 40; left > 0; left--) {
+    const stalled = await view();
+    cleanups.push(() => stalled.on('error', () => {}).destroy());
+  }
+  let events = 0;
+  for await (const line of createInterface(await view())) if (line.startsWith('{"type":"event"')) events += 1;
+  assert.is(events, 150);
+  checkPeak(server, '40 viewers that do not read, of 10 partitions with batches of 15 MiB');
+});
+
+long('members with large metadata are refused beyond a budget, and an ordinary one joins', async () => {
+  const { server, kafkaPort } = await begin({});
+  const join = async (groupId: string, bytes: number) => {
+    const protocols = [{ name: 'range', metadata: Buffer.alloc(bytes) }];
+    const times = { sessionTimeoutMs: 1_800_000, rebalanceTimeoutMs: 1_800_000 };
+    const request = { groupId, ...times, memberId: '', protocolType: 'consumer', protocols };
+    return (await (await kafkaAt(kafkaPort)).ask(apis.joinGroup, 3, request)).errorCode;
+  };
+  const codes: number[] = [];
+  for (let left = 120; left > 0; left--) codes.push(await join(`g${left}`, 4 * MIB));
+  assert.equal([codes[0], codes.at(-1), await join('ordinary', 100)], [0, KafkaErrorCode.groupMaxSizeReached, 0]);
+  checkPeak(server, '120 members with 4 MiB of metadata');
+});
+
+long('idle Kafka connections are closed beyond their number, and the next client is served', async () => {
+  const { server, kafkaPort } = await begin({});
+  await flood(kafkaPort, FLOOD, Buffer.alloc(1));
+  assert.is((await (await kafkaAt(kafkaPort)).ask(apis.apiVersions, 2, {})).errorCode, 0);
+  await eventually(() => /connections are open/.test(server.stdout + server.stderr));
+  checkPeak(server, `${FLOOD} idle Kafka connections`);
+});
 
 for (const [who, settings, reason] of [
   ['before SASL', { kafkaSasl: ['PLAIN'], saslUsers: { shop: 'pw' } }, /before authentication take more/],
@@ -185,24 +243,24 @@ for (const [who, settings, reason] of [
   });
 }
 
-t('requests that name very many topics are refused, or served one after the other', async () => {
+long('requests that name very many topics are refused, or served one after the other', async () => {
   const { server, kafkaPort } = await begin({}, [topicOf(64)]);
-  const topics = new Array(750_000 * SCALE).fill({ name: '' });
+  const topics = new Array(7_500_000).fill({ name: '' });
   await assert.rejects((await kafkaAt(kafkaPort)).ask(apis.metadata, 1, { topics }), /closed the connection/);
   const names = Array.from({ length: 10_000 }, (_, index) => String(index));
   const unknown = { topics: names.map((name) => ({ name })), allowAutoTopicCreation: false };
   const resources = names.map(() => ({ resourceType: 2, resourceName: 't', configurationKeys: null }));
-  const clients = await Promise.all(Array.from({ length: IS_LONG_RUN ? 40 : 2 }, () => kafkaAt(kafkaPort)));
+  const clients = await Promise.all(Array.from({ length: 40 }, () => kafkaAt(kafkaPort)));
   const asking = clients.map(async (client) => {
     assert.is((await client.ask(apis.metadata, 9, unknown)).topics.length, 10_000);
     assert.is((await client.ask(apis.metadata, 9, { topics: names.map(() => ({ name: 't' })) })).topics.length, 1);
     assert.ok((await client.ask(apis.describeConfigs, 4, { resources })).results.length === 1);
   });
   await Promise.all(asking);
-  checkPeak(server, `a Metadata request of ${1.5 * SCALE} MB, and ${3 * clients.length} requests with 10,000 names`);
+  checkPeak(server, `a Metadata request of 15 MB, and ${3 * clients.length} requests with 10,000 names`);
 });
 
-t('consumers that do not read their responses are closed, and one that reads gets its records', async () => {
+long('consumers that do not read their responses are closed, and one that reads gets its records', async () => {
   const { server, kafkaPort } = await begin({}, [topicOf(1)]);
   const port = await leaderPort(kafkaPort, 0);
   const leader = await kafkaAt(port);
@@ -210,17 +268,17 @@ t('consumers that do not read their responses are closed, and one that reads get
   for (let left = 50; left > 0; left--) assert.is(await produce(leader, 0, records), 0);
   const partitions = [{ partition: 0, fetchOffset: 0, partitionMaxBytes: 50 * MIB }];
   const request = { maxWaitMs: 0, minBytes: 0, maxBytes: 50 * MIB, topics: [{ topic: 't', partitions }] };
-  for (let left = 20 * SCALE; left > 0; left--) {
+  for (let left = 200; left > 0; left--) {
     const client = await kafkaAt(port);
     client.socket.pause();
     for (let sent = 0; sent < 10; sent++) client.tell(apis.fetch, 12, request);
   }
   const { responses } = await (await kafkaAt(port)).ask(apis.fetch, 12, request);
   assert.ok((responses[0]?.partitions[0]?.records?.length ?? 0) >= records.length);
-  checkPeak(server, `${20 * SCALE} consumers that ask for 50 MiB and do not read`);
+  checkPeak(server, '200 consumers that ask for 50 MiB and do not read');
 });
 
-t('unfinished bodies at the http generator are refused, and the next sender is served', async () => {
+long('unfinished bodies at the http generator are refused, and the next sender is served', async () => {
   const [port = 0] = await findFreePorts(1);
   const { server } = await begin({}, [{ ...topicOf(1), generator: { use: 'http', options: { port } } }]);
   await flood(port, FLOOD, ...unfinishedPost('/', 520_000));
@@ -229,17 +287,17 @@ t('unfinished bodies at the http generator are refused, and the next sender is s
   checkPeak(server, `${FLOOD} unfinished bodies of 520 KB at the http generator`);
 });
 
-t('unfinished bodies at the page and the admin server leave both working', async () => {
+long('unfinished bodies at the page and the admin server leave both working', async () => {
   const [port = 0, adminPort = 0] = await findFreePorts(2);
   const { server } = await begin({ replicas: 1, ui: { port }, adminPort });
-  await flood(port, 100 * SCALE, ...unfinishedPost('/api/status', 8_000_000));
+  await flood(port, 1000, ...unfinishedPost('/api/status', 8_000_000));
   assert.is(await statusOf(`http://127.0.0.1:${port}/api`), 200);
-  await flood(adminPort, 6 * SCALE, ...unfinishedPost('/commands/ruok', 8_000_000));
+  await flood(adminPort, 60, ...unfinishedPost('/commands/ruok', 8_000_000));
   assert.is(await statusOf(`http://127.0.0.1:${adminPort}/livez`), 200);
-  checkPeak(server, `${100 * SCALE} unfinished bodies of 8 MB at the page, ${6 * SCALE} at the admin server`);
+  checkPeak(server, '1000 unfinished bodies of 8 MB at the page, 60 at the admin server');
 });
 
-t('unfinished ZooKeeper requests of any number of clients are closed, and the next client gets a session', async () => {
+long('unfinished ZooKeeper requests of any number of clients are closed, and the next client gets a session', async () => {
   const { server } = await begin({ maxClientConnections: 0 });
   const [port = 0] = server.clientPorts;
   await flood(port, FLOOD, unfinishedFrame(520_000));

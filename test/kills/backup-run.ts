@@ -1,5 +1,5 @@
 /**
- * Backups under load, each restored and checked for exactly once. Used by CI with a few, and by `npm run soak -- backup` with many.
+ * Backups under load, each restored and checked for exactly once. Used by CI with one, and by `npm run soak -- backup` with many.
  *
  *     generator ─▶ counted ─▶ handler ─▶ znodes, tallied ─▶ operator with state ─▶ counts (compacted)
  *     Kafka clients (backup-writers.ts) ─▶ ledger, chain
@@ -8,7 +8,7 @@
  * events that its generator's checkpoint names, in all topics, znodes and states.
  */
 
-import { cpSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { readBatchHeader } from '../../core/events/records/batch-header.ts';
@@ -96,8 +96,6 @@ class BackupRounds {
       if (faults.length > 0 || !wantsMore(backups)) {
         return { backups, events, longestPauseMs, longestWriteMs: this.#longestWriteMs, faults };
       }
-      const compacted = join(this.#directory, 'data', 'events', COMPACTED, '0');
-      await this.#service.until('the first compaction', async () => hasGap(compacted));
     }
   }
 
@@ -109,6 +107,8 @@ class BackupRounds {
   async #backUpUnderLoad(hasKills: boolean): Promise<{ readonly report: BackupReport; readonly least: Least }> {
     const [service, writers, longest] = [this.#service, this.#writers, this.#longestWriteMs];
     await this.#startLoad();
+    const compacted = join(this.#directory, 'data', 'events', COMPACTED, '0');
+    await service.until('the first compaction', async () => existsSync(compacted) && hasGap(compacted));
     writers.takeLongestWriteMs();
     await delay(LOAD_MS);
     longest.before = Math.max(longest.before, writers.takeLongestWriteMs());
