@@ -1,4 +1,6 @@
-/** What a reader gets that follows a topic without a consumer group, and how it resumes. */
+/**
+ * Types for following a topic without a consumer group, and for resuming later.
+ */
 
 import type { Delivery } from '../events/contracts.ts';
 

@@ -7,7 +7,7 @@ import type { RawRecord } from '../envelope/carried-record.ts';
 import type { TopicSettings } from '../topics/topic-settings.ts';
 
 /** A record where it stands. */
-export interface PlacedRecord {
+export interface RecordAtOffset {
   readonly offset: number;
   /** When it was appended first, milliseconds since 1970: retention goes by it. */
   readonly timeMs: number;
@@ -24,7 +24,7 @@ export function deletesAnything({ retentionMs, retentionBytes, cleanup }: Deleti
   return retentionMs !== null || retentionBytes !== null || cleanup !== 'delete';
 }
 
-export function isSameRecord(a: PlacedRecord, b: PlacedRecord): boolean {
+export function isSameRecord(a: RecordAtOffset, b: RecordAtOffset): boolean {
   const { key, value, headers } = a.record;
   if (a.timeMs !== b.timeMs || !isSameBytes(key, b.record.key) || !isSameBytes(value, b.record.value)) return false;
   const others = b.record.headers;
@@ -37,7 +37,7 @@ function isSameBytes(a: Buffer | null, b: Buffer | null): boolean {
 }
 
 /** For a checksum: the same for the same records only. */
-export function recordBytes({ timeMs, record: { key, value, headers } }: PlacedRecord): Buffer {
+export function recordBytes({ timeMs, record: { key, value, headers } }: RecordAtOffset): Buffer {
   const size = headers.reduce((sum, [name, text]) => sum + 8 + Buffer.byteLength(name) + (text?.length ?? 0), 0);
   const bytes = Buffer.allocUnsafe(16 + (key?.length ?? 0) + (value?.length ?? 0) + size);
   let at = bytes.writeDoubleBE(timeMs);
@@ -64,9 +64,9 @@ export function recordBytes({ timeMs, record: { key, value, headers } }: PlacedR
 type Relation = 'same' | 'extra' | 'missing' | 'changed';
 
 export interface Pair {
-  readonly source: PlacedRecord;
+  readonly source: RecordAtOffset;
   /** The next one of the copy; null after its last. */
-  readonly copy: PlacedRecord | null;
+  readonly copy: RecordAtOffset | null;
   /** Their bytes are the same. */
   readonly isEqual: boolean;
   /** The settings of the copy's topic may have deleted the source's record there. */
@@ -83,7 +83,7 @@ export function relate({ source, copy, isEqual, mayBeDeleted }: Pair): Relation 
 /** Whether a topic with these settings may have deleted the record by now. @param isFirst  none before it was found */
 export function mayDelete(
   { retentionMs, retentionBytes, cleanup }: Deletion,
-  { record: { key }, timeMs }: PlacedRecord,
+  { record: { key }, timeMs }: RecordAtOffset,
   { nowMs, isFirst }: { readonly nowMs: number; readonly isFirst: boolean },
 ): boolean {
   if (cleanup !== 'delete' && key !== null) return true;

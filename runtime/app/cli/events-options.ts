@@ -11,7 +11,7 @@ import { wholeNumber } from './start-options.ts';
 
 const PARTITION_MAX = 65_535;
 const TAIL_MAX = 1_000_000_000;
-/** As many as memory keeps, and as one answer may have. */
+/** The number that memory keeps, and the limit for one response. */
 const LETTERS_MAX = 1000;
 const KEYS_MAX = 100_000;
 const DAY_MS = 86_400_000;

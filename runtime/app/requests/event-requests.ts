@@ -76,7 +76,7 @@ export const EVENT_REQUESTS: AdminRequestGroup<Runtime> = {
       ...query,
     },
     ({ from, last, text: wanted, field, ...tail }, { host, signal }) => {
-      if (last === null && from === undefined) throw new TypeError('from: expected a place, or last, found nothing');
+      if (last === null && from === undefined) throw new TypeError('from: expected a position, or last, found nothing');
       const start = last === null ? from : { last };
       const pieces = tailOf(host, { ...tail, partition: tail.partition ?? undefined, from: start, signal });
       return wanted === null ? pieces : matching(pieces, { text: wanted, field });

@@ -10,7 +10,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Admin, fetchV17, Producer, RecordsBatch } from '@platformatic/kafka';
 import { parseOffset } from '../../../core/events/groups/group-state.ts';
 import { CommittedBatches } from '../../../core/events/move/committed-batches.ts';
-import { isSameRecord, type PlacedRecord } from '../../../core/events/move/moved-records.ts';
+import { isSameRecord, type RecordAtOffset } from '../../../core/events/move/moved-records.ts';
 import type { EventZnodes } from '../shared/event-znodes.ts';
 import { decompressForeign } from '../storage/records/batch-compression.ts';
 import { brokerGroupsPath } from '../topics/groups/broker-member.ts';
@@ -45,7 +45,7 @@ const TAIL_OFFSETS = 10;
 /** Metadata of offsets that the kafka propagator commits. */
 const OURS = 'threadkeeper';
 
-interface ToldOffset {
+interface ReportedOffset {
   readonly offset: number;
   readonly isOurs: boolean;
 }
@@ -157,8 +157,8 @@ export class KafkaTopic implements MoveSide {
     return this.#offsetsAt(LATEST);
   }
 
-  async *scan(partition: number, from: number, end: number): AsyncGenerator<readonly PlacedRecord[]> {
-    const committed = new CommittedBatches<PlacedRecord>();
+  async *scan(partition: number, from: number, end: number): AsyncGenerator<readonly RecordAtOffset[]> {
+    const committed = new CommittedBatches<RecordAtOffset>();
     const start = (await this.#offsetsAt(EARLIEST))[partition] ?? 0;
     let empty = 0;
     for (let at = Math.max(from, start); at < end; ) {
@@ -213,7 +213,7 @@ export class KafkaTopic implements MoveSide {
   }
 
   /** By group and partition. */
-  async #committed(): Promise<ReadonlyMap<string, ReadonlyMap<number, ToldOffset>>> {
+  async #committed(): Promise<ReadonlyMap<string, ReadonlyMap<number, ReportedOffset>>> {
     const groups = [...(await this.#admin.listGroups()).keys()];
     const found = groups.length === 0 ? [] : await this.#admin.listConsumerGroupOffsets({ groups });
     return new Map(
@@ -287,7 +287,7 @@ export class KafkaSource extends KafkaTopic {
     return place;
   }
 
-  override async *scan(partition: number, from: number, end: number): AsyncGenerator<readonly PlacedRecord[]> {
+  override async *scan(partition: number, from: number, end: number): AsyncGenerator<readonly RecordAtOffset[]> {
     for await (const records of super.scan(partition, from, end)) {
       yield records.map((placed) => ({ ...placed, origin: null }));
     }
@@ -332,7 +332,7 @@ export class KafkaTarget extends KafkaTopic implements MoveTarget {
   }
 
   /** @throws Error for a record that was not copied from here, or twice */
-  override async *scan(partition: number, from: number, end: number): AsyncGenerator<readonly PlacedRecord[]> {
+  override async *scan(partition: number, from: number, end: number): AsyncGenerator<readonly RecordAtOffset[]> {
     let last = -1;
     for await (const records of super.scan(partition, from, end)) {
       for (const { origin, offset } of records) {
@@ -378,9 +378,9 @@ export class KafkaTarget extends KafkaTopic implements MoveTarget {
     return await this.#producer.beginTransaction({ producerId: -1n, producerEpoch: -1 });
   }
 
-  async #last(partition: number, end: number): Promise<PlacedRecord | null> {
+  async #last(partition: number, end: number): Promise<RecordAtOffset | null> {
     for (let back = TAIL_OFFSETS; ; back *= 10) {
-      let last: PlacedRecord | null = null;
+      let last: RecordAtOffset | null = null;
       for await (const records of super.scan(partition, Math.max(0, end - back), end)) last = records.at(-1) ?? last;
       if (last !== null || back >= end) return last;
     }
@@ -406,12 +406,12 @@ function isTooLarge(error: unknown): boolean {
   return error instanceof Error && 'apiId' in error && error.apiId === 'MESSAGE_TOO_LARGE';
 }
 
-async function firstOf(pieces: AsyncIterable<readonly PlacedRecord[]>): Promise<readonly PlacedRecord[]> {
+async function firstOf(pieces: AsyncIterable<readonly RecordAtOffset[]>): Promise<readonly RecordAtOffset[]> {
   for await (const records of pieces) if (records.length > 0) return records;
   return [];
 }
 
-function messageOf({ offset, timeMs, record: { key, value, headers } }: PlacedRecord) {
+function messageOf({ offset, timeMs, record: { key, value, headers } }: RecordAtOffset) {
   const named = [...headers, [ORIGIN, Buffer.from(String(offset))] as const];
   return {
     timestamp: BigInt(timeMs),
@@ -428,7 +428,7 @@ function recordsOf({
   maxTimestamp,
   attributes,
   records,
-}: RecordsBatch): readonly PlacedRecord[] {
+}: RecordsBatch): readonly RecordAtOffset[] {
   return records.map(({ key, value, headers, offsetDelta, timestampDelta }) => {
     const named = headers.map(([name, text]) => [String(name ?? ''), text] as const);
     const origin = named.at(-1)?.[0] === ORIGIN ? named.pop()?.[1] : undefined;

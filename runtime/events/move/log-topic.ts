@@ -1,7 +1,7 @@
 /** A topic of our event log as one side of a move. */
 
 import { eventOfRecord } from '../../../core/events/envelope/passed-record.ts';
-import type { PlacedRecord } from '../../../core/events/move/moved-records.ts';
+import type { RecordAtOffset } from '../../../core/events/move/moved-records.ts';
 import { checkName } from '../../../core/events/topics/names.ts';
 import { readPiece } from '../topics/consume/topic-reader.ts';
 import type { EventLog } from '../topics/event-log.ts';
@@ -29,7 +29,7 @@ export class LogTopic implements MoveSide {
   }
 
   /** @throws Error for an event that does not read any more: a copy without it would not be one */
-  async *scan(partition: number, from: number, end: number): AsyncGenerator<readonly PlacedRecord[]> {
+  async *scan(partition: number, from: number, end: number): AsyncGenerator<readonly RecordAtOffset[]> {
     for (let at = from; at < end; ) {
       const { events, next, problems } = await readPiece(
         this.#topic.partition(partition),

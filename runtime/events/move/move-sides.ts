@@ -1,6 +1,6 @@
 /** The two ends of a move, whichever log they are in. Offsets are those of each side itself. */
 
-import type { Deletion, PlacedRecord } from '../../../core/events/move/moved-records.ts';
+import type { Deletion, RecordAtOffset } from '../../../core/events/move/moved-records.ts';
 
 export interface MovedGroup {
   readonly group: string;
@@ -15,7 +15,7 @@ export interface MoveSide {
   /** By partition, the offset after the last record, now. */
   ends(): Promise<readonly number[]>;
   /** Pieces in the order of the offsets, from the first record at or after `from`, up to `end`. */
-  scan(partition: number, from: number, end: number): AsyncIterable<readonly PlacedRecord[]>;
+  scan(partition: number, from: number, end: number): AsyncIterable<readonly RecordAtOffset[]>;
   groups(): Promise<readonly MovedGroup[]>;
 }
 
@@ -25,7 +25,7 @@ export const HAS_MEMBERS = 'it has members there';
 export interface CopiedRecords {
   readonly partition: number;
   /** At least one. */
-  readonly records: readonly PlacedRecord[];
+  readonly records: readonly RecordAtOffset[];
 }
 
 export interface MoveTarget extends MoveSide {

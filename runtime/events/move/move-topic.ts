@@ -14,7 +14,7 @@ import {
   deletesAnything,
   isSameRecord,
   mayDelete,
-  type PlacedRecord,
+  type RecordAtOffset,
   recordBytes,
   relate,
 } from '../../../core/events/move/moved-records.ts';
@@ -124,9 +124,9 @@ async function nextOf(slices: readonly AsyncGenerator<CopiedRecords, undefined>[
 
 async function* slicesOf(
   partition: number,
-  pieces: AsyncIterable<readonly PlacedRecord[]>,
+  pieces: AsyncIterable<readonly RecordAtOffset[]>,
 ): AsyncGenerator<CopiedRecords, undefined> {
-  let records: PlacedRecord[] = [];
+  let records: RecordAtOffset[] = [];
   let bytes = 0;
   for await (const piece of pieces) {
     for (const placed of piece) {
@@ -247,17 +247,17 @@ class Comparison {
 
 /** One record after another, of pieces that are fetched when they are needed. */
 class RecordCursor {
-  readonly #pieces: AsyncIterator<readonly PlacedRecord[]>;
-  #piece: readonly PlacedRecord[] = [];
+  readonly #pieces: AsyncIterator<readonly RecordAtOffset[]>;
+  #piece: readonly RecordAtOffset[] = [];
   #at = 0;
   #isOver = false;
 
-  constructor(pieces: AsyncIterable<readonly PlacedRecord[]>) {
+  constructor(pieces: AsyncIterable<readonly RecordAtOffset[]>) {
     this.#pieces = pieces[Symbol.asyncIterator]();
   }
 
   /** The record that is next; null at the end. */
-  async head(): Promise<PlacedRecord | null> {
+  async head(): Promise<RecordAtOffset | null> {
     while (this.#at >= this.#piece.length && !this.#isOver) {
       const next = await this.#pieces.next();
       this.#isOver = next.done === true;

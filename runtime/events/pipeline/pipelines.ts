@@ -380,7 +380,7 @@ export class Pipelines {
     const { name } = this.#named(options.pipeline);
     await this.#recalling;
     if (this.#redriving.has(name))
-      throw new Error(`pipeline ${name} has a redrive under way already: wait for its end`);
+      throw new Error(`pipeline ${name} already has a redrive in progress: wait until it finishes`);
     this.#redriving.add(name);
     try {
       return await this.#redrive(options);
@@ -403,7 +403,7 @@ export class Pipelines {
   async reload(options: ReloadOptions): Promise<ReloadOutcome> {
     this.#draining.signal.throwIfAborted();
     if (this.#reloading !== null)
-      throw new Error('another reload of the pipelines is under way: try again when it has finished');
+      throw new Error('another reload of the pipelines is in progress: try again when it has finished');
     const reloading = this.#inTurn(() => this.#reload(options)).finally(() => {
       this.#reloading = null;
       const { discards } = this.#services;
@@ -516,7 +516,7 @@ export class Pipelines {
   }
 
   async #end(backlog: 'handle' | 'keep', withinMs?: number): Promise<boolean> {
-    this.#draining.abort(new Error('the pipelines drain'));
+    this.#draining.abort(new Error('the pipelines are draining'));
     await this.#reloading;
     const ending = this.#checked.flatMap(({ config }) => {
       const pipeline = this.#pipelines.get(config.name);
@@ -594,8 +594,8 @@ export class Pipelines {
   }
 
   async #close(): Promise<void> {
-    this.#draining.abort(new Error('the pipelines close'));
-    this.#closing.abort(new Error('the pipelines close'));
+    this.#draining.abort(new Error('the pipelines are closing'));
+    this.#closing.abort(new Error('the pipelines are closing'));
     await this.#turn;
     for (const keys of this.#services.keyStates.values()) keys.close();
     for (const pipeline of this.#pipelines.values()) await pipeline.close();

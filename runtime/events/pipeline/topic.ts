@@ -175,7 +175,7 @@ export class Topic {
   }
 }
 
-interface PublishPlace {
+interface PublishContext {
   readonly topic: Topic;
   readonly seams: Seams;
   /** Removes and handles the events that the topic will never accept. Default: there are none. */
@@ -193,7 +193,7 @@ export type RemoveUnacceptable = (events: readonly CloudEvent[]) => Promise<read
  */
 export async function publishWithRetries(
   events: readonly CloudEvent[],
-  { topic, seams, removeUnacceptable = (all) => Promise.resolve(all) }: PublishPlace,
+  { topic, seams, removeUnacceptable = (all) => Promise.resolve(all) }: PublishContext,
   signal: AbortSignal,
 ): Promise<void> {
   for (let at = 0; at < events.length; at += topic.batchMax) {

@@ -27,7 +27,7 @@ interface HeadEvent {
   readonly logged: LoggedEvent | null;
 }
 
-interface CursorPlace {
+interface CursorRange {
   readonly start: number;
   readonly end: number;
   /** Of one fetch. */
@@ -45,7 +45,7 @@ export class TailCursor {
   /** A part that is fetched again brings its problem again. */
   #lastProblem: string | null = null;
 
-  constructor(partition: Partition, { start, end, bytes }: CursorPlace) {
+  constructor(partition: Partition, { start, end, bytes }: CursorRange) {
     this.partition = partition;
     this.#next = start;
     this.#end = end;

@@ -4,7 +4,7 @@ import type { RawRecord } from '../../../../../core/events/envelope/carried-reco
 import {
   isSameRecord,
   mayDelete,
-  type PlacedRecord,
+  type RecordAtOffset,
   recordBytes,
   relate,
 } from '../../../../../core/events/move/moved-records.ts';
@@ -12,7 +12,7 @@ import { assert, suite } from '../../../../support/suite.ts';
 
 const t = suite('core/events/move/moved-records');
 
-const record = (value: string | null, more: Partial<RawRecord> = {}, timeMs = 5): PlacedRecord => {
+const record = (value: string | null, more: Partial<RawRecord> = {}, timeMs = 5): RecordAtOffset => {
   const bytes = value === null ? null : Buffer.from(value);
   return { offset: 0, origin: null, timeMs, record: { key: null, value: bytes, headers: [], ...more } };
 };

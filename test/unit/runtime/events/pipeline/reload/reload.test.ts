@@ -307,11 +307,11 @@ t('a second reload is refused during the first, and none starts once the pipelin
   const under = await start([pipeline]);
   const wanted = { pipelines: [{ ...pipeline, inFlightMax: 5 }] };
   const first = reload(under, wanted, async () => {
-    await assert.rejects(reload(under, wanted), /another reload of the pipelines is under way/);
+    await assert.rejects(reload(under, wanted), /another reload of the pipelines is in progress/);
   });
   await first;
   await under.pipelines.drain();
-  await assert.rejects(reload(under, { pipelines: [pipeline] }), /the pipelines drain/);
+  await assert.rejects(reload(under, { pipelines: [pipeline] }), /the pipelines are draining/);
 });
 
 t.run();

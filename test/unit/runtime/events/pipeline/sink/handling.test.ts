@@ -258,7 +258,7 @@ handling('redrive respects its rate and limit', async () => {
   await eventually(() => run.status.deadLetters === 10);
   script.act = () => undefined;
   const redriving = run.pipelines.redrive({ pipeline: 'p', perSecond: 2, limit: 4 });
-  await assert.rejects(run.pipelines.redrive({ pipeline: 'p' }), /has a redrive under way already/);
+  await assert.rejects(run.pipelines.redrive({ pipeline: 'p' }), /already has a redrive in progress/);
   for (const handled of [1, 2, 3, 4]) {
     await eventually(() => run.status.handled === handled);
     await run.clock.advance(499);
