@@ -159,23 +159,30 @@ async function startsOf(
   await Promise.all(partitions.map((partition) => partition.visibleEnd()));
   if (last > TAIL_LAST_MAX)
     throw new RangeError(`the last ${last} events are more than ${TAIL_LAST_MAX}: give a start position`);
-  const cursors = partitions.map((partition) => {
-    const { highWater } = partition;
-    return new TailCursor(partition, { start: Math.max(0, highWater - last), end: highWater, bytes });
-  });
   const newest = new NewestPositions(last);
-  for (let index = 0; index < cursors.length && !signal.aborted; index++) await gather(newest, index, cursors[index]);
+  for (const [index, partition] of partitions.entries()) {
+    // Transactions and compaction leave offsets without an event, so read further back until there are enough.
+    let end = partition.highWater;
+    for (let span = last, found = 0; found < last && end > partition.start && !signal.aborted; span *= 2) {
+      const start = Math.max(partition.start, end - span);
+      found += await gather(newest, index, new TailCursor(partition, { start, end, bytes }));
+      end = start;
+    }
+  }
   const starts = newest.firstOffsets();
   return partitions.map(({ highWater }, index) => starts.get(index) ?? highWater);
 }
 
-/** Adds the positions of all events of a cursor. Unreadable ones are reported when they are read again. */
-async function gather(newest: NewestPositions, index: number, cursor: TailCursor | undefined): Promise<void> {
-  for (await cursor?.fill(); cursor !== undefined && cursor.headMs !== null; await cursor.fill()) {
+/** Adds the positions of a cursor's events, and returns their number. Unreadable ones are reported when they are read again. */
+async function gather(newest: NewestPositions, index: number, cursor: TailCursor): Promise<number> {
+  let count = 0;
+  for (await cursor.fill(); cursor.headMs !== null; await cursor.fill()) {
     if (cursor.takeProblem() !== null) continue;
     const { offset, timeMs } = cursor.take();
     newest.add({ index, offset, timeMs });
+    count += 1;
   }
+  return count;
 }
 
 interface EventPosition {

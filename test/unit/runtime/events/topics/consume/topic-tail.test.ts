@@ -84,6 +84,20 @@ tailing(
   },
 );
 
+tailing('the last so many counts events, not the offsets that transactions take', async () => {
+  const topic = await openTopic(1);
+  for (const id of ['a', 'b', 'c']) {
+    const part = await topic.prepare([event(id)], forever);
+    assert.is(await world.znodes.commit(part.ops), 'committed');
+    await part.committed();
+  }
+  for (let count = 0; count < 5; count++) (await topic.prepare([event('aborted')], forever)).aborted();
+  await topic.publish([event('d')], forever);
+  await eventually(async () => (await idsOf(topic, { from: 'start' })).length === 4);
+  for (const last of [1, 2, 3, 9])
+    assert.equal(await idsOf(topic, { from: { last } }), ['a', 'b', 'c', 'd'].slice(-last));
+});
+
 tailing('a place is an offset of each partition, a time, or the end; a partition can be read alone', async () => {
   const topic = await openTopic(3);
   const ids = await publishForty(topic);
