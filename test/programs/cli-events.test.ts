@@ -124,7 +124,7 @@ typed('a line that is no JSON is named; what stood in front of it is in the topi
   );
   const all = await dataIn('kept');
   assert.equal([all.length, all.filter((data) => data === 'third').length], [before + 1, 0]);
-  assert.is(await printed(['produce', 'kept', '--text'], 'nonsense\n'), 'produced 1 events to kept\n');
+  assert.is(await printed(['produce', 'kept', '--text'], 'nonsense\n'), 'produced 1 event to kept\n');
   assert.ok((await dataIn('kept')).includes('nonsense'));
 });
 

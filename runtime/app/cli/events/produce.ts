@@ -38,7 +38,8 @@ export async function produceEvents(topic: string, data: readonly string[], flag
       throw publisher.withCount(error);
     }
     const { published: produced } = publisher;
-    console.log(json ? JSON.stringify({ topic, produced }) : `produced ${produced} events to ${topic}`);
+    const noun = produced === 1 ? 'event' : 'events';
+    console.log(json ? JSON.stringify({ topic, produced }) : `produced ${produced} ${noun} to ${topic}`);
     return ExitCode.ok;
   });
 }
