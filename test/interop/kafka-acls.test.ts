@@ -79,7 +79,7 @@ function writeToken(directory: string, user: string): string {
 }
 
 acls.before(async () => {
-  await useRecommendedKafkaClient();
+  useRecommendedKafkaClient();
   console.error = (line: string) => void lines.push(line);
   const config = {
     'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',

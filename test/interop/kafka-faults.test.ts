@@ -24,8 +24,8 @@ let admin: Admin;
 let producer: Producer;
 
 faults.before(async () => {
-  assert.match(await useRecommendedKafkaClient(), process.version.startsWith('v20.') ? /^1\./ : /^2\./);
-  const ensemble = { clientPort: 0, inMemory: true, kafkaPort: 0, replicas: 1 };
+  assert.match(useRecommendedKafkaClient(), process.version.startsWith('v20.') ? /^1\./ : /^2\./);
+  const ensemble = { clientPort: 0, inMemory: true, kafkaPort: 0, kafkaInitialRebalanceDelayMs: 0, replicas: 1 };
   broker = await start({ config: { ensemble }, log: () => undefined });
   port = (await broker.status()).replicas[0]?.kafkaPort ?? 0;
   const options = { clientId: 'other', bootstrapBrokers: [`127.0.0.1:${port}`] };

@@ -74,7 +74,7 @@ const PHASES: Readonly<Record<string, Phase>> = {
 export async function clusterSoak({ phases = Object.keys(PHASES) }: SoakOptions): Promise<null> {
   const unknown = phases.find((name) => !Object.hasOwn(PHASES, name));
   if (unknown !== undefined) throw new UsageError(`no phase "${unknown}": there are ${Object.keys(PHASES).join(', ')}`);
-  say(`@platformatic/kafka ${await useRecommendedKafkaClient()} on Node.js ${process.versions.node}`);
+  say(`@platformatic/kafka ${useRecommendedKafkaClient()} on Node.js ${process.versions.node}`);
   const cluster = await SecureCluster.start();
   try {
     await cluster.createUser();
