@@ -372,9 +372,9 @@ export interface BrokerGroups {
   readonly znodes: ZnodeAccess;
   /**
    * Decompresses the records of a Kafka batch, even if Node.js lacks the codec.
-   * @throws Error if they are corrupt or too large
+   * @throws Error if they are corrupt; an `OversizedBatchError` for more than `bytesMax`, by default 256 MiB
    */
-  decompress(codec: 'snappy' | 'zstd', bytes: Uint8Array): Uint8Array;
+  decompress(codec: 'gzip' | 'snappy' | 'lz4' | 'zstd', bytes: Uint8Array, bytesMax?: number): Uint8Array;
 }
 
 export interface ZnodeAccess {

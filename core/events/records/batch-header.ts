@@ -85,7 +85,9 @@ export class CorruptBatchError extends Error {
 }
 
 /** The records would unpack to more than the caller allows. */
-export class OversizedBatchError extends CorruptBatchError {}
+export class OversizedBatchError extends CorruptBatchError {
+  override name = 'OversizedBatchError';
+}
 
 /** Reads a header in which `batchFault` found nothing. */
 export function readBatchHeader(bytes: Buffer, at: number): BatchHeader {

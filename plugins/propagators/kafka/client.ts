@@ -15,7 +15,6 @@ import {
   type Connection,
   Consumer,
   type ConsumerOptions,
-  compressionsAlgorithms,
   fetchV15,
   kGetApi,
   kGetBootstrapConnection,
@@ -29,10 +28,11 @@ import {
   produceV9,
   ResponseError,
 } from '@platformatic/kafka';
-import type { BrokerGroups } from 'threadkeeper/plugin';
 import { type Api, BrokerWatch, type Done, REQUEST_TIMEOUT_MS } from './broker-watch.ts';
 import { readFetchResponse } from './fetch-response.ts';
 import { type KafkaOptions, saslOptions, tlsOptions } from './options.ts';
+
+export { DECODED_BYTES_MAX, type FetchResponse, unpackBatches } from './fetch-response.ts';
 
 const CONNECT_TIMEOUT_MS = 5000;
 const METADATA_AGE_MS = 10_000;
@@ -186,7 +186,7 @@ function tolerant(done: Done<unknown>, watch: BrokerWatch): Done<unknown> {
   };
 }
 
-/** The client writes the request, and the response is read within a budget. */
+/** The client writes the request, and the response is read without unpacking it. */
 function forFetching(connection: Connection): Connection {
   const send = (...[key, version, write, , ...rest]: Parameters<Connection['send']>): void =>
     connection.send(key, version, write, readFetchResponse, ...rest);
@@ -203,15 +203,4 @@ function trackConnections(client: Base): void {
   client.once('client:close', () => {
     for (const connection of open) connection.close(() => {});
   });
-}
-
-/** Version 1 cannot read the frames in which Java writes snappy, nor zstd before Node.js 22.15. It has one table for all its readers. */
-export function readAllCodecs(decompress: BrokerGroups['decompress']): void {
-  for (const codec of ['snappy', 'zstd'] as const) {
-    const decompressSync = (data: Buffer | { readonly buffer: Buffer }): Buffer => {
-      const { buffer, byteOffset, length } = decompress(codec, Buffer.isBuffer(data) ? data : data.buffer);
-      return Buffer.from(buffer, byteOffset, length);
-    };
-    Object.assign(compressionsAlgorithms[codec], { decompressSync });
-  }
 }

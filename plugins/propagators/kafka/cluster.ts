@@ -9,8 +9,9 @@
  */
 
 import type { Admin } from '@platformatic/kafka';
-import type { StepContext } from 'threadkeeper/plugin';
+import type { BrokerGroups, StepContext } from 'threadkeeper/plugin';
 import { callBroker, KafkaClients, kafkaCode, versionFault } from './client.ts';
+import type { Unpacking } from './fetch-response.ts';
 import type { KafkaOptions } from './options.ts';
 
 export { kafkaCode };
@@ -72,6 +73,7 @@ export class KafkaCluster {
   readonly topic: string;
   readonly clients: KafkaClients;
   readonly context: StepContext;
+  readonly unpacking: Unpacking;
   readonly #client: Admin;
   readonly #brokers: string;
   readonly #closing = new AbortController();
@@ -85,9 +87,10 @@ export class KafkaCluster {
   /** As last seen. */
   topicId = '';
 
-  constructor(options: KafkaOptions, context: StepContext) {
+  constructor(options: KafkaOptions, context: StepContext, { decompress }: Pick<BrokerGroups, 'decompress'>) {
     this.topic = context.topic;
     this.context = context;
+    this.unpacking = { decompress, batchBytesMax: options.batchBytesMax };
     this.clients = new KafkaClients(options, context.directory);
     this.#brokers = this.clients.brokers.join(', ');
     this.#client = this.clients.admin();

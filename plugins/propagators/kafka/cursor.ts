@@ -27,7 +27,8 @@ export async function openCursor(cluster: KafkaCluster, options: CursorOptions):
     signal: AbortSignal,
   ): Promise<readonly ReadBatches[]> => {
     signal.throwIfAborted();
-    const once = async () => await fetchBatches(cluster.call, await cluster.layout(), wanted, { maxWaitMs, bytesMax });
+    const limits = { maxWaitMs, bytesMax, unpacking: cluster.unpacking };
+    const once = async () => await fetchBatches(cluster.call, await cluster.layout(), wanted, limits);
     return cluster.withRetries(WHAT, once, { signal });
   };
   return {

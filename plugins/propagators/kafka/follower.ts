@@ -102,7 +102,8 @@ export class Follower {
   }
 
   async #fetch(layout: TopicLayout, leader: number, wanted: ReadonlyMap<number, number>): Promise<void> {
-    const limits = { maxWaitMs: WAIT_MS, bytesMax: this.#bytesMax, errors: new Map() };
+    const { unpacking } = this.#cluster;
+    const limits = { maxWaitMs: WAIT_MS, bytesMax: this.#bytesMax, unpacking, errors: new Map() };
     // Each partition without a result is tried again by itself, and that reports the cause.
     const steps = await fetchBatches(this.#cluster.call, layout, wanted, limits)
       .then((reads) => reads.map((read) => this.#stepOf(layout, read)))
@@ -127,7 +128,8 @@ export class Follower {
     const nothing: Step = { topicId, partition, next: from, deliveries: [], gaps: [] };
     if (layout.topicId !== topicId) return nothing;
     try {
-      const limits = { maxWaitMs: 0, bytesMax: Math.ceil(this.#bytesMax / layout.partitions.length) };
+      const bytesMax = Math.ceil(this.#bytesMax / layout.partitions.length);
+      const limits = { maxWaitMs: 0, bytesMax, unpacking: cluster.unpacking };
       const [read] = await fetchBatches(cluster.call, layout, new Map([[partition, from]]), limits);
       return read === undefined ? nothing : this.#stepOf(layout, read);
     } catch (error) {

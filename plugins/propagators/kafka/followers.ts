@@ -33,7 +33,7 @@ export class Followers {
   /** See `ExternalTopic.follow`. */
   async *follow(from: FollowPlace | null, signal: AbortSignal): AsyncGenerator<FollowedPiece> {
     if (signal.aborted || this.#cluster.signal.aborted) return;
-    const cluster = new KafkaCluster(this.#options, this.#cluster.context);
+    const cluster = new KafkaCluster(this.#options, this.#cluster.context, this.#cluster.unpacking);
     const follower = new Follower(cluster, this.#options.prefetchBytes);
     let end = (): void => {};
     this.#reading.set(follower, { cluster, ended: new Promise((resolve) => (end = resolve)) });

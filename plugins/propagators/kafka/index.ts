@@ -32,9 +32,7 @@ async function open(chosen: KafkaOptions, context: StepContext): Promise<Propaga
       cause: error,
     });
   });
-  const groups = await context.brokerGroups();
-  (await import('./client.ts')).readAllCodecs(groups.decompress);
-  return await openKafkaTopic(chosen, context, groups);
+  return await openKafkaTopic(chosen, context, await context.brokerGroups());
 }
 
 export default definePropagator({ name: 'kafka', options, create: open });

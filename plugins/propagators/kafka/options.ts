@@ -60,6 +60,8 @@ export const options = fields({
   from: oneOf(['start', 'end'], 'start'),
   /** Bytes to fetch at once for each member of a group. */
   prefetchBytes: number({ ...count, min: 64 << 10, max: 64 << 20, otherwise: 1 << 20 }),
+  /** The largest batch that is read, in decompressed bytes. A larger one stops its partition. */
+  batchBytesMax: number({ ...count, min: 64 << 10, otherwise: 64 << 20 }),
   /** A pipeline stops reading when its unfinished events reach this many bytes, decompressed. */
   unsettledBytesMax: number({ ...count, min: 64 << 10, otherwise: 16 << 20 }),
   /** Milliseconds without a heartbeat after which a process's partitions are reassigned. */

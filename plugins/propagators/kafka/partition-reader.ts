@@ -2,12 +2,14 @@
 
 import type { BrokerMember } from 'threadkeeper/plugin';
 import { type Call, type KafkaCluster, kafkaCode, leadersOf, silence, type TopicLayout } from './cluster.ts';
-import { eventsIn, fetchBatches, offsetsAt } from './reading.ts';
+import { eventsIn, fetchPacked, offsetsAt } from './reading.ts';
 
 /** How long a broker may wait for the first event; shorter while a partition is left out that may have room again soon. */
 const WAIT_MS = 250;
 const SHORT_WAIT_MS = 20;
 const RETRY_MS = 400;
+/** In place of the time of a request whose response waits for room. */
+const RESPONDED = Number.POSITIVE_INFINITY;
 /** Shorter failures are not reported: a leader that moves is ordinary. */
 const REPORT_MS = 1000;
 /** A request without a response is reported after this time. It may wait for a rebalance, which waits for a dead member's session. */
@@ -54,7 +56,7 @@ export class PartitionReader {
 
   #silence(): string | null {
     const nowMs = this.#cluster.context.clock.elapsedMs();
-    const [[broker, sinceMs] = [-1, nowMs]] = this.#busy;
+    const [[broker, sinceMs] = [-1, nowMs]] = [...this.#busy].filter(([, ms]) => ms !== RESPONDED);
     return nowMs - sinceMs < SILENT_MS ? null : `broker ${broker}: ${silence(nowMs - sinceMs)}`;
   }
 
@@ -69,7 +71,7 @@ export class PartitionReader {
       this.#busy.set(leader, nowMs);
       const offsets = new Map(partitions.map((partition) => [partition, wanted.get(partition) ?? 0]));
       const bytesMax = Math.ceil((this.#options.bytesMax * partitions.length) / due.length);
-      this.#fetchFrom(call, layout, offsets, { maxWaitMs, bytesMax })
+      this.#fetchFrom(call, layout, offsets, { leader, maxWaitMs, bytesMax })
         .catch((error: unknown) => {
           for (const partition of partitions) this.#fail(partition, error);
         })
@@ -84,14 +86,20 @@ export class PartitionReader {
     call: Call,
     layout: TopicLayout,
     offsets: ReadonlyMap<number, number>,
-    limits: { readonly maxWaitMs: number; readonly bytesMax: number },
+    { leader, ...limits }: { readonly leader: number; readonly maxWaitMs: number; readonly bytesMax: number },
   ): Promise<void> {
-    const { topic, context } = this.#cluster;
+    const { topic, context, unpacking } = this.#cluster;
     const errors = new Map<number, unknown>();
-    const reads = await fetchBatches(call, layout, offsets, { ...limits, errors });
+    const unpack = await fetchPacked(call, layout, offsets, { ...limits, unpacking, errors });
+    this.#busy.set(leader, RESPONDED);
+    // Another broker's response may have taken the room. This one stays packed until it is its turn.
+    while (this.#member.wanted().size === 0) {
+      await this.#member.change();
+      if (this.#options.signal.aborted) return;
+    }
     // What was read from a topic that has been created again since must not count for the new one.
     if (layout.topicId !== this.#cluster.topicId) return;
-    for (const read of reads) {
+    for (const read of unpack()) {
       this.#member.offer(eventsIn(topic, read));
       if (this.#failures.get(read.partition)?.isReported) context.log.info(`${topic}/${read.partition} is read again`);
       this.#failures.delete(read.partition);

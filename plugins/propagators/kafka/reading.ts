@@ -15,7 +15,7 @@ import {
 } from '@platformatic/kafka';
 import { eventOfRecord, type ReadEvents, type TopicPlace } from 'threadkeeper/plugin';
 import { type Call, type KafkaCluster, leadersOf, type TopicLayout } from './cluster.ts';
-import { recordBytes } from './fetch-response.ts';
+import { DECODED_BYTES_MAX, type FetchResponse, recordBytes, type Unpacking, unpackBatches } from './fetch-response.ts';
 
 /** The last header of what `events move` has copied. It belongs to the move, not to the record. */
 const MOVED_FROM = 'threadkeeper-offset';
@@ -31,6 +31,9 @@ interface FetchLimits {
   /** How long the broker may wait for the first event. */
   readonly maxWaitMs: number;
   readonly bytesMax: number;
+  readonly unpacking: Unpacking;
+  /** Whether batches are read to their end. By default, the last one of a large response may end early. */
+  readonly isWhole?: boolean;
   /** Receives the errors of single partitions. Without it, one of them fails the whole fetch. */
   readonly errors?: Map<number, unknown>;
 }
@@ -48,8 +51,19 @@ export async function fetchBatches(
   call: Call,
   layout: TopicLayout,
   wanted: ReadonlyMap<number, number>,
-  { maxWaitMs, bytesMax, errors }: FetchLimits,
+  limits: FetchLimits,
 ): Promise<readonly ReadBatches[]> {
+  return (await fetchPacked(call, layout, wanted, limits))();
+}
+
+/** As `fetchBatches`. @returns a function that unpacks them */
+export async function fetchPacked(
+  call: Call,
+  layout: TopicLayout,
+  wanted: ReadonlyMap<number, number>,
+  limits: FetchLimits,
+): Promise<() => readonly ReadBatches[]> {
+  const { maxWaitMs, bytesMax, errors } = limits;
   const partitionMaxBytes = Math.max(64 << 10, Math.floor(bytesMax / Math.max(1, wanted.size)));
   const fetches = Array.from(leadersOf(layout, wanted.keys()), async ([leader, indexes]) => {
     const partitions = indexes.map((partition) => {
@@ -58,20 +72,40 @@ export async function fetchBatches(
     });
     const topics = [{ topicId: layout.topicId, partitions }];
     const request: fetchV17.FetchRequest = [maxWaitMs, 1, bytesMax, READ_COMMITTED, 0, -1, topics, [], ''];
-    const { responses } = await call<fetchV17.FetchRequest, fetchV17.FetchResponse>('Fetch', leader, request).catch(
-      (error: unknown): fetchV17.FetchResponse => {
+    return await call<fetchV17.FetchRequest, FetchResponse>('Fetch', leader, request).catch(
+      (error: unknown): FetchResponse => {
         if (errors === undefined || !(error instanceof ResponseError) || error.response.errorCode !== 0) throw error;
         return error.response;
       },
     );
-    const answers = responses.flatMap((response) => response.partitions);
-    return answers.flatMap((answer) => {
-      if (answer.errorCode === 0) return [readCommitted(answer, wanted.get(answer.partitionIndex) ?? 0)];
-      errors?.set(answer.partitionIndex, new ProtocolError(answer.errorCode));
-      return [];
-    });
   });
-  return (await Promise.all(fetches)).flat();
+  const responses = await Promise.all(fetches);
+  return () => responses.flatMap((response) => unpackResponse(response, wanted, limits));
+}
+
+function unpackResponse(
+  { responses }: FetchResponse,
+  wanted: ReadonlyMap<number, number>,
+  { unpacking, isWhole = false, errors }: FetchLimits,
+): ReadBatches[] {
+  const budget = { bytes: DECODED_BYTES_MAX };
+  const answers = responses.flatMap(({ partitions }) => partitions);
+  return answers.flatMap((answer) => {
+    const from = wanted.get(answer.partitionIndex) ?? 0;
+    try {
+      if (answer.errorCode !== 0) throw new ProtocolError(answer.errorCode);
+      return [
+        readCommitted(
+          { ...answer, records: unpackBatches(answer.packed, { ...unpacking, from, budget, isWhole }) },
+          from,
+        ),
+      ];
+    } catch (error) {
+      if (errors === undefined) throw error;
+      errors.set(answer.partitionIndex, error);
+      return [];
+    }
+  });
 }
 
 /** Separates committed batches from aborted ones. */

@@ -82,7 +82,7 @@ class KafkaTopic implements Propagator {
   constructor(options: KafkaOptions, context: StepContext, groups: BrokerGroups) {
     this.#options = options;
     this.#groups = groups;
-    this.#cluster = new KafkaCluster(options, context);
+    this.#cluster = new KafkaCluster(options, context, groups);
     this.#followers = new Followers(this.#cluster, options);
     let onFailure = (): void => {};
     const firstFailure = new Promise<void>((resolve) => {

@@ -320,7 +320,9 @@ export class KafkaTransactions {
   async #batchAt(partition: number, offset: number, { path }: KnownRecord) {
     const { call } = this.#cluster;
     const removed = [{ partition, from: offset, batches: [], next: offset + 1 }];
-    const limits = { maxWaitMs: READ_WAIT_MS, bytesMax: READ_BYTES };
+    const { unpacking } = this.#cluster;
+    // The batch is written again, so it must be whole.
+    const limits = { maxWaitMs: READ_WAIT_MS, bytesMax: READ_BYTES, unpacking, isWhole: true };
     for (;;) {
       const [read] = await this.#cluster.withRetries('a transaction', async () => {
         const layout = await this.#cluster.layout();

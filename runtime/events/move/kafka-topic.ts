@@ -11,8 +11,9 @@ import type { Admin, fetchV17, Producer, RecordsBatch } from '@platformatic/kafk
 import { parseOffset } from '../../../core/events/groups/group-state.ts';
 import { CommittedBatches } from '../../../core/events/move/committed-batches.ts';
 import { isSameRecord, type RecordAtOffset } from '../../../core/events/move/moved-records.ts';
+import type { FetchResponse } from '../../../plugins/propagators/kafka/client.ts';
 import type { EventZnodes } from '../shared/event-znodes.ts';
-import { decompressForeign } from '../storage/records/batch-compression.ts';
+import { decompressForeign, FOREIGN_BYTES_MAX } from '../storage/records/batch-compression.ts';
 import { brokerGroupsPath } from '../topics/groups/broker-member.ts';
 import type { KafkaAddress } from './kafka-address.ts';
 import { type CopiedRecords, HAS_MEMBERS, type MovedGroup, type MoveSide, type MoveTarget } from './move-sides.ts';
@@ -56,9 +57,7 @@ type Transaction = Awaited<ReturnType<Producer['beginTransaction']>>;
 /** The `kafka` propagator's way of creating clients. @throws Error that names the package where it is not installed */
 export async function loadKafkaClient(): Promise<KafkaClient> {
   try {
-    const client = await import('../../../plugins/propagators/kafka/client.ts');
-    client.readAllCodecs(decompressForeign);
-    return client;
+    return await import('../../../plugins/propagators/kafka/client.ts');
   } catch (error) {
     const isMissing = error instanceof Error && 'code' in error && error.code === 'ERR_MODULE_NOT_FOUND';
     if (!isMissing) throw error;
@@ -251,12 +250,14 @@ export class KafkaTopic implements MoveSide {
     };
     const topics = [{ topicId: this.id, partitions: [asked] }];
     const request: fetchV17.FetchRequest = [FETCH_WAIT_MS, 1, FETCH_BYTES, READ_UNCOMMITTED, 0, -1, topics, [], ''];
-    const { responses } = await this.#patiently(async (): Promise<fetchV17.FetchResponse> => {
+    const { responses } = await this.#patiently(async (): Promise<FetchResponse> => {
       const metadata = await this.#admin.metadata({ topics: [this.topic] });
       const leader = metadata.topics.get(this.topic)?.partitions[partition]?.leader ?? -1;
       return await this.#client.callBroker(this.#admin, 'Fetch', leader, request);
     });
-    return responses[0]?.partitions[0]?.records ?? [];
+    const unpacking = { decompress: decompressForeign, batchBytesMax: FOREIGN_BYTES_MAX };
+    const reading = { ...unpacking, from: 0, budget: { bytes: this.#client.DECODED_BYTES_MAX }, isWhole: true };
+    return this.#client.unpackBatches(responses[0]?.partitions[0]?.packed ?? Buffer.alloc(0), reading);
   }
 
   async #patiently<Result>(read: () => Promise<Result>): Promise<Result> {

@@ -27,7 +27,7 @@ import { unpackZstd } from './zstd-frames.ts';
 
 /** Speed before size: a batch waits for this. */
 const GZIP_LEVEL = 1;
-const FOREIGN_BYTES_MAX = 256 << 20;
+export const FOREIGN_BYTES_MAX = 256 << 20;
 const GZIP_RATIO_MAX = 1032;
 const SNAPPY_BLOCK_BYTES = 32 << 10;
 const SNAPPY_MAGIC = Buffer.from('\x82SNAPPY\0', 'latin1');
