@@ -3,8 +3,8 @@
  *
  *     { "use": "memory", "options": { "capacity": 10000 } }
  *
- * At most once: what is queued when the process ends is lost, and nothing is delivered twice. A topic without a consumer group keeps
- * nothing. Publishing waits until every group has room for the whole batch; publishers are served in the order in which they came.
+ * Delivery is at most once: queued events are lost when the process exits, and nothing is delivered twice. A topic without a consumer group
+ * keeps nothing. Publishing waits until every group has room for the whole batch, and publishers are served in order of arrival.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -24,11 +24,11 @@ import {
 const PARTITIONS_MAX = 65_536;
 
 const options = fields({
-  /** Events that a consumer group may hold, from publishing until they are handled. */
+  /** Maximum number of events per consumer group that are published but not yet handled. */
   capacity: number({ min: 1, max: 1_000_000, whole: true, otherwise: 1024 }),
-  /** About the bytes of events that a consumer group may hold. Events below 4 KiB count only against `capacity`. */
+  /** Approximate limit on the size of those events, in bytes. Events below 4 KiB count only against `capacity`. */
   capacityBytes: number({ min: 1, whole: true, otherwise: 64 << 20 }),
-  /** Events of one key go to one partition. */
+  /** Number of partitions. Events with the same key go to the same partition. */
   partitions: number({ min: 1, max: PARTITIONS_MAX, whole: true, otherwise: 1 }),
 });
 
