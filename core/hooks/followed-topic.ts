@@ -4,7 +4,7 @@
 
 import type { Delivery } from '../events/contracts.ts';
 
-export interface FollowPlace {
+export interface FollowPosition {
   readonly topicId: string;
   /** The next offset to read in each partition. */
   readonly offsets: readonly number[];
@@ -15,5 +15,5 @@ export interface FollowedPiece {
   /** Why events are missing between the previous piece and this one. */
   readonly gaps: readonly string[];
   /** Where to resume after it. */
-  readonly place: FollowPlace;
+  readonly place: FollowPosition;
 }

@@ -20,7 +20,7 @@ export type {
   TimerSetting,
   ZnodeEffect,
 } from '../events/contracts.ts';
-export type { RawRecord, RecordHeader, RecordPlace } from '../events/envelope/carried-record.ts';
+export type { RawRecord, RecordHeader, RecordLocation } from '../events/envelope/carried-record.ts';
 export {
   type CloudEvent,
   EventFormatError,
@@ -66,7 +66,6 @@ export type { StateStore } from '../events/state/state-table.ts';
 export { TOPIC_DEFAULTS, TOPIC_PARTITIONS_MAX, type TopicSettings } from '../events/topics/topic-settings.ts';
 export { CompactedError } from '../kit/errors.ts';
 export { EvictingBudget } from '../kit/evicting-budget.ts';
-export { largeBytesOf } from '../kit/large-bytes.ts';
 export {
   checked,
   type Field,
@@ -87,6 +86,7 @@ export {
   znodePath,
 } from '../kit/fields.ts';
 export { parseJson } from '../kit/json-text.ts';
+export { largeBytesOf } from '../kit/large-bytes.ts';
 export { pemText } from '../kit/pem-text.ts';
 // Partitioning strategies for propagators.
 export { assignBounded, LOAD_SLACK, type LoadQuestion, loadLimit } from '../kit/placement/bounded-load.ts';
@@ -114,7 +114,7 @@ export {
   type PluginHost,
   type PropagatorDefinition,
 } from './define.ts';
-export type { FollowedPiece, FollowPlace } from './followed-topic.ts';
+export type { FollowedPiece, FollowPosition } from './followed-topic.ts';
 export {
   DEFAULT_AHEAD_MS,
   discardLate,

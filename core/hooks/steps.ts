@@ -13,7 +13,7 @@ import type { RequestOptions } from '../events/results/reply.ts';
 import type { ZnodeOp } from '../events/results/znode-op.ts';
 import type { NamedSettings } from '../events/topics/topic-settings.ts';
 import type { StandardSchema } from '../kit/standard-schema.ts';
-import type { FollowedPiece, FollowPlace } from './followed-topic.ts';
+import type { FollowedPiece, FollowPosition } from './followed-topic.ts';
 import type { TopicPlace, TopicReader } from './topic-access.ts';
 import type { TreeAccess, WatchZnode } from './tree-access.ts';
 
@@ -220,7 +220,7 @@ export interface Propagator {
    * such an event before they store anything. If absent, every event is acceptable.
    */
   faultOf?(event: CloudEvent): string | null;
-  /** Why `publish` or `prepare` waits at the moment, although it keeps trying; null: nothing does. `status` shows it. */
+  /** Why `publish` or `prepare` cannot write right now and keeps retrying, or null if writing works. `status` shows it. */
   problem?(): string | null;
   /**
    * The first phase of a two-phase `publish`. Resolves once the events are durable but still invisible; the ops of the
@@ -414,7 +414,7 @@ export interface BrokerMembership {
    * Returns the start offsets for partitions that the group has never consumed. Waits while the broker is unavailable.
    */
   begin(partitions: readonly number[]): Promise<ReadonlyMap<number, number>>;
-  /** Where partitions end for readers now. It may leave out those that cannot be reached. */
+  /** Returns the current end offsets for readers. It may omit partitions that cannot be reached. */
   ends(partitions: readonly number[]): Promise<ReadonlyMap<number, number>>;
   /**
    * Called after a commit, with the first unconsumed offset of each partition. You can copy them to the broker for its
@@ -474,13 +474,13 @@ export interface ExternalTopic {
    * The topic's current end. Anything that this process publishes after the call comes after this position.
    * @returns null if the broker does not respond within a few seconds. Never rejects.
    */
-  end(): Promise<FollowPlace | null>;
+  end(): Promise<FollowPosition | null>;
   /**
    * Yields the committed events from a position, in order within each partition. Waits while the broker is unavailable.
    * Ends when the signal aborts, or when the propagator has closed and the rest has been read.
    * @param from  null starts at the end, as soon as the broker responds
    */
-  follow(from: FollowPlace | null, signal: AbortSignal): AsyncIterable<FollowedPiece>;
+  follow(from: FollowPosition | null, signal: AbortSignal): AsyncIterable<FollowedPiece>;
   /** Joins a consumer group. The member closes with the propagator. */
   join(
     group: string,

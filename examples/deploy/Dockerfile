@@ -2,7 +2,7 @@
 #   docker build -t shop .
 #   docker run --init --read-only --tmpfs /tmp -v shop:/data -p 2181:2181 \
 #     -e THREADKEEPER_DATA_DIR=/data -e THREADKEEPER_HOST=0.0.0.0 shop
-# With an ensemble elsewhere it needs no volume, and one address: -e THREADKEEPER_CONNECT=zookeeper:2181
+# With an external ensemble it needs no volume, and one address: -e THREADKEEPER_CONNECT=zookeeper:2181
 FROM node:22 AS packages
 WORKDIR /app
 COPY package.json package-lock.json *.tgz ./

@@ -297,14 +297,17 @@ long('unfinished bodies at the page and the admin server leave both working', as
   checkPeak(server, '1000 unfinished bodies of 8 MB at the page, 60 at the admin server');
 });
 
-long('unfinished ZooKeeper requests of any number of clients are closed, and the next client gets a session', async () => {
-  const { server } = await begin({ maxClientConnections: 0 });
-  const [port = 0] = server.clientPorts;
-  await flood(port, FLOOD, unfinishedFrame(520_000));
-  const client = connectClient(`127.0.0.1:${port}`);
-  cleanups.push(() => client.close());
-  await client.create('/large', Buffer.alloc(900_000));
-  checkPeak(server, `${FLOOD} unfinished ZooKeeper requests of 520 KB`);
-});
+long(
+  'unfinished ZooKeeper requests of any number of clients are closed, and the next client gets a session',
+  async () => {
+    const { server } = await begin({ maxClientConnections: 0 });
+    const [port = 0] = server.clientPorts;
+    await flood(port, FLOOD, unfinishedFrame(520_000));
+    const client = connectClient(`127.0.0.1:${port}`);
+    cleanups.push(() => client.close());
+    await client.create('/large', Buffer.alloc(900_000));
+    checkPeak(server, `${FLOOD} unfinished ZooKeeper requests of 520 KB`);
+  },
+);
 
 t.run();

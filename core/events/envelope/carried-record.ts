@@ -35,7 +35,7 @@ export interface RawRecord {
 /**
  * Where a record was read from. A record that your program built has the topic `''` and its requested partition, or -1.
  */
-export interface RecordPlace {
+export interface RecordLocation {
   readonly topic: string;
   readonly partition: number;
   readonly offset: number;
@@ -44,7 +44,7 @@ export interface RecordPlace {
 }
 
 export interface UnpackedRecord extends RawRecord {
-  readonly place: RecordPlace;
+  readonly place: RecordLocation;
   /** The data that a schema decoded from the value, as JSON, or null. */
   readonly decoded: string | null;
 }
@@ -112,7 +112,7 @@ export function carry<Event extends object>(event: Event, record: CarriedRecord 
 /** @param bytes  hold the record from its key on, between `from` and `to` */
 export function packContent(
   { bytes, from, to }: { readonly bytes: Buffer; readonly from: number; readonly to: number },
-  { topic, partition, offset, timeMs }: RecordPlace,
+  { topic, partition, offset, timeMs }: RecordLocation,
   decoded: string | null = null,
 ): CarriedRecord {
   const head = `${topic} ${partition} ${offset} ${timeMs ?? ''}\n${decoded ?? ''}\n`;
@@ -122,7 +122,7 @@ export function packContent(
   return new CarriedRecord({ head, content });
 }
 
-export function pack(record: RawRecord, place: RecordPlace, decoded: string | null = null): CarriedRecord {
+export function pack(record: RawRecord, place: RecordLocation, decoded: string | null = null): CarriedRecord {
   try {
     const end = scratch.putContent(0, record);
     return packContent({ bytes: scratch.reach(end), from: 0, to: end }, place, decoded);
@@ -149,7 +149,7 @@ export function unpack(carried: CarriedRecord): UnpackedRecord {
   return { key, value, headers, place: placeOf(carried), decoded };
 }
 
-export function placeOf({ head }: CarriedRecord): RecordPlace {
+export function placeOf({ head }: CarriedRecord): RecordLocation {
   const [topic = '', partition, offset, time] = head.slice(0, head.indexOf('\n')).split(' ');
   return { topic, partition: Number(partition), offset: Number(offset), timeMs: time === '' ? null : Number(time) };
 }

@@ -16,7 +16,7 @@ import {
   pack,
   type RawRecord,
   type RecordHeader,
-  type RecordPlace,
+  type RecordLocation,
   type UnpackedRecord,
   unpack,
 } from './carried-record.ts';
@@ -54,7 +54,7 @@ const BUILT_TYPE = 'record';
  * Converts a record to an event. The event carries the record, unless writing it would produce the same bytes. Never
  * throws.
  */
-export function eventOfRecord(record: RawRecord, place: RecordPlace): CloudEvent {
+export function eventOfRecord(record: RawRecord, place: RecordLocation): CloudEvent {
   const event = viewOf(record, place);
   return isWrittenAs(event, record) ? event : carry(event, pack(record, place));
 }
@@ -94,7 +94,7 @@ export function recordBytesOf({ key, value, headers }: RawRecord): number {
 }
 
 /** The record as an event, without the record. */
-export function viewOf(record: RawRecord, { topic, partition, offset, timeMs }: RecordPlace): CloudEvent {
+export function viewOf(record: RawRecord, { topic, partition, offset, timeMs }: RecordLocation): CloudEvent {
   const place = { topic: topic === '' ? BUILT_TYPE : topic, partition, offset, time: isoTime(timeMs ?? 0) };
   return readKafkaRecord(byName(record), place);
 }

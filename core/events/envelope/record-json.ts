@@ -2,12 +2,12 @@
  * Converts an event's original record to JSON, for dead letters and other events that are nested in data.
  */
 
-import { carriedBy, carry, pack, type RecordPlace, unpack } from './carried-record.ts';
+import { carriedBy, carry, pack, type RecordLocation, unpack } from './carried-record.ts';
 import { type CloudEvent, isRecord } from './envelope.ts';
 import { viewOf } from './passed-record.ts';
 
 /** A Kafka record as JSON. The key, the value and header values are base64-encoded. This is a stored format. */
-export interface RecordJson extends RecordPlace {
+export interface RecordJson extends RecordLocation {
   readonly key: string | null;
   readonly value: string | null;
   readonly headers: readonly (readonly [name: string, value: string | null])[];

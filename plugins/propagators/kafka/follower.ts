@@ -5,7 +5,7 @@
  * A follower needs its own connections: a broker answers one request at a time on each, and holds a fetch until events come.
  */
 
-import { type Delivery, type FollowedPiece, type FollowPlace, keyOf } from 'threadkeeper/plugin';
+import { type Delivery, type FollowedPiece, type FollowPosition, keyOf } from 'threadkeeper/plugin';
 import { type KafkaCluster, kafkaCode, leadersOf, type TopicLayout } from './cluster.ts';
 import { eventsIn, fetchBatches, offsetsAt, type ReadBatches } from './reading.ts';
 
@@ -22,8 +22,8 @@ interface Step {
 }
 
 /** Where the topic ends for readers of committed events. */
-export async function endOf(cluster: KafkaCluster, signal: AbortSignal): Promise<FollowPlace> {
-  const ask = async (): Promise<FollowPlace> => {
+export async function endOf(cluster: KafkaCluster, signal: AbortSignal): Promise<FollowPosition> {
+  const ask = async (): Promise<FollowPosition> => {
     const { topicId, partitions } = await cluster.layout();
     const ends = await offsetsAt(cluster, [...partitions.keys()], 'end');
     return { topicId, offsets: partitions.map((_, partition) => ends.get(partition) ?? 0) };
@@ -38,7 +38,7 @@ export class Follower {
   readonly #busyPartitions = new Set<number>();
   /** Their partitions stay busy until the reader takes them, which bounds what is read ahead. */
   readonly #steps: Step[] = [];
-  #last: FollowPlace | null = null;
+  #last: FollowPosition | null = null;
   #wake = (): void => {};
 
   /** @param cluster  ends the reading when it is closed */
@@ -49,13 +49,13 @@ export class Follower {
   }
 
   /** The reading ends once it has reached this place. */
-  finishAt(place: FollowPlace): void {
+  finishAt(place: FollowPosition): void {
     this.#last = place;
     this.#wake();
   }
 
   /** @throws the reason of the cluster's signal */
-  async *read(from: FollowPlace | null): AsyncGenerator<FollowedPiece> {
+  async *read(from: FollowPosition | null): AsyncGenerator<FollowedPiece> {
     const cluster = this.#cluster;
     let place = from ?? (await endOf(cluster, cluster.signal));
     yield { deliveries: [], gaps: [], place };
@@ -75,11 +75,11 @@ export class Follower {
     }
   }
 
-  #hasFinished({ offsets }: FollowPlace): boolean {
+  #hasFinished({ offsets }: FollowPosition): boolean {
     return this.#last?.offsets.every((end, partition) => (offsets[partition] ?? 0) >= end) === true;
   }
 
-  #take({ partitions }: TopicLayout, place: FollowPlace): FollowedPiece {
+  #take({ partitions }: TopicLayout, place: FollowPosition): FollowedPiece {
     const taken = this.#steps.splice(0);
     for (const { partition } of taken) this.#busyPartitions.delete(partition);
     const steps = taken.filter(({ topicId }) => topicId === place.topicId);
@@ -91,7 +91,7 @@ export class Follower {
     return { deliveries, gaps: steps.flatMap(({ gaps }) => gaps), place: { ...place, offsets } };
   }
 
-  #fetchAll(layout: TopicLayout, { offsets }: FollowPlace): void {
+  #fetchAll(layout: TopicLayout, { offsets }: FollowPosition): void {
     const idle = [...layout.partitions.keys()].filter((partition) => !this.#busyPartitions.has(partition));
     for (const [leader, partitions] of leadersOf(layout, idle)) {
       if (this.#busyBrokers.has(leader)) continue;

@@ -1,6 +1,6 @@
 /** The subscribers of one Kafka topic: where they begin, and how they end when the topic closes. */
 
-import type { FollowedPiece, FollowPlace } from 'threadkeeper/plugin';
+import type { FollowedPiece, FollowPosition } from 'threadkeeper/plugin';
 import { KafkaCluster } from './cluster.ts';
 import { endOf, Follower } from './follower.ts';
 import type { KafkaOptions } from './options.ts';
@@ -21,7 +21,7 @@ export class Followers {
   }
 
   /** See `ExternalTopic.end`. */
-  end(): Promise<FollowPlace | null> {
+  end(): Promise<FollowPosition | null> {
     const place = this.#inTime((signal) => endOf(this.#cluster, signal));
     const starting = Promise.all([this.starting, place]).then(() => {
       if (this.starting === starting) this.starting = null;
@@ -31,7 +31,7 @@ export class Followers {
   }
 
   /** See `ExternalTopic.follow`. */
-  async *follow(from: FollowPlace | null, signal: AbortSignal): AsyncGenerator<FollowedPiece> {
+  async *follow(from: FollowPosition | null, signal: AbortSignal): AsyncGenerator<FollowedPiece> {
     if (signal.aborted || this.#cluster.signal.aborted) return;
     const cluster = new KafkaCluster(this.#options, this.#cluster.context, this.#cluster.unpacking);
     const follower = new Follower(cluster, this.#options.prefetchBytes);

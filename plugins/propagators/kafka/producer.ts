@@ -40,7 +40,7 @@ const LOST_COUNT = new Set([
 /** The broker will never take the batch, because of a record in it or because of its size. */
 const BAD_BATCH = new Set(['MESSAGE_TOO_LARGE', 'RECORD_LIST_TOO_LARGE', 'INVALID_RECORD', 'INVALID_TIMESTAMP']);
 
-export interface Placed {
+export interface WrittenRange {
   readonly partition: number;
   readonly offset: number;
   readonly count: number;
@@ -53,15 +53,15 @@ interface ProducerOptions {
 }
 
 /** A record with its partition. */
-export type PlacedRecord = MessageRecord & { readonly partition: number; readonly event?: CloudEvent };
+export type PartitionedRecord = MessageRecord & { readonly partition: number; readonly event?: CloudEvent };
 
 /** The records of one partition, and how far they are written. */
 interface PartitionWrite {
   readonly partition: number;
   /** Still to write. */
-  readonly batches: (readonly PlacedRecord[])[];
-  readonly placed: Placed[];
-  readonly refused: PlacedRecord[];
+  readonly batches: (readonly PartitionedRecord[])[];
+  readonly placed: WrittenRange[];
+  readonly refused: PartitionedRecord[];
   /** Why the last of them was refused. */
   fault: string;
 }
@@ -90,7 +90,7 @@ export class KafkaWriter {
   }
 
   /** @throws KafkaRefusal for an event that can never be written */
-  async place(events: readonly CloudEvent[]): Promise<readonly PlacedRecord[]> {
+  async place(events: readonly CloudEvent[]): Promise<readonly PartitionedRecord[]> {
     for (const event of events) {
       const fault = this.faultOf(event);
       if (fault !== null) throw this.#cluster.refusal(`event ${event.id}: ${fault}`);
@@ -111,7 +111,7 @@ export class KafkaWriter {
   }
 
   /** Cuts records into batches that a broker takes. */
-  plan(records: readonly PlacedRecord[]): readonly PartitionWrite[] {
+  plan(records: readonly PartitionedRecord[]): readonly PartitionWrite[] {
     return Array.from(batchesOf(records, this.#options.eventBytesMax), ([partition, batches]) => {
       return { partition, batches, placed: [], refused: [], fault: '' };
     });
@@ -146,7 +146,11 @@ export class KafkaWriter {
   }
 
   /** For a transaction. @throws as `write`; KafkaRefusal if a record is refused */
-  async writeAll(records: readonly PlacedRecord[], sender: Sender, signal: AbortSignal): Promise<readonly Placed[]> {
+  async writeAll(
+    records: readonly PartitionedRecord[],
+    sender: Sender,
+    signal: AbortSignal,
+  ): Promise<readonly WrittenRange[]> {
     const works = this.plan(records);
     await allEnded(works.map((work) => this.write(work, sender, signal)));
     const refusing = works.find(({ refused }) => refused.length > 0);
@@ -163,7 +167,7 @@ export class KafkaWriter {
     throw new PartitionGoneError(`topic ${this.#cluster.topic} has no partition ${partition} any more`);
   }
 
-  #recordOf(event: CloudEvent, partition: number, now: bigint): PlacedRecord {
+  #recordOf(event: CloudEvent, partition: number, now: bigint): PartitionedRecord {
     const { key, value, headers, timeMs } = recordToWrite(event);
     // The names are objects, so the map keeps repeated ones.
     const named = new Map(headers.map(([name, text]) => [Buffer.from(name), text]));
@@ -281,14 +285,17 @@ export class IdempotentProducer {
   }
 }
 
-function eventsOf(records: readonly PlacedRecord[]): readonly CloudEvent[] {
+function eventsOf(records: readonly PartitionedRecord[]): readonly CloudEvent[] {
   return records.flatMap(({ event }) => event ?? []);
 }
 
 /** By partition. No batch has more bytes, or times that are further apart, than a batch may have. */
-function batchesOf(records: readonly PlacedRecord[], bytesMax: number): ReadonlyMap<number, PlacedRecord[][]> {
-  const partitions = new Map<number, PlacedRecord[][]>();
-  const open = new Map<number, { readonly batch: PlacedRecord[]; readonly timeMs: number; bytes: number }>();
+function batchesOf(
+  records: readonly PartitionedRecord[],
+  bytesMax: number,
+): ReadonlyMap<number, PartitionedRecord[][]> {
+  const partitions = new Map<number, PartitionedRecord[][]>();
+  const open = new Map<number, { readonly batch: PartitionedRecord[]; readonly timeMs: number; bytes: number }>();
   for (const record of records) {
     const { partition } = record;
     const [bytes, timeMs] = [bytesOf(record), Number(record.timestamp)];

@@ -19,10 +19,10 @@ import type { ProducerIdentity } from './produce-requests.ts';
 import {
   type KafkaWriter,
   LostCountError,
+  type PartitionedRecord,
   PartitionGoneError,
-  type Placed,
-  type PlacedRecord,
   rethrow,
+  type WrittenRange,
 } from './producer.ts';
 import { fetchBatches } from './reading.ts';
 
@@ -47,7 +47,7 @@ type TransactionIdentity = Required<ProducerIdentity>;
 
 /** The znode's record of a producer's last transaction that ZooKeeper has committed. */
 interface TransactionRecord extends TransactionIdentity {
-  readonly batches: readonly Placed[];
+  readonly batches: readonly WrittenRange[];
 }
 
 interface KnownRecord {
@@ -169,7 +169,7 @@ export class KafkaTransactions {
     return end;
   }
 
-  async #write(records: readonly PlacedRecord[], signal: AbortSignal): Promise<TransactionRecord> {
+  async #write(records: readonly PartitionedRecord[], signal: AbortSignal): Promise<TransactionRecord> {
     for (;;) {
       const identity = await this.#begin(signal);
       try {
@@ -195,7 +195,7 @@ export class KafkaTransactions {
 
   async #addPartitions(
     identity: TransactionIdentity,
-    records: readonly PlacedRecord[],
+    records: readonly PartitionedRecord[],
     signal: AbortSignal,
   ): Promise<void> {
     const { transactionalId } = identity;
@@ -210,7 +210,7 @@ export class KafkaTransactions {
   }
 
   /** @throws as `KafkaWriter.leaderOf` */
-  async #withLeaders(records: readonly PlacedRecord[]): Promise<readonly PlacedRecord[]> {
+  async #withLeaders(records: readonly PartitionedRecord[]): Promise<readonly PartitionedRecord[]> {
     for (const partition of new Set(records.map((record) => record.partition))) await this.#writer.leaderOf(partition);
     return records;
   }
@@ -301,16 +301,16 @@ export class KafkaTransactions {
   async #abortedRecords(
     { producerId, producerEpoch, batches }: TransactionRecord,
     known: KnownRecord,
-  ): Promise<readonly PlacedRecord[]> {
+  ): Promise<readonly PartitionedRecord[]> {
     const { topic } = this.#cluster;
-    const records: PlacedRecord[] = [];
+    const records: PartitionedRecord[] = [];
     for (const { partition, offset } of batches) {
       const found = await this.#batchAt(partition, offset, known);
       const isTheirs = found?.batch.producerId === producerId && found.batch.producerEpoch === producerEpoch;
       if (found === null || !isTheirs || !found.isAborted) continue;
       for (const { key, value, headers, timestampDelta } of found.batch.records) {
         const timestamp = found.batch.firstTimestamp + timestampDelta;
-        records.push({ topic, partition, timestamp, headers: new Map(headers), key, value } as PlacedRecord);
+        records.push({ topic, partition, timestamp, headers: new Map(headers), key, value } as PartitionedRecord);
       }
     }
     return records;

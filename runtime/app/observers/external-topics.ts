@@ -4,7 +4,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Subscriber } from 'rxjs';
 import type { Delivery } from '../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
-import type { FollowPlace } from '../../../core/hooks/followed-topic.ts';
+import type { FollowPosition } from '../../../core/hooks/followed-topic.ts';
 import type { ExternalTopic } from '../../../core/hooks/steps.ts';
 import type { ConsumerOptions, DeliverySource } from '../../events/topics/consume/consumer.ts';
 import { Observable } from '../../kit/rxjs.ts';
@@ -23,7 +23,7 @@ export interface OpenExternalTopic {
 
 /** The subscribers of a topic share one reader. Each gets the events after its own first place. */
 interface SharedReading {
-  readonly starts: Map<Subscriber<CloudEvent | string>, Promise<FollowPlace | null>>;
+  readonly starts: Map<Subscriber<CloudEvent | string>, Promise<FollowPosition | null>>;
   readonly leaving: AbortController;
 }
 
@@ -100,7 +100,7 @@ export class ExternalTopics {
     await Promise.all(Array.from(this.#members, (member) => member.close()));
   }
 
-  async #read({ topic, decode }: OpenExternalTopic, from: Promise<FollowPlace | null>, reading: SharedReading) {
+  async #read({ topic, decode }: OpenExternalTopic, from: Promise<FollowPosition | null>, reading: SharedReading) {
     let finish = (subscriber: Subscriber<unknown>): void => subscriber.complete();
     try {
       for await (const { deliveries, gaps, place } of topic.follow(await from, reading.leaving.signal)) {

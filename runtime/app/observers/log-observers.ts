@@ -5,7 +5,7 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Delivery } from '../../../core/events/contracts.ts';
-import type { FollowPlace } from '../../../core/hooks/followed-topic.ts';
+import type { FollowPosition } from '../../../core/hooks/followed-topic.ts';
 import type { Propagator } from '../../../core/hooks/steps.ts';
 import type { TopicLog } from '../../events/topics/topic-log.ts';
 import { Observable } from '../../kit/rxjs.ts';
@@ -83,7 +83,7 @@ export class LogObservers {
 }
 
 /** The end of a topic at the moment of the call. Only a partition that knows of no events yet has to ask its owner. */
-export async function endOf({ id, partitions }: TopicLog): Promise<FollowPlace> {
+export async function endOf({ id, partitions }: TopicLog): Promise<FollowPosition> {
   const ends = partitions.map((one) =>
     one.highWater > 0 || one.stoppedFor !== null ? one.highWater : one.visibleEnd(),
   );

@@ -3,7 +3,7 @@
 import type { Delivery } from '../../../core/events/contracts.ts';
 import { type CloudEvent, EventFormatError } from '../../../core/events/envelope/envelope.ts';
 import { RequestError } from '../../../core/events/results/reply.ts';
-import type { FollowPlace } from '../../../core/hooks/followed-topic.ts';
+import type { FollowPosition } from '../../../core/hooks/followed-topic.ts';
 import { OwnerError } from '../../events/shared/owner-errors.ts';
 import { PublishRefusedError } from '../../events/shared/publish-refused-error.ts';
 
@@ -29,7 +29,7 @@ export interface EventsPiece {
   readonly events: readonly CloudEvent[];
   readonly gaps: readonly string[];
   /** Where to resume. Null: the topic is in memory, or its broker has not answered yet. */
-  readonly place: FollowPlace | null;
+  readonly place: FollowPosition | null;
 }
 
 export interface MemberStatus {

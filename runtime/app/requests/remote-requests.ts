@@ -2,7 +2,7 @@
 
 import { randomUUID } from 'node:crypto';
 import { type CloudEvent, EventFormatError } from '../../../core/events/envelope/envelope.ts';
-import type { FollowedPiece, FollowPlace } from '../../../core/hooks/followed-topic.ts';
+import type { FollowedPiece, FollowPosition } from '../../../core/hooks/followed-topic.ts';
 import { derived, json, list, number, optional, text } from '../../../core/kit/fields.ts';
 import { largeBytesOf } from '../../../core/kit/large-bytes.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
@@ -141,7 +141,7 @@ async function outcomeOf(act: () => Promise<unknown>): Promise<Outcome> {
 async function* eventsOf(
   host: Runtime,
   name: string,
-  resumed: FollowPlace | null,
+  resumed: FollowPosition | null,
   signal: AbortSignal,
 ): AsyncGenerator<EventsPiece> {
   const external = host.pipelines.externalTopic(name);

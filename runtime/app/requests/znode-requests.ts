@@ -57,7 +57,7 @@ const moment = optional(count());
 const version = number({ min: -1, max: 2 ** 31 - 1, whole: true });
 const DATA = {
   /** Text, or base64 if `encoding` says so. null: no data. */
-  data: optional(textLike({ expected: 'a text', pattern: /^/ })),
+  data: optional(textLike({ expected: 'a string', pattern: /^/ })),
   encoding: oneOf(['utf8', 'base64'], 'utf8'),
 };
 

@@ -84,7 +84,7 @@ function offsetIn(path: string, fields: JsonFields): PendingOffset {
 function textIn(path: string, fields: JsonFields, key: string): string {
   const value = fields[key];
   if (typeof value === 'string') return value;
-  throw new EventZnodeError(path, `${key} is ${JSON.stringify(value)}, not a text`);
+  throw new EventZnodeError(path, `${key} is ${JSON.stringify(value)}, not a string`);
 }
 
 function listIn(path: string, fields: JsonFields, key: string): readonly unknown[] {

@@ -15,12 +15,12 @@ export function isEphemeral(owner: string): boolean {
   return Number(owner) !== 0;
 }
 
-interface Place {
+interface ZnodeView {
   readonly path: string;
   readonly at: number | null;
 }
 
-export function ZnodeDetails({ path, at }: Place): JSX.Element {
+export function ZnodeDetails({ path, at }: ZnodeView): JSX.Element {
   const { answer, problem, again } = useAnswer<Znode>('znodes.read', { path, ...(at === null ? {} : { at }) });
   if (answer === null) return <Problem text={problem} />;
   return (

@@ -232,7 +232,7 @@ export class Sink {
    */
   abortRunning(): void {
     this.#settlement.isGivingUp = true;
-    this.#parts.runner.abort(() => true, 'the pipeline stops, and its time is over');
+    this.#parts.runner.abort(() => true, 'the pipeline is stopping, and stopTimeoutMs has passed');
   }
 
   /**

@@ -5,7 +5,7 @@
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { keyOf } from '../../../../core/events/envelope/envelope.ts';
-import type { FollowedPiece, FollowPlace } from '../../../../core/hooks/followed-topic.ts';
+import type { FollowedPiece, FollowPosition } from '../../../../core/hooks/followed-topic.ts';
 import type { Partition } from '../partition.ts';
 import type { TopicLog } from '../topic-log.ts';
 import { readPiece } from './topic-reader.ts';
@@ -17,7 +17,7 @@ const READ_BYTES_MIN = 16 << 10;
 export interface FollowOptions {
   /** The topic as it is now: it may have been deleted and created again. */
   readonly open: () => Promise<TopicLog>;
-  readonly from: FollowPlace;
+  readonly from: FollowPosition;
   /** Ends the reading once everything visible has been read. */
   readonly signal: AbortSignal;
 }
@@ -61,7 +61,7 @@ async function endOf(partition: Partition): Promise<number> {
 }
 
 /** Adjusts a position to this topic, which may have grown, been truncated, or been recreated. */
-async function fit({ topicId, offsets }: FollowPlace, topic: TopicLog): Promise<FollowedPiece> {
+async function fit({ topicId, offsets }: FollowPosition, topic: TopicLog): Promise<FollowedPiece> {
   const ends = await Promise.all(topic.partitions.map(endOf));
   const isSame = topicId === topic.id;
   const gaps = isSame ? [] : ['the topic was created again'];
@@ -74,7 +74,7 @@ async function fit({ topicId, offsets }: FollowPlace, topic: TopicLog): Promise<
   return { deliveries: [], gaps, place: { topicId: topic.id, offsets: fitted } };
 }
 
-async function readRound(partitions: readonly Partition[], place: FollowPlace): Promise<FollowedPiece> {
+async function readRound(partitions: readonly Partition[], place: FollowPosition): Promise<FollowedPiece> {
   const bytesMax = Math.max(READ_BYTES_MIN, Math.floor(READ_BYTES / partitions.length));
   const offsets = [...place.offsets];
   const gaps: string[] = [];
