@@ -44,6 +44,8 @@ export class Attempt implements DueItem {
   isAnnounced = false;
   /** It fires the earliest timer of its key, and has no offset. */
   isTimer = false;
+  /** False if it is known to have no `expiresat`. */
+  mayExpire = true;
   storeId = NOT_STORED;
   storedAs = AS_DELAYED;
   storedBytes = 0;

@@ -191,6 +191,7 @@ export class KeyedOrder {
       const attempt = new Attempt(delivery.partition, delivery);
       this.#count(attempt, 1);
       const times = timesOf(delivery.event);
+      attempt.mayExpire = times.expiresAtMs !== null;
       if (delivery.schemaFault !== undefined) this.#expire(attempt, now);
       else if (!this.#options.hasTimes) this.#join(attempt, now);
       else if (isExpired(times, now.wallMs)) this.#expire(attempt, now);
@@ -560,7 +561,7 @@ export class KeyedOrder {
   }
 
   #isExpired(attempt: Attempt, { wallMs }: Moment): boolean {
-    return this.#options.hasTimes && isExpired(timesOf(attempt.delivery.event), wallMs);
+    return attempt.mayExpire && this.#options.hasTimes && isExpired(timesOf(attempt.delivery.event), wallMs);
   }
 
   /** A line may have changed since it was filed as ready. */

@@ -55,17 +55,39 @@ export class CallSignal {
   }
 }
 
-/** The second argument of `handle`. */
-class EventHandling {
+/** The second argument of `handle`: a copy of the delivery. The usual fields are copied by name, since `Object.assign` is slow. */
+class EventHandling implements Handling {
   readonly attempt: number;
+  readonly topic: string;
+  readonly partition: number;
+  readonly offset: number;
+  readonly key: string | null;
+  readonly event: CloudEvent;
+  declare readonly timeMs?: number | undefined;
+  declare readonly assignment?: number | undefined;
+  declare readonly topicId?: string | undefined;
   readonly #call: CallSignal;
-  readonly #delivery: Delivery;
   #record: DeliveredRecord | null = null;
 
   constructor(delivery: Delivery, attempt: number, call: CallSignal) {
-    this.#delivery = delivery;
     this.attempt = attempt;
+    this.topic = delivery.topic;
+    this.partition = delivery.partition;
+    this.offset = delivery.offset;
+    this.key = delivery.key;
+    this.event = delivery.event;
     this.#call = call;
+    let copied = 5;
+    let fields = 0;
+    for (const name in delivery) {
+      fields += 1;
+      if (name === 'timeMs') this.timeMs = delivery.timeMs;
+      else if (name === 'assignment') this.assignment = delivery.assignment;
+      else if (name === 'topicId') this.topicId = delivery.topicId;
+      else continue;
+      copied += 1;
+    }
+    if (fields > copied) Object.assign(this, delivery);
   }
 
   get signal(): AbortSignal {
@@ -73,13 +95,13 @@ class EventHandling {
   }
 
   get record(): DeliveredRecord {
-    this.#record ??= recordOf(this.#delivery.event, this.#delivery.timeMs);
+    this.#record ??= recordOf(this.event, this.timeMs);
     return this.#record;
   }
 }
 
 export function handlingOf(delivery: Delivery, attempt: number, call: CallSignal): Handling {
-  return Object.assign(new EventHandling(delivery, attempt, call), delivery);
+  return new EventHandling(delivery, attempt, call);
 }
 
 /** @throws TypeError if the handler cannot work as its plugin declares it */
