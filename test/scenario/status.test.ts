@@ -10,14 +10,17 @@ import { typeCommand } from '../support/typed-commands.ts';
 
 const status = suite('status');
 
+/** Not the repository, whose configuration opens more ports. */
+const home = makeTemporaryDirectory('status');
 let running: ThreadkeeperProcess;
 
 status.before(async () => {
-  running = await startThreadkeeper(['--in-memory', '--client-port', '0', '--no-pipelines']);
+  running = await startThreadkeeper(['--in-memory', '--client-port', '0', '--no-pipelines'], { cwd: home.path });
 });
 
 status.after(async () => {
   await running.kill9();
+  home.remove();
 });
 
 interface Status {
