@@ -5,6 +5,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { connect } from '../../runtime/client/index.ts';
+import { askAdmin } from '../support/ask-admin.ts';
 import { eventually } from '../support/eventually.ts';
 import { testPlugin } from '../support/pipelines.ts';
 import { RecordedWriter } from '../support/recorded-writer.ts';
@@ -110,11 +111,10 @@ t('SIGTERM drains the pipelines: what was generated is handled, and shows after 
   };
   writeFileSync(join(directory.path, '.threadkeeperrc.json'), JSON.stringify(config));
   const first = await start([]);
-  const client = connect(first.connectString);
   // The generator is far ahead of the handler: its events are in the pipeline when the signal comes.
-  await eventually(() => client.exists('/slow/burst'));
+  const [port = 0] = first.clientPorts;
+  await eventually(async () => JSON.stringify(await askAdmin(port, 'status')).includes(`"generated":${total}`));
   assert.is(await first.signal('SIGTERM'), 0, first.stderr);
-  client.detach();
 
   const second = await start(['--no-pipelines']);
   const reader = connect(second.connectString);

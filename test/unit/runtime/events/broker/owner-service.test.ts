@@ -157,7 +157,7 @@ t('a topic that is forgotten takes nothing more; others go on', async () => {
   await append(link, forgotten, 'a');
   await link.forget('t');
   await link.remove('t');
-  await assert.rejects(append(link, forgotten, 'late'), /error 6 of Kafka/);
+  await assert.rejects(append(link, forgotten, 'late'), /Kafka error 6/);
   assert.is(await append(link, 0, 'b', { name: 'tt' }), 0);
   const anew = await link.open({ ...REQUEST, topic: 't', settings }, DEAF);
   assert.equal([anew.start, anew.stable], [0, 0], 'nothing is left of it');
