@@ -17,9 +17,14 @@ function bytesOf(value: unknown, left: { values: number }, depth: number): numbe
   if (typeof value !== 'object' || value === null || depth === DEPTH_MAX) return 8;
   if (ArrayBuffer.isView(value)) return value.byteLength;
   let bytes = 32;
-  for (const inner of Array.isArray(value) ? value : Object.values(value)) {
+  if (Array.isArray(value)) {
+    for (let at = 0; at < value.length && left.values > 0; at += 1) bytes += bytesOf(value[at], left, depth + 1);
+    return bytes;
+  }
+  // This runs for each event, and `Object.values` would cost several times as much.
+  for (const name in value) {
     if (left.values <= 0) break;
-    bytes += bytesOf(inner, left, depth + 1);
+    bytes += bytesOf((value as Record<string, unknown>)[name], left, depth + 1);
   }
   return bytes;
 }
