@@ -14,6 +14,7 @@ import type { Piscina } from 'piscina';
 import { packRecords, unpackRecords } from '../../../../core/events/envelope/carried-record.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import type { WatchZnode } from '../../../../core/hooks/tree-access.ts';
+import { flatten } from './flat-deliveries.ts';
 import {
   EXIT_OUT_OF_DESCRIPTORS,
   type HandlerOrigin,
@@ -103,8 +104,15 @@ class PoolThread implements HandlerThread {
   }
 
   post(message: SlotMessage): void {
-    const carried = message.type === 'runs' ? packRecords(message.deliveries) : null;
-    this.#port.postMessage(carried === null ? message : { ...message, carried });
+    if (message.type !== 'runs') return this.#port.postMessage(message);
+    const { deliveries } = message;
+    const flat = flatten(deliveries);
+    this.#port.postMessage({
+      ...message,
+      deliveries: flat === null ? deliveries : [],
+      flat,
+      carried: packRecords(deliveries),
+    });
   }
 
   end(why: ThreadEnd): void {

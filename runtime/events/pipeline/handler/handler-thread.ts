@@ -24,6 +24,7 @@ import { checkOptions } from '../plugins/check-options.ts';
 import { PluginLoader, type PluginSource } from '../plugins/plugin-loader.ts';
 import { type EnterContexts, loadCallContexts } from './call-contexts.ts';
 import type { LoadedHandler } from './call-handler.ts';
+import { unflatten } from './flat-deliveries.ts';
 import { emittedIn, SlotBoard, type SlotMessage, type SlotReport } from './slot-board.ts';
 import { Slots } from './slots.ts';
 import { HandlerWatches, relayedWatch } from './watches.ts';
@@ -142,11 +143,12 @@ function serve(loaded: LoadedHandler, { origin, enter, port, outbox, board }: Ha
   setInterval(() => board.beat(), pulseMsOf(timeoutMs));
   outbox.send({ type: 'loaded', unit: slots.unit });
   port.on('message', (message: SlotMessage) => {
-    if (message.type === 'runs') {
-      unpackRecords(message.deliveries, message.carried ?? null);
-      largeBytes += largeBytesIn(message.carried ?? null);
-    }
-    slots.take(message);
+    if (message.type !== 'runs') return slots.take(message);
+    const { flat = null, carried = null } = message;
+    const deliveries = flat === null ? message.deliveries : unflatten(flat);
+    unpackRecords(deliveries, carried);
+    largeBytes += largeBytesIn(carried);
+    slots.take({ ...message, deliveries, flat: null });
   });
 }
 

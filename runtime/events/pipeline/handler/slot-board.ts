@@ -12,6 +12,7 @@
 import type { Delivery, EmittedEvent, HandlerResult } from '../../../../core/events/contracts.ts';
 import type { PackedRecords } from '../../../../core/events/envelope/carried-record.ts';
 import type { Failure } from '../../../../core/events/results/failure.ts';
+import type { FlatDeliveries } from './flat-deliveries.ts';
 
 /** Runs for a thread. Flat lists, because cloning an object for each run costs as much as handling its event. */
 export interface RunsMessage {
@@ -25,6 +26,8 @@ export interface RunsMessage {
   contexts?: (readonly unknown[])[];
   /** Between threads: the Kafka records that the events carry. */
   readonly carried?: PackedRecords;
+  /** Between threads: takes the place of `deliveries`, unless it is null. */
+  readonly flat?: FlatDeliveries | null;
 }
 
 export type SlotMessage =
