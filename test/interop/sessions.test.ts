@@ -38,6 +38,14 @@ async function isAlive(talk: RawTalk): Promise<string> {
   return (await talk.hear(1)).join(' ');
 }
 
+/** While Apache's server is still ending a session, it may close that session's new connection unanswered. A client then reconnects. */
+async function comeBack(talk: RawTalk, port: number): Promise<readonly string[]> {
+  for (let left = 20; ; left -= 1) {
+    const lines = await (await again(talk, port)).hearAll();
+    if (left === 0 || lines.join() !== 'closed') return lines;
+  }
+}
+
 const LONG = 2 ** 31 - 1;
 const UNKNOWN = parseSessionId('0x1000123456789ab');
 const CONNECT = '00000000 0000000000000000 00002710 0000000000000000 00000010 00000000000000000000000000000000';
@@ -169,7 +177,7 @@ const ONE_SERVER: readonly Row[] = [
       const lines = await talk.hearAll();
       const watcher = await session(port);
       watcher.send({ op: 'exists', path: '/end' });
-      return [...lines, ...(await watcher.hear(1)), ...(await (await again(talk, port)).hearAll())];
+      return [...lines, ...(await watcher.hear(1)), ...(await comeBack(talk, port))];
     },
   },
   {
@@ -178,7 +186,7 @@ const ONE_SERVER: readonly Row[] = [
       const talk = await session(port, { timeoutMs: 2000 });
       talk.send({ op: 'create', path: '/silent', flags: 1 });
       const lines = [...(await talk.hear(1)), ...(await talk.hearAll())];
-      return [...lines, ...(await (await again(talk, port)).hearAll())];
+      return [...lines, ...(await comeBack(talk, port))];
     },
   },
 ];
