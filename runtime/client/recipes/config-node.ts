@@ -76,7 +76,7 @@ export class ConfigNode<Value> {
   }
 
   /**
-   * The current valid value. Undefined if there is none, or the map has not started.
+   * The current valid value. Undefined without a valid value, or before the map has started.
    * @example
    * const isNumber = (value) => (typeof value === 'number' ? { value } : { issues: [{ message: 'expected a number' }] });
    * const schema = { '~standard': { version: 1, vendor: 'own', validate: isNumber } }; // or a Zod, Valibot or ArkType schema

@@ -43,9 +43,9 @@ export type RetrySafety = 'read' | 'repeatable' | 'once';
 const DEFAULTS = Object.freeze({ firstDelayMs: 100, delayMsMax: 10_000, attemptsMax: 5 });
 const MS_MAX = 0x7fffffff;
 
-export function mayRetry(error: unknown, repetition: RetrySafety): error is EnsembleError {
+export function mayRetry(error: unknown, safety: RetrySafety): error is EnsembleError {
   if (!(error instanceof EnsembleError) || !error.retryable) return false;
-  return error.applied === 'no' || repetition !== 'once';
+  return error.applied === 'no' || safety !== 'once';
 }
 
 /** How many attempts there may be, and the pauses between them. */

@@ -47,7 +47,7 @@ export interface SupervisedReplica {
   readonly role: RoleReport;
   /** Null until the port is open. */
   readonly clientPort: number | null;
-  /** The TLS client port. Null until it is open, or if there is none. */
+  /** The TLS client port. Null until it is open, and always null without TLS. */
   readonly secureClientPort: number | null;
   /** Null if the replica does not listen on this port. */
   readonly adminPort: number | null;

@@ -21,7 +21,7 @@ import { PublishRefusedError } from '../shared/publish-refused-error.ts';
 import { eventBytes, eventFault } from './batches.ts';
 import type { Partition, ProduceItem } from './partition.ts';
 import type { ByteBudget } from './produce/byte-budget.ts';
-import { type Admission, DuplicateFilter } from './produce/repetitions.ts';
+import { type Admission, DuplicateFilter } from './produce/duplicate-filter.ts';
 import type { PreparedPart } from './transactions/prepared-part.ts';
 import type { Transactions } from './transactions/transactions.ts';
 

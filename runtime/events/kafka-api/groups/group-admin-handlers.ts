@@ -30,8 +30,6 @@ export function groupAdminHandlers({ coordinator, offsets, topics, saved, budget
         const { protocolType, state: groupState, type: groupType } = live.get(groupId) ?? emptyGroup(groupId);
         return { groupId, protocolType, groupState, groupType };
       });
-      const isWanted = (filter: readonly string[], value: string): boolean =>
-        filter.length === 0 || filter.some((one) => one.toLowerCase() === value.toLowerCase());
       return {
         groups: groups.filter(
           ({ groupState, groupType }) => isWanted(statesFilter, groupState) && isWanted(typesFilter, groupType),
@@ -88,6 +86,10 @@ export function groupAdminHandlers({ coordinator, offsets, topics, saved, budget
       return { throttleTimeMs: 0, results: await Promise.all(results) };
     },
   };
+}
+
+function isWanted(filter: readonly string[], value: string): boolean {
+  return filter.length === 0 || filter.some((one) => one.toLowerCase() === value.toLowerCase());
 }
 
 /** Apache Kafka's wording, which tools show to their users. */
