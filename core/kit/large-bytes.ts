@@ -7,8 +7,13 @@ const VALUES_MAX = 100_000;
 
 /** About what a value takes in memory; 0 below 4 KiB. */
 export function largeBytesOf(value: unknown): number {
-  const bytes = bytesOf(value, { values: VALUES_MAX }, 0);
-  return bytes < COUNTED_BYTES_MIN ? 0 : bytes;
+  try {
+    const bytes = bytesOf(value, { values: VALUES_MAX }, 0);
+    return bytes < COUNTED_BYTES_MIN ? 0 : bytes;
+  } catch {
+    // A getter or a proxy has thrown. That error belongs to whoever reads the value, not to the queue.
+    return 0;
+  }
 }
 
 function bytesOf(value: unknown, left: { values: number }, depth: number): number {

@@ -73,6 +73,7 @@ class MemoryTopic implements Propagator {
     if (this.#groups.has(group))
       throw new Error(`topic ${this.#topic}: group ${group} already has a member, and can have only one`);
     const subscription = new MemorySubscription({
+      nextOffsets: this.#nextOffsets,
       onRoom: () => this.#roomMade?.(),
       onClose: () => this.#groups.delete(group),
     });
@@ -126,26 +127,23 @@ class MemoryTopic implements Propagator {
   }
 }
 
-function placeOf({ partition, offset }: Delivery): number {
-  return offset * PARTITIONS_MAX + partition;
+interface SubscriptionOptions {
+  /** The topic's own array, by partition. */
+  readonly nextOffsets: readonly number[];
+  readonly onRoom: () => void;
+  readonly onClose: () => void;
 }
 
 class MemorySubscription implements Subscription {
-  readonly #onRoom: () => void;
-  readonly #onClose: () => void;
+  readonly #options: SubscriptionOptions;
   #queue: Delivery[] = [];
   #unsettled = 0;
-  /** The sizes of large events that are published but not settled, by `placeOf`. */
-  readonly #sizes = new Map<number, number>();
-  heldBytes = 0;
-  /** Events that are published but not settled, by partition. */
-  #lags: number[] = [];
+  readonly #backlog = new Backlog();
   #pending: { readonly max: number; readonly resolve: (deliveries: readonly Delivery[] | null) => void } | null = null;
   #closed = false;
 
-  constructor({ onRoom, onClose }: { readonly onRoom: () => void; readonly onClose: () => void }) {
-    this.#onRoom = onRoom;
-    this.#onClose = onClose;
+  constructor(options: SubscriptionOptions) {
+    this.#options = options;
   }
 
   /** Events that are published but not settled. */
@@ -153,15 +151,14 @@ class MemorySubscription implements Subscription {
     return this.#queue.length + this.#unsettled;
   }
 
+  get heldBytes(): number {
+    return this.#backlog.bytes;
+  }
+
   offer(deliveries: readonly Delivery[]): void {
-    this.#queue.push(...deliveries);
-    this.#count(deliveries, 1);
-    for (const delivery of deliveries) {
-      const bytes = largeBytesOf(delivery.event.data_base64 ?? delivery.event.data);
-      if (bytes === 0) continue;
-      this.#sizes.set(placeOf(delivery), bytes);
-      this.heldBytes += bytes;
-    }
+    if (this.#queue.length === 0) this.#queue = deliveries.slice();
+    else for (const delivery of deliveries) this.#queue.push(delivery);
+    this.#backlog.add(deliveries);
     const pending = this.#pending;
     if (pending === null) return;
     this.#pending = null;
@@ -178,12 +175,9 @@ class MemorySubscription implements Subscription {
 
   settle(deliveries: readonly Delivery[]): Promise<void> {
     this.#unsettled -= deliveries.length;
-    this.#count(deliveries, -1);
-    for (const place of this.#sizes.size === 0 ? [] : deliveries.map(placeOf)) {
-      this.heldBytes -= this.#sizes.get(place) ?? 0;
-      this.#sizes.delete(place);
-    }
-    this.#onRoom();
+    if (this.held === 0) this.#backlog.clear();
+    else this.#backlog.remove(deliveries);
+    this.#options.onRoom();
     return Promise.resolve();
   }
 
@@ -192,7 +186,10 @@ class MemorySubscription implements Subscription {
   }
 
   lags(): readonly { readonly partition: number; readonly lag: number }[] {
-    return this.#lags.flatMap((lag, partition) => ({ partition, lag }));
+    const { nextOffsets } = this.#options;
+    return nextOffsets.flatMap((next, partition) =>
+      next === 0 ? [] : { partition, lag: this.#backlog.lagOf(partition) },
+    );
   }
 
   close(): Promise<void> {
@@ -200,22 +197,81 @@ class MemorySubscription implements Subscription {
       this.#closed = true;
       this.#queue = [];
       this.#unsettled = 0;
-      this.#lags = [];
+      this.#backlog.clear();
       this.#pending?.resolve(null);
       this.#pending = null;
-      this.#onClose();
-      this.#onRoom();
+      this.#options.onClose();
+      this.#options.onRoom();
     }
     return Promise.resolve();
   }
 
-  #count(deliveries: readonly Delivery[], step: 1 | -1): void {
-    for (const { partition } of deliveries) this.#lags[partition] = (this.#lags[partition] ?? 0) + step;
-  }
-
   #takeUpTo(max: number): readonly Delivery[] {
-    const taken = this.#queue.splice(0, max);
+    let taken = this.#queue;
+    if (taken.length <= max) this.#queue = [];
+    else taken = taken.splice(0, max);
     this.#unsettled += taken.length;
     return taken;
   }
+}
+
+/**
+ * Counts a group's unsettled events by partition, and the bytes of the large ones. Measuring an event costs as much as
+ * delivering it, so the newest batch is counted only when the result is needed. A group that keeps up never needs it.
+ */
+class Backlog {
+  #uncounted: readonly Delivery[] | null = null;
+  #lags: number[] = [];
+  /** By `placeOf`. */
+  readonly #sizes = new Map<number, number>();
+  #bytes = 0;
+
+  get bytes(): number {
+    this.#count();
+    return this.#bytes;
+  }
+
+  lagOf(partition: number): number {
+    this.#count();
+    return this.#lags[partition] ?? 0;
+  }
+
+  add(deliveries: readonly Delivery[]): void {
+    this.#count();
+    this.#uncounted = deliveries;
+  }
+
+  remove(deliveries: readonly Delivery[]): void {
+    this.#count();
+    for (const { partition } of deliveries) this.#lags[partition] = (this.#lags[partition] ?? 0) - 1;
+    if (this.#sizes.size === 0) return;
+    for (const place of deliveries.map(placeOf)) {
+      this.#bytes -= this.#sizes.get(place) ?? 0;
+      this.#sizes.delete(place);
+    }
+  }
+
+  clear(): void {
+    this.#uncounted = null;
+    this.#lags = [];
+    if (this.#sizes.size > 0) this.#sizes.clear();
+    this.#bytes = 0;
+  }
+
+  #count(): void {
+    const deliveries = this.#uncounted;
+    if (deliveries === null) return;
+    this.#uncounted = null;
+    for (const delivery of deliveries) {
+      const { partition, event } = delivery;
+      this.#lags[partition] = (this.#lags[partition] ?? 0) + 1;
+      const bytes = largeBytesOf(event.data_base64 ?? event.data);
+      if (bytes > 0) this.#sizes.set(placeOf(delivery), bytes);
+      this.#bytes += bytes;
+    }
+  }
+}
+
+function placeOf({ partition, offset }: Delivery): number {
+  return offset * PARTITIONS_MAX + partition;
 }

@@ -133,4 +133,57 @@ propagator('a publisher waits while large events fill capacityBytes, until they 
   await next;
 });
 
+propagator('capacityBytes holds across batches, and is free again once everything is settled', async () => {
+  const topic = await makePropagator(memory, { capacityBytes: 25_000 }, makeBench());
+  const group = topic.subscribe('g');
+  const large = events(1).map((event) => ({ ...event, data: 'a'.repeat(10_000) }));
+  for (let round = 0; round < 2; round += 1) {
+    for (let count = 0; count < 3; count += 1) await topic.publish(large, NEVER);
+    const next = topic.publish(large, NEVER);
+    assert.ok(await isPending(next));
+    await group.settle((await group.pull(3)) ?? []);
+    await next;
+    await group.settle((await group.pull(1)) ?? []);
+  }
+});
+
+propagator('lags count the unsettled events of each partition that has had any', async () => {
+  const topic = await makePropagator(memory, { partitions: 4 }, makeBench());
+  const group = topic.subscribe('g');
+  const keyless = events(3).map(({ partitionkey: _, ...event }) => event);
+  const lags = async (): Promise<unknown> => (await group.lags?.())?.map(({ lag }) => lag);
+  await topic.publish(keyless, NEVER);
+  await group.settle((await group.pull(3)) ?? []);
+  assert.equal(await lags(), [0, 0, 0]);
+  await topic.publish(keyless, NEVER);
+  await topic.publish(keyless, NEVER);
+  await group.settle((await group.pull(1)) ?? []);
+  assert.equal(await lags(), [2, 1, 1, 1]);
+});
+
+propagator('a batch can be as large as batchMax, at the largest capacity', async () => {
+  const topic = await makePropagator(memory, { capacity: 1_000_000 }, makeBench());
+  const group = topic.subscribe('g');
+  const batch = new Array<CloudEvent>(topic.batchMax).fill({ specversion: '1.0', id: '1', source: '/t', type: 't' });
+  await topic.publish(batch, NEVER);
+  await topic.publish(batch, NEVER);
+  assert.is((await group.pull(1_000_000))?.length, 1_000_000);
+});
+
+propagator('data with a getter that throws is delivered, and fails no publisher', async () => {
+  const topic = await makePropagator(memory, undefined, makeBench());
+  const group = topic.subscribe('g');
+  const data = {
+    get lazy(): never {
+      throw new Error('not loaded');
+    },
+  };
+  await topic.publish(
+    events(1).map((event) => ({ ...event, data })),
+    NEVER,
+  );
+  await topic.publish(events(1), NEVER);
+  assert.is((await group.pull(2))?.length, 2);
+});
+
 propagator.run();
