@@ -14,6 +14,7 @@ import { setTimeout as delay, setImmediate as nextTurn } from 'node:timers/promi
 import type { EventInit } from '../../core/events/envelope/envelope.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
 import { LatencyHistogram } from '../../runtime/kit/latency-histogram.ts';
+import { collectGarbage } from '../support/garbage.ts';
 import { testPlugin } from '../support/pipelines.ts';
 import { meter } from '../support/plugins/event-meter.ts';
 import { conditions, showConditions } from './conditions.ts';
@@ -190,6 +191,9 @@ async function load(
     const now = performance.now();
     for (const { data } of events) histogram.add(now - sentAt(data));
   };
+  // If a collection meets the first events while all of them are alive, V8 allocates all later ones in its old generation.
+  // That costs a third in memory, and depends only on how much garbage the start has left.
+  collectGarbage();
   const padding = 'x'.repeat(bytes);
   const publishers = Array.from({ length: connections }, async (_, publisher) => {
     for (let turn = publisher; !isOver; turn += connections) {
