@@ -137,7 +137,7 @@ function checked(event: Readonly<Record<string, unknown>>, given: Readonly<Recor
 
 /** A fast check without messages: it runs for every event, and nearly all are valid. `faultsOf` decides about the others. */
 function isSound(event: Readonly<Record<string, unknown>>, given: Readonly<Record<string, unknown>>): boolean {
-  for (const name in given) if (!isSoundAttribute(name, event[name])) return false;
+  for (const name in given) if (!isSoundAttribute(name, given[name])) return false;
   const { specversion, id, source, type, data, data_base64: base64 } = event;
   return (
     specversion === '1.0' &&

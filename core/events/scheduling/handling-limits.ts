@@ -58,8 +58,8 @@ export class AttemptLimiter {
   roomOf(key: string | null, elapsedMs: number): number {
     const { concurrent, rate } = this.#limits.perKey;
     const places = concurrent ?? Infinity;
-    const bucket = key === null ? undefined : this.#byKey.get(key);
     if (rate === null || key === null) return places;
+    const bucket = this.#byKey.get(key);
     return Math.min(places, bucket === undefined ? Math.floor(rate.burst) : bucket.available(elapsedMs));
   }
 

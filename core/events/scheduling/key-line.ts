@@ -53,7 +53,8 @@ export class KeyLine implements DueItem {
   dueMs = 0;
   turn = 0;
   heapIndex = -1;
-  /** Its neighbors in the list of all lines. */
+  /** Owned by `KeyLines`: its slot in the table, and its neighbors in the list of all lines. */
+  slot = 0;
   older: KeyLine | null = null;
   newer: KeyLine | null = null;
 

@@ -15,15 +15,15 @@
  * use wall time; retries and rates use elapsed time. The rules are E1, E23 to E27 and E80 to E84 in core/SPEC.md.
  */
 
-import { invariant } from '../../kit/assert.ts';
+import { InvariantViolation, invariant } from '../../kit/assert.ts';
 import { Fifo } from '../../kit/fifo.ts';
-import { TransientMap } from '../../kit/transient-map.ts';
 import type { DeadLetter, Delivery } from '../contracts.ts';
 import { isExpired, type Moment, timesOf } from '../envelope/event-times.ts';
 import { AS_DELAYED, Attempt, type StoredEvent } from './attempt.ts';
 import { DueQueue } from './due-queue.ts';
 import { AttemptLimiter, type HandlingLimits, NO_LIMITS } from './handling-limits.ts';
-import { KeyLine, NO_PAUSE, type Poison } from './key-line.ts';
+import { type KeyLine, NO_PAUSE, type Poison } from './key-line.ts';
+import { KeyLines } from './key-lines.ts';
 import { type ParkedKey, ParkedLines, type ParkedSelection } from './parked-lines.ts';
 import type { Outage, Retry } from './poison.ts';
 import { LONG_WAIT_MS, StorePlan, type ToStore } from './store-plan.ts';
@@ -51,15 +51,13 @@ export interface RestoredEvent {
 export class KeyedOrder {
   readonly plan = new StorePlan();
   readonly #options: Required<OrderOptions>;
-  readonly #byKey = new TransientMap<string, KeyLine>();
+  readonly #lines = new KeyLines();
   /** Lines that may start, first come, first served. */
   readonly #ready = new Fifo<KeyLine>();
   readonly #paused = new DueQueue<KeyLine>();
   readonly #delayed = new DueQueue<Attempt>();
   readonly #parked = new ParkedLines();
   readonly #limiter: AttemptLimiter;
-  /** All lines are a list from here, by `older`. */
-  #newest: KeyLine | null = null;
   #expired: Attempt[] = [];
   #turn = 0;
   #held = 0;
@@ -168,7 +166,7 @@ export class KeyedOrder {
   /** How long the oldest event that is due has been here; null if no event is due. Visits every line. */
   oldestMs(elapsedMs: number): number | null {
     let sinceMs = Infinity;
-    for (let line = this.#newest; line !== null; line = line.older) {
+    for (let line = this.#lines.newest; line !== null; line = line.older) {
       sinceMs = Math.min(sinceMs, line.first?.dueMs ?? Infinity);
     }
     return sinceMs === Infinity ? null : Math.max(0, elapsedMs - sinceMs);
@@ -176,7 +174,7 @@ export class KeyedOrder {
 
   /** The earliest events of a kind. Visits every line, unless the kind is `delayed`. */
   unfinished({ kind, limit }: UnfinishedSelection, now: Moment): readonly UnfinishedEvent[] {
-    if (kind !== 'delayed') return unfinishedIn(this.#lines(), { kind, limit }, now);
+    if (kind !== 'delayed') return unfinishedIn(this.#lines.all(), { kind, limit }, now);
     return this.#delayed.earliest(limit).map((attempt) => describeAttempt(attempt, attempt.dueMs));
   }
 
@@ -256,27 +254,23 @@ export class KeyedOrder {
   takeRun(max: number, now: Moment): readonly Attempt[] {
     const first = this.peek(now);
     if (first === null) return [];
-    const line = lineOf(first);
-    const { elapsedMs } = now;
-    const room = Math.min(max, this.#limiter.room(elapsedMs), this.#limiter.roomOf(line.key, elapsedMs));
     const run = [first];
-    if (!isSolitary(first)) {
-      for (let next = first.next; next !== null && run.length < room; next = next.next) {
-        if (isSolitary(next) || next.partition !== first.partition || this.#isExpired(next, now)) break;
-        run.push(next);
-      }
-    }
-    this.#ready.shift();
-    line.place = 'none';
-    line.movedMs = elapsedMs;
-    for (const attempt of run) {
-      attempt.phase = 'running';
-      line.cursor = attempt.next;
-    }
-    line.running = run.length;
-    this.#limiter.started(run.length);
-    this.#limiter.spend(line.key, run.length, elapsedMs);
+    this.#start(first, max, now, run);
     return run;
+  }
+
+  /** Runs of several keys as one batch. An event that has failed before comes alone, so that it cannot fail its neighbors again. */
+  takeBatch(max: number, now: Moment): readonly Attempt[] {
+    const batch: Attempt[] = [];
+    while (batch.length < max) {
+      const first = this.peek(now);
+      if (first === null || (isSolitary(first) && batch.length > 0)) break;
+      const room = max - batch.length;
+      batch.push(first);
+      this.#start(first, room, now, batch);
+      if (isSolitary(first)) break;
+    }
+    return batch;
   }
 
   /** Events that expired before they started, or that the topic's schema refuses. Each is returned once, has ended, and has to be finished. */
@@ -343,7 +337,7 @@ export class KeyedOrder {
 
   /** Stores the event's line, although it only waits for an unavailable target. */
   storeLineOf(attempt: Attempt): void {
-    if (attempt.line !== null) this.plan.want(lineOf(attempt));
+    if (attempt.line !== null) this.plan.want(attempt.line);
   }
 
   /** The results of these events were refused. Later results of their keys may build on them, so those are void. */
@@ -407,7 +401,7 @@ export class KeyedOrder {
   markStored({ attempt }: ToStore, stored: StoredEvent): void {
     attempt.isStoring = false;
     if (attempt.phase === 'finished') return;
-    const line = attempt.line === null ? null : lineOf(attempt);
+    const { line } = attempt;
     const isNew = !attempt.isStored || attempt.storedAs === AS_DELAYED;
     if (line !== null) this.#parked.tally(line, -1);
     if (attempt.hasCredit && line !== null) line.credits -= 1;
@@ -425,7 +419,7 @@ export class KeyedOrder {
     attempt.isStoring = false;
     if (attempt.phase === 'finished' || again === 'never') return;
     if (attempt.line === null) this.plan.wantDelayed(attempt);
-    else this.plan.want(lineOf(attempt));
+    else this.plan.want(attempt.line);
   }
 
   /**
@@ -438,7 +432,7 @@ export class KeyedOrder {
     for (const attempt of this.takeExpired()) this.putBack(attempt);
     this.release({});
     const events = this.#delayed.takeWhere(() => true).map((attempt) => ({ attempt, dueMs: attempt.dueMs }));
-    for (const line of this.#lines()) {
+    for (const line of this.#lines.all()) {
       for (const attempt of line.removeWhere(() => true)) events.push({ attempt, dueMs: 0 });
       this.#file(line);
     }
@@ -464,7 +458,7 @@ export class KeyedOrder {
       this.#forget(attempt);
     }
     const cured = this.#parked.select({ partition }).flatMap((line) => this.#parked.cure(line));
-    for (const line of this.#lines()) {
+    for (const line of this.#lines.all()) {
       const next = line.cursor;
       this.#parked.tally(line, -1);
       const waiting = line.removeWhere((attempt) => {
@@ -479,10 +473,29 @@ export class KeyedOrder {
     for (const line of cured) this.#file(line);
   }
 
-  #lines(): readonly KeyLine[] {
-    const lines: KeyLine[] = [];
-    for (let line = this.#newest; line !== null; line = line.older) lines.push(line);
-    return lines.reverse();
+  /** Starts the event that `peek` has found, and those after it, which it adds to `taken`: at most `max` in all. */
+  #start(first: Attempt, max: number, now: Moment, taken: Attempt[]): void {
+    const line = lineOf(first);
+    const { elapsedMs } = now;
+    let count = 1;
+    let { next } = first;
+    first.phase = 'running';
+    if (next !== null && !isSolitary(first)) {
+      const room = Math.min(max, this.#limiter.room(elapsedMs), this.#limiter.roomOf(line.key, elapsedMs));
+      for (; next !== null && count < room; next = next.next) {
+        if (isSolitary(next) || next.partition !== first.partition || this.#isExpired(next, now)) break;
+        next.phase = 'running';
+        taken.push(next);
+        count += 1;
+      }
+    }
+    this.#ready.shift();
+    line.place = 'none';
+    line.movedMs = elapsedMs;
+    line.cursor = next;
+    line.running = count;
+    this.#limiter.started(count);
+    this.#limiter.spend(line.key, count, elapsedMs);
   }
 
   #count(attempt: Attempt, sign: 1 | -1): void {
@@ -508,7 +521,7 @@ export class KeyedOrder {
 
   #join(attempt: Attempt, now: Moment): KeyLine {
     const key = this.#options.by === 'key' ? attempt.delivery.key : `partition ${attempt.partition}`;
-    const line = (key === null ? undefined : this.#byKey.get(key)) ?? this.#newLine(key, now);
+    const line = this.#lines.open(key, now.elapsedMs);
     this.#append(line, attempt, now);
     if (attempt.isStored) attempt.shrink();
     this.plan.grew(line);
@@ -527,24 +540,8 @@ export class KeyedOrder {
     this.#parked.tally(line, 1);
   }
 
-  #newLine(key: string | null, { elapsedMs }: Moment): KeyLine {
-    const line = new KeyLine(key, elapsedMs);
-    if (key !== null) this.#byKey.add(key, line);
-    line.older = this.#newest;
-    if (this.#newest !== null) this.#newest.newer = line;
-    this.#newest = line;
-    return line;
-  }
-
   #removeLine(line: KeyLine): void {
-    const { older, newer, key } = line;
-    if (newer === null && this.#newest !== line) return;
-    if (older !== null) older.newer = newer;
-    if (newer !== null) newer.older = older;
-    else this.#newest = older;
-    line.older = null;
-    line.newer = null;
-    if (key !== null) this.#byKey.delete(key);
+    if (!this.#lines.close(line)) return;
     this.#unpause(line);
     this.#parked.leave(line);
     this.plan.forget(line);
@@ -552,7 +549,7 @@ export class KeyedOrder {
 
   /** Its key does not wait for it, so it gets a line of its own. */
   #expire(attempt: Attempt, now: Moment): void {
-    const line = this.#newLine(null, now);
+    const line = this.#lines.open(null, now.elapsedMs);
     this.#append(line, attempt, now);
     line.cursor = null;
     attempt.phase = 'ended';
@@ -585,7 +582,8 @@ export class KeyedOrder {
 
   #comeBack(attempt: Attempt): KeyLine {
     const { phase } = attempt;
-    invariant(phase === 'running' || phase === 'ended', 'E1: only an attempt that is out comes back', { phase });
+    if (phase !== 'running' && phase !== 'ended')
+      throw new InvariantViolation('E1: only an attempt that is out comes back', { phase });
     const line = lineOf(attempt);
     if (phase === 'ended') this.#ended -= 1;
     else {
@@ -644,6 +642,6 @@ function isSolitary({ isAlone, isTimer, number }: Attempt): boolean {
 }
 
 function lineOf({ line }: Attempt): KeyLine {
-  invariant(line instanceof KeyLine, 'E1: an attempt that is not finished is in a line', {});
+  invariant(line !== null, 'E1: an attempt that is not finished is in a line');
   return line;
 }

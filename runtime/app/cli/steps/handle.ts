@@ -116,11 +116,11 @@ async function call(
   let next = attempts[0] ?? null;
   const outcomes = await new Promise<readonly Outcome[]>((resolve) => {
     runner.listen(resolve);
-    const take = () => {
+    const takeBatch = (): readonly Attempt[] => {
       next = null;
-      return { attempts, record };
+      return attempts;
     };
-    runner.feed({ peek: () => next, take });
+    runner.feed({ peek: () => next, take: () => ({ attempts: takeBatch(), record }), takeBatch });
   });
   for (const outcome of outcomes) if (outcome.status === 'failed') await outcome.lingering;
   return outcomes;

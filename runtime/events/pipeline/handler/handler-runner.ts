@@ -61,18 +61,8 @@ export interface RunSource {
   peek(): Attempt | null;
   /** Call it after `peek` has found an event. */
   take(max: number): Run;
+  /** Runs of several keys, for a runner without state and timers. Empty if nothing may start. */
+  takeBatch(max: number): readonly Attempt[];
   /** Runs have been taken, and are about to start. */
   announce?(): void;
-}
-
-/** Runs of several keys as one batch. An event that has failed before comes alone, so that it cannot fail its neighbors again. */
-export function takeBatch(source: RunSource, max: number): readonly Attempt[] {
-  const batch: Attempt[] = [];
-  for (let next = source.peek(); next !== null && batch.length < max; next = source.peek()) {
-    const isAlone = next.isAlone || next.number > 1;
-    if (isAlone && batch.length > 0) break;
-    for (const attempt of source.take(max - batch.length).attempts) batch.push(attempt);
-    if (isAlone) break;
-  }
-  return batch;
 }

@@ -10,7 +10,7 @@ import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { Attempt } from '../../../../core/events/scheduling/attempt.ts';
 import type { HandlingLimits } from '../../../../core/events/scheduling/handling-limits.ts';
 import type { StartTimer } from '../../shared/seams.ts';
-import { type HandlerRunner, type RunnerLoad, type RunSource, takeBatch } from './handler-runner.ts';
+import type { HandlerRunner, RunnerLoad, RunSource } from './handler-runner.ts';
 import type { Outcome } from './outcome.ts';
 import type { SlotBoard, SlotMessage, SlotReport } from './slot-board.ts';
 import { SlotLedger, type ThreadEnd } from './slot-ledger.ts';
@@ -113,7 +113,7 @@ export class SlotRunner implements HandlerRunner {
       const ledger = this.#leastBusy();
       if (ledger === null || (isAlone && ledger.runs > 0)) break;
       if (ledger.runs >= this.#slots && ledger.events - this.#slots >= ahead) break;
-      ledger.add(this.unit === 'batch' ? { attempts: takeBatch(source, batchMax), record: null } : source.take(runMax));
+      ledger.add(this.unit === 'batch' ? { attempts: source.takeBatch(batchMax), record: null } : source.take(runMax));
       ledger.isExclusive = isAlone;
     }
     // The contexts of the calls may be made by taps of `handling`.

@@ -92,6 +92,7 @@ export class HandlerStage {
       runner.feed({
         peek: () => order.peek(now),
         take: (max) => ({ attempts: order.takeRun(max, now), record: null }),
+        takeBatch: (max) => order.takeBatch(max, now),
       });
       await this.#change(order.waitMs(now));
     }

@@ -30,7 +30,7 @@ import type { StepContext, Subscription } from '../../../../core/hooks/steps.ts'
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import type { Seams } from '../../shared/seams.ts';
 import { type CheckedPipeline, makeStep } from '../config/check-pipelines.ts';
-import { type HandlerRunner, type RunnerLoad, type RunSource, takeBatch } from '../handler/handler-runner.ts';
+import type { HandlerRunner, RunnerLoad, RunSource } from '../handler/handler-runner.ts';
 import type { DoneOutcome, Outcome } from '../handler/outcome.ts';
 import { ChangeLog, OperatorStates } from '../state/operator-states.ts';
 import type { Topics } from '../topics.ts';
@@ -124,7 +124,7 @@ class OperatorRunner implements HandlerRunner {
   feed(source: RunSource): void {
     const { stage, batchMax, seams } = this.#options;
     if (this.#batch.length > 0) return;
-    const batch = takeBatch(source, stage?.batchMax ?? batchMax);
+    const batch = source.takeBatch(stage?.batchMax ?? batchMax);
     if (batch.length === 0) return;
     this.#batch = batch;
     const startedMs = seams.clock.elapsedMs();

@@ -81,13 +81,24 @@ export class Dispatcher implements RunSource {
   take(max: number): Run {
     const { order, store, hasState } = this.#parts;
     const attempts = order.takeRun(max, this.#now);
-    this.startedMs = this.#now.elapsedMs;
-    for (const attempt of this.#starting === null ? [] : attempts) {
-      if (!attempt.isAnnounced) this.#starting?.push(attempt.delivery.event);
-      attempt.isAnnounced = true;
-    }
+    this.#noteStart(attempts);
     const hasKey = hasState && attempts[0]?.delivery.key !== null;
     return { attempts, record: hasKey ? store.keys.latest(addressOf({ attempts })) : null };
+  }
+
+  takeBatch(max: number): readonly Attempt[] {
+    const attempts = this.#parts.order.takeBatch(max, this.#now);
+    if (attempts.length > 0) this.#noteStart(attempts);
+    return attempts;
+  }
+
+  #noteStart(attempts: readonly Attempt[]): void {
+    this.startedMs = this.#now.elapsedMs;
+    if (this.#starting === null) return;
+    for (const attempt of attempts) {
+      if (!attempt.isAnnounced) this.#starting.push(attempt.delivery.event);
+      attempt.isAnnounced = true;
+    }
   }
 
   get #takesTimers(): boolean {

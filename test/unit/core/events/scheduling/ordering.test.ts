@@ -221,4 +221,18 @@ t('a slow key is stored from its running event on, but only when asked for relie
   assert.equal([store(order), order.credits], [[0, 1, 2, 3, 4], 1]);
 });
 
+t('a batch takes runs of several keys, up to its size, and an event that has failed comes alone', () => {
+  const order = orderOf(['a', 'b', 'a', 'c', 'c', 'd']);
+  const batch = order.takeBatch(4, at(0));
+  assert.equal(offsets(batch), [0, 2, 1, 3]);
+  for (const attempt of batch) {
+    if (attempt.delivery.key === 'b') order.retry(attempt, retryAt(0), at(0));
+    else order.finish(attempt);
+  }
+  order.wake(at(0));
+  order.offer([delivery(6, 'e')], at(0));
+  const batches = Array.from({ length: 4 }, () => offsets(order.takeBatch(4, at(0))));
+  assert.equal(batches, [[5, 4], [1], [6], []]);
+});
+
 t.run();
