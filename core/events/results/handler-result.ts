@@ -15,10 +15,10 @@ const RESERVED = /^\/threadkeeper(\/|$)/;
 export function parseHandlerResult(value: unknown): HandlerResult {
   if (value === undefined || value === null) return NOTHING;
   const { znodes, events } = recordOf(value, 'the result');
-  return {
-    ...(znodes === undefined ? {} : { znodes: listOf(znodes, 'znodes').map(parseEffect) }),
-    ...(events === undefined ? {} : { events: listOf(events, 'events').map(parseEmitted) }),
-  };
+  const result: { znodes?: ZnodeEffect[]; events?: EmittedEvent[] } = {};
+  if (znodes !== undefined) result.znodes = listOf(znodes, 'znodes').map(parseEffect);
+  if (events !== undefined) result.events = listOf(events, 'events').map(parseEmitted);
+  return result;
 }
 
 function parseEffect(value: unknown, index: number): ZnodeEffect {
@@ -36,9 +36,8 @@ function parseEffect(value: unknown, index: number): ZnodeEffect {
       return { type, path };
     case 'combine': {
       const parsed: Record<string, Combination> = {};
-      for (const [name, field] of Object.entries(recordOf(fields, `${at}.fields`))) {
-        parsed[name] = parseCombination(field, `${at}.fields.${name}`);
-      }
+      const given = recordOf(fields, `${at}.fields`);
+      for (const name of Object.keys(given)) parsed[name] = parseCombination(given[name], `${at}.fields.${name}`);
       return { type, path, fields: parsed };
     }
     default:

@@ -31,9 +31,17 @@ interface WatermarkState {
 /** Sorts before all keys that operators use for entries by time. */
 const KEY = '!clock';
 
+/** Events that were published together have the same time, and parsing it is slow. */
+const lastParsed = { time: '', ms: Number.NaN };
+
 /** The event's `time` in milliseconds, or `nowMs` if it has none. */
-export function eventTimeMs(event: CloudEvent, nowMs: number): number {
-  return event.time === undefined ? nowMs : Date.parse(event.time);
+export function eventTimeMs({ time }: CloudEvent, nowMs: number): number {
+  if (time === undefined) return nowMs;
+  if (time !== lastParsed.time) {
+    lastParsed.ms = Date.parse(time);
+    lastParsed.time = time;
+  }
+  return lastParsed.ms;
 }
 
 interface EventClockOptions extends EventClockRules {
@@ -67,7 +75,8 @@ export class EventClock {
     const newestMs = Math.max(timeMs, seen?.newestMs ?? timeMs);
     const floorMs = seen?.floorMs ?? Number.NEGATIVE_INFINITY;
     // An unchanged table needs no commit.
-    if (newestMs !== seen?.newestMs || idleMs !== null) store(state, { newestMs, atMs: nowMs, floorMs });
+    if (newestMs !== seen?.newestMs || (idleMs !== null && nowMs !== seen.atMs))
+      store(state, { newestMs, atMs: nowMs, floorMs });
     return Math.max(floorMs, newestMs - outOfOrderMs);
   }
 

@@ -76,16 +76,18 @@ export class StateTable implements StateStore {
   }
 
   put(key: string, value: unknown): void {
-    if (!this.#values.has(key) && this.#values.size >= this.#entriesMax) {
+    const before = this.#values.get(key);
+    if (before === undefined && this.#values.size >= this.#entriesMax) {
       throw new RangeError(`the state is full (${this.#entriesMax} entries): no room for ${JSON.stringify(key)}`);
     }
-    this.#remember(key);
+    this.#remember(key, before);
     this.#set(key, value);
   }
 
   delete(key: string): void {
-    if (!this.#values.has(key)) return;
-    this.#remember(key);
+    const before = this.#values.get(key);
+    if (before === undefined) return;
+    this.#remember(key, before);
     this.#set(key, undefined);
   }
 
@@ -145,9 +147,9 @@ export class StateTable implements StateStore {
     if (undo.isFirst) this.#changed.delete(undo.key);
   }
 
-  #remember(key: string): void {
-    this.#journal.push({ key, value: this.#values.get(key), isFirst: !this.#changed.has(key) });
-    this.#changed.add(key);
+  #remember(key: string, value: unknown): void {
+    const { size } = this.#changed;
+    this.#journal.push({ key, value, isFirst: this.#changed.add(key).size > size });
   }
 
   #set(key: string, value: unknown): void {
@@ -155,8 +157,8 @@ export class StateTable implements StateStore {
       this.#keys.delete(key);
       this.#values.delete(key);
     } else {
-      this.#keys.add(key);
-      this.#values.set(key, value);
+      const { size } = this.#values;
+      if (this.#values.set(key, value).size > size) this.#keys.add(key);
     }
   }
 }

@@ -84,7 +84,7 @@ export function planOps(changes: ReadonlyMap<string, Change>, known: ReadonlyMap
       after.set(path, null);
       continue;
     }
-    for (const parent of parentsOf(path)) {
+    for (const parent of current === null ? parentsOf(path) : []) {
       if ((after.has(parent) ? after.get(parent) : known.get(parent)) === null) write(parent, '');
     }
     write(path, change.type === 'put' ? change.data : combined(path, current?.data ?? '', change.fields));

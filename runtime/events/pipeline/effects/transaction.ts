@@ -52,7 +52,8 @@ interface PartRequest {
 /** @throws FencedError for a duplicate delivery, or a lost hold; any error of the propagators. Nothing stays prepared then */
 export async function openPart({ marks, subscription, fence = null, signal }: PartRequest): Promise<TransactionPart> {
   const parts: TransactionPart[] = fence === null ? [] : [{ ops: [fence()], committed() {}, aborted() {} }];
-  const settles = marks.flatMap(({ settles }) => settles);
+  // `flatMap` is many times slower for long lists.
+  const settles = ([] as Delivery[]).concat(...marks.map(({ settles }) => settles));
   rejectDuplicates(settles);
   try {
     for (const { topic, events } of byTopic(marks)) parts.push(await topic.prepare(events, signal));

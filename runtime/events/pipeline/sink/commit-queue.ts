@@ -126,6 +126,7 @@ export class CommitQueue {
     const group: Step[] = [];
     const rooms = new Map<string, number>();
     const fits = (topic: string, count: number): boolean => {
+      if (count === 0) return true;
       const room = (rooms.get(topic) ?? topics.get(topic)?.batchMax ?? Infinity) - count;
       rooms.set(topic, room);
       return room >= 0;

@@ -95,7 +95,9 @@ export class ChangeLog {
   /** Changes since the last commit, as events to emit. */
   eventsOf(states: Iterable<PartitionState>): readonly EmittedEvent[] {
     const topic = this.#options.topic.name;
-    return [...states].flatMap((state) => state.changes().map((change) => ({ topic, event: stateEvent(change) })));
+    const events: EmittedEvent[] = [];
+    for (const state of states) for (const change of state.changes()) events.push({ topic, event: stateEvent(change) });
+    return events;
   }
 
   /**
