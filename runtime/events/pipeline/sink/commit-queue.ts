@@ -25,8 +25,8 @@ import { NO_EMISSION, type TopicEvent } from '../topics.ts';
 import { IndexWriter } from './index-writer.ts';
 import type { SinkParts } from './sink-parts.ts';
 
-/** The limit per transaction, unless a single step has more. */
-const GROUP_EFFECTS_MAX = 500;
+/** The limit per transaction, unless a single step has more. All effects on one znode become one write. */
+const GROUP_ZNODES_MAX = 500;
 const GROUP_STEPS_MAX = 4096;
 const MIB = 1024 * 1024;
 
@@ -131,14 +131,14 @@ export class CommitQueue {
       rooms.set(topic, room);
       return room >= 0;
     };
-    let effects = 0;
+    const paths = new Set<string>();
     for (
       let step = this.#steps.peek();
       step !== undefined && group.length < GROUP_STEPS_MAX;
       step = this.#steps.peek()
     ) {
-      effects += step.result.znodes?.length ?? 0;
-      let isFitting = effects <= GROUP_EFFECTS_MAX && fits(store.topic.name, storeChangesOf(step));
+      for (const { path } of step.result.znodes ?? []) paths.add(path);
+      let isFitting = paths.size <= GROUP_ZNODES_MAX && fits(store.topic.name, storeChangesOf(step));
       for (const { topic } of step.result.events ?? []) isFitting &&= fits(topic, 1);
       if (step.letters !== undefined && letters.topic !== null)
         isFitting &&= fits(letters.topic.name, step.letters.length);
