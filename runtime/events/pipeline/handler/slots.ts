@@ -10,7 +10,8 @@
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { failureOf } from '../../../../core/events/results/failure.ts';
 import { Fifo } from '../../../../core/kit/fifo.ts';
-import type { StartTimer } from '../../shared/seams.ts';
+import { preciseMs } from '../../../kit/clock.ts';
+import { type StartTimer, systemClock } from '../../shared/seams.ts';
 import type { EnterContexts } from './call-contexts.ts';
 import {
   type CallResult,
@@ -25,6 +26,8 @@ import type { RunsMessage, SlotBoard, SlotEntry, SlotMessage, SlotReport } from 
 
 /** A call that takes longer has waited for something, or has done real work. */
 const INSTANT_MS = 0.5;
+/** After instant calls have taken this long together, the event loop gets a turn. */
+const TURN_MS = 4;
 /** Results of instant calls are reported after this time, or this many. */
 const REPORT_MS = 2;
 const REPORT_ENTRIES = 256;
@@ -69,6 +72,7 @@ export class Slots {
   readonly unit: 'event' | 'batch';
   readonly #options: SlotsOptions;
   readonly #count: number;
+  readonly #now: () => number;
   readonly #queue = new Fifo<SlotRun>();
   /** Runs that keep their slot, and continue after the next report. */
   #resuming: SlotRun[] = [];
@@ -79,6 +83,8 @@ export class Slots {
   #reports = 0;
   #firstEntryMs = 0;
   #mustReport = false;
+  /** The duration of the calls since the event loop last got its turn. */
+  #workedMs = 0;
   #turn: NodeJS.Immediate | null = null;
   #isClosed = false;
 
@@ -87,6 +93,9 @@ export class Slots {
     this.#options = options;
     this.unit = unitOf(options.loaded);
     this.#count = this.unit === 'batch' ? 1 : options.concurrency;
+    const { clock } = options.loaded;
+    // In whole milliseconds, an instant call would look slow whenever the clock ticks.
+    this.#now = clock === systemClock ? preciseMs : () => clock.elapsedMs();
   }
 
   take(message: SlotMessage): void {
@@ -144,6 +153,7 @@ export class Slots {
 
   readonly #onTurn = (): void => {
     this.#turn = null;
+    this.#workedMs = 0;
     this.#report();
     const resuming = this.#resuming;
     this.#resuming = [];
@@ -161,7 +171,11 @@ export class Slots {
       }
       if (this.#mustReport) return void this.#resuming.push(run);
       const { length } = this.#entries;
-      if (length >= REPORT_ENTRIES || (length > 0 && nowMs - this.#firstEntryMs > REPORT_MS)) this.#report();
+      if (length >= REPORT_ENTRIES || (length > 0 && nowMs - this.#firstEntryMs > REPORT_MS)) {
+        this.#report();
+        // On the main thread, a report includes the work that follows from it.
+        nowMs = this.#now();
+      }
     }
   }
 
@@ -264,7 +278,8 @@ export class Slots {
     this.#times.calls += 1;
     this.#times.totalMs += nowMs - startedMs;
     if (returnedMs !== null) this.#times.waitedMs += nowMs - returnedMs;
-    if (nowMs - startedMs > INSTANT_MS) this.#mustReport = true;
+    this.#workedMs += nowMs - startedMs;
+    if (nowMs - startedMs > INSTANT_MS || this.#workedMs > TURN_MS) this.#mustReport = true;
     return nowMs;
   }
 
@@ -285,9 +300,5 @@ export class Slots {
     this.#times = { calls: 0, totalMs: 0, waitedMs: 0 };
     this.#reports += 1;
     this.#options.report(report);
-  }
-
-  #now(): number {
-    return this.#options.loaded.clock.elapsedMs();
   }
 }

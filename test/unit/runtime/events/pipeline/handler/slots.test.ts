@@ -1,7 +1,11 @@
 /** The event is the unit: of a slot, a timeout, a retry and a result. On a virtual clock, so durations are exact. */
 
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { NonRetryableError, UnavailableError } from '../../../../../../core/events/results/failure.ts';
 import type { Clock, Handler } from '../../../../../../core/hooks/steps.ts';
+import { SlotBoard, type SlotReport } from '../../../../../../runtime/events/pipeline/handler/slot-board.ts';
+import { Slots } from '../../../../../../runtime/events/pipeline/handler/slots.ts';
+import { systemClock, systemTimer } from '../../../../../../runtime/events/shared/seams.ts';
 import { HandlerRig, range } from '../../../../../support/handler-rig.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
 
@@ -256,5 +260,63 @@ t(
     }
   },
 );
+
+/** Gives one run of 200 events to a handler that returns at once. */
+function runInstantly(clock: Clock, handle: () => undefined, report: (report: SlotReport) => void = () => {}): Slots {
+  const board = SlotBoard.withCells(1);
+  const loaded = { handler: { handle }, state: null, clock };
+  const slots = new Slots({ loaded, board, concurrency: 1, timeoutMs: 1000, startTimer: systemTimer, report });
+  const event = { specversion: '1.0', id: '1', source: '/t', type: 't' } as const;
+  const deliveries = Array.from({ length: 200 }, (_, offset) => ({
+    topic: 't',
+    partition: 0,
+    offset,
+    key: 'k',
+    event,
+  }));
+  board.open(0, 1);
+  slots.take({ type: 'runs', runs: [0, 1, deliveries.length, 1], deliveries, records: [] });
+  return slots;
+}
+
+t('instant calls give the event loop a turn after 4 ms, and a slower call at once', async () => {
+  for (const [callMs, callsPerTurn] of [
+    [0.125, 33],
+    [1, 1],
+  ] as const) {
+    let calls = 0;
+    const slots = runInstantly({ ...systemClock, elapsedMs: () => calls * callMs }, () => {
+      calls += 1;
+    });
+    assert.is(calls, callsPerTurn);
+    await nextTurn();
+    assert.is(calls, 2 * callsPerTurn);
+    slots.close();
+  }
+});
+
+t("on the machine's clock, calls are timed in fractions of a millisecond", async () => {
+  const { totalMs } = await new Promise<SlotReport>((resolve) => runInstantly(systemClock, () => undefined, resolve));
+  assert.not.ok(Number.isInteger(totalMs), `${totalMs} ms`);
+});
+
+t('effects on the same znodes share a transaction, however many they are', async () => {
+  const handler = (): Handler => ({
+    handle: ({ partitionkey }) => ({
+      znodes: [{ type: 'combine', path: `/counts/${partitionkey}`, fields: { n: { by: 'sum', value: 1 } } }],
+    }),
+  });
+  const rig = await HandlerRig.start({ handler, settings: { batchMax: 1000 }, pipeline: { inFlightMax: 4000 } });
+  const { znodes } = rig.topology;
+  // The first commit is the publish. The results gather while the next one waits.
+  const publishedAt = znodes.commits + 1;
+  znodes.faultOf = (commit) => (commit > publishedAt ? 'request lost' : 'none');
+  await rig.publish(range(4000, (n) => `${n}:k${n % 2}`));
+  znodes.faultOf = () => 'none';
+  const before = znodes.commits;
+  await rig.clock.advance(10_000);
+  assert.equal([znodes.json('/counts/k0'), znodes.json('/counts/k1')], [{ n: 2000 }, { n: 2000 }]);
+  assert.is(znodes.commits - before, 2);
+});
 
 t.run();
