@@ -82,7 +82,7 @@ function hasIds(root: unknown, name: string): boolean {
     if (typeof value !== 'object' || value === null || seen.has(value)) continue;
     if (isKeywords(value) && typeof value[name] === 'string') return true;
     seen.add(value);
-    waiting.push(...Object.values(value));
+    for (const inner of Object.values(value)) waiting.push(inner);
   }
   return false;
 }

@@ -118,7 +118,7 @@ class TreeWatch {
           yield this.#advance(events);
           events = [];
         }
-        events.push(...more);
+        for (const event of more) events.push(event);
         this.#yieldedZxid = commit.zxid;
       }
       if (events.length > 0 || this.#isPlaceOld) yield this.#advance(events);

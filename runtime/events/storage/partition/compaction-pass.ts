@@ -204,7 +204,8 @@ export class CompactionPass {
     const kept = this.#isAborted(found) ? [] : records.filter((record) => staysInLog(factsOf(record), limits));
     if (kept.length === 0 && !isLast) return null;
     if (kept.length === records.length && !header.isTransactional) return bytes;
-    const maxTimeMs = header.isLogAppendTime ? header.maxTimeMs : Math.max(-1, ...kept.map(({ timeMs }) => timeMs));
+    const latestMs = kept.reduce((latest, { timeMs }) => Math.max(latest, timeMs), -1);
+    const maxTimeMs = header.isLogAppendTime ? header.maxTimeMs : latestMs;
     const batch = batchOf({ ...header, isTransactional: false, maxTimeMs }, kept);
     return header.codec === 'none' || kept.length === 0 ? batch : compressBatch(batch, header.codec);
   }

@@ -39,6 +39,11 @@ compatibility(
   },
 );
 
+compatibility('a schema can list 150,000 examples', () => {
+  const after = changed({ examples: Array.from({ length: 150_000 }, (_, index) => index) });
+  assert.equal(compatibilityProblems('backward', { before: USER, after }), []);
+});
+
 compatibility('a new required field is not backward compatible; making a field optional is', () => {
   const after = withProperty('mail', { type: 'string' }, ['name', 'mail']);
   assert.match(

@@ -108,6 +108,17 @@ clean(
   },
 );
 
+clean('compaction rewrites a compressed batch of 150,000 records', async () => {
+  const log = await openLog({ settings: COMPACT });
+  const words = Array.from({ length: 150_000 }, (_, index) => ({ key: `${index}`, value: '' }));
+  await store(log, compressBatch(batch(words), 'gzip'), batch([word('0', 'last')]));
+  await fill(log);
+  await cleanAll(log);
+  const seen = withoutFiller(log);
+  assert.equal([seen.length, seen[0], seen.at(-1)], [150_000, '1 ', '150000 0=last']);
+  await log.close();
+});
+
 clean('a deleted key is gone only after its tombstone was there for its time, and never comes back', async () => {
   let nowMs = TIME_MS;
   const log = await openLog({ nowMs: () => nowMs, settings: COMPACT });
