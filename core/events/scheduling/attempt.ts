@@ -12,7 +12,6 @@ import { invariant } from '../../kit/assert.ts';
 import type { Delivery } from '../contracts.ts';
 import { deliveryIn } from '../state/store-records.ts';
 import type { DueItem } from './due-queue.ts';
-import type { KeyLine } from './key-line.ts';
 
 /** `storedAs` of a delayed event. Those in the line of their key are stored with the number of their attempt. */
 export const AS_DELAYED = 0;
@@ -58,7 +57,7 @@ export class Attempt implements DueItem {
   /** The next event of its line. */
   next: Attempt | null = null;
   /** Owned by `KeyedOrder`. */
-  line: KeyLine | null = null;
+  line: object | null = null;
   #delivery: Delivery | null;
   #text: string | null = null;
 

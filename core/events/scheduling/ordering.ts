@@ -337,7 +337,7 @@ export class KeyedOrder {
 
   /** Stores the event's line, although it only waits for an unavailable target. */
   storeLineOf(attempt: Attempt): void {
-    if (attempt.line !== null) this.plan.want(attempt.line);
+    if (attempt.line !== null) this.plan.want(lineOf(attempt));
   }
 
   /** The results of these events were refused. Later results of their keys may build on them, so those are void. */
@@ -401,7 +401,7 @@ export class KeyedOrder {
   markStored({ attempt }: ToStore, stored: StoredEvent): void {
     attempt.isStoring = false;
     if (attempt.phase === 'finished') return;
-    const { line } = attempt;
+    const line = attempt.line === null ? null : lineOf(attempt);
     const isNew = !attempt.isStored || attempt.storedAs === AS_DELAYED;
     if (line !== null) this.#parked.tally(line, -1);
     if (attempt.hasCredit && line !== null) line.credits -= 1;
@@ -419,7 +419,7 @@ export class KeyedOrder {
     attempt.isStoring = false;
     if (attempt.phase === 'finished' || again === 'never') return;
     if (attempt.line === null) this.plan.wantDelayed(attempt);
-    else this.plan.want(attempt.line);
+    else this.plan.want(lineOf(attempt));
   }
 
   /**
@@ -643,5 +643,6 @@ function isSolitary({ isAlone, isTimer, number }: Attempt): boolean {
 
 function lineOf({ line }: Attempt): KeyLine {
   invariant(line !== null, 'E1: an attempt that is not finished is in a line');
-  return line;
+  // Only `KeyLine.add` sets it, and `instanceof` would run several times for each event.
+  return line as KeyLine;
 }
