@@ -58,22 +58,26 @@ function putObject(buffer: BatchBuffer, begin: number, object: object, depth: nu
 function putString(buffer: BatchBuffer, at: number, text: string): number {
   if (text.length <= SHORT_TEXT) return putShortString(buffer, at, text);
   const end = buffer.putUtf8(putByte(buffer, at, QUOTE), text);
-  if (text.isWellFormed() && !needsEscapes(buffer.words, at + 1, end)) return putByte(buffer, end, QUOTE);
+  const isPlain = text.isWellFormed() && !text.includes('"') && !text.includes('\\');
+  if (isPlain && !hasControls(buffer.words, at + 1, end)) return putByte(buffer, end, QUOTE);
   return buffer.putUtf8(at, JSON.stringify(text));
 }
 
 /**
- * Looks for control characters, quotes and backslashes in at least four bytes, four at a time. Subtracting n from each byte sets the
- * high bit of one below n, and a byte that is searched for is 0 after an XOR with itself.
+ * Looks for control characters in at least eight bytes, eight at a time. Subtracting n from each byte sets the high bit of one
+ * below n.
  * Source: S. E. Anderson, "Bit Twiddling Hacks", "Determine if a word has a byte less than n".
  */
-function needsEscapes(words: DataView, start: number, end: number): boolean {
-  let found = 0;
-  for (let at = start; at < end; at += 4) {
-    const word = words.getInt32(Math.min(at, end - 4), true);
-    found |= ((word - 0x20202020) | ((word ^ 0x22222222) - 0x01010101) | ((word ^ 0x5c5c5c5c) - 0x01010101)) & ~word;
-  }
+function hasControls(words: DataView, start: number, end: number): boolean {
+  let found = controlsAt(words, end - 8);
+  for (let at = start; at < end - 8; at += 8) found |= controlsAt(words, at);
   return (found & 0x80808080) !== 0;
+}
+
+function controlsAt(words: DataView, at: number): number {
+  const low = words.getInt32(at, true);
+  const high = words.getInt32(at + 4, true);
+  return ((low - 0x20202020) & ~low) | ((high - 0x20202020) & ~high);
 }
 
 function putShortString(buffer: BatchBuffer, at: number, text: string): number {
