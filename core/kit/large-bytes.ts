@@ -11,7 +11,7 @@ export function largeBytesOf(value: unknown): number {
     const bytes = bytesOf(value, { values: VALUES_MAX }, 0);
     return bytes < COUNTED_BYTES_MIN ? 0 : bytes;
   } catch {
-    // A getter or a proxy has thrown. That error belongs to whoever reads the value, not to the queue.
+    // Getters and proxies can throw. Measuring a value must not fail a publish.
     return 0;
   }
 }

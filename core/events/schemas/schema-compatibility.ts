@@ -179,7 +179,8 @@ function eachCase(
     if (facts.has(fact)) continue;
     facts.add(fact);
     const target = typeof fact.$ref === 'string' ? resolveReference(fact.$ref, comparison.writer) : null;
-    waiting.push(...(target === null ? [] : [target]), ...schemasIn(fact.allOf));
+    if (target !== null) waiting.push(target);
+    for (const part of schemasIn(fact.allOf)) waiting.push(part);
     for (const list of [fact.anyOf, fact.oneOf]) if (Array.isArray(list)) choices.push(schemasIn(list));
   }
   return eachChoice(choices, facts, comparison, judge);
@@ -359,7 +360,7 @@ function itemRefusals(reader: Keywords, place: SchemaLocation, comparison: Compa
   const { facts, at, depth } = place;
   const itemAt = (keywords: Keywords, index: number) =>
     schemasIn(keywords.prefixItems)[index] ?? asSchema(keywords.items);
-  const listed = Math.max(...[reader, ...facts].map(({ prefixItems }) => schemasIn(prefixItems).length));
+  const listed = [reader, ...facts].reduce((most, { prefixItems }) => Math.max(most, schemasIn(prefixItems).length), 0);
   // One more item represents all items after the listed ones.
   return Array.from({ length: listed + 1 }, (_, index) => {
     const writes = [...facts].map((fact) => itemAt(fact, index));
@@ -424,7 +425,8 @@ function factsOf(schema: Keywords, side: SchemaDocument): SchemaConstraints {
     if (fact === null || facts.has(fact)) continue;
     facts.add(fact);
     const target = typeof fact.$ref === 'string' ? resolveReference(fact.$ref, side) : null;
-    waiting.push(...(target === null ? [] : [target]), ...schemasIn(fact.allOf));
+    if (target !== null) waiting.push(target);
+    for (const part of schemasIn(fact.allOf)) waiting.push(part);
   }
   return facts;
 }

@@ -44,6 +44,11 @@ compatibility('a schema can list 150,000 examples', () => {
   assert.equal(compatibilityProblems('backward', { before: USER, after }), []);
 });
 
+compatibility('a schema with 150,000 parts in allOf can be compared', () => {
+  const large = changed({ allOf: Array.from({ length: 150_000 }, (_, index) => ({ maxProperties: 9 + index })) });
+  assert.equal(compatibilityProblems('backward', { before: large, after: USER }), []);
+});
+
 compatibility('a new required field is not backward compatible; making a field optional is', () => {
   const after = withProperty('mail', { type: 'string' }, ['name', 'mail']);
   assert.match(
