@@ -13,13 +13,16 @@ import { KilledService } from '../support/killed-service.ts';
 import { testPlugin } from '../support/pipelines.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
-import { consumedBy, isThrough, readVisible, visibleIn } from '../support/topic-progress.ts';
+import { consumedBy, hasReadAll, isThrough, readVisible, visibleIn } from '../support/topic-progress.ts';
 
 const PRELOAD = fileURLToPath(new URL('../support/full-disk.js', import.meta.url));
 /** A sender that hears nothing for so long is not told. */
 const ANSWER_MS = 20_000;
-const MADE = 1000;
+const MADE = 3000;
+/** Slow enough that the generator still has events left when the first service stops, even on a busy machine. */
+const SLOW_PER_SECOND = 20;
 const PLACE = { group: 'made', topic: 'made', partitions: 3 };
+const POSTED = { group: 'posted', topic: 'posted' };
 const DOOR = /http: events at (\S+)/;
 
 const full = suite('faults/event log: full disk');
@@ -27,7 +30,7 @@ const full = suite('faults/event log: full disk');
 const log = { use: 'log', options: { partitions: PLACE.partitions, dedupeMs: 600_000 } };
 
 /** Events that came by HTTP, and those of a generator that remembers its place; both are tallied and passed on. */
-function configOf(dataDir: string) {
+function configOf(dataDir: string, perSecond?: number) {
   const handler = { use: testPlugin('tallying-handler'), threads: 1, deadLetter: { topic: 'dead' } };
   return {
     ensemble: { clientPort: 0, dataDir },
@@ -36,7 +39,7 @@ function configOf(dataDir: string) {
       {
         name: PLACE.group,
         topic: PLACE.topic,
-        generator: { use: 'load', options: { count: MADE, keys: 5, perSecond: 100 } },
+        generator: { use: 'load', options: { count: MADE, keys: 5, perSecond } },
         propagator: log,
         handler,
       },
@@ -116,14 +119,15 @@ function range(from: number, to: number): readonly number[] {
 full('the sender is told, nothing is lost or given up, and all goes on with room, also after a stop', async () => {
   const directory = makeTemporaryDirectory('event-full-disk');
   const marker = join(directory.path, 'full');
-  const config = configOf(join(directory.path, 'data'));
-  const env = { FULL_DISK_MARKER: marker, FULL_DISK_DIRECTORY: join(directory.path, 'data') };
-  const process = { env, nodeArgs: ['--import', PRELOAD] };
-  const service = new KilledService({ directory: directory.path, config, process });
+  const dataDir = join(directory.path, 'data');
+  const process = { env: { FULL_DISK_MARKER: marker, FULL_DISK_DIRECTORY: dataDir }, nodeArgs: ['--import', PRELOAD] };
+  const serviceAt = (perSecond?: number) =>
+    new KilledService({ directory: directory.path, config: configOf(dataDir, perSecond), process });
+  let service = serviceAt(SLOW_PER_SECOND);
   try {
     let url = await begin(service);
     await takes(service, url, range(1, 20));
-    await service.until('some events', async () => (await consumedBy(service.client, PLACE)) > 100);
+    await service.until('some events', async () => (await consumedBy(service.client, PLACE)) > 40);
 
     writeFileSync(marker, '');
     await beFull(service, url, range(21, 23));
@@ -134,12 +138,15 @@ full('the sender is told, nothing is lost or given up, and all goes on with room
     await beFull(service, url, range(31, 33));
     assert.is(await service.stop(), 1, 'a stop that cannot commit what is done says so by its exit code');
     rmSync(marker);
+    service = serviceAt();
     url = await begin(service);
     await takes(service, url, range(31, 40));
     await service.until('all made events', () => isThrough(service, PLACE, MADE), 60_000);
+    // A stop leaves the backlog for the next start.
+    await service.until('all posted events', () => hasReadAll(service.clientPort, POSTED));
     assert.is(await service.stop(), 0, 'the exit code of the stopped service');
     await assertWhole(
-      config.ensemble,
+      configOf(dataDir).ensemble,
       range(1, 40).map((n) => `p${n}`),
     );
   } finally {

@@ -7,9 +7,9 @@ import type { Delivery } from '../../core/events/contracts.ts';
 import { parseOffset } from '../../core/events/groups/group-state.ts';
 import { offsetPath } from '../../core/events/topics/names.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
+import type { LagReport } from '../../runtime/app/requests/event-requests.ts';
 import type { ObservableClient } from '../../runtime/client/index.ts';
 import { checkpointPath } from '../../runtime/events/pipeline/source/checkpoint.ts';
-import type { GroupSummary } from '../../runtime/events/topics/admin/summaries.ts';
 import { scanTopic } from '../../runtime/events/topics/consume/topic-scan.ts';
 import { askAdmin } from './ask-admin.ts';
 import type { KilledService } from './killed-service.ts';
@@ -44,14 +44,16 @@ export async function isThrough(
   return await hasReadAll(clientPort, { group, topic });
 }
 
-/** Whether a group, of whatever clients, has consumed everything that is visible. */
+/**
+ * Whether a group has consumed everything that is visible. A pipeline's offsets don't show that: on a busy machine, it commits
+ * the offsets of a slow key and keeps its events in the index. `events lag` counts those too.
+ */
 export async function hasReadAll(
   clientPort: number,
   { group, topic }: Pick<GroupPlace, 'group' | 'topic'>,
 ): Promise<boolean> {
-  const answer = await askAdmin(clientPort, 'events.groups', { topic });
-  const groups = answer as readonly GroupSummary[];
-  return groups.find((one) => one.group === group)?.lag === 0;
+  const lags = (await askAdmin(clientPort, 'events.lag')) as readonly LagReport[];
+  return lags.find((one) => one.group === group && one.topic === topic)?.lag === 0;
 }
 
 async function dataAt(client: ObservableClient, path: string): Promise<Uint8Array | null> {
