@@ -90,7 +90,8 @@ function quote(text: string): string {
 
 /** The failures once more, in short and with the command that repeats them: many logs keep their end only. */
 function summarize({ file, output, problems }: FileResult): string {
-  const lines = output.split('\n').filter((line) => line.trim() !== '');
+  // In a diff, uvu marks equal lines with dots. They would push the differences out of the summary.
+  const lines = output.split('\n').filter((line) => line.trim() !== '' && !line.startsWith('··'));
   const first = lines.findIndex((line) => /^ *(FAIL|PROBLEM) /.test(line));
   const shown = first < 0 ? lines.slice(-SUMMARY_LINES) : lines.slice(first, first + SUMMARY_LINES);
   return [
