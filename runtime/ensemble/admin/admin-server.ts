@@ -3,12 +3,12 @@
  * `ready`. The code that answers is loaded with the first connection.
  */
 
-import { chmodSync, rmSync } from 'node:fs';
+import { chmodSync } from 'node:fs';
 import net from 'node:net';
 import { listen } from '../net/sockets.ts';
 import type { GetBackend } from './admin-connection.ts';
 import { ADMIN_CONNECTIONS_MAX, type AdminReply } from './admin-protocol.ts';
-import { type ProcessAddress, prepareSocketDirectory, socketPathOf } from './admin-sockets.ts';
+import { type ProcessAddress, prepareSocketDirectory, removeSocket, socketPathOf } from './admin-sockets.ts';
 
 /** The most sockets with the same address and process id. */
 const SERIAL_MAX = 999;
@@ -54,7 +54,7 @@ async function listenOnFreeName(server: net.Server, address: ProcessAddress): Pr
   for (let serial = 0; ; serial += 1) {
     const path = socketPathOf(address, serial);
     // A restarted container may get the same namespaces and process id again.
-    if (await isAbandoned(path)) rmSync(path, { force: true });
+    if (await isAbandoned(path)) removeSocket(path);
     try {
       await listen(server, { path, exclusive: true });
       return path;

@@ -7,7 +7,7 @@
  * namespaces in which these numbers are valid, and a command sees only the sockets of its own network.
  */
 
-import { lstatSync, mkdirSync, readdirSync, readlinkSync, rmSync } from 'node:fs';
+import { lstatSync, mkdirSync, readdirSync, readlinkSync, unlinkSync } from 'node:fs';
 import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32 } from '../../../core/kit/crc32.ts';
@@ -48,7 +48,17 @@ export function socketPathOf(address: ProcessAddress, serial: number): string {
 export function prepareSocketDirectory(): void {
   if (IS_WINDOWS) return;
   mkdirSync(directory(), { mode: 0o700, recursive: true });
-  for (const { path, pid } of listSockets()) if (pid !== null && !isAlive(pid)) rmSync(path, { force: true });
+  for (const { path, pid } of listSockets()) if (pid !== null && !isAlive(pid)) removeSocket(path);
+}
+
+/** Not with `rmSync`: after its `stat` of a socket, Node.js resolves imports without following links, which breaks pnpm's layout. */
+export function removeSocket(path: string): void {
+  try {
+    unlinkSync(path);
+  } catch (error) {
+    // Another process may have removed it first.
+    if (!(error instanceof Error && 'code' in error && error.code === 'ENOENT')) throw error;
+  }
 }
 
 /** This user's sockets in this network, including those of killed processes. @throws Error if others can open the directory */
