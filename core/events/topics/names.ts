@@ -16,6 +16,8 @@
  */
 
 export const TOPICS_PATH = '/threadkeeper/topics';
+/** Has a child for each topic that a pipeline has created for itself, with any propagator. */
+export const OWN_TOPICS_PATH = '/threadkeeper/own-topics';
 export const GROUPS_PATH = '/threadkeeper/groups';
 export const GROUP_MEMBERS_PATH = '/threadkeeper/group-members';
 export const TRANSACTIONS_PATH = '/threadkeeper/transactions';

@@ -11,7 +11,8 @@ import {
   type RequestParameters,
 } from '../../ensemble/admin/admin-client.ts';
 import type { ProcessName } from '../../ensemble/admin/admin-protocol.ts';
-import type { MoveProgress, MoveReport } from '../../events/move/move-topic.ts';
+import type { FinishedMove } from '../../events/move/move-by-address.ts';
+import type { MoveProgress } from '../../events/move/move-topic.ts';
 import type { ParkedEvent, PipelineStatus } from '../../events/pipeline/pipeline-status.ts';
 import type { KeyState, TimerOfKey } from '../../events/pipeline/state/key-states.ts';
 import type { CopyReport } from '../../events/registry/copy-registry.ts';
@@ -63,7 +64,7 @@ interface AdminResponses {
 interface StreamedAnswers {
   'backup.hold': BackupPiece;
   'events.tail': TailedEvent | LiveEvent | TailProblem;
-  'events.move': MoveProgress | MoveReport;
+  'events.move': MoveProgress | FinishedMove;
   'events.moveSchemas': CopyReport;
   'pipelines.parked': ParkedEvent;
   'pipelines.state': KeyState;

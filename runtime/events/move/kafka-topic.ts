@@ -177,8 +177,7 @@ export class KafkaTopic implements MoveSide {
 
   /** What our own pipelines have told Kafka may be older than what they know. What others have set there counts. */
   async groups(): Promise<readonly MovedGroup[]> {
-    const { id: cluster } = await this.#admin.metadata({ topics: [this.topic] });
-    const own = await placesInZnodes(this.#znodes, { broker: `${cluster}/${this.id}`, topic: this.topic });
+    const own = await placesInZnodes(this.#znodes, { broker: await this.#broker(), topic: this.topic });
     const told = await this.#patiently(() => this.#committed());
     const names = [...new Set([...told.keys(), ...own.keys()])];
     const groups = names.map((group) => {
@@ -199,6 +198,11 @@ export class KafkaTopic implements MoveSide {
       offset === null ? [] : [{ partition, offset: BigInt(offset) }],
     );
     if (partitionOffsets.length === 0) return null;
+    // A pipeline that has been here before would take the new offsets for a seek, and clear its waiting events.
+    const path = brokerGroupsPath(await this.#broker());
+    if ((await this.#znodes.children(path)).includes(group))
+      for (const { partition } of partitionOffsets)
+        await this.#znodes.removeTree(`${path}/${group}/${this.topic}/${partition}`);
     await this.#admin.alterConsumerGroupOffsets({ groupId: group, topics: [{ name: this.topic, partitionOffsets }] });
     return null;
   }
@@ -209,6 +213,12 @@ export class KafkaTopic implements MoveSide {
 
   async close(): Promise<void> {
     await this.#admin.close();
+  }
+
+  /** As the propagator names the topic's data. */
+  async #broker(): Promise<string> {
+    const { id: cluster } = await this.#admin.metadata({ topics: [this.topic] });
+    return `${cluster}/${this.id}`;
   }
 
   /** By group and partition. */

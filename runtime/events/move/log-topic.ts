@@ -92,9 +92,7 @@ export class LogTarget extends LogTopic implements MoveTarget {
     }
     const known = (await this.#log.groups(topic)).find((one) => one.group === group);
     if (known !== undefined && known.members > 0) return HAS_MEMBERS;
-    for (const [partition, offset] of offsets.entries()) {
-      if (offset !== null) await this.#log.seek(topic, group, { offset }, partition);
-    }
+    await this.#log.continueAt(topic, group, offsets);
     return null;
   }
 }

@@ -1,5 +1,7 @@
 /** `threadkeeper events move` as the running process carries it out: opens both sides, and closes them whatever happens. */
 
+import { stateTopicOf } from '../../../core/events/state/state-log.ts';
+import { OWN_TOPICS_PATH } from '../../../core/events/topics/names.ts';
 import type { Client } from '../../client/client.ts';
 import { clientZnodes } from '../shared/client-znodes.ts';
 import { EventZnodes } from '../shared/event-znodes.ts';
@@ -26,10 +28,15 @@ interface MoveContext {
   readonly signal: AbortSignal;
 }
 
+export interface FinishedMove extends MoveReport {
+  /** The topics with the state and waiting events of the pipelines that read the moved topic. They must move too. */
+  readonly stateTopics: readonly string[];
+}
+
 export async function* moveByAddress(
   { topic, direction, address }: MoveRequest,
   { connect, ...context }: MoveContext,
-): AsyncGenerator<MoveProgress | MoveReport> {
+): AsyncGenerator<MoveProgress | FinishedMove> {
   const clients: Client[] = [];
   const znodes = clientZnodes(() => {
     const client = connect();
@@ -43,8 +50,8 @@ export async function* moveByAddress(
     znodes: new EventZnodes(znodes, SYSTEM_SEAMS, context.signal),
   };
   try {
-    if (direction === 'to') yield* moveToKafka(topic, there, context);
-    else yield* moveFromKafka(topic, there, context);
+    for await (const piece of (direction === 'to' ? moveToKafka : moveFromKafka)(topic, there, context))
+      yield piece.type === 'report' ? { ...piece, stateTopics: await stateTopicsOf(piece, there.znodes) } : piece;
   } catch (error) {
     const isOfClient = error instanceof Error && 'code' in error && String(error.code).startsWith('PLT_KFK_');
     if (!isOfClient) throw error;
@@ -54,6 +61,13 @@ export async function* moveByAddress(
   } finally {
     await Promise.all(clients.map((client) => client.close()));
   }
+}
+
+/** A pipeline is a group with the same name. */
+async function stateTopicsOf({ groups }: MoveReport, znodes: EventZnodes): Promise<readonly string[]> {
+  const names = groups.map(({ group }) => stateTopicOf(group));
+  const created = new Set(await znodes.children(OWN_TOPICS_PATH));
+  return names.filter((name) => created.has(name));
 }
 
 /** Kafka's client says how often it has tried; why it failed is in the last of its errors. */

@@ -5,6 +5,7 @@
  * written to it. So a start, or another process, opens it without creating it.
  */
 
+import { OWN_TOPICS_PATH } from '../../../core/events/topics/names.ts';
 import { retry } from '../../kit/retry.ts';
 import type { Seams } from '../shared/seams.ts';
 import { parentsOf, type Znodes } from '../shared/znodes.ts';
@@ -20,7 +21,7 @@ interface OwnTopicOptions {
 }
 
 export function ownTopicPath(name: string): string {
-  return `/threadkeeper/own-topics/${name}`;
+  return `${OWN_TOPICS_PATH}/${name}`;
 }
 
 export class OwnTopic {

@@ -333,6 +333,11 @@ export class EventLog implements EventLogAccess {
     await this.#groupOf(checkName('group', group), await this.openTopic(topic)).seek(to, partition);
   }
 
+  /** For `events move`: see `ConsumerGroup.continueAt`. */
+  async continueAt(topic: string, group: string, offsets: readonly (number | null)[]): Promise<void> {
+    await this.#groupOf(checkName('group', group), await this.openTopic(topic)).continueAt(offsets);
+  }
+
   /** Metrics since the start. */
   report(): EventLogReport {
     const { transactions, marks } = this.#transactions.counts;

@@ -1,6 +1,7 @@
 /** `threadkeeper events move`: copies a topic to Apache Kafka or back, shows its progress, and names the next step. */
 
 import { parseKafkaAddress } from '../../../events/move/kafka-address.ts';
+import type { FinishedMove } from '../../../events/move/move-by-address.ts';
 import type { MoveProgress, MoveReport } from '../../../events/move/move-topic.ts';
 import { type AskFlags, asking, askStream } from '../asking.ts';
 import { ExitCode } from '../exit-code.ts';
@@ -19,7 +20,7 @@ export async function moveEvents(topic: string, { clientPort, json, to, from }: 
   }
   return await asking(clientPort, async (client) => {
     const direction = to === undefined ? 'from' : 'to';
-    let report: MoveReport | null = null;
+    let report: FinishedMove | null = null;
     for await (const piece of askStream(client, 'events.move', { topic, direction, address })) {
       if (piece.type === 'report') report = piece;
       else if (process.stderr.isTTY) process.stderr.write(`\r\x1b[K${progressText(piece)}`);
@@ -39,7 +40,8 @@ function progressText({ step, done, of }: MoveProgress): string {
   return `${step} ${done} of ${of} (${of === 0 ? 100 : Math.floor((100 * done) / of)} %)`;
 }
 
-function reportLines({ copied, events, partitions, checksum, from, to, deletedThere, groups }: MoveReport): string[] {
+function reportLines(report: FinishedMove): string[] {
+  const { copied, events, partitions, checksum, from, to, deletedThere, groups, stateTopics } = report;
   return [
     `${copied} events copied from ${from} to ${to}`,
     `${events} events in ${partitions} partitions are the same on both sides, SHA-256 ${checksum}`,
@@ -49,6 +51,7 @@ function reportLines({ copied, events, partitions, checksum, from, to, deletedTh
     ...groups.map(({ group, problem }) => {
       return problem === null ? `group ${group} continues there` : `group ${group} is unchanged there: ${problem}`;
     }),
+    ...stateTopics.map((name) => `also move ${name}, or its pipeline loses its state and waiting events`),
   ];
 }
 

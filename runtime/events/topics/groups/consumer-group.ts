@@ -261,15 +261,45 @@ export class ConsumerGroup {
 
   /** Moves to another position, in all partitions or in one. Unsettled deliveries are discarded. */
   async seek(place: StartPosition, partition?: number): Promise<void> {
+    const chosen = this.#options.partitions.filter(({ index }) => partition === undefined || index === partition);
+    await this.#setOffsets(chosen, async (one) => {
+      const committed = await this.#committedAt(one, place);
+      return { ...committed, seek: this.#offsets.nextSeek(one.index) };
+    });
+  }
+
+  /**
+   * Continues where the group was in another log. This is no seek: the waiting events that come along stay valid, whichever
+   * seek of that log they name.
+   * @param offsets  by partition; null keeps the position
+   */
+  async continueAt(offsets: readonly (number | null)[]): Promise<void> {
+    await this.#setOffsets(this.#options.partitions, async (one) => {
+      const offset = offsets[one.index] ?? null;
+      const known = await this.#offsets.read(one.index);
+      const committed = offset === null ? known?.committed : await this.#committedAt(one, { offset });
+      return committed === undefined ? null : { ...committed, seek: 0 };
+    });
+  }
+
+  /** Members get these partitions again, at the new offsets, with the next assignment. */
+  async #setOffsets(
+    chosen: readonly Partition[],
+    committedOf: (partition: Partition) => Promise<CommittedOffset | null>,
+  ): Promise<void> {
     const { coordinator } = this.#options;
     // They would continue where they are, and commit that.
     if (coordinator.hasClients(this.name)) throw new Error(`group ${this.name} has Kafka clients: stop them first`);
     await this.#options.znodes.ensure(groupPath(this.name, this.#options.topic), encodeGroup(EMPTY_GROUP));
-    const chosen = this.#options.partitions.filter(({ index }) => partition === undefined || index === partition);
     await this.#inTurn(
       chosen.map(({ index }) => index),
       async () => {
-        const moves = await Promise.all(chosen.map((one) => this.#moveTo(one, place)));
+        for (const { index } of chosen) {
+          for (const member of this.#members.values()) member.revoke(index);
+          this.#released.delete(index);
+        }
+        const places = await Promise.all(chosen.map(committedOf));
+        const moves = chosen.flatMap(({ index }, at) => (places[at] ? [{ index, committed: places[at] }] : []));
         const ops = moves.map(({ index, committed }) => this.#offsets.opOf(index, committed));
         const outcome = ops.length === 0 ? 'committed' : await this.#options.znodes.commit(ops);
         for (const { index, committed } of moves) {
@@ -282,15 +312,10 @@ export class ConsumerGroup {
     ).finally(() => this.#reassign());
   }
 
-  /** Its member gets the partition again, at the new offset, with the next assignment. */
-  async #moveTo(partition: Partition, place: StartPosition) {
-    const { index } = partition;
-    for (const member of this.#members.values()) member.revoke(index);
-    this.#released.delete(index);
-    const known = await this.#offsets.read(index);
+  async #committedAt(partition: Partition, place: StartPosition): Promise<CommittedOffset> {
+    const known = await this.#offsets.read(partition.index);
     const { member = '', generation = this.#generation } = known?.committed ?? {};
-    const offset = await offsetAtPlace(partition, place);
-    return { index, committed: { offset, ahead: [], member, generation, seek: this.#offsets.nextSeek(index) } };
+    return { offset: await offsetAtPlace(partition, place), ahead: [], member, generation };
   }
 
   #release(partition: number, member: Member): void {
