@@ -15,6 +15,9 @@ const CAPACITY = 512;
 const IN_FLIGHT_MAX = 256;
 const OVERFLOW_MAX = 256;
 const MIB = 1024 * 1024;
+/** A busy machine needs longer than `forMs` for these. */
+const HANDLED_MIN = 100;
+const SAMPLES_MIN = 9;
 
 export interface PressureOptions {
   readonly overflow: 'wait' | 'drop-newest' | 'drop-oldest';
@@ -67,7 +70,8 @@ export async function offerWithoutPause({ overflow, forMs, onSample }: PressureO
     const samples: PressureSample[] = [];
     const excesses = new Set<string>();
     const startMs = performance.now();
-    for (let atMs = 0; atMs < forMs || (samples.at(-1)?.handled ?? 0) === 0; atMs = performance.now() - startMs) {
+    const isEnough = (): boolean => samples.length >= SAMPLES_MIN && (samples.at(-1)?.handled ?? 0) >= HANDLED_MIN;
+    for (let atMs = 0; atMs < forMs || !isEnough(); atMs = performance.now() - startMs) {
       await wait(100);
       const [status] = runtime.pipelines.status().pipelines;
       if (status === undefined) throw new Error('the pipeline is gone');
@@ -84,10 +88,10 @@ export async function offerWithoutPause({ overflow, forMs, onSample }: PressureO
     }
     const [last] = samples.slice(-1);
     if (last === undefined) throw new Error('no sample was taken');
-    const most = (from: number, to: number): number =>
-      Math.max(...samples.filter(({ atMs }) => atMs >= from && atMs <= to).map(({ rssMiB }) => rssMiB));
-    const third = last.atMs / 3;
-    return { last, earlyMiB: most(third, 2 * third), lateMiB: most(2 * third, last.atMs), excesses: [...excesses] };
+    const most = (from: number, to?: number): number =>
+      Math.max(...samples.slice(from, to).map(({ rssMiB }) => rssMiB));
+    const third = Math.floor(samples.length / 3);
+    return { last, earlyMiB: most(third, 2 * third), lateMiB: most(2 * third), excesses: [...excesses] };
   } finally {
     await runtime.close();
   }

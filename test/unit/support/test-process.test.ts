@@ -67,8 +67,8 @@ runner('a file that is out of time has shown what failed, and names the test tha
     test('waits', () => new Promise((resolve) => setTimeout(resolve, 1e9)));
     test('comes later', () => {});
     test.run();`;
-  const { passed, failed, problems, output } = await runSource('late', source, 1500);
-  assert.equal({ passed, failed, problems }, { passed: 0, failed: 4, problems: ['did not end within 1.5 s'] });
+  const { passed, failed, problems, output } = await runSource('late', source, 5000);
+  assert.equal({ passed, failed, problems }, { passed: 0, failed: 4, problems: ['did not end within 5 s'] });
   assert.match(output, /FAIL "late: fails" after \d+ ms: .*deeply equal.*\n +at .*late/s);
   assert.match(output, '"late: waits" was still running');
 });
