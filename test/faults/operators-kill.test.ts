@@ -15,16 +15,19 @@ import { consumedBy, readVisible } from '../support/topic-progress.ts';
 
 const EVENTS = 3000;
 const KILLS = 2;
-/** Events between two kills, at least. */
+/** Each life has its own share of the events, so that none finds them used up on a busy machine. */
+const SHARE = EVENTS / (KILLS + 1);
+/** How far into its share a life gets, at least. */
 const STEP = 300;
 const SIZE_MS = 50;
 
 const t = suite('faults/operators kill');
 const directory = makeTemporaryDirectory('operators-kill');
 let runtime: Runtime | null = null;
+let service: KilledService | null = null;
 
 t.after(async () => {
-  await service.kill9();
+  await service?.kill9();
   await runtime?.close();
   directory.remove();
 });
@@ -32,13 +35,13 @@ t.after(async () => {
 const PLACE = { group: 'sums', topic: 'in', partitions: 3 };
 const log = { use: 'log', options: { partitions: PLACE.partitions } };
 const aggregates = { count: { by: 'count' }, sum: { by: 'sum', of: 'data.value' } };
-const config = {
+const configFor = (count: number) => ({
   ensemble: { clientPort: 0, dataDir: join(directory.path, 'data'), snapCount: 500 },
   pipelines: [
     {
       name: PLACE.group,
       topic: PLACE.topic,
-      generator: { use: 'load', options: { seed: 7, count: EVENTS, keys: 11, perSecond: 1500 } },
+      generator: { use: 'load', options: { seed: 7, count, keys: 11, perSecond: 1000 } },
       propagator: log,
       operators: [
         {
@@ -51,9 +54,7 @@ const config = {
     },
     { name: 'late', topic: 'late', propagator: log },
   ],
-};
-
-const service = new KilledService({ directory: directory.path, config });
+});
 
 async function readAll(reader: Runtime, topic: string): Promise<readonly CloudEvent[]> {
   const events: CloudEvent[] = [];
@@ -86,14 +87,15 @@ function expectedOf(events: readonly CloudEvent[]): ReadonlyMap<string, Window> 
 
 t('windows over a log are exact after kills of the process and of replicas', async () => {
   for (let round = 1; round <= KILLS; round += 1) {
+    service = new KilledService({ directory: directory.path, config: configFor(round * SHARE) });
     await service.start();
-    const before = await consumedBy(service.client, PLACE);
-    await service.until('the next step', async () => (await consumedBy(service.client, PLACE)) > before + STEP);
+    const { client } = service;
+    await service.until('the next step', async () => (await consumedBy(client, PLACE)) > (round - 1) * SHARE + STEP);
     // Otherwise the kill would always meet the moment behind a transaction.
     await delay(round * 7);
     await service.kill9();
   }
-  runtime = await start({ config, cwd: directory.path, log: () => undefined });
+  runtime = await start({ config: configFor(EVENTS), cwd: directory.path, log: () => undefined });
   const reader = runtime;
   for (const replica of [1, 2]) {
     await delay(300);
