@@ -37,6 +37,7 @@ export {
   type HandlerSettings,
   type PipelineSettings,
   type StepSettings,
+  type TopicEntry,
 } from './config/configuration.ts';
 export type { EnsembleState } from './ensemble.ts';
 export type { EntryHead } from './live-config/config-entry.ts';

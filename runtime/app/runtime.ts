@@ -452,7 +452,8 @@ export class Runtime {
     const { clientZnodes, seedZnodes } = await import('../events/shared/client-znodes.ts');
     const seed = (znodes: Readonly<Record<string, string>>): Promise<void> =>
       seedZnodes(this.#ownClient, znodes, this.#ending.signal);
-    const isPlain = isHere(this.#ensemble) && loaded.config.pipelines.length + loaded.config.plugins.length === 0;
+    const { plugins, topics, pipelines: configured } = loaded.config;
+    const isPlain = isHere(this.#ensemble) && configured.length + plugins.length + Object.keys(topics).length === 0;
     await (isPlain || begin.pipelines === false ? this.#own.claimExisting() : this.#own.claim());
     await seed(loaded.config.znodes);
     const znodes = clientZnodes(() => this.client());
@@ -489,7 +490,7 @@ export class Runtime {
       // `close` needs this module; loading it then could fail for lack of file descriptors.
       import('../kit/bus/control.ts'),
     ]);
-    const config = wantsPipelines ? whole : { ...whole, pipelines: [] };
+    const config = wantsPipelines ? whole : { ...whole, propagator: null, topics: {}, pipelines: [] };
     const eventLog: EventLogAccess = {
       topic: async (name, ...asked) => {
         const log = await this.eventLog();

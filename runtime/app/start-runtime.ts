@@ -117,8 +117,9 @@ async function openHere({
   const address = { port: clientPorts[0] ?? 0, host: loaded.config.ensemble.servers[0]?.host ?? '' };
   const page = await startRequests(address, loaded.config.ensemble, log);
   try {
-    const { znodes, plugins, pipelines } = loaded.config;
-    const toMake = [Object.keys(znodes), plugins, start.pipelines === false ? [] : pipelines].flat();
+    const { znodes, plugins, topics, pipelines } = loaded.config;
+    const flow = start.pipelines === false ? [] : [...pipelines, ...Object.keys(topics)];
+    const toMake = [Object.keys(znodes), plugins, flow].flat();
     const { kafkaPort, registryPort } = loaded.config.ensemble;
     const isWhole = toMake.length === 0 && kafkaPort === null && registryPort === null;
     const addresses = { clientPorts, secureClientPorts, connectString, page: page.address };

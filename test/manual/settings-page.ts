@@ -54,10 +54,11 @@ const ENSEMBLE: readonly Group[] = [
 const { HANDLING_SETTINGS, HANDLER_SETTINGS } = pipeline;
 const PIPELINES: readonly Group[] = [
   { title: 'A pipeline', about: 'An entry of `pipelines`:', settings: pipeline.PIPELINE_SETTINGS },
+  { title: 'A topic', about: 'An entry of `topics`:', settings: pipeline.TOPIC_SETTINGS },
   {
     title: 'Steps',
     about:
-      '`generator`, `propagator` and each of the `operators`. For the options of built-in steps, see [built-in plugins](built-in-plugins.md).',
+      '`generator`, `propagator` and each of the `operators`. A step without options can be just its `use`, and so can a handler: `"log"` stands for `{ "use": "log" }`. For the options of built-in steps, see [built-in plugins](built-in-plugins.md).',
     settings: pipeline.STEP_SETTINGS,
   },
   {
@@ -81,7 +82,7 @@ export function settingsPage(meanings: Meanings): string {
   const aboutEnsemble =
     'The `ensemble` section. Each setting is also an environment variable: `clientPort` is `THREADKEEPER_CLIENT_PORT`. The last column gives its name in a `zoo.cfg`.';
   const aboutPipelines =
-    'The `pipelines` and `schemas` sections. [Pipelines](pipelines.md) explains how the parts work together.';
+    'The `topics`, `pipelines` and `schemas` sections. [Pipelines](pipelines.md) explains how the parts work together.';
   return [
     HEAD,
     `## Sections\n\n${table(SECTIONS, meanings)}`,
@@ -160,6 +161,7 @@ function roundedOf(name: string, value: number): string | null {
 function valuesOf(name: string, field: Field<unknown>): string {
   const whole = field.schema?.(() => ({})) ?? {};
   const [schema = whole]: readonly JsonSchema[] = Array.isArray(whole.anyOf) ? whole.anyOf : [];
+  if (['generator', 'propagator', 'handler'].includes(name)) return `string or [object](#${TABLES[name]})`;
   if (Array.isArray(schema.enum)) return schema.enum.map((word) => `\`${word}\``).join(', ');
   switch (schema.type) {
     case 'boolean':
@@ -184,6 +186,7 @@ const TABLES: Readonly<Record<string, string>> = {
   ensemble: 'ensemble',
   servers: 'individual-servers',
   pipelines: 'pipelines',
+  topics: 'a-topic',
   schemas: 'schemas-of-topics',
   generator: 'steps',
   propagator: 'steps',

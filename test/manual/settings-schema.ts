@@ -1,7 +1,7 @@
 /** The JSON Schema of a configuration file, for editors: `"$schema": "./node_modules/threadkeeper/docs/settings.schema.json"`. */
 import { type Annotate, type Field, type JsonSchema, written } from '../../core/kit/fields.ts';
-import { CONFIGURATION } from '../../runtime/app/config/configuration.ts';
-import { PIPELINE_SETTINGS } from '../../runtime/events/pipeline/config/pipeline-config.ts';
+import { CONFIGURATION, SECTIONS } from '../../runtime/app/config/configuration.ts';
+import { PIPELINE_SETTINGS, TOPIC_SETTINGS } from '../../runtime/events/pipeline/config/pipeline-config.ts';
 import type { Meanings } from './meanings.ts';
 import type { BuiltIn } from './plugins-page.ts';
 
@@ -9,6 +9,8 @@ export function settingsSchema(meanings: Meanings, plugins: readonly BuiltIn[]):
   const kinds = new Map<Field<unknown>, BuiltIn['kind']>([
     [PIPELINE_SETTINGS.generator, 'generator'],
     [PIPELINE_SETTINGS.propagator, 'propagator'],
+    [SECTIONS.propagator, 'propagator'],
+    [TOPIC_SETTINGS.propagator, 'propagator'],
     [PIPELINE_SETTINGS.operators, 'operator'],
     [PIPELINE_SETTINGS.handler, 'handler'],
   ]);
@@ -31,8 +33,9 @@ export function settingsSchema(meanings: Meanings, plugins: readonly BuiltIn[]):
 /** Options of built-in steps, by the name in `use`; other steps have any. */
 function optionsOf(kind: BuiltIn['kind'], plugins: readonly BuiltIn[], annotate: Annotate): JsonSchema {
   const known = plugins.filter((plugin) => plugin.kind === kind);
+  const examples = known.map(({ name }) => name);
   const ofStep = [
-    { properties: { use: { examples: known.map(({ name }) => name) } } },
+    { examples, properties: { use: { examples } } },
     ...known.map(({ name, options }) => {
       const needsOptions = Object.values(options.shape).some(({ otherwise }) => otherwise === undefined);
       return {

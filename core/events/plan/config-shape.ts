@@ -27,46 +27,59 @@ export interface PipelineShape {
   readonly overflowBytesMax?: number;
 }
 
-export interface ConfigShape {
+export interface FlowShape {
+  /** Topics that have a propagator even if no pipeline names one. */
+  readonly topics?: Readonly<Record<string, { readonly propagator: StepShape }>>;
+  readonly pipelines: readonly PipelineShape[];
+}
+
+export interface ConfigShape extends FlowShape {
   /** Settings by name. */
   readonly ensemble: object;
   readonly znodes: Readonly<Record<string, string>>;
   readonly plugins: readonly StepShape[];
-  readonly pipelines: readonly PipelineShape[];
   /** By topic. */
   readonly schemas: Readonly<Record<string, unknown>>;
 }
 
-interface NeededTopic<Pipeline> {
+interface NeededTopic {
   readonly name: string;
-  /** The one that opens it, with its own propagator. */
-  readonly pipeline: Pipeline;
+  /** The pipeline that opens it; null if it is only declared. */
+  readonly pipeline: PipelineShape | null;
+  readonly propagator: StepShape;
   readonly purpose: 'events' | 'letters';
 }
 
 /**
- * Each topic once: those of the pipelines, then those that they only send to, then those for dead letters. Where several pipelines name a
- * topic, the first one by name opens it.
+ * Each topic once: those of the pipelines, then those that they only send to, then those for dead letters, then those that are only
+ * declared. Where several pipelines name a topic, the first one by name opens it.
  */
-export function neededTopics<Pipeline extends PipelineShape>(
-  pipelines: readonly Pipeline[],
-): readonly NeededTopic<Pipeline>[] {
+export function neededTopics({ pipelines, topics = {} }: FlowShape): readonly NeededTopic[] {
   const sorted = [...pipelines].sort((a, b) => (a.name < b.name ? -1 : 1));
-  const topics = new Map<string, NeededTopic<Pipeline>>();
-  const add = (pipeline: Pipeline, name: string | null | undefined, purpose: 'events' | 'letters' = 'events'): void => {
-    if (typeof name === 'string' && !topics.has(name)) topics.set(name, { name, pipeline, purpose });
+  const declared = new Map(Object.entries(topics));
+  const needed = new Map<string, NeededTopic>();
+  const add = (
+    pipeline: PipelineShape,
+    name: string | null | undefined,
+    purpose: 'events' | 'letters' = 'events',
+  ): void => {
+    if (typeof name !== 'string' || needed.has(name)) return;
+    const { propagator } = name === pipeline.topic ? pipeline : (declared.get(name) ?? pipeline);
+    needed.set(name, { name, pipeline, propagator, purpose });
   };
   for (const pipeline of sorted) add(pipeline, pipeline.topic);
   for (const pipeline of sorted) add(pipeline, pipeline.to);
   for (const pipeline of sorted)
     for (const { topic } of pipeline.operators.flatMap(discardOutputs)) add(pipeline, topic);
   for (const pipeline of sorted) add(pipeline, pipeline.handling.deadLetter?.topic, 'letters');
-  return [...topics.values()];
+  for (const [name, { propagator }] of declared)
+    if (!needed.has(name)) needed.set(name, { name, pipeline: null, propagator, purpose: 'events' });
+  return [...needed.values()];
 }
 
 /** The topics with their propagators. */
-export function topicsOf(pipelines: readonly PipelineShape[]): ReadonlyMap<string, StepShape> {
-  return new Map(neededTopics(pipelines).map(({ name, pipeline }) => [name, pipeline.propagator]));
+export function topicsOf(flow: FlowShape): ReadonlyMap<string, StepShape> {
+  return new Map(neededTopics(flow).map(({ name, propagator }) => [name, propagator]));
 }
 
 interface Output {

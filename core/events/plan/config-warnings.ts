@@ -8,6 +8,7 @@
  */
 
 import {
+  type FlowShape,
   fieldOf,
   isReader,
   outputsOf,
@@ -34,11 +35,15 @@ interface ConfigWarning {
   readonly message: string;
 }
 
-export function flowWarnings(pipelines: readonly PipelineShape[]): readonly ConfigWarning[] {
+export function flowWarnings(
+  pipelines: readonly PipelineShape[],
+  declared: FlowShape['topics'] = {},
+): readonly ConfigWarning[] {
+  const topics = topicsOf({ pipelines, topics: declared });
   return [
     ...unfed(pipelines),
-    ...unread(pipelines),
-    ...unknown(pipelines),
+    ...unread(pipelines, topics),
+    ...unknown(pipelines, topics),
     ...withoutOutput(pipelines),
     ...circles(pipelines, 'endless-circle'),
     ...circles(pipelines, 'dead-letter-circle'),
@@ -94,7 +99,7 @@ function unfed(pipelines: readonly PipelineShape[]): readonly ConfigWarning[] {
   });
 }
 
-function unread(pipelines: readonly PipelineShape[]): readonly ConfigWarning[] {
+function unread(pipelines: readonly PipelineShape[], topics: ReadonlyMap<string, StepShape>): readonly ConfigWarning[] {
   const read = new Set(pipelines.filter((pipeline) => isReader(pipeline)).map(({ topic }) => topic));
   const warn = (topic: string, key: string, use: string): ConfigWarning[] => {
     if (read.has(topic)) return [];
@@ -102,7 +107,6 @@ function unread(pipelines: readonly PipelineShape[]): readonly ConfigWarning[] {
     const lost = use === 'memory' ? 'only observers see its events, and they are not stored' : 'only programs can';
     return [{ code: 'unread-topic', key, message: `no pipeline reads topic ${topic}: ${lost}` }];
   };
-  const topics = topicsOf(pipelines);
   return pipelines.flatMap((pipeline) => {
     const key = keyOf(pipelines, pipeline);
     const { topic, to } = pipeline;
@@ -113,12 +117,14 @@ function unread(pipelines: readonly PipelineShape[]): readonly ConfigWarning[] {
   });
 }
 
-function unknown(pipelines: readonly PipelineShape[]): readonly ConfigWarning[] {
-  const topics = topicsOf(pipelines);
+function unknown(
+  pipelines: readonly PipelineShape[],
+  topics: ReadonlyMap<string, StepShape>,
+): readonly ConfigWarning[] {
   return pipelines.flatMap((pipeline) =>
     [...outputsOf(pipeline), ...sideOutputsOf(pipeline)].flatMap(({ topic, key }): ConfigWarning[] => {
       if (topics.has(topic)) return [];
-      const message = `no pipeline has topic ${topic}: sending events to it fails until you add one`;
+      const message = `no pipeline has topic ${topic}: sending events to it fails until you add it to topics`;
       return [{ code: 'unknown-topic', key: `${keyOf(pipelines, pipeline)}.${key}`, message }];
     }),
   );

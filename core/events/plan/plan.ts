@@ -130,8 +130,8 @@ interface TopicSteps {
 }
 
 function topicSteps({ running, wanted, changeable }: PlanInput): TopicSteps {
-  const before = topicsOf(running.pipelines);
-  const after = topicsOf(wanted.pipelines);
+  const before = topicsOf(running);
+  const after = topicsOf(wanted);
   const refusals: PlanRefusal[] = [];
   const steps: PlanStep[] = [];
   for (const topic of [...after.keys()].sort()) {

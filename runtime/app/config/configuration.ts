@@ -16,7 +16,7 @@ import {
   written,
 } from '../../../core/kit/fields.ts';
 import { ENSEMBLE_SETTINGS, type SERVER_SETTINGS } from '../../ensemble/replica/ensemble-config.ts';
-import { isPlugin } from '../../events/pipeline/config/inline-plugin.ts';
+import { isPlugin, step } from '../../events/pipeline/config/inline-plugin.ts';
 import {
   type HANDLER_SETTINGS,
   type HANDLING_SETTINGS,
@@ -25,8 +25,9 @@ import {
   PIPELINE_SETTINGS,
   type PluginConfig,
   plainName,
-  type STEP_SETTINGS,
+  STEP_SETTINGS,
   TOPIC_SCHEMA_SETTINGS,
+  TOPIC_SETTINGS,
   type TopicSchemaConfig,
 } from '../../events/pipeline/config/pipeline-config.ts';
 
@@ -59,11 +60,18 @@ export const SECTIONS = {
   znodes: record(znodeText, znodePath),
   /** Plugins to load, in this order, before any pipeline is created. Each is a path or a package name, or a `[name, options]` pair. */
   plugins: list(inPlace(plugin, NO_STEP)),
+  /** Carries the events of every topic that names no propagator: `log` on disk, or `kafka`. Default: `memory`. */
+  propagator: derived(step(STEP_SETTINGS)),
+  /** Topics by name, with options that mean the same for `log` and `kafka`. A pipeline's topic needs no entry. */
+  topics: record(written(TOPIC_SETTINGS), plainName()),
   /** Where events come from, what carries them, and what handles them. */
   pipelines: list(inPlace(written(PIPELINE_SETTINGS), {})),
   /** The schema of each topic's event data, by topic name. */
   schemas: record(written(TOPIC_SCHEMA_SETTINGS), plainName()),
 };
+
+/** The sections that a reload can change. */
+export const LIVE_SECTIONS = ['znodes', 'plugins', 'propagator', 'topics', 'pipelines', 'schemas'] as const;
 
 /** The validated content of a file, without defaults. */
 export type Sections = NonNullable<ReturnType<typeof CONFIGURATION.read>>;
@@ -99,13 +107,20 @@ export interface StepSettings
   extends Pick<ValuesOf<typeof STEP_SETTINGS>, 'use'>,
     Key<typeof STEP_SETTINGS, 'options', unknown> {}
 
+/** A step, or only its `use`. */
+type Step = StepSettings | StepSettings['use'];
+
+export interface TopicEntry
+  extends Loose<Omit<ValuesOf<typeof TOPIC_SETTINGS>, 'propagator'>>,
+    Key<typeof TOPIC_SETTINGS, 'propagator', Step> {}
+
 export interface PipelineSettings
   extends Pick<ValuesOf<Pipeline>, 'name' | 'topic'>,
     Loose<Pick<ValuesOf<Pipeline>, 'to' | 'inFlightMax' | 'overflow' | 'overflowMax' | 'overflowBytesMax'>>,
-    Key<Pipeline, 'generator', StepSettings | null>,
-    Key<Pipeline, 'propagator', StepSettings>,
-    Key<Pipeline, 'operators', readonly StepSettings[]>,
-    Key<Pipeline, 'handler', HandlerSettings | null>,
+    Key<Pipeline, 'generator', Step | null>,
+    Key<Pipeline, 'propagator', Step>,
+    Key<Pipeline, 'operators', readonly Step[]>,
+    Key<Pipeline, 'handler', HandlerSettings | HandlerSettings['use'] | null>,
     Key<Pipeline, 'handling', Loose<ValuesOf<typeof HANDLING_SETTINGS>>> {}
 
 export interface HandlerSettings
@@ -120,6 +135,8 @@ export interface Configuration
     Key<Sectioned, 'ensemble', EnsembleSettings>,
     Key<Sectioned, 'znodes', Readonly<Record<string, string>>>,
     Key<Sectioned, 'plugins', readonly (PluginUse | readonly [use: PluginUse, options: unknown])[]>,
+    Key<Sectioned, 'propagator', Step>,
+    Key<Sectioned, 'topics', Readonly<Record<string, TopicEntry>>>,
     Key<Sectioned, 'pipelines', readonly PipelineSettings[]>,
     Key<
       Sectioned,

@@ -16,7 +16,7 @@ import { ENSEMBLE_SETTINGS } from '../../ensemble/replica/ensemble-config.ts';
 import type { Config } from '../../events/pipeline/config/pipeline-config.ts';
 import { ensembleProblems } from './check-ensemble.ts';
 import { completeEnsemble, type EnsembleValues, type Layers } from './complete-ensemble.ts';
-import { CONFIGURATION, type Sections } from './configuration.ts';
+import { CONFIGURATION, LIVE_SECTIONS, type Sections } from './configuration.ts';
 import { CONFIG_FILE_VARIABLE, commentWarnings, readEnvironment, variableOf } from './environment.ts';
 import { type ConfigFile, fileError, findConfigFile, readConfigFile } from './find.ts';
 import { kindOfFile } from './kind-of-file.ts';
@@ -88,20 +88,18 @@ export async function inspectConfig(
   const ensemble = completeEnsemble({ ...layers, isZoo, directory, cwd, env });
   const origins = ensembleOrigins(layers, source);
   problems.push(...ensembleProblems(ensemble, (key) => origins[key] ?? 'default'));
-  const pipelines = completePipelines(sections.pipelines ?? [], fileOrigin, problems);
-  if (ensemble.connect !== null) problems.push(...eventLogProblems(pipelines, fileOrigin));
-  const schemas = completeSchemas(sections.schemas ?? {}, new Set(pipelines.map(({ topic }) => topic)), {
-    origin: fileOrigin,
-    problems,
-  });
-  for (const section of ['znodes', 'plugins', 'pipelines', 'schemas'] as const) {
+  const flow = completePipelines(sections, fileOrigin, problems);
+  if (ensemble.connect !== null) problems.push(...eventLogProblems(flow, fileOrigin));
+  const topics = new Set([...flow.pipelines.map(({ topic }) => topic), ...Object.keys(flow.topics)]);
+  const schemas = completeSchemas(sections.schemas ?? {}, topics, { origin: fileOrigin, problems });
+  for (const section of LIVE_SECTIONS) {
     origins[section] = sections[section] === undefined ? 'default' : fileOrigin;
   }
   const config = deepFreeze({
     ensemble,
     znodes: sections.znodes ?? {},
     plugins: sections.plugins ?? [],
-    pipelines,
+    ...flow,
     schemas,
   });
   const { $schema: _, ensemble: __, ...others } = source.written;
@@ -177,7 +175,7 @@ async function readSource(options: LoadOptions, problems: ConfigProblem[]): Prom
 
 /** @param written  the content that gave these sections without a problem, before its variables were filled */
 function asWritten({ plugins }: Sections, written: unknown): Sections {
-  // The checks change only the form of `plugins`.
+  // Short forms of steps stay: these sections are only stored and shown, and parsed again before they run.
   const { plugins: listed = [], ...others } = written as Omit<Sections, 'plugins'> & { plugins?: readonly unknown[] };
   const unfilled = plugins?.map((plugin, index) => {
     const item = listed[index];

@@ -2,19 +2,20 @@
  * Completes and checks the pipelines and schemas of a configuration: defaults, unique names, one propagator per topic, and no settings
  * that have no effect next to operators.
  *
- * Pipelines may share a topic, each as its own consumer group. They then share its propagator, and must configure the same one.
+ * Pipelines may share a topic, each as its own consumer group. They then share its propagator (topics.ts).
  */
 
-import { isDeepStrictEqual } from 'node:util';
-import { handlerPipelineOf } from '../../../core/events/plan/config-shape.ts';
+import { handlerPipelineOf, topicsOf } from '../../../core/events/plan/config-shape.ts';
+import { isPlain } from '../../../core/events/plan/differences.ts';
+import { replyTopicOf } from '../../../core/events/results/reply.ts';
 import { type HandlingLimits, type Limits, NO_LIMITS } from '../../../core/events/scheduling/handling-limits.ts';
 import { EVENT_RETRY_SETTINGS } from '../../../core/events/scheduling/poison.ts';
 import { stateTopicOf } from '../../../core/events/state/state-log.ts';
-import type { Plugin } from '../../../core/hooks/define.ts';
 import type { ConfigProblem } from '../../../core/kit/errors.ts';
 import { complete, type Written } from '../../../core/kit/fields.ts';
-import { type HandleFunction, inlinePlugin } from '../../events/pipeline/config/inline-plugin.ts';
+import { stepOf } from '../../events/pipeline/config/inline-plugin.ts';
 import {
+  type Config,
   HANDLER_SETTINGS,
   HANDLING_SETTINGS,
   type HandlerConfig,
@@ -25,51 +26,67 @@ import {
   type PipelineConfig,
   type StepConfig,
   TOPIC_SCHEMA_SETTINGS,
+  type TopicConfig,
   type TopicSchemaConfig,
 } from '../../events/pipeline/config/pipeline-config.ts';
 import type { Sections } from './configuration.ts';
+import { completeTopic, type Problem } from './topics.ts';
 
 type PipelineValues = Written<typeof PIPELINE_SETTINGS>;
 type HandlingValues = Written<typeof HANDLING_SETTINGS>;
-/** The caller adds the file. */
-type Problem = Omit<ConfigProblem, 'origin'>;
 
-const MEMORY: StepConfig = Object.freeze({ use: 'memory', options: undefined });
 /** Operators need one transaction per batch, one after the other, so larger batches are cheaper. */
 const OPERATOR_BATCH_MAX = 500;
 
 export function completePipelines(
-  values: readonly PipelineValues[],
+  sections: Sections,
   origin: string,
   problems: ConfigProblem[],
-): readonly PipelineConfig[] {
+): Pick<Config, 'propagator' | 'topics' | 'pipelines'> {
+  const found: Problem[] = [];
+  const known = new Map<string, TopicConfig>();
+  const topicOf = (name: string): TopicConfig => {
+    const topic = known.get(name) ?? completeTopic(name, sections, found);
+    known.set(name, topic);
+    return topic;
+  };
   const names = new Set<string>();
-  const propagators = new Map<string, StepConfig>();
-  const pipelines = values.map((given, index) => {
+  const pipelines = (sections.pipelines ?? []).map((given, index) => {
     const key = `pipelines[${index}]`;
     // A missing name or topic is already a problem; the rest is still checked.
     const { name = key, topic = key } = given;
-    const report = (...found: readonly Problem[]): void => {
-      problems.push(...found.map((problem) => ({ origin, ...problem, key: `${key}.${problem.key}` })));
+    const report = (...own: readonly Problem[]): void => {
+      found.push(...own.map((problem) => ({ ...problem, key: `${key}.${problem.key}` })));
     };
     if (names.has(name)) report({ key: 'name', expected: 'a unique name', found: `a second "${name}"` });
     names.add(name);
-    const known = propagators.get(topic);
-    const propagator = stepOf(given.propagator) ?? known ?? MEMORY;
-    if (known !== undefined && !isDeepStrictEqual(known, propagator)) {
-      const expected = `the propagator that topic ${topic} already has (${known.use}), or none`;
-      report({ key: 'propagator', expected, found: propagator.use });
-    }
-    propagators.set(topic, propagator);
+    const propagator = (given.topic === undefined ? stepOf(given.propagator) : null) ?? topicOf(topic).propagator;
     const pipeline = completePipeline({ ...given, name, topic }, propagator);
     report(...handlerProblems(pipeline), ...operatorProblems(given));
     return pipeline;
   });
-  const found = [...stateTopicProblems(pipelines), ...keyOrderProblems(pipelines)];
+  const propagator = stepOf(sections.propagator);
+  const declared = Object.keys(sections.topics ?? {});
+  // Without a top-level propagator, a topic that pipelines only send to has the sender's.
+  const used = propagator === null ? [] : [...topicsOf({ pipelines }).keys()];
+  const topics = Object.fromEntries([...declared, ...used].map((name) => [name, topicOf(name)]));
+  found.push(...stateTopicProblems(pipelines), ...keyOrderProblems(pipelines), ...reservedTopics(declared, pipelines));
   problems.push(...found.map((problem) => ({ origin, ...problem })));
   const parts = pipelines.map(splitForKeyOrder);
   // The handlers' own pipelines come last, so that the others keep their index in messages.
-  return [...parts.map(([first]) => first), ...parts.flatMap(([, second]) => second ?? [])];
+  const all = [...parts.map(([first]) => first), ...parts.flatMap(([, second]) => second ?? [])];
+  return { propagator, topics, pipelines: all };
+}
+
+/** A pipeline's own topics need settings that an entry in `topics` could break. */
+function reservedTopics(declared: readonly string[], pipelines: readonly PipelineConfig[]): Problem[] {
+  return pipelines.flatMap(({ name }) =>
+    [name, handlerPipelineOf(name)]
+      .flatMap((part) => [stateTopicOf(part), replyTopicOf(part)])
+      .concat(handlerPipelineOf(name))
+      .filter((topic) => declared.includes(topic))
+      .map((topic) => ({ key: `topics.${topic}`, expected: `another name: pipeline ${name} needs it`, found: topic })),
+  );
 }
 
 /** With `order: 'key'`, the operators write to a topic, and the handler reads it as a pipeline of its own. */
@@ -86,11 +103,6 @@ function splitForKeyOrder(pipeline: PipelineConfig): readonly [PipelineConfig, P
     stateMiB,
     stopTimeoutMs,
   };
-  // Operators may give one key and one id to several outputs, and the handler has to get them all, from the first on.
-  const kept = Object.entries(propagator.options ?? {}).filter(
-    ([option]) => !['cleanup', 'dedupeMs', 'from'].includes(option),
-  );
-  const between = propagator.options === undefined ? propagator : { ...propagator, options: Object.fromEntries(kept) };
   return [
     {
       ...pipeline,
@@ -98,8 +110,17 @@ function splitForKeyOrder(pipeline: PipelineConfig): readonly [PipelineConfig, P
       handler: null,
       handling: { ...ofOperators, onPoison: onPoison === 'skip' ? 'skip' : 'dead-letter' },
     },
-    { ...pipeline, name, topic: name, generator: null, propagator: between, operators: [] },
+    { ...pipeline, name, topic: name, generator: null, propagator: keepingAll(propagator), operators: [] },
   ];
+}
+
+/** Operators may give one key and one id to several outputs, and the handler has to get them all, from the first on. */
+function keepingAll(propagator: StepConfig): StepConfig {
+  if (!isPlain(propagator.options)) return propagator;
+  const { cleanup: _, dedupeMs: __, from: ___, ...options } = propagator.options;
+  const { settings } = options;
+  if (!isPlain(settings) || !('cleanup.policy' in settings)) return { ...propagator, options };
+  return { ...propagator, options: { ...options, settings: { ...settings, 'cleanup.policy': 'delete' } } };
 }
 
 function keyOrderProblems(pipelines: readonly PipelineConfig[]): Problem[] {
@@ -112,22 +133,28 @@ function keyOrderProblems(pipelines: readonly PipelineConfig[]): Problem[] {
 }
 
 /** The event log is on replicas of this process: what needs it, for a process that has none. */
-export function eventLogProblems(pipelines: readonly PipelineConfig[], origin: string): readonly ConfigProblem[] {
+export function eventLogProblems(
+  { pipelines, topics }: Pick<Config, 'pipelines' | 'topics'>,
+  origin: string,
+): readonly ConfigProblem[] {
   const why = 'which replicas of this process keep, and ensemble.connect names an external ensemble';
-  return pipelines.flatMap(({ topic, propagator, generator }, index) => {
-    const isFirst = pipelines.findIndex((one) => one.topic === topic) === index;
-    const problem = (key: string, expected: string, found: string): ConfigProblem => {
-      return { origin, key: `pipelines[${index}].${key}`, expected, found: `${found}, ${why}` };
-    };
-    return [
-      ...(isFirst && propagator.use === 'log'
-        ? [problem('propagator', 'kafka, or memory', `log for the topic ${topic}`)]
-        : []),
-      ...(generator?.use === 'topic-replay'
-        ? [problem('generator', 'another generator', 'topic-replay, for topics of the event log')]
-        : []),
-    ];
-  });
+  const problem = (key: string, expected: string, found: string): ConfigProblem => {
+    return { origin, key, expected, found: `${found}, ${why}` };
+  };
+  const inLog = (topic: string, key: string, { use }: StepConfig): ConfigProblem[] =>
+    use === 'log' ? [problem(key, 'kafka, or memory', `log for the topic ${topic}`)] : [];
+  return [
+    ...Object.entries(topics).flatMap(([topic, { key, propagator }]) => inLog(topic, key, propagator)),
+    ...pipelines.flatMap(({ topic, propagator, generator }, index) => {
+      const isFirst = !Object.hasOwn(topics, topic) && pipelines.findIndex((one) => one.topic === topic) === index;
+      return [
+        ...(isFirst ? inLog(topic, `pipelines[${index}].propagator`, propagator) : []),
+        ...(generator?.use === 'topic-replay'
+          ? [problem(`pipelines[${index}].generator`, 'another generator', 'topic-replay, for topics of the event log')]
+          : []),
+      ];
+    }),
+  ];
 }
 
 /** What cannot work with servers that do not report every commit. */
@@ -139,7 +166,7 @@ export function followProblems(pipelines: readonly PipelineConfig[], origin = 'd
   });
 }
 
-/** @param topics  the topics of all pipelines */
+/** @param topics  those of the pipelines, and the declared ones */
 export function completeSchemas(
   given: NonNullable<Sections['schemas']>,
   topics: ReadonlySet<string>,
@@ -149,7 +176,12 @@ export function completeSchemas(
     ([topic, schema]) => [topic, complete(TOPIC_SCHEMA_SETTINGS, schema)] as const,
   );
   for (const [topic] of schemas.filter(([topic]) => !topics.has(topic))) {
-    problems.push({ origin, key: `schemas.${topic}`, expected: 'the topic of a pipeline', found: topic });
+    problems.push({
+      origin,
+      key: `schemas.${topic}`,
+      expected: 'the topic of a pipeline, or one in topics',
+      found: topic,
+    });
   }
   return Object.fromEntries(schemas);
 }
@@ -166,20 +198,6 @@ function completePipeline(given: PipelineValues, propagator: StepConfig): Pipeli
     handler,
     handling: handler ?? handlingOf({ ...batchMax, ...given.handling }),
   };
-}
-
-interface StepValues {
-  readonly use?: string | Plugin | HandleFunction;
-  readonly options?: unknown;
-}
-
-/** @param functionName  the name for a plain function */
-function stepOf(given: StepValues | null | undefined, functionName = 'handler'): StepConfig | null {
-  if (given?.use === undefined) return null;
-  const { use, options } = given;
-  if (typeof use === 'string') return { use, options };
-  const inline = inlinePlugin(use, functionName);
-  return { use: inline.name, options, inline };
 }
 
 function handlerOf({ name, handler: given }: PipelineValues, batchMax: HandlingValues): HandlerConfig | null {

@@ -13,6 +13,8 @@ export function shownConfig(filled: Config, placeholders: Placeholders) {
     ensemble: withoutSecrets(config.ensemble),
     znodes: shown(config.znodes),
     plugins: shown(config.plugins),
+    propagator: shown(config.propagator),
+    topics: shown(config.topics),
     pipelines: shown(config.pipelines),
   };
 }

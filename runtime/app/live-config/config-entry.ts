@@ -60,9 +60,11 @@ export function sectionsOf(
       `configuration ${entry.number} was stored without ${places}, and the running configuration does not have it: apply a file that has it, or write it as \${NAME}`,
     );
   }
-  const { znodes, plugins, pipelines, schemas } = asObject(value);
+  const { znodes, plugins, propagator, topics, pipelines, schemas } = asObject(value);
   return {
     znodes,
+    propagator,
+    topics,
     plugins: Array.isArray(plugins) ? plugins.map(pluginOf) : plugins,
     pipelines: Object.values(asObject(pipelines)),
     schemas,
@@ -98,8 +100,10 @@ export function parseEntry(path: string, data: Uint8Array): ConfigEntry {
   return (checksums === undefined ? entry : { ...entry, checksums: asObject(checksums) }) as ConfigEntry;
 }
 
-function recordable({ znodes = {}, plugins = [], pipelines = [], schemas = {} }: ConfigSections): unknown {
+function recordable({ znodes = {}, plugins = [], pipelines = [], schemas = {}, ...others }: ConfigSections): unknown {
   return {
+    // Without defaults, so that a configuration that has none of them keeps its digest.
+    ...others,
     znodes,
     plugins: plugins.map(({ use, options }) => ({ use, options })),
     pipelines: Object.fromEntries(pipelines.map((pipeline) => [pipeline.name, pipeline])),

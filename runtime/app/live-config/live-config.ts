@@ -403,8 +403,8 @@ function untrusted(number: number): string {
 }
 
 /** Whether there is nothing to change at runtime. A plain ensemble then writes no znodes of its own. */
-function isBare({ plugins, pipelines, schemas }: Config): boolean {
-  return plugins.length + pipelines.length + Object.keys(schemas).length === 0;
+function isBare({ plugins, topics, pipelines, schemas }: Config): boolean {
+  return plugins.length + pipelines.length + Object.keys({ ...topics, ...schemas }).length === 0;
 }
 
 interface OpenOptions extends Omit<LiveConfigOptions, 'znodes' | 'author' | 'nowMs'> {

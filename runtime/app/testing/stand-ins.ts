@@ -7,11 +7,12 @@
  */
 
 import { changeTopicConfigs, topicConfigFault } from '../../../core/events/kafka/door/configs.ts';
+import { type StepShape, topicsOf } from '../../../core/events/plan/config-shape.ts';
 import { TOPIC_DEFAULTS, type TopicSettings } from '../../../core/events/topics/topic-settings.ts';
 import type { Plugin } from '../../../core/hooks/define.ts';
 import type { PluginLog, Propagator, StepContext, StepRecipe, TopicReading } from '../../../core/hooks/steps.ts';
 import { invariant } from '../../../core/kit/assert.ts';
-import type { Config, PipelineConfig, TopicSchemaConfig } from '../../events/pipeline/config/pipeline-config.ts';
+import type { Config, StepConfig, TopicSchemaConfig } from '../../events/pipeline/config/pipeline-config.ts';
 import { PluginLoader } from '../../events/pipeline/plugins/plugin-loader.ts';
 
 /** The options of `kafka` that change the flow of events. */
@@ -23,17 +24,21 @@ interface KafkaFlow extends TopicReading {
 const SILENT: PluginLog = { info: () => {}, warn: () => {} };
 
 export async function withStandIns(config: Config, log: PluginLog): Promise<Config> {
-  const kafka = config.pipelines.some(usesKafka) ? await kafkaStandIn() : null;
+  const kafka = [...topicsOf(config).values()].some(isKafka) ? await kafkaStandIn() : null;
+  const local = <Place extends { readonly propagator: StepConfig }>(place: Place): Place =>
+    kafka !== null && isKafka(place.propagator)
+      ? { ...place, propagator: { ...place.propagator, inline: kafka } }
+      : place;
   const pipelines = config.pipelines.map((pipeline) => ({
-    ...pipeline,
+    ...local(pipeline),
     handler: pipeline.handler === null ? null : { ...pipeline.handler, threads: 0 },
-    propagator: kafka !== null && usesKafka(pipeline) ? { ...pipeline.propagator, inline: kafka } : pipeline.propagator,
   }));
-  return { ...config, pipelines, schemas: withOwnRegistry(config.schemas, log) };
+  const topics = Object.fromEntries(Object.entries(config.topics).map(([name, topic]) => [name, local(topic)]));
+  return { ...config, propagator: null, topics, pipelines, schemas: withOwnRegistry(config.schemas, log) };
 }
 
-function usesKafka({ propagator }: PipelineConfig): boolean {
-  return propagator.use === 'kafka' && propagator.inline === undefined;
+function isKafka({ use, inline }: StepShape): boolean {
+  return use === 'kafka' && inline === undefined;
 }
 
 async function kafkaStandIn(): Promise<Plugin> {

@@ -40,6 +40,10 @@ import { VirtualClock } from './virtual-clock.ts';
 export interface TestTopologyOptions {
   /** As in the configuration. For a plugin next to the test file, use `new URL('./own.js', import.meta.url).href`. */
   readonly plugins?: readonly unknown[];
+  /** As in the configuration. Default `memory`. */
+  readonly propagator?: unknown;
+  /** As in the configuration. Default: none. */
+  readonly topics?: Readonly<Record<string, unknown>> | undefined;
   /** As in the configuration, except that handlers always run with `threads: 0`. */
   readonly pipelines?: readonly unknown[] | undefined;
   /** As in the configuration. Default: none. */
@@ -376,12 +380,12 @@ export class TestTopology {
 }
 
 async function readConfig(
-  { plugins = [], pipelines = [], schemas = {}, znodes = {}, env = {} }: TestTopologyOptions,
+  { plugins = [], propagator, topics, pipelines = [], schemas = {}, znodes = {}, env = {} }: TestTopologyOptions,
   directory: string,
   log: PluginLog,
 ): Promise<{ readonly config: Config; readonly directory: string }> {
   const cwd = directory.startsWith('file:') ? fileURLToPath(directory) : directory;
-  const inline = { plugins, pipelines, schemas, znodes: znodes instanceof MapZnodes ? {} : znodes };
+  const inline = { plugins, propagator, topics, pipelines, schemas, znodes: znodes instanceof MapZnodes ? {} : znodes };
   const loaded = await loadConfig({ inline, env: withoutSettings({ ...process.env, ...env }), cwd });
   return { config: await withStandIns(loaded.config, log), directory: loaded.directory };
 }

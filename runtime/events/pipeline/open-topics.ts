@@ -1,47 +1,28 @@
 /**
- * Opens the topics that pipelines need: their own, those of their dead letters and outputs, and the change logs of operators.
- *
- * A topic that several pipelines name is opened once, with the propagator of the first. A topic that pipelines only send to
- * uses the sender's propagator. Open topics stay as they are.
+ * Opens the topics of a configuration: the declared ones, those of the pipelines, their dead letters and outputs, and the change
+ * logs of operators. Open topics stay as they are.
  */
 
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
-import { neededTopics } from '../../../core/events/plan/config-shape.ts';
 import { stateTopicOf } from '../../../core/events/state/state-log.ts';
-import type { Propagator, StepContext } from '../../../core/hooks/steps.ts';
-import { type CheckedPipeline, type CheckedStep, makeStep } from './config/check-pipelines.ts';
+import type { StepContext } from '../../../core/hooks/steps.ts';
+import { type CheckedConfig, type CheckedPipeline, type CheckedTopic, makeStep } from './config/check-pipelines.ts';
 import { contextOf, logsFor, type PipelineServices } from './make-pipeline.ts';
 import { Topic } from './topic.ts';
 
 export type OnPublished = (topic: string, events: readonly CloudEvent[]) => void;
-
-/** A topic, and the pipeline that opens it. */
-interface NeededTopic {
-  readonly name: string;
-  readonly pipeline: string;
-  readonly propagator: CheckedStep<Propagator>;
-  readonly purpose: NonNullable<StepContext['purpose']>;
-}
-
-/** Without change logs: they depend on which topics are open. */
-export function topicsToOpen(checked: readonly CheckedPipeline[]): readonly NeededTopic[] {
-  const topics = neededTopics(checked.map(({ config }) => config));
-  return topics.flatMap(({ name, pipeline, purpose }) =>
-    checked.flatMap((one) => (one.config === pipeline ? needed(one, name, purpose) : [])),
-  );
-}
 
 /** Each topic waits for several disk syncs. Opened together, they share them. */
 const OPENED_AT_ONCE = 128;
 
 /** @returns the names of the topics opened; if one fails, the others stay open */
 export async function openTopics(
-  checked: readonly CheckedPipeline[],
+  checked: CheckedConfig,
   services: PipelineServices,
   onPublished: OnPublished = () => {},
   opened: string[] = [],
 ): Promise<readonly string[]> {
-  const openAll = async (topics: readonly NeededTopic[]): Promise<void> => {
+  const openAll = async (topics: readonly CheckedTopic[]): Promise<void> => {
     const missing = topics.filter(({ name }) => services.topics.get(name) === undefined);
     for (let at = 0; at < missing.length; at += OPENED_AT_ONCE) {
       const some = missing.slice(at, at + OPENED_AT_ONCE);
@@ -54,15 +35,15 @@ export async function openTopics(
       for (const outcome of outcomes) if (outcome.status === 'rejected') throw outcome.reason;
     }
   };
-  await openAll(topicsToOpen(checked));
-  const stateful = checked.filter((one) => needsChangeLog(one, services));
+  await openAll(checked.topics);
+  const stateful = checked.pipelines.filter((one) => needsChangeLog(one, services));
   await openAll(stateful.map((one) => needed(one, stateTopicOf(one.config.name), 'state')));
   return opened;
 }
 
 /** Opens a topic that a pipeline needs for itself, or finds it open. */
 export async function openOwnTopic(
-  topic: Pick<NeededTopic, 'name' | 'purpose'> & { readonly of: CheckedPipeline },
+  topic: Pick<CheckedTopic, 'name' | 'purpose'> & { readonly of: CheckedPipeline },
   services: PipelineServices,
   onPublished: OnPublished = () => {},
 ): Promise<Topic> {
@@ -77,15 +58,15 @@ export async function openOwnTopic(
   return faster ?? opened;
 }
 
-async function openTopic(needed: NeededTopic, services: PipelineServices, onPublished: OnPublished): Promise<Topic> {
+async function openTopic(needed: CheckedTopic, services: PipelineServices, onPublished: OnPublished): Promise<Topic> {
   const { name, propagator } = needed;
   const made = await makeStep(propagator, 'propagator', contextOfTopic(needed, services));
   return new Topic(name, made, (events) => onPublished(name, events));
 }
 
 /** The context of a topic's propagator. */
-export function contextOfTopic({ pipeline, name, purpose }: NeededTopic, services: PipelineServices): StepContext {
-  return { ...contextOf(pipeline, name, logsFor(pipeline, services)), purpose };
+export function contextOfTopic({ pipeline, name, purpose }: CheckedTopic, services: PipelineServices): StepContext {
+  return { ...contextOf(pipeline ?? '', name, logsFor(pipeline ?? `topic ${name}`, services)), purpose };
 }
 
 /** Whether the pipeline has operators with state, and a propagator that can store it in transactions. */
@@ -97,6 +78,6 @@ export function needsChangeLog(
   return canPrepare && propagator.scan !== undefined && operators.some(({ recipe }) => recipe.stateless !== true);
 }
 
-function needed({ config, propagator }: CheckedPipeline, name: string, purpose: NeededTopic['purpose']): NeededTopic {
-  return { name, pipeline: config.name, propagator, purpose };
+function needed({ config, propagator }: CheckedPipeline, name: string, purpose: CheckedTopic['purpose']): CheckedTopic {
+  return { name, pipeline: config.name, use: config.propagator.use, propagator, purpose };
 }

@@ -34,7 +34,12 @@ import { sharedAbort, sharedSignal } from '../../kit/shared-abort.ts';
 import type { RegistryApi } from '../registry/registry-api.ts';
 import { type Seams, SYSTEM_SEAMS } from '../shared/seams.ts';
 import type { Znodes } from '../shared/znodes.ts';
-import { type CheckedPipeline, checkPipelines, type WrapHandler } from './config/check-pipelines.ts';
+import {
+  type CheckedConfig,
+  type CheckedPipeline,
+  checkPipelines,
+  type WrapHandler,
+} from './config/check-pipelines.ts';
 import type { Config } from './config/pipeline-config.ts';
 import { DEAD_LETTERS_MAX } from './dead-letters/dead-letters.ts';
 import { type RedriveOptions, type RedriveReport, redrive } from './dead-letters/redrive.ts';
@@ -131,7 +136,7 @@ export class Pipelines {
   readonly #options: PipelinesOptions;
   /** The running configuration; reloads replace it. */
   #config: Config;
-  #checked: readonly CheckedPipeline[] = [];
+  #checked: CheckedConfig = { pipelines: [], topics: [] };
   #reloading: Promise<unknown> | null = null;
   #reloads = 0;
   /** The leases of generators that other processes could run, by pipeline. */
@@ -172,7 +177,7 @@ export class Pipelines {
       openTopic: (of, name, purpose) => openOwnTopic({ of, name, purpose }, this.#services, options.onPublished),
       topics,
       requests: new Requests({
-        pipelines: () => this.#checked,
+        pipelines: () => this.#checked.pipelines,
         openTopic: (of, name) => openOwnTopic({ of, name, purpose: 'replies' }, this.#services, options.onPublished),
         topics,
         isShared: sharing !== null,
@@ -256,7 +261,9 @@ export class Pipelines {
   }
 
   status(): PipelinesStatus {
-    const elsewhere = new Set(this.#checked.flatMap((one) => (this.#isElsewhere(one) ? one.config.name : [])));
+    const elsewhere = new Set(
+      this.#checked.pipelines.flatMap((one) => (this.#isElsewhere(one) ? one.config.name : [])),
+    );
     return {
       pipelines: [...this.#pipelines.values()].map((pipeline) => {
         const counted = pipeline.status();
@@ -425,7 +432,7 @@ export class Pipelines {
   /** The generators that any of the sharing processes can run, and how many instances of each should run. */
   get sharedGenerators(): ReadonlyMap<string, Exclude<GeneratorInstances, 'one-per-process'>> {
     return new Map(
-      this.#checked.flatMap(({ config, generator }) => {
+      this.#checked.pipelines.flatMap(({ config, generator }) => {
         const { instances = 'one' } = generator?.recipe ?? {};
         return generator === null || instances === 'one-per-process' ? [] : [[config.name, instances] as const];
       }),
@@ -439,7 +446,7 @@ export class Pipelines {
   async lend(pipeline: string, lease: GeneratorLease): Promise<void> {
     this.#leases.set(pipeline, lease);
     await this.#inTurn(async () => {
-      const checked = this.#checked.find(({ config }) => config.name === pipeline);
+      const checked = this.#checked.pipelines.find(({ config }) => config.name === pipeline);
       const running = this.#pipelines.get(pipeline);
       if (checked === undefined || running === undefined || running.stages.source !== null) return;
       if (this.#leases.get(pipeline) !== lease || this.#draining.signal.aborted) return;
@@ -465,9 +472,9 @@ export class Pipelines {
   }
 
   /** Creates everything and starts the flow. Only for `startPipelines`. */
-  async open(checked: readonly CheckedPipeline[]): Promise<void> {
+  async open(checked: CheckedConfig): Promise<void> {
     const { hooks } = this.#loader;
-    const info = { pipelines: checked.map(({ config }) => config.name) };
+    const info = { pipelines: checked.pipelines.map(({ config }) => config.name) };
     const services = this.#services;
     const { directory } = services;
     const schemas = await schemasOf({ schemas: this.#config.schemas, directory, origin: this.#origin, services });
@@ -475,7 +482,7 @@ export class Pipelines {
     this.#checked = checked;
     await openTopics(checked, this.#services, this.#options.onPublished);
     for (const topic of this.#services.topics.all()) topic.setSchema(schemas.get(topic.name) ?? null);
-    for (const pipeline of checked) {
+    for (const pipeline of checked.pipelines) {
       const made = await makePipeline(pipeline, this.#services);
       this.#pipelines.set(made.name, made);
     }
@@ -518,7 +525,7 @@ export class Pipelines {
   async #end(backlog: 'handle' | 'keep', withinMs?: number): Promise<boolean> {
     this.#draining.abort(new Error('the pipelines are draining'));
     await this.#reloading;
-    const ending = this.#checked.flatMap(({ config }) => {
+    const ending = this.#checked.pipelines.flatMap(({ config }) => {
       const pipeline = this.#pipelines.get(config.name);
       return pipeline === undefined ? [] : { pipeline, boundMs: withinMs ?? config.handling.stopTimeoutMs };
     });
@@ -550,7 +557,8 @@ export class Pipelines {
   #closeUnusedKeys(): void {
     const { keyStates } = this.#services;
     for (const [name, keys] of keyStates) {
-      if (this.#checked.some(({ config, handler }) => config.name === name && handler?.hasState === true)) continue;
+      if (this.#checked.pipelines.some(({ config, handler }) => config.name === name && handler?.hasState === true))
+        continue;
       keyStates.delete(name);
       keys.close();
     }

@@ -74,7 +74,7 @@ export class Topics {
     const topic = this.#byName.get(name);
     if (topic !== undefined) return topic;
     throw new RangeError(
-      `no pipeline has the topic ${name} (topics: ${[...this.#byName.keys()].join(', ') || 'none'})`,
+      `no pipeline has the topic ${name} (topics: ${[...this.#byName.keys()].join(', ') || 'none'}): add it to topics in the configuration`,
     );
   }
 

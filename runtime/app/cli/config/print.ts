@@ -1,6 +1,7 @@
 /** `threadkeeper config print [FILE] [--origins]`: prints the effective configuration, and where each value comes from. */
 
 import { ConfigError } from '../../../../core/kit/errors.ts';
+import { LIVE_SECTIONS } from '../../config/configuration.ts';
 import { loadConfig } from '../../config/load.ts';
 import { shownConfig } from '../../config/shown.ts';
 import { ExitCode } from '../exit-code.ts';
@@ -35,7 +36,7 @@ export async function printConfig(
     for (const [key, value] of Object.entries(config.ensemble)) {
       console.log(`ensemble.${key} = ${JSON.stringify(value)}  (${origins[`ensemble.${key}`] ?? 'default'})`);
     }
-    for (const section of ['znodes', 'plugins', 'pipelines', 'schemas'] as const) {
+    for (const section of LIVE_SECTIONS) {
       console.log(`${section} = ${JSON.stringify(config[section])}  (${origins[section] ?? 'default'})`);
     }
     return ExitCode.ok;

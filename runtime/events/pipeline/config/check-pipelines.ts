@@ -6,7 +6,7 @@
  */
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
-import { handlerPipelineOf } from '../../../../core/events/plan/config-shape.ts';
+import { handlerPipelineOf, neededTopics, type StepShape } from '../../../../core/events/plan/config-shape.ts';
 import type { Operator } from '../../../../core/hooks/operator.ts';
 import type { StepKind, StepTable } from '../../../../core/hooks/plugin-hooks.ts';
 import type { Generator, Handler, Propagator, StepContext, StepRecipe } from '../../../../core/hooks/steps.ts';
@@ -41,6 +41,22 @@ export interface CheckedPipeline {
   readonly handler: HandlerFactory | null;
 }
 
+export interface CheckedConfig {
+  readonly pipelines: readonly CheckedPipeline[];
+  /** Every topic that the configuration names. */
+  readonly topics: readonly CheckedTopic[];
+}
+
+export interface CheckedTopic {
+  readonly name: string;
+  /** The pipeline that opens it; null if it is only declared. */
+  readonly pipeline: string | null;
+  /** Its propagator, as the configuration names it. */
+  readonly use: string;
+  readonly propagator: CheckedStep<Propagator>;
+  readonly purpose: NonNullable<StepContext['purpose']>;
+}
+
 interface HandlerFactory {
   /** The plugin's name for it, even if the configuration has a path. */
   readonly name: string;
@@ -70,7 +86,7 @@ interface AssembleOptions {
 export type WrapHandler = (pipeline: string, handler: Handler) => Handler;
 
 /** Loads every plugin, seals the hooks, checks every step. @throws PluginError, ConfigError */
-export async function checkPipelines(options: AssembleOptions): Promise<readonly CheckedPipeline[]> {
+export async function checkPipelines(options: AssembleOptions): Promise<CheckedConfig> {
   const { config, loader, loaded } = options;
   const problems: ConfigProblem[] = [];
   for (const [index, { use, inline, options: pluginOptions }] of config.plugins.entries()) {
@@ -78,6 +94,16 @@ export async function checkPipelines(options: AssembleOptions): Promise<readonly
     const place = { origin: options.origin, key: `plugins[${index}].options` };
     await tolerated(options, () => gather(problems, () => loader.load(inline ?? use, pluginOptions, place)));
   }
+  const propagators = new Map<StepShape, CheckedStep<Propagator> | null>();
+  const checkPropagator = async (step: StepConfig, key: string): Promise<CheckedStep<Propagator> | null> => {
+    if (!propagators.has(step))
+      propagators.set(step, await checkStep(options, loader.hooks.propagator, step, key, problems));
+    return propagators.get(step) ?? null;
+  };
+  // A program may pass `reload` a configuration that it has built without these two.
+  const { propagator: common = null, topics: declared = {} } = config;
+  if (common !== null) await checkPropagator(common, 'propagator');
+  for (const { propagator, key } of Object.values(declared)) await checkPropagator(propagator, key);
   const checked: CheckedPipeline[] = [];
   for (const [index, pipeline] of config.pipelines.entries()) {
     const writtenAt = config.pipelines.findIndex(({ name }) => handlerPipelineOf(name) === pipeline.name);
@@ -86,7 +112,7 @@ export async function checkPipelines(options: AssembleOptions): Promise<readonly
     const { hooks } = loader;
     const generator =
       from === null ? null : await checkStep(options, hooks.generator, from, `${key}.generator`, problems);
-    const propagator = await checkStep(options, hooks.propagator, by, `${key}.propagator`, problems);
+    const propagator = await checkPropagator(by, `${key}.propagator`);
     const operators: CheckedStep<Operator>[] = [];
     for (const [place, operator] of pipeline.operators.entries()) {
       const step = await checkStep(options, hooks.operator, operator, `${key}.operators[${place}]`, problems);
@@ -100,8 +126,14 @@ export async function checkPipelines(options: AssembleOptions): Promise<readonly
     if (propagator !== null) checked.push({ config: pipeline, generator, propagator, operators, handler });
   }
   loader.hooks.seal();
-  if (problems.length > 0) throw new ConfigError(problems);
-  return checked;
+  // Many topics can have one propagator, and so one problem.
+  const distinct = new Map(problems.map((problem) => [JSON.stringify(problem), problem]));
+  if (distinct.size > 0) throw new ConfigError([...distinct.values()]);
+  const topics = neededTopics(config).flatMap(({ name, pipeline, propagator: step, purpose }) => {
+    const propagator = propagators.get(step) ?? null;
+    return propagator === null ? [] : { name, pipeline: pipeline?.name ?? null, use: step.use, propagator, purpose };
+  });
+  return { pipelines: checked, topics };
 }
 
 export function lostStateWarning(topic: string): string {

@@ -16,7 +16,7 @@ import type { Seams } from '../../shared/seams.ts';
 import { mainThreadLoader } from '../plugins/plugin-loader.ts';
 import { schemasOf } from '../schemas/schemas.ts';
 import { type CheckedPipeline, checkPipelines, lostStateWarning } from './check-pipelines.ts';
-import type { Config } from './pipeline-config.ts';
+import type { Config, TopicConfig } from './pipeline-config.ts';
 
 export interface Finding {
   readonly level: 'error' | 'warning';
@@ -64,7 +64,7 @@ export async function lintPipelines(options: LintOptions): Promise<readonly Find
   };
   await gather(async () => {
     const checked = await checkPipelines({ config, loader, origin, directory, seams, failed: fail });
-    findings.push(...stateInMemory(checked, config, origin));
+    findings.push(...stateInMemory(checked.pipelines, config, origin));
   });
   await gather(() => schemasOf({ schemas: config.schemas, directory, origin, services: null }));
   const nameless = problems.flatMap(({ key }) => NAMELESS.exec(key)?.[1] ?? []);
@@ -88,21 +88,39 @@ function stateInMemory(checked: readonly CheckedPipeline[], { pipelines }: Confi
   });
 }
 
-function warningsOf({ ensemble, pipelines }: Config, written: Config, origin: string): readonly Finding[] {
+function warningsOf({ ensemble, topics, pipelines }: Config, written: Config, origin: string): readonly Finding[] {
   const warn = (code: string, key: string, message: string): Finding => {
     return { level: 'warning', code, origin, key, message };
   };
-  const secrets = redact({ plugins: written.plugins, pipelines: written.pipelines.map(optionsOnly) }).hidden;
+  const secrets = redact({
+    plugins: written.plugins,
+    propagator: { options: written.propagator?.options },
+    topics: Object.fromEntries(
+      Object.entries(written.topics).map(([name, topic]) => [name, propagatorAt(`topics.${name}`, topic)]),
+    ),
+    pipelines: written.pipelines.map((pipeline, index) => {
+      const { key = `pipelines[${index}].propagator` } = written.topics[pipeline.topic] ?? {};
+      return {
+        ...optionsOnly(pipeline),
+        ...propagatorAt(`pipelines[${index}]`, { key, propagator: pipeline.propagator }),
+      };
+    }),
+  }).hidden;
   return [
-    ...[...flowWarnings(pipelines), ...portWarnings(pipelines, allPorts(ensemble))].map(({ code, key, message }) =>
-      warn(code, key, message),
+    ...[...flowWarnings(pipelines, topics), ...portWarnings(pipelines, allPorts(ensemble))].map(
+      ({ code, key, message }) => warn(code, key, message),
     ),
     ...secrets.map((path) => warn('left-out', keyOf(path), LEFT_OUT)),
   ];
 }
 
 /** The options as the file has them. The other settings have been completed with defaults, and hold no secrets. */
-function optionsOnly({ generator, propagator, operators, handler }: Config['pipelines'][number]) {
-  const [from, by, to] = [generator, propagator, handler].map((step) => ({ options: step?.options }));
-  return { generator: from, propagator: by, operators: operators.map(({ options }) => ({ options })), handler: to };
+function optionsOnly({ generator, operators, handler }: Config['pipelines'][number]) {
+  const [from, to] = [generator, handler].map((step) => ({ options: step?.options }));
+  return { generator: from, operators: operators.map(({ options }) => ({ options })), handler: to };
+}
+
+/** A propagator's options, if this is the place where the file has them. */
+function propagatorAt(place: string, { key, propagator: { options } }: TopicConfig) {
+  return key === `${place}.propagator` ? { propagator: { options } } : {};
 }

@@ -10,7 +10,6 @@ import {
   type EventRetryPolicy,
   POISON_POLICIES,
 } from '../../../../core/events/scheduling/poison.ts';
-import type { Plugin } from '../../../../core/hooks/define.ts';
 import {
   checked,
   derived,
@@ -26,7 +25,7 @@ import {
   written,
 } from '../../../../core/kit/fields.ts';
 import type { EnsembleConfig } from '../../../ensemble/replica/ensemble-config.ts';
-import { handlerUse, stepUse } from './inline-plugin.ts';
+import { handlerUse, type StepConfig, step, stepUse } from './inline-plugin.ts';
 
 /** Each of them may be a gap in what is settled of its partition. All gaps are in one znode, which ends at a MiB. */
 const SET_ASIDE_MAX = 20_000;
@@ -67,7 +66,7 @@ export const HANDLING_SETTINGS = {
   onExpired: oneOf(['drop', 'dead-letter'], 'drop'),
   /**
    * `{ "topic": … }`: the dead-letter topic. If the propagators support it, a dead letter and its offset are committed in one transaction.
-   * A topic that no pipeline uses is created with this pipeline's propagator. On a durable topic, the default is `<pipeline>.dead-letters`.
+   * A topic that nothing else names gets the top-level propagator, or else this pipeline's. On a durable topic, the default is `<pipeline>.dead-letters`.
    * The last 1000 dead letters are also kept in memory.
    */
   deadLetter: optional(written(DEAD_LETTER_SETTINGS)),
@@ -110,15 +109,15 @@ export const PIPELINE_SETTINGS = {
   /** The topic that the generator publishes to and the handler reads from. Pipelines can share a topic. */
   topic: plainName(),
   /** Produces the events. Without a generator, events come from another pipeline, a handler or your program. */
-  generator: optional(written(STEP_SETTINGS)),
-  /** Carries the events. Default: the one that another pipeline sets for the same topic, or else `memory`. */
-  propagator: derived(written(STEP_SETTINGS)),
+  generator: optional(step(STEP_SETTINGS)),
+  /** Carries the events. Default: the one that `topics` or another pipeline sets for the topic, or else the top-level `propagator`. */
+  propagator: derived(step(STEP_SETTINGS)),
   /** Operators that transform the topic's events, in this order. */
-  operators: list(inPlace(written(STEP_SETTINGS), {})),
+  operators: list(inPlace(step(STEP_SETTINGS), {})),
   /** The topic for the output of the last operator, if there is no handler. It is created if no pipeline uses it. */
   to: optional(plainName()),
   /** Handles the topic's events, or the output of the operators. */
-  handler: optional(written(HANDLER_SETTINGS)),
+  handler: optional(step(HANDLER_SETTINGS)),
   /** Batching and failure settings, for operators without a handler. */
   handling: derived(written(HANDLING_SETTINGS)),
   /**
@@ -132,6 +131,19 @@ export const PIPELINE_SETTINGS = {
   overflowMax: whole(1, 1_000_000, 1024),
   /** Size of the events to buffer before `overflow` applies. Events below 4 KiB count only against `overflowMax`. */
   overflowBytesMax: whole(1, 2 ** 40, 64 << 20),
+};
+
+export const TOPIC_SETTINGS = {
+  /** Number of partitions of a new topic. Default: the propagator's. */
+  partitions: derived(number({ min: 1, max: 65_536, whole: true })),
+  /** Delete events older than this many milliseconds. `null`: no limit. Default: the propagator's. */
+  retentionMs: derived(optional(number({ min: 1, whole: true }))),
+  /** Delete a partition's oldest events as long as this many bytes remain. `null`: no limit. Default: the propagator's. */
+  retentionBytes: derived(optional(number({ min: 1, whole: true }))),
+  /** `delete` old events, `compact` to the last event of each key, or `both`. Default: the propagator's. */
+  cleanup: derived(oneOf(['delete', 'compact', 'both'])),
+  /** Carries this topic's events. Default: the top-level `propagator`. */
+  propagator: derived(step(STEP_SETTINGS)),
 };
 
 const REGISTRY = '"registry", or the http or https URL of a schema registry';
@@ -167,17 +179,23 @@ export interface Config {
   readonly ensemble: EnsembleConfig;
   readonly znodes: Readonly<Record<string, string>>;
   readonly plugins: readonly PluginConfig[];
+  /** The top-level one, which `topics` and `pipelines` already have where it applies. Null if there is none. */
+  readonly propagator: StepConfig | null;
+  /** The topics that are declared, or that have the top-level propagator. Pipelines may name more. */
+  readonly topics: Readonly<Record<string, TopicConfig>>;
   readonly pipelines: readonly PipelineConfig[];
   readonly schemas: Readonly<Record<string, TopicSchemaConfig>>;
 }
 
-export interface StepConfig {
-  readonly use: string;
-  /** The plugin itself, if a program passed it instead of a name or path. `use` is then its name. */
-  readonly inline?: Plugin;
-  readonly options: unknown;
-}
+export type { StepConfig };
 export type PluginConfig = StepConfig;
+
+export interface TopicConfig {
+  /** With the topic's own options. */
+  readonly propagator: StepConfig;
+  /** Where the configuration names that propagator. */
+  readonly key: string;
+}
 
 /** Keeps the place of a step or plugin that the configuration does not name: that is a problem of its own, and nothing is loaded. */
 export const NO_STEP: StepConfig = Object.freeze({ use: '', options: undefined });

@@ -9,7 +9,7 @@ import { codeOf, type Plan, plan } from '../../../../core/events/plan/plan.ts';
 import { NEVER } from '../../../kit/shared-abort.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { Znodes } from '../../shared/znodes.ts';
-import { type CheckedPipeline, checkPipelines } from '../config/check-pipelines.ts';
+import { type CheckedConfig, type CheckedPipeline, checkPipelines } from '../config/check-pipelines.ts';
 import type { Config } from '../config/pipeline-config.ts';
 import { type LoadedPlugin, mainThreadLoader, type PluginLoader } from '../plugins/plugin-loader.ts';
 import { schemasOf } from '../schemas/schemas.ts';
@@ -35,7 +35,7 @@ export async function planReload({ running, wanted, ...place }: PlanReloadOption
   const edited = editedPlugins(loaded.plugins, loader.plugins);
   const restarted = usesOf(
     edited.filter((plugin) => !loaded.isLasting(plugin)),
-    checked,
+    checked.pipelines,
   );
   const todo = plan({ running, wanted, changeable: changeableOf(checked), edited: restarted });
   const lasting = edited.filter((plugin) => loaded.isLasting(plugin));
@@ -71,8 +71,6 @@ export function usesOf(plugins: readonly string[], checked: readonly CheckedPipe
 }
 
 /** Propagators that accept new options while they run. */
-export function changeableOf(checked: readonly CheckedPipeline[]): ReadonlySet<string> {
-  return new Set(
-    checked.flatMap(({ config, propagator }) => (propagator.recipe.change === undefined ? [] : config.propagator.use)),
-  );
+export function changeableOf({ topics }: CheckedConfig): ReadonlySet<string> {
+  return new Set(topics.flatMap(({ use, propagator }) => (propagator.recipe.change === undefined ? [] : use)));
 }

@@ -17,11 +17,16 @@ import { stateTopicOf } from '../../../../core/events/state/state-log.ts';
 import { ConfigError, type ConfigProblem } from '../../../../core/kit/errors.ts';
 import { sharedSignal } from '../../../kit/shared-abort.ts';
 import { namedLog } from '../../shared/pipeline-log.ts';
-import { type CheckedPipeline, checkPipelines, type WrapHandler } from '../config/check-pipelines.ts';
+import {
+  type CheckedConfig,
+  type CheckedPipeline,
+  checkPipelines,
+  type WrapHandler,
+} from '../config/check-pipelines.ts';
 import type { Config } from '../config/pipeline-config.ts';
 import { DeadLetters } from '../dead-letters/dead-letters.ts';
 import type { PipelineServices } from '../make-pipeline.ts';
-import { contextOfTopic, type OnPublished, openTopics, topicsToOpen } from '../open-topics.ts';
+import { contextOfTopic, type OnPublished, openTopics } from '../open-topics.ts';
 import { Pipeline } from '../pipeline.ts';
 import type { PluginLoader } from '../plugins/plugin-loader.ts';
 import { schemasOf } from '../schemas/schemas.ts';
@@ -53,7 +58,7 @@ interface ReloadContext {
   readonly loader: PluginLoader;
   /** The running pipelines by name; changed at the commit. */
   readonly pipelines: Map<string, Pipeline>;
-  readonly checked: readonly CheckedPipeline[];
+  readonly checked: CheckedConfig;
   readonly config: Config;
   /** The configuration's name in error messages. */
   readonly origin: string;
@@ -63,7 +68,7 @@ interface ReloadContext {
 
 interface Reloaded {
   readonly config: Config;
-  readonly checked: readonly CheckedPipeline[];
+  readonly checked: CheckedConfig;
   readonly outcome: ReloadOutcome;
 }
 
@@ -97,11 +102,11 @@ export class Reload {
     const { loader, config, services, checked: old } = this.#context;
     const before = new Map(loader.plugins);
     const checked = await this.#check();
-    const edited = usesOf(editedPlugins(before, loader.plugins), checked);
+    const edited = usesOf(editedPlugins(before, loader.plugins), checked.pipelines);
     const todo = plan({ running: config, wanted, changeable: changeableOf(checked), edited });
     if (todo.refusals.length > 0) throw new ConfigError(todo.refusals.map((refusal) => this.#problem(refusal)));
     await this.#openSchemas(false);
-    const info = { pipelines: checked.map(({ config: { name } }) => name) };
+    const info = { pipelines: checked.pipelines.map(({ config: { name } }) => name) };
     await loader.hooks.run('init', info);
     const replacements = [...this.#replacementsOfRunning(todo.steps, checked)];
     try {
@@ -123,7 +128,7 @@ export class Reload {
   }
 
   /** Loads new plugins and checks everything. @throws PluginError, ConfigError */
-  async #check(): Promise<readonly CheckedPipeline[]> {
+  async #check(): Promise<CheckedConfig> {
     const { wanted } = this.#options;
     const { loader, origin, services, config, wrapHandler } = this.#context;
     const { directory, seams } = services;
@@ -132,10 +137,7 @@ export class Reload {
   }
 
   /** For pipelines that are removed or changed. */
-  #replacementsOfRunning(
-    steps: readonly PlanStep[],
-    checked: readonly CheckedPipeline[],
-  ): readonly PipelineReplacement[] {
+  #replacementsOfRunning(steps: readonly PlanStep[], checked: CheckedConfig): readonly PipelineReplacement[] {
     const { pipelines, checked: running } = this.#context;
     return steps.flatMap((step): PipelineReplacement[] => {
       if (step.type !== 'remove-pipeline' && step.type !== 'change-pipeline') return [];
@@ -147,7 +149,7 @@ export class Reload {
   }
 
   /** For new pipelines; their topics are open. */
-  #replacementsOfNew(steps: readonly PlanStep[], checked: readonly CheckedPipeline[]): readonly PipelineReplacement[] {
+  #replacementsOfNew(steps: readonly PlanStep[], checked: CheckedConfig): readonly PipelineReplacement[] {
     const { hooks, seams, topics } = this.#context.services;
     return steps.flatMap((step): PipelineReplacement[] => {
       const wanted = step.type === 'add-pipeline' ? named(checked, step.pipeline) : null;
@@ -167,7 +169,7 @@ export class Reload {
   }
 
   /** Gives the remaining topics their new options. */
-  async #changeTopics(steps: readonly PlanStep[], checked: readonly CheckedPipeline[]): Promise<void> {
+  async #changeTopics(steps: readonly PlanStep[], checked: CheckedConfig): Promise<void> {
     for (const step of steps) {
       if (step.type !== 'change-topic') continue;
       this.#changedTopics.push(step.topic);
@@ -175,15 +177,15 @@ export class Reload {
     }
   }
 
-  async #changeTopic(name: string, checked: readonly CheckedPipeline[]): Promise<void> {
-    const topic = topicsToOpen(checked).find((one) => one.name === name);
+  async #changeTopic(name: string, checked: CheckedConfig): Promise<void> {
+    const topic = checked.topics.find((one) => one.name === name);
     if (topic === undefined) return;
     const { recipe, options } = topic.propagator;
     await recipe.change?.(options, contextOfTopic(topic, this.#context.services));
   }
 
   /** Restores everything. Logs what cannot be restored, which stays stopped. */
-  async #restore(replacements: readonly PipelineReplacement[], old: readonly CheckedPipeline[]): Promise<void> {
+  async #restore(replacements: readonly PipelineReplacement[], old: CheckedConfig): Promise<void> {
     const { services } = this.#context;
     const again = { ...services, run: `${services.run}b` };
     const attempt = (what: string, act: () => Promise<void>): Promise<void> => {
@@ -196,11 +198,11 @@ export class Reload {
     for (const topic of this.#opened) await attempt(`topic ${topic}`, () => services.topics.remove(topic));
   }
 
-  async #startNew(replacements: readonly PipelineReplacement[], checked: readonly CheckedPipeline[]): Promise<void> {
+  async #startNew(replacements: readonly PipelineReplacement[], checked: CheckedConfig): Promise<void> {
     const { pipelines, services } = this.#context;
     const known = new Map([...pipelines, ...replacements.map(({ pipeline }) => [pipeline.name, pipeline] as const)]);
     pipelines.clear();
-    for (const { config } of checked) {
+    for (const { config } of checked.pipelines) {
       const pipeline = known.get(config.name);
       if (pipeline !== undefined) pipelines.set(config.name, pipeline);
     }
@@ -211,8 +213,8 @@ export class Reload {
       );
     }
     const wanted = new Set([
-      ...topicsToOpen(checked).map(({ name }) => name),
-      ...checked.flatMap(({ config }) => [
+      ...checked.topics.map(({ name }) => name),
+      ...checked.pipelines.flatMap(({ config }) => [
         stateTopicOf(config.name),
         deadLetterTopicOf(config.name),
         replyTopicOf(config.name),
@@ -250,6 +252,6 @@ export class Reload {
 
 const BOTH_STAGES = { stages: ['source', 'sink'], moves: false } as const;
 
-function named(list: readonly CheckedPipeline[], name: string): CheckedPipeline | null {
-  return list.find(({ config }) => config.name === name) ?? null;
+function named({ pipelines }: CheckedConfig, name: string): CheckedPipeline | null {
+  return pipelines.find(({ config }) => config.name === name) ?? null;
 }

@@ -112,7 +112,7 @@ load('all wrong values are reported at once, each with file, key, expected and f
     plugins: [{}, './ok'],
     pipelines: [
       { topic: 't', handler: { threads: -1 } },
-      { name: 'a b', topic: 't', generator: 'replay' },
+      { name: 'a b', topic: 't', generator: 7 },
     ],
   });
   const problems = await problemsOf({ file });
@@ -124,7 +124,7 @@ load('all wrong values are reported at once, each with file, key, expected and f
     'pipelines[0].handler.threads -1',
     'pipelines[0].handler.use nothing',
     'pipelines[0].name nothing',
-    'pipelines[1].generator "replay"',
+    'pipelines[1].generator 7',
     'pipelines[1].name "a b"',
     'plugins[0] {}',
     'znodes./a 1',
@@ -198,7 +198,7 @@ load('pipelines of one topic share its propagator, and are refused if they disag
   });
   assert.equal(
     problems.map(({ key }) => key),
-    ['pipelines[1].name', 'pipelines[1].propagator'],
+    ['pipelines[1].propagator', 'pipelines[1].name'],
   );
 });
 

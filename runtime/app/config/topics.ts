@@ -1,0 +1,68 @@
+/**
+ * Decides which propagator each topic has, and with which options.
+ *
+ * A topic's entry in `topics` or one of its pipelines may name a propagator. Otherwise it has the top-level one, or `memory`. The
+ * options of its entry are translated for that propagator. Two places that say different things about one topic are a problem.
+ */
+
+import { isDeepStrictEqual } from 'node:util';
+import { fieldOf } from '../../../core/events/plan/config-shape.ts';
+import { isPlain } from '../../../core/events/plan/differences.ts';
+import type { ConfigProblem } from '../../../core/kit/errors.ts';
+import { stepOf } from '../../events/pipeline/config/inline-plugin.ts';
+import type { StepConfig, TopicConfig } from '../../events/pipeline/config/pipeline-config.ts';
+import type { Sections } from './configuration.ts';
+
+/** The caller adds the file. */
+export type Problem = Omit<ConfigProblem, 'origin'>;
+
+const MEMORY: StepConfig = Object.freeze({ use: 'memory', options: undefined });
+const KAFKA_POLICIES: Readonly<Record<string, string>> = { both: 'compact,delete' };
+
+export function completeTopic(name: string, sections: Sections, problems: Problem[]): TopicConfig {
+  const entry = Object.hasOwn(sections.topics ?? {}, name) ? sections.topics?.[name] : undefined;
+  const { propagator: own, ...options } = entry ?? {};
+  const [named, ...others] = [
+    { key: `topics.${name}.propagator`, propagator: stepOf(own) },
+    ...(sections.pipelines ?? []).map(({ topic, propagator }, index) => ({
+      key: `pipelines[${index}].propagator`,
+      propagator: topic === name ? stepOf(propagator) : null,
+    })),
+  ].filter((place): place is TopicConfig => place.propagator !== null);
+  const chosen = named ?? { key: 'propagator', propagator: stepOf(sections.propagator) ?? MEMORY };
+  const { use } = chosen.propagator;
+  for (const { key, propagator } of others) {
+    if (isDeepStrictEqual(propagator, chosen.propagator)) continue;
+    const expected = `the propagator that topic ${name} already has in ${chosen.key} (${use}), or none`;
+    problems.push({ key, expected, found: propagator.use === use ? `${use} with other options` : propagator.use });
+  }
+  let { propagator } = chosen;
+  for (const [option, value] of Object.entries(options)) {
+    const [key, found] = [`topics.${name}.${option}`, JSON.stringify(value)];
+    const { path, wanted } = translate(use, option, value);
+    // The top-level propagator's options are only defaults.
+    const other = path.reduce(fieldOf, named?.propagator.options) ?? wanted;
+    if (use === 'memory' && option !== 'partitions') {
+      problems.push({ key, expected: 'nothing, because the topic is in memory: set a propagator, such as log', found });
+    } else if (other !== wanted) {
+      const expected = `the same as ${chosen.key}.options.${path.join('.')} (${JSON.stringify(other)}), or only one of them`;
+      problems.push({ key, expected, found });
+    } else propagator = { ...propagator, options: withValue(propagator.options, path, wanted) };
+  }
+  return { key: chosen.key, propagator };
+}
+
+/** Where a topic's option belongs in the options of a propagator, and how that spells its value. */
+function translate(use: string, option: string, value: unknown): { path: readonly string[]; wanted: unknown } {
+  if (use !== 'kafka' || option === 'partitions') return { path: [option], wanted: value };
+  const text = String(value ?? -1);
+  if (option === 'cleanup') return { path: ['settings', 'cleanup.policy'], wanted: KAFKA_POLICIES[text] ?? text };
+  return { path: ['settings', option === 'retentionMs' ? 'retention.ms' : 'retention.bytes'], wanted: text };
+}
+
+/** Options that are not an object stay as they are: the propagator's schema rejects them. */
+function withValue(options: unknown, [name, ...rest]: readonly string[], value: unknown): unknown {
+  if (name === undefined) return value;
+  const known = options ?? {};
+  return isPlain(known) ? { ...known, [name]: withValue(known[name], rest, value) } : known;
+}
