@@ -5,10 +5,10 @@
  * nor reloads. Its import and first search take about a third of an ensemble's start, so plain JSON is read without it.
  */
 
-import { accessSync, constants, existsSync, realpathSync, statSync } from 'node:fs';
+import { accessSync, constants, existsSync, readdirSync, realpathSync, statSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
-import { basename, dirname, extname, join, resolve } from 'node:path';
+import { basename, dirname, extname, join, relative, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { PublicExplorer } from 'cosmiconfig';
 import { isPlain } from '../../../core/events/plan/differences.ts';
@@ -25,13 +25,21 @@ const META_PLACES = ['package.yaml', ...RC.slice(1).map((extension) => `.config/
 /** Bytes of the largest file that a running process reads. */
 const CONFIG_BYTES_MAX = 4 << 20;
 
-/** Relative to the working directory. The first existing file is read. These are all of cosmiconfig's, and `cosmiconfig.json`. */
+/** Names that people give our configuration, also those that we don't search for. */
+const LIKELY_NAME =
+  /^\.?threadkeeper(rc|[.-]conf(ig)?)(\.[cm]?[jt]s)?$|^(\.?threadkeeper(rc|[.-]conf(ig)?)?|cosmiconfig)\.(json[5c]?|ya?ml|toml)$/i;
+
+/**
+ * Relative to the working directory. The first existing file is read. All of cosmiconfig's places come first. Add new ones at the end, so
+ * that no folder changes its configuration.
+ */
 export const SEARCH_PLACES: readonly string[] = Object.freeze([
   'package.json',
   ...RC.map((extension) => `.${NAME}rc${extension}`),
   ...RC.map((extension) => `.config/${NAME}rc${extension}`),
   ...MODULES.map((extension) => `${NAME}.config${extension}`),
   'cosmiconfig.json',
+  ...['.json', '.yaml', '.yml'].map((extension) => `${NAME}.config${extension}`),
 ]);
 
 export interface ConfigFile {
@@ -57,6 +65,41 @@ export async function findConfigFile(directory: string): Promise<ConfigFile | nu
   if (explorer === null) return await readFirst();
   const found = await blaming(first ?? directory, () => explorer.search(directory));
   return found === null ? null : { path: found.filepath, content: found.config ?? {} };
+}
+
+/** A warning for each file that looks like our configuration, and that the search did not choose. @param used  what it has found */
+export async function ignoredConfigFiles(directory: string, used: string | null): Promise<readonly string[]> {
+  const likely = [directory, join(directory, '.config')].flatMap((folder) =>
+    filesIn(folder).flatMap((name) =>
+      LIKELY_NAME.test(name) && join(folder, name) !== used ? join(folder, name) : [],
+    ),
+  );
+  const imported = used === null || likely.length === 0 ? [] : await importsOf(used);
+  return likely
+    .filter((path) => !imported.includes(path))
+    .map((path) => {
+      const why =
+        used === null
+          ? `only a file with a name such as ${NAME}.config.json is found. Rename it, or pass its path`
+          : `the configuration is ${relative(directory, used)}. To use the other file, pass its path`;
+      return `${relative(directory, path)} is ignored: ${why}`;
+    });
+}
+
+function filesIn(folder: string): readonly string[] {
+  try {
+    return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => (entry.isDirectory() ? [] : entry.name));
+  } catch {
+    return []; // missing, or not ours to list
+  }
+}
+
+/** The files that a configuration includes by `$import`, directly or not. The search has refused circular imports. */
+async function importsOf(path: string): Promise<readonly string[]> {
+  const whole = await contentOf(path, {});
+  const own = has(whole, NAME) ? whole[NAME] : whole;
+  const paths = (has(own, '$import') ? [own.$import].flat() : []).map((name) => resolve(dirname(path), String(name)));
+  return [...paths, ...(await Promise.all(paths.map(importsOf))).flat()];
 }
 
 /**

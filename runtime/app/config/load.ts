@@ -18,7 +18,7 @@ import { ensembleProblems } from './check-ensemble.ts';
 import { completeEnsemble, type EnsembleValues, type Layers } from './complete-ensemble.ts';
 import { CONFIGURATION, LIVE_SECTIONS, type Sections } from './configuration.ts';
 import { CONFIG_FILE_VARIABLE, commentWarnings, readEnvironment, variableOf } from './environment.ts';
-import { type ConfigFile, fileError, findConfigFile, readConfigFile } from './find.ts';
+import { type ConfigFile, fileError, findConfigFile, ignoredConfigFiles, readConfigFile } from './find.ts';
 import { kindOfFile } from './kind-of-file.ts';
 import { completePipelines, completeSchemas, eventLogProblems } from './pipelines.ts';
 import { fillVariables, type Placeholders } from './variables.ts';
@@ -151,6 +151,8 @@ async function readSource(options: LoadOptions, problems: ConfigProblem[]): Prom
   if (inline === undefined && named.some((path) => kindOfFile(path) === 'zoo.cfg'))
     return readZooSource(named, options, problems);
   const file = inline === undefined ? await sourceFile(named, cwd) : null;
+  const isSearched = inline === undefined && named.length === 0;
+  const ignored = isSearched ? await ignoredConfigFiles(cwd, file?.path ?? null) : [];
   const fileOrigin = inline === undefined ? (file?.path ?? 'default') : (options.origin ?? 'the program');
   const written = inline ?? file?.content ?? {};
   const { content, placeholders, problems: unfilled, warnings } = fillVariables(written, env);
@@ -167,7 +169,7 @@ async function readSource(options: LoadOptions, problems: ConfigProblem[]): Prom
     placeholders,
     fileOrigin,
     origins: {},
-    warnings,
+    warnings: [...ignored, ...warnings],
     file: file?.path ?? null,
     directory: file === null ? (options.directory ?? cwd) : directoryOf(file.path),
   };

@@ -4,6 +4,7 @@ import { dirname, extname, join } from 'node:path';
 import { getDefaultSearchPlaces } from 'cosmiconfig';
 import { ConfigError } from '../../../../../core/kit/errors.ts';
 import { findConfigFile, readConfigFile, SEARCH_PLACES } from '../../../../../runtime/app/config/find.ts';
+import { loadConfig } from '../../../../../runtime/app/config/load.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const find = suite('runtime/config/find');
@@ -31,7 +32,9 @@ function contentFor(place: string): string {
 }
 
 find('every place of cosmiconfig is found and read, each before the later ones', async () => {
-  assert.equal([...SEARCH_PLACES].sort(), [...getDefaultSearchPlaces('threadkeeper'), 'cosmiconfig.json'].sort());
+  const own = ['cosmiconfig.json', 'threadkeeper.config.json', 'threadkeeper.config.yaml', 'threadkeeper.config.yml'];
+  assert.equal([...SEARCH_PLACES].sort(), [...getDefaultSearchPlaces('threadkeeper'), ...own].sort());
+  assert.equal(SEARCH_PLACES.slice(-own.length), own);
   await put('package.json', JSON.stringify({ name: 'x', type: 'module' }));
   // Placed from the last to the first: each one must win over all those that are there already.
   for (const place of [...SEARCH_PLACES].reverse()) {
@@ -41,6 +44,23 @@ find('every place of cosmiconfig is found and read, each before the later ones',
     const ours = await findConfigFile(directory);
     assert.equal(ours, { path, content: { from: place } }, place);
   }
+});
+
+find('a file that looks like a configuration and is not used is named, with the reason', async () => {
+  const warnings = async (file?: string) =>
+    (await loadConfig({ cwd: directory, env: {}, ...(file === undefined ? {} : { file }) })).warnings;
+  for (const name of ['threadkeeper.json', 'threadkeeper.js', 'threadkeeper.log', '.threadkeeper/x'])
+    await put(name, '{}');
+  assert.equal(await warnings(), [
+    'threadkeeper.json is ignored: only a file with a name such as threadkeeper.config.json is found. Rename it, or pass its path',
+  ]);
+  await put('threadkeeper.config.json', '{ "$import": "./threadkeeper.json" }');
+  assert.equal(await warnings(), []);
+  await put('.threadkeeperrc', '{ "$import": "./threadkeeper.json" }');
+  assert.equal(await warnings(), [
+    'threadkeeper.config.json is ignored: the configuration is .threadkeeperrc. To use the other file, pass its path',
+  ]);
+  assert.equal(await warnings('threadkeeper.config.json'), []);
 });
 
 find('a package.json without our property is skipped', async () => {
