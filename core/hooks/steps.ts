@@ -47,7 +47,7 @@ export interface HealthReport {
 
 /** The context that every generator, propagator, operator and handler receives. */
 export interface StepContext {
-  /** Name of the pipeline, unique in the process. */
+  /** Name of the pipeline, unique in the process. After a rename it is still the first name, so you can store it. */
   readonly pipeline: string;
   readonly topic: string;
   /**

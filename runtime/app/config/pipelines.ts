@@ -110,7 +110,16 @@ function splitForKeyOrder(pipeline: PipelineConfig): readonly [PipelineConfig, P
       handler: null,
       handling: { ...ofOperators, onPoison: onPoison === 'skip' ? 'skip' : 'dead-letter' },
     },
-    { ...pipeline, name, topic: name, generator: null, propagator: keepingAll(propagator), operators: [] },
+    {
+      ...pipeline,
+      name,
+      storedName: name,
+      splitFrom: pipeline.name,
+      topic: name,
+      generator: null,
+      propagator: keepingAll(propagator),
+      operators: [],
+    },
   ];
 }
 
@@ -190,8 +199,12 @@ function completePipeline(given: PipelineValues, propagator: StepConfig): Pipeli
   const operators = (given.operators ?? []).map((operator) => stepOf(operator) ?? NO_STEP);
   const batchMax = operators.length === 0 ? {} : { batchMax: OPERATOR_BATCH_MAX };
   const handler = handlerOf(given, batchMax);
+  const values = complete(PIPELINE_SETTINGS, given);
   return {
-    ...complete(PIPELINE_SETTINGS, given),
+    ...values,
+    storedName: values.name,
+    formerNames: [],
+    splitFrom: null,
     generator: stepOf(given.generator),
     propagator,
     operators,

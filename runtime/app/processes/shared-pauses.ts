@@ -9,7 +9,7 @@ import type { Pipelines } from '../../events/pipeline/pipelines.ts';
 
 export const PAUSED_PATH = '/threadkeeper/paused';
 
-type PausablePipelines = Pick<Pipelines, 'status' | 'pause' | 'resume'>;
+type PausablePipelines = Pick<Pipelines, 'status' | 'pause' | 'resume' | 'storedNameOf'>;
 
 export class SharedPauses {
   readonly #client: () => Client;
@@ -25,8 +25,8 @@ export class SharedPauses {
   apply(pipelines: PausablePipelines): void {
     if (this.#writes > 0) return;
     for (const { name, state } of pipelines.status().pipelines) {
-      if (this.#paused.has(name) && state !== 'paused') pipelines.pause(name);
-      if (!this.#paused.has(name) && state === 'paused') pipelines.resume(name);
+      if (this.#paused.has(pipelines.storedNameOf(name)) && state !== 'paused') pipelines.pause(name);
+      if (!this.#paused.has(pipelines.storedNameOf(name)) && state === 'paused') pipelines.resume(name);
     }
   }
 

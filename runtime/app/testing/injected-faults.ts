@@ -49,6 +49,7 @@ export interface InjectedFault {
 }
 
 interface Target {
+  readonly storedName: string;
   readonly pipeline: string;
   readonly topic: string;
 }
@@ -143,8 +144,8 @@ export class InjectedFaults {
 }
 
 /** Recognises a transaction by its znodes: each writer of a pipeline has its own marker, and a topic has its high watermarks. */
-function isOf({ pipeline, topic }: Target, at: LostTransaction['at'], ops: readonly ZnodeOp[]): boolean {
-  const marker = `/threadkeeper/pipelines/${pipeline}`;
+function isOf({ storedName, topic }: Target, at: LostTransaction['at'], ops: readonly ZnodeOp[]): boolean {
+  const marker = `/threadkeeper/pipelines/${storedName}`;
   if (at === 'checkpoint') return ops.some(({ path }) => path === `${marker}/generator`);
   // The first writer below a marker creates it as a parent.
   if (at === 'commit')

@@ -270,7 +270,7 @@ export class TestTopology {
     const names = pipelines.map(({ name }) => name).join(', ') || 'none';
     if (found === undefined) throw new RangeError(`there is no pipeline ${pipeline} (pipelines: ${names})`);
     if (fault.at === 'handler' && found.handler === null) throw new RangeError(`pipeline ${pipeline} has no handler`);
-    return this.#parts.faults.add({ pipeline, topic: found.topic }, fault);
+    return this.#parts.faults.add({ pipeline, storedName: found.storedName, topic: found.topic }, fault);
   }
 
   /**

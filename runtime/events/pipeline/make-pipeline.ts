@@ -102,10 +102,10 @@ interface StageParts {
 
 /** The topic of the pipeline's dead letters; null: they are kept in memory only. @throws RangeError if it is not open */
 export function lettersTopicOf(checked: CheckedPipeline, services: PipelineServices): LettersTopic {
-  const { name, topic, handling } = checked.config;
+  const { storedName, topic, handling } = checked.config;
   if (handling.deadLetter !== null) return services.topics.named(handling.deadLetter.topic);
   const isDurable = services.topics.named(topic).canPrepare;
-  return isDurable ? ownTopic(checked, { name: deadLetterTopicOf(name), purpose: 'letters' }, services) : null;
+  return isDurable ? ownTopic(checked, { name: deadLetterTopicOf(storedName), purpose: 'letters' }, services) : null;
 }
 
 function ownTopic(
@@ -118,7 +118,7 @@ function ownTopic(
 
 /** Joins the pipeline's consumer group; null if the pipeline does not read its topic. */
 export function joinGroup({ config }: CheckedPipeline, topic: Topic): GroupMembership | null {
-  return isReader(config) ? new GroupMembership(topic.propagator.subscribe(config.name), topic) : null;
+  return isReader(config) ? new GroupMembership(topic.propagator.subscribe(config.storedName), topic) : null;
 }
 
 /** Nothing flows yet. If one stage fails, the other is closed. */
@@ -205,11 +205,11 @@ async function makeSource(
   { checked, generator, topic, letters }: SourceParts,
   services: PipelineServices,
 ): Promise<SourceStage> {
-  const { name: pipeline, overflow, overflowMax, overflowBytesMax } = checked.config;
+  const { name: pipeline, storedName, overflow, overflowMax, overflowBytesMax } = checked.config;
   const { znodes, seams, hooks, run, topics, sharing } = services;
-  const lease = sharing?.leases.get(pipeline) ?? null;
+  const lease = sharing?.leases.get(storedName) ?? null;
   const place = placeOf(checked, sharing);
-  const path = checkpointPath(pipeline, place);
+  const path = checkpointPath(storedName, place);
   // What waits for room in the topic must not get there once another process may run the generator.
   const lost = lease === null ? [] : [lease.signal];
   const closing = sharedSignal(services.closing, ...lost);
@@ -218,7 +218,7 @@ async function makeSource(
   const reached = await readCheckpoint({ znodes, path, seams, signal: closing });
   const health = new GeneratorHealth({ pipeline, generator: generator.name, log: seams.log });
   const context = {
-    ...contextOf(pipeline, topic.name, { ...services, draining: signal }),
+    ...contextOf(storedName, topic.name, { ...services, draining: signal }),
     report: health.report,
     checkpoint: reached,
     batchSize: batchSizeFor(topic, checked.config),
@@ -229,7 +229,7 @@ async function makeSource(
       return await services.requests.ask(event, { ...options, pipeline: name, topic: topic.name, send });
     },
   };
-  const writer = writerOf(pipeline, services, { part: `generator${place}`, lease });
+  const writer = writerOf(storedName, services, { part: `generator${place}`, lease });
   const gone = sharedAbort();
   closing.addEventListener('abort', () => writer.close(), { once: true, signal: gone.signal });
   const report = (error: unknown): void => {
@@ -237,6 +237,7 @@ async function makeSource(
   };
   const source = new Source({
     pipeline,
+    storedName,
     topic,
     plugin: generator.plugin,
     generator: await makeStep(generator, 'generator', context),
@@ -279,7 +280,7 @@ async function makeSink(
   { checked, topic, letters, membership, states }: SinkParts,
   services: PipelineServices,
 ): Promise<SinkStage> {
-  const { name: pipeline, handling } = checked.config;
+  const { name: pipeline, storedName, handling } = checked.config;
   const { hooks, seams, topics } = services;
   const subscription = membership.hold();
   const store = membership.store ?? makeStore(checked, { topic, subscription }, services);
@@ -302,14 +303,14 @@ async function makeSink(
     store,
     subscription,
     runner,
-    writer: writerOf(pipeline, services, { part: null, subscription }),
+    writer: writerOf(storedName, services, { part: null, subscription }),
     topics,
     letters,
     replies: repliesOf(checked, topic, services),
     hooks,
     seams,
   });
-  if (hasState) showKeys(pipeline, { sink, topic }, services);
+  if (hasState) showKeys(checked.config, { sink, topic }, services);
   const ready = async (): Promise<void> => {
     await runner.ready().catch((cause: unknown) => {
       throw new PluginError(plugin, hook, cause);
@@ -342,13 +343,13 @@ function repliesOf(
 
 /** Lets programs read the keys of the new sink. */
 function showKeys(
-  pipeline: string,
+  { name: pipeline, storedName }: CheckedPipeline['config'],
   { sink, topic }: { readonly sink: Sink; readonly topic: Topic },
   { keyStates, topics, sharing, seams }: PipelineServices,
 ): void {
   const known = keyStates.get(pipeline);
   if (known !== undefined) return known.attach(sink, topic);
-  keyStates.set(pipeline, new KeyStates(pipeline, { sink, topic }, { topics, isShared: sharing !== null }));
+  keyStates.set(pipeline, new KeyStates(storedName, { sink, topic }, { topics, isShared: sharing !== null }));
   if (sink.store.kind === 'memory') seams.log.warn(lostStateWarning(topic.name));
 }
 
@@ -357,7 +358,7 @@ function makeStore(
   { topic: { canPrepare, propagator }, subscription }: { readonly topic: Topic; readonly subscription: Subscription },
   services: PipelineServices,
 ): PipelineStore {
-  const { name: pipeline } = checked.config;
+  const { storedName: pipeline } = checked.config;
   const isDurable = canPrepare && propagator.scan !== undefined && subscription.progress !== undefined;
   const kind = isDurable ? 'durable' : propagator.guarantee === 'at-most-once' ? 'memory' : 'none';
   const topic = ownTopic(checked, { name: stateTopicOf(pipeline), purpose: 'state' }, services);
@@ -389,7 +390,7 @@ async function makeRunner(
   services: PipelineServices,
 ): Promise<{ readonly runner: HandlerRunner; readonly states: OperatorStates | null }> {
   const { config, handler, operators } = checked;
-  const context = contextOf(config.name, config.topic, services);
+  const context = contextOf(config.storedName, config.topic, services);
   if (operators.length > 0) {
     const runner = await makeOperatorRunner({ checked, subscription, context, states }, services);
     return { runner, states: runner.states };

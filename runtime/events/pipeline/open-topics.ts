@@ -37,7 +37,7 @@ export async function openTopics(
   };
   await openAll(checked.topics);
   const stateful = checked.pipelines.filter((one) => needsChangeLog(one, services));
-  await openAll(stateful.map((one) => needed(one, stateTopicOf(one.config.name), 'state')));
+  await openAll(stateful.map((one) => needed(one, stateTopicOf(one.config.storedName), 'state')));
   return opened;
 }
 

@@ -40,7 +40,7 @@ import {
   checkPipelines,
   type WrapHandler,
 } from './config/check-pipelines.ts';
-import type { Config } from './config/pipeline-config.ts';
+import type { Config, PipelineConfig } from './config/pipeline-config.ts';
 import { DEAD_LETTERS_MAX } from './dead-letters/dead-letters.ts';
 import { type RedriveOptions, type RedriveReport, redrive } from './dead-letters/redrive.ts';
 import { endPipelines } from './end-pipelines.ts';
@@ -82,7 +82,7 @@ interface PipelinesOptions {
   /** This process's names among the processes that share the configuration. Default: not shared. */
   readonly sharing?: SharingNames | null;
   /**
-   * Called when a pipeline is paused or resumed. Resolves once the other processes are sure to follow. Default: no
+   * Called with its stored name when a pipeline is paused or resumed. Resolves once the other processes are sure to follow. Default: no
    * other processes.
    */
   readonly onPause?: (pipeline: string, isPaused: boolean) => Promise<void>;
@@ -139,7 +139,7 @@ export class Pipelines {
   #checked: CheckedConfig = { pipelines: [], topics: [] };
   #reloading: Promise<unknown> | null = null;
   #reloads = 0;
-  /** The leases of generators that other processes could run, by pipeline. */
+  /** The leases of generators that other processes could run, by stored name. */
   readonly #leases = new Map<string, GeneratorLease>();
   /** Serializes the operations that replace stages. Never rejects. */
   #turn: Promise<unknown> = Promise.resolve();
@@ -309,6 +309,11 @@ export class Pipelines {
     throw new RangeError(`pipeline ${name} has no state: it needs a handler whose plugin declares state`);
   }
 
+  /** The name of the pipeline's consumer group, own topics and znodes. It differs from its name after a rename. */
+  storedNameOf(pipeline: string): string {
+    return this.#configOf(pipeline).storedName;
+  }
+
   /** Whether the pipeline's handler keeps state and timers. */
   hasState(pipeline: string): boolean {
     return this.#services.keyStates.has(pipeline);
@@ -429,12 +434,12 @@ export class Pipelines {
     return await planReload({ running: this.#config, wanted, loaded: this.#loader, ...place });
   }
 
-  /** The generators that any of the sharing processes can run, and how many instances of each should run. */
+  /** The generators that any of the sharing processes can run, and how many instances of each should run, by stored name. */
   get sharedGenerators(): ReadonlyMap<string, Exclude<GeneratorInstances, 'one-per-process'>> {
     return new Map(
       this.#checked.pipelines.flatMap(({ config, generator }) => {
         const { instances = 'one' } = generator?.recipe ?? {};
-        return generator === null || instances === 'one-per-process' ? [] : [[config.name, instances] as const];
+        return generator === null || instances === 'one-per-process' ? [] : [[config.storedName, instances] as const];
       }),
     );
   }
@@ -446,8 +451,8 @@ export class Pipelines {
   async lend(pipeline: string, lease: GeneratorLease): Promise<void> {
     this.#leases.set(pipeline, lease);
     await this.#inTurn(async () => {
-      const checked = this.#checked.pipelines.find(({ config }) => config.name === pipeline);
-      const running = this.#pipelines.get(pipeline);
+      const checked = this.#checked.pipelines.find(({ config }) => config.storedName === pipeline);
+      const running = this.#storedAs(pipeline);
       if (checked === undefined || running === undefined || running.stages.source !== null) return;
       if (this.#leases.get(pipeline) !== lease || this.#draining.signal.aborted) return;
       const parts = { topic: running.topic, letters: running.letters, membership: null, stages: ['source'] } as const;
@@ -459,7 +464,7 @@ export class Pipelines {
   /** Stops a pipeline's generator. Resolves once its events and checkpoint are written, or the lease is lost. */
   async withdraw(pipeline: string): Promise<void> {
     if (!this.#leases.delete(pipeline)) return;
-    await this.#inTurn(async () => await this.#pipelines.get(pipeline)?.removeSource(this.#closing.signal));
+    await this.#inTurn(async () => await this.#storedAs(pipeline)?.removeSource(this.#closing.signal));
   }
 
   /**
@@ -511,14 +516,17 @@ export class Pipelines {
   async #redrive(options: RedriveOptions): Promise<RedriveReport> {
     const { letters, name } = this.#named(options.pipeline);
     const services = logsFor(name, this.#services);
+    const { storedName, formerNames } = this.#configOf(name);
     const { topics, seams, closing } = services;
     const { signal } = options;
     return await redrive(options, {
+      storedName,
+      formerNames,
       letters,
       topics,
       seams,
       signal: signal === undefined ? closing : sharedSignal(signal, closing),
-      writer: (subscription) => writerOf(name, services, { part: 'redrive', subscription }),
+      writer: (subscription) => writerOf(storedName, services, { part: 'redrive', subscription }),
     });
   }
 
@@ -566,7 +574,7 @@ export class Pipelines {
 
   /** A caller may ignore the promise, so its rejection is handled here too. */
   #share(pipeline: string, isPaused: boolean): Promise<void> {
-    const shared = this.#options.onPause?.(pipeline, isPaused) ?? Promise.resolve();
+    const shared = this.#options.onPause?.(this.storedNameOf(pipeline), isPaused) ?? Promise.resolve();
     shared.catch((error: unknown) => {
       this.#services.seams.log.warn(
         `${pipeline} is ${isPaused ? 'paused' : 'resumed'} in this process alone: ${String(error)}`,
@@ -589,12 +597,23 @@ export class Pipelines {
     return this.#options.origin ?? 'configuration';
   }
 
+  #storedAs(storedName: string): Pipeline | undefined {
+    const found = this.#checked.pipelines.find(({ config }) => config.storedName === storedName);
+    return found === undefined ? undefined : this.#pipelines.get(found.config.name);
+  }
+
   #named(name: string): Pipeline {
     const pipeline = this.#pipelines.get(name);
     if (pipeline !== undefined) return pipeline;
     throw new RangeError(
       `there is no pipeline ${name} (pipelines: ${[...this.#pipelines.keys()].join(', ') || 'none'})`,
     );
+  }
+
+  /** During a reload, a new pipeline runs a moment before its configuration is adopted. */
+  #configOf(name: string): Pick<PipelineConfig, 'storedName' | 'formerNames'> {
+    const config = this.#checked.pipelines.find((one) => one.config.name === name)?.config;
+    return config ?? { storedName: this.#named(name).name, formerNames: [] };
   }
 
   #chosen(name: string | undefined): readonly Pipeline[] {

@@ -79,8 +79,8 @@ export class Requests {
   replierOf(topic: string, wanted: string | undefined, preferred?: string): CheckedPipeline {
     const all = this.#options.pipelines();
     const handling = all.filter(
-      ({ config: { name, topic: own, to }, handler }) =>
-        own === topic && (handler !== null || to === handlerPipelineOf(name)),
+      ({ config: { storedName, topic: own, to }, handler }) =>
+        own === topic && (handler !== null || to === handlerPipelineOf(storedName)),
     );
     const named = handling.find(({ config }) => config.name === (wanted ?? preferred));
     const found = named ?? (wanted === undefined && handling.length === 1 ? handling[0] : undefined);
@@ -111,7 +111,7 @@ export class Requests {
     });
     signal?.addEventListener('abort', onAbort, { once: true });
     this.#options.topics.named(topic).onDuplicates = this.#onDuplicates;
-    this.#send(replier, () => send(asRequest(event, replyTopicOf(pipeline), id))).catch(fail);
+    this.#send(replier, () => send(asRequest(event, replyTopicOf(replier.config.storedName), id))).catch(fail);
     try {
       return await reply;
     } finally {
@@ -190,7 +190,7 @@ export class Requests {
 }
 
 /** The handler of `order: 'key'` replies in the name of the pipeline that it was split from. */
-export function replyTopicFor({ config: { name, topic }, handler }: CheckedPipeline): string {
+export function replyTopicFor({ config: { storedName: name, topic }, handler }: CheckedPipeline): string {
   const written = name.slice(0, name.lastIndexOf('.'));
   const isSplit = handler?.config.order === 'key' && topic === name && handlerPipelineOf(written) === name;
   return replyTopicOf(isSplit ? written : name);

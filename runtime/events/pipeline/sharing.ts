@@ -32,7 +32,7 @@ export interface SharingNames {
 }
 
 export interface Sharing extends SharingNames {
-  /** By pipeline. */
+  /** By the stored name of the pipeline. */
   readonly leases: ReadonlyMap<string, GeneratorLease>;
 }
 
@@ -44,7 +44,7 @@ export function fenceOf({ isHeld, check }: GeneratorLease): ZnodeOp {
 
 /** Whether this process runs the generator of the pipeline. */
 export function runsHere({ config, generator }: CheckedPipeline, sharing: Sharing | null): boolean {
-  return sharing === null || generator?.recipe.instances === 'one-per-process' || sharing.leases.has(config.name);
+  return sharing === null || generator?.recipe.instances === 'one-per-process' || sharing.leases.has(config.storedName);
 }
 
 /** Distinguishes a generator's znodes from those of its other instances. Empty if it has only one instance. */

@@ -118,7 +118,10 @@ export async function checkPipelines(options: AssembleOptions): Promise<CheckedC
       const step = await checkStep(options, hooks.operator, operator, `${key}.operators[${place}]`, problems);
       if (step !== null) operators.push(step);
     }
-    const handler = to === null ? null : await checkHandler(options, to, `${key}.handler`, problems);
+    const handler =
+      to === null
+        ? null
+        : await checkHandler(options, to, { key: `${key}.handler`, pipeline: pipeline.name }, problems);
     if (handler?.hasState === true && pipeline.operators.length > 0) {
       const expected = '"key": after operators, a handler with state needs the order of its keys';
       problems.push({ origin: options.origin, key: `${key}.handler.order`, expected, found: '"partition"' });
@@ -191,7 +194,7 @@ async function checkStep<Step>(
 async function checkHandler(
   assemble: AssembleOptions,
   config: HandlerConfig,
-  key: string,
+  { key, pipeline: pipelineName }: { readonly key: string; readonly pipeline: string },
   problems: ConfigProblem[],
 ): Promise<HandlerFactory | null> {
   const { loader, origin, directory, seams, wrapHandler = (_, handler) => handler } = assemble;
@@ -224,7 +227,7 @@ async function checkHandler(
     const watches = new HandlerWatches(context.watch, { log: namedLog(log, `handler ${name}`), clock });
     const create: typeof recipe.create = (options, own) =>
       watches.load((watch) => recipe.create(options, { ...own, watch }));
-    const handler = wrapHandler(pipeline, await makeStep({ ...step, recipe: { create } }, 'handler', context));
+    const handler = wrapHandler(pipelineName, await makeStep({ ...step, recipe: { create } }, 'handler', context));
     const enter = await loadCallContexts(contextModules, log);
     return new InlineHost({ loaded: { handler, state, clock }, enter, concurrency, timeoutMs, startTimer, watches });
   };

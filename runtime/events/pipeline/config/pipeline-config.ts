@@ -211,6 +211,12 @@ export interface HandlerConfig extends StepConfig, HandlingConfig, Pick<ValuesOf
 
 type FlowKeys = 'name' | 'topic' | 'to' | 'inFlightMax' | 'overflow' | 'overflowMax' | 'overflowBytesMax';
 export interface PipelineConfig extends Pick<ValuesOf<typeof PIPELINE_SETTINGS>, FlowKeys> {
+  /** Its first name, which its group, its own topics and its znodes keep when it is renamed. */
+  readonly storedName: string;
+  /** The other names that it has had. Older dead letters have them. */
+  readonly formerNames: readonly string[];
+  /** For the handler of `order: 'key'`: the pipeline whose operators feed it. */
+  readonly splitFrom: string | null;
   readonly generator: StepConfig | null;
   readonly propagator: StepConfig;
   readonly operators: readonly StepConfig[];

@@ -63,6 +63,8 @@ export interface RedriveReport {
 }
 
 interface RedriveParts {
+  readonly storedName: string;
+  readonly formerNames: readonly string[];
   readonly letters: DeadLetters;
   readonly topics: Topics;
   readonly seams: Seams;
@@ -109,7 +111,7 @@ class Redrive {
   }
 
   async fromTopic(topic: Topic): Promise<RedriveReport> {
-    const subscription = topic.propagator.subscribe(`${this.#options.pipeline}.redrive`, 'start');
+    const subscription = topic.propagator.subscribe(`${this.#parts.storedName}.redrive`, 'start');
     const writer = this.#parts.writer(subscription);
     try {
       if (subscription.joined !== undefined && (await this.#within(JOIN_MS, subscription.joined())) === null) {
@@ -165,11 +167,12 @@ class Redrive {
 
   #choose(found: readonly (MatchedLetter | null)[]): readonly MatchedLetter[] {
     const { pipeline, filter = {} } = this.#options;
+    const names = [pipeline, ...this.#parts.formerNames];
     const chosen: MatchedLetter[] = [];
     for (const one of found) {
       if (this.#isFull) break;
       this.#counts.examined += 1;
-      if (one === null || one.letter.pipeline !== pipeline || !matches(filter, one.letter)) continue;
+      if (one === null || !names.includes(one.letter.pipeline) || !matches(filter, one.letter)) continue;
       this.#counts.matched += 1;
       if (this.#shown.length < this.#shownMax) this.#shown.push(one.letter);
       const target = this.#targetOf(one.letter);

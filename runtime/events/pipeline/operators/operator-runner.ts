@@ -43,6 +43,7 @@ const CHANGES_MAX = 2000;
 
 interface OperatorRunnerOptions {
   readonly pipeline: string;
+  readonly storedName: string;
   readonly topic: string;
   readonly chain: OperatorChain;
   readonly subscription: Subscription;
@@ -272,7 +273,7 @@ class OperatorRunner implements HandlerRunner {
       if (target !== null)
         emitted.push({
           topic: target,
-          event: id === undefined ? event : asRequest(event, replyTopicOf(this.#options.pipeline), id),
+          event: id === undefined ? event : asRequest(event, replyTopicOf(this.#options.storedName), id),
         });
       else {
         const { partition } = state;
@@ -388,7 +389,7 @@ interface OperatorServices {
  */
 export async function makeOperatorRunner(parts: OperatorParts, services: OperatorServices): Promise<OperatorRunner> {
   const { checked, subscription, context } = parts;
-  const { name: pipeline, topic, to } = checked.config;
+  const { name: pipeline, storedName, topic, to } = checked.config;
   const { seams, topics } = services;
   const closing = sharedAbort();
   const links: ChainLink[] = [];
@@ -397,14 +398,15 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     const operator = await makeStep(step, 'operator', context);
     links.push({ name, plugin, operator, isStateless: recipe.stateless === true });
   }
-  const log = subscription.progress === undefined ? undefined : topics.get(stateTopicOf(pipeline));
+  const log = subscription.progress === undefined ? undefined : topics.get(stateTopicOf(storedName));
   const changeLog = log === undefined ? null : new ChangeLog({ topic: log, seams, signal: closing.signal });
   const discards = services.discards?.get(pipeline) ?? new Discards();
   services.discards?.set(pipeline, discards);
   return new OperatorRunner({
     pipeline,
+    storedName,
     topic,
-    chain: new OperatorChain(links, (event) => topics.complete(event, `/pipelines/${pipeline}`)),
+    chain: new OperatorChain(links, (event) => topics.complete(event, `/pipelines/${storedName}`)),
     subscription,
     states:
       changeLog === null && parts.states

@@ -215,9 +215,9 @@ export class Reload {
     const wanted = new Set([
       ...checked.topics.map(({ name }) => name),
       ...checked.pipelines.flatMap(({ config }) => [
-        stateTopicOf(config.name),
-        deadLetterTopicOf(config.name),
-        replyTopicOf(config.name),
+        stateTopicOf(config.storedName),
+        deadLetterTopicOf(config.storedName),
+        replyTopicOf(config.storedName),
       ]),
     ]);
     for (const { name } of services.topics.all()) {

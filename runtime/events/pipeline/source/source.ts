@@ -43,6 +43,8 @@ type SourceState = 'running' | 'ended' | 'failed';
 
 interface SourceOptions {
   readonly pipeline: string;
+  /** The default source of its events. A rename must not change it, because duplicates are found by source and id. */
+  readonly storedName: string;
   readonly topic: Topic;
   readonly plugin: string;
   readonly generator: Generator;
@@ -271,12 +273,12 @@ export class Source {
   }
 
   #complete(yielded: readonly unknown[]): readonly CloudEvent[] {
-    const { pipeline, plugin, topic, hooks, seams } = this.#options;
+    const { pipeline, storedName, plugin, topic, hooks, seams } = this.#options;
     const events: CloudEvent[] = [];
     const time = new Date(seams.clock.now()).toISOString();
     for (const value of yielded) {
       try {
-        events.push(completeEvent(value, { id: this.#ids.next(), source: `/pipelines/${pipeline}`, time }));
+        events.push(completeEvent(value, { id: this.#ids.next(), source: `/pipelines/${storedName}`, time }));
       } catch (cause) {
         this.#deadLetter(
           value instanceof UndecodedEvent ? value.value : value,

@@ -31,7 +31,7 @@ t('a dead letter of an unknown topic stays where it is, and does not keep others
   const writer = (): never => {
     throw new Error('letters in memory need no transaction');
   };
-  const parts = { letters, topics, seams, signal, writer };
+  const parts = { storedName: 'p', formerNames: [], letters, topics, seams, signal, writer };
   const { matched, redriven, unfit } = await redrive({ pipeline: 'p' }, parts);
   assert.equal([matched, redriven, unfit], [2, 1, 1]);
   assert.equal(
