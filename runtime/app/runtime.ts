@@ -47,6 +47,7 @@ import type { Connection } from './connection.ts';
 import type { Ensemble, EnsembleState, ReplicaConnections } from './ensemble.ts';
 import { jsonWarnings } from './json-warnings.ts';
 import type { LiveConfig } from './live-config/live-config.ts';
+import type { TopicPlaces } from './moves/topic-places.ts';
 import type { ExternalTopics, OpenExternalTopic } from './observers/external-topics.ts';
 import type { LogObservers } from './observers/log-observers.ts';
 import type { EventsOptions } from './observers/typed-events.ts';
@@ -143,6 +144,7 @@ export class Runtime {
   readonly #clients = new Set<ObservableClient>();
   #pipelines: Pipelines | null = null;
   #liveConfig: LiveConfig | null = null;
+  #places: TopicPlaces | null = null;
   /** Null: no other process shares the pipelines. */
   #processes: Processes | null = null;
   readonly #ending = sharedAbort();
@@ -169,12 +171,17 @@ export class Runtime {
     this.#warnOfJson = jsonWarnings(log, (topic) => this.#storesJson(topic));
     this.#own = new OwnZnodes({ owners, client: () => this.#ownClient(), signal: this.#ending.signal, log });
     this.#openEventLog = async (replicas) => {
-      const [{ openEventLog }, { clientZnodes }] = await Promise.all([
+      const [{ openEventLog }, { clientZnodes }, { openingMoves }] = await Promise.all([
         import('../events/topics/open-event-log.ts'),
         import('../events/shared/client-znodes.ts'),
+        import('../events/move/stored-moves.ts'),
         this.#own.claim(),
       ]);
-      return openEventLog({ ensemble: replicas, inMemory, log, znodes: clientZnodes(() => this.client()) });
+      const znodes = clientZnodes(() => this.client());
+      const moves = await openingMoves(znodes, this.#ending.signal);
+      const eventLog = openEventLog({ ensemble: replicas, inMemory, log, znodes });
+      await eventLog.followMoves(moves);
+      return eventLog;
     };
     this.#connect = connect;
     this.#ownClient = lastingClient(() => this.client());
@@ -408,6 +415,12 @@ export class Runtime {
     return new MomentKeeper({ config, supervisor, eventLog, connect: () => this.client() });
   }
 
+  /** Used by `threadkeeper events move`. @throws RangeError before the start */
+  get places(): TopicPlaces {
+    if (this.#places === null) throw new RangeError('the runtime has not started yet');
+    return this.#places;
+  }
+
   /** Fault injection: kills a replica's thread to simulate a crash. @returns the replica's number */
   async killReplica(which: number | 'leader'): Promise<number> {
     const replica = this.#replicaOf(which);
@@ -472,7 +485,10 @@ export class Runtime {
       seed,
       log: this.#log,
       isShared: processes !== null,
-      onReload: () => processes?.update(),
+      onReload: async () => {
+        processes?.update();
+        await this.places.follow(pipelines);
+      },
       signal: this.#ending.signal,
     });
     this.#liveConfig = liveConfig;
@@ -484,9 +500,10 @@ export class Runtime {
     { pipelines: wantsPipelines = true, onRunning }: StartContext,
     znodes: ZnodesWithChildren,
   ): Promise<Pipelines> {
-    const [{ startPipelines }, { clientTree }] = await Promise.all([
+    const [{ startPipelines }, { clientTree }, { TopicPlaces }] = await Promise.all([
       import('../events/pipeline/pipelines.ts'),
       import('../events/shared/tree-access/client-tree.ts'),
+      import('./moves/topic-places.ts'),
       // `close` needs this module; loading it then could fail for lack of file descriptors.
       import('../kit/bus/control.ts'),
     ]);
@@ -499,6 +516,15 @@ export class Runtime {
       },
       reader: async (topic) => await (await this.eventLog()).reader(topic),
     };
+    const places = new TopicPlaces({
+      znodes,
+      eventLog: this.hasEventLog ? () => this.eventLog() : null,
+      origin: file ?? 'the configuration',
+      log: this.#log,
+      signal: this.#ending.signal,
+    });
+    this.#places = places;
+    await places.check(config, 'start');
     const processes = wantsPipelines ? await this.#joinOthers(config.ensemble.name) : null;
     return await startPipelines({
       config,
@@ -517,10 +543,12 @@ export class Runtime {
       sharing: processes?.names ?? null,
       onPublished: this.#warnOfJson,
       onPause: async (...change) => await processes?.onPause(...change),
+      beforeReload: (wanted) => places.check(wanted, 'reload'),
       beforeStart: async (pipelines) => {
         // Before `ready` is reported, because `status` and `/readyz` may be requested immediately after it.
         this.#showPipelines(pipelines);
         await processes?.pause(pipelines);
+        await places.follow(pipelines);
         await this.#openRegistry(config.ensemble, znodes);
         await this.#openKafka(config.ensemble);
         const registry = this.#registry === null ? {} : { registryUrl: this.#registry.url };

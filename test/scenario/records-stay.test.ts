@@ -162,7 +162,7 @@ t('delayed events wait in the store with their records', async () => {
 async function move(runtime: Runtime, topic: string, direction: 'to' | 'from'): Promise<void> {
   const request = { topic, direction, address: `kafka://${cluster.kafka.bootstrapServers}/moved` };
   const { signal } = new AbortController();
-  const context = { log: await runtime.eventLog(), connect: () => runtime.client(), nowMs: 0, signal };
+  const context = { log: await runtime.eventLog(), nowMs: () => 0, signal };
   for await (const piece of moveByAddress(request, context)) {
     if (piece.type === 'report') assert.is(piece.events, RECORDS.length);
   }

@@ -23,6 +23,11 @@ interface HeldBatch<Item> {
 export class CommittedBatches<Item> {
   #held: HeldBatch<Item>[] = [];
 
+  /** The first item that waits for the end of a transaction. */
+  get waiting(): Item | undefined {
+    return this.#held.find(({ items }) => items.length > 0)?.items[0];
+  }
+
   /** @returns the items that are decided by this batch, and those that waited for them */
   add({ transaction, ends, items }: LoggedBatch<Item>): readonly Item[] {
     if (ends === null) this.#held.push({ transaction, items, isOpen: transaction !== null });

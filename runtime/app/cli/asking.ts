@@ -20,6 +20,7 @@ import type { GroupSummary } from '../../events/topics/admin/summaries.ts';
 import type { TailedEvent, TailProblem } from '../../events/topics/consume/topic-tail.ts';
 import type { EntryHead } from '../live-config/config-entry.ts';
 import type { AppliedConfig, ConfigPlan } from '../live-config/live-config.ts';
+import type { AllMoved, AllProgress } from '../moves/move-commands.ts';
 import type { BackupPiece } from '../requests/backup-requests.ts';
 import type { LagReport, TopicReport } from '../requests/event-requests.ts';
 import type { LiveEvent } from '../requests/live-events.ts';
@@ -50,6 +51,7 @@ interface AdminResponses {
   'events.produce': null;
   'events.groups': readonly GroupSummary[];
   'events.seek': GroupSummary;
+  'events.abortMove': readonly string[];
   'events.lag': readonly LagReport[];
   'pipelines.pause': PipelineStatus;
   'pipelines.resume': PipelineStatus;
@@ -65,6 +67,7 @@ interface StreamedAnswers {
   'backup.hold': BackupPiece;
   'events.tail': TailedEvent | LiveEvent | TailProblem;
   'events.move': MoveProgress | FinishedMove;
+  'events.moveAll': AllProgress | AllMoved;
   'events.moveSchemas': CopyReport;
   'pipelines.parked': ParkedEvent;
   'pipelines.state': KeyState;

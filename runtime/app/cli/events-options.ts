@@ -95,15 +95,25 @@ function declareMove(events: Command, run: RunCommand): void {
   askingCommand(
     events,
     'move',
-    'copy a topic and the offsets of its groups to Apache Kafka, or back, and compare both sides',
+    'move topics and the offsets of their groups to Apache Kafka, or back, and compare both sides',
   )
-    .argument('<TOPIC>', 'a topic of the event log')
+    .argument('[TOPIC]', 'copy only this topic, and pause nothing')
+    .option('--all', 'move every topic, and pause the pipelines until they start with the new propagator', false)
     .addOption(new Option('--to <ADDRESS>', address).argParser(kafkaAddress).conflicts('from'))
     .addOption(new Option('--from <ADDRESS>', 'the address to copy from, in the same form').argParser(kafkaAddress))
+    .option('--registry <URL>', 'with --all: copy the schemas to this registry, or from it')
+    .addOption(
+      new Option('--abort', 'give up a move of all topics, and continue on the old side').conflicts([
+        'to',
+        'from',
+        'registry',
+      ]),
+    )
     .addHelpText(
       'after',
       `\nYou can interrupt it and run it again: it skips the events that it has already copied.\n${examples(
-        'threadkeeper events move orders --to kafka://kafka-1:9092,kafka-2:9092',
+        'threadkeeper events move --all --to kafka://kafka-1:9092,kafka-2:9092',
+        'threadkeeper events move --abort',
         'threadkeeper events move orders --from kafka://kafka-1:9092',
       )}`,
     )

@@ -65,7 +65,7 @@ interface LiveConfigOptions {
   /** Whether other processes run the same configuration. */
   readonly isShared: boolean;
   /** Called after the running pipelines have changed. */
-  readonly onReload: () => void;
+  readonly onReload: () => void | Promise<void>;
 }
 
 /** The configuration that a process runs. */
@@ -324,7 +324,7 @@ export class LiveConfig {
     const fresh = steps.flatMap((step) => (step.type === 'create-znode' ? step.path : []));
     await seed(Object.fromEntries(fresh.map((path) => [path, config.znodes[path] ?? ''])));
     await pipelines.reload({ wanted: config, origin, commit });
-    onReload();
+    await onReload();
   }
 
   async #append(sections: ConfigSections, last: Applied, applying: Applying): Promise<void> {

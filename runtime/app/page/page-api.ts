@@ -59,6 +59,8 @@ const NEEDS_PASSWORD: ReadonlySet<string> = new Set([
   'config.plan',
   'config.apply',
   'events.move',
+  'events.moveAll',
+  'events.abortMove',
   'events.moveSchemas',
 ]);
 

@@ -19,6 +19,7 @@ import {
   tailTopic,
 } from '../../events/topics/consume/topic-tail.ts';
 import { countTopic, type EventCount } from '../../events/topics/event-count.ts';
+import type { EventLog } from '../../events/topics/event-log.ts';
 import type { TopicLog } from '../../events/topics/topic-log.ts';
 import { monotonicMs, wallMs } from '../../kit/clock.ts';
 import { combineLags } from '../processes/combined-flows.ts';
@@ -40,6 +41,8 @@ export interface TopicReport {
   readonly flow: TopicStatus | null;
   /** The events that it has now. Null: it is not in the event log. */
   readonly count: EventCount | null;
+  /** The address of Kafka, if `events move` has taken it there. */
+  readonly movedTo?: string;
 }
 
 export interface LagReport {
@@ -120,13 +123,19 @@ export const EVENT_REQUESTS: AdminRequestGroup<Runtime> = {
   'events.move': streamed(
     { topic: text(), direction: oneOf(['to', 'from']), address: text() },
     async function* (move, { host, signal }) {
-      const [log, { moveByAddress }] = await Promise.all([
-        host.eventLog(),
-        import('../../events/move/move-by-address.ts'),
-      ]);
-      yield* moveByAddress(move, { log, connect: () => host.client(), nowMs: wallMs(), signal });
+      yield* (await import('../moves/move-commands.ts')).moveOne(move, await moveContext(host, signal));
     },
   ),
+  'events.moveAll': streamed(
+    { direction: oneOf(['to', 'from']), address: text(), registry: optional(text()) },
+    async function* (move, { host, signal }) {
+      yield* (await import('../moves/move-commands.ts')).moveAll(move, await moveContext(host, signal));
+    },
+  ),
+  'events.abortMove': answered({}, async (_, { host: { places, pipelines } }) => {
+    const end = places.begin();
+    return await places.abort(pipelines).finally(end);
+  }),
   'events.schemas': answered({}, async (_, { host }) => {
     const versions = await (await host.pipelines.registry())('GET', '/schemas');
     return (Array.isArray(versions) ? versions : []).map(fieldsOf);
@@ -149,9 +158,15 @@ export const EVENT_REQUESTS: AdminRequestGroup<Runtime> = {
   ),
 };
 
+async function moveContext(host: Runtime, signal: AbortSignal) {
+  return { log: await host.eventLog(), places: host.places, pipelines: host.pipelines, nowMs: wallMs, signal };
+}
+
 async function* tailOf(host: Runtime, { topic, ...options }: TailOptions & { readonly topic: string }) {
   const opened = await loggedTopic(host, topic);
   if (opened === null) {
+    const isPast = options.follow !== true || !host.pipelines.hasTopic(topic);
+    if (isPast && host.hasEventLog) (await host.eventLog()).checkNotMoved(topic);
     const pieces = watchLive(host, { topic, ...options });
     return yield* host.pipelines.externalTopic(topic) === undefined
       ? pieces
@@ -199,19 +214,35 @@ async function decoderOf({ pipelines }: Runtime, topic: string): Promise<Decoder
   };
 }
 
-/** Null if the topic is not in the event log. */
+/** Null if the topic is not in the event log, or only an old copy is. */
 async function loggedTopic(host: Runtime, topic: string): Promise<TopicLog | null> {
   const log = host.hasEventLog ? await host.eventLog() : null;
-  return log !== null && (await log.hasTopic(topic)) ? await log.openTopic(topic) : null;
+  return log !== null && !isElsewhere(host, log, topic) && (await log.hasTopic(topic))
+    ? await log.openTopic(topic)
+    : null;
+}
+
+function isElsewhere({ places }: Runtime, log: EventLog, topic: string): boolean {
+  return log.movedTo(topic) !== null || places.hasNamesake(topic);
 }
 
 async function topicsOf(host: Runtime): Promise<readonly TopicReport[]> {
   const flows = new Map(host.pipelines.status().topics.map((flow) => [flow.name, flow]));
-  const logs = new Map((await host.topics()).map((log) => [log.topic, log]));
-  const names = [...new Set([...logs.keys(), ...flows.keys()])].sort();
+  const eventLog = host.hasEventLog ? await host.eventLog() : null;
+  const stored = await host.topics();
+  const here = stored.filter(({ topic }) => eventLog !== null && !isElsewhere(host, eventLog, topic));
+  const logs = new Map(here.map((log) => [log.topic, log]));
+  const names = [...new Set([...stored.map(({ topic }) => topic), ...flows.keys()])].sort();
   const counts = await countsOf(host, [...logs.keys()]);
   return names.map((topic) => {
-    return { topic, log: logs.get(topic) ?? null, flow: flows.get(topic) ?? null, count: counts.get(topic) ?? null };
+    const report = {
+      topic,
+      log: logs.get(topic) ?? null,
+      flow: flows.get(topic) ?? null,
+      count: counts.get(topic) ?? null,
+    };
+    const movedTo = eventLog?.movedTo(topic) ?? null;
+    return movedTo === null ? report : { ...report, movedTo };
   });
 }
 
@@ -233,7 +264,8 @@ async function countsOf(host: Runtime, names: readonly string[]): Promise<Readon
 
 async function groupsOf(host: Runtime, topic: string): Promise<readonly GroupSummary[]> {
   const log = await host.eventLog();
-  if (!(await log.hasTopic(topic)) && host.pipelines.hasTopic(topic)) {
+  log.checkNotMoved(topic);
+  if ((await loggedTopic(host, topic)) === null && host.pipelines.hasTopic(topic)) {
     throw new RangeError(`topic ${topic} is not in the event log: its propagator keeps no consumer groups`);
   }
   return await log.groups(topic);

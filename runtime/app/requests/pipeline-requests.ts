@@ -46,6 +46,7 @@ export const PIPELINE_REQUESTS: AdminRequestGroup<Runtime> = {
     return statusOf(host, params.pipeline);
   }),
   'pipelines.resume': answered({ pipeline }, (params, { host }) => {
+    if (host.pipelines.heldFor !== null) throw new RangeError(host.pipelines.heldFor);
     host.pipelines.resume(params.pipeline);
     return statusOf(host, params.pipeline);
   }),

@@ -48,6 +48,9 @@ function appendTo(
   { rounds, from }: AppendContext,
 ): PartitionAnswer | Promise<PartitionAnswer> {
   const { log, partition: index } = home;
+  // As Kafka refuses writes to its internal topics: no client tries again.
+  if (from === 'client' && home.refusal !== null)
+    return { index, errorCode: KafkaErrorCode.invalidTopic, baseOffset: -1, errorMessage: home.refusal };
   try {
     if (from === 'client' && records !== null && !mayCheckNow(records)) {
       return failed(index, KafkaErrorCode.notEnoughReplicas, new Error('too much to unpack at once: send again'));

@@ -51,6 +51,8 @@ export interface OpenRequest {
   /** See `PartitionOwner`. */
   readonly highWater: number | null;
   readonly settings: TopicSettings;
+  /** Why Kafka clients may not write to it. Default: they may. */
+  readonly refusal?: string | null;
 }
 
 export class Broker {
@@ -154,6 +156,7 @@ export class Broker {
       partition,
       epoch,
       log,
+      refusal: request.refusal ?? null,
       waitsForDisk: segmentSettings.forceSync,
       onMoved,
     });

@@ -5,7 +5,7 @@
  *     to the owner      byte kind · …
  *       kafka             a request of Kafka's protocol
  *       open              int id · int handle · string topic · string topicId · int partition · int epoch · long highWater (-1: none) ·
- *                         string settings (JSON)
+ *                         string settings (JSON) · string refusal (empty: none)
  *       close             int id · int handle
  *       forget, remove    int id · string topic        no file of it is open any more; its files are gone, durably
  *       explain           int id · int handle · long from      why nothing can be read there, which Kafka's protocol cannot say
@@ -57,6 +57,7 @@ export function writeOpenRequest(writer: JuteWriter, request: OpenRequest): void
   writer.writeInt(request.epoch);
   writer.writeLong(request.highWater ?? -1);
   writer.writeString(JSON.stringify(request.settings));
+  writer.writeString(request.refusal ?? '');
 }
 
 export function readOpenRequest(reader: JuteReader): OpenRequest {
@@ -66,7 +67,8 @@ export function readOpenRequest(reader: JuteReader): OpenRequest {
   const epoch = reader.readInt();
   const highWater = reader.readLong();
   const settings = JSON.parse(reader.readString() ?? '');
-  return { topic, topicId, partition, epoch, highWater: highWater < 0 ? null : highWater, settings };
+  const refusal = reader.readString() || null;
+  return { topic, topicId, partition, epoch, highWater: highWater < 0 ? null : highWater, settings, refusal };
 }
 
 export function writeOpened(writer: JuteWriter, { start, stable, open }: OpenedPartition): void {

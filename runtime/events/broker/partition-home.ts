@@ -12,6 +12,8 @@ export interface HomeOptions {
   /** This owner's epoch. */
   readonly epoch: number;
   readonly log: PartitionLog;
+  /** Why Kafka clients may not write to it. Default: they may. */
+  readonly refusal?: string | null;
   /** Whether a sync takes time. If not, answers need not wait for a round of syncs. */
   readonly waitsForDisk: boolean;
   /** Sends a report to the event log. */
@@ -31,18 +33,20 @@ export class PartitionHome implements SyncedPartition {
   readonly partition: number;
   readonly epoch: number;
   readonly log: PartitionLog;
+  readonly refusal: string | null;
   readonly waitsForDisk: boolean;
   readonly news: ExtentNews;
   readonly #watchers = new Set<() => void>();
   #seen: Extent;
   #isClosed = false;
 
-  constructor({ topic, topicId, partition, epoch, log, waitsForDisk, onMoved }: HomeOptions) {
+  constructor({ topic, topicId, partition, epoch, log, refusal = null, waitsForDisk, onMoved }: HomeOptions) {
     this.topic = topic;
     this.topicId = topicId;
     this.partition = partition;
     this.epoch = epoch;
     this.log = log;
+    this.refusal = refusal;
     this.waitsForDisk = waitsForDisk;
     this.news = new ExtentNews(log, onMoved);
     this.#seen = this.#extent();

@@ -8,9 +8,11 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Admin, fetchV17, Producer, RecordsBatch } from '@platformatic/kafka';
-import { parseOffset } from '../../../core/events/groups/group-state.ts';
+import { encodeOffset, parseOffset } from '../../../core/events/groups/group-state.ts';
+import { combinePlaces, type GroupPosition } from '../../../core/events/groups/offset-tracker.ts';
 import { CommittedBatches } from '../../../core/events/move/committed-batches.ts';
 import { isSameRecord, type RecordAtOffset } from '../../../core/events/move/moved-records.ts';
+import type { CopiedFrom } from '../../../core/events/topics/copied-from.ts';
 import type { FetchResponse } from '../../../plugins/propagators/kafka/client.ts';
 import type { EventZnodes } from '../shared/event-znodes.ts';
 import { decompressForeign, FOREIGN_BYTES_MAX } from '../storage/records/batch-compression.ts';
@@ -29,6 +31,8 @@ const TIMEOUT_MS = 60_000;
 const RETRIES = 20;
 const RETRY_MS = 1000;
 const TOPIC_RESOURCE = 2;
+/** The source of a config that is set for the topic itself. */
+const TOPIC_CONFIG = 1;
 const EARLIEST = -2n;
 const LATEST = -1n;
 const READ_COMMITTED = 1;
@@ -82,6 +86,9 @@ export class KafkaTopic implements MoveSide {
   /** Kafka's id of the topic in this one of its lives. */
   id = '';
   settings: MoveSide['settings'] = { partitions: 0, retentionMs: null, retentionBytes: null, cleanup: 'delete' };
+  batchBytesMax: number | null = null;
+  /** What a topic that replaces this one keeps. */
+  #own: { readonly replicas: number; readonly configs: Readonly<Record<string, string>> } | null = null;
   /** Whether every partition has a leader. */
   #isServed = false;
   readonly #client: KafkaClient;
@@ -116,10 +123,15 @@ export class KafkaTopic implements MoveSide {
     const found = (await this.#admin.metadata({ topics: [this.topic], forceUpdate: true })).topics.get(this.topic);
     this.id = found?.id ?? '';
     this.#isServed = found?.partitions.every(({ leader }) => leader >= 0) ?? false;
-    const configurationKeys = ['retention.ms', 'retention.bytes', 'cleanup.policy'];
-    const resources = [{ resourceType: TOPIC_RESOURCE, resourceName: this.topic, configurationKeys } as const];
+    const resources = [{ resourceType: TOPIC_RESOURCE, resourceName: this.topic, configurationKeys: null } as const];
     const [described] = await this.#patiently(() => this.#admin.describeConfigs({ resources }));
     const configs = new Map(described?.configs.map(({ name, value }) => [name, value ?? '']));
+    const own = described?.configs.filter(({ configSource }) => configSource === TOPIC_CONFIG) ?? [];
+    this.#own = {
+      replicas: found?.partitions[0]?.replicas.length ?? -1,
+      configs: Object.fromEntries(own.map(({ name, value }) => [name, value ?? ''])),
+    };
+    this.batchBytesMax = limitIn(configs.get('max.message.bytes'));
     const policy = configs.get('cleanup.policy') ?? 'delete';
     this.settings = {
       partitions: found?.partitionsCount ?? 0,
@@ -133,6 +145,7 @@ export class KafkaTopic implements MoveSide {
   /** With as many partitions and the same deletion as the other side. */
   async create({ partitions, retentionMs, retentionBytes, cleanup }: MoveSide['settings']): Promise<void> {
     const configs = {
+      ...this.#own?.configs,
       'cleanup.policy': cleanup === 'both' ? 'compact,delete' : cleanup,
       'retention.ms': String(retentionMs ?? -1),
       'retention.bytes': String(retentionBytes ?? -1),
@@ -141,7 +154,7 @@ export class KafkaTopic implements MoveSide {
     await this.#admin.createTopics({
       topics: [this.topic],
       partitions,
-      replicas: -1,
+      replicas: this.#own?.replicas ?? -1,
       configs: Object.entries(configs).map(([name, value]) => ({ name, value })),
     });
     // The brokers learn of the new topic one after another.
@@ -151,16 +164,33 @@ export class KafkaTopic implements MoveSide {
     }
   }
 
+  /** Resolves once the brokers no longer list it. */
+  async delete(): Promise<void> {
+    await this.#admin.deleteTopics({ topics: [this.topic] });
+    for (let look = 1; (await this.#admin.listTopics()).includes(this.topic); look += 1) {
+      if (look === VISIBLE_LOOKS) throw new Error(`${this.name} was deleted and is still there: repeat the move`);
+      await pause(VISIBLE_EVERY_MS);
+    }
+    this.#admin.clearMetadata();
+  }
+
+  async hasOpenTransaction(): Promise<boolean> {
+    const written = await this.#offsetsAt(LATEST, READ_UNCOMMITTED);
+    return (await this.#offsetsAt(LATEST)).some((decided, partition) => decided < (written[partition] ?? 0));
+  }
+
   /** After the last record whose transaction is decided. */
   ends(): Promise<readonly number[]> {
     return this.#offsetsAt(LATEST);
   }
 
   async *scan(partition: number, from: number, end: number): AsyncGenerator<readonly RecordAtOffset[]> {
+    if (from >= end) return;
     const committed = new CommittedBatches<RecordAtOffset>();
     const start = (await this.#offsetsAt(EARLIEST))[partition] ?? 0;
     let empty = 0;
-    for (let at = Math.max(from, start); at < end; ) {
+    // The marker of a record before `end` may come after it.
+    for (let at = Math.max(from, start); (committed.waiting?.offset ?? at) < end; ) {
       const batches = await this.#fetch(partition, at);
       for (const batch of batches) {
         const items = batch.attributes & CONTROL ? [] : recordsOf(batch);
@@ -181,28 +211,37 @@ export class KafkaTopic implements MoveSide {
     const told = await this.#patiently(() => this.#committed());
     const names = [...new Set([...told.keys(), ...own.keys()])];
     const groups = names.map((group) => {
-      const offsets = Array.from({ length: this.settings.partitions }, (_, partition) => {
+      const positions = Array.from({ length: this.settings.partitions }, (_, partition): GroupPosition | null => {
         const known = own.get(group)?.get(partition) ?? null;
         const { offset = null, isOurs = true } = told.get(group)?.get(partition) ?? {};
-        return isOurs && known !== null ? Math.max(known, offset ?? 0) : offset;
+        if (known !== null && (isOurs || known.offset === offset))
+          return combinePlaces(known, { offset: offset ?? 0, ahead: [] });
+        return offset === null ? null : { offset, ahead: [] };
       });
-      return { group, offsets };
+      return { group, positions };
     });
-    return groups.filter(({ offsets }) => offsets.some((offset) => offset !== null));
+    return groups.filter(({ positions }) => positions.some((position) => position !== null));
   }
 
-  async setOffsets({ group, offsets }: MovedGroup): Promise<string | null> {
+  async hasMembers(group: string): Promise<boolean> {
     const known = (await this.#patiently(() => this.#admin.listGroups())).get(group);
-    if (known !== undefined && known.state !== 'EMPTY' && known.state !== 'DEAD') return HAS_MEMBERS;
-    const partitionOffsets = offsets.flatMap((offset, partition) =>
-      offset === null ? [] : [{ partition, offset: BigInt(offset) }],
-    );
-    if (partitionOffsets.length === 0) return null;
-    // A pipeline that has been here before would take the new offsets for a seek, and clear its waiting events.
-    const path = brokerGroupsPath(await this.#broker());
-    if ((await this.#znodes.children(path)).includes(group))
-      for (const { partition } of partitionOffsets)
-        await this.#znodes.removeTree(`${path}/${group}/${this.topic}/${partition}`);
+    return known !== undefined && known.state !== 'EMPTY' && known.state !== 'DEAD';
+  }
+
+  async setOffsets({ group, positions }: MovedGroup): Promise<string | null> {
+    if (await this.hasMembers(group)) return HAS_MEMBERS;
+    const moved = positions.flatMap((position, partition) => (position === null ? [] : { partition, ...position }));
+    if (moved.length === 0) return null;
+    const groups = brokerGroupsPath(await this.#broker());
+    const isKnown = (await this.#znodes.children(groups)).includes(group);
+    for (const { partition, offset, ahead } of moved) {
+      const path = `${groups}/${group}/${this.topic}/${partition}`;
+      // A pipeline that has been here before would take the new offset for a seek, and clear its waiting events.
+      if (isKnown) await this.#znodes.removeTree(path);
+      // Kafka has no place for what was handled out of order.
+      if (ahead.length > 0) await this.#znodes.ensure(path, encodeOffset({ offset, ahead, member: '', generation: 0 }));
+    }
+    const partitionOffsets = moved.map(({ partition, offset }) => ({ partition, offset: BigInt(offset) }));
     await this.#admin.alterConsumerGroupOffsets({ groupId: group, topics: [{ name: this.topic, partitionOffsets }] });
     return null;
   }
@@ -241,11 +280,11 @@ export class KafkaTopic implements MoveSide {
     );
   }
 
-  async #offsetsAt(timestamp: bigint): Promise<readonly number[]> {
+  async #offsetsAt(timestamp: bigint, isolationLevel: 0 | 1 = READ_COMMITTED): Promise<readonly number[]> {
     const length = this.settings.partitions;
     const partitions = Array.from({ length }, (_, partitionIndex) => ({ partitionIndex, timestamp }));
     const topics = [{ name: this.topic, partitions }];
-    const [found] = await this.#patiently(() => this.#admin.listOffsets({ topics, isolationLevel: READ_COMMITTED }));
+    const [found] = await this.#patiently(() => this.#admin.listOffsets({ topics, isolationLevel }));
     const offsets = new Map(found?.partitions.map((one) => [one.partitionIndex, Number(one.offset)]));
     return partitions.map(({ partitionIndex }) => offsets.get(partitionIndex) ?? 0);
   }
@@ -291,8 +330,8 @@ export class KafkaSource extends KafkaTopic {
     let place: number | null = null;
     for await (const records of super.scan(partition, 0, (await this.ends())[partition] ?? 0)) {
       for (const { offset, origin } of records) {
-        if (origin === null || origin >= highWater) return place;
-        place = offset + 1;
+        if (origin !== null && origin >= highWater) return place;
+        if (origin !== null) place = offset + 1;
       }
     }
     return place;
@@ -313,9 +352,17 @@ export class KafkaTarget extends KafkaTopic implements MoveTarget {
   /** Offset of the last record that was sent, by partition. */
   readonly #sent = new Map<number, number>();
 
-  /** Makes the topic, or finds out how far an earlier copy has come. @throws RangeError for one that has something else */
-  async begin(source: MoveSide): Promise<void> {
+  /** How much of this topic a move back has brought to the source. Those records need no origin. */
+  #returned: CopiedFrom['partitions'] = [];
+
+  /**
+   * Makes the topic, or finds out how far an earlier copy has come.
+   * @param copied  what the source has received from Kafka
+   * @throws RangeError for a topic that has something else
+   */
+  async begin(source: MoveSide, copied: CopiedFrom | null): Promise<void> {
     if (!(await this.find())) await this.create(source.settings);
+    this.#returned = copied?.source === this.id ? copied.partitions : [];
     const { partitions } = this.settings;
     if (partitions !== source.settings.partitions) {
       const counts = `${partitions} partitions, and ${source.name} has ${source.settings.partitions}`;
@@ -323,6 +370,8 @@ export class KafkaTarget extends KafkaTopic implements MoveTarget {
         `${this.name} has ${counts}: keys would change theirs. Name another topic, or delete it there`,
       );
     }
+    await this.#closeProducer();
+    this.#sent.clear();
     this.#producer = this.producer();
     // This aborts a transaction that an earlier move has left open, before anything is read.
     this.#transaction = await this.#beginTransaction();
@@ -344,14 +393,16 @@ export class KafkaTarget extends KafkaTopic implements MoveTarget {
 
   /** @throws Error for a record that was not copied from here, or twice */
   override async *scan(partition: number, from: number, end: number): AsyncGenerator<readonly RecordAtOffset[]> {
+    const returned = this.#returned[partition]?.next ?? 0;
     let last = -1;
     for await (const records of super.scan(partition, from, end)) {
       for (const { origin, offset } of records) {
+        if (offset < returned) continue;
         const problem = origin === null ? 'was not copied from here' : origin <= last ? 'is there twice' : null;
         if (problem !== null) throw new Error(`${this.name}: the record ${partition}/${offset} ${problem}`);
         last = origin ?? last;
       }
-      yield records;
+      yield records.map((placed) => (placed.offset < returned ? { ...placed, origin: null } : placed));
     }
   }
 
@@ -378,9 +429,14 @@ export class KafkaTarget extends KafkaTopic implements MoveTarget {
   }
 
   override async close(): Promise<void> {
+    await this.#closeProducer();
+    await super.close();
+  }
+
+  async #closeProducer(): Promise<void> {
     await this.#transaction?.cancel();
     await this.#producer?.close(true);
-    await super.close();
+    [this.#transaction, this.#producer] = [null, null];
   }
 
   async #beginTransaction(): Promise<Transaction> {
@@ -399,7 +455,9 @@ export class KafkaTarget extends KafkaTopic implements MoveTarget {
 
   async #placeIn(partition: number, end: number, from: { source: MoveSide; end: number }): Promise<number> {
     const last = await this.#last(partition, end);
+    const returned = this.#returned[partition] ?? { next: 0, end: 0 };
     if (last === null) return 0;
+    if (last.offset < returned.next) return returned.end;
     const { origin } = last;
     if (origin !== null && origin < from.end) {
       const [there] = await firstOf(from.source.scan(partition, origin, origin + 1));
@@ -472,7 +530,7 @@ function limitIn(text: string | undefined): number | null {
 export async function placesInZnodes(
   znodes: EventZnodes,
   { broker, topic }: { readonly broker: string; readonly topic: string },
-): Promise<ReadonlyMap<string, ReadonlyMap<number, number>>> {
+): Promise<ReadonlyMap<string, ReadonlyMap<number, GroupPosition>>> {
   const groups = await znodes.children(brokerGroupsPath(broker));
   const places = await Promise.all(
     groups.map(async (group) => {
@@ -480,7 +538,7 @@ export async function placesInZnodes(
       const partitions = await znodes.children(path);
       const found = await znodes.readMany(partitions.map((partition) => `${path}/${partition}`));
       const offsets = found.flatMap((znode, index) =>
-        znode === null ? [] : [[Number(partitions[index]), parseOffset(path, znode.data).offset] as const],
+        znode === null ? [] : [[Number(partitions[index]), parseOffset(path, znode.data)] as const],
       );
       return [group, new Map(offsets)] as const;
     }),

@@ -1,8 +1,9 @@
 /** A topic of our event log as one side of a move. */
 
 import { eventOfRecord } from '../../../core/events/envelope/passed-record.ts';
+import { parseOffset } from '../../../core/events/groups/group-state.ts';
 import type { RecordAtOffset } from '../../../core/events/move/moved-records.ts';
-import { checkName } from '../../../core/events/topics/names.ts';
+import { checkName, offsetPath } from '../../../core/events/topics/names.ts';
 import { readPiece } from '../topics/consume/topic-reader.ts';
 import type { EventLog } from '../topics/event-log.ts';
 import type { TopicIntake } from '../topics/produce/topic-intake.ts';
@@ -42,13 +43,34 @@ export class LogTopic implements MoveSide {
     }
   }
 
+  async hasOpenTransaction(): Promise<boolean> {
+    const open = await Promise.all(this.#topic.partitions.map((one) => one.hasUndecided()));
+    return this.#topic.writes > 0 || open.includes(true);
+  }
+
   async groups(): Promise<readonly MovedGroup[]> {
-    const groups = await this.#log.groups(this.#topic.name);
-    return groups.map(({ group, partitions }) => ({ group, offsets: partitions.map(({ offset }) => offset) }));
+    const { name, partitions } = this.#topic;
+    const groups = (await this.#log.groups(name)).map(async ({ group }) => {
+      const paths = partitions.map(({ index }) => offsetPath(group, name, index));
+      const found = await this.#log.znodes.readMany(paths);
+      const positions = paths.map((path, partition) => {
+        const data = found[partition]?.data;
+        if (data === undefined) return null;
+        const { offset, ahead } = parseOffset(path, data);
+        return { offset, ahead };
+      });
+      return { group, positions };
+    });
+    return await Promise.all(groups);
+  }
+
+  async hasMembers(group: string): Promise<boolean> {
+    return (await this.#log.groups(this.#topic.name)).some((one) => one.group === group && one.members > 0);
   }
 }
 
 export class LogTarget extends LogTopic implements MoveTarget {
+  readonly batchBytesMax = null;
   readonly #log: EventLog;
   readonly #intake: TopicIntake;
   /** The name of the source topic, for events that refer to their position. */
@@ -83,16 +105,15 @@ export class LogTarget extends LogTopic implements MoveTarget {
     );
   }
 
-  async setOffsets({ group, offsets }: MovedGroup): Promise<string | null> {
+  async setOffsets({ group, positions }: MovedGroup): Promise<string | null> {
     const topic = this.#intake.topic.name;
     try {
       checkName('group', group);
     } catch (error) {
       return error instanceof Error ? error.message : String(error);
     }
-    const known = (await this.#log.groups(topic)).find((one) => one.group === group);
-    if (known !== undefined && known.members > 0) return HAS_MEMBERS;
-    await this.#log.continueAt(topic, group, offsets);
+    if (await this.hasMembers(group)) return HAS_MEMBERS;
+    await this.#log.continueAt(topic, group, positions);
     return null;
   }
 }

@@ -1,18 +1,17 @@
-/** `threadkeeper events move` as the running process carries it out: opens both sides, and closes them whatever happens. */
+/** Opens both sides of topics that move to or from one Kafka cluster, and closes them whatever happens. */
 
 import { stateTopicOf } from '../../../core/events/state/state-log.ts';
-import { OWN_TOPICS_PATH } from '../../../core/events/topics/names.ts';
-import type { Client } from '../../client/client.ts';
-import { clientZnodes } from '../shared/client-znodes.ts';
-import { EventZnodes } from '../shared/event-znodes.ts';
-import { SYSTEM_SEAMS } from '../shared/seams.ts';
+import { parseCopied } from '../../../core/events/topics/copied-from.ts';
+import { copiedPath, OWN_TOPICS_PATH } from '../../../core/events/topics/names.ts';
+import type { NamedSettings } from '../../../core/events/topics/topic-settings.ts';
 import type { EventLog } from '../topics/event-log.ts';
 import { type KafkaAddress, parseKafkaAddress } from './kafka-address.ts';
 import { KafkaSource, KafkaTarget, loadKafkaClient } from './kafka-topic.ts';
 import { LogTarget, LogTopic } from './log-topic.ts';
+import type { MoveSide, MoveTarget } from './move-sides.ts';
 import { type MoveProgress, type MoveReport, moveTopic } from './move-topic.ts';
 
-interface MoveRequest {
+export interface MoveRequest {
   /** Its name here. */
   readonly topic: string;
   readonly direction: 'to' | 'from';
@@ -20,11 +19,9 @@ interface MoveRequest {
   readonly address: string;
 }
 
-interface MoveContext {
+export interface MoveContext {
   readonly log: EventLog;
-  /** Makes a client of the ensemble; closed at the end. */
-  readonly connect: () => Client;
-  readonly nowMs: number;
+  readonly nowMs: () => number;
   readonly signal: AbortSignal;
 }
 
@@ -33,90 +30,132 @@ export interface FinishedMove extends MoveReport {
   readonly stateTopics: readonly string[];
 }
 
+/** One topic's way. Finding it changes nothing. */
+export interface Route {
+  readonly source: MoveSide;
+  /** The id of the topic in Kafka; empty if it is not there. */
+  readonly kafkaId: string;
+  /** The partitions of the target; 0 if it does not exist. */
+  readonly targetPartitions: number;
+  /** Creates the target if it is missing. @throws for a target with other events */
+  open(): Promise<MoveTarget>;
+  /** Deletes the target, so that `open` starts it empty. */
+  clear(): Promise<void>;
+  close(): Promise<void>;
+}
+
+interface RouteOptions {
+  readonly topic: string;
+  readonly address: KafkaAddress;
+  readonly log: EventLog;
+}
+
 export async function* moveByAddress(
-  { topic, direction, address }: MoveRequest,
-  { connect, ...context }: MoveContext,
+  { topic, direction, address: text }: MoveRequest,
+  { log, ...context }: MoveContext,
 ): AsyncGenerator<MoveProgress | FinishedMove> {
-  const clients: Client[] = [];
-  const znodes = clientZnodes(() => {
-    const client = connect();
-    clients.push(client);
-    return client;
-  });
-  const parsed = parseKafkaAddress(address);
-  const there = {
-    address: parsed,
-    topic: parsed.topic ?? topic,
-    znodes: new EventZnodes(znodes, SYSTEM_SEAMS, context.signal),
-  };
+  const address = parseKafkaAddress(text);
+  let route: Route | null = null;
   try {
-    for await (const piece of (direction === 'to' ? moveToKafka : moveFromKafka)(topic, there, context))
-      yield piece.type === 'report' ? { ...piece, stateTopics: await stateTopicsOf(piece, there.znodes) } : piece;
+    route = await (direction === 'to' ? routeToKafka : routeFromKafka)({ topic, address, log });
+    if (route === null)
+      throw new RangeError(`there is no topic ${address.topic ?? topic} at ${address.options.brokers.join(',')}`);
+    for await (const piece of moveTopic({ source: route.source, target: await route.open(), ...context }))
+      yield piece.type === 'report' ? { ...piece, stateTopics: await stateTopicsOf(piece, log) } : piece;
   } catch (error) {
-    const isOfClient = error instanceof Error && 'code' in error && String(error.code).startsWith('PLT_KFK_');
-    if (!isOfClient) throw error;
-    throw new Error(`Kafka at ${parsed.options.brokers.join(', ')}: ${causeIn(error).message}`, {
-      cause: error,
-    });
+    throw withCause(error, address);
   } finally {
-    await Promise.all(clients.map((client) => client.close()));
+    await route?.close();
   }
 }
 
 /** A pipeline is a group with the same name. */
-async function stateTopicsOf({ groups }: MoveReport, znodes: EventZnodes): Promise<readonly string[]> {
+async function stateTopicsOf({ groups }: MoveReport, { znodes }: EventLog): Promise<readonly string[]> {
   const names = groups.map(({ group }) => stateTopicOf(group));
   const created = new Set(await znodes.children(OWN_TOPICS_PATH));
   return names.filter((name) => created.has(name));
 }
 
 /** Kafka's client says how often it has tried; why it failed is in the last of its errors. */
+export function withCause(error: unknown, { options }: KafkaAddress): unknown {
+  const isOfClient = error instanceof Error && 'code' in error && String(error.code).startsWith('PLT_KFK_');
+  if (!isOfClient) return error;
+  return new Error(`Kafka at ${options.brokers.join(', ')}: ${causeIn(error).message}`, { cause: error });
+}
+
 function causeIn(error: Error): Error {
   const inner: unknown = error instanceof AggregateError ? error.errors.at(-1) : error.cause;
   return inner instanceof Error ? causeIn(inner) : error;
 }
 
-interface TopicThere {
-  readonly address: KafkaAddress;
-  readonly topic: string;
-  readonly znodes: EventZnodes;
+export async function routeToKafka({ topic, address, log }: RouteOptions): Promise<Route> {
+  const source = new LogTopic(log, await log.openTopic(topic));
+  const client = await loadKafkaClient();
+  const target = new KafkaTarget({ client, address, topic: address.topic ?? topic, znodes: log.znodes });
+  await findOrClose(target);
+  return {
+    source,
+    kafkaId: target.id,
+    targetPartitions: target.settings.partitions,
+    async open() {
+      const path = copiedPath(topic);
+      const copied = await log.znodes.read(path);
+      await target.begin(source, copied === null ? null : parseCopied(path, copied.data));
+      return target;
+    },
+    clear: () => target.delete(),
+    close: () => target.close(),
+  };
 }
 
-type SideContext = Omit<MoveContext, 'connect'>;
-
-async function* moveToKafka(
-  name: string,
-  there: TopicThere,
-  { log, ...context }: SideContext,
-): AsyncGenerator<MoveProgress | MoveReport> {
-  const source = new LogTopic(log, await log.openTopic(name));
-  const target = new KafkaTarget({ client: await loadKafkaClient(), ...there });
-  try {
-    await target.begin(source);
-    yield* moveTopic({ source, target, ...context });
-  } finally {
-    await target.close();
-  }
+interface ReturnOptions extends RouteOptions {
+  /** Whether Kafka has got all events of the topic here, even if it has deleted them since. Default false. */
+  readonly isCopied?: boolean;
+  /** Whether a new topic here deletes events as Kafka's does. Default false: it keeps them. */
+  readonly takesSettings?: boolean;
 }
 
-async function* moveFromKafka(
-  name: string,
-  there: TopicThere,
-  { log, ...context }: SideContext,
-): AsyncGenerator<MoveProgress | MoveReport> {
-  const source = new KafkaSource({ client: await loadKafkaClient(), ...there });
+/** @returns null if Kafka has no such topic */
+export async function routeFromKafka({ topic, address, log, ...options }: ReturnOptions): Promise<Route | null> {
+  const client = await loadKafkaClient();
+  const source = new KafkaSource({ client, address, topic: address.topic ?? topic, znodes: log.znodes });
+  const before = (await log.findTopic(topic))?.settings;
+  if (!(await findOrClose(source))) return await source.close().then(() => null);
+  const { partitions } = source.settings;
+  const placeBehind = async (partition: number, highWater: number): Promise<number | null> =>
+    (await source.placeBehind(partition, highWater)) ?? (options.isCopied === true ? 0 : null);
+  let settings: NamedSettings | null = before === undefined && options.takesSettings === true ? source.settings : null;
+  let target: LogTarget | null = null;
+  return {
+    source,
+    kafkaId: source.id,
+    targetPartitions: before?.partitions ?? 0,
+    async open() {
+      if (settings !== null) await log.openTopic(topic, settings);
+      target = new LogTarget(
+        log,
+        await log.intake(topic, { source: source.id, partitions, placeBehind }),
+        source.topic,
+      );
+      return target;
+    },
+    async clear() {
+      target?.close();
+      await log.deleteTopic(topic);
+      settings = { ...before, partitions };
+    },
+    async close() {
+      target?.close();
+      await source.close();
+    },
+  };
+}
+
+async function findOrClose(topic: KafkaSource | KafkaTarget): Promise<boolean> {
   try {
-    if (!(await source.find())) throw new RangeError(`there is no ${source.name}`);
-    const { id, settings } = source;
-    const placeBehind = (partition: number, highWater: number) => source.placeBehind(partition, highWater);
-    const intake = await log.intake(name, { source: id, partitions: settings.partitions, placeBehind });
-    const target = new LogTarget(log, intake, there.topic);
-    try {
-      yield* moveTopic({ source, target, ...context });
-    } finally {
-      target.close();
-    }
-  } finally {
-    await source.close();
+    return await topic.find();
+  } catch (error) {
+    await topic.close();
+    throw error;
   }
 }

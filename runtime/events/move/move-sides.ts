@@ -1,11 +1,12 @@
 /** The two ends of a move, whichever log they are in. Offsets are those of each side itself. */
 
+import type { GroupPosition } from '../../../core/events/groups/offset-tracker.ts';
 import type { Deletion, RecordAtOffset } from '../../../core/events/move/moved-records.ts';
 
 export interface MovedGroup {
   readonly group: string;
-  /** Its committed offset, by partition; null: none. */
-  readonly offsets: readonly (number | null)[];
+  /** What it has committed, by partition; null: nothing. */
+  readonly positions: readonly (GroupPosition | null)[];
 }
 
 export interface MoveSide {
@@ -14,9 +15,12 @@ export interface MoveSide {
   readonly settings: Deletion & { readonly partitions: number };
   /** By partition, the offset after the last record, now. */
   ends(): Promise<readonly number[]>;
+  /** Whether a transaction is open, whose records are not before `ends` yet. */
+  hasOpenTransaction(): Promise<boolean>;
   /** Pieces in the order of the offsets, from the first record at or after `from`, up to `end`. */
   scan(partition: number, from: number, end: number): AsyncIterable<readonly RecordAtOffset[]>;
   groups(): Promise<readonly MovedGroup[]>;
+  hasMembers(group: string): Promise<boolean>;
 }
 
 /** Why a group is not changed: its members commit their own offsets. */
@@ -31,6 +35,8 @@ export interface CopiedRecords {
 export interface MoveTarget extends MoveSide {
   /** For each partition, the first source offset that has not been copied. */
   readonly places: readonly number[];
+  /** The most bytes of one partition in one `append`; null: any record fits. */
+  readonly batchBytesMax: number | null;
   /** At most one of each partition; all or none, also when the process ends in the middle. */
   append(copied: readonly CopiedRecords[]): Promise<void>;
   /** @returns why its offsets stay as they are; null: they were set */

@@ -1,24 +1,20 @@
 /**
  * Copies a topic from one log to another and proves the copy.
  *
- *     copy     continues where the target has ended, up to the end that the source had at the beginning
- *     compare  reads both sides from the start; a repeated, changed or missing record ends the move with an error
- *     groups   continue at the same record there, and never go back
+ *     check    compares what the target has already, and the sizes of the rest. It writes nothing
+ *     copy     continues where the target has ended, up to the end that the source has then, and compares the new part
+ *     groups   continue at the same record there, and skip what they have handled out of order
  *
  * An interrupted move can be repeated: the target shows where to continue, and every step is safe to repeat.
  */
 
-import { createHash, type Hash } from 'node:crypto';
+import { createHash } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
 import { recordBytesOf } from '../../../core/events/envelope/passed-record.ts';
-import {
-  deletesAnything,
-  isSameRecord,
-  mayDelete,
-  type RecordAtOffset,
-  recordBytes,
-  relate,
-} from '../../../core/events/move/moved-records.ts';
-import type { CopiedRecords, MovedGroup, MoveSide, MoveTarget } from './move-sides.ts';
+import { combinePlaces, type GroupPosition } from '../../../core/events/groups/offset-tracker.ts';
+import type { RecordAtOffset } from '../../../core/events/move/moved-records.ts';
+import { type ComparedSides, Comparison } from './comparison.ts';
+import type { CopiedRecords, MovedGroup, MoveTarget } from './move-sides.ts';
 
 /** The size limit per partition and transaction, unless a single record is larger. It fits into one Kafka batch. */
 const SLICE_BYTES = 512 << 10;
@@ -26,8 +22,6 @@ const SLICE_BYTES = 512 << 10;
 const SLICE_SPAN_MS = 2 ** 31 - 1;
 /** Partitions that are copied at the same time. */
 const PARTITIONS_AT_ONCE = 16;
-/** Records between two reports of the comparison. */
-const REPORT_EVERY = 10_000;
 
 export interface MoveProgress {
   readonly type: 'progress';
@@ -61,38 +55,116 @@ interface GroupOutcome {
   readonly problem: string | null;
 }
 
-interface MoveOptions {
-  readonly source: MoveSide;
+interface CopyOptions extends ComparedSides {
   readonly target: MoveTarget;
-  readonly nowMs: number;
-  readonly signal: AbortSignal;
 }
 
-/** @throws Error where the copy is not what the source is, with the place */
-export async function* moveTopic(options: MoveOptions): AsyncGenerator<MoveProgress | MoveReport> {
-  const { source, target } = options;
-  const ends = await source.ends();
-  const groups = await source.groups();
-  const copied = yield* copyRecords(options, ends);
-  const comparison = new Comparison(options, groups);
-  const all = sum(ends);
-  for (const [partition, end] of ends.entries()) {
-    for await (const count of comparison.compare(partition, end)) {
-      yield { type: 'progress', step: 'compared', done: Math.min(count, all), of: all };
+export class TopicCopy {
+  readonly #options: CopyOptions;
+  readonly #partitions: readonly Comparison[];
+  /** By partition, the first source offset that has not been copied. */
+  #places: readonly number[];
+  #copied = 0;
+
+  constructor(options: CopyOptions) {
+    this.#options = options;
+    this.#places = options.target.places;
+    this.#partitions = this.#places.map((_, partition) => new Comparison(options, partition));
+  }
+
+  /** @throws Error for a target that has other events, or that will not take a record */
+  async *check(): AsyncGenerator<MoveProgress> {
+    const { source, target, signal } = this.#options;
+    yield* this.#compare();
+    const { batchBytesMax } = target;
+    if (batchBytesMax === null) return;
+    for (const [partition, end] of (await source.ends()).entries()) {
+      for await (const { bytes } of slicesOf(partition, source.scan(partition, this.#places[partition] ?? 0, end))) {
+        signal.throwIfAborted();
+        if (bytes <= batchBytesMax) continue;
+        const sizes = `takes ${batchBytesMax} bytes at once, and the copy needs ${bytes}`;
+        throw new RangeError(`${target.name} ${sizes}: raise its max.message.bytes and repeat the move`);
+      }
     }
   }
-  const moved = await moveGroups(target, comparison.movedGroups);
-  const behind = sum(await source.ends()) - all;
-  const { events, checksum, deletedThere } = comparison;
-  const sides = { from: source.name, to: target.name, partitions: source.settings.partitions };
-  yield { type: 'report', ...sides, copied, events, checksum, deletedThere, behind, groups: moved };
+
+  /** Call it again to copy what has arrived since. @throws Error where the copy is not what the source is, with the place */
+  async *copy(): AsyncGenerator<MoveProgress> {
+    const ends = await this.#options.source.ends();
+    this.#copied += yield* copyRecords(this.#options, this.#places, ends);
+    this.#places = ends.map((end, partition) => Math.max(end, this.#places[partition] ?? 0));
+    yield* this.#compare();
+  }
+
+  /** How many offsets have arrived since the last copy. */
+  async behind(): Promise<number> {
+    return sum(await this.#options.source.ends()) - sum(this.#places);
+  }
+
+  /**
+   * Moves the groups.
+   * @param groups  `forward` keeps what a group has handled in the target; `exact` is for a source that stands still
+   */
+  async finish(groups: 'forward' | 'exact'): Promise<MoveReport> {
+    const { source, target } = this.#options;
+    const known = new Map((groups === 'exact' ? [] : await target.groups()).map((one) => [one.group, one]));
+    const outcomes: GroupOutcome[] = [];
+    for (const one of await source.groups()) {
+      const { group } = one;
+      const positions = await this.#positionsOf(one, known.get(group));
+      outcomes.push({ group, problem: await target.setOffsets({ group, positions }) });
+    }
+    const partitions = this.#partitions;
+    return {
+      type: 'report',
+      from: source.name,
+      to: target.name,
+      partitions: partitions.length,
+      copied: this.#copied,
+      events: sum(partitions.map(({ events }) => events)),
+      checksum: partitions.reduce((hash, { checksum }) => hash.update(checksum), createHash('sha256')).digest('hex'),
+      deletedThere: sum(partitions.map(({ deletedThere }) => deletedThere)),
+      behind: await this.behind(),
+      groups: outcomes,
+    };
+  }
+
+  async *#compare(): AsyncGenerator<MoveProgress> {
+    const copyEnds = await this.#options.target.ends();
+    const of = sum(this.#places);
+    for (const [partition, comparison] of this.#partitions.entries()) {
+      const end = { source: this.#places[partition] ?? 0, copy: copyEnds[partition] ?? 0 };
+      for await (const _ of comparison.compare(end))
+        yield { type: 'progress', step: 'compared', done: sum(this.#partitions.map(({ events }) => events)), of };
+    }
+  }
+
+  /** Null where the target has nothing to learn. */
+  async #positionsOf({ positions }: MovedGroup, there?: MovedGroup): Promise<readonly (GroupPosition | null)[]> {
+    const moved: (GroupPosition | null)[] = [];
+    for (const [partition, comparison] of this.#partitions.entries()) {
+      const [position = null, known = null] = [positions[partition], there?.positions[partition]];
+      const found = position === null ? null : await comparison.positionOf(position);
+      const both = found === null || known === null ? found : combinePlaces(found, known);
+      moved.push(isDeepStrictEqual(both, known) ? null : both);
+    }
+    return moved;
+  }
+}
+
+/** A whole move of one topic. */
+export async function* moveTopic(options: CopyOptions): AsyncGenerator<MoveProgress | MoveReport> {
+  const copy = new TopicCopy(options);
+  yield* copy.check();
+  yield* copy.copy();
+  yield await copy.finish('forward');
 }
 
 async function* copyRecords(
-  { source, target, signal }: MoveOptions,
+  { source, target, signal }: CopyOptions,
+  places: readonly number[],
   ends: readonly number[],
 ): AsyncGenerator<MoveProgress, number> {
-  const { places } = target;
   const of = sum(ends) - sum(places);
   let copied = 0;
   const waiting = ends.flatMap((end, partition) => {
@@ -125,7 +197,7 @@ async function nextOf(slices: readonly AsyncGenerator<CopiedRecords, undefined>[
 async function* slicesOf(
   partition: number,
   pieces: AsyncIterable<readonly RecordAtOffset[]>,
-): AsyncGenerator<CopiedRecords, undefined> {
+): AsyncGenerator<CopiedRecords & { readonly bytes: number }, undefined> {
   let records: RecordAtOffset[] = [];
   let bytes = 0;
   for await (const piece of pieces) {
@@ -136,7 +208,7 @@ async function* slicesOf(
         first !== undefined &&
         (bytes + size > SLICE_BYTES || Math.abs(placed.timeMs - first.timeMs) > SLICE_SPAN_MS)
       ) {
-        yield { partition, records };
+        yield { partition, records, bytes };
         records = [];
         bytes = 0;
       }
@@ -144,146 +216,7 @@ async function* slicesOf(
       bytes += size;
     }
   }
-  if (records.length > 0) yield { partition, records };
-}
-
-/** Walks through a partition of both sides at once, and finds the groups' positions on the way. */
-class Comparison {
-  readonly #options: MoveOptions;
-  readonly #groups: readonly MovedGroup[];
-  readonly #offsets: (number | null)[][];
-  readonly #hash: Hash = createHash('sha256');
-  events = 0;
-  deletedThere = 0;
-
-  constructor(options: MoveOptions, groups: readonly MovedGroup[]) {
-    this.#options = options;
-    this.#groups = groups;
-    this.#offsets = groups.map(({ offsets }) => offsets.map(() => null));
-  }
-
-  /** To be asked once, at the end. */
-  get checksum(): string {
-    return this.#hash.digest('hex');
-  }
-
-  /** The groups with their offsets in the target. */
-  get movedGroups(): readonly MovedGroup[] {
-    return this.#groups.map(({ group }, index) => ({ group, offsets: this.#offsets[index] ?? [] }));
-  }
-
-  /** @returns how many records were compared, now and then */
-  async *compare(partition: number, end: number): AsyncGenerator<number> {
-    const { source, target, signal } = this.#options;
-    const copyEnd = (await target.ends())[partition] ?? 0;
-    const there = new RecordCursor(source.scan(partition, 0, end));
-    const copy = new RecordCursor(target.scan(partition, 0, copyEnd));
-    const wanted = this.#placesWanted(partition);
-    for (let isFirst = true; (await there.head()) !== null; there.take()) {
-      if (!(await this.#find(partition, there, copy, isFirst))) continue;
-      isFirst = false;
-      const [record, found] = [await there.head(), await copy.head()];
-      while (record !== null && found !== null && (wanted[0]?.from ?? Infinity) <= record.offset) {
-        wanted.shift()?.set(found.offset);
-      }
-      copy.take();
-      this.events += 1;
-      if (this.events % REPORT_EVERY !== 0) continue;
-      signal.throwIfAborted();
-      yield this.events;
-    }
-    await this.#refuseRest(partition, copy);
-    for (const { set } of wanted) set(copyEnd);
-  }
-
-  /** Brings the copy to the source's next record. @returns false if it was deleted there */
-  async #find(partition: number, there: RecordCursor, copy: RecordCursor, isFirst: boolean): Promise<boolean> {
-    const { source, target, nowMs } = this.#options;
-    const record = await there.head();
-    if (record === null) return false;
-    const mayBeDeleted = mayDelete(target.settings, record, { nowMs, isFirst });
-    for (;;) {
-      const found = await copy.head();
-      const isEqual = found !== null && isSameRecord(record, found);
-      const relation = relate({ source: record, copy: found, isEqual, mayBeDeleted });
-      if (relation === 'same') {
-        this.#hash.update(recordBytes(record));
-        return true;
-      }
-      if (relation === 'missing' && mayBeDeleted) {
-        this.deletedThere += 1;
-        return false;
-      }
-      if (relation !== 'extra' || !deletesAnything(source.settings)) {
-        const what = `partition ${partition}, offset ${record.offset} of ${source.name}`;
-        const where = found === null ? 'has an end before it' : `has something else at offset ${found.offset}`;
-        throw new Error(`the copy differs at ${what}: ${target.name} ${where}. Delete it there, and start again`);
-      }
-      copy.take();
-    }
-  }
-
-  async #refuseRest(partition: number, copy: RecordCursor): Promise<void> {
-    const rest = await copy.head();
-    if (rest === null || deletesAnything(this.#options.source.settings)) return;
-    const { name } = this.#options.target;
-    throw new Error(`${name} has more than was copied: partition ${partition}, from offset ${rest.offset} on`);
-  }
-
-  /** Committed offsets in the source, ascending, each with the function that takes the matching offset of the copy. */
-  #placesWanted(partition: number) {
-    return this.#groups
-      .flatMap(({ offsets }, index) => {
-        const from = offsets[partition] ?? null;
-        const set = (offset: number): void => {
-          const moved = this.#offsets[index];
-          if (moved !== undefined) moved[partition] = offset;
-        };
-        return from === null ? [] : [{ from, set }];
-      })
-      .sort((a, b) => a.from - b.from);
-  }
-}
-
-/** One record after another, of pieces that are fetched when they are needed. */
-class RecordCursor {
-  readonly #pieces: AsyncIterator<readonly RecordAtOffset[]>;
-  #piece: readonly RecordAtOffset[] = [];
-  #at = 0;
-  #isOver = false;
-
-  constructor(pieces: AsyncIterable<readonly RecordAtOffset[]>) {
-    this.#pieces = pieces[Symbol.asyncIterator]();
-  }
-
-  /** The record that is next; null at the end. */
-  async head(): Promise<RecordAtOffset | null> {
-    while (this.#at >= this.#piece.length && !this.#isOver) {
-      const next = await this.#pieces.next();
-      this.#isOver = next.done === true;
-      this.#piece = next.done === true ? [] : next.value;
-      this.#at = 0;
-    }
-    return this.#piece[this.#at] ?? null;
-  }
-
-  take(): void {
-    this.#at += 1;
-  }
-}
-
-/** Only forward: a group that has begun in the target may be further there. */
-async function moveGroups(target: MoveTarget, groups: readonly MovedGroup[]): Promise<readonly GroupOutcome[]> {
-  const known = new Map((await target.groups()).map(({ group, offsets }) => [group, offsets]));
-  const outcomes: GroupOutcome[] = [];
-  for (const { group, offsets } of groups) {
-    const there = known.get(group) ?? [];
-    const forward = offsets.map((offset, partition) =>
-      offset !== null && offset > (there[partition] ?? -1) ? offset : null,
-    );
-    outcomes.push({ group, problem: await target.setOffsets({ group, offsets: forward }) });
-  }
-  return outcomes;
+  if (records.length > 0) yield { partition, records, bytes };
 }
 
 function sum(numbers: readonly number[]): number {

@@ -22,7 +22,7 @@
 import type { Observable } from 'rxjs';
 import type { DeadLetter, Delivery } from '../../../core/events/contracts.ts';
 import { type CloudEvent, EventFormatError, type EventInit } from '../../../core/events/envelope/envelope.ts';
-import { handlerPipelineOf } from '../../../core/events/plan/config-shape.ts';
+import { handlerPipelineOf, inFlowOrder } from '../../../core/events/plan/config-shape.ts';
 import type { Plan } from '../../../core/events/plan/plan.ts';
 import type { RequestOptions } from '../../../core/events/results/reply.ts';
 import type { ParkedSelection } from '../../../core/events/scheduling/parked-lines.ts';
@@ -92,10 +92,13 @@ interface PipelinesOptions {
   readonly wrapHandler?: WrapHandler;
   /** Called when everything is ready, right before events flow. Default: does nothing. */
   readonly beforeStart?: (pipelines: Pipelines) => void | Promise<void>;
+  /** Rejects to refuse a reload. Default: does nothing. */
+  readonly beforeReload?: (wanted: Config) => Promise<void>;
 }
 
 /** How long the drain of one pipeline takes at most. */
 export const DRAIN_TIMEOUT_MS = 10_000;
+const HOLD_LOOK_MS = 20;
 
 /** Which poison events to release, and what happens to them. */
 export interface ReleaseOptions extends ParkedSelection {
@@ -151,6 +154,10 @@ export class Pipelines {
   readonly #redriving = new Set<string>();
   /** Reads the dead letters of earlier runs. Never rejects. */
   #recalling: Promise<unknown> = Promise.resolve();
+  /** See `hold`. `resumed` has the pipelines that run again after it. */
+  #hold: { reason: string; readonly resumed: Set<string> } | null = null;
+  /** Calls of `publish` in progress. */
+  #publishing = 0;
   #closed: Promise<void> | null = null;
   readonly #stopWatchingStrays: () => void;
 
@@ -214,7 +221,13 @@ export class Pipelines {
     const complete = topics.completeAll(events, '/api');
     const faults = await target.faultsOf(complete);
     if (faults !== null) throw new EventFormatError(faultTexts(topic, complete, faults));
-    await target.publish(complete, this.#draining.signal);
+    this.#checkNotHeld();
+    this.#publishing += 1;
+    try {
+      await target.publish(complete, this.#draining.signal);
+    } finally {
+      this.#publishing -= 1;
+    }
   }
 
   /**
@@ -268,6 +281,7 @@ export class Pipelines {
       pipelines: [...this.#pipelines.values()].map((pipeline) => {
         const counted = pipeline.status();
         const status = this.#services.discards.get(pipeline.name)?.applyTo(counted) ?? counted;
+        if (this.#hold !== null) return { ...status, stall: { cause: 'commit-waits', detail: this.#hold.reason } };
         const isStandby = status.generator === 'no generator' && elsewhere.has(status.name);
         return isStandby ? { ...status, generator: 'standby' } : status;
       }),
@@ -344,6 +358,7 @@ export class Pipelines {
 
   /** Releases poison events, so that the events behind them continue. @returns how many matched */
   async release({ pipeline, by = 'retry', ...selection }: ReleaseOptions): Promise<number> {
+    this.#checkNotHeld();
     return await this.#named(pipeline).release(selection, by);
   }
 
@@ -354,12 +369,15 @@ export class Pipelines {
    */
   pause(pipeline: string): Promise<void> {
     this.#named(pipeline).pause();
+    this.#hold?.resumed.delete(pipeline);
     return this.#share(pipeline, true);
   }
 
   /** Resumes a paused or drained pipeline. Idempotent. The promise settles as for `pause`. */
   resume(pipeline: string): Promise<void> {
-    this.#named(pipeline).resume();
+    const named = this.#named(pipeline);
+    if (this.#hold === null) named.resume();
+    else this.#hold.resumed.add(pipeline);
     return this.#share(pipeline, false);
   }
 
@@ -374,6 +392,7 @@ export class Pipelines {
    */
   async drain(pipeline?: string, { withinMs }: { readonly withinMs?: number } = {}): Promise<boolean> {
     if (pipeline === undefined) return await this.#end('handle', withinMs);
+    this.#checkNotHeld();
     const late = sharedSignal(AbortSignal.timeout(withinMs ?? DRAIN_TIMEOUT_MS), this.#closing.signal);
     return await this.#named(pipeline).drain(late);
   }
@@ -391,6 +410,7 @@ export class Pipelines {
   async redrive(options: RedriveOptions): Promise<RedriveReport> {
     const { name } = this.#named(options.pipeline);
     await this.#recalling;
+    if (options.dryRun !== true) this.#checkNotHeld();
     if (this.#redriving.has(name))
       throw new Error(`pipeline ${name} already has a redrive in progress: wait until it finishes`);
     this.#redriving.add(name);
@@ -399,6 +419,61 @@ export class Pipelines {
     } finally {
       this.#redriving.delete(name);
     }
+  }
+
+  /** Why `hold` has stopped the pipelines; null if it has not. */
+  get heldFor(): string | null {
+    return this.#hold?.reason ?? null;
+  }
+
+  /**
+   * For `events move`: ends the generators, handles the backlog for up to `drainMs`, and pauses all pipelines. Resolves once nothing
+   * writes any more. Until `endHold`, `publish` and all that would write are refused with the reason. Idempotent.
+   */
+  async hold(reason: string, drainMs: number): Promise<void> {
+    const { signal } = this.#closing;
+    const within = (ms: number): AbortSignal => sharedSignal(AbortSignal.timeout(ms), signal);
+    await this.#inTurn(async () => {
+      const all = inFlowOrder(this.#config.pipelines).map(({ name }) => this.#named(name));
+      // A paused generator would keep events that it has read, and publish them when the process stops.
+      const ended = await Promise.all(all.map((one) => one.removeSource(within(DRAIN_TIMEOUT_MS))));
+      const late = within(drainMs);
+      if (drainMs > 0) for (const one of all) await one.untilTopicIsEmpty(late);
+      const running = all.filter((one) => one.status().state !== 'paused');
+      this.#hold = { reason, resumed: this.#hold?.resumed ?? new Set(running.map(({ name }) => name)) };
+      for (const one of running) one.pause();
+      const slow = all.find((_, at) => !ended[at]);
+      if (slow !== undefined)
+        throw new Error(`the generator of ${slow.name} has not ended: restart, and repeat the move`);
+    });
+    await Promise.all([...this.#pipelines.values()].map(({ stages }) => stages.sink?.sink.untilHandlersFinish()));
+    while (this.#publishing + this.#redriving.size > 0) await this.#services.seams.clock.wait(HOLD_LOOK_MS, signal);
+  }
+
+  /** Resumes the pipelines, and starts their generators from their checkpoints. Idempotent. */
+  async endHold(): Promise<void> {
+    if (this.#hold === null) return;
+    await this.#inTurn(async () => {
+      const resumed = this.#hold?.resumed ?? [];
+      this.#hold = null;
+      for (const name of resumed) this.#named(name).resume();
+      this.#reloads += 1;
+      const services = { ...this.#services, run: `${this.#services.run}.${this.#reloads}` };
+      for (const checked of this.#checked.pipelines) await this.#startSource(checked, services);
+    });
+  }
+
+  #checkNotHeld(): void {
+    if (this.#hold !== null) throw new RangeError(this.#hold.reason);
+  }
+
+  async #startSource(checked: CheckedPipeline, services: PipelineServices): Promise<void> {
+    const running = this.#pipelines.get(checked.config.name);
+    if (running === undefined || running.stages.source !== null) return;
+    if (this.#hold !== null || this.#draining.signal.aborted) return;
+    const parts = { topic: running.topic, letters: running.letters, membership: null, stages: ['source'] } as const;
+    running.take(await makeStages(checked, parts, services));
+    running.start();
   }
 
   /** The running configuration of the pipelines. */
@@ -452,12 +527,8 @@ export class Pipelines {
     this.#leases.set(pipeline, lease);
     await this.#inTurn(async () => {
       const checked = this.#checked.pipelines.find(({ config }) => config.storedName === pipeline);
-      const running = this.#storedAs(pipeline);
-      if (checked === undefined || running === undefined || running.stages.source !== null) return;
-      if (this.#leases.get(pipeline) !== lease || this.#draining.signal.aborted) return;
-      const parts = { topic: running.topic, letters: running.letters, membership: null, stages: ['source'] } as const;
-      running.take(await makeStages(checked, parts, this.#services));
-      running.start();
+      if (checked !== undefined && this.#leases.get(pipeline) === lease)
+        await this.#startSource(checked, this.#services);
     });
   }
 
@@ -543,6 +614,8 @@ export class Pipelines {
   }
 
   async #reload(options: ReloadOptions): Promise<ReloadOutcome> {
+    this.#checkNotHeld();
+    await this.#options.beforeReload?.(options.wanted);
     const { Reload } = await import('./reload/reload.ts');
     this.#reloads += 1;
     const { onPublished, wrapHandler } = this.#options;

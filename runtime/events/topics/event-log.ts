@@ -11,6 +11,8 @@
 
 import { isDeepStrictEqual } from 'node:util';
 import { completeEvent, type EventInit } from '../../../core/events/envelope/envelope.ts';
+import type { GroupPosition } from '../../../core/events/groups/offset-tracker.ts';
+import { isLogClosed, isLogStale, type TopicMoves } from '../../../core/events/move/topic-moves.ts';
 import { stateTopicOf } from '../../../core/events/state/state-log.ts';
 import { checkName, groupRootPath, partitionPath, TOPICS_PATH } from '../../../core/events/topics/names.ts';
 import { encodeOwner, parseOwner, UNOWNED } from '../../../core/events/topics/partition-owner.ts';
@@ -103,6 +105,7 @@ export class EventLog implements EventLogAccess {
   readonly #readWhole = new Set<string>();
   /** Groups without members in this process, as `measureGroups` found them last. */
   #measured: EventLogReport['groups'] = [];
+  #moves: TopicMoves = new Map();
   #closed: Promise<void> | null = null;
   readonly #ids: CountedIds;
   #members = 0;
@@ -231,6 +234,37 @@ export class EventLog implements EventLogAccess {
     await this.#alone(name, (open) => this.#grow(name, open, partitions));
   }
 
+  /** Closes the topics that `events move` has taken away to programs and Kafka clients, and opens those that are back. */
+  async followMoves(moves: TopicMoves): Promise<void> {
+    const names = [...new Set([...this.#moves.keys(), ...moves.keys()])];
+    const before = names.map((name) => this.#refusalOf(name));
+    this.#moves = moves;
+    const changed = names.filter((name, at) => this.#refusalOf(name) !== before[at]);
+    const reopen = async (open: TopicLog | null): Promise<void> => {
+      if (open !== null) await this.#placement.reopen(open);
+    };
+    await Promise.all(changed.map((name) => this.#alone(name, reopen)));
+  }
+
+  /** The address of the Kafka that has the topic now, so that the one here is only an old copy. Null: it has not moved. */
+  movedTo(topic: string): string | null {
+    const move = this.#moves.get(topic);
+    return move !== undefined && isLogStale(move) ? move.address : null;
+  }
+
+  /** @throws RangeError if the topic here is only an old copy */
+  checkNotMoved(topic: string): void {
+    const refusal = this.movedTo(topic) === null ? null : this.#refusalOf(topic);
+    if (refusal !== null) throw new RangeError(refusal);
+  }
+
+  #refusalOf(topic: string): string | null {
+    const move = this.#moves.get(topic);
+    if (move === undefined || !isLogClosed(move)) return null;
+    const there = move.name === topic ? move.address : `${move.address}/${move.name}`;
+    return `topic ${topic} has moved to ${there}, and its copy in the event log is closed`;
+  }
+
   /** Changes whenever a topic is created, deleted, or gets more partitions. */
   get topicsRevision(): number {
     return this.#topicsRevision;
@@ -252,11 +286,16 @@ export class EventLog implements EventLogAccess {
     const opened = await this.openTopic(topic);
     const time = new Date(this.#options.seams.clock.now()).toISOString();
     const complete = events.map((event) => completeEvent(event, { id: this.#ids.next(), source: '/api', time }));
-    await publishInSlices(complete, opened.batchMax, (slice) => opened.publish(slice, this.#closing.signal));
+    await publishInSlices(complete, opened.batchMax, async (slice) => {
+      const refusal = this.#refusalOf(topic);
+      if (refusal !== null) throw new RangeError(refusal);
+      await opened.publish(slice, this.#closing.signal);
+    });
   }
 
   /** Joins a group. Close the member to leave. */
   async join(topic: string, group: string, options: Partial<MembershipOptions> = {}): Promise<Member> {
+    this.checkNotMoved(topic);
     const opened = await this.openTopic(topic);
     return this.#groupOf(checkName('group', group), opened).join({
       from: 'start',
@@ -313,7 +352,8 @@ export class EventLog implements EventLogAccess {
 
   /** @param topics  null: all */
   async #findGroups(topics: readonly string[] | null): Promise<readonly ConsumerGroup[]> {
-    const names = topics ?? [...(await this.#znodes.children(TOPICS_PATH))].sort();
+    const names =
+      topics ?? (await this.#znodes.children(TOPICS_PATH)).filter((name) => this.movedTo(name) === null).sort();
     const found = Array.from(await groupsByTopic(names, this.groupServices), async ([name, groups]) => {
       const topic = groups.length === 0 ? null : await this.findTopic(name);
       return topic === null ? [] : groups.map((group) => this.#groupOf(group, topic));
@@ -330,12 +370,13 @@ export class EventLog implements EventLogAccess {
    * Moves a group to another position, in one partition or in all of them. Its members continue from there immediately.
    */
   async seek(topic: string, group: string, to: StartPosition, partition?: number): Promise<void> {
+    this.checkNotMoved(topic);
     await this.#groupOf(checkName('group', group), await this.openTopic(topic)).seek(to, partition);
   }
 
   /** For `events move`: see `ConsumerGroup.continueAt`. */
-  async continueAt(topic: string, group: string, offsets: readonly (number | null)[]): Promise<void> {
-    await this.#groupOf(checkName('group', group), await this.openTopic(topic)).continueAt(offsets);
+  async continueAt(topic: string, group: string, positions: readonly (GroupPosition | null)[]): Promise<void> {
+    await this.#groupOf(checkName('group', group), await this.openTopic(topic)).continueAt(positions);
   }
 
   /** Metrics since the start. */
@@ -569,6 +610,7 @@ export class EventLog implements EventLogAccess {
           partition: first + at,
           path,
           settings,
+          refusal: () => this.#refusalOf(name),
           owned: parseOwner(path, data),
           version,
           nowMs: () => this.#options.seams.clock.now(),

@@ -44,6 +44,8 @@ export interface PartitionOptions {
   readonly partition: number;
   readonly path: string;
   readonly settings: () => TopicSettings;
+  /** See `OpenRequest`. */
+  readonly refusal: () => string | null;
   readonly owned: PartitionOwner;
   /** The version of its znode. */
   readonly version: number;
@@ -81,6 +83,7 @@ interface OwnerHandle {
   answered: Promise<void>;
 }
 
+const READ_UNCOMMITTED = 0;
 const READ_COMMITTED = 1;
 /** A special ListOffsets timestamp. */
 const LATEST = -1;
@@ -228,7 +231,15 @@ export class Partition {
     if (this.#closedFor !== null) throw new OwnerGoneError(link.replica);
     const { epoch, highWater } = this.#owned;
     this.#wasAsked = true;
-    const request = { topic, topicId, partition, epoch, highWater, settings: settings() };
+    const request = {
+      topic,
+      topicId,
+      partition,
+      epoch,
+      highWater,
+      settings: settings(),
+      refusal: this.#options.refusal(),
+    };
     // The owner may report a change together with the answer.
     let news: ExtentReport | null = null;
     let isOurs = false;
@@ -308,6 +319,12 @@ export class Partition {
   async latestEnd(): Promise<number | null> {
     await this.#askEnd();
     return this.#closedFor === null ? this.highWater : null;
+  }
+
+  /** Whether it has events that wait for the end of a transaction. */
+  async hasUndecided(): Promise<boolean> {
+    const written = await this.#atOwner(({ link }) => this.#listOffset(link, LATEST, READ_UNCOMMITTED));
+    return written !== null && ((await this.latestEnd()) ?? written) < written;
   }
 
   /** The first offset at or after this time, or else the high-water mark. Null once closed. */
@@ -486,9 +503,9 @@ export class Partition {
   }
 
   /** Looks up an offset among committed events. @returns -1 if no event matches */
-  async #listOffset(link: OwnerLink, timestamp: number): Promise<number> {
+  async #listOffset(link: OwnerLink, timestamp: number, isolationLevel = READ_COMMITTED): Promise<number> {
     const topics = [{ name: this.topic, partitions: [{ partitionIndex: this.index, timestamp }] }];
-    const answer = await link.request(apis.listOffsets, { replicaId: -1, isolationLevel: READ_COMMITTED, topics });
+    const answer = await link.request(apis.listOffsets, { replicaId: -1, isolationLevel, topics });
     const { errorCode = 0, offset = -1 } = answer.topics[0]?.partitions[0] ?? {};
     this.#checkLeads(link, errorCode);
     return offset;

@@ -20,9 +20,10 @@ export async function printTopics(flags: AskFlags): Promise<number> {
   );
 }
 
-function formatTopic({ topic, log, flow, count }: TopicReport): readonly string[] {
+function formatTopic({ topic, log, flow, count, movedTo }: TopicReport): readonly string[] {
   const here = flow === null ? '-' : String(flow.published);
-  if (log === null) return [topic, 'not in the log', '-', '-', '-', here];
+  if (log === null)
+    return [topic, movedTo === undefined ? 'not in the log' : `moved to ${movedTo}`, '-', '-', '-', here];
   const { partitions } = log;
   // A process of an older version sends no count.
   const offsets = partitions.reduce((sum, { start, highWater }) => sum + highWater - start, 0);

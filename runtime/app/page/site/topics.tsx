@@ -44,7 +44,9 @@ export function TopicsView({ dashboard, params }: ViewProps): JSX.Element {
             readersOf(report.topic, dashboard),
             retentionOf(report),
             report.log?.partitions.length ?? '–',
-            report.count === null ? `${report.flow?.published.toLocaleString()} published` : eventsText(report.count),
+            report.count === null
+              ? `${(report.flow?.published ?? 0).toLocaleString()} published`
+              : eventsText(report.count),
           ])}
         />
       )}
@@ -113,8 +115,9 @@ function Topic({ report, dashboard, refresh, params }: ViewProps & { readonly re
   );
 }
 
-function Storage({ report: { log, flow } }: { readonly report: TopicReport }): JSX.Element {
+function Storage({ report: { log, flow, movedTo } }: { readonly report: TopicReport }): JSX.Element {
   if (log !== null) return <Badge tone="good">event log</Badge>;
+  if (movedTo !== undefined) return <Badge tone="quiet">moved to Kafka</Badge>;
   return <Badge tone="quiet">{flow?.guarantee === 'at-least-once' ? 'external' : 'in memory'}</Badge>;
 }
 

@@ -320,10 +320,12 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
     this.#assignments += 1;
     const taken = { member: this.name, generation: this.#assignments };
     const places = partitions.map((partition) => {
-      const offset = elsewhere.get(partition) ?? first.get(partition);
       const known = this.#offsets.known(partition)?.committed;
+      // `events move` sets both offsets, and only the znode has what was handled out of order.
+      const isMoved = known?.member === '' && known.offset === elsewhere.get(partition);
+      const offset = isMoved ? undefined : (elsewhere.get(partition) ?? first.get(partition));
       const place = offset === undefined && known !== undefined ? known : { offset: offset ?? 0, ahead: [] };
-      const sought = elsewhere.has(partition) ? { seek: this.#offsets.nextSeek(partition) } : {};
+      const sought = elsewhere.has(partition) && !isMoved ? { seek: this.#offsets.nextSeek(partition) } : {};
       return { partition, place: { offset: place.offset, ahead: place.ahead, ...taken, ...sought } };
     });
     const outcome = await znodes.commit(places.map(({ partition, place }) => this.#offsets.opOf(partition, place)));

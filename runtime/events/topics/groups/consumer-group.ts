@@ -271,14 +271,14 @@ export class ConsumerGroup {
   /**
    * Continues where the group was in another log. This is no seek: the waiting events that come along stay valid, whichever
    * seek of that log they name.
-   * @param offsets  by partition; null keeps the position
+   * @param positions  by partition; null keeps the position
    */
-  async continueAt(offsets: readonly (number | null)[]): Promise<void> {
+  async continueAt(positions: readonly (GroupPosition | null)[]): Promise<void> {
     await this.#setOffsets(this.#options.partitions, async (one) => {
-      const offset = offsets[one.index] ?? null;
+      const position = positions[one.index] ?? null;
       const known = await this.#offsets.read(one.index);
-      const committed = offset === null ? known?.committed : await this.#committedAt(one, { offset });
-      return committed === undefined ? null : { ...committed, seek: 0 };
+      if (position === null) return known === null ? null : { ...known.committed, seek: 0 };
+      return { ...(await this.#committedAt(one, { offset: position.offset })), ahead: position.ahead, seek: 0 };
     });
   }
 

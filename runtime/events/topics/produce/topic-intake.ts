@@ -5,6 +5,7 @@
  * and the next one continues after the last event. Of two copies at once, one is refused. So is a topic that has other events.
  */
 
+import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
 import {
   type CopiedFrom,
   type CopiedPartition,
@@ -50,6 +51,7 @@ export class TopicIntake {
   readonly topic: TopicLog;
   readonly #parts: TopicIntakeParts;
   #copied: CopiedFrom;
+  /** Of the znode; -1 until it exists. */
   #version: number;
 
   private constructor(parts: TopicIntakeParts, copied: CopiedFrom, version: number) {
@@ -65,19 +67,11 @@ export class TopicIntake {
     const path = copiedPath(topic.name);
     const found = await znodes.read(path);
     await Promise.all(topic.partitions.map((partition) => partition.visibleEnd()));
-    if (found !== null) {
-      const copied = parseCopied(path, found.data);
-      const isAsLeft = topic.partitions.every(({ index, highWater }) => copied.partitions[index]?.end === highWater);
-      if (copied.source === from.source && isAsLeft) return new TopicIntake(parts, copied, found.version);
-    }
-    const copied = { source: from.source, partitions: await placesIn(topic, from) };
-    if (found === null) {
-      const { version } = await znodes.ensure(path, encodeCopied(copied));
-      return new TopicIntake(parts, copied, version);
-    }
-    const op = { type: 'set', path, data: encodeCopied(copied), version: found.version } as const;
-    if ((await znodes.commit([op])) === 'conflict') throw inUse(topic.name);
-    return new TopicIntake(parts, copied, found.version + 1);
+    const noted = found === null ? null : parseCopied(path, found.data);
+    const before = noted?.source === from.source ? noted.partitions : [];
+    // Noted with the first events, so that a copy that is refused leaves no trace.
+    const copied = { source: from.source, partitions: await placesIn(topic, from, before) };
+    return new TopicIntake(parts, copied, found?.version ?? -1);
   }
 
   /** For each partition, the first source offset that has not been copied. */
@@ -95,7 +89,8 @@ export class TopicIntake {
     for (let attempt = 1; ; attempt += 1) {
       const part = await topic.prepareCopy(slices, signal);
       const copied = this.#copiedWith(slices, part);
-      const op = { type: 'set', path, data: encodeCopied(copied), version: this.#version } as const;
+      const [data, version] = [encodeCopied(copied), this.#version];
+      const op: ZnodeOp = version < 0 ? { type: 'create', path, data } : { type: 'set', path, data, version };
       if ((await znodes.commit([...part.ops, op])) === 'committed') {
         part.committed();
         this.#copied = copied;
@@ -105,7 +100,7 @@ export class TopicIntake {
       part.aborted();
       await this.#untilOver(part);
       const found = await znodes.read(path);
-      if (found?.version !== this.#version || attempt === ATTEMPTS) {
+      if ((found?.version ?? -1) !== this.#version || attempt === ATTEMPTS) {
         throw inUse(topic.name);
       }
     }
@@ -137,12 +132,21 @@ export class TopicIntake {
   }
 }
 
-/** @throws TopicInUseError for a topic with events that the source does not have from here */
-async function placesIn(topic: TopicLog, { placeBehind }: IntakeSource): Promise<readonly CopiedPartition[]> {
+/**
+ * @param before  how far an earlier copy from the same source has come
+ * @throws TopicInUseError for a topic with events that the source does not have from here
+ */
+async function placesIn(
+  topic: TopicLog,
+  { placeBehind }: IntakeSource,
+  before: readonly CopiedPartition[],
+): Promise<readonly CopiedPartition[]> {
   return await Promise.all(
     topic.partitions.map(async ({ index, highWater: end }) => {
+      const known = before[index];
+      if (known?.end === end) return known;
       const next = end === 0 ? 0 : await placeBehind(index, end);
-      if (next !== null) return { next, end };
+      if (next !== null) return { next: Math.max(next, known?.next ?? 0), end };
       throw new TopicInUseError(topic.name, 'has other events: delete it, or copy to a topic of another name');
     }),
   );

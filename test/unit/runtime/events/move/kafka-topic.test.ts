@@ -25,7 +25,7 @@ t('offsets are found by group and partition, for the topic in its present life a
   const znodes = new EventZnodes(withChildren(store), SYSTEM_SEAMS, new AbortController().signal);
   const found = await placesInZnodes(znodes, { broker: 'cluster/now', topic: 'orders' });
   assert.equal([...found.keys()], ['billing']);
-  assert.equal([...(found.get('billing') ?? [])].sort(), [
+  assert.equal(Array.from(found.get('billing') ?? [], ([partition, { offset }]) => [partition, offset]).sort(), [
     [0, 3],
     [1, 5],
   ]);

@@ -48,7 +48,7 @@ async function target(log: EventLog, from = FROM): Promise<LogTarget> {
 
 async function runMove(source: LogTopic, to: LogTarget): Promise<MoveReport> {
   let last: MoveProgress | MoveReport | null = null;
-  for await (const piece of moveTopic({ source, target: to, nowMs: 0, signal })) last = piece;
+  for await (const piece of moveTopic({ source, target: to, nowMs: () => 0, signal })) last = piece;
   if (last?.type !== 'report') throw new Error('no report');
   return last;
 }
@@ -69,7 +69,7 @@ t(
   async () => {
     const source = await fill(begin().log, 20);
     const first = begin();
-    const moving = moveTopic({ source, target: await target(first.log), nowMs: 0, signal });
+    const moving = moveTopic({ source, target: await target(first.log), nowMs: () => 0, signal });
     const { value } = await moving.next();
     assert.equal([value?.type, value !== undefined && 'done' in value && value.done], ['progress', 3]);
     await first.log.close();

@@ -1,0 +1,173 @@
+/**
+ * Compares a partition with its copy, piece by piece as both grow, and finds the offsets in the copy that match those of the source.
+ * It keeps one pair of offsets for every `MARK_EVERY` records, and reads again from there to find a group's position.
+ */
+
+import { createHash } from 'node:crypto';
+import { combinePlaces, type GroupPosition } from '../../../core/events/groups/offset-tracker.ts';
+import {
+  deletesAnything,
+  isSameRecord,
+  mayDelete,
+  type RecordAtOffset,
+  recordBytes,
+  relate,
+} from '../../../core/events/move/moved-records.ts';
+import type { MoveSide } from './move-sides.ts';
+
+const MARK_EVERY = 10_000;
+
+export interface ComparedSides {
+  readonly source: MoveSide;
+  readonly target: MoveSide;
+  /** The time by which retention is judged. */
+  readonly nowMs: () => number;
+  readonly signal: AbortSignal;
+}
+
+/** The same place on both sides. */
+interface Offsets {
+  readonly source: number;
+  readonly copy: number;
+}
+
+export class Comparison {
+  /** Found on both sides, the same. */
+  events = 0;
+  deletedThere = 0;
+  readonly #sides: ComparedSides;
+  readonly #partition: number;
+  readonly #hash = createHash('sha256');
+  /** Everything before it is compared. */
+  #end: Offsets = { source: 0, copy: 0 };
+  readonly #marks: Offsets[] = [];
+  /** The source offset of the last record that both sides have. */
+  #last = -1;
+
+  constructor(sides: ComparedSides, partition: number) {
+    this.#sides = sides;
+    this.#partition = partition;
+  }
+
+  get checksum(): Buffer {
+    return this.#hash.copy().digest();
+  }
+
+  /** Continues up to these ends, and yields now and then. @throws Error where the copy differs, with the place */
+  async *compare(end: Offsets): AsyncGenerator<void> {
+    const [source, copy] = this.#cursors(this.#end, end);
+    for (let record = await source.head(); record !== null; record = await source.next()) {
+      const found = await this.#find(record, copy, this.events === 0);
+      if (found === null) {
+        this.deletedThere += 1;
+        continue;
+      }
+      if (this.events % MARK_EVERY === 0) this.#marks.push({ source: record.offset, copy: found.offset });
+      this.#hash.update(recordBytes(record));
+      this.#last = record.offset;
+      this.events += 1;
+      if (this.events % MARK_EVERY !== 0) continue;
+      this.#sides.signal.throwIfAborted();
+      yield;
+    }
+    for (let rest = await copy.head(); rest !== null; rest = await copy.next()) {
+      if (this.#mayLack(rest, this.events === 0)) continue;
+      const what = `partition ${this.#partition}, from offset ${rest.offset} on`;
+      throw new Error(
+        `${this.#sides.target.name} has events that ${this.#sides.source.name} lacks: ${what}. ${REMEDY}`,
+      );
+    }
+    this.#end = end;
+  }
+
+  /** The same position in the copy, with the events that were handled out of order. */
+  async positionOf({ offset, ahead }: GroupPosition): Promise<GroupPosition> {
+    const found = await this.#offsetsOf([offset, ...ahead.flat()]);
+    const at = (wanted: number): number => found.get(wanted) ?? this.#end.copy;
+    const ranges = ahead.map(([first, next]) => [at(first), at(next)] as const).filter(([first, next]) => first < next);
+    // Ranges may touch each other now.
+    return combinePlaces({ offset: at(offset), ahead: ranges }, { offset: 0, ahead: [] });
+  }
+
+  /** For each offset, where the copy has the first record at or after it. Absent: it has none. */
+  async #offsetsOf(offsets: readonly number[]): Promise<ReadonlyMap<number, number>> {
+    const wanted = offsets.filter((offset) => offset <= this.#last).sort((a, b) => b - a);
+    const found = new Map<number, number>();
+    const mark = this.#marks.findLast(({ source }) => source <= (wanted.at(-1) ?? -1)) ?? this.#marks[0];
+    if (mark === undefined || wanted.length === 0) return found;
+    const [source, copy] = this.#cursors(mark, this.#end);
+    for (let record = await source.head(); record !== null && wanted.length > 0; record = await source.next()) {
+      const same = await this.#find(record, copy, found.size === 0);
+      while (same !== null && (wanted.at(-1) ?? Infinity) <= record.offset) found.set(wanted.pop() ?? 0, same.offset);
+    }
+    return found;
+  }
+
+  #cursors(from: Offsets, end: Offsets): readonly [RecordCursor, RecordCursor] {
+    const { source, target } = this.#sides;
+    return [
+      new RecordCursor(source.scan(this.#partition, from.source, end.source)),
+      new RecordCursor(target.scan(this.#partition, from.copy, end.copy)),
+    ];
+  }
+
+  /** Takes the record's copy from the cursor. @returns null if it was deleted there */
+  async #find(record: RecordAtOffset, copy: RecordCursor, isFirst: boolean): Promise<RecordAtOffset | null> {
+    const { source, target, nowMs } = this.#sides;
+    const mayBeDeleted = mayDelete(target.settings, record, { nowMs: nowMs(), isFirst });
+    for (let found = await copy.head(); ; found = await copy.next()) {
+      const isEqual = found !== null && isSameRecord(record, found);
+      const relation = relate({ source: record, copy: found, isEqual, mayBeDeleted });
+      if (relation === 'same') {
+        copy.take();
+        return found;
+      }
+      if (relation === 'missing' && mayBeDeleted) return null;
+      if (relation === 'extra' && found !== null && this.#mayLack(found, isFirst)) continue;
+      const what = `partition ${this.#partition}, offset ${record.offset} of ${source.name}`;
+      const where = found === null ? 'has an end before it' : `has something else at offset ${found.offset}`;
+      throw new Error(`the copy differs at ${what}: ${target.name} ${where}. ${REMEDY}`);
+    }
+  }
+
+  /** Whether the source may have deleted this record of the copy. One with an origin has surely been there. */
+  #mayLack(record: RecordAtOffset, isFirst: boolean): boolean {
+    const { settings } = this.#sides.source;
+    if (isFirst || record.origin !== null) return deletesAnything(settings);
+    return mayDelete(settings, record, { nowMs: this.#sides.nowMs(), isFirst });
+  }
+}
+
+const REMEDY = 'Save what you need of it, delete it there, and start again';
+
+/** One record after another, of pieces that are fetched when they are needed. */
+class RecordCursor {
+  readonly #pieces: AsyncIterator<readonly RecordAtOffset[]>;
+  #piece: readonly RecordAtOffset[] = [];
+  #at = 0;
+  #isOver = false;
+
+  constructor(pieces: AsyncIterable<readonly RecordAtOffset[]>) {
+    this.#pieces = pieces[Symbol.asyncIterator]();
+  }
+
+  /** The record that is next; null at the end. */
+  async head(): Promise<RecordAtOffset | null> {
+    while (this.#at >= this.#piece.length && !this.#isOver) {
+      const next = await this.#pieces.next();
+      this.#isOver = next.done === true;
+      this.#piece = next.done === true ? [] : next.value;
+      this.#at = 0;
+    }
+    return this.#piece[this.#at] ?? null;
+  }
+
+  take(): void {
+    this.#at += 1;
+  }
+
+  next(): Promise<RecordAtOffset | null> {
+    this.take();
+    return this.head();
+  }
+}

@@ -1,0 +1,327 @@
+/** `events move` keeps each topic in one place, through restarts, failures and changes of mind. A second ensemble of ours is Kafka. */
+
+import { apis } from '../../core/events/kafka/apis.ts';
+import { KafkaErrorCode } from '../../core/events/kafka/error-code.ts';
+import { RecordBatchWriter } from '../../core/events/records/record-batch-writer.ts';
+import { defineGenerator, defineHandler } from '../../core/hooks/index.ts';
+import type { Configuration } from '../../runtime/app/config/configuration.ts';
+import type { Runtime } from '../../runtime/app/index.ts';
+import { eventually } from '../support/eventually.ts';
+import { findFreePorts } from '../support/free-ports.ts';
+import { KafkaClient } from '../support/kafka-client.ts';
+import { start } from '../support/start-runtime.ts';
+import { assert, suite } from '../support/suite.ts';
+import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temporary-directory.ts';
+import { typeCommand } from '../support/typed-commands.ts';
+
+const t = suite('scenario/move all', { timeoutMs: 180_000 });
+
+type Side = 'log' | 'kafka';
+
+let place: TemporaryDirectory;
+let cluster: Runtime;
+let app: Runtime;
+let broker = '';
+let ownPort = 0;
+let lines: string[] = [];
+/** The data of each call of the handler. */
+let calls: unknown[] = [];
+
+const counter = defineHandler({
+  name: 'counter',
+  state: true,
+  create: () => ({
+    handle({ data }, { state }) {
+      calls.push(data);
+      return { state: Number(state ?? 0) + 1 };
+    },
+  }),
+});
+const COUNTER = { name: 'counter', topic: 'orders', handler: { use: counter, threads: 0 } };
+let flow: Configuration = {};
+
+t.before.each(async () => {
+  const [kafkaPort = 0, own = 0] = await findFreePorts(2);
+  const ensemble = { replicas: 1, clientPort: 0, inMemory: true, kafkaPort, registryPort: 0 };
+  cluster = await start({ config: { ensemble }, log: () => {} });
+  [broker, ownPort, calls] = [`127.0.0.1:${kafkaPort}`, own, []];
+  flow = { topics: { orders: { partitions: 2 } }, pipelines: [COUNTER] };
+  place = makeTemporaryDirectory('move-all');
+});
+t.after.each(async () => {
+  await app?.close();
+  await cluster.close();
+  place.remove();
+});
+
+async function restart(side: Side, { pipelines = true } = {}): Promise<void> {
+  await app?.stop();
+  lines = [];
+  const propagator = side === 'log' ? 'log' : { use: 'kafka', options: { brokers: broker } };
+  const ensemble = { replicas: 1, clientPort: 0, dataDir: place.path, kafkaPort: ownPort, registryPort: 0 };
+  app = await start({ config: { ...flow, ensemble, propagator }, pipelines, log: (_, text) => lines.push(text) });
+}
+
+/** @returns what it printed, after its exit code */
+async function events(...words: readonly string[]): Promise<string> {
+  const { exitCode, stdout, stderr } = await typeCommand([
+    'events',
+    ...words,
+    '--client-port',
+    `${app.clientPorts[0]}`,
+  ]);
+  return `${exitCode} ${stdout}${stderr}`;
+}
+
+async function moveAll(side: Side, ...flags: readonly string[]): Promise<string> {
+  const said = await events('move', '--all', side === 'kafka' ? '--to' : '--from', `kafka://${broker}`, ...flags);
+  assert.match(said, /^0 /, said);
+  return said;
+}
+
+const event = (key: string, data: unknown = key) => ({ type: 't', partitionkey: key, data });
+
+async function count(key: string, expected: number): Promise<void> {
+  await app.publish('orders', event(key));
+  await eventually(async () => Number(await app.stateOf('counter', key)) >= expected);
+  assert.is(await app.stateOf('counter', key), expected);
+}
+
+/** As a Kafka client that still has the old address. */
+async function writeHere(topic: string) {
+  const writer = new RecordBatchWriter();
+  writer.add({ key: Buffer.from('late'), value: Buffer.from('"late"'), headers: [], timeMs: Date.now() });
+  const topicData = [{ name: topic, partitionData: [{ index: 0, records: writer.finish() }] }];
+  const client = await KafkaClient.connect(`127.0.0.1:${ownPort}`);
+  await client.ask(apis.metadata, 9, { topics: [{ name: topic }] });
+  const { responses } = await client.ask(apis.produce, 9, { acks: -1, timeoutMs: 30_000, topicData });
+  await client.close();
+  return responses[0]?.partitionResponses[0];
+}
+
+async function offsetsIn(runtime: Runtime): Promise<string> {
+  const topics = await runtime.topics();
+  return topics.map(({ topic, partitions }) => `${topic}: ${partitions.map(({ highWater }) => highWater)}`).join('; ');
+}
+
+t('the old side stays paused and closed through a restart, and --abort opens it', async () => {
+  await restart('log');
+  await count('ada', 1);
+  assert.match(await moveAll('kafka'), /set "propagator" to \{"use":"kafka","options":\{"brokers":\["127/);
+  for (const _ of ['before the restart', 'after it']) {
+    await assert.rejects(app.publish('orders', event('ada')), /events move has taken topics .*orders.* to kafka:/);
+    assert.is((await writeHere('orders'))?.errorCode, KafkaErrorCode.invalidTopic);
+    assert.match(await events('resume', 'counter'), /^1 .*Set the propagator to kafka and restart/);
+    await assert.rejects(app.pipelines.reload({ wanted: app.pipelines.config }), /events move --abort/);
+    const [{ state, stall } = {}] = app.pipelines.status().pipelines;
+    assert.equal([state, /events move/.test(stall?.detail ?? '')], ['paused', true]);
+    assert.match(lines.join('\n'), /so the pipelines are paused/);
+    await restart('log');
+  }
+  assert.match(await events('move', '--abort'), /^0 back on the old side: counter.state, orders/);
+  await count('ada', 2);
+  assert.is((await writeHere('orders'))?.errorCode, 0);
+  await app.pipelines.drain('counter');
+
+  await restart('kafka');
+  await assert.rejects(app.publish('orders', event('ada')), /has taken .* to the event log/);
+  await restart('log');
+  await moveAll('kafka');
+  await restart('kafka');
+  await count('ada', 3);
+  assert.equal(calls, ['ada', 'ada', 'late', 'ada']);
+});
+
+t('there and back twice under load, every generated event takes effect once', async () => {
+  let last = Infinity;
+  let next = 0;
+  const numbers = defineGenerator({
+    name: 'numbers',
+    async *generate(_, { checkpoint, clock, signal }) {
+      for (next = Number(checkpoint ?? 0); next < last; next += 1) {
+        yield { events: [event(`k${next % 5}`, next)], checkpoint: String(next + 1) };
+        await clock.wait(5, signal);
+      }
+    },
+  });
+  flow = { ...flow, pipelines: [{ ...COUNTER, generator: numbers }] };
+  const handleMore = async (): Promise<void> => {
+    const before = calls.length;
+    await eventually(() => calls.length > before + 10);
+  };
+  await restart('log');
+  for (const side of ['kafka', 'log', 'kafka', 'log'] as const) {
+    await handleMore();
+    await moveAll(side);
+    await events('move', '--abort');
+    await handleMore();
+    await moveAll(side);
+    assert.match(await moveAll(side), /^orders +\d+ +0 +counter$/m);
+    await restart(side);
+    assert.match(await moveAll(side), /no topic is left/);
+  }
+  last = next + 10;
+  await eventually(() => calls.includes(last - 1) && calls.length >= last);
+  await app.pipelines.drain('counter');
+  assert.equal(
+    calls.toSorted((a, b) => Number(a) - Number(b)),
+    Array.from({ length: last }, (_, index) => index),
+  );
+  const states = await Promise.all([0, 1, 2, 3, 4].map((key) => app.stateOf<number>('counter', `k${key}`)));
+  assert.is(
+    states.reduce((sum = 0, one = 0) => sum + one),
+    last,
+  );
+});
+
+t('events that a group has handled out of order are not delivered again, in either direction', async () => {
+  flow = { topics: { jobs: { partitions: 1 } } };
+  /** Acknowledges the chosen events. @returns all that it got */
+  const work = async (chosen: readonly number[], until: number): Promise<readonly unknown[]> => {
+    const consumer = await app.consumer('jobs', { group: 'workers', ack: 'manual' });
+    const got: unknown[] = [];
+    const acks: unknown[] = [];
+    const reading = consumer.deliveries$.subscribe((delivery) => {
+      got.push(delivery.event.data);
+      if (chosen.includes(Number(delivery.event.data))) acks.push(delivery.ack());
+    });
+    await eventually(() => got.includes(until));
+    await Promise.all(acks);
+    reading.unsubscribe();
+    await consumer.close();
+    return got;
+  };
+  await restart('log');
+  await app.publish(
+    'jobs',
+    [0, 1, 2, 3, 4, 5, 6, 7].map((number) => event(`k${number}`, number)),
+  );
+  await work([0, 2, 3, 6], 7);
+  await moveAll('kafka');
+  await restart('kafka');
+  assert.equal(await work([5], 7), [1, 4, 5, 7]);
+  await moveAll('log');
+  await restart('log');
+  assert.equal(await work([], 7), [1, 4, 7]);
+});
+
+t('a key that Kafka has deleted and forgotten does not come back with the move', async () => {
+  flow = { topics: { prices: { partitions: 1, cleanup: 'compact' } } };
+  await restart('log');
+  await app.publish('prices', [event('tea'), event('cups')]);
+  await moveAll('kafka');
+  await restart('log', { pipelines: false });
+  // As compaction leaves it, once the tombstone of `tea` is gone too.
+  const there = await cluster.eventLog();
+  await there.deleteTopic('prices');
+  await there.openTopic('prices', { partitions: 1, cleanup: 'compact' });
+  await cluster.publish('prices', event('cups'));
+  await moveAll('log');
+  await restart('log');
+  assert.match(await events('tail', 'prices', '--from', 'start'), /^0 [^\n]*"cups"\n$/);
+});
+
+t('a move that stops in its last copy refuses a start on the new side, and a repeat finishes it', async () => {
+  let finish = (): void => {};
+  const finished = new Promise<void>((resolve) => (finish = resolve));
+  const slow = defineHandler({
+    name: 'slow',
+    create: () => ({
+      async handle() {
+        calls.push('slow');
+        await finished;
+      },
+    }),
+  });
+  flow = { pipelines: [{ name: 'slow', topic: 'orders', handler: { use: slow, threads: 0 } }] };
+  await restart('log');
+  await app.publish('orders', event('ada'));
+  await eventually(() => calls.length === 1);
+  await app.pipelines.pause('slow');
+  const moving = events('move', '--all', '--to', `kafka://${broker}`);
+  await eventually(() => app.pipelines.heldFor !== null);
+  const stopping = app.stop();
+  assert.not.match(await moving, /^0 /);
+  finish();
+  await stopping;
+
+  await assert.rejects(restart('kafka'), /the last copy of topic orders has not finished/);
+  await restart('log');
+  await assert.rejects(app.publish('orders', event('bob')), /repeat events move --all/);
+  await moveAll('kafka');
+  await restart('kafka');
+  await app.pipelines.resume('slow');
+  await app.pipelines.drain('slow');
+  assert.equal(calls, ['slow']);
+});
+
+t('if one topic would be refused, none is written and nothing pauses', async () => {
+  flow = { ...flow, topics: { a: {}, orders: { partitions: 1 } } };
+  await restart('log');
+  await app.publish('a', event('ada'));
+  await count('ada', 1);
+  await (await cluster.eventLog()).openTopic('orders', { partitions: 1 });
+  await cluster.publish('orders', event('foreign'));
+  assert.match(await events('move', '--all', '--to', `kafka://${broker}`), /^1 .*topic orders at .* has other data/);
+  assert.is(await offsetsIn(cluster), 'orders: 1');
+  await count('ada', 2);
+});
+
+t('schemas are copied on request, and topics that only clients use move too', async () => {
+  flow = { ...flow, schemas: { orders: { schema: { type: 'string' } } } };
+  await restart('log');
+  await (await app.eventLog()).openTopic('clicks', {});
+  assert.match(await moveAll('kafka'), /clicks is not in the configuration.*\n1 versions of schemas stay/);
+  await moveAll('kafka', '--registry', cluster.registryUrl ?? '');
+  assert.equal(await (await fetch(`${cluster.registryUrl}/subjects`)).json(), ['orders-value']);
+  await restart('kafka');
+  await assert.rejects(app.publish('clicks', event('ada')), /topic clicks has moved to kafka:/);
+  await assert.rejects(app.consumer('clicks', { group: 'g' }), /has moved/);
+  assert.match(await events('topics'), /^clicks +moved to kafka:/m);
+});
+
+t('one moved topic is closed once its pipeline reads Kafka, and no command shows the old copy', async () => {
+  await restart('log');
+  await app.pipelines.pause('counter');
+  await app.publish('orders', event('old'));
+  assert.match(await events('move', 'orders', '--to', `kafka://${broker}`), /^0 /);
+  await restart('kafka');
+  for (const pipelines of [false, true]) {
+    await restart('kafka', { pipelines });
+    assert.match((await writeHere('orders'))?.errorMessage ?? '', /topic orders has moved to kafka:/);
+    for (const words of [
+      ['tail', 'orders'],
+      ['groups', 'orders'],
+      ['seek', 'counter', 'orders', '--to', 'start'],
+    ])
+      assert.match(await events(...words), /^1 threadkeeper: topic orders has moved to kafka:/);
+    assert.match(await events('topics'), /^orders +moved to kafka:/m);
+  }
+  await restart('log');
+  assert.match(lines.join('\n'), /topic orders: the event log is in use again/);
+  assert.is((await writeHere('orders'))?.errorCode, 0);
+});
+
+t('a move back of one topic refuses events that Kafka lacks before it writes', async () => {
+  flow = { topics: { orders: { partitions: 1, retentionMs: 3_600_000 } } };
+  await restart('log');
+  await app.publish('orders', event('both'));
+  await events('move', 'orders', '--to', `kafka://${broker}`);
+  await app.publish('orders', event('here'));
+  await cluster.publish('orders', event('there'));
+  await restart('log', { pipelines: false });
+  assert.match(await events('move', 'orders', '--from', `kafka://${broker}`), /^1 .*has events that .* lacks/);
+  assert.is(await offsetsIn(app), 'orders: 2');
+});
+
+t('a topic that has gone to Kafka without a move stays open here, and writes to it are reported', async () => {
+  await restart('log');
+  await count('ada', 1);
+  await restart('kafka');
+  await eventually(() => lines.some((line) => /topic orders is in Kafka, and no pipeline reads/.test(line)));
+  assert.match(await events('tail', 'orders'), /^1 .*not in the event log/);
+  assert.is((await writeHere('orders'))?.errorCode, 0);
+  await eventually(() => lines.some((line) => /a client writes to topic orders in the event log/.test(line)));
+});
+
+t.run();
