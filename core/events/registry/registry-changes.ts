@@ -81,8 +81,7 @@ export function deleteSubject(state: RegistryState, deletion: Deletion): Change<
     throw new RegistryError('subjectSoftDeleted', message);
   }
   const numbers = (permanent ? all : live).map(({ version }) => version);
-  const next = deleteVersions(state, deletion, numbers);
-  return { state: changeSubject(next, subject, { compatibility: undefined, mode: undefined }), result: numbers };
+  return { state: deleteVersions(state, deletion, numbers), result: numbers };
 }
 
 export function deleteVersion(state: RegistryState, deletion: Deletion, name: VersionName): Change<number> {
@@ -107,7 +106,9 @@ function deleteVersions(state: RegistryState, { subject, permanent }: Deletion, 
     if (!numbers.includes(one.version)) return [one];
     return permanent ? [] : [{ ...one, deleted: true }];
   });
-  const next = changeSubject(state, subject, { versions });
+  // The settings go with the last version, but not at a soft deletion.
+  const settings = versions.length > 0 ? {} : { compatibility: undefined, mode: undefined, normalize: undefined };
+  const next = changeSubject(state, subject, { versions, ...settings });
   for (const version of numbers) {
     // A soft-deleted schema still decodes records, so it still needs what it refers to.
     const ids = referrersOf(next, subject, version, { deleted: permanent });
@@ -121,7 +122,7 @@ function deleteVersions(state: RegistryState, { subject, permanent }: Deletion, 
 
 /** @param subject  null: the registry's own settings */
 export function changeSettings(state: RegistryState, subject: string | null, settings: Settings): RegistryState {
-  if ('compatibility' in settings) checkWritable(state, subject);
+  if (!('mode' in settings)) checkWritable(state, subject);
   return subject === null ? { ...state, ...settings } : changeSubject(state, subject, settings);
 }
 
@@ -137,6 +138,7 @@ export function checkWritable(state: RegistryState, subject: string | null): voi
 export function changeSubject(state: RegistryState, name: string, change: Partial<Subject>): RegistryState {
   const subject: Subject = { versions: [], ...state.subjects.get(name), ...change };
   const subjects = new Map(state.subjects).set(name, subject);
-  if (subject.versions.length === 0 && (subject.compatibility ?? subject.mode) === undefined) subjects.delete(name);
+  if (subject.versions.length === 0 && (subject.compatibility ?? subject.mode ?? subject.normalize) === undefined)
+    subjects.delete(name);
   return { ...state, subjects };
 }

@@ -43,6 +43,11 @@ export class RegistryError extends Error {
   }
 }
 
+/** Clients look for the words "Invalid schema". */
+export function invalidSchema(why: string): RegistryError {
+  return new RegistryError('invalidSchema', `Invalid schema: ${why}`);
+}
+
 export function isNotFound(error: unknown): error is RegistryError {
   return error instanceof RegistryError && error.status === 404;
 }

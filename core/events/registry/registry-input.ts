@@ -2,15 +2,15 @@
 
 import { isKeywords, type Keywords } from '../schemas/schema-document.ts';
 import { ID_MAX, type Numbers } from './registry-changes.ts';
-import { type REGISTRY_CODES, RegistryError } from './registry-error.ts';
+import { invalidSchema, type REGISTRY_CODES, RegistryError } from './registry-error.ts';
 import {
   LEVELS,
-  type Level,
   MODES,
   type Mode,
   type Reference,
   SCHEMA_TYPES,
   type SchemaSource,
+  type Settings,
   type VersionName,
 } from './registry-state.ts';
 
@@ -34,11 +34,11 @@ export function versionIn(text: string): VersionName {
 export function sourceIn(body: unknown): SchemaSource {
   const { schema, schemaType, references, metadata, ruleSet } = fieldsOf(body);
   if (typeof schema !== 'string' || schema.trim() === '') {
-    throw new RegistryError('invalidSchema', 'Empty schema: expected "schema" with the schema as a string');
+    throw invalidSchema('Empty schema: expected "schema" with the schema as a string');
   }
   // Ignoring a rule could store in the clear what it was meant to encrypt.
   if (hasContent(ruleSet)) throw new RegistryError('invalidRuleSet', 'Rule sets are not supported');
-  if (!Array.isArray(references ?? [])) throw new RegistryError('invalidSchema', 'Expected a list of references');
+  if (!Array.isArray(references ?? [])) throw invalidSchema('expected a list of references');
   return {
     schemaType: choiceIn(schemaType || 'AVRO', SCHEMA_TYPES, 'invalidSchema', 'schema type'),
     schema,
@@ -57,9 +57,14 @@ export function numbersIn(body: unknown): Numbers {
   return { id, version };
 }
 
-export function levelIn(body: unknown): Level {
-  const { compatibility, compatibilityLevel } = fieldsOf(body);
-  return choiceIn(compatibility ?? compatibilityLevel, LEVELS, 'invalidLevel', 'compatibility level');
+/** The settings that the body has. The others are to stay as they are. */
+export function configIn(body: unknown): Settings {
+  const { compatibility, compatibilityLevel, normalize = null } = fieldsOf(body);
+  const level = compatibility ?? compatibilityLevel ?? null;
+  const levelOf = () => ({ compatibility: choiceIn(level, LEVELS, 'invalidLevel', 'compatibility level') });
+  if (normalize === null) return levelOf();
+  if (!/^(?:true|false)$/.test(String(normalize))) throw new RegistryError('badRequest', 'normalize is true or false');
+  return { ...(level === null ? {} : levelOf()), normalize: String(normalize) === 'true' };
 }
 
 export function modeIn(body: unknown): Mode {
@@ -71,7 +76,7 @@ function referenceIn(value: unknown): Reference {
   if (typeof name === 'string' && typeof subject === 'string' && (isId(version) || version === -1)) {
     return { name, subject, version };
   }
-  throw new RegistryError('invalidSchema', 'A reference has a name, a subject and a version');
+  throw invalidSchema('a reference has a name, a subject and a version');
 }
 
 function choiceIn<Choice extends string>(

@@ -41,7 +41,7 @@ export interface SchemaSource {
 }
 
 export interface StoredSchema extends SchemaSource {
-  /** A hash of the content: equal schemas have the same. */
+  /** A hash of the content at its registration. Schemas with the same one are equal. */
   readonly guid: string;
 }
 
@@ -55,6 +55,7 @@ export interface Version {
 export interface Settings {
   readonly compatibility?: Level | undefined;
   readonly mode?: Mode | undefined;
+  readonly normalize?: boolean | undefined;
 }
 
 export interface Subject extends Settings {
@@ -133,10 +134,11 @@ export function referrersOf(state: RegistryState, subject: string, version: numb
 }
 
 /** The effective settings of a subject, or of the registry if `subject` is null. */
-export function settingsOf(state: RegistryState, subject: string | null): { compatibility: Level; mode: Mode } {
+export function settingsOf(state: RegistryState, subject: string | null) {
   const own = subject === null ? undefined : state.subjects.get(subject);
   return {
     compatibility: own?.compatibility ?? state.compatibility ?? 'BACKWARD',
     mode: own?.mode ?? state.mode ?? 'READWRITE',
+    normalize: own?.normalize ?? state.normalize,
   };
 }

@@ -7,7 +7,8 @@
  * Every keyword of the reader needs a proof in the writer's schema. That schema is split into facts, schema objects that all
  * hold at once; each case of its `anyOf` and `oneOf` is proved separately. An unknown fact proves nothing, and a reader's
  * keyword without a rule below must appear in a fact word for word. So errors are on the safe side: what is called compatible
- * is compatible, and what cannot be decided is refused.
+ * is compatible, and what cannot be decided is refused. Two exceptions follow Confluent's registry: `propertyNames` is not
+ * compared, and a required property may be missing if it has a default.
  * Source: JSON Schema, draft-04 to 2020-12, as ajv applies it; the names are those of Confluent's Schema Registry.
  */
 
@@ -26,12 +27,14 @@ import {
   areApart,
   boundOf,
   type DataType,
+  isMultipleOf,
   type SchemaConstraints,
   sameJson,
   typesIn,
   typesOf,
   valuesIn,
 } from './schema-facts.ts';
+import { patternOf } from './schema-pattern.ts';
 
 export type { JsonSchema } from './schema-document.ts';
 export { canonicalJson, sameJson } from './schema-facts.ts';
@@ -57,23 +60,6 @@ interface SchemaLocation {
 
 /** The maximum number of comparisons. Larger schemas are not reported as compatible. */
 const COMPARISONS_MAX = 20_000;
-/** Keywords that do not affect validity. */
-const ANNOTATIONS = new Set([
-  '$id',
-  'id',
-  '$schema',
-  '$comment',
-  '$anchor',
-  '$defs',
-  'definitions',
-  'title',
-  'description',
-  'default',
-  'examples',
-  'deprecated',
-  'readOnly',
-  'writeOnly',
-]);
 /** Limits, and the types that they apply to. */
 const BOUNDS: Readonly<Record<string, readonly DataType[]>> = {
   minimum: ['integer', 'fraction'],
@@ -100,9 +86,32 @@ const DECIDED = new Set<string>([
   'anyOf',
   'oneOf',
   '$ref',
+  'multipleOf',
   ...Object.keys(BOUNDS),
   ...OBJECT_KEYWORDS,
   ...ARRAY_KEYWORDS,
+]);
+/** The other keywords that affect validity. `format` does not, and neither do unknown ones, such as `connect.index`. */
+const UNDECIDED = new Set([
+  'not',
+  'if',
+  'then',
+  'else',
+  'pattern',
+  'uniqueItems',
+  'contains',
+  'minContains',
+  'maxContains',
+  'additionalItems',
+  'dependencies',
+  'dependentRequired',
+  'dependentSchemas',
+  'unevaluatedItems',
+  'unevaluatedProperties',
+  '$dynamicRef',
+  '$dynamicAnchor',
+  '$recursiveRef',
+  '$recursiveAnchor',
 ]);
 /** Keywords whose meaning depends on others: all of them must be the same. */
 const COMPANIONS: Readonly<Record<string, readonly string[]>> = {
@@ -219,6 +228,7 @@ function admit(reader: JsonSchema, place: SchemaLocation, comparison: Comparison
     ...typeRefusals(keywords, place),
     ...valueRefusals(keywords, place),
     ...boundRefusals(keywords, place),
+    ...multipleRefusals(keywords, place),
     ...alternativeRefusals(keywords, place, comparison),
     ...(mayBe('object', facts) ? objectRefusals(keywords, place, comparison) : []),
     ...(mayBe('array', facts) ? itemRefusals(keywords, place, comparison) : []),
@@ -271,6 +281,13 @@ function boundRefusals(reader: Keywords, { facts, at }: SchemaLocation): readonl
   });
 }
 
+function multipleRefusals({ multipleOf: step }: Keywords, { facts, at }: SchemaLocation): readonly string[] {
+  if (typeof step !== 'number') return [];
+  if (!mayBe('fraction', facts) && (!mayBe('integer', facts) || isMultipleOf(1, step))) return [];
+  if ([...facts].some(({ multipleOf }) => typeof multipleOf === 'number' && isMultipleOf(multipleOf, step))) return [];
+  return [`${at}: multipleOf ${step} is narrower than before`];
+}
+
 function alternativeRefusals(reader: Keywords, place: SchemaLocation, comparison: Comparison): readonly string[] {
   const { facts, at } = place;
   const admits = (one: JsonSchema): boolean => admit(one, place, comparison).length === 0;
@@ -292,8 +309,9 @@ function alternativeRefusals(reader: Keywords, place: SchemaLocation, comparison
 function objectRefusals(reader: Keywords, place: SchemaLocation, comparison: Comparison): readonly string[] {
   const { facts, at } = place;
   const isRequired = (name: unknown) => [...facts].some(({ required }) => asList(required).includes(name));
+  const hasDefault = (name: unknown) => Object(reader.properties)[String(name)]?.default !== undefined;
   const missing = asList(reader.required)
-    .filter((name) => !isRequired(name))
+    .filter((name) => !isRequired(name) && !hasDefault(name))
     .map((name) => `${at}.${String(name)} is required now, and may be missing`);
   if (!OBJECT_KEYWORDS.some((name) => name !== 'required' && reader[name] !== undefined)) return missing;
   const inner = (name: string) => ({ at: `${at}.${name}`, depth: place.depth + 1 });
@@ -328,7 +346,7 @@ function schemasOfProperty(
   const own = Object.hasOwn(Object(properties), name) ? [asSchema(Object(properties)[name])] : [];
   try {
     const matching = Object.entries(Object(patternProperties))
-      .filter(([pattern]) => new RegExp(pattern, 'u').test(name))
+      .filter(([pattern]) => patternOf(pattern).test(name))
       .map(([, schema]) => asSchema(schema));
     const all = [...own, ...matching];
     return all.length > 0 ? all : [asSchema(additionalProperties)];
@@ -371,14 +389,14 @@ function itemRefusals(reader: Keywords, place: SchemaLocation, comparison: Compa
 
 function otherRefusals(reader: Keywords, place: SchemaLocation, comparison: Comparison): readonly string[] {
   return Object.keys(reader)
-    .filter((name) => !DECIDED.has(name) && !ANNOTATIONS.has(name) && !isWordForWord(name, reader, place, comparison))
+    .filter((name) => UNDECIDED.has(name) && !isWordForWord(name, reader, place, comparison))
     .map((name) => `${place.at}: ${name} has changed and cannot be compared`);
 }
 
 /** Whether one fact has the same value for this keyword, and for those that it depends on. */
 function isWordForWord(name: string, reader: Keywords, { facts }: SchemaLocation, comparison: Comparison): boolean {
   const isAll = name.startsWith('unevaluated');
-  const others = (keywords: Keywords) => Object.keys(keywords).filter((one) => !ANNOTATIONS.has(one));
+  const others = (keywords: Keywords) => Object.keys(keywords).filter(isCompared);
   return [...facts].some((fact) => {
     const names = isAll ? [...others(reader), ...others(fact)] : [name, ...(COMPANIONS[name] ?? [])];
     return names.every((one) => sameWords(one, [reader[one], fact[one]], comparison));
@@ -399,7 +417,7 @@ function mayBe(type: DataType, facts: SchemaConstraints): boolean {
 
 /** Whether the fact has keywords next to references to other schemas, which are separate facts. */
 function saysSomething(fact: Keywords): boolean {
-  return Object.keys(fact).some((name) => !ANNOTATIONS.has(name) && !['$ref', 'allOf', 'anyOf'].includes(name));
+  return Object.keys(fact).some((name) => isCompared(name) && !['$ref', 'allOf', 'anyOf'].includes(name));
 }
 
 function nameOf(keywords: Keywords, { names }: Comparison): number {
@@ -409,7 +427,11 @@ function nameOf(keywords: Keywords, { names }: Comparison): number {
 }
 
 function isEmpty(schema: Keywords): boolean {
-  return Object.keys(schema).every((name) => ANNOTATIONS.has(name));
+  return !Object.keys(schema).some(isCompared);
+}
+
+function isCompared(keyword: string): boolean {
+  return DECIDED.has(keyword) || UNDECIDED.has(keyword);
 }
 
 function asList(value: unknown): readonly unknown[] {

@@ -87,10 +87,37 @@ function hasIds(root: unknown, name: string): boolean {
   return false;
 }
 
-export function modern(keywords: Keywords, { draft, modern: known }: SchemaDocument): Keywords {
-  const found = known.get(keywords) ?? modernKeywords(keywords, draft);
-  known.set(keywords, found);
+export function modern(keywords: Keywords, document: SchemaDocument): Keywords {
+  const found = document.modern.get(keywords) ?? withoutUnevaluated(modernKeywords(keywords, document.draft), document);
+  document.modern.set(keywords, found);
   return found;
+}
+
+/** With one of these, the data decides which properties count as evaluated. */
+const CONDITIONAL = ['anyOf', 'oneOf', 'if', 'dependentSchemas', 'dependencies', '$dynamicRef', '$recursiveRef'];
+
+/** Writes `unevaluatedProperties` as `additionalProperties`, if the same properties are evaluated for all data. */
+function withoutUnevaluated(keywords: Keywords, document: SchemaDocument): Keywords {
+  const { unevaluatedProperties, ...own } = keywords;
+  if (unevaluatedProperties === undefined || document.draft.startsWith('draft')) return keywords;
+  const parts = new Set<Keywords>([own]);
+  for (const part of parts) {
+    if (part.additionalProperties !== undefined || part.unevaluatedProperties !== undefined) return own;
+    const target = part.$ref === undefined ? true : resolveReference(String(part.$ref), document);
+    if (target === null || CONDITIONAL.some((name) => part[name] !== undefined)) return keywords;
+    for (const inner of [target, ...schemasIn(part.allOf)]) if (isKeywords(inner)) parts.add(inner);
+  }
+  const evaluated = (name: string): Keywords => {
+    const names = [...parts].flatMap((part) => Object.keys(Object(part[name])));
+    const all = { ...Object.fromEntries(names.map((one) => [one, true])), ...Object(own[name]) };
+    return names.length === 0 ? {} : { [name]: all };
+  };
+  return {
+    ...own,
+    ...evaluated('properties'),
+    ...evaluated('patternProperties'),
+    additionalProperties: unevaluatedProperties,
+  };
 }
 
 /** The target of a reference within the schema; null if it cannot be determined. */

@@ -54,6 +54,21 @@ export function boundOf(name: string, fact: Keywords, bound: number): boolean {
   );
 }
 
+/** By their decimal digits, as they are written: in binary, 19.99 / 0.01 is 1998.9999999999998. */
+export function isMultipleOf(value: number, step: number): boolean {
+  if (!Number.isFinite(value) || !Number.isFinite(step) || step === 0) return false;
+  const [a, b] = [decimalOf(value), decimalOf(step)];
+  const scaled = ({ digits, exponent }: typeof a) =>
+    digits * 10n ** BigInt(exponent - Math.min(a.exponent, b.exponent));
+  return scaled(a) % scaled(b) === 0n;
+}
+
+function decimalOf(value: number): { readonly digits: bigint; readonly exponent: number } {
+  const [mantissa = '', exponent] = value.toExponential().split('e');
+  const [whole = '', fraction = ''] = mantissa.split('.');
+  return { digits: BigInt(whole + fraction), exponent: Number(exponent) - fraction.length };
+}
+
 /** Whether certainly no value satisfies both, because of its type, its value, or a required property. */
 export function areApart(one: SchemaConstraints, other: SchemaConstraints): boolean {
   const both = new Set([...one, ...other]);

@@ -207,7 +207,7 @@ async function decoderOf({ pipelines }: Runtime, topic: string): Promise<Decoder
     if (record.key === null || typeof record.key === 'string') return shown;
     const { specversion, id, source, type } = event;
     const { data } = await decodedIfPossible(
-      { specversion, id, source, type, data_base64: record.key.base64 },
+      { specversion, id, source, type, datacontenttype: 'application/octet-stream', data_base64: record.key.base64 },
       schemas,
     );
     return data === undefined ? shown : { ...shown, record: { ...record, key: JSON.stringify(data) } };

@@ -10,7 +10,7 @@ import { isNotFound } from '../../../core/events/registry/registry-error.ts';
 import { fieldsOf, sourceIn } from '../../../core/events/registry/registry-input.ts';
 import type { SchemaSource } from '../../../core/events/registry/registry-state.ts';
 import type { RegistryApi } from './registry-api.ts';
-import { SchemaCache, subjectPath } from './schema-cache.ts';
+import { fetchSchema, SchemaCache, subjectPath } from './schema-cache.ts';
 
 const CONFLICTS_SHOWN = 10;
 
@@ -52,7 +52,7 @@ export async function copyRegistry({ from, to }: { from: RegistryApi; to: Regist
   for (const { subject, version, isDeleted } of inOrder(entries).reverse()) {
     if (isDeleted) await to('DELETE', `${subjectPath(subject)}/versions/${version}`).catch(orNothing);
   }
-  for (const subject of subjects) await copyLevel(from, to, subject);
+  for (const subject of subjects) await copyConfig(from, to, subject);
   return { subjects: subjects.length, versions: entries.length, copied: missing.length };
 }
 
@@ -63,7 +63,10 @@ async function entriesOf(api: RegistryApi, subject: string): Promise<readonly En
   for (const version of listIn(await api('GET', `${path}?deleted=true`)).map(Number)) {
     const found = await api('GET', `${path}/${version}?deleted=true`);
     const id = Number(fieldsOf(found).id);
-    entries.push({ subject, version, id, isDeleted: !live.includes(version), source: sourceIn(found) });
+    const source = sourceIn(found);
+    // Registries derive different message indexes from some texts, but not from a descriptor.
+    const { schema } = source.schemaType === 'PROTOBUF' ? (await fetchSchema(api, id)).source : source;
+    entries.push({ subject, version, id, isDeleted: !live.includes(version), source: { ...source, schema } });
   }
   return entries;
 }
@@ -124,13 +127,16 @@ function modePath(subject: string): string {
   return `/mode/${encodeURIComponent(subject)}`;
 }
 
-/** Copies the effective level, even if it comes from the registry's default. The target's own default is unchanged. */
-async function copyLevel(from: RegistryApi, to: RegistryApi, subject: string): Promise<void> {
+/** Copies the effective settings, even if they come from the registry's defaults. The target's own defaults are unchanged. */
+async function copyConfig(from: RegistryApi, to: RegistryApi, subject: string): Promise<void> {
   const path = `/config/${encodeURIComponent(subject)}`;
-  const levelAt = async (api: RegistryApi) =>
-    fieldsOf((await api('GET', path).catch(orNothing)) ?? (await api('GET', '/config'))).compatibilityLevel;
-  const compatibility = await levelAt(from);
-  if (compatibility !== (await levelAt(to))) await to('PUT', path, { compatibility });
+  const configAt = async (api: RegistryApi) => {
+    const config = { ...fieldsOf(await api('GET', '/config')), ...fieldsOf(await api('GET', path).catch(orNothing)) };
+    return { compatibility: config.compatibilityLevel, normalize: config.normalize === true };
+  };
+  const [wanted, found] = [await configAt(from), await configAt(to)];
+  if (wanted.normalize !== found.normalize) await to('PUT', path, wanted);
+  else if (wanted.compatibility !== found.compatibility) await to('PUT', path, { compatibility: wanted.compatibility });
 }
 
 function nameOf({ subject, version }: Pick<Entry, 'subject' | 'version'>): string {

@@ -1,6 +1,6 @@
 /** Parses a schema of any format, with everything that it refers to. A format's library is loaded at its first use. */
 
-import { RegistryError } from '../../../core/events/registry/registry-error.ts';
+import { invalidSchema } from '../../../core/events/registry/registry-error.ts';
 import type { Reference, SchemaSource, SchemaType } from '../../../core/events/registry/registry-state.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
 import type { Dependency, ParsedSchema, ParseSchema } from './formats/parsed-schema.ts';
@@ -23,7 +23,7 @@ export async function parseSchema(source: SchemaSource, resolve: Resolve): Promi
   } catch (error) {
     const isDeep = error instanceof RangeError && error.message.includes('call stack');
     const why = isDeep ? 'it is nested too deeply' : messageOf(error);
-    throw new RegistryError('invalidSchema', `Invalid ${source.schemaType} schema: ${why}`);
+    throw invalidSchema(`${why} (${source.schemaType})`);
   }
 }
 
@@ -35,14 +35,11 @@ async function dependenciesOf(source: SchemaSource, resolve: Resolve): Promise<r
       const { name } = reference;
       if (seen.has(name)) continue;
       if (seen.add(name).size > DEPENDENCIES_MAX) {
-        throw new RegistryError('invalidSchema', `A schema may refer to at most ${DEPENDENCIES_MAX} others`);
+        throw invalidSchema(`a schema may refer to at most ${DEPENDENCIES_MAX} others`);
       }
       const found = await resolve(reference);
       if (found.schemaType !== source.schemaType) {
-        throw new RegistryError(
-          'invalidSchema',
-          `The reference ${name} is ${found.schemaType}, not ${source.schemaType}`,
-        );
+        throw invalidSchema(`the reference ${name} is ${found.schemaType}, not ${source.schemaType}`);
       }
       await visit(found);
       dependencies.push({ name, schema: found.schema });

@@ -5,9 +5,9 @@
  */
 
 import { changeSettings, deleteSubject, deleteVersion } from '../../../core/events/registry/registry-changes.ts';
-import { isNotFound, RegistryError } from '../../../core/events/registry/registry-error.ts';
+import { isNotFound, REGISTRY_CODES, RegistryError } from '../../../core/events/registry/registry-error.ts';
 import {
-  levelIn,
+  configIn,
   modeIn,
   numbersIn,
   sourceIn,
@@ -82,7 +82,8 @@ const ROUTES: Readonly<Record<string, Readonly<Record<string, Route>>>> = {
   'subjects/*/versions': {
     GET: (call, subject) => existingVersions(call.state, subject, call).map(({ version }) => version),
     POST: async (call, subject) => {
-      const added = await register(call.store, subjectIn(subject), sourceIn(call.body), numbersIn(call.body));
+      const options = { ...numbersIn(call.body), normalize: call.flag('normalize') };
+      const added = await register(call.store, subjectIn(subject), sourceIn(call.body), options);
       return await showVersion({ ...call, state: await call.store.read() }, subject, added);
     },
   },
@@ -100,8 +101,8 @@ const ROUTES: Readonly<Record<string, Readonly<Record<string, Route>>>> = {
   },
   'compatibility/subjects/*/versions': { POST: testCompatibility },
   'compatibility/subjects/*/versions/*': { POST: testCompatibility },
-  config: { GET: showLevel, PUT: setLevel, DELETE: resetLevel },
-  'config/*': { GET: showLevel, PUT: setLevel, DELETE: resetLevel },
+  config: { GET: showConfig, PUT: setConfig, DELETE: resetConfig },
+  'config/*': { GET: showConfig, PUT: setConfig, DELETE: resetConfig },
   mode: { GET: showMode, PUT: setMode },
   'mode/*': { GET: showMode, PUT: setMode, DELETE: resetMode },
 };
@@ -198,44 +199,59 @@ function pageOf<Item>({ query }: Call, items: readonly Item[]): readonly Item[] 
 
 async function lookUp(call: Call, subject: string) {
   existingVersions(call.state, subject, call);
-  const { stored } = await candidateOf(call.state, sourceIn(call.body), WITH_DELETED);
+  const options = { subject, normalize: call.flag('normalize'), mayBeOld: true };
+  const { stored } = await candidateOf(call.state, sourceIn(call.body), options);
   const found = versionWith(call.state, subject, stored.guid, call);
   if (found === undefined) throw new RegistryError('schemaNotFound', 'Schema not found');
   return await showVersion(call, subject, found);
 }
 
-async function testCompatibility(call: Call, subject: string, version?: string) {
-  const { state } = call;
+async function testCompatibility({ state, body, flag }: Call, subject: string, version?: string) {
   const name = version === undefined ? null : versionIn(version);
   const all = versionsOf(state, subject, LIVE);
-  // Any schema may be the first of a subject.
-  const versions =
-    name === null || (name === 'latest' && all.length === 0) ? all : [findVersion(state, subject, name, LIVE)];
-  const candidate = await candidateOf(state, sourceIn(call.body));
-  const messages = await problemsOf(state, candidate, settingsOf(state, subject).compatibility, versions);
-  return { is_compatible: messages.length === 0, ...(call.flag('verbose') ? { messages } : {}) };
+  // Any schema may be the first of a subject, so `latest` may be missing.
+  const versions = name === null ? all : name === 'latest' ? all.slice(-1) : all.filter((one) => one.version === name);
+  if (typeof name === 'number' && versions.length === 0) {
+    throw new RegistryError('versionNotFound', `Version ${name} not found.`);
+  }
+  try {
+    const candidate = await candidateOf(state, sourceIn(body), { subject, normalize: flag('normalize') });
+    const messages = await problemsOf(state, candidate, settingsOf(state, subject).compatibility, versions);
+    return { is_compatible: messages.length === 0, ...(flag('verbose') ? { messages } : {}) };
+  } catch (error) {
+    const isInvalid = error instanceof RegistryError && error.errorCode === REGISTRY_CODES.invalidSchema;
+    if (!isInvalid || !flag('verbose')) throw error;
+    return { is_compatible: false, messages: [error.message] };
+  }
 }
 
-function showLevel({ state, flag }: Call, subject?: string) {
-  if (subject !== undefined && state.subjects.get(subject)?.compatibility === undefined && !flag('defaultToGlobal')) {
+function hasConfig({ subjects }: RegistryState, subject: string): boolean {
+  return (subjects.get(subject)?.compatibility ?? subjects.get(subject)?.normalize) !== undefined;
+}
+
+function showConfig({ state, flag }: Call, subject?: string) {
+  const isOwn = subject !== undefined && !flag('defaultToGlobal');
+  if (isOwn && !hasConfig(state, subject)) {
     throw new RegistryError(
       'noSubjectLevel',
       `Subject '${subject}' does not have subject-level compatibility configured`,
     );
   }
-  return { compatibilityLevel: settingsOf(state, subject ?? null).compatibility };
+  const settings = settingsOf(state, subject ?? null);
+  const normalize = isOwn ? state.subjects.get(subject)?.normalize : settings.normalize;
+  return { compatibilityLevel: settings.compatibility, ...(normalize === undefined ? {} : { normalize }) };
 }
 
-async function setLevel(call: Call, subject?: string) {
-  return await save(call, subject, { compatibility: levelIn(call.body) });
+async function setConfig(call: Call, subject?: string) {
+  return await save(call, subject, configIn(call.body));
 }
 
-async function resetLevel(call: Call, subject?: string) {
-  if (subject !== undefined && call.state.subjects.get(subject)?.compatibility === undefined) {
+async function resetConfig(call: Call, subject?: string) {
+  if (subject !== undefined && !hasConfig(call.state, subject)) {
     throw new RegistryError('subjectNotFound', `Subject '${subject}' not found.`);
   }
-  await save(call, subject, { compatibility: undefined });
-  return showLevel(call, subject);
+  await save(call, subject, { compatibility: undefined, normalize: undefined });
+  return showConfig(call, subject);
 }
 
 function showMode({ state, flag }: Call, subject?: string) {

@@ -80,9 +80,9 @@ export class RegistryStore {
   }
 
   async #store(before: Copy, state: RegistryState): Promise<boolean> {
-    const { lastId, compatibility, mode } = state;
+    const { lastId, compatibility, mode, normalize } = state;
     const subjects = [...state.subjects.keys()];
-    const data = bytesOf({ lastId, compatibility, mode, subjects, change: randomUUID() } satisfies Head);
+    const data = bytesOf({ lastId, compatibility, mode, normalize, subjects, change: randomUUID() } satisfies Head);
     const { head } = before;
     const versions = new Map(before.versions);
     const ops: ZnodeOp[] = [

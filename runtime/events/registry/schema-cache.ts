@@ -5,6 +5,7 @@
 
 import { REGISTRY_CODES, RegistryError } from '../../../core/events/registry/registry-error.ts';
 import { fieldsOf, sourceIn } from '../../../core/events/registry/registry-input.ts';
+import type { SchemaSource } from '../../../core/events/registry/registry-state.ts';
 import type { ParsedSchema } from './formats/parsed-schema.ts';
 import { parseSchema } from './parse-schema.ts';
 import type { RegistryApi } from './registry-api.ts';
@@ -25,6 +26,30 @@ export function subjectPath(subject: string): string {
   return `/subjects/${encodeURIComponent(subject)}`;
 }
 
+/**
+ * Where a Protobuf text has a map before a nested message, the registry's descriptor decides about the message indexes, as it
+ * does for Confluent's clients. Confluent's registry prints all fields first, whatever their place was.
+ */
+export async function fetchSchema(
+  api: RegistryApi,
+  id: number,
+): Promise<{ source: SchemaSource; parsed: ParsedSchema }> {
+  const fetchAs = async (query: string) => {
+    const source = sourceIn(await api('GET', `/schemas/ids/${id}${query}`));
+    const parsed = await parseSchema(source, async ({ subject, version }) =>
+      sourceIn(await api('GET', `${subjectPath(subject)}/versions/${version}?deleted=true`)),
+    );
+    return { source, parsed };
+  };
+  const text = await fetchAs('');
+  if (text.source.schemaType !== 'PROTOBUF' || text.parsed.decodeFormat4 === undefined) return text;
+  return await fetchAs('?format=serialized').catch((error: unknown) => {
+    // A schema with a group can be read only as text.
+    if (isFinal(error)) return text;
+    throw error;
+  });
+}
+
 export class SchemaCache {
   readonly #api: RegistryApi;
   readonly #schemas: ResponseCache<ParsedSchema>;
@@ -40,12 +65,7 @@ export class SchemaCache {
   }
 
   schema(id: number): Promise<ParsedSchema> {
-    return this.#schemas.get(String(id), async () => {
-      const source = sourceIn(await this.#api('GET', `/schemas/ids/${id}`));
-      return await parseSchema(source, async ({ subject, version }) =>
-        sourceIn(await this.#api('GET', `${subjectPath(subject)}/versions/${version}?deleted=true`)),
-      );
-    });
+    return this.#schemas.get(String(id), async () => (await fetchSchema(this.#api, id)).parsed);
   }
 
   /** @throws RegistryError unless the schema is a version of the subject. Soft-deleted versions count. */

@@ -2,8 +2,9 @@
 
 import { createHash } from 'node:crypto';
 import { addVersion, checkWritable, type Numbers } from '../../../core/events/registry/registry-changes.ts';
-import { RegistryError } from '../../../core/events/registry/registry-error.ts';
+import { invalidSchema, RegistryError } from '../../../core/events/registry/registry-error.ts';
 import {
+  idOf,
   type Level,
   LIVE,
   type Reference,
@@ -32,6 +33,17 @@ export interface Candidate {
   readonly parsed: ParsedSchema;
 }
 
+export interface CandidateOptions {
+  /** If the subject has an equal schema, the candidate gets its guid. */
+  readonly subject?: string;
+  /** The parameter of the request. The subject's setting counts too. */
+  readonly normalize?: boolean;
+  /** The id that an import asks for. */
+  readonly id?: number | undefined;
+  /** The schema may be an old one: it may refer to deleted versions, and break rules for new schemas. */
+  readonly mayBeOld?: boolean;
+}
+
 const stores = new WeakMap<Znodes, RegistryStore>();
 const parsedSchemas = new WeakMap<StoredSchema, ParsedSchema>();
 
@@ -46,10 +58,16 @@ export function registryIn(znodes: Znodes): RegistryStore {
  * Registers a schema under a subject, unless the subject has it already.
  * @throws RegistryError, with nothing changed
  */
-export function register(store: RegistryStore, subject: string, source: SchemaSource, numbers: Numbers = {}) {
+export function register(
+  store: RegistryStore,
+  subject: string,
+  source: SchemaSource,
+  options: Numbers & { readonly normalize: boolean },
+) {
+  const { normalize, ...numbers } = options;
   return store.change(async (state) => {
     const isImport = settingsOf(state, subject).mode === 'IMPORT';
-    const candidate = await candidateOf(state, source, { deleted: isImport });
+    const candidate = await candidateOf(state, source, { subject, normalize, id: numbers.id, mayBeOld: isImport });
     const known = versionWith(state, subject, candidate.stored.guid, LIVE);
     const fits = (name: keyof Numbers): boolean => (numbers[name] ?? known?.[name]) === known?.[name];
     if (known !== undefined && fits('id') && fits('version')) return { state, result: known };
@@ -71,18 +89,78 @@ export function register(store: RegistryStore, subject: string, source: SchemaSo
   });
 }
 
-/** @param visibility  of the versions that it refers to @throws RegistryError for an invalid schema */
-export async function candidateOf(state: RegistryState, given: SchemaSource, visibility = LIVE): Promise<Candidate> {
+/** @throws RegistryError for an invalid schema */
+export async function candidateOf(
+  state: RegistryState,
+  given: SchemaSource,
+  options: CandidateOptions = {},
+): Promise<Candidate> {
+  const { subject = null, id, mayBeOld = false } = options;
+  const settings = settingsOf(state, subject);
+  // An import takes each schema as it is.
+  const normalize = id === undefined && (options.normalize === true || settings.normalize === true);
   // Version -1 means the latest one now.
-  const references = given.references.map((one) => ({ ...one, version: referred(state, one, visibility).version }));
-  const source = { ...given, references };
+  const versionOf = (one: Reference): number => referred(state, one, { deleted: mayBeOld }).version;
+  const references = given.references.map((one) => ({ ...one, version: versionOf(one) }));
+  const schema = normalize && options.normalize === true ? await asNormalizingClientsMean(given) : given.schema;
+  const source = { ...given, schema, references };
   const parsed = await parseIn(state, source);
-  const identity = canonicalJson([source.schemaType, parsed.canonical, references, source.metadata ?? null]);
-  const hash = createHash('sha256').update(identity).digest('hex');
-  const guid = hash.replace(/^(.{8})(.{4})(.{4})(.{4})(.{12}).*/, '$1-$2-$3-$4-$5');
-  const stored = { ...source, guid };
+  const versions =
+    subject === null ? [] : [LIVE, WITH_DELETED].map((one) => versionsOf(state, subject, one).toReversed());
+  const rivals = [
+    id !== undefined && state.schemas.has(id) ? [id] : [],
+    ...versions.map((list) => list.map((one) => one.id)),
+    [...state.schemas].flatMap(([other, stored]) => (!normalize && stored.schema === schema ? other : [])),
+  ];
+  const known = await equalAmong(state, rivals, { source, parsed, normalize });
+  if (known === undefined && !mayBeOld && parsed.outdated !== undefined) {
+    throw invalidSchema(`${parsed.outdated}. Only a subject in IMPORT mode accepts it`);
+  }
+  const stored = { ...source, guid: known?.guid ?? (await guidOf(state, { source, parsed, normalize })) };
   parsedSchemas.set(stored, parsed);
   return { stored, parsed };
+}
+
+/** A Java client that sends `normalize` leaves the entry types of maps out of its message indexes. */
+async function asNormalizingClientsMean({ schemaType, schema }: SchemaSource): Promise<string> {
+  return schemaType === 'PROTOBUF' ? (await import('./formats/protobuf-maps.ts')).withEntriesLast(schema) : schema;
+}
+
+interface Content {
+  readonly source: SchemaSource;
+  readonly parsed: ParsedSchema;
+  readonly normalize: boolean;
+}
+
+function identityOf({ source: { schemaType, references, metadata = null }, parsed, normalize }: Content): string {
+  if (!normalize) return canonicalJson([schemaType, parsed.canonical, references, metadata]);
+  const sorted = [...new Set(references.map(canonicalJson))].sort().map((one) => JSON.parse(one));
+  return canonicalJson([schemaType, parsed.normalized, sorted, metadata]);
+}
+
+/**
+ * Compares contents, not guids: a schema may have been registered with another `normalize`, or by a release that told more
+ * spellings apart. So a subject can have equal versions, and the one with the same text goes first.
+ * @param groups  of ids, in the order in which they are searched
+ */
+async function equalAmong(state: RegistryState, groups: readonly (readonly number[])[], content: Content) {
+  const identity = identityOf(content);
+  const hasSameText = (id: number): number => Number(schemaOf(state, id).schema === content.source.schema);
+  for (const id of new Set(groups.flatMap((ids) => ids.toSorted((a, b) => hasSameText(b) - hasSameText(a))))) {
+    const source = schemaOf(state, id);
+    if (identityOf({ ...content, source, parsed: await parsedOf(state, id) }) === identity) return source;
+  }
+  return undefined;
+}
+
+/** Hashes again while the hash belongs to a different schema, to which an earlier release gave it. */
+async function guidOf(state: RegistryState, content: Content): Promise<string> {
+  for (let seed = identityOf(content); ; seed += ' ') {
+    const hash = createHash('sha256').update(seed).digest('hex');
+    const guid = hash.replace(/^(.{8})(.{4})(.{4})(.{4})(.{12}).*/, '$1-$2-$3-$4-$5');
+    const holder = idOf(state, guid);
+    if (holder === undefined || (await equalAmong(state, [[holder]], { ...content, normalize: true }))) return guid;
+  }
 }
 
 /** A registered schema. @throws RegistryError for an unknown id */
@@ -121,5 +199,5 @@ function parseIn(state: RegistryState, source: SchemaSource): Promise<ParsedSche
 function referred(state: RegistryState, { name, subject, version }: Reference, visibility: Visibility): Version {
   const found = versionsOf(state, subject, visibility).findLast((one) => version === -1 || one.version === version);
   if (found !== undefined) return found;
-  throw new RegistryError('invalidSchema', `Invalid reference ${name}: subject ${subject} has no version ${version}`);
+  throw invalidSchema(`for the reference ${name}, subject ${subject} has no version ${version}`);
 }

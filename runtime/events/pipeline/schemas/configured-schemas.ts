@@ -84,7 +84,7 @@ async function configure(before: RegistryState, { topic, subject, source, compat
   const present = settingsOf(before, subject).compatibility;
   const level: Level = present.startsWith(LEVEL_OF[compatibility]) ? present : LEVEL_OF[compatibility];
   let state = level === present ? before : changeSubject(before, subject, { compatibility: level });
-  const candidate = await candidateOf(state, source);
+  const candidate = await candidateOf(state, source, { subject });
   const versions = versionsOf(state, subject, LIVE);
   const isSame = (id: number): boolean => schemaOf(before, id).guid === candidate.stored.guid;
   const known = state.subjects.get(subject)?.configured;

@@ -4,14 +4,19 @@
  *
  * With `schema` alone, data is stored as JSON. With a registry, it is stored in the registry's wire format, and decoded
  * for readers. Events wait for an unavailable registry instead of failing.
+ *
+ * Data format 4 encoded some schemas unlike Confluent's serializers. Its records keep their meaning: they are those whose value
+ * we wrote, without the attribute `wireformat`. Only records with such a schema get that attribute.
  */
 
 import { carriedBy, RECORD } from '../../../../core/events/envelope/carried-record.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { CONTENT_TYPE, TYPES, typesIn } from '../../../../core/events/envelope/kafka-binding.ts';
 import { recordToWrite, withDecodedData } from '../../../../core/events/envelope/passed-record.ts';
 import { readFrame, writeFrame } from '../../../../core/events/registry/wire-format.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { retry } from '../../../kit/retry.ts';
+import type { ParsedSchema } from '../../registry/formats/parsed-schema.ts';
 import { isFinal, type SchemaCache } from '../../registry/schema-cache.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { Validator } from './validator.ts';
@@ -72,8 +77,8 @@ export class RegisteredSchema implements TopicSchema {
   /** A forwarded record keeps its bytes if they are valid for this topic. */
   async write(event: CloudEvent): Promise<Checked> {
     if (isTombstone(event)) return event;
-    const passed = frameIn(event) === null ? null : await this.read(event);
-    if (passed !== null && typeof passed !== 'string') return event;
+    const passed = frameIn(event) === null ? null : await this.#passOn(event);
+    if (passed !== null && typeof passed !== 'string') return passed;
     if (event.data === undefined) return passed ?? NO_FRAME;
     const { schemas, subject, id, message } = this.#options;
     const encode = async (): Promise<CloudEvent> => {
@@ -81,7 +86,7 @@ export class RegisteredSchema implements TopicSchema {
       const schema = await schemas.schema(chosen);
       const payload = matching(chosen, () => schema.encode(event.data, message));
       const { data: _, datacontenttype: __, ...attributes } = event;
-      return { ...attributes, data_base64: writeFrame(chosen, payload).toString('base64') };
+      return marked({ ...attributes, data_base64: writeFrame(chosen, payload).toString('base64') }, schema);
     };
     const encoded = await this.#patiently(encode);
     if (typeof encoded !== 'string' || id !== null) return encoded;
@@ -92,16 +97,26 @@ export class RegisteredSchema implements TopicSchema {
 
   async read(event: CloudEvent): Promise<Checked> {
     if (isTombstone(event)) return event;
+    return await this.#withFrame(event, (schema, payload) => withDecodedData(event, decode(event, schema, payload)));
+  }
+
+  /** Bytes that a program publishes come from a serializer, so they are in the standard format. */
+  #passOn(event: CloudEvent): Promise<Checked> {
+    return this.#withFrame(event, (schema, payload) => {
+      const passed = event.data === undefined && looksLikeFormat4(event, schema) ? marked(event, schema) : event;
+      decode(passed, schema, payload);
+      return passed;
+    });
+  }
+
+  async #withFrame(event: CloudEvent, use: (schema: ParsedSchema, payload: Buffer) => CloudEvent): Promise<Checked> {
     const frame = frameIn(event);
     if (frame === null) return NO_FRAME;
     const { schemas, subject, anySubject } = this.#options;
     return await this.#patiently(async () => {
       const schema = await schemas.schema(frame.id);
       if (!anySubject) await schemas.checkVersion(frame.id, subject);
-      return withDecodedData(
-        event,
-        matching(frame.id, () => schema.decode(frame.payload)),
-      );
+      return matching(frame.id, () => use(schema, frame.payload));
     });
   }
 
@@ -171,10 +186,25 @@ export async function decodedIfPossible(event: CloudEvent, schemas: SchemaCache)
   const frame = event.data_base64 === undefined ? null : frameIn(event);
   if (frame === null) return event;
   try {
-    return withDecodedData(event, (await schemas.schema(frame.id)).decode(frame.payload));
+    return withDecodedData(event, decode(event, await schemas.schema(frame.id), frame.payload));
   } catch {
     return event;
   }
+}
+
+function marked(event: CloudEvent, schema: ParsedSchema): CloudEvent {
+  return schema.decodeFormat4 === undefined ? event : { ...event, wireformat: 'confluent' };
+}
+
+function decode(event: CloudEvent, schema: ParsedSchema, payload: Buffer): unknown {
+  return looksLikeFormat4(event, schema) ? schema.decodeFormat4?.(payload) : schema.decode(payload);
+}
+
+/** Other programs write `ce_` headers too, but only we name the kind of a value, and only of one that we wrote. */
+function looksLikeFormat4(event: CloudEvent, schema: ParsedSchema): boolean {
+  if (schema.decodeFormat4 === undefined || event.wireformat !== undefined) return false;
+  const headers = new Map(recordToWrite(event).headers);
+  return typesIn(headers.get(TYPES)?.toString()).get('data') === 'bytes' && !headers.has(CONTENT_TYPE);
 }
 
 const NO_FRAME = "the value is not in the schema registry's wire format, which begins with a zero byte and a schema id";

@@ -1,14 +1,16 @@
 /**
- * Builds avsc's types for an Avro schema, with four differences from its defaults:
+ * Builds avsc's types for an Avro schema, with five differences from its defaults:
  *
  * - A `long` keeps its digits: it is a number where that is exact, and a string otherwise.
  * - Defaults are not checked, as in Confluent's registry: `"default": null` for `["string", "null"]` is common.
  * - Each type remembers how it was written, for defaults and logical types.
+ * - Any name is accepted, such as one with a hyphen, which older versions of Avro allowed. avsc gets it escaped.
  * - Arrays and maps are bounded. avsc trusts their counts, so a damaged record could keep it busy for hours.
  */
 
 import avro from 'avsc';
 import { isKeywords, type Keywords } from '../../../../core/events/schemas/schema-document.ts';
+import { escapeName, withEscapedNames } from './avro-names.ts';
 
 export type AvroType = avro.Type;
 export const { types } = avro;
@@ -79,16 +81,18 @@ export function avroTypeOf(schemas: readonly unknown[]): AvroType {
   const prepared = new WeakSet<object>();
   const typeHook = (schema: unknown, options: object): AvroType | undefined => {
     if (schema === 'long') return LONG;
+    if (typeof schema === 'string' && escapeName(schema) !== schema) return forSchema(escapeName(schema), options);
     if (!isKeywords(schema) || prepared.has(schema)) return undefined;
     if (schema.type === 'long') return LONG;
     // `{ "type": "some.Name" }` and `{ "type": { … } }` are what they wrap.
     if (typeof schema.type !== 'string' || !KINDS.has(schema.type)) return forSchema(schema.type ?? null, options);
     if (schema.type === 'array') return new BoundedArray(schema as avro.Schema, options);
     if (schema.type === 'map') return new BoundedMap(schema as avro.Schema, options);
-    const { fields } = schema;
+    const named = withEscapedNames(schema);
+    const { fields } = named;
     const plain = Array.isArray(fields)
-      ? { ...schema, fields: fields.map((field) => ({ ...field, default: undefined })) }
-      : { ...schema };
+      ? { ...named, fields: fields.map((field) => ({ ...withEscapedNames(field), default: undefined })) }
+      : named;
     prepared.add(plain);
     const type = forSchema(plain, options);
     written.set(type, schema);

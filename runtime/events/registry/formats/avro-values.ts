@@ -6,6 +6,7 @@
  */
 
 import { isKeywords } from '../../../../core/events/schemas/schema-document.ts';
+import { escapeName, unescapeNames } from './avro-names.ts';
 import { type AvroType, defaultOf, kindOf, types, writtenAs } from './avro-types.ts';
 
 const BASE_64 = /^[A-Za-z0-9+/]*={0,2}$/;
@@ -17,6 +18,7 @@ export function fromAvro(type: AvroType, value: unknown): unknown {
     const scale = scaleOf(type);
     return scale === null ? value.toString('base64') : decimalText(value, scale);
   }
+  if (type instanceof types.EnumType) return unescapeNames(String(value));
   if (typeof value !== 'object') return value;
   const entries = Object.entries(value);
   if (type instanceof types.ArrayType) return entries.map(([, item]) => fromAvro(type.itemsType, item));
@@ -24,13 +26,15 @@ export function fromAvro(type: AvroType, value: unknown): unknown {
     return Object.fromEntries(entries.map(([key, item]) => [key, fromAvro(type.valuesType, item)]));
   }
   if (type instanceof types.RecordType) {
-    return Object.fromEntries(entries.map(([name, item]) => [name, fromAvro(type.field(name).type, item)]));
+    return Object.fromEntries(
+      entries.map(([name, item]) => [unescapeNames(name), fromAvro(type.field(name).type, item)]),
+    );
   }
   const [[name, inner] = []] = entries;
   const branches = type instanceof types.WrappedUnionType ? type.types : [];
   const branch = branches.find(({ branchName }) => branchName === name) ?? type;
   const plain = fromAvro(branch, inner);
-  return isObject(branch) && branches.filter(isObject).length > 1 ? { [String(name)]: plain } : plain;
+  return isObject(branch) && branches.filter(isObject).length > 1 ? { [unescapeNames(String(name))]: plain } : plain;
 }
 
 interface ValueLocation {
@@ -38,6 +42,8 @@ interface ValueLocation {
   readonly at: string;
   /** The value is a default of the schema, where bytes are written as characters. */
   readonly isDefault?: true;
+  /** Refuses a value that would be read back as another one, such as a number that a `float` rounds. */
+  readonly isExact?: true;
 }
 
 /** @throws TypeError that names the place */
@@ -52,10 +58,29 @@ export function toAvro(type: AvroType, value: unknown, place: ValueLocation = { 
     const entries = Object.entries(value);
     return Object.fromEntries(entries.map(([key, item]) => [key, toAvro(type.valuesType, item, inner(`.${key}`))]));
   }
+  const converted = toScalar(type, value, place);
+  if (isObject(type) || !type.isValid(converted)) throw mismatch([type], value, place);
+  const read = place.isExact === true || kindOf(type) === 'float' ? readBack(type, converted) : value;
+  const overflows = Number.isFinite(value) && (read === Infinity || read === -Infinity);
+  // A bigint and a Buffer are never read back as such.
+  const isChanged = (typeof value === 'number' || typeof value === 'string') && !Object.is(read, value);
+  if (overflows || (place.isExact === true && isChanged)) throw mismatch([type], value, place);
+  return converted;
+}
+
+function toScalar(type: AvroType, value: unknown, place: ValueLocation): unknown {
   const kind = kindOf(type);
-  const converted = kind === 'bytes' || kind === 'fixed' ? toBytes(type, value, place) : value;
-  if (!isObject(type) && type.isValid(converted)) return converted;
-  throw mismatch([type], value, place);
+  if (kind === 'bytes' || kind === 'fixed') return toBytes(type, value, place);
+  return kind === 'enum' && typeof value === 'string' ? escapeName(value) : value;
+}
+
+/** What a reader gets for a valid scalar. */
+function readBack(type: AvroType, scalar: unknown): unknown {
+  const kind = kindOf(type);
+  if (kind === 'float') return Math.fround(Number(scalar));
+  // Adding 0 turns -0 into 0.
+  if (kind === 'int' || kind === 'long') return Number.isSafeInteger(Number(scalar)) ? Number(scalar) + 0 : scalar;
+  return fromAvro(type, scalar);
 }
 
 function toRecord(
@@ -63,12 +88,13 @@ function toRecord(
   value: Readonly<Record<string, unknown>>,
   place: ValueLocation,
 ) {
-  const names = new Set(type.fields.map(({ name }) => name));
+  const names = new Set(type.fields.map(({ name }) => unescapeNames(name)));
   const unknown = Object.keys(value).find((name) => value[name] !== undefined && !names.has(name));
-  if (unknown !== undefined) throw new TypeError(`${place.at}.${unknown} is not a field of ${type.name}`);
+  if (unknown !== undefined) throw new TypeError(`${place.at}.${unknown} is not a field of ${describe(type)}`);
   const entries = type.fields.map((field, index) => {
-    const at = `${place.at}.${field.name}`;
-    const given = Object.hasOwn(value, field.name) ? value[field.name] : undefined;
+    const name = unescapeNames(field.name);
+    const at = `${place.at}.${name}`;
+    const given = Object.hasOwn(value, name) ? value[name] : undefined;
     if (given !== undefined) return [field.name, toAvro(field.type, given, { ...place, at })];
     const fallback = defaultOf(type, index);
     if (fallback === undefined && !field.type.isValid(null)) throw new TypeError(`${at} is missing`);
@@ -77,26 +103,29 @@ function toRecord(
   return Object.fromEntries(entries);
 }
 
-/** The branch that the value names, or else the first one that takes it. */
+/** The branch that the value names, or else the first one that holds it unchanged, or else the first one that takes it. */
 function toBranch(branches: readonly AvroType[], value: unknown, place: ValueLocation): unknown {
   if (value === null && branches.some((branch) => kindOf(branch) === 'null')) return null;
   const [only, ...more] = isKeywords(value) ? Object.entries(value) : [];
-  const named = more.length === 0 ? branches.filter(({ branchName }) => branchName === only?.[0]) : [];
-  const wrapped = named.map((branch) => [branch, only?.[1]] as const);
+  const named =
+    only === undefined || more.length > 0 ? [] : branches.filter((one) => one.branchName === escapeName(only[0]));
+  const wrapped = named.map((branch) => [branch, only?.[1], place] as const);
   // "12" is a string rather than a long, and "abcd" rather than bytes.
-  const byValue = branches
-    .toSorted((a, b) => Number(kindOf(b) === 'string') - Number(kindOf(a) === 'string'))
-    .map((branch) => [branch, value] as const);
+  const sorted = branches
+    .filter((branch) => kindOf(branch) !== 'null')
+    .sort((a, b) => Number(kindOf(b) === 'string') - Number(kindOf(a) === 'string'));
+  const passes = sorted.length === 1 || place.isExact ? [place] : [{ ...place, isExact: true } as const, place];
+  const byValue = passes.flatMap((pass) => sorted.map((branch) => [branch, value, pass] as const));
+  const attempts = branches.filter(isObject).length > 1 ? [...wrapped, ...byValue] : [...byValue, ...wrapped];
   let failure: unknown;
-  for (const [branch, inner] of branches.filter(isObject).length > 1
-    ? [...wrapped, ...byValue]
-    : [...byValue, ...wrapped]) {
+  for (const [branch, inner, pass] of attempts) {
     try {
-      const converted = toAvro(branch, inner, place);
+      const converted = toAvro(branch, inner, pass);
       return converted === null ? null : { [String(branch.branchName)]: converted };
     } catch (error) {
       // What is wrong inside the value says more than the list of branches.
-      if (isObject(branch) ? isKeywords(inner) : kindOf(branch) === 'array' && Array.isArray(inner)) failure ??= error;
+      const isInside = isObject(branch) ? isKeywords(inner) : kindOf(branch) === 'array' && Array.isArray(inner);
+      if (isInside && pass === place) failure ??= error;
     }
   }
   throw failure ?? mismatch(branches, value, place);
@@ -156,7 +185,7 @@ function mismatch(expected: readonly AvroType[], value: unknown, { at }: ValueLo
 function describe(type: AvroType): string {
   const { precision } = writtenAs(type);
   if (scaleOf(type) !== null) return `a decimal of ${precision} digits, ${scaleOf(type)} after the point`;
-  if (type instanceof types.EnumType) return `one of ${type.symbols.join(', ')}`;
+  if (type instanceof types.EnumType) return `one of ${unescapeNames(type.symbols.join(', '))}`;
   if (type instanceof types.FixedType) return `${type.size} bytes in base 64`;
-  return type instanceof types.BytesType ? 'bytes in base 64' : (type.name ?? kindOf(type));
+  return type instanceof types.BytesType ? 'bytes in base 64' : unescapeNames(type.name ?? kindOf(type));
 }

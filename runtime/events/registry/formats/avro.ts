@@ -5,6 +5,7 @@
 
 import { canonicalJson } from '../../../../core/events/schemas/schema-facts.ts';
 import { parseJsonConfig } from '../../../../core/kit/json-text.ts';
+import { asJavaPrints, unescapeNames } from './avro-names.ts';
 import { type AvroType, avroTypeOf, defaultOf, kindOf, readAvro, types, writtenAs } from './avro-types.ts';
 import { fromAvro, toAvro } from './avro-values.ts';
 import { OTHER_TYPE, type ParsedSchema, type ParseSchema } from './parsed-schema.ts';
@@ -41,27 +42,44 @@ function isJson(text: string): boolean {
 class AvroSchema implements ParsedSchema {
   readonly text: string;
   readonly canonical: string;
+  readonly normalized: string;
+  readonly outdated: string | undefined;
+  readonly decodeFormat4: ParsedSchema['decodeFormat4'];
   readonly #type: AvroType;
+  /** Confluent's serializers write the bytes of such a schema as they are, without Avro's length prefix. */
+  readonly #isBytes: boolean;
 
   constructor(text: string, json: unknown, type: AvroType) {
+    const { printed, invalidNames } = asJavaPrints(json);
     this.text = text;
-    this.canonical = canonicalJson(json).replace(
-      /\{"type":("(?:null|boolean|int|long|float|double|bytes|string)")\}/g,
-      '$1',
-    );
+    this.canonical = this.normalized = canonicalJson(printed);
+    if (invalidNames.length > 0) this.outdated = `invalid name: ${JSON.stringify(invalidNames[0])}`;
     this.#type = type;
+    this.#isBytes = kindOf(type) === 'bytes';
+    if (this.#isBytes) this.decodeFormat4 = (payload) => this.decode(withoutLength(type, payload));
   }
 
   problemsReading(writer: ParsedSchema): readonly string[] {
-    return writer instanceof AvroSchema ? problemsOf(this.#type, writer.#type, 'data', new Map()) : OTHER_TYPE;
+    if (!(writer instanceof AvroSchema)) return OTHER_TYPE;
+    return problemsOf(this.#type, writer.#type, 'data', new Map()).map(unescapeNames);
   }
 
   decode(payload: Buffer): unknown {
-    return fromAvro(this.#type, readAvro(this.#type, payload));
+    return fromAvro(this.#type, this.#isBytes ? payload : readAvro(this.#type, payload));
   }
 
   encode(value: unknown): Uint8Array {
-    return this.#type.toBuffer(toAvro(this.#type, value));
+    const converted = toAvro(this.#type, value);
+    return this.#isBytes && Buffer.isBuffer(converted) ? converted : this.#type.toBuffer(converted);
+  }
+}
+
+/** A payload that does not begin with its length was not encoded by us, but only passed on. */
+function withoutLength(type: AvroType, payload: Buffer): Buffer {
+  try {
+    return type.fromBuffer(payload);
+  } catch {
+    return payload;
   }
 }
 

@@ -8,8 +8,12 @@
 
 import type { Ajv, Options, ValidateFunction } from 'ajv';
 import { draftOf, type JsonSchema, type SchemaDraft } from '../../../../core/events/schemas/schema-document.ts';
+import { isMultipleOf } from '../../../../core/events/schemas/schema-facts.ts';
+import { patternOf } from '../../../../core/events/schemas/schema-pattern.ts';
 
-const AJV: Options = Object.freeze({ strict: false, validateFormats: false, logger: false });
+/** ajv wants `code` for standalone modules, which we don't generate. */
+const regExp = Object.assign((pattern: string) => patternOf(pattern), { code: 'patternOf' });
+const AJV: Options = Object.freeze({ strict: false, validateFormats: false, logger: false, code: { regExp } });
 const LONG_NUMBER = /^-?[1-9]\d{15,}$/;
 const LONG_NUMBER_INSIDE = /"-?[1-9]\d{15,}"/;
 
@@ -38,6 +42,14 @@ export async function compileJsonSchema(schema: JsonSchema): Promise<CompiledSch
   (await judge).validateSchema(said, true);
   // One instance per schema: schemas of different topics may use the same identifiers.
   const ajv = await makeAjv(draft, { ...AJV, validateSchema: false });
+  ajv.removeKeyword('multipleOf').addKeyword({
+    keyword: 'multipleOf',
+    type: 'number',
+    errors: false,
+    error: { message: ({ schema: step }) => `must be multiple of ${step}` },
+    // ajv only divides, in binary. What passes that way stays valid, because topics hold such values.
+    validate: (step: number, value: number) => isMultipleOf(value, step) || isSmallInteger(value / step),
+  });
   const validate = ajv.compile(said);
   const faultOf = (data: unknown): string | null => {
     try {
@@ -62,6 +74,11 @@ export async function compileJsonSchema(schema: JsonSchema): Promise<CompiledSch
       return json;
     },
   };
+}
+
+/** From 1e21 on, ajv calls no quotient whole. */
+function isSmallInteger(value: number): boolean {
+  return Number.isInteger(value) && Math.abs(value) < 1e21;
 }
 
 /** Each costs another validation. */

@@ -34,6 +34,7 @@ export const parseJsonSchema: ParseSchema = async ({ schema: text }, dependencie
 export class ParsedJsonSchema implements ParsedSchema {
   readonly text: string;
   readonly canonical: string;
+  readonly normalized: string;
   readonly compiled: CompiledSchema;
   readonly #schema: JsonSchema;
 
@@ -42,7 +43,7 @@ export class ParsedJsonSchema implements ParsedSchema {
     compiled: CompiledSchema,
   ) {
     this.text = text;
-    this.canonical = canonical;
+    this.canonical = this.normalized = canonical;
     this.#schema = schema;
     this.compiled = compiled;
   }

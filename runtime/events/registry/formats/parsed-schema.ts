@@ -5,8 +5,12 @@ import type { SchemaSource } from '../../../../core/events/registry/registry-sta
 export interface ParsedSchema {
   /** What the API returns as the schema. */
   readonly text: string;
-  /** A normalized form, equal for schemas that differ only in formatting. */
+  /** Equal for schemas that differ only in formatting. */
   readonly canonical: string;
+  /** Equal for schemas that `normalize` makes equal. */
+  readonly normalized: string;
+  /** Why it cannot be registered as a new schema, although it can be imported and read. */
+  readonly outdated?: string | undefined;
   /** Protobuf only: the FileDescriptorProto, in base64. */
   readonly serialized?: string;
   /**
@@ -20,6 +24,11 @@ export interface ParsedSchema {
   problemsReading(writer: ParsedSchema): readonly string[];
   /** @throws Error for bytes that do not match the schema */
   decode(payload: Buffer): unknown;
+  /**
+   * Decodes a payload that Threadkeeper encoded in data format 4. Only schemas whose payloads differed from the standard
+   * then have this.
+   */
+  readonly decodeFormat4?: ((payload: Buffer) => unknown) | undefined;
   /**
    * @param message  Protobuf only: the message's name. Default: the first message
    * @throws Error that names the mismatch

@@ -4,6 +4,7 @@
  */
 
 import protobuf from 'protobufjs';
+import { mapOf } from './protobuf-maps.ts';
 
 /** Types that share an encoding, by the first of them. */
 const SAME_ENCODING: Readonly<Record<string, string>> = {
@@ -42,8 +43,13 @@ export function protobufProblems(
   return problems;
 }
 
+/** Without the entry types of maps. */
+export function messagesIn(objects: readonly protobuf.ReflectionObject[]): readonly protobuf.Type[] {
+  return objects.filter((one) => one instanceof protobuf.Type).filter((one) => mapOf(one) === undefined);
+}
+
 export function withNested(type: protobuf.Type): readonly protobuf.Type[] {
-  return [type, ...type.nestedArray.filter((one) => one instanceof protobuf.Type).flatMap(withNested)];
+  return [type, ...messagesIn(type.nestedArray).flatMap(withNested)];
 }
 
 function* fieldProblems(reader: protobuf.Type, writer: protobuf.Type): Iterable<string> {

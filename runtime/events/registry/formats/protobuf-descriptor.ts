@@ -6,6 +6,7 @@
 
 import protobuf from 'protobufjs';
 import descriptors from 'protobufjs/ext/descriptor.js';
+import { camelCase, entryName, mapOf, withoutComments } from './protobuf-maps.ts';
 
 const { Enum, Field, MapField, Service, Type } = protobuf;
 
@@ -87,7 +88,7 @@ export interface ProtoFile {
 
 export function describeFile(file: ProtoFile): FileDescriptor {
   const { objects, imports } = file;
-  const code = file.text.replace(/("(?:[^"\\\n]|\\.)*")|\/\/.*|\/\*[\s\S]*?\*\//g, '$1');
+  const code = withoutComments(file.text);
   const [, syntax = 'proto2'] = /\b(?:syntax|edition)\s*=\s*["'](\w+)/.exec(code) ?? [];
   const open = [...code.matchAll(/\bimport\s+public\s*["']([^"']+)/g)].map(([, name = '']) => imports.indexOf(name));
   return {
@@ -102,6 +103,62 @@ export function describeFile(file: ProtoFile): FileDescriptor {
     extension: objects.filter((one) => one instanceof Field).map((field) => describeField(field)),
     service: objects.filter((one) => one instanceof Service).map(describeService),
   };
+}
+
+/** Sorts what Confluent's `normalize` sorts. Messages keep their order, because records name them by index. */
+export function normalizeFile(file: FileDescriptor): FileDescriptor {
+  const dependency = [...new Set(file.dependency)].sort();
+  const open = file.publicDependency.map((at) => file.dependency[at]);
+  return {
+    ...file,
+    dependency,
+    publicDependency: dependency.flatMap((name, at) => (open.includes(name) ? at : [])),
+    messageType: file.messageType.map(normalizeMessage),
+    enumType: file.enumType.map(normalizeEnum),
+    extension: byNumber(file.extension),
+  };
+}
+
+export function isEntry({ options }: MessageDescriptor): boolean {
+  return options?.mapEntry === true;
+}
+
+function normalizeMessage(message: MessageDescriptor): MessageDescriptor {
+  const fields = byNumber(message.field);
+  const oneofs = [...new Set(fields.flatMap(({ oneofIndex }) => oneofIndex ?? []))];
+  const nested = message.nestedType.map(normalizeMessage);
+  const entries = nested.filter(isEntry).sort((a, b) => (a.name < b.name ? -1 : 1));
+  const messages = nested.filter((one) => !isEntry(one));
+  return {
+    ...message,
+    ...normalizeReservations(message),
+    field: fields.map((one) =>
+      one.oneofIndex === undefined ? one : { ...one, oneofIndex: oneofs.indexOf(one.oneofIndex) },
+    ),
+    oneofDecl: oneofs.flatMap((at) => message.oneofDecl[at] ?? []),
+    // With several nested messages, the places of the entries decide which one an index names.
+    nestedType:
+      messages.length > 1 ? nested.map((one) => (isEntry(one) && entries.shift()) || one) : [...messages, ...entries],
+    enumType: message.enumType.map(normalizeEnum),
+    extension: byNumber(message.extension),
+    extensionRange: byStart(message.extensionRange),
+  };
+}
+
+function normalizeEnum(type: EnumDescriptor): EnumDescriptor {
+  return { ...type, ...normalizeReservations(type), value: byNumber(type.value) };
+}
+
+function normalizeReservations({ reservedRange, reservedName }: Reservations): Reservations {
+  return { reservedRange: byStart(reservedRange), reservedName: reservedName.toSorted() };
+}
+
+function byNumber<Item extends Named & { readonly number: number }>(items: readonly Item[]): readonly Item[] {
+  return items.toSorted((a, b) => a.number - b.number || (a.name < b.name ? -1 : 1));
+}
+
+function byStart(ranges: readonly Range[]): readonly Range[] {
+  return ranges.toSorted((a, b) => a.start - b.start);
 }
 
 export function serializeFile(file: FileDescriptor): string {
@@ -128,10 +185,12 @@ function describeMessage(type: protobuf.Type): MessageDescriptor {
       describeField(field, field.partOf === null ? undefined : oneofs.indexOf(field.partOf)),
     ),
     oneofDecl: oneofs.map(({ name }) => ({ name })),
-    nestedType: [
-      ...nestedArray.filter((one) => one instanceof Type).map(describeMessage),
-      ...fields.flatMap((field) => (field instanceof MapField ? describeEntry(field) : [])),
-    ],
+    nestedType: nestedArray
+      .filter((one) => one instanceof Type)
+      .map((nested) => {
+        const map = mapOf(nested);
+        return map === undefined ? describeMessage(nested) : describeEntry(map);
+      }),
     enumType: nestedArray.filter((one) => one instanceof Enum).map(describeEnum),
     extension: nestedArray.filter((one) => one instanceof Field).map((field) => describeField(field)),
     extensionRange: (type.extensions ?? []).map(([start = 0, last = 0]) => ({ start, end: last + 1 })),
@@ -165,10 +224,6 @@ function typeOf({ type, resolvedType }: protobuf.FieldBase): Pick<FieldDescripto
   const kind =
     resolvedType instanceof Enum ? 'enum' : 'group' in resolvedType && resolvedType.group ? 'group' : 'message';
   return { type: FIELD_TYPES.indexOf(kind), typeName: resolvedType.fullName };
-}
-
-function entryName({ name }: protobuf.FieldBase): string {
-  return `${camelCase(`_${name}`)}Entry`;
 }
 
 function describeEntry(map: protobuf.MapField): MessageDescriptor {
@@ -215,8 +270,4 @@ function optionsOf({ options }: { readonly options?: Options | undefined }): Opt
       key === 'features' ? optionsOf({ options: Object(value) }) : value;
   }
   return Object.keys(nested).length === 0 ? undefined : nested;
-}
-
-export function camelCase(name: string): string {
-  return name.replace(/_+(.?)/g, (_, letter: string) => letter.toUpperCase());
 }

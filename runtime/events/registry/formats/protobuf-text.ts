@@ -3,20 +3,24 @@
 import protobuf from 'protobufjs';
 import descriptors from 'protobufjs/ext/descriptor.js';
 import {
-  camelCase,
   EDITIONS,
   type EnumDescriptor,
   FIELD_TYPES,
   type FieldDescriptor,
   type FileDescriptor,
+  isEntry,
   LABELS,
   type MessageDescriptor,
   type Options,
   type Range,
   type Reservations,
 } from './protobuf-descriptor.ts';
+import { camelCase } from './protobuf-maps.ts';
 
 type Lines = readonly string[];
+
+/** Tells a reader of the text that it was made from a descriptor. */
+export const ENTRY_NOTE = '// The descriptor has the entry type of a map here.';
 
 /** @throws Error for a group, which protobufjs reads as text only */
 export function printFile(file: FileDescriptor): string {
@@ -47,8 +51,14 @@ export function printFile(file: FileDescriptor): string {
   return `${parts.map((lines) => lines.join('\n')).join('\n\n')}\n`;
 }
 
+/**
+ * A map whose entry type comes before a nested message is written as a list of that type, as Confluent's registry writes all
+ * of them: Java counts only the messages that the text spells out.
+ */
 function messageLines(message: MessageDescriptor, syntax: string): Lines {
-  const entries = message.nestedType.filter(({ options }) => options?.mapEntry === true);
+  const spelledOut = message.nestedType.slice(0, message.nestedType.findLastIndex((one) => !isEntry(one)) + 1);
+  const entries = message.nestedType.slice(spelledOut.length);
+  const nested = spelledOut.flatMap((one) => [...(isEntry(one) ? [ENTRY_NOTE] : []), ...messageLines(one, syntax)]);
   const oneofOf = (field: FieldDescriptor) => (field.proto3Optional === true ? undefined : field.oneofIndex);
   const fields = message.field.flatMap((field) => {
     const entry = entries.find(({ name }) => `.${field.typeName}`.endsWith(`.${name}`));
@@ -63,8 +73,7 @@ function messageLines(message: MessageDescriptor, syntax: string): Lines {
     ...optionLines(descriptors.MessageOptions, message.options),
     ...reservedLines(message, 1),
     ...message.extensionRange.map((range) => `extensions ${rangeText(range, 1)};`),
-    ...fields,
-    ...message.nestedType.flatMap((nested) => (entries.includes(nested) ? [] : messageLines(nested, syntax))),
+    ...(entries.length === 0 ? [...fields, ...nested] : [...nested, ...fields]),
     ...message.enumType.flatMap(enumLines),
     ...message.extension.flatMap((field) => extensionLines(field, syntax)),
   ]);

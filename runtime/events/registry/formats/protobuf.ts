@@ -10,17 +10,23 @@ import { readMessagePath, writeMessagePath } from '../../../../core/events/regis
 import { isKeywords } from '../../../../core/events/schemas/schema-document.ts';
 import { canonicalJson } from '../../../../core/events/schemas/schema-facts.ts';
 import { type Dependency, OTHER_TYPE, type ParsedSchema, type ParseSchema } from './parsed-schema.ts';
-import { protobufProblems, withNested } from './protobuf-compatibility.ts';
-import { describeFile, deserializeFile, type ProtoFile, serializeFile } from './protobuf-descriptor.ts';
-import { builtInFile } from './protobuf-imports.ts';
-import { printFile } from './protobuf-text.ts';
+import { messagesIn, protobufProblems, withNested } from './protobuf-compatibility.ts';
+import { describeFile, normalizeFile, serializeFile } from './protobuf-descriptor.ts';
+import { isSerialized, parseFile, textOf } from './protobuf-file.ts';
+import { isImplied, mapOf } from './protobuf-maps.ts';
+import { ENTRY_NOTE } from './protobuf-text.ts';
 
 export const parseProtobuf: ParseSchema = ({ schema }, dependencies) => new ProtobufSchema(schema, dependencies);
+
+/** Finds the nested message that an index of the wire format names. */
+type NestedAt = (parent: protobuf.Type, index: number) => protobuf.Type | undefined;
 
 class ProtobufSchema implements ParsedSchema {
   readonly text: string;
   readonly canonical: string;
+  readonly normalized: string;
   readonly serialized: string;
+  readonly decodeFormat4: ParsedSchema['decodeFormat4'];
   /** The top-level messages. */
   readonly #messages: readonly protobuf.Type[];
 
@@ -29,8 +35,17 @@ class ProtobufSchema implements ParsedSchema {
     const file = parseFile(this.text, dependencies);
     const descriptor = describeFile(file);
     this.canonical = canonicalJson(descriptor);
+    this.normalized = canonicalJson(normalizeFile(descriptor));
     this.serialized = isSerialized(schema) ? schema : serializeFile(descriptor);
     this.#messages = messagesIn(file.objects);
+    // Format 4 counted an entry type only where the registered text spelled it out.
+    const isLeftOut = this.text.includes(ENTRY_NOTE) ? (type: protobuf.Type) => mapOf(type) !== undefined : isImplied;
+    const format4: NestedAt = (parent, index) => nestedIn(parent).filter((one) => !isLeftOut(one))[index];
+    const hasMoved = (parent: protobuf.Type): boolean =>
+      nestedIn(parent).some((one, index) => mapOf(one) === undefined && format4(parent, index) !== one);
+    if (this.#messages.flatMap(withNested).some(hasMoved)) {
+      this.decodeFormat4 = (payload) => this.#decode(payload, (...step) => format4(...step) ?? nestedAt(...step));
+    }
   }
 
   problemsReading(writer: ParsedSchema): readonly string[] {
@@ -38,16 +53,13 @@ class ProtobufSchema implements ParsedSchema {
   }
 
   decode(payload: Buffer): unknown {
-    const { path, message } = readMessagePath(payload, (indexes) => this.#messageAt(indexes) !== undefined);
-    const type = this.#messageAt(path);
-    if (type === undefined) throw new TypeError('the schema has no message');
-    return withDefaults(type, protojson.toJson(type, type.decode(message)));
+    return this.#decode(payload, nestedAt);
   }
 
   encode(value: unknown, name: string | null = null): Uint8Array {
     const type = this.messageNamed(name);
     // Through JSON, as every event's data goes: a Date becomes the string that a Timestamp takes.
-    const message = protojson.fromJson(type, JSON.parse(JSON.stringify(value, exactly)));
+    const message = protojson.fromJson(type, withMapsAsObjects(type, JSON.parse(JSON.stringify(value, exactly))));
     const fault = type.verify(message);
     if (fault !== null) throw new TypeError(fault);
     return Buffer.concat([writeMessagePath(this.#pathOf(type)), type.encode(message).finish()]);
@@ -61,59 +73,69 @@ class ProtobufSchema implements ParsedSchema {
     return type;
   }
 
-  #messageAt(path: readonly number[]): protobuf.Type | undefined {
-    const [first = 0, ...inner] = path;
-    return inner.reduce((type, at) => messagesIn(type?.nestedArray ?? [])[at], this.#messages[first]);
+  #decode(payload: Buffer, step: NestedAt): unknown {
+    const messageAt = ([first = 0, ...inner]: readonly number[]) =>
+      inner.reduce((type, index) => type && step(type, index), this.#messages[first]);
+    const { path, message } = readMessagePath(payload, (indexes) => messageAt(indexes) !== undefined);
+    const type = messageAt(path);
+    if (type === undefined) throw new TypeError('the schema has no message');
+    return withDefaults(type, protojson.toJson(type, type.decode(message)));
   }
 
   #pathOf(type: protobuf.Type): readonly number[] {
     const { parent } = type;
     if (!(parent instanceof protobuf.Type)) return [this.#messages.indexOf(type)];
-    return [...this.#pathOf(parent), messagesIn(parent.nestedArray).indexOf(type)];
+    return [...this.#pathOf(parent), nestedIn(parent).indexOf(type)];
   }
+}
+
+/** As in the descriptor: with the entry types of maps. */
+function nestedIn(parent: protobuf.Type): readonly protobuf.Type[] {
+  return parent.nestedArray.filter((one) => one instanceof protobuf.Type);
+}
+
+/**
+ * Nobody writes an entry. Its index comes from a client that counts entries at other places, as Java does for a schema that
+ * says `map<…>`. Such a client can only mean the sole nested message; among several, we don't guess.
+ */
+function nestedAt(parent: protobuf.Type, index: number): protobuf.Type | undefined {
+  const found = nestedIn(parent)[index];
+  if (found === undefined || mapOf(found) === undefined) return found;
+  const [only, ...more] = messagesIn(parent.nestedArray);
+  return more.length === 0 ? only : undefined;
 }
 
 function exactly(_: string, value: unknown): unknown {
   return typeof value === 'bigint' || (typeof value === 'number' && !Number.isFinite(value)) ? String(value) : value;
 }
 
-/** No `.proto` file is without spaces, semicolons and braces. */
-function isSerialized(schema: string): boolean {
-  return /^[A-Za-z0-9+/]+=*$/.test(schema);
-}
-
-function textOf(schema: string): string {
-  return isSerialized(schema) ? printFile(deserializeFile(schema)) : schema.replace(/\r\n?/g, '\n');
-}
-
-function messagesIn(objects: readonly protobuf.ReflectionObject[]): readonly protobuf.Type[] {
-  return objects.filter((one) => one instanceof protobuf.Type);
-}
-
-/** Imports come from the references and the built-in files, never from the disk. */
-function parseFile(text: string, dependencies: readonly Dependency[]): ProtoFile {
-  const root = new protobuf.Root();
-  const parse = (source: string) => {
-    const { package: name, imports = [], weakImports = [] } = protobuf.parse(source, root, { keepCase: true });
-    return { package: name, imports: [...imports, ...weakImports] };
-  };
-  const head = parse(text);
-  const { nestedArray, options } = head.package === undefined ? root : root.define(head.package);
-  const file = { text, ...head, objects: [...nestedArray], options: { ...options } };
-  const wanted = new Set(head.imports);
-  for (const name of wanted) {
-    const source = builtInFile(name) ?? dependencies.find((one) => one.name === name)?.schema;
-    if (source === undefined) throw new Error(`it imports ${name}, but has no reference of that name`);
-    if (typeof source !== 'string') root.addJSON(source.nested ?? {});
-    else for (const inner of parse(textOf(source)).imports) wanted.add(inner);
+/** A program may publish a map as a list of `{ key, value }`, as a schema from Java spells it. Changes the JSON, and returns it. */
+function withMapsAsObjects(type: protobuf.Type, json: unknown): unknown {
+  if (!isKeywords(json) || type.fullName.startsWith('.google.protobuf.')) return json;
+  for (const { name, jsonName, map, repeated, resolvedType } of type.fieldsArray) {
+    const key = Object.hasOwn(json, name) ? name : jsonName;
+    const given = json[key];
+    if (map && Array.isArray(given) && given.every((one) => isKeywords(one) && 'key' in one && 'value' in one)) {
+      Object.assign(json, { [key]: Object.fromEntries(given.map((one) => [one.key, one.value])) });
+    }
+    if (!(resolvedType instanceof protobuf.Type)) continue;
+    for (const one of map || repeated ? Object.values(json[key] ?? {}) : [given]) withMapsAsObjects(resolvedType, one);
   }
-  root.resolveAll();
-  return file;
+  return json;
 }
 
 /** Adds the fields that ProtoJSON leaves out because they are empty or zero. Fields that can be absent stay absent. */
 function withDefaults(type: protobuf.Type, json: unknown): unknown {
-  if (!isKeywords(json) || type.fullName.startsWith('.google.protobuf.')) return json;
+  if (!isKeywords(json)) return json;
+  if (type.fullName === '.google.protobuf.Any' && typeof json['@type'] === 'string' && !('@value' in json)) {
+    const content = type.root.lookupType(json['@type'].replace(/^.*\//, ''));
+    const isAny = content.fullName === type.fullName;
+    return {
+      '@type': json['@type'],
+      ...(isAny ? { value: withDefaults(type, json.value) } : Object(withDefaults(content, json))),
+    };
+  }
+  if (type.fullName.startsWith('.google.protobuf.')) return json;
   const known = type.fieldsArray.flatMap((field) => {
     const { jsonName, resolvedType, map, repeated } = field;
     const inner = (one: unknown) => (resolvedType instanceof protobuf.Type ? withDefaults(resolvedType, one) : one);

@@ -3,6 +3,7 @@ import { MapZnodes } from '../../../../../runtime/app/testing.ts';
 import { copyRegistry } from '../../../../../runtime/events/registry/copy-registry.ts';
 import { apiOf, PlainText, type RegistryApi } from '../../../../../runtime/events/registry/registry-api.ts';
 import { RegistryStore } from '../../../../../runtime/events/registry/registry-store.ts';
+import { SchemaCache } from '../../../../../runtime/events/registry/schema-cache.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const t = suite('runtime/events/registry/registry-api');
@@ -50,6 +51,8 @@ t('wrong requests get the codes that clients test', async () => {
     [40401, 'GET', '/subjects/nobody/versions'],
     [40401, 'POST', '/subjects/nobody', record(ITEM)],
     [40402, 'GET', '/subjects/a/versions/2'],
+    [40402, 'POST', '/compatibility/subjects/a/versions/2', record(ITEM)],
+    [40402, 'POST', '/compatibility/subjects/nobody/versions/1', record(ITEM)],
     [40403, 'GET', '/schemas/ids/2'],
     [40403, 'POST', '/subjects/a', record(NOTE)],
     [40408, 'GET', '/config/a'],
@@ -60,7 +63,12 @@ t('wrong requests get the codes that clients test', async () => {
     [42201, 'POST', '/subjects/a/versions', { schema: {} }],
     [42201, 'POST', '/subjects/a/versions'],
     [42201, 'POST', '/subjects/a/versions', WITH_PLACE],
-    [42201, 'POST', '/subjects/b/versions', { schemaType: 'PROTOBUF', schema: 'import "/etc/other.proto";' }],
+    [
+      42201,
+      'POST',
+      '/subjects/b/versions',
+      { schemaType: 'PROTOBUF', schema: 'import "/etc/other.proto"; message A { optional B b = 1; }' },
+    ],
     [42202, 'GET', '/subjects/a/versions/first'],
     [42203, 'PUT', '/config', { compatibility: 'SIDEWAYS' }],
     [42204, 'PUT', '/mode', {}],
@@ -118,6 +126,145 @@ t('a soft deletion keeps the id readable; a hard one must follow it, and frees t
   assert.is(znodes.text('/threadkeeper/registry/schema-1'), null);
   assert.equal(await register(open(znodes), 'a', record(ITEM)), [3, 1]);
 });
+
+t("a subject's settings outlast a soft deletion, and go with its last version", async () => {
+  const api = open();
+  for (const hard of ['/subjects/a?permanent=true', '/subjects/a/versions/1?permanent=true']) {
+    await register(api, 'a', record(ITEM));
+    await api('PUT', '/config/a', { compatibility: 'FULL' });
+    await api('DELETE', '/subjects/a');
+    assert.equal(await api('GET', '/config/a'), { compatibilityLevel: 'FULL' });
+    await api('DELETE', hard);
+    assert.is(await codeOf(api('GET', '/config/a')), 40408);
+  }
+});
+
+t('an invalid schema is called that, and gets a verdict from a verbose check', async () => {
+  const api = open();
+  for (const body of [{ schema: '{' }, { schema: '' }, WITH_PLACE, { schemaType: 'PROTOBUF', schema: 'message {' }]) {
+    const check = '/compatibility/subjects/a/versions/latest';
+    const { errorCode, message } = await assert.rejects(api('POST', check, body), RegistryError);
+    assert.is(errorCode, 42201);
+    assert.match(message, /^Invalid schema/);
+    assert.equal(await api('POST', `${check}?verbose=true`, body), { is_compatible: false, messages: [message] });
+  }
+});
+
+t('an Avro schema is found however its names are spelled, but not in another namespace', async () => {
+  const api = open();
+  const order = (head: object, inner: object, use: unknown) => {
+    const fields = [
+      { name: 'a', type: { type: 'fixed', name: 'Id', size: 1, ...inner } },
+      { name: 'b', type: { type: 'array', items: use } },
+    ];
+    return { schema: JSON.stringify({ type: 'record', ...head, fields }) };
+  };
+  const head = { name: 'Order', namespace: 'shop', aliases: ['Old'] };
+  await register(api, 'a', order({ name: 'shop.Order', aliases: ['shop.Old'] }, {}, 'shop.Id'));
+  for (const same of [order(head, {}, 'Id'), order(head, { namespace: 'shop', aliases: [] }, { type: 'Id' })]) {
+    assert.is(Object(await api('POST', '/subjects/a', same)).id, 1);
+  }
+  assert.is(await codeOf(api('POST', '/subjects/a', order(head, { namespace: 'other' }, 'other.Id'))), 40403);
+});
+
+t('an Avro name with a hyphen can be imported and then used, but not registered anew', async () => {
+  const api = open();
+  const old = { schema: '{"type":"record","name":"Order","namespace":"my-shop","fields":[]}' };
+  await assert.rejects(register(api, 'a', old), /Invalid schema: invalid name: "my-shop"/);
+  await api('PUT', '/mode/a', { mode: 'IMPORT' });
+  assert.equal(await register(api, 'a', { ...old, id: 7 }), [7, 1]);
+  await api('DELETE', '/mode/a');
+  assert.equal(await register(api, 'a', old), [7, 1]);
+  assert.equal(await register(api, 'a', record()), [8, 2]);
+});
+
+const proto = (...parts: readonly string[]) => ({
+  schemaType: 'PROTOBUF',
+  schema: `syntax = "proto3"; ${parts.join('\n')}`,
+});
+const IMPORTS = ['import "google/type/date.proto";', 'import "google/protobuf/any.proto";'];
+const MEMBERS = [
+  'oneof x { int32 c = 3; }',
+  'oneof y { int32 d = 4; }',
+  'map<int32, bool> b = 2;',
+  'reserved 8;',
+  'reserved 9;',
+];
+const ONE_WAY = proto(...IMPORTS, 'message A {', ...MEMBERS, '} enum E { Z = 0; P = 1; Q = 2; }');
+const OTHER_WAY = proto(
+  ...IMPORTS.toReversed(),
+  'message A {',
+  ...MEMBERS.toReversed(),
+  '} enum E { Z = 0; Q = 2; P = 1; }',
+);
+
+t('with the parameter normalize, the order of imports, fields and values does not count', async () => {
+  const api = open();
+  await register(api, 'a', ONE_WAY);
+  assert.is(await codeOf(api('POST', '/subjects/a', OTHER_WAY)), 40403);
+  assert.is(Object(await api('POST', '/subjects/a?normalize=true', OTHER_WAY)).id, 1);
+  assert.is(Object(await api('POST', '/subjects/a/versions?normalize=True', OTHER_WAY)).id, 1);
+  assert.equal(await register(api, 'a', OTHER_WAY), [2, 2]);
+  const idIn = async (subject: string, body: object) =>
+    Object(await api('POST', `/subjects/${subject}/versions?normalize=true`, body)).id;
+  assert.is(await idIn('b', ONE_WAY), await idIn('c', OTHER_WAY));
+});
+
+t('normalize is a stored setting of the registry and of a subject, beside the level', async () => {
+  const znodes = new MapZnodes();
+  await open(znodes)('PUT', '/config', { compatibility: 'FULL' });
+  assert.equal(await open(znodes)('PUT', '/config', { normalize: true }), { normalize: true });
+  await open(znodes)('PUT', '/config/b', { normalize: false });
+  const api = open(znodes);
+  assert.equal(await api('GET', '/config'), { compatibilityLevel: 'FULL', normalize: true });
+  for (const [subject, version] of Object.entries({ a: 1, b: 2 })) {
+    await register(api, subject, ONE_WAY);
+    assert.is((await register(api, subject, OTHER_WAY))[1], version);
+  }
+  const copy = open();
+  await copyRegistry({ from: api, to: copy });
+  assert.equal(await copy('GET', '/config/a'), { compatibilityLevel: 'FULL', normalize: true });
+  assert.equal(await api('DELETE', '/config/b'), { compatibilityLevel: 'FULL', normalize: false });
+  assert.is(await codeOf(api('GET', '/config/b')), 40408);
+});
+
+t('a Java client that normalizes leaves entry types out of its indexes, so they are registered last', async () => {
+  const api = open();
+  const entry = 'message TagsEntry { option map_entry = true; string key = 1; string value = 2; }';
+  const java = (...nested: string[]) => proto('message Shop { repeated TagsEntry tags = 1;', entry, ...nested, '}');
+  const [paid, refunded] = ['message Paid { int32 paid = 1 [(note) = "}"]; }', 'message Refunded {}'];
+  const { id } = Object(await api('POST', '/subjects/a/versions?normalize=true', java(paid, refunded)));
+  const schema = await new SchemaCache(api, () => 0).schema(id);
+  assert.equal(schema.decode(Buffer.from('0400000807', 'hex')), { paid: 7 });
+  assert.match(schema.text, /\(note\) = "\}"/);
+  // It may use a .proto file in which the map comes first, unless that would change what its indexes name.
+  const file = (...nested: string[]) => proto('message Shop { map<string, string> tags = 1;', ...nested, '}');
+  await register(api, 'one', file(paid));
+  await register(api, 'two', file(paid, refunded));
+  assert.is(Object(await api('POST', '/subjects/one?normalize=true', java(paid))).version, 1);
+  assert.is(await codeOf(api('POST', '/subjects/two?normalize=true', java(paid, refunded))), 40403);
+});
+
+t(
+  "a registry's descriptor decides about the indexes, for readers and in a copy, if its text has a map first",
+  async () => {
+    const [map, nested] = ['map<string, string> tags = 1;', 'message Paid {} message Refunded { int32 refunded = 1; }'];
+    const inner = open();
+    await register(inner, 'a', proto('message Shop {', nested, map, '}'));
+    const printsFieldsFirst: RegistryApi = async (method, path, body) => {
+      const response = await inner(method, path, body);
+      const isText = Object(response).schema !== undefined && !path.includes('serialized');
+      return isText ? { ...Object(response), ...proto('message Shop {', map, nested, '}') } : response;
+    };
+    const copy = open();
+    await copyRegistry({ from: printsFieldsFirst, to: copy });
+    for (const api of [printsFieldsFirst, copy]) {
+      assert.equal((await new SchemaCache(api, () => 0).schema(1)).decode(Buffer.from('0400020807', 'hex')), {
+        refunded: 7,
+      });
+    }
+  },
+);
 
 t('a version stays while a schema refers to it', async () => {
   const api = open();

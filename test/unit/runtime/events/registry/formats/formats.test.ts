@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import type { SchemaType } from '../../../../../../core/events/registry/registry-state.ts';
 import type { ParsedSchema } from '../../../../../../runtime/events/registry/formats/parsed-schema.ts';
 import { parseSchema } from '../../../../../../runtime/events/registry/parse-schema.ts';
@@ -47,7 +48,7 @@ t(
       event: { Sent: {} },
     };
     assert.is(JSON.stringify(again(schema, value)), JSON.stringify(value));
-    assert.is(hexOf((await parse('AVRO', { type: 'bytes', ...decimal })).encode(-1.29)), '04ff7f');
+    assert.is(hexOf((await parse('AVRO', { type: 'bytes', ...decimal })).encode(-1.29)), 'ff7f');
     assert.is(again(await parse('AVRO', '"long"'), 2n ** 63n - 1n), '9223372036854775807');
   },
 );
@@ -63,6 +64,41 @@ t('Avro fills in defaults, also those that do not match the first branch of thei
     b: '/w==',
     c: { n: 5 },
   });
+});
+
+t('an Avro union picks a branch that holds the value unchanged, and rounds only if it has none', async () => {
+  const price = { type: 'bytes', logicalType: 'decimal', precision: 4, scale: 2 };
+  const cases: readonly (readonly [unknown, unknown, unknown?])[] = [
+    [['float', 'double'], 1234567.89],
+    [['null', 'float', 'double'], 1e300],
+    [['float', 'long'], 2 ** 24 + 1],
+    [['int', 'double'], -0],
+    [[price, 'double'], 12.5],
+    [['long', 'bytes'], '1234'],
+    [[record('A', { n: 'float' }), record('B', { n: 'double' })], { n: 0.1 }, { B: { n: 0.1 } }],
+    [['int', 'float'], 0.1, Math.fround(0.1)],
+    [['float', 'double'], { float: 0.1 }, Math.fround(0.1)],
+  ];
+  for (const [union, value, read = value] of cases) {
+    assert.ok(isDeepStrictEqual(again(await parse('AVRO', union), value), read), JSON.stringify(union));
+  }
+  const float = await parse('AVRO', ['null', 'float']);
+  assert.throws(() => float.encode(1e300), /expected null or float, found 1e\+300/);
+});
+
+t('the Avro schema "bytes" has no length prefix, but bytes inside another type have one', async () => {
+  const bytes = await parse('AVRO', '"bytes"');
+  assert.equal([hexOf(bytes.encode('AP8=')), bytes.decode(Buffer.of(0, 255)), again(bytes, '')], ['00ff', 'AP8=', '']);
+  assert.is(hexOf((await parse('AVRO', ['bytes'])).encode('AP8=')), '000400ff');
+});
+
+t('Avro names with a hyphen reach values as they are written', async () => {
+  const state = { type: 'enum', name: 'the-state', symbols: ['in-stock'] };
+  const fields = { 'order-id': 'int', a: state, b: 'my-shop.the-state', c: [record('x-1', {}), record('x-2', {})] };
+  const schema = await parse('AVRO', { ...record('an-order', fields), namespace: 'my-shop' });
+  const value = { 'order-id': 1, a: 'in-stock', b: 'in-stock', c: { 'my-shop.x-2': {} } };
+  assert.equal(again(schema, value), value);
+  assert.throws(() => schema.encode({ ...value, a: 'x' }), /data\.a: expected one of in-stock/);
 });
 
 t('an Avro schema may have comments, and clients get it without them', async () => {
@@ -169,10 +205,88 @@ t('Protobuf values are ProtoJSON, with the fields that have their default', asyn
 t('a Protobuf payload names its message by indexes; without any, it is the first message', async () => {
   const schema = await parse('PROTOBUF', ORDER, PLACE);
   assert.is(hexOf(schema.encode({ why: 'a' }, 'shop.Refund')), '02020a0161');
-  assert.is(hexOf(schema.encode({ count: 1 }, 'Line')), '0400000801');
-  assert.equal(schema.decode(Buffer.from('0400000801', 'hex')), { count: 1 });
+  assert.is(hexOf(schema.encode({ count: 1 }, 'Line')), '0400020801');
+  assert.equal(schema.decode(Buffer.from('0400020801', 'hex')), { count: 1 });
   for (const hex of ['000807', '0807']) assert.is(Object(schema.decode(Buffer.from(hex, 'hex'))).orderId, '7');
   assert.throws(() => schema.decode(Buffer.from('0208', 'hex')), /no message at the indexes \[4\]/);
+});
+
+const [PAID, REFUNDED] = ['message Paid { int32 paid = 1; }', 'message Refunded { int32 refunded = 1; }'];
+const MAP = 'map<string, string> tags = 1;';
+const JAVA_MAP = `repeated .shop.Shop.TagsEntry tags = 1;
+  message TagsEntry { option map_entry = true; string key = 1; string value = 2; }`;
+const shop = (...parts: readonly string[]) => parse('PROTOBUF', proto(`message Shop { ${parts.join(' ')} }`));
+
+t("a map's entry type counts in the indexes where the map stands, however the schema is spelled", async () => {
+  for (const map of [MAP, JAVA_MAP]) {
+    const text = await shop(PAID, map, REFUNDED);
+    for (const schema of [text, await parse('PROTOBUF', text.serialized)]) {
+      assert.equal(
+        ['Paid', 'Refunded'].map((name) => hexOf(schema.encode({}, name))),
+        ['040000', '040004'],
+      );
+      assert.equal(schema.decode(Buffer.from('0400040807', 'hex')), { refunded: 7 });
+      assert.equal(schema.decode(Buffer.from('000a060a016b120176', 'hex')), { tags: { k: 'v' } });
+      assert.equal(again(schema, { tags: [{ key: 'k', value: 'v' }] }), { tags: { k: 'v' } });
+      assert.equal(schema.problemsReading(await shop(PAID, REFUNDED, MAP)), []);
+      assert.is(schema.canonical, (await shop(PAID, MAP, REFUNDED)).canonical);
+    }
+  }
+});
+
+t('the text of a descriptor spells out an entry type only if it shifts an index, which Java has to see', async () => {
+  const printed = async (...parts: string[]) => (await parse('PROTOBUF', (await shop(...parts)).serialized)).text;
+  assert.match(await printed(MAP, PAID), /message TagsEntry \{\s+option map_entry = true;.*message Paid/s);
+  assert.match(await printed(PAID, MAP), /message Paid.*map<string, string> tags/s);
+});
+
+t('the index of an entry type means the only nested message, and is refused if there are several', async () => {
+  const payload = Buffer.from('0400000807', 'hex');
+  assert.equal((await shop(MAP, PAID)).decode(payload), { paid: 7 });
+  const several = await shop(MAP, PAID, REFUNDED);
+  assert.throws(() => several.decode(payload), /no message at the indexes \[0, 0\]/);
+});
+
+t('a type name means what protoc finds, not a deeper type of that name', async () => {
+  const schema = await parse('PROTOBUF', proto(`message A { Paid p = 1; message B { message Paid {} } } ${PAID}`));
+  assert.equal(again(schema, { p: { paid: 7 } }), { p: { paid: 7 } });
+});
+
+t('an Any has its fields if its type is known, and otherwise its bytes', async () => {
+  const envelope = `import "google/protobuf/any.proto"; message Envelope { repeated google.protobuf.Any all = 1; } ${PAID}`;
+  const schema = await parse('PROTOBUF', proto(envelope));
+  const all = [
+    { '@type': 'type.googleapis.com/shop.Paid', paid: 0 },
+    { '@type': 'type.googleapis.com/google.protobuf.Duration', value: '1.500s' },
+    { '@type': 'type.googleapis.com/other.Paid', '@value': 'CAU=' },
+    { '@type': 'type.googleapis.com/Paid', '@value': '' },
+  ];
+  assert.equal(again(schema, { all }), { all });
+  assert.match(hexOf(schema.encode({ all: [all[2]] })), /12020805$/);
+  assert.throws(() => schema.encode({ all: [{ '@type': 'x/other.Paid', paid: 1 }] }), /unknown field/);
+});
+
+t('the imports that clients never register are built in', async () => {
+  const types = {
+    'google/type/interval': 'google.type.Interval',
+    'google/type/color': 'google.type.Color',
+    'google/type/phone_number': 'google.type.PhoneNumber',
+    'google/type/localized_text': 'google.type.LocalizedText',
+    'google/protobuf/api': 'google.protobuf.Api',
+    'confluent/type/variant': 'confluent.type.Variant',
+    'confluent/types/decimal': 'confluent.type.Decimal',
+  };
+  for (const [file, type] of Object.entries(types)) {
+    const schema = await parse('PROTOBUF', proto(`import "${file}.proto"; message A { ${type} a = 1; }`));
+    assert.ok(Object(again(schema, { a: {} })).a, file);
+  }
+});
+
+t('an import may be unused, or named unlike its reference, but its types must be found', async () => {
+  const text = proto('import "validate/validate.proto"; import "geo/v1.proto"; message A { geo.Place at = 1; }');
+  const twice = { ...PLACE, again: PLACE['place.proto'] };
+  assert.equal(again(await parse('PROTOBUF', text, twice), { at: { city: 'Oslo' } }), { at: { city: 'Oslo' } });
+  await assert.rejects(parse('PROTOBUF', text), /geo\.Place.*geo\/v1\.proto, but has no reference of that name/);
 });
 
 const OTHER_SYNTAXES = [
@@ -222,6 +336,40 @@ t('a long number in JSON is a string for handlers, and a number on the wire wher
   assert.equal(value, { id: '9223372036854775807', code: '9223372036854775807' });
   assert.is(Buffer.from(schema.encode(value)).toString(), json);
   assert.throws(() => schema.encode({ id: '7' }), /data\/id must be integer/);
+});
+
+t('multipleOf counts in decimal digits, and patterns may have the syntax of Java and Python', async () => {
+  const cents = await parse('JSON', { multipleOf: 0.01 });
+  for (const value of [19.99, 0.07, -1.15, 0, 1e21, 35 * 0.01, 'text']) assert.is(again(cents, value), value);
+  for (const value of [19.991, 1e-7]) assert.throws(() => cents.encode(value), /data must be multiple of 0\.01/);
+  const phones = await parse('JSON', { patternProperties: { '^x\\-': { pattern: '^\\d\\-\\d$' } } });
+  assert.equal(again(phones, { 'x-a': '1-2' }), { 'x-a': '1-2' });
+  assert.throws(() => phones.encode({ 'x-a': '12' }), /must match pattern/);
+  assert.equal(phones.problemsReading(phones), []);
+});
+
+const closed = (properties: object, more = {}) => ({ properties, unevaluatedProperties: false, ...more });
+const BASE = { $ref: '#/$defs/base', $defs: { base: { properties: { id: { type: 'integer' } } } } };
+/** Writer, reader, and whether it can read. */
+const JSON_CHANGES: readonly (readonly [object, object, boolean])[] = [
+  [{ type: 'string' }, { type: 'string', format: 'email', 'connect.index': 1 }, true],
+  [{ type: 'object' }, { type: 'object', propertyNames: { maxLength: 9 } }, true],
+  [{ properties: { a: {} } }, { properties: { a: { default: null } }, required: ['a'] }, true],
+  [{ properties: { a: {} } }, { properties: { a: {} }, required: ['a'] }, false],
+  [closed({}), closed({ a: { type: 'string' } }), true],
+  [closed({}, BASE), closed({ a: { type: 'string' } }, BASE), true],
+  [closed({}, BASE), closed({}), false],
+  [closed({}, { anyOf: [{ properties: { a: {} } }] }), closed({ a: { type: 'string' } }), false],
+  [{ multipleOf: 0.3 }, { multipleOf: 0.1 }, true],
+  [{ type: 'integer' }, { multipleOf: 0.01 }, true],
+  [{ multipleOf: 0.1 }, { multipleOf: 0.3 }, false],
+];
+
+t("JSON Schemas may change as they may in Confluent's registry", async () => {
+  for (const [writer, reader, reads] of JSON_CHANGES) {
+    const problems = (await parse('JSON', reader)).problemsReading(await parse('JSON', writer));
+    assert.is(problems.length === 0, reads, `${JSON.stringify(reader)}: ${problems}`);
+  }
 });
 
 t('the references of a JSON Schema count for validation and for compatibility', async () => {
