@@ -7,14 +7,11 @@ export function shopConfig(options: { readonly paymentsUrl: string; readonly unp
   const customers = { use: new URL('./customers.ts', import.meta.url).href, options };
   return defineConfig({
     ensemble: { replicas: 1, clientPort: 0, dataDir: './data' },
+    propagator: 'log',
+    topics: { [orders.name]: { partitions: 4 } },
     pipelines: [
-      {
-        name: 'customers',
-        topic: orders.name,
-        propagator: { use: 'log', options: { partitions: 4 } },
-        handler: customers,
-      },
-      { name: 'mail', topic: mail.name, propagator: { use: 'log' }, handler: { use: 'log', threads: 0 } },
+      { name: 'customers', topic: orders.name, handler: customers },
+      { name: 'mail', topic: mail.name, handler: { use: 'log', threads: 0 } },
     ],
     znodes: { '/flags/discount': '0' },
   });

@@ -25,6 +25,7 @@ export const LONGEST: readonly string[] = [
   'interop/apache-ensemble',
   'interop/kafka/clients',
   'interop/events-move',
+  'interop/events-move-shop',
   'interop/swapped-directories',
   'page/views',
   'faults/bad-directory',

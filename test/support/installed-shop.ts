@@ -1,0 +1,71 @@
+/** examples/shop as a new user has it: copied out of the checkout, and installed with this build. */
+
+import { type ChildProcess, execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { cpSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { promisify } from 'node:util';
+import { eventually } from './eventually.ts';
+import { assert } from './suite.ts';
+import { makeTemporaryDirectory } from './temporary-directory.ts';
+
+const ROOT = resolve(import.meta.dirname, '../../..');
+
+export function makeShop() {
+  const place = makeTemporaryDirectory('shop');
+  const project = join(place.path, 'shop');
+  /** Nothing of the npm that runs the tests may reach the npm of the new user. */
+  const env = Object.fromEntries(
+    Object.entries(process.env).filter(([name]) => !/^npm_(?!config_registry)/i.test(name)),
+  );
+  const children = new Set<ChildProcess>();
+
+  async function run(command: string, ...args: readonly string[]): Promise<string> {
+    const { stdout } = await promisify(execFile)(command, args, { cwd: project, env }).catch((error: unknown) => {
+      throw new Error(`${error}\n${Object(error).stdout}`);
+    });
+    return stdout;
+  }
+
+  const add = (name: string) =>
+    run('npm', 'install', '--no-audit', '--no-fund', '--prefer-offline', '--fetch-timeout=60000', name);
+
+  async function install(): Promise<void> {
+    cpSync(join(ROOT, 'examples/shop'), project, { recursive: true });
+    // `npm pack` would rebuild while the other tests run.
+    for (const part of ['package.json', 'dist/core', 'dist/runtime', 'dist/plugins']) {
+      cpSync(join(ROOT, part), join(place.path, 'package', part), { recursive: true, preserveTimestamps: true });
+    }
+    await run('tar', '-czf', '../threadkeeper.tgz', '-C', '..', 'package');
+    await add('../threadkeeper.tgz');
+  }
+
+  async function open(unpaidMs: number) {
+    const options = { cwd: project, env: { ...env, PORT: '0', UNPAID_MS: String(unpaidMs) } };
+    const child = spawn(process.execPath, ['--import', 'tsx', 'main.ts'], options);
+    children.add(child);
+    child.on('exit', () => children.delete(child));
+    let output = '';
+    for (const stream of [child.stdout, child.stderr]) stream.on('data', (text) => (output += text));
+    await eventually(() => /flags are at \S+\n/.test(output) || !children.has(child));
+    const [, url = '', flags = ''] = /shop is at (\S+)\nits flags are at (\S+)/.exec(output) ?? [];
+    assert.ok(url !== '', output);
+    const post = (path: string) => fetch(`${url}/customers/${path}`, { method: 'POST' });
+    const receipt = async (path: string): Promise<unknown> => await (await post(path)).json();
+    return { child, url, flags, post, receipt, output: () => output };
+  }
+
+  async function remove(): Promise<void> {
+    await Promise.all([...children].map((child) => end(child, 'SIGKILL')));
+    place.remove();
+  }
+
+  return { project, run, add, install, open, remove };
+}
+
+/** @returns its exit code */
+export async function end(child: ChildProcess, signal: NodeJS.Signals): Promise<unknown> {
+  const exit = once(child, 'exit');
+  child.kill(signal);
+  return (await exit)[0];
+}
