@@ -48,6 +48,9 @@ t('without the package that speaks to Kafka, its name and the command that insta
 t('without a topic, an address, or with two of them', async () => {
   assert.match(String((await move('nowhere', '--to', 'kafka://127.0.0.1:1'))[1]), /there is no topic nowhere/);
   assert.equal(await move('orders'), [2, 'threadkeeper: expected --to or --from with the address of Kafka']);
+  for (const words of [[], ['orders', '--all']])
+    assert.equal(await move(...words, '--to', 'kafka://a:1'), [2, 'threadkeeper: expected either --all or a topic']);
+  assert.match(String((await move('--all', '--to', 'kafka://a:1/other'))[1]), /topics keep their names/);
   const [exitCode, text] = await move('orders', '--to', 'kafka://a:1', '--from', 'kafka://a:1');
   assert.is(exitCode, 2);
   assert.match(String(text), /cannot be used with option/);

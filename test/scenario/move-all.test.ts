@@ -6,6 +6,7 @@ import { RecordBatchWriter } from '../../core/events/records/record-batch-writer
 import { defineGenerator, defineHandler } from '../../core/hooks/index.ts';
 import type { Configuration } from '../../runtime/app/config/configuration.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
+import { AdminClient } from '../../runtime/ensemble/admin/admin-client.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
 import { KafkaClient } from '../support/kafka-client.ts';
@@ -210,6 +211,7 @@ t('a key that Kafka has deleted and forgotten does not come back with the move',
   await restart('log');
   await app.publish('prices', [event('tea'), event('cups')]);
   await moveAll('kafka');
+  await restart('kafka');
   await restart('log', { pipelines: false });
   // As compaction leaves it, once the tombstone of `tea` is gone too.
   const there = await cluster.eventLog();
@@ -221,7 +223,8 @@ t('a key that Kafka has deleted and forgotten does not come back with the move',
   assert.match(await events('tail', 'prices', '--from', 'start'), /^0 [^\n]*"cups"\n$/);
 });
 
-t('a move that stops in its last copy refuses a start on the new side, and a repeat finishes it', async () => {
+/** Its pipeline is paused by hand, so a move does not drain it. */
+async function startSlowEvent(): Promise<{ finish(): void }> {
   let finish = (): void => {};
   const finished = new Promise<void>((resolve) => (finish = resolve));
   const slow = defineHandler({
@@ -238,6 +241,11 @@ t('a move that stops in its last copy refuses a start on the new side, and a rep
   await app.publish('orders', event('ada'));
   await eventually(() => calls.length === 1);
   await app.pipelines.pause('slow');
+  return { finish };
+}
+
+t('a move that stops in its last copy refuses a start on the new side, and a repeat finishes it', async () => {
+  const { finish } = await startSlowEvent();
   const moving = events('move', '--all', '--to', `kafka://${broker}`);
   await eventually(() => app.pipelines.heldFor !== null);
   const stopping = app.stop();
@@ -253,6 +261,24 @@ t('a move that stops in its last copy refuses a start on the new side, and a rep
   await app.pipelines.resume('slow');
   await app.pipelines.drain('slow');
   assert.equal(calls, ['slow']);
+});
+
+t('a command that is interrupted while it waits for a running event can be aborted', async () => {
+  const slow = await startSlowEvent();
+  const client = await AdminClient.connect(app.clientPorts[0] ?? 0);
+  const moving = (async () => {
+    for await (const _ of client.stream('events.moveAll', { direction: 'to', address: `kafka://${broker}` }));
+  })();
+  await eventually(() => app.pipelines.heldFor !== null);
+  assert.match(await events('move', '--abort'), /^1 .*another events move is running/);
+  client.close();
+  await moving.catch(() => {});
+  await eventually(async () => (await events('move', '--abort')).startsWith('0 back on the old side'));
+  slow.finish();
+  await app.publish('orders', event('bob'));
+  assert.is(app.pipelines.status().pipelines[0]?.state, 'paused');
+  await app.pipelines.resume('slow');
+  await eventually(() => calls.length === 2);
 });
 
 t('if one topic would be refused, none is written and nothing pauses', async () => {

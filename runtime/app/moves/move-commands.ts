@@ -247,7 +247,9 @@ class MoveOfAll {
     if (targetPartitions === 0 || (move?.to === this.#to && isPending(move))) return false;
     const isCompacted = source.settings.cleanup !== 'delete';
     if (this.#to === 'kafka') return isCompacted;
-    const isOldCopy = wasClosed(move) || (move?.step === 'switched' && topic.endsWith(stateTopicOf('')));
+    // Before a start on Kafka, `--abort` still needs the topic here.
+    const hasLeft = move?.step === 'moved' || (move?.step === 'switched' && topic.endsWith(stateTopicOf('')));
+    const isOldCopy = hasLeft && move.to === 'kafka';
     return isOldCopy && (isCompacted || targetPartitions !== source.settings.partitions);
   }
 
@@ -260,7 +262,7 @@ class MoveOfAll {
     signal.throwIfAborted();
     const move = { to: this.#to, step, address: shown(this.#address) };
     const moving = [...this.#copies.keys()].map((topic) => [topic, { ...move, name: topic }] as const);
-    await places.change(pipelines, (moves) => new Map([...moves, ...moving]));
+    await places.change(pipelines, (moves) => new Map([...moves, ...moving]), { signal });
   }
 
   /** A client's transaction that began before the topic was closed may still commit. */

@@ -21,7 +21,7 @@ import { TOPICS_PATH } from '../../../core/events/topics/names.ts';
 import { ConfigError } from '../../../core/kit/errors.ts';
 import { changeMoves, readMoves } from '../../events/move/stored-moves.ts';
 import type { Config } from '../../events/pipeline/config/pipeline-config.ts';
-import { DRAIN_TIMEOUT_MS, type Pipelines } from '../../events/pipeline/pipelines.ts';
+import { DRAIN_TIMEOUT_MS, type HoldOptions, type Pipelines } from '../../events/pipeline/pipelines.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../events/shared/event-znodes.ts';
 import { SYSTEM_SEAMS } from '../../events/shared/seams.ts';
 import type { EventLog } from '../../events/topics/event-log.ts';
@@ -95,7 +95,8 @@ export class TopicPlaces {
     const sides = sidesOf(pipelines.config);
     if (sides.size === 0) return;
     const before = await this.read();
-    const moves = before.size === 0 ? before : await this.change(pipelines, (known) => afterStart(known, sides), 0);
+    const moves =
+      before.size === 0 ? before : await this.change(pipelines, (known) => afterStart(known, sides), { drainMs: 0 });
     const { log } = this.#options;
     const [arrived, returned] = [stepped(before, moves, 'moved'), stepped(before, moves, 'copied')];
     if (arrived.length > 0) log('info', `the move of ${listed(arrived)} is complete`);
@@ -115,20 +116,20 @@ export class TopicPlaces {
     return topicsWhere(moves, ({ to }, topic) => to !== before.get(topic)?.to);
   }
 
-  /**
-   * Stores a change, and resolves once this process obeys it.
-   * @param drainMs  how long pipelines may handle their backlog before they are held
-   */
+  /** Stores a change, and resolves once this process obeys it. */
   async change(
     pipelines: Pipelines,
     change: (moves: TopicMoves) => TopicMoves,
-    drainMs = DRAIN_TIMEOUT_MS,
+    { drainMs = DRAIN_TIMEOUT_MS, signal = this.#options.signal }: Partial<HoldOptions> = {},
   ): Promise<TopicMoves> {
     const moves = await changeMoves(this.#znodes, change);
     const reason = holdReason(moves, sidesOf(pipelines.config));
     if (reason !== null && reason !== pipelines.heldFor) this.#options.log('warn', reason);
-    if (reason !== null) await pipelines.hold(reason, drainMs);
-    await (await this.#options.eventLog?.())?.followMoves(moves);
+    try {
+      if (reason !== null) await pipelines.hold(reason, { drainMs, signal });
+    } finally {
+      await (await this.#options.eventLog?.())?.followMoves(moves);
+    }
     if (reason === null) await pipelines.endHold();
     return moves;
   }

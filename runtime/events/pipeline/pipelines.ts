@@ -30,6 +30,7 @@ import type { UnfinishedEvent, UnfinishedSelection } from '../../../core/events/
 import type { PluginHealth } from '../../../core/hooks/plugin-hooks.ts';
 import type { BrokerGroups, EventLogAccess, ExternalTopic, GeneratorInstances } from '../../../core/hooks/steps.ts';
 import type { TreeAccess, WatchZnode } from '../../../core/hooks/tree-access.ts';
+import { raceAbort } from '../../kit/race-abort.ts';
 import { sharedAbort, sharedSignal } from '../../kit/shared-abort.ts';
 import type { RegistryApi } from '../registry/registry-api.ts';
 import { type Seams, SYSTEM_SEAMS } from '../shared/seams.ts';
@@ -105,6 +106,13 @@ export interface ReleaseOptions extends ParkedSelection {
   readonly pipeline: string;
   /** Default `retry`. */
   readonly by?: ReleaseMode;
+}
+
+export interface HoldOptions {
+  /** How long the pipelines may handle their backlog first. */
+  readonly drainMs: number;
+  /** Ends the wait for running events. The pipelines stay held. */
+  readonly signal: AbortSignal;
 }
 
 type ObserveFeed = typeof import('./observe.ts').observeFeed;
@@ -222,11 +230,13 @@ export class Pipelines {
     const faults = await target.faultsOf(complete);
     if (faults !== null) throw new EventFormatError(faultTexts(topic, complete, faults));
     this.#checkNotHeld();
-    this.#publishing += 1;
+    // A full topic in memory makes no room during a hold, and does not move.
+    const counted = target.canPrepare ? 1 : 0;
+    this.#publishing += counted;
     try {
       await target.publish(complete, this.#draining.signal);
     } finally {
-      this.#publishing -= 1;
+      this.#publishing -= counted;
     }
   }
 
@@ -430,9 +440,8 @@ export class Pipelines {
    * For `events move`: ends the generators, handles the backlog for up to `drainMs`, and pauses all pipelines. Resolves once nothing
    * writes any more. Until `endHold`, `publish` and all that would write are refused with the reason. Idempotent.
    */
-  async hold(reason: string, drainMs: number): Promise<void> {
-    const { signal } = this.#closing;
-    const within = (ms: number): AbortSignal => sharedSignal(AbortSignal.timeout(ms), signal);
+  async hold(reason: string, { drainMs, signal }: HoldOptions): Promise<void> {
+    const within = (ms: number): AbortSignal => sharedSignal(AbortSignal.timeout(ms), this.#closing.signal);
     await this.#inTurn(async () => {
       const all = inFlowOrder(this.#config.pipelines).map(({ name }) => this.#named(name));
       // A paused generator would keep events that it has read, and publish them when the process stops.
@@ -446,7 +455,8 @@ export class Pipelines {
       if (slow !== undefined)
         throw new Error(`the generator of ${slow.name} has not ended: restart, and repeat the move`);
     });
-    await Promise.all([...this.#pipelines.values()].map(({ stages }) => stages.sink?.sink.untilHandlersFinish()));
+    const finishing = [...this.#pipelines.values()].map(({ stages }) => stages.sink?.sink.untilHandlersFinish());
+    await raceAbort(Promise.all(finishing), signal);
     while (this.#publishing + this.#redriving.size > 0) await this.#services.seams.clock.wait(HOLD_LOOK_MS, signal);
   }
 

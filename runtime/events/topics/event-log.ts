@@ -183,6 +183,8 @@ export class EventLog implements EventLogAccess {
   async reader(name: string): Promise<TopicReader> {
     const topic = await this.openTopic(name);
     this.#readWhole.add(name);
+    if (this.movedTo(name) !== null)
+      this.#options.seams.log.warn(`${this.#refusalOf(name)}: a generator reads only that old copy`);
     return topicReader(topic);
   }
 
