@@ -11,6 +11,7 @@ import { Worker } from 'node:worker_threads';
 import type { HistoryAnswer, HistoryTicket } from '../../../core/ensemble/history/past-records.ts';
 import type { TreeOptions } from '../../../core/ensemble/tree/tree-state.ts';
 import { counterOf, ZXID_ZERO, type Zxid } from '../../../core/kit/zxid.ts';
+import { marked, onlyMarked } from '../../kit/bus/own-messages.ts';
 import { describeError, type Log } from '../../kit/logger.ts';
 import type { ReplicaDirectories } from '../storage/replica-place.ts';
 
@@ -103,7 +104,7 @@ export class HistoryService {
     this.#idle = null;
     this.#worker ??= this.#startWorker();
     this.#sent.add(ticket.ticket);
-    this.#worker.postMessage(ticket);
+    this.#worker.postMessage(marked(ticket));
   }
 
   #startWorker(): Worker {
@@ -112,7 +113,8 @@ export class HistoryService {
       workerData: { place, tree } satisfies HistoryThreadData,
       name: 'history',
     });
-    worker.on('message', ({ ticket, answer }: FromHistoryThread) => this.#onAnswer(ticket, answer));
+    const onAnswer = ({ ticket, answer }: FromHistoryThread): void => this.#onAnswer(ticket, answer);
+    worker.on('message', onlyMarked(onAnswer));
     worker.on('error', (error) => this.#options.log('error', `reading the history failed: ${describeError(error)}`));
     worker.once('exit', () => this.#onExit(worker));
     return worker;

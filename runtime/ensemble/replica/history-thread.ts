@@ -18,6 +18,7 @@ import { DiffTooLargeError } from '../../../core/ensemble/history/range-diff.ts'
 import { invariant, unreachable } from '../../../core/kit/assert.ts';
 import { CompactedError, EnsembleError } from '../../../core/kit/errors.ts';
 import { toZxid, type Zxid } from '../../../core/kit/zxid.ts';
+import { marked, onlyMarked } from '../../kit/bus/own-messages.ts';
 import { isStorageError, systemCodeOf } from '../storage/errors.ts';
 import { nodeFileSystem } from '../storage/file-system.ts';
 import { HistoryReader } from '../storage/history-reader.ts';
@@ -119,6 +120,6 @@ const { place, tree } = workerData as HistoryThreadData;
 const answers = new HistoryAnswers(new HistoryReader({ fileSystem: nodeFileSystem, place: historyOf(place), tree }));
 const port = parentPort;
 invariant(port !== null, 'this module runs in a worker thread');
-port.on('message', ({ ticket, ...asked }: ToHistoryThread) => {
-  port.postMessage({ ticket, answer: answers.answer(asked) } satisfies FromHistoryThread);
-});
+const onQuestion = ({ ticket, ...asked }: ToHistoryThread): void =>
+  port.postMessage(marked<FromHistoryThread>({ ticket, answer: answers.answer(asked) }));
+port.on('message', onlyMarked(onQuestion));

@@ -9,6 +9,7 @@ import { parentPort } from 'node:worker_threads';
 import zlib from 'node:zlib';
 import { invariant } from '../../../core/kit/assert.ts';
 import { useNativeCrc32 } from '../../../core/kit/crc32.ts';
+import { marked } from '../../kit/bus/own-messages.ts';
 import { toPlainError } from '../../kit/bus/plain-error.ts';
 import { openPortLink } from '../../kit/bus/port-link.ts';
 import { loadAtOnce } from '../../kit/load-at-once.ts';
@@ -267,7 +268,7 @@ class ReplicaLife {
 }
 
 function post(message: FromReplicaThread): void {
-  parentPort?.postMessage(message);
+  parentPort?.postMessage(marked(message));
 }
 
 /** The operating system's id of this thread; 0 if it is unknown. */

@@ -3,6 +3,7 @@
 import type { MessagePort, Worker } from 'node:worker_threads';
 import type { ControlLink } from '../../kit/bus/control.ts';
 import { makeControlPorts } from '../../kit/bus/control-ports.ts';
+import { marked, onlyMarked } from '../../kit/bus/own-messages.ts';
 import { fromPlainError } from '../../kit/bus/plain-error.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import type { FromReplicaThread, ReplicaControl, ReplicaThreadData, ToReplicaThread } from './thread-messages.ts';
@@ -31,11 +32,11 @@ export class ReplicaWorker {
     this.#controlPort = port1;
     this.#worker = worker;
     const begin: ToReplicaThread = { type: 'begin', data: { ...data, control: port2 } };
-    worker.postMessage(begin, [port2]);
-    const onMessage = (message: FromReplicaThread): void => {
+    worker.postMessage(marked(begin), [port2]);
+    const onMessage = onlyMarked((message: FromReplicaThread) => {
       if (message.type === 'failed') this.setFailure(fromPlainError(message.error));
       else listener.onMessage(message);
-    };
+    });
     const onError = (error: Error): void => this.setFailure(error);
     const onExit = (): void => {
       this.#controlPort.close();
@@ -63,7 +64,7 @@ export class ReplicaWorker {
   }
 
   send(message: ToReplicaThread): void {
-    this.#worker.postMessage(message, 'port' in message ? [message.port] : []);
+    this.#worker.postMessage(marked(message), 'port' in message ? [message.port] : []);
   }
 
   /** Its calls are rejected once the thread has ended. */

@@ -4,6 +4,7 @@
  */
 
 import { Worker } from 'node:worker_threads';
+import { marked } from '../../kit/bus/own-messages.ts';
 import { isCurrentBundle } from '../../kit/current-bundle.ts';
 import type { StandbyThreadData, ToReplicaThread } from './thread-messages.ts';
 
@@ -93,7 +94,7 @@ function exitThread(thread: Worker): Promise<void> {
     // A thread that fails to load ends too.
     thread.on('error', () => undefined);
     thread.once('exit', () => resolve());
-    thread.postMessage({ type: 'exit' } satisfies ToReplicaThread);
+    thread.postMessage(marked<ToReplicaThread>({ type: 'exit' }));
   });
 }
 

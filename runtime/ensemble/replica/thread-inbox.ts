@@ -4,6 +4,7 @@
  */
 
 import type { MessagePort } from 'node:worker_threads';
+import { onlyMarked } from '../../kit/bus/own-messages.ts';
 import type { ToReplicaThread } from './thread-messages.ts';
 
 export class ThreadInbox {
@@ -13,10 +14,11 @@ export class ThreadInbox {
 
   constructor(port: MessagePort) {
     this.#port = port;
-    port.on('message', (message: ToReplicaThread) => {
+    const keep = (message: ToReplicaThread): void => {
       this.#kept.push(message);
       this.#deliver();
-    });
+    };
+    port.on('message', onlyMarked(keep));
   }
 
   /** Replaces the listener. */

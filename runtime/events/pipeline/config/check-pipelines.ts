@@ -23,6 +23,7 @@ import { HandlerWatches } from '../handler/watches.ts';
 import { builtInNames } from '../plugins/built-in.ts';
 import { checkOptions } from '../plugins/check-options.ts';
 import type { PluginLoader } from '../plugins/plugin-loader.ts';
+import { heapFlagWarning } from './heap-flag.ts';
 import { type Config, type HandlerConfig, NO_STEP, type PipelineConfig, type StepConfig } from './pipeline-config.ts';
 
 /** A step that can be created: its plugin, its recipe, its validated options. */
@@ -218,6 +219,8 @@ async function checkHandler(
   const openHost = async (context: StepContext, contextModules: readonly string[]): Promise<HandlerHost> => {
     const { pipeline, topic, log } = context;
     if (threads > 0) {
+      const warning = heapFlagWarning(memoryMiB);
+      if (warning !== null) namedLog(log, `handler ${name}`).warn(warning);
       const place = { pipeline, topic, directory, concurrency, timeoutMs, memoryMiB, contextModules };
       return await openHandlerPool({ source, name, options: config.options, ...place }, threads, {
         log: namedLog(log, `handler ${name}`),

@@ -96,7 +96,7 @@ export const HANDLER_SETTINGS = {
   order: oneOf(['partition', 'key'], 'partition'),
   /** Time limit per event, or per batch with `handleBatch`. When it passes, the signal is aborted and the attempt fails. */
   timeoutMs: whole(1, 2 ** 31 - 1, 30_000),
-  /** JavaScript heap limit per thread. */
+  /** JavaScript heap limit per thread. `--max-old-space-size` overrides it, and the log then says so. */
   memoryMiB: whole(16, 65_536, 256),
   /** Concurrency and rate limits across all keys. `perKey` sets the same limits for each key. */
   limits: derived(written({ ...LIMIT_SETTINGS, perKey: derived(written(LIMIT_SETTINGS)) })),

@@ -42,7 +42,7 @@ t('close asks threads to exit, because terminating one while it loads would abor
   const source = `
     const { parentPort } = require('node:worker_threads');
     parentPort.once('message', (message) => {
-      parentPort.postMessage(message);
+      parentPort.postMessage({ type: message.type });
       parentPort.close();
     });`;
   const start = (): Worker => new Worker(source, { eval: true }).on('message', (message) => heard.push(message));

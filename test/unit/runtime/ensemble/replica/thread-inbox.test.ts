@@ -1,6 +1,7 @@
 import { MessageChannel } from 'node:worker_threads';
 import { ThreadInbox } from '../../../../../runtime/ensemble/replica/thread-inbox.ts';
 import type { ToReplicaThread } from '../../../../../runtime/ensemble/replica/thread-messages.ts';
+import { marked } from '../../../../../runtime/kit/bus/own-messages.ts';
 import { eventually } from '../../../../support/eventually.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
@@ -10,7 +11,7 @@ t('messages are kept in order while nobody listens, and after hold', async () =>
   const { port1, port2 } = new MessageChannel();
   const inbox = new ThreadInbox(port2);
   const send = (count: number): void => {
-    for (let index = 0; index < count; index++) port1.postMessage({ type: 'control' });
+    for (let index = 0; index < count; index++) port1.postMessage(marked({ type: 'control' }));
   };
   const heard: string[] = [];
   const hearAs = (name: string, most: number) => (_message: ToReplicaThread) => {
