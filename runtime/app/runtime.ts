@@ -97,7 +97,7 @@ interface RuntimeParts {
   readonly log: Log;
   /** The identities that may use the runtime's own znodes. Null allows every client. */
   readonly owners: Owners | null;
-  /** The web page and the control socket, closed before everything else. */
+  /** The web page and the control socket, closed once the pipelines have stopped. */
   readonly page: { close(): Promise<void> };
 }
 
@@ -337,6 +337,11 @@ export class Runtime {
     return this.#pipelines !== null;
   }
 
+  /** Whether `stop` or `close` has been called. */
+  get isStopping(): boolean {
+    return this.#ending.signal.aborted;
+  }
+
   /** Whether the process has an event log, which needs replicas in this process. */
   get hasEventLog(): boolean {
     return isHere(this.#ensemble);
@@ -440,7 +445,8 @@ export class Runtime {
   }
 
   /**
-   * Like `close`, but starts no new events: durable topics keep their backlog for the next start. Use it on SIGTERM.
+   * Like `close`, but finishes only running events and accepted requests: durable topics keep their backlog for the next
+   * start. Use it on SIGTERM.
    * @returns false if an event or a generator did not finish within `stopTimeoutMs`
    */
   stop(): Promise<boolean> {
@@ -649,15 +655,18 @@ export class Runtime {
 
   async #close(how: 'drain' | 'stop'): Promise<boolean> {
     this.#ending.abort(new Error('the runtime closes'));
-    // At once, so that nothing new starts while the ports close.
+    // At once, so that nothing new starts.
     const ending = how === 'stop' ? this.#pipelines?.stop() : undefined;
-    await this.#page.close();
-    this.#kafka?.close();
-    await this.#registry?.close();
+    // Its producers could keep a drain from ever reaching the end of a topic.
+    if (how === 'drain') this.#kafka?.close();
     const hasBegun = await Promise.race([this.#beginning, pause(BEGIN_GRACE_MS, false, { ref: false })]);
     // Other processes take over the generators while this one still handles its events.
     await this.#processes?.leave();
     const isInTime = (await (ending ?? this.#pipelines?.drain())) ?? true;
+    // The entry points close last: running handlers may use them, and callers wait there for their replies.
+    await this.#page.close();
+    if (how === 'stop') this.#kafka?.close();
+    await this.#registry?.close();
     const eventLog = hasBegun ? await this.#eventLog?.catch(() => null) : this.#openLog;
     eventLog?.endGroups();
     await this.#externalTopics.endGroups();

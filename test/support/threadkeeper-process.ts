@@ -130,6 +130,11 @@ export class ThreadkeeperProcess {
     this.#child.kill('SIGHUP');
   }
 
+  /** As in a paused container. `kill9` still ends it. */
+  freeze(): void {
+    this.#child.kill('SIGSTOP');
+  }
+
   /** For a process that has preloaded kills/few-descriptors.ts. */
   runOutOfDescriptors(): void {
     this.#child.kill('SIGUSR2');

@@ -15,6 +15,9 @@ import { losslessJson } from '../state/key-record.ts';
 
 /** The maximum length of a reply's JSON, in characters. */
 export const REPLY_MAX = 256 * 1024;
+export const REQUEST_TIMEOUT_MS = 30_000;
+/** The longest wait of a timer. */
+export const TIMEOUT_MAX_MS = 2 ** 31 - 1;
 const MESSAGE_MAX = 2000;
 const ID_MAX = 200;
 const SUFFIX = '.replies';
@@ -57,6 +60,12 @@ export class RequestError extends Error {
     this.name = 'RequestError';
     this.reason = reason;
   }
+}
+
+/** @throws RangeError unless a request can wait this long */
+export function checkTimeout(timeoutMs: number): void {
+  if (!(timeoutMs > 0 && timeoutMs <= TIMEOUT_MAX_MS))
+    throw new RangeError(`expected a timeoutMs above 0 and up to ${TIMEOUT_MAX_MS}, found ${timeoutMs}`);
 }
 
 export function replyTopicOf(pipeline: string): string {

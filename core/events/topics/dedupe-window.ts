@@ -58,3 +58,11 @@ export class DedupeWindow<Value> {
     if (this.#seen.get(identity)?.value === value) this.#seen.delete(identity);
   }
 }
+
+/** What the log says about the first duplicate of a topic. */
+export function duplicateWarning(topic: string, { id, source }: CloudEvent): string {
+  return (
+    `topic ${topic} dropped event ${JSON.stringify(id)} from ${source} as a duplicate (dedupeMs). If it is a new event, ` +
+    'give it its own id. Further duplicates are only counted'
+  );
+}

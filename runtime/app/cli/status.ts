@@ -45,6 +45,9 @@ export function formatStatus(status: RuntimeStatus): string {
     ...pipelines.topics.flatMap(({ name, writeProblem }) =>
       writeProblem === undefined ? [] : `topic ${name} cannot be written: ${writeProblem}`,
     ),
+    ...pipelines.topics.flatMap(({ name, dropped }) =>
+      dropped === 0 ? [] : `topic ${name} has dropped ${dropped} duplicate events (dedupeMs)`,
+    ),
     ...formatDamage(damaged),
     ...(plugins.length === 0
       ? []

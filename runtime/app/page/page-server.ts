@@ -14,6 +14,7 @@ import { parseJson } from '../../../core/kit/json-text.ts';
 import { decodeText } from '../../../core/kit/saved-text.ts';
 import { listen } from '../../ensemble/net/sockets.ts';
 import type { EnsembleConfig, UiSettings } from '../../ensemble/replica/ensemble-config.ts';
+import { monotonicMs } from '../../kit/clock.ts';
 import type { Log } from '../../kit/logger.ts';
 import { UnreadResponses } from '../../kit/unread-responses.ts';
 import type { Runtime } from '../runtime.ts';
@@ -24,6 +25,10 @@ import { CONTENT_POLICY, pageFile } from './page-files.ts';
 import { withoutPrefix } from './page-route.ts';
 
 const CONNECTIONS_MAX = 1024;
+/** Requests that wait for a handler get this many more connections, so that they hold up no other call. */
+const WAITING_MAX = 8192;
+/** How long `close` waits for the calls that have begun. */
+const LAST_CALLS_MS = 2000;
 const BODY_BYTES_MAX = 8 << 20;
 /** For all bodies that are arriving. */
 const BODIES_BYTES_MAX = 32 << 20;
@@ -66,7 +71,9 @@ export async function openPage(options: PageOptions): Promise<PageServer> {
     requestTimeout: REQUEST_WITHIN_MS,
   };
   const sampler = new FlowSampler();
-  const page = new Page(options, sampler);
+  const page = new Page(options, sampler, (waiting) => {
+    server.maxConnections = CONNECTIONS_MAX + Math.min(waiting, WAITING_MAX);
+  });
   const answer: http.RequestListener = (request, response) => void page.answer(request, response);
   const server = ui.tls
     ? https.createServer({ ...bounds, ...(await certificateOf(ensemble)) }, answer)
@@ -82,12 +89,13 @@ export async function openPage(options: PageOptions): Promise<PageServer> {
   const host = ui.host === '0.0.0.0' || ui.host === '::' ? 'localhost' : ui.host;
   return {
     address: `${ui.tls ? 'https' : 'http'}://${host.includes(':') ? `[${host}]` : host}:${port}/`,
-    close: () =>
-      new Promise((resolve) => {
-        sampler.close();
-        server.close(() => resolve());
-        server.closeAllConnections();
-      }),
+    async close() {
+      sampler.close();
+      const closed = new Promise((resolve) => server.close(resolve));
+      await page.finishCalls();
+      server.closeAllConnections();
+      await closed;
+    },
   };
 }
 
@@ -105,8 +113,15 @@ class Page {
     request.destroy();
   });
   readonly #unread = new UnreadResponses((text) => this.#options.log('warn', `page: ${text}`));
+  /** The responses that are not sent in full. */
+  readonly #open = new Set<http.ServerResponse>();
+  readonly #onWaiting: (count: number) => void;
+  #waiting = 0;
+  #isClosing = false;
 
-  constructor(options: PageOptions, sampler: FlowSampler) {
+  /** @param onWaiting  called with the number of requests that wait for a handler */
+  constructor(options: PageOptions, sampler: FlowSampler, onWaiting: (count: number) => void) {
+    this.#onWaiting = onWaiting;
     this.#options = options;
     this.#sampler = sampler;
   }
@@ -115,6 +130,9 @@ class Page {
   async answer(request: http.IncomingMessage, response: http.ServerResponse): Promise<void> {
     for (const [name, value] of Object.entries(HEADERS)) response.setHeader(name, value);
     response.on('error', () => undefined); // the client has gone
+    if (this.#isClosing) response.setHeader('connection', 'close');
+    this.#open.add(response);
+    response.once('close', () => this.#open.delete(response));
     try {
       await this.#route(request, response);
     } catch (error) {
@@ -122,6 +140,14 @@ class Page {
       else sendJson(response, statusOf(error), describeProblem(error));
     }
     this.#unread.count(response);
+  }
+
+  /** Resolves once the calls that have begun are answered. Streams never end, so it does not wait for them. */
+  async finishCalls(): Promise<void> {
+    this.#isClosing = true;
+    const isCall = ({ headersSent, writableEnded }: http.ServerResponse): boolean => !headersSent || writableEnded;
+    const endMs = monotonicMs() + LAST_CALLS_MS;
+    while ([...this.#open].some(isCall) && monotonicMs() < endMs) await pause(1);
   }
 
   async #route(request: http.IncomingMessage, response: http.ServerResponse): Promise<void> {
@@ -144,6 +170,10 @@ class Page {
     if (isLogged(name)) this.#tellChange(name, params, { user: admission.user, address: request.socket.remoteAddress });
     const gone = new AbortController();
     response.once('close', () => gone.abort(new Error('the client has gone')));
+    if (name === 'runtime.request' && !response.closed) {
+      this.#onWaiting(++this.#waiting);
+      response.once('close', () => this.#onWaiting(--this.#waiting));
+    }
     const wantsEvents = (headers.accept ?? '').includes('text/event-stream');
     const onFull = (): void => this.#unread.countStream(response);
     await answerCall(response, { name, params, wantsEvents, onFull, signal: gone.signal }, { requests, host });

@@ -1,6 +1,9 @@
 /**
  * Calls the HTTP API of a running process. A call waits while the process is unreachable. A change is never sent twice,
  * because it may already have been executed. A stream reconnects until its reader leaves.
+ *
+ * A process that closes its port resets connections whose calls it has not read, and that looks like a crash in the middle of a
+ * call. So a change sends its head first, with `expect: 100-continue`, and its body only once the process has answered.
  */
 
 import { once } from 'node:events';
@@ -8,8 +11,10 @@ import http from 'node:http';
 import https from 'node:https';
 import { text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
+import { RequestError, TIMEOUT_MAX_MS } from '../../../core/events/results/reply.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { monotonicMs } from '../../kit/clock.ts';
+import { raceAbort } from '../../kit/race-abort.ts';
 import { sharedAbort, withAnySignal } from '../../kit/shared-abort.ts';
 import { errorOf, HEARTBEAT_MS, type StreamPiece } from './messages.ts';
 
@@ -18,7 +23,11 @@ const SILENCE_MS = 4 * HEARTBEAT_MS;
 /** Shorter than the server's 5 s idle timeout, so that no call races with it. */
 const IDLE_MS = 3000;
 /** Connection pool sizes. Requests wait for handlers, so they get a separate pool and don't block other calls. */
-const SOCKETS = { calls: 32, requests: 256 };
+const SOCKETS = { calls: 32, requests: 8192 };
+/** The process's own timeout says more about the cause, so it gets this long to arrive. */
+const TIMEOUT_GRACE_MS = 100;
+/** A process that is silent for a shorter time is only busy. */
+const FROZEN_MIN_MS = 2000;
 /** These change nothing, so they are sent again if the connection breaks. */
 const READS: ReadonlySet<string> = new Set(['runtime.hello', 'runtime.stateOf']);
 
@@ -45,8 +54,23 @@ export interface LinkOptions {
 }
 
 interface SendOptions {
-  readonly lane?: keyof typeof SOCKETS;
   readonly signal?: AbortSignal | undefined;
+}
+
+interface SendRequestOptions extends SendOptions {
+  readonly timeoutMs: number;
+  /** The request is sent once this has resolved. */
+  readonly after: Promise<unknown>;
+}
+
+/** A call, and how far it has come. */
+interface Call {
+  readonly name: string;
+  readonly body: string;
+  /** Whether the process may have it. */
+  isSent: boolean;
+  /** Why its last attempt did not reach the process. */
+  away: unknown;
 }
 
 export interface StreamSubscription<Piece> {
@@ -65,6 +89,9 @@ export class HttpLink {
   readonly #http: typeof http | typeof https;
   readonly #agents: Readonly<Record<keyof typeof SOCKETS | 'streams', http.Agent>>;
   readonly #closing = sharedAbort();
+  /** Whether the other side answers `expect`, as reads find out. Some proxies ignore the header, and some refuse it. */
+  #expect: 'unknown' | 'answered' | 'refused' = 'unknown';
+  #probe: Promise<boolean> | null = null;
 
   constructor(options: LinkOptions) {
     this.#options = options;
@@ -73,25 +100,43 @@ export class HttpLink {
     this.#agents = { calls: agent(SOCKETS.calls), requests: agent(SOCKETS.requests), streams: new this.#http.Agent() };
   }
 
+  get connectTimeoutMs(): number {
+    return this.#options.connectTimeoutMs;
+  }
+
   /**
+   * Waits as long as the process works on the call, such as for room in a topic, and gives up if the process is frozen.
    * @param body  JSON
    * @throws RuntimeConnectionError; TypeError if the process rejects the parameters
    */
-  async call<Answer>(name: string, body: string, { lane = 'calls', signal }: SendOptions = {}): Promise<Answer> {
-    const startedMs = monotonicMs();
-    return await withAnySignal([this.#closing.signal, ...(signal === undefined ? [] : [signal])], async (until) => {
-      for (let attempt = 0; ; attempt += 1) {
-        until.throwIfAborted();
-        try {
-          const response = await this.#post(name, body, { agent: this.#agents[lane], signal: until });
-          return this.#parse(await text(response).catch((error: unknown) => this.#lost(error)));
-        } catch (error) {
-          signal?.throwIfAborted();
-          const code = error instanceof RuntimeConnectionError ? error.code : null;
-          const isAway = code === 'UNREACHABLE' || (code === 'CONNECTION_LOST' && READS.has(name));
-          if (!isAway || monotonicMs() - startedMs >= this.#options.connectTimeoutMs) throw error;
-        }
-        await backOff(attempt, until);
+  async call<Answer>(name: string, body: string, { signal }: SendOptions = {}): Promise<Answer> {
+    const call: Call = { name, body, isSent: false, away: null };
+    const frozenMs = Math.min(TIMEOUT_MAX_MS, Math.max(FROZEN_MIN_MS, this.connectTimeoutMs));
+    return await withAnySignal([this.#closing.signal, signal], async (until, abort) => {
+      const watch = setInterval(async () => {
+        if (await this.#responds(frozenMs / 2)) return;
+        const code = call.isSent && !READS.has(name) ? 'CONNECTION_LOST' : 'UNREACHABLE';
+        abort(new RuntimeConnectionError(code, `the process at ${this.#options.url.origin} does not respond`));
+      }, frozenMs / 2);
+      return await this.#send<Answer>(call, this.#agents.calls, until).finally(() => clearInterval(watch));
+    });
+  }
+
+  /** Like `call`, but it ends at its own timeout. @throws RequestError too */
+  async request<Answer>(body: string, { timeoutMs, signal, after }: SendRequestOptions): Promise<Answer> {
+    const call: Call = { name: 'runtime.request', body, isSent: false, away: null };
+    return await withAnySignal([this.#closing.signal, signal], async (until, abort) => {
+      const timeOut = (): void => {
+        const fate = call.isSent ? 'it may still handle the event' : 'the request was not sent';
+        const message = `the process at ${this.#options.url.origin} did not reply within ${timeoutMs} ms; ${fate}`;
+        abort((call.isSent ? null : call.away) ?? new RequestError('timeout', message));
+      };
+      const timer = setTimeout(timeOut, Math.min(TIMEOUT_MAX_MS, timeoutMs + TIMEOUT_GRACE_MS));
+      try {
+        await raceAbort(after, until);
+        return await this.#send<Answer>(call, this.#agents.requests, until);
+      } finally {
+        clearTimeout(timer);
       }
     });
   }
@@ -130,12 +175,51 @@ export class HttpLink {
     for (const agent of Object.values(this.#agents)) agent.destroy();
   }
 
+  /** Tries until the process has accepted the call. */
+  async #send<Answer>(call: Call, agent: http.Agent, signal: AbortSignal): Promise<Answer> {
+    const startedMs = monotonicMs();
+    for (let attempt = 0; ; attempt += 1) {
+      signal.throwIfAborted();
+      try {
+        const response = await this.#post(call, { agent, signal });
+        return this.#parse(await text(response).catch((error: unknown) => this.#lost(error)));
+      } catch (error) {
+        if (signal.aborted && !this.#closing.signal.aborted) throw signal.reason;
+        const code = error instanceof RuntimeConnectionError ? error.code : null;
+        const isAway = code === 'UNREACHABLE' || (code === 'CONNECTION_LOST' && READS.has(call.name));
+        if (!isAway || monotonicMs() - startedMs >= this.connectTimeoutMs) throw error;
+        [call.isSent, call.away] = [false, error];
+      }
+      await backOff(attempt, signal);
+    }
+  }
+
+  /** False if the process takes connections and stays silent. One that refuses them is not frozen: the calls find that out. */
+  #responds(withinMs: number): Promise<boolean> {
+    const { url, ca } = this.#options;
+    this.#probe ??= new Promise<boolean>((resolve) => {
+      const options = { method: 'HEAD', agent: this.#agents.streams, timeout: withinMs };
+      const probe = this.#http.request(url, { ...options, ...(ca === undefined ? {} : { ca }) });
+      const end = (responds: boolean) => (): void => {
+        resolve(responds);
+        probe.destroy();
+      };
+      // If this thread was blocked, the response may be waiting: the event loop reads it before the immediate runs.
+      probe.on('timeout', () => setImmediate(end(false)));
+      probe.on('response', end(true)).on('error', end(true)).end();
+    }).finally(() => {
+      this.#probe = null;
+    });
+    return this.#probe;
+  }
+
   async #read<Piece>(
     name: string,
     body: string,
     { signal, onPiece }: Pick<StreamSubscription<Piece>, 'signal' | 'onPiece'>,
   ): Promise<never> {
-    const response = await this.#post(name, body, { agent: this.#agents.streams, signal, timeout: SILENCE_MS });
+    const call = { name, body, isSent: false, away: null };
+    const response = await this.#post(call, { agent: this.#agents.streams, signal, timeout: SILENCE_MS });
     try {
       // Not readline: it would also return the start of a line that the connection cut off.
       let rest = '';
@@ -158,10 +242,8 @@ export class HttpLink {
   #parse<Message>(json: string): Message {
     const message = JSON.parse(json);
     if (message?.isStarting !== true) return message;
-    throw new RuntimeConnectionError(
-      'UNREACHABLE',
-      `the pipelines at ${this.#options.url.origin} have not started yet`,
-    );
+    const why = message.isStopping === true ? 'are stopping' : 'have not started yet';
+    throw new RuntimeConnectionError('UNREACHABLE', `the pipelines at ${this.#options.url.origin} ${why}`);
   }
 
   async *#chunksOf(response: http.IncomingMessage): AsyncGenerator<string> {
@@ -172,25 +254,32 @@ export class HttpLink {
     }
   }
 
-  async #post(name: string, body: string, options: http.RequestOptions): Promise<http.IncomingMessage> {
+  async #post(call: Call, options: http.RequestOptions): Promise<http.IncomingMessage> {
     const { url, password, ca } = this.#options;
-    const request = this.#http.request(new URL(`api/${name}`, url), {
+    const isRead = READS.has(call.name);
+    const expects = this.#expect === (isRead ? 'unknown' : 'answered');
+    const request = this.#http.request(new URL(`api/${call.name}`, url), {
       ...options,
       ...(password === undefined ? {} : { auth: `:${password}` }),
       ...(ca === undefined ? {} : { ca }),
       method: 'POST',
-      headers: { 'content-type': 'application/json' },
+      headers: {
+        'content-type': 'application/json',
+        'content-length': Buffer.byteLength(call.body),
+        ...(expects ? { expect: '100-continue' } : {}),
+      },
     });
     request.on('error', () => {}); // later errors also end the response
     if (options.timeout !== undefined) request.on('timeout', () => request.destroy(new Error('no heartbeat')));
-    let isConnected = false;
-    request.once('socket', (socket) => {
-      isConnected = !socket.connecting;
-      if (socket.connecting)
-        socket.once(url.protocol === 'https:' ? 'secureConnect' : 'connect', () => (isConnected = true));
-    });
-    const [response]: http.IncomingMessage[] = await once(request.end(body), 'response').catch((error: unknown) => {
-      if (isConnected) this.#lost(error);
+    const send = (): void => {
+      [call.isSent, call.away] = [true, null];
+      request.end(call.body);
+    };
+    if (expects && isRead) request.once('continue', () => (this.#expect = 'answered'));
+    if (expects && !isRead) request.once('continue', send);
+    else onceConnected(request, url, send);
+    const [response]: http.IncomingMessage[] = await once(request, 'response').catch((error: unknown) => {
+      if (call.isSent) this.#lost(error);
       const cause = messageOf(error) || Object(error).code;
       throw new RuntimeConnectionError(
         'UNREACHABLE',
@@ -198,8 +287,12 @@ export class HttpLink {
       );
     });
     if (response === undefined) return this.#lost('no response');
-    if (response.statusCode !== 200) throw await this.#refusalIn(response);
-    return response;
+    if (response.statusCode === 200) return response;
+    const refusal = await this.#refusalIn(response);
+    if (!request.writableEnded) request.destroy();
+    if (!expects || response.statusCode !== 417) throw refusal;
+    [this.#expect, call.isSent] = ['refused', false];
+    return await this.#post(call, options);
   }
 
   async #refusalIn(response: http.IncomingMessage): Promise<Error> {
@@ -221,6 +314,13 @@ export class HttpLink {
       `lost the connection to ${this.#options.url.origin}: ${messageOf(cause)}`,
     );
   }
+}
+
+function onceConnected(request: http.ClientRequest, { protocol }: URL, act: () => void): void {
+  request.once('socket', (socket) => {
+    if (socket.connecting) socket.once(protocol === 'https:' ? 'secureConnect' : 'connect', act);
+    else act();
+  });
 }
 
 /** Ends early when the signal is aborted. */

@@ -12,6 +12,8 @@ export const HEARTBEAT_MS = 5000;
 
 /** The response to a call, or the only piece of a stream, before the pipelines run. Nothing was done, so the client tries again. */
 export const STARTING = { isStarting: true } as const;
+/** The response to a call that a stopping process leaves to the next one. It includes `STARTING`, which older clients know. */
+export const STOPPING = { ...STARTING, isStopping: true } as const;
 
 /** An error's name, message and other fields. */
 export interface Failure {

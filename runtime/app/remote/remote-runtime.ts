@@ -3,7 +3,12 @@
  */
 
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
-import type { RequestOptions } from '../../../core/events/results/reply.ts';
+import {
+  checkTimeout,
+  REQUEST_TIMEOUT_MS,
+  type RequestOptions,
+  TIMEOUT_MAX_MS,
+} from '../../../core/events/results/reply.ts';
 import {
   type EventInitOf,
   type EventOf,
@@ -34,7 +39,7 @@ export interface ConnectRuntimeOptions {
   readonly password?: string | undefined;
   /** For an `https` address: the certificate authority to trust, as PEM. Default: Node.js's root certificates. */
   readonly ca?: string | Buffer | undefined;
-  /** How long a call waits for an unreachable process. Default 30,000. Observables wait indefinitely. */
+  /** How long a call waits for a process that is unreachable or frozen. Default 30,000. Observables wait indefinitely. */
   readonly connectTimeoutMs?: number | undefined;
   /** Where warnings go. Default: stderr. */
   readonly log?: Log | undefined;
@@ -97,7 +102,7 @@ export class RemoteRuntime {
   }
 
   /**
-   * Like `Runtime.request`.
+   * Like `Runtime.request`. `timeoutMs` includes the wait for the process; its default is `connectTimeoutMs` if that is longer.
    * @throws RuntimeConnectionError, whose `applied` says whether the event may have been published
    */
   async request<Topic extends TopicRef>(
@@ -105,9 +110,11 @@ export class RemoteRuntime {
     event: EventInitOf<Topic>,
     { signal, ...options }: RequestOptions = {},
   ): Promise<ReplyOf<Topic>> {
-    const [written] = await Promise.all([writeEvent(topic, event), this.#subscribed()]);
-    const body = JSON.stringify({ ...options, topic: topicName(topic), event: written });
-    const outcome = await this.#link.call<Outcome>('runtime.request', body, { lane: 'requests', signal });
+    const { timeoutMs = Math.min(TIMEOUT_MAX_MS, Math.max(REQUEST_TIMEOUT_MS, this.#link.connectTimeoutMs)) } = options;
+    checkTimeout(timeoutMs);
+    const after = this.#subscribed();
+    const body = JSON.stringify({ ...options, topic: topicName(topic), event: await writeEvent(topic, event) });
+    const outcome = await this.#link.request<Outcome>(body, { timeoutMs, signal, after });
     return await readReply(topic, valueIn(outcome));
   }
 

@@ -23,6 +23,7 @@ import {
   HEARTBEAT_MS,
   type Outcome,
   STARTING,
+  STOPPING,
   type StatePiece,
   type StreamPiece,
 } from '../remote/messages.ts';
@@ -50,12 +51,14 @@ const stateKey = { pipeline: text(), key: text() };
 const REQUESTS: AdminRequestGroup<Runtime> = {
   'runtime.hello': answered({}, () => ({})),
   'runtime.publish': answered({ topic, calls: list(json()) }, (params, { host }) =>
-    Promise.all(params.calls.map((call) => outcomeOf(async () => await host.publish(params.topic, eventsIn(call))))),
+    takesEvents(host, params.topic)
+      ? Promise.all(params.calls.map((call) => outcomeOf(async () => await host.publish(params.topic, eventsIn(call)))))
+      : STOPPING,
   ),
   'runtime.request': answered(
     { topic, event: eventInit, pipeline: derived(text()), timeoutMs: derived(number({ min: 0 })) },
     ({ topic: name, event, ...options }, { host, signal }) =>
-      outcomeOf(() => host.request(name, event, { ...options, signal })),
+      host.isStopping ? STOPPING : outcomeOf(() => host.request(name, event, { ...options, signal })),
   ),
   'runtime.events': streamed(
     { topic, topicId: optional(text()), offsets: list(count()) },
@@ -117,6 +120,13 @@ export const REMOTE_REQUESTS: AdminRequestGroup<Runtime> = Object.fromEntries(
     return [name, { ...handler, answer }];
   }),
 );
+
+/** During a stop, the sender may be a running handler on a pool thread. Other events wait for the next process. */
+function takesEvents({ isStopping, pipelines }: Runtime, name: string): boolean {
+  if (!isStopping) return true;
+  const isHandling = pipelines.status().pipelines.some(({ running }) => running > 0);
+  return isHandling && !pipelines.isInMemory(name) && pipelines.admits(name, 'publish');
+}
 
 async function* starting(): AsyncGenerator<typeof STARTING> {
   yield STARTING;

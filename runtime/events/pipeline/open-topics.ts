@@ -61,7 +61,12 @@ export async function openOwnTopic(
 async function openTopic(needed: CheckedTopic, services: PipelineServices, onPublished: OnPublished): Promise<Topic> {
   const { name, propagator } = needed;
   const made = await makeStep(propagator, 'propagator', contextOfTopic(needed, services));
-  return new Topic(name, made, (events) => onPublished(name, events));
+  return new Topic(
+    name,
+    made,
+    (events) => onPublished(name, events),
+    (text) => services.seams.log.warn(text),
+  );
 }
 
 /** The context of a topic's propagator. */

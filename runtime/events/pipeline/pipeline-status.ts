@@ -89,7 +89,7 @@ export interface TopicStatus {
   /** Whether events that a handler emits to this topic are part of the handler's transaction. */
   readonly transactional: boolean;
   readonly published: number;
-  /** Always 0, and kept for compatibility: slow observers no longer miss events. */
+  /** Events that `dedupeMs` dropped as duplicates. */
   readonly dropped: number;
   /** Why the topic's events are waiting for the schema registry. Absent if they are not. */
   readonly registryProblem?: string;

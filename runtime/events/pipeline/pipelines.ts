@@ -15,7 +15,7 @@
  * Start: load plugins, check, hooks `init`, create topics, sources and sinks, hooks `start`, let events flow.
  * Reload: replace what differs, stage by stage, while the rest keeps running (reload/).
  * Drain: stop the generators, wait until all published events are handled, hooks `drain`.
- * Stop: the same, but durable topics keep their backlog: only running events finish.
+ * Stop: the same, but durable topics keep their backlog: only running events and accepted requests finish.
  * Close: end everything in the order of the flow, hooks `stop`. Nothing here can stop a replica.
  */
 
@@ -24,7 +24,7 @@ import type { DeadLetter, Delivery } from '../../../core/events/contracts.ts';
 import { type CloudEvent, EventFormatError, type EventInit } from '../../../core/events/envelope/envelope.ts';
 import { handlerPipelineOf, inFlowOrder } from '../../../core/events/plan/config-shape.ts';
 import type { Plan } from '../../../core/events/plan/plan.ts';
-import type { RequestOptions } from '../../../core/events/results/reply.ts';
+import { RequestError, type RequestOptions } from '../../../core/events/results/reply.ts';
 import type { ParkedSelection } from '../../../core/events/scheduling/parked-lines.ts';
 import type { UnfinishedEvent, UnfinishedSelection } from '../../../core/events/scheduling/unfinished.ts';
 import type { PluginHealth } from '../../../core/hooks/plugin-hooks.ts';
@@ -49,16 +49,17 @@ import { logsFor, makePipeline, makeStages, type PipelineServices, writerOf } fr
 import { openOwnTopic, openTopics } from './open-topics.ts';
 import type { DiscardsByPipeline } from './operators/discards.ts';
 import type { Pipeline } from './pipeline.ts';
-import type { ParkedEvent, PipelinesStatus } from './pipeline-status.ts';
+import type { ParkedEvent, PipelinesStatus, TopicStatus } from './pipeline-status.ts';
 import { mainThreadLoader, type PluginLoader } from './plugins/plugin-loader.ts';
 import { watchStrayRejections } from './plugins/stray-rejections.ts';
 import type { ReloadOptions, ReloadOutcome } from './reload/reload.ts';
-import { Requests } from './requests.ts';
+import { Requests, type RunningEvents } from './requests.ts';
 import { schemasOf } from './schemas/schemas.ts';
 import type { TopicSchema } from './schemas/topic-schema.ts';
 import { type GeneratorLease, runsHere, type SharingNames } from './sharing.ts';
 import type { ReleaseMode } from './sink/sink.ts';
 import type { KeyStates } from './state/key-states.ts';
+import type { Topic } from './topic.ts';
 import { Topics } from './topics.ts';
 
 /** @param signal  cancels all waits */
@@ -157,6 +158,13 @@ export class Pipelines {
   readonly #pipelines = new Map<string, Pipeline>();
   /** Stops the generators. */
   readonly #draining = sharedAbort();
+  /** When the final drain or stop began, in milliseconds since 1970. */
+  #endingMs = Number.POSITIVE_INFINITY;
+  #backlog: 'handle' | 'keep' = 'handle';
+  /** Refuses the program's events and requests, and ends those that still wait. */
+  readonly #ended = sharedAbort();
+  /** Calls of `publish` and `request` whose events are not in their durable topic yet. */
+  #publishing = 0;
   /** Ends all waiting. */
   readonly #closing = sharedAbort();
   readonly #redriving = new Set<string>();
@@ -164,8 +172,6 @@ export class Pipelines {
   #recalling: Promise<unknown> = Promise.resolve();
   /** See `hold`. `resumed` has the pipelines that run again after it. */
   #hold: { reason: string; readonly resumed: Set<string> } | null = null;
-  /** Calls of `publish` in progress. */
-  #publishing = 0;
   #closed: Promise<void> | null = null;
   readonly #stopWatchingStrays: () => void;
 
@@ -195,10 +201,11 @@ export class Pipelines {
         pipelines: () => this.#checked.pipelines,
         openTopic: (of, name) => openOwnTopic({ of, name, purpose: 'replies' }, this.#services, options.onPublished),
         topics,
+        running: (pipeline) => this.#running(pipeline),
         isShared: sharing !== null,
         run,
         seams,
-        signal: this.#closing.signal,
+        signal: this.#ended.signal,
       }),
       discards: new Map(),
       keyStates: new Map(),
@@ -221,23 +228,13 @@ export class Pipelines {
    * Publishes events from your program. Resolves once the topic's propagator has accepted them, and waits while the
    * topic is full.
    * @throws EventFormatError for an invalid event, or data that violates the topic's schema, before anything is published;
-   *   RangeError for an unknown topic
+   *   RangeError for an unknown topic; Error during a stop, once no handler is running
    */
   async publish(topic: string, events: readonly EventInit[]): Promise<void> {
     const { topics } = this.#services;
     const target = topics.named(topic);
-    const complete = topics.completeAll(events, '/api');
-    const faults = await target.faultsOf(complete);
-    if (faults !== null) throw new EventFormatError(faultTexts(topic, complete, faults));
-    this.#checkNotHeld();
-    // A full topic in memory makes no room during a hold, and does not move.
-    const counted = target.canPrepare ? 1 : 0;
-    this.#publishing += counted;
-    try {
-      await target.publish(complete, this.#draining.signal);
-    } finally {
-      this.#publishing -= counted;
-    }
+    if (!this.admits(topic, 'publish')) this.#draining.signal.throwIfAborted();
+    await this.#publish(target, topics.completeAll(events, '/api'));
   }
 
   /**
@@ -245,8 +242,30 @@ export class Pipelines {
    * @throws RequestError, or the errors of `publish`
    */
   async request(topic: string, event: EventInit, options: RequestOptions = {}): Promise<unknown> {
-    const send = (request: EventInit): Promise<void> => this.publish(topic, [request]);
-    return await this.#services.requests.ask(event, { ...options, topic, send });
+    if (!this.admits(topic, 'request'))
+      throw new RequestError('closed', 'the pipelines are stopping or closed, so the request was not sent');
+    const { topics, requests } = this.#services;
+    let sent: readonly CloudEvent[] = [];
+    const send = async (request: EventInit): Promise<void> => {
+      sent = topics.completeAll([request], '/api');
+      await this.#publish(topics.named(topic), sent);
+    };
+    return await requests.ask(event, { ...options, topic, send, sent: () => sent[0] });
+  }
+
+  /**
+   * Whether the program may send to a topic now. During a stop, it may as long as the sender could be a running handler. A
+   * pipeline's later calls don't count for events that it would have to handle itself: a busy sender could keep it running forever.
+   */
+  admits(topic: string, by: 'publish' | 'request'): boolean {
+    if (!this.#draining.signal.aborted) return true;
+    if (this.#ended.signal.aborted) return false;
+    return [...this.#pipelines.values()].some((pipeline) => {
+      if (pipeline.status().running === 0) return false;
+      const isKept = by === 'publish' && this.#backlog === 'keep' && pipeline.keepsBacklog;
+      if (isKept || pipeline.topic.name !== topic) return true;
+      return this.unfinished(pipeline.name, { kind: 'running', limit: 1 }).some(({ atMs }) => atMs <= this.#endingMs);
+    });
   }
 
   hasTopic(topic: string): boolean {
@@ -295,15 +314,7 @@ export class Pipelines {
         const isStandby = status.generator === 'no generator' && elsewhere.has(status.name);
         return isStandby ? { ...status, generator: 'standby' } : status;
       }),
-      topics: this.#services.topics.all().map(({ name, propagator, canPrepare, published, schema, writeProblem }) => ({
-        name,
-        guarantee: propagator.guarantee,
-        transactional: canPrepare,
-        published,
-        dropped: 0,
-        ...(schema?.registry.problem == null ? {} : { registryProblem: schema.registry.problem }),
-        ...(writeProblem === null ? {} : { writeProblem }),
-      })),
+      topics: this.#services.topics.all().map(topicStatusOf),
     };
   }
 
@@ -408,8 +419,8 @@ export class Pipelines {
   }
 
   /**
-   * Stops all generators, starts no new events, and commits finished work. A durable topic keeps its backlog for the
-   * next start. An in-memory topic is drained, because it would lose its backlog.
+   * Stops all generators, handles the accepted requests, and commits finished work. A durable topic keeps its backlog for
+   * the next start. An in-memory topic is drained, because it would lose its backlog.
    * @returns false if a generator or an event did not finish within its pipeline's `stopTimeoutMs`
    */
   async stop(): Promise<boolean> {
@@ -611,14 +622,45 @@ export class Pipelines {
     });
   }
 
+  async #publish(topic: Topic, events: readonly CloudEvent[]): Promise<void> {
+    // A full topic in memory makes no room during a hold, and does not move.
+    const counted = topic.canPrepare ? 1 : 0;
+    this.#publishing += counted;
+    try {
+      const faults = await topic.faultsOf(events);
+      if (faults !== null) throw new EventFormatError(faultTexts(topic.name, events, faults));
+      this.#checkNotHeld();
+      await topic.publish(events, this.#ended.signal);
+    } finally {
+      this.#publishing -= counted;
+    }
+  }
+
+  #running(pipeline: string): RunningEvents {
+    const { slots = 0 } = this.#pipelines.get(pipeline)?.status() ?? {};
+    return { slots, events: slots === 0 ? [] : this.unfinished(pipeline, { kind: 'running', limit: slots }) };
+  }
+
   async #end(backlog: 'handle' | 'keep', withinMs?: number): Promise<boolean> {
+    const { requests, seams, sharing } = this.#services;
+    // The times of running events are rounded.
+    this.#endingMs = Math.min(this.#endingMs, seams.clock.now() + 1);
+    this.#backlog = backlog;
     this.#draining.abort(new Error('the pipelines are draining'));
     await this.#reloading;
     const ending = this.#checked.pipelines.flatMap(({ config }) => {
       const pipeline = this.#pipelines.get(config.name);
       return pipeline === undefined ? [] : { pipeline, boundMs: withinMs ?? config.handling.stopTimeoutMs };
     });
-    const isInTime = await endPipelines(ending, { backlog, closing: this.#closing.signal });
+    const isInTime = await endPipelines(ending, {
+      backlog,
+      requestsTo: (pipeline) => requests.countFor(pipeline),
+      isPublishing: () => this.#publishing > 0,
+      isShared: sharing !== null,
+      now: () => seams.clock.now(),
+      closing: this.#closing.signal,
+    });
+    this.#ended.abort(this.#draining.signal.reason);
     await this.#loader.hooks.run('drain', this.#info());
     return isInTime;
   }
@@ -705,6 +747,7 @@ export class Pipelines {
 
   async #close(): Promise<void> {
     this.#draining.abort(new Error('the pipelines are closing'));
+    this.#ended.abort(new Error('the pipelines are closing'));
     this.#closing.abort(new Error('the pipelines are closing'));
     await this.#turn;
     for (const keys of this.#services.keyStates.values()) keys.close();
@@ -718,6 +761,19 @@ export class Pipelines {
   #info(): { readonly pipelines: readonly string[] } {
     return { pipelines: [...this.#pipelines.keys()] };
   }
+}
+
+function topicStatusOf(topic: Topic): TopicStatus {
+  const { name, propagator, canPrepare, published, duplicates, schema, writeProblem } = topic;
+  return {
+    name,
+    guarantee: propagator.guarantee,
+    transactional: canPrepare,
+    published,
+    dropped: duplicates,
+    ...(schema?.registry.problem == null ? {} : { registryProblem: schema.registry.problem }),
+    ...(writeProblem === null ? {} : { writeProblem }),
+  };
 }
 
 function faultTexts(

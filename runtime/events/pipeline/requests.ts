@@ -5,16 +5,19 @@
  * over directly, after the state is visible. So the topic is read only where several processes share the pipeline.
  */
 
-import type { CloudEvent, EventInit } from '../../../core/events/envelope/envelope.ts';
+import { type CloudEvent, type EventInit, keyOf } from '../../../core/events/envelope/envelope.ts';
 import { handlerPipelineOf } from '../../../core/events/plan/config-shape.ts';
 import {
   asRequest,
+  checkTimeout,
+  REQUEST_TIMEOUT_MS,
   type Reply,
   RequestError,
   type RequestOptions,
   readReply,
   replyTopicOf,
 } from '../../../core/events/results/reply.ts';
+import type { UnfinishedEvent } from '../../../core/events/scheduling/unfinished.ts';
 import type { TopicCursor } from '../../../core/hooks/steps.ts';
 import { CountedIds } from '../../../core/kit/counted-ids.ts';
 import { type Seams, systemTimer } from '../shared/seams.ts';
@@ -22,9 +25,8 @@ import type { CheckedPipeline } from './config/check-pipelines.ts';
 import type { Topic } from './topic.ts';
 import type { Topics } from './topics.ts';
 
-const TIMEOUT_MS = 30_000;
-/** The longest wait of a timer. */
-const TIMEOUT_MAX_MS = 2 ** 31 - 1;
+/** After this long, a request that still waits behind a running event gets a hint. */
+const SLOW_MS = 5000;
 
 const REFUSED = {
   'dead-letter': 'became a dead letter',
@@ -34,10 +36,16 @@ const REFUSED = {
   duplicate: 'is a duplicate',
 } as const;
 
+export interface RunningEvents {
+  readonly slots: number;
+  readonly events: readonly UnfinishedEvent[];
+}
+
 interface RequestsOptions {
   readonly pipelines: () => readonly CheckedPipeline[];
   readonly openTopic: (pipeline: CheckedPipeline, name: string) => Promise<Topic>;
   readonly topics: Topics;
+  readonly running: (pipeline: string) => RunningEvents;
   /** Whether other processes run the same pipelines. */
   readonly isShared: boolean;
   readonly run: string;
@@ -49,6 +57,14 @@ interface SendRequestOptions extends RequestOptions {
   readonly topic: string;
   /** Publishes the event, with the attributes of a request. */
   readonly send: (event: EventInit) => Promise<void>;
+  /** The event as `send` has published it. Absent if the sender cannot be a handler. */
+  readonly sent?: () => CloudEvent | undefined;
+}
+
+interface TimeoutOptions {
+  readonly timeoutMs: number;
+  readonly sent: SendRequestOptions['sent'];
+  readonly fail: (error: RequestError) => void;
 }
 
 interface PendingReply {
@@ -61,6 +77,10 @@ export class Requests {
   readonly #options: RequestsOptions;
   readonly #ids: CountedIds;
   readonly #pending = new Map<string, PendingReply>();
+  /** The number of pending replies, by pipeline. */
+  readonly #counts = new Map<string, number>();
+  /** The pipelines whose log has the hint about a handler that waits for itself. */
+  readonly #hinted = new Set<string>();
   readonly #opening = new Map<string, Promise<Topic>>();
   /** By reply topic: resolves once it is followed. */
   readonly #following = new WeakMap<Topic, Promise<void>>();
@@ -92,23 +112,20 @@ export class Requests {
   }
 
   /** @throws RequestError; RangeError for invalid options; any error from `send` */
-  async ask(event: EventInit, { topic, send, pipeline: wanted, timeoutMs = TIMEOUT_MS, signal }: SendRequestOptions) {
-    if (!(timeoutMs > 0 && timeoutMs <= TIMEOUT_MAX_MS))
-      throw new RangeError(`expected a timeoutMs above 0 and up to ${TIMEOUT_MAX_MS}, found ${timeoutMs}`);
+  async ask(event: EventInit, options: SendRequestOptions): Promise<unknown> {
+    const { topic, send, sent, pipeline: wanted, timeoutMs = REQUEST_TIMEOUT_MS, signal } = options;
+    checkTimeout(timeoutMs);
     if (Array.isArray(event)) throw new TypeError('a request is one event, not a list');
     if (this.#options.signal.aborted) throw new RequestError('closed', 'the pipelines are closed');
     signal?.throwIfAborted();
     const replier = this.replierOf(topic, wanted);
     const pipeline = replier.config.name;
     const id = this.#ids.next();
-    const { startTimer = systemTimer } = this.#options.seams;
     const reply = new Promise<unknown>((resolve, reject) => this.#pending.set(id, { pipeline, resolve, reject }));
     const fail = (error: unknown): void => this.#pending.get(id)?.reject(error);
     const onAbort = (): void => fail(signal?.reason);
-    const stopTimer = startTimer(timeoutMs, () => {
-      const message = `pipeline ${pipeline} did not reply within ${timeoutMs} ms; it may still handle the event`;
-      fail(new RequestError('timeout', message));
-    });
+    const stopTimer = this.#startTimeout(replier, { timeoutMs, sent, fail });
+    this.#count(pipeline, 1);
     signal?.addEventListener('abort', onAbort, { once: true });
     this.#options.topics.named(topic).onDuplicates = this.#onDuplicates;
     this.#send(replier, () => send(asRequest(event, replyTopicOf(replier.config.storedName), id))).catch(fail);
@@ -118,7 +135,17 @@ export class Requests {
       stopTimer();
       signal?.removeEventListener('abort', onAbort);
       this.#pending.delete(id);
+      this.#count(pipeline, -1);
     }
+  }
+
+  /** How many requests wait for a pipeline, or for the one that it was split from. */
+  countFor(pipeline: string): number {
+    const counts = this.#options
+      .pipelines()
+      .filter(({ config }) => config.name === pipeline || this.#handlerNameOf(config) === pipeline)
+      .map(({ config }) => this.#counts.get(config.name) ?? 0);
+    return counts.reduce((sum, count) => sum + count, 0);
   }
 
   /** Takes a committed reply. Ignores those that nobody here waits for. */
@@ -136,6 +163,50 @@ export class Requests {
     const opening = this.#opening.get(name) ?? this.#options.openTopic(pipeline, name);
     this.#opening.set(name, opening);
     return await opening.finally(() => this.#opening.delete(name));
+  }
+
+  /** The pipeline that runs the handler: another one, if `order: 'key'` has split it off. */
+  #handlerNameOf({ name, storedName, to }: CheckedPipeline['config']): string {
+    if (to !== handlerPipelineOf(storedName)) return name;
+    return this.#options.pipelines().find(({ config }) => config.topic === to)?.config.name ?? name;
+  }
+
+  #count(pipeline: string, change: number): void {
+    this.#counts.set(pipeline, (this.#counts.get(pipeline) ?? 0) + change);
+  }
+
+  /** One timer, which first looks for a handler that waits for itself: before the handler's own timeout hides the cause. */
+  #startTimeout({ config, handler }: CheckedPipeline, { timeoutMs, sent, fail }: TimeoutOptions): () => void {
+    const { startTimer = systemTimer, clock } = this.#options.seams;
+    const sentMs = clock.now();
+    const slowMs = Math.min(timeoutMs, SLOW_MS, Math.ceil((handler?.config.timeoutMs ?? Infinity) / 2));
+    let stop = startTimer(slowMs, () => {
+      const hint = this.#hintFor(config, sent?.(), sentMs);
+      const message = `pipeline ${config.name} did not reply within ${timeoutMs} ms; it may still handle the event`;
+      const timeOut = (): void => fail(new RequestError('timeout', hint === null ? message : `${message}. It ${hint}`));
+      if (slowMs === timeoutMs) timeOut();
+      else stop = startTimer(timeoutMs - slowMs, timeOut);
+    });
+    return () => stop();
+  }
+
+  /** Only the handler knows whether it sent the request, so this goes by what has been running since then. */
+  #hintFor(replier: CheckedPipeline['config'], event: CloudEvent | undefined, sentMs: number): string | null {
+    if (event === undefined) return null;
+    const { running, seams } = this.#options;
+    const { slots, events } = running(this.#handlerNameOf(replier));
+    const earlier = events.filter(({ id, atMs }) => id !== event.id && atMs <= sentMs + 1);
+    const sameKey = earlier.find(({ key }) => key !== null && key === keyOf(event));
+    const blocker = sameKey ?? (earlier.length === slots ? earlier[0] : undefined);
+    if (blocker === undefined) return null;
+    const held = sameKey === undefined ? 'the last free slot' : `its key ${JSON.stringify(sameKey.key)}`;
+    const wayOut = sameKey === undefined ? 'raise concurrency, or return the event' : 'return the event';
+    const hint =
+      `waits for event ${blocker.id}, which holds ${held}. If that event's handler sent the request, ` +
+      `it waits for itself: ${wayOut} in \`events\` instead`;
+    if (!this.#hinted.has(replier.name)) seams.log.warn(`${replier.name}: a request ${hint}`);
+    this.#hinted.add(replier.name);
+    return hint;
   }
 
   async #send(replier: CheckedPipeline, send: () => Promise<void>): Promise<void> {
@@ -185,7 +256,9 @@ export class Requests {
 
   #onClose(): void {
     for (const { pipeline, reject } of this.#pending.values())
-      reject(new RequestError('closed', `pipeline ${pipeline} was closed before it replied`));
+      reject(
+        new RequestError('closed', `pipeline ${pipeline} was closed before it replied; it may still handle the event`),
+      );
   }
 }
 

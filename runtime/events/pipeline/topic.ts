@@ -7,6 +7,7 @@
 
 import type { Delivery } from '../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
+import { duplicateWarning } from '../../../core/events/topics/dedupe-window.ts';
 import type { OnDuplicates, Propagator, TransactionPart } from '../../../core/hooks/steps.ts';
 import { isRetryable, pauseAfter } from '../../kit/retry.ts';
 import { publishInSlices } from '../shared/publish-refused-error.ts';
@@ -24,10 +25,18 @@ export class Topic {
   /** What `faultsOf` has encoded, by the event that was given. */
   readonly #encoded = new WeakMap<CloudEvent, CloudEvent>();
   readonly #onPublished: (events: readonly CloudEvent[]) => void;
+  readonly #warn: (text: string) => void;
   #published = 0;
+  #duplicates = 0;
 
   /** @param onPublished  called with all accepted events, at once and in order; must not throw */
-  constructor(name: string, propagator: Propagator, onPublished: (events: readonly CloudEvent[]) => void = () => {}) {
+  constructor(
+    name: string,
+    propagator: Propagator,
+    onPublished: (events: readonly CloudEvent[]) => void = () => {},
+    warn: (text: string) => void = () => {},
+  ) {
+    this.#warn = warn;
     this.name = name;
     this.propagator = propagator;
     this.#onPublished = onPublished;
@@ -35,6 +44,11 @@ export class Topic {
 
   get published(): number {
     return this.#published;
+  }
+
+  /** How many events the propagator has dropped as duplicates. */
+  get duplicates(): number {
+    return this.#duplicates;
   }
 
   /** Why writes wait; null: they do not. */
@@ -121,6 +135,7 @@ export class Topic {
       ops: part.ops,
       committed: () => {
         const dropped = part.duplicates?.length ? new Set<CloudEvent | undefined>(part.duplicates) : null;
+        if (dropped !== null) this.#countDuplicates(part.duplicates ?? []);
         this.#show(dropped === null ? events : events.filter((_, at) => !dropped.has(stored[at])));
         part.committed();
       },
@@ -139,6 +154,7 @@ export class Topic {
     try {
       await this.propagator.publish(stored, signal, (duplicates) => {
         for (const event of duplicates) dropped.add(event);
+        this.#countDuplicates(duplicates);
         this.onDuplicates?.(duplicates);
       });
     } catch (error) {
@@ -161,6 +177,12 @@ export class Topic {
   async #encode(events: readonly CloudEvent[]): Promise<readonly CloudEvent[]> {
     if (this.#schema?.encodes === true) await this.faultsOf(events.filter((event) => !this.#encoded.has(event)));
     return events.map((event) => this.#encoded.get(event) ?? event);
+  }
+
+  #countDuplicates(events: readonly CloudEvent[]): void {
+    const [first] = events;
+    if (first !== undefined && this.#duplicates === 0) this.#warn(duplicateWarning(this.name, first));
+    this.#duplicates += events.length;
   }
 
   #show(events: readonly CloudEvent[]): void {

@@ -10,10 +10,11 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
-import { completeEvent, type EventInit } from '../../../core/events/envelope/envelope.ts';
+import { type CloudEvent, completeEvent, type EventInit } from '../../../core/events/envelope/envelope.ts';
 import type { GroupPosition } from '../../../core/events/groups/offset-tracker.ts';
 import { isLogClosed, isLogStale, type TopicMoves } from '../../../core/events/move/topic-moves.ts';
 import { stateTopicOf } from '../../../core/events/state/state-log.ts';
+import { duplicateWarning } from '../../../core/events/topics/dedupe-window.ts';
 import { checkName, groupRootPath, partitionPath, TOPICS_PATH } from '../../../core/events/topics/names.ts';
 import { encodeOwner, parseOwner, UNOWNED } from '../../../core/events/topics/partition-owner.ts';
 import type { NamedSettings, TopicSettings } from '../../../core/events/topics/topic-settings.ts';
@@ -89,6 +90,8 @@ export class EventLog implements EventLogAccess {
   /** Coordinates the transactions of Kafka clients. */
   readonly clientTransactions: TransactionCoordinator;
   readonly #options: EventLogOptions;
+  /** The topics for which `publish` has warned of a duplicate. */
+  readonly #withDuplicates = new WeakSet<TopicLog>();
   readonly #closing = sharedAbort();
   readonly #znodes: EventZnodes;
   readonly #budget = new ByteBudget(PRODUCE_BYTES_MAX);
@@ -288,10 +291,15 @@ export class EventLog implements EventLogAccess {
     const opened = await this.openTopic(topic);
     const time = new Date(this.#options.seams.clock.now()).toISOString();
     const complete = events.map((event) => completeEvent(event, { id: this.#ids.next(), source: '/api', time }));
+    const warn = ([first]: readonly CloudEvent[]): void => {
+      if (first === undefined || this.#withDuplicates.has(opened)) return;
+      this.#withDuplicates.add(opened);
+      this.#options.seams.log.warn(duplicateWarning(topic, first));
+    };
     await publishInSlices(complete, opened.batchMax, async (slice) => {
       const refusal = this.#refusalOf(topic);
       if (refusal !== null) throw new RangeError(refusal);
-      await opened.publish(slice, this.#closing.signal);
+      await opened.publish(slice, this.#closing.signal, warn);
     });
   }
 

@@ -195,7 +195,10 @@ export class TopicLog implements Propagator {
       this.#endWrite(bytes);
       throw error;
     });
-    return await this.#hold(shares, bytes, signal);
+    const part = await this.#hold(shares, bytes, signal);
+    if (!this.#looksForRepetitions) return part;
+    const fresh = new Set(shares.flatMap((share) => share.events));
+    return Object.assign(part, { duplicates: events.filter((event) => !fresh.has(event)) });
   }
 
   /** Like `prepare`, but for a copy: the caller chooses the partitions, and there is no deduplication. */

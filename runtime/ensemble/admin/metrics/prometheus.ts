@@ -244,7 +244,7 @@ const PIPELINES: Table<RuntimeReport['pipelines'][number]> = [
 
 const TOPICS: Table<RuntimeReport['topics'][number]> = [
   ['counter', 'topic_published_total', 'Events published', ({ published }) => published],
-  ['counter', 'topic_dropped_total', 'Always 0, because observers miss no events', ({ dropped }) => dropped],
+  ['counter', 'topic_dropped_total', 'Events dropped as duplicates (dedupeMs)', ({ dropped }) => dropped],
 ];
 
 const EVENT_LOG: Table<EventLogReport> = [
