@@ -7,8 +7,10 @@
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
+import type { Clock } from '../../../core/hooks/steps.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import { sharedSignal } from '../../kit/shared-abort.ts';
+import { momentOf } from '../shared/seams.ts';
 import type { Pipeline } from './pipeline.ts';
 import type { PipelineStatus } from './pipeline-status.ts';
 
@@ -32,7 +34,7 @@ interface EndOptions {
   readonly isPublishing: () => boolean;
   /** Whether other processes may handle the requests. */
   readonly isShared: boolean;
-  readonly now: () => number;
+  readonly clock: Clock;
   readonly closing: AbortSignal;
 }
 
@@ -155,7 +157,8 @@ class LastRequests {
   #mayBeStuck({ running, retrying, parked, delayed, stored }: PipelineStatus): boolean {
     if (running > 0) return false;
     const [retry] = retrying === 0 ? [] : (this.#pipeline.stages.sink?.sink.list({ kind: 'retrying', limit: 1 }) ?? []);
-    if (retry !== undefined && retry.atMs - this.#options.now() < this.leftMs) return false;
+    const { wallMs } = momentOf(this.#options.clock);
+    if (retry !== undefined && retry.atMs - wallMs < this.leftMs) return false;
     return this.#options.isShared || retrying + parked + delayed + stored > 0;
   }
 }

@@ -33,7 +33,7 @@ import type { TreeAccess, WatchZnode } from '../../../core/hooks/tree-access.ts'
 import { raceAbort } from '../../kit/race-abort.ts';
 import { sharedAbort, sharedSignal } from '../../kit/shared-abort.ts';
 import type { RegistryApi } from '../registry/registry-api.ts';
-import { type Seams, SYSTEM_SEAMS } from '../shared/seams.ts';
+import { momentOf, type Seams, SYSTEM_SEAMS } from '../shared/seams.ts';
 import type { Znodes } from '../shared/znodes.ts';
 import {
   type CheckedConfig,
@@ -158,7 +158,7 @@ export class Pipelines {
   readonly #pipelines = new Map<string, Pipeline>();
   /** Stops the generators. */
   readonly #draining = sharedAbort();
-  /** When the final drain or stop began, in milliseconds since 1970. */
+  /** The elapsed time at which the final drain or stop began. */
   #endingMs = Number.POSITIVE_INFINITY;
   #backlog: 'handle' | 'keep' = 'handle';
   /** Refuses the program's events and requests, and ends those that still wait. */
@@ -201,7 +201,7 @@ export class Pipelines {
         pipelines: () => this.#checked.pipelines,
         openTopic: (of, name) => openOwnTopic({ of, name, purpose: 'replies' }, this.#services, options.onPublished),
         topics,
-        running: (pipeline) => this.#running(pipeline),
+        runningSince: (pipeline, sinceMs) => this.#runningSince(pipeline, sinceMs),
         isShared: sharing !== null,
         run,
         seams,
@@ -264,7 +264,7 @@ export class Pipelines {
       if (pipeline.status().running === 0) return false;
       const isKept = by === 'publish' && this.#backlog === 'keep' && pipeline.keepsBacklog;
       if (isKept || pipeline.topic.name !== topic) return true;
-      return this.unfinished(pipeline.name, { kind: 'running', limit: 1 }).some(({ atMs }) => atMs <= this.#endingMs);
+      return this.#runningSince(pipeline.name, this.#endingMs).events.length > 0;
     });
   }
 
@@ -636,15 +636,18 @@ export class Pipelines {
     }
   }
 
-  #running(pipeline: string): RunningEvents {
+  /** @param sinceMs  an elapsed time */
+  #runningSince(pipeline: string, sinceMs: number): RunningEvents {
     const { slots = 0 } = this.#pipelines.get(pipeline)?.status() ?? {};
-    return { slots, events: slots === 0 ? [] : this.unfinished(pipeline, { kind: 'running', limit: slots }) };
+    const running = slots === 0 ? [] : this.unfinished(pipeline, { kind: 'running', limit: slots });
+    const { wallMs, elapsedMs } = momentOf(this.#services.seams.clock);
+    // The list has rounded wall times, which it derives from elapsed ones.
+    return { slots, events: running.filter(({ atMs }) => atMs - wallMs + elapsedMs <= sinceMs + 2) };
   }
 
   async #end(backlog: 'handle' | 'keep', withinMs?: number): Promise<boolean> {
     const { requests, seams, sharing } = this.#services;
-    // The times of running events are rounded.
-    this.#endingMs = Math.min(this.#endingMs, seams.clock.now() + 1);
+    this.#endingMs = Math.min(this.#endingMs, seams.clock.elapsedMs());
     this.#backlog = backlog;
     this.#draining.abort(new Error('the pipelines are draining'));
     await this.#reloading;
@@ -657,7 +660,7 @@ export class Pipelines {
       requestsTo: (pipeline) => requests.countFor(pipeline),
       isPublishing: () => this.#publishing > 0,
       isShared: sharing !== null,
-      now: () => seams.clock.now(),
+      clock: seams.clock,
       closing: this.#closing.signal,
     });
     this.#ended.abort(this.#draining.signal.reason);

@@ -45,7 +45,8 @@ interface RequestsOptions {
   readonly pipelines: () => readonly CheckedPipeline[];
   readonly openTopic: (pipeline: CheckedPipeline, name: string) => Promise<Topic>;
   readonly topics: Topics;
-  readonly running: (pipeline: string) => RunningEvents;
+  /** The events that have been running since an elapsed time. */
+  readonly runningSince: (pipeline: string, sinceMs: number) => RunningEvents;
   /** Whether other processes run the same pipelines. */
   readonly isShared: boolean;
   readonly run: string;
@@ -178,7 +179,7 @@ export class Requests {
   /** One timer, which first looks for a handler that waits for itself: before the handler's own timeout hides the cause. */
   #startTimeout({ config, handler }: CheckedPipeline, { timeoutMs, sent, fail }: TimeoutOptions): () => void {
     const { startTimer = systemTimer, clock } = this.#options.seams;
-    const sentMs = clock.now();
+    const sentMs = clock.elapsedMs();
     const slowMs = Math.min(timeoutMs, SLOW_MS, Math.ceil((handler?.config.timeoutMs ?? Infinity) / 2));
     let stop = startTimer(slowMs, () => {
       const hint = this.#hintFor(config, sent?.(), sentMs);
@@ -193,9 +194,9 @@ export class Requests {
   /** Only the handler knows whether it sent the request, so this goes by what has been running since then. */
   #hintFor(replier: CheckedPipeline['config'], event: CloudEvent | undefined, sentMs: number): string | null {
     if (event === undefined) return null;
-    const { running, seams } = this.#options;
-    const { slots, events } = running(this.#handlerNameOf(replier));
-    const earlier = events.filter(({ id, atMs }) => id !== event.id && atMs <= sentMs + 1);
+    const { runningSince, seams } = this.#options;
+    const { slots, events } = runningSince(this.#handlerNameOf(replier), sentMs);
+    const earlier = events.filter(({ id }) => id !== event.id);
     const sameKey = earlier.find(({ key }) => key !== null && key === keyOf(event));
     const blocker = sameKey ?? (earlier.length === slots ? earlier[0] : undefined);
     if (blocker === undefined) return null;

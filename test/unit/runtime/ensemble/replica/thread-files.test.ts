@@ -3,6 +3,7 @@
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { Worker } from 'node:worker_threads';
+import { marked } from '../../../../../runtime/kit/bus/own-messages.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const t = suite('replica/thread-files');
@@ -12,7 +13,7 @@ for (const file of ['replica-thread.js', 'replica-thread.bundled.cjs']) {
   for (const storage of ['memory', 'files']) {
     t(`${file} loads, with its storage in ${storage}`, async () => {
       const thread = new Worker(new URL(file, FOLDER), { workerData: { storage } });
-      thread.postMessage({ type: 'exit' });
+      thread.postMessage(marked({ type: 'exit' }));
       const [exitCode] = await once(thread, 'exit');
       assert.is(exitCode, 0);
     });
