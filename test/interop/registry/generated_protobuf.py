@@ -94,7 +94,7 @@ def scalar(rng, field):
 
 
 def fill(rng, message, depth=0):
-    if message.DESCRIPTOR.name == "Timestamp":
+    if message.DESCRIPTOR.name in ("Timestamp", "Duration"):
         return message.FromMilliseconds(rng.randrange(2**41))
     for field in message.DESCRIPTOR.fields:
         if depth > 2 or rng.random() < 0.3:
