@@ -135,8 +135,9 @@ class RotatingFile {
   }
 
   async #open(): Promise<OpenFile> {
-    await mkdir(dirname(this.#path), { recursive: true });
+    const created = await mkdir(dirname(this.#path), { recursive: true });
     const handle = await open(this.#path, 'a+');
+    await syncNames(this.#path, created ?? this.#path);
     const { size, birthtimeMs, mtimeMs } = await handle.stat();
     const elapsedMs = this.#clock.elapsedMs();
     if (size === 0) return { handle, sinceMs: elapsedMs };
@@ -160,6 +161,16 @@ class RotatingFile {
 
   #numbered(number: number): string {
     return `${this.#path}.${number}`;
+  }
+}
+
+/** A power cut loses a new file or folder, unless its parent was synced. @param first  the outermost new one */
+async function syncNames(path: string, first: string): Promise<void> {
+  for (let name = path; name.length >= first.length && name !== dirname(name); name = dirname(name)) {
+    // Not every folder can be synced: those of Windows and of devices, or one that we may only write to.
+    const parent = await open(dirname(name), 'r').catch(() => null);
+    await parent?.sync().catch(() => undefined);
+    await parent?.close();
   }
 }
 

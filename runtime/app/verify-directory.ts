@@ -3,24 +3,27 @@
 import { existsSync, readdirSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import type { DataTree } from '../../core/ensemble/tree/data-tree.ts';
-import { JOURNAL_EXTENSION, JOURNAL_FOLDER } from '../../core/events/log/journal-record.ts';
+import { JOURNAL_EXTENSION, JOURNAL_FOLDER, type JournalPiece } from '../../core/events/log/journal-record.ts';
+import { type OffsetRange, OffsetRanges } from '../../core/events/log/partition/offset-ranges.ts';
+import { nextOffsetOf, readBatchHeader } from '../../core/events/records/batch-header.ts';
 import { topicPath } from '../../core/events/topics/names.ts';
 import { parseTopic } from '../../core/events/topics/topic-settings.ts';
 import { messageOf } from '../../core/kit/errors.ts';
 import { toPeerId } from '../../core/kit/ids.ts';
-import { checkDataDirectory, type DataDirectorySpec } from '../ensemble/storage/data-directory.ts';
+import { checkHistoryFiles, MY_ID_ADVICE, myIdProblem } from '../ensemble/storage/data-directory.ts';
 import { refuseIfInUse } from '../ensemble/storage/directory-lock.ts';
 import { DataDirectoryError } from '../ensemble/storage/errors.ts';
 import { type FileSystem, nodeFileSystem } from '../ensemble/storage/file-system.ts';
 import { readMyId } from '../ensemble/storage/my-id.ts';
-import { VERSION_DIRECTORY } from '../ensemble/storage/replica-place.ts';
+import { needsResync } from '../ensemble/storage/quarantine.ts';
+import { historyOf, type ReplicaDirectories, VERSION_DIRECTORY } from '../ensemble/storage/replica-place.ts';
 import { readSessionSecret, SESSION_SECRET_FILE } from '../ensemble/storage/session-secret.ts';
-import { type Finding, type VerifiedReplica, verifyReplica } from '../ensemble/storage/verify-replica.ts';
+import { type Finding, SPARE_FILE, type VerifiedReplica, verifyReplica } from '../ensemble/storage/verify-replica.ts';
 import { readJournal } from '../events/broker/journal-replay.ts';
 import { verifyPartition } from '../events/storage/partition/verify-partition.ts';
 import { WRITTEN_FOLDER, WrittenPartitions } from '../events/storage/partition/written-partitions.ts';
 import { wallMs } from '../kit/clock.ts';
-import { PARTIAL_FOLDER, readManifest } from './backup/folder.ts';
+import { MANIFEST_FILE, PARTIAL_FOLDER, readManifest, unfinishedStep } from './backup/folder.ts';
 
 export interface VerifyOptions {
   readonly directory: string;
@@ -36,6 +39,13 @@ export interface Verdict {
   readonly findings: readonly Finding[];
 }
 
+/** What other files say about the topics. The maps are by `topic/partition`, and are filled before the topics are checked. */
+interface KnownTopics {
+  readonly tree: DataTree | null;
+  readonly endOffsets: Map<string, number>;
+  readonly journaled: Map<string, OffsetRange[]>;
+}
+
 /** What a recovery has put aside. */
 const PUT_ASIDE = /(\.damaged|\.log\.cut-\d+)(-\d+)?$/;
 
@@ -44,6 +54,8 @@ const PUT_ASIDE = /(\.damaged|\.log\.cut-\d+)(-\d+)?$/;
  * listed
  */
 export function verifyDirectory({ directory, logDirectory, onProgress }: VerifyOptions): Verdict {
+  const unfinished = unfinishedStep(directory);
+  if (unfinished !== null) throw new DataDirectoryError(directory, `it cannot be checked yet, because ${unfinished}`);
   const replicas = ['', ...numberedIn(directory)].filter((folder) =>
     existsSync(join(directory, folder, VERSION_DIRECTORY)),
   );
@@ -57,19 +69,20 @@ export function verifyDirectory({ directory, logDirectory, onProgress }: VerifyO
   const { findings, tree } = verifyEnsemble(files, replicas, { directory, logDirectory });
   const events = join(directory, 'events');
   const paths = [...sizes.keys()];
+  const known: KnownTopics = { tree, endOffsets: new Map(), journaled: new Map() };
   return {
     files: sizes.size,
     bytes,
     findings: [
       ...findings,
       ...verifySecret(directory),
-      ...guarded(directory, () => verifyBackup(directory, sizes)),
+      ...guarded(directory, () => verifyBackup(directory, sizes, known)),
       ...paths
         .filter((path) => path.endsWith(JOURNAL_EXTENSION))
-        .flatMap((path) => guarded(path, () => verifyJournal(files, path))),
+        .flatMap((path) => guarded(path, () => verifyJournal(files, path, known))),
       ...foldersIn(events)
         .filter((name) => name !== JOURNAL_FOLDER && name !== WRITTEN_FOLDER)
-        .flatMap((topic) => verifyTopic(files, join(events, topic), tree)),
+        .flatMap((topic) => verifyTopic(files, join(events, topic), known)),
       ...guarded(events, () => findMissingPartitions(events)),
       ...paths.filter((path) => PUT_ASIDE.test(path)).map(putAsideNote),
     ],
@@ -85,38 +98,46 @@ function verifyEnsemble(
   // Only one tree is kept in memory.
   const latest: { state: VerifiedReplica['state'] } = { state: null };
   const check = (folder: string) => {
-    const [path, logPath] = [join(directory, folder), join(logDirectory, folder)];
-    const place = { snapshots: join(path, VERSION_DIRECTORY), logs: join(logPath, VERSION_DIRECTORY) };
-    const { state, damage, notes } = verifyReplica(files, place);
+    const place = { replicaPath: join(directory, folder), logPath: join(logDirectory, folder) };
+    const { state, damage, notes } = verifyReplica(files, historyOf(place));
     if (state !== null && state.lastZxid >= (latest.state?.lastZxid ?? 0)) latest.state = state;
-    const id = folder === '' ? (readMyId(path) ?? 0) : Number(folder);
-    const refusal = refusalOf({ path, logPath, layout: { single: toPeerId(id) } });
-    const all = refusal === null || damage.length > 0 ? damage : [{ path, problem: refusal }];
-    return { path, damage: all, notes, isRefused: refusal !== null, isWhole: state !== null && refusal === null };
+    const refusal = refusalOf(place);
+    const all = refusal === null || damage.length > 0 ? damage : [{ path: place.replicaPath, problem: refusal }];
+    const others = [...notes, ...verifyMyId(place.replicaPath, folder)];
+    return { place, damage: all, others, isRefused: refusal !== null, isWhole: state !== null && refusal === null };
   };
   const results = replicas.map(check);
-  const hasQuorum = results.filter(({ isWhole }) => isWhole).length > replicas.length / 2;
-  const adviceFor = ({ path, isWhole, isRefused }: (typeof results)[number]): string => {
-    if (isWhole) return 'the replica starts all the same, but `history` may reach less far back';
-    if (!hasQuorum) return 'restore the data directory from a backup: too few replicas are whole';
-    const step = isRefused ? `move ${path} out of the data directory, and start` : 'start as it is';
+  const voters = results.filter(({ isWhole, place }) => isWhole && !needsResync({ ...place, fileSystem: files }));
+  const adviceFor = ({ place, isWhole, isRefused }: (typeof results)[number], path: string): string => {
+    if (isWhole) return path === historyOf(place).snapshots ? 'the replica starts all the same' : SPARE_FILE;
+    if (voters.length <= replicas.length / 2)
+      return 'restore the data directory from a backup: too few replicas are whole';
+    const folders = [...new Set([place.replicaPath, place.logPath])].join(' and ');
+    const step = isRefused ? `move ${folders} out of the data directory, and start` : 'start as it is';
     return `${step}: the replica gets the history from the others`;
   };
   const findings = results.flatMap((result) => [
-    ...result.damage.map((one) => ({ level: 'damage' as const, ...one, advice: adviceFor(result) })),
-    ...result.notes,
+    ...result.damage.map((one) => ({ level: 'damage' as const, ...one, advice: adviceFor(result, one.path) })),
+    ...result.others,
   ]);
   return { findings, tree: latest.state?.tree ?? null };
 }
 
-/** Why the process would not start with a replica's folder; null if it would. */
-function refusalOf(place: DataDirectorySpec): string | null {
+/** Why the process would not start with a replica's history; null if it would. */
+function refusalOf(place: ReplicaDirectories): string | null {
   try {
-    checkDataDirectory(place);
+    checkHistoryFiles(place);
     return null;
   } catch (error) {
     return messageOf(error);
   }
+}
+
+function verifyMyId(path: string, folder: string): Finding[] {
+  return guarded(path, () => {
+    const problem = myIdProblem(path, toPeerId(folder === '' ? (readMyId(path) ?? 1) : Number(folder)));
+    return problem === null ? [] : [{ level: 'damage', path: join(path, 'myid'), problem, advice: MY_ID_ADVICE }];
+  });
 }
 
 function* verifySecret(directory: string): Generator<Finding, void> {
@@ -129,13 +150,26 @@ function* verifySecret(directory: string): Generator<Finding, void> {
 }
 
 /** A backup lists its files, so even those that nothing else would miss are noticed. */
-function* verifyBackup(directory: string, sizes: ReadonlyMap<string, number>): Generator<Finding, void> {
+function* verifyBackup(
+  directory: string,
+  sizes: ReadonlyMap<string, number>,
+  known: KnownTopics,
+): Generator<Finding, void> {
   const partial = join(directory, PARTIAL_FOLDER);
   if (existsSync(partial)) {
-    const advice = 'run the backup again, which completes it, and then verify again';
-    return yield { level: 'damage', path: partial, problem: 'a backup into this folder is unfinished', advice };
+    const isWhole = existsSync(join(directory, MANIFEST_FILE));
+    const problem = `a backup into this folder is unfinished${isWhole ? ', so it still holds the one before' : ''}`;
+    yield {
+      level: isWhole ? 'note' : 'damage',
+      path: partial,
+      problem,
+      advice: 'run the backup again, which completes it',
+    };
   }
-  for (const { path: name, bytes } of readManifest(directory)?.files ?? []) {
+  const { files = [], endOffsets = {} } = readManifest(directory) ?? {};
+  for (const [folder, offset] of Object.entries(endOffsets))
+    known.endOffsets.set(folder.replace('events/', ''), offset);
+  for (const { path: name, bytes } of files) {
     const path = join(directory, name);
     if (sizes.get(path) === bytes || PUT_ASIDE.test(name)) continue;
     const problem = `the backup wrote ${bytes} bytes, and ${sizes.get(path) ?? 'none'} are there`;
@@ -143,24 +177,45 @@ function* verifyBackup(directory: string, sizes: ReadonlyMap<string, number>): G
   }
 }
 
-function* verifyJournal(files: FileSystem, path: string): Generator<Finding, void> {
-  const { unreadAt } = readJournal(files, path);
-  if (unreadAt.length === 0) return;
-  const problem = `it cannot be read at byte ${unreadAt.join(', ')}; after a crash that may be an unfinished write`;
+function* verifyJournal(files: FileSystem, path: string, { journaled }: KnownTopics): Generator<Finding, void> {
+  const { pieces, unreadAt, readTo } = readJournal(files, path);
+  for (const piece of pieces) {
+    const name = `${piece.topic}/${piece.partition}`;
+    const ranges = journaled.get(name) ?? [];
+    journaled.set(name, ranges);
+    ranges.push(rangeOf(piece));
+  }
+  const [first] = unreadAt;
+  if (first === undefined) return;
+  if (first >= readTo) {
+    const problem = `it ends with an unfinished write at byte ${first}`;
+    return yield { level: 'note', path, problem, advice: 'the next start puts it aside' };
+  }
   const advice = 'start as it is: the segments have the same events, unless the machine went down';
-  yield { level: 'damage', path, problem, advice };
+  yield { level: 'damage', path, problem: `it cannot be read at byte ${unreadAt.join(', ')}`, advice };
 }
 
-function verifyTopic(files: FileSystem, folder: string, tree: DataTree | null): Finding[] {
+function rangeOf({ bytes }: JournalPiece): OffsetRange {
+  const { baseOffset: first } = readBatchHeader(bytes, 0);
+  let last = 0;
+  for (let at = 0; at < bytes.length; at += readBatchHeader(bytes, at).bytes) last = at;
+  return { first, next: nextOffsetOf(readBatchHeader(bytes, last)) };
+}
+
+function verifyTopic(files: FileSystem, folder: string, { tree, endOffsets, journaled }: KnownTopics): Finding[] {
   return guarded(folder, () => {
-    const path = topicPath(basename(folder));
+    const name = basename(folder);
+    const path = topicPath(name);
     const row = tree?.find(path) ?? -1;
     const data = row < 0 ? null : (tree?.data(row) ?? null);
     const topic = data === null || data.length === 0 ? null : parseTopic(path, data);
-    const known = { topicId: topic?.id ?? null, forceSync: topic?.settings.fsync ?? true };
+    const known = { topic: name, topicId: topic?.id ?? null, forceSync: topic?.settings.fsync ?? true };
     return numberedIn(folder).flatMap((partition) => {
       const directory = join(folder, partition);
-      return guarded(directory, () => verifyPartition(files, { directory, ...known }));
+      const endOffset = endOffsets.get(`${name}/${partition}`);
+      const inJournals = new OffsetRanges(journaled.get(`${name}/${partition}`));
+      const isJournaled = (loss: OffsetRange): boolean => inJournals.covers(loss);
+      return guarded(directory, () => verifyPartition(files, { directory, ...known, endOffset, isJournaled }));
     });
   });
 }

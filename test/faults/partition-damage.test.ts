@@ -1,12 +1,16 @@
 /** Damaged and full disks under partition logs: damage is found, named and stepped over; a full disk loses nothing. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { OffsetRange } from '../../core/events/log/partition/offset-ranges.ts';
 import { decodeCheckpoint, encodeCheckpoint } from '../../core/events/log/partition/segment-checkpoint.ts';
 import { type FileSystem, readSmallFile } from '../../runtime/ensemble/storage/file-system.ts';
 import type { PartitionLog } from '../../runtime/events/storage/partition/partition-log.ts';
+import { verifyPartition } from '../../runtime/events/storage/partition/verify-partition.ts';
 import { DiskFullError, SegmentWriteError, SyncFailedError } from '../../runtime/events/storage/segments/errors.ts';
 import { memoryFileSystem } from '../../runtime/events/storage/segments/memory-file-system.ts';
-import { replaceBytes } from '../support/file-damage.ts';
+import { Prng } from '../simulation/prng.ts';
+import { HARMS, harmFile, replaceBytes } from '../support/file-damage.ts';
 import { batch, contentOf, openLog, store } from '../support/partition-records.ts';
+import { seedsToPlay } from '../support/seeds.ts';
 import { faultyDisk, systemError } from '../support/storage.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
@@ -270,6 +274,56 @@ damage('a failed sync ends the log: nobody learns that events are safe, and reop
   assert.is(contentOf(next)[0], '0 a');
   await next.close();
 });
+
+/** @returns the ranges that a reader finds lost */
+function lossesIn(log: PartitionLog): readonly OffsetRange[] {
+  const lost = contentOf(log).flatMap((line) => /^lost (\d+)-(\d+)$/.exec(line)?.slice(1).join() ?? []);
+  return lost.map((pair) => pair.split(',').map(Number)).map(([first = 0, last = 0]) => ({ first, next: last + 1 }));
+}
+
+async function compact(log: PartitionLog): Promise<void> {
+  while (log.clean().hasMore) await nextTurn();
+}
+
+damage(
+  'after any harm to any segment, an accepted loss is no damage, keeps its offsets, and is compacted away',
+  async () => {
+    const settings = { cleanup: 'compact', segmentBytesMax: 1200, dirtyRatioMin: 0.01 } as const;
+    for (const seed of seedsToPlay(60)) {
+      const prng = new Prng(seed);
+      const files = memoryFileSystem();
+      const open = (epoch: number) => openLog({ files, settings, epoch, warn: () => undefined });
+      const fill = async (log: PartitionLog): Promise<void> => {
+        for (let index = 0; index < 40; index++) await store(log, batch([{ key: `k${index % 30}`, value: 'v' }]));
+      };
+      const first = await open(1);
+      await fill(first);
+      // `synced-end` is written at the end of the turn.
+      await nextTurn();
+      if (prng.chance(0.5)) await compact(first);
+      if (prng.chance(0.5)) await first.close();
+      const name = prng.pick(files.list('/log').filter((one) => one.endsWith('.log')));
+      harmFile(files, `/log/${name}`, { harm: prng.pick(HARMS), prng });
+      const damaged = () =>
+        [...verifyPartition(files, { directory: '/log', topic: 't', topicId: null, forceSync: true })].filter(
+          ({ level }) => level === 'damage',
+        );
+      const second = await open(prng.chance(0.5) ? 1 : 2);
+      const before = contentOf(second);
+      await second.acceptLosses([...lossesIn(second), ...second.losses.all]);
+      assert.equal([second.losses.all, damaged()], [[], []], `seed ${seed}`);
+
+      const third = await open(3);
+      assert.equal([contentOf(third), third.losses.all, third.endOffset], [before, [], 40], `seed ${seed}`);
+      await fill(third);
+      await fill(third);
+      await compact(third);
+      assert.equal([lossesIn(third), damaged()], [[], []], `seed ${seed}`);
+      assert.is(contentOf(third).at(-1), '119 v');
+      await third.close();
+    }
+  },
+);
 
 damage('compaction leaves a damaged segment as it is, and gives up without room for its file', async () => {
   const { fileSystem: files, faults } = faultyDisk();

@@ -116,7 +116,7 @@ t('a start removes the links of a backup during which the process was killed', a
   assert.equal(linksIn('killed'), []);
 });
 
-t('a backup waits for a stopped partition, and warns of damage that the process has found', async () => {
+t('a backup waits for a stopped partition, and fails on damage that the process has found', async () => {
   const earlier = await startOn('hurt');
   await publish(earlier, 'orders', 20);
   await earlier.close();
@@ -128,8 +128,8 @@ t('a backup waits for a stopped partition, and warns of damage that the process 
   const run = new ThreadkeeperProcess(['backup', at('of-hurt'), '--client-port', String(port)], {});
   await eventually(() => run.stderr.includes('waiting: partition orders/0 is stopped: '), { withinMs: 60_000 });
   writeFileSync(metadata, sound);
-  assert.is(await run.ended, 0, run.stderr);
-  assert.match(run.stderr, /warning: the backup gets the damage in orders\/1: /);
+  assert.is(await run.ended, 1, run.stderr);
+  assert.match(run.stderr, /orders\/1\/0+\.log\n.* are lost\n.*events losses orders/);
 });
 
 t('an ensemble in memory has no backup, and a start on the folder of the failed run refuses', async () => {

@@ -27,6 +27,8 @@ export interface JournalContent {
   readonly pieces: readonly JournalPiece[];
   /** Where records begin that are damaged or unfinished. */
   readonly unreadAt: readonly number[];
+  /** Where the last whole record ends. */
+  readonly readTo: number;
 }
 
 /** In the folder of the topics, none of which can have this name. */
@@ -63,6 +65,7 @@ export function encodeRecord<Piece extends SegmentLocation & { readonly size: nu
 export function decodeJournal(file: Buffer): JournalContent {
   const pieces: JournalPiece[] = [];
   const unreadAt: number[] = [];
+  let readTo = 0;
   for (let at = 0; at + HEADER_BYTES < file.length; ) {
     const start = at + HEADER_BYTES;
     const end = start + file.readInt32BE(at);
@@ -71,10 +74,13 @@ export function decodeJournal(file: Buffer): JournalContent {
       break;
     }
     if (crc32(file, start, end, 0) !== file.readInt32BE(at + 4)) unreadAt.push(at);
-    else for (const piece of piecesIn(file, start, end)) pieces.push(piece);
+    else {
+      for (const piece of piecesIn(file, start, end)) pieces.push(piece);
+      readTo = end;
+    }
     at = end;
   }
-  return { pieces, unreadAt };
+  return { pieces, unreadAt, readTo };
 }
 
 function* piecesIn(file: Buffer, start: number, end: number): Iterable<JournalPiece> {

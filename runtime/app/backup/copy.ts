@@ -1,6 +1,6 @@
 /**
  * The command's part of a backup: copies the files of a moment (moment.ts) into a folder (folder.ts). It runs in the command's process,
- * so it takes no time from the threads of the running one.
+ * so it takes no time from the threads of the running one. Nothing is copied before the moment has passed its check (check.ts).
  *
  * A file whose source is unchanged since the last backup is not read. A changed one is compared with its copy: if it has only grown,
  * only its new end is copied. Pieces of an interrupted run are compared in the same way, and continued.
@@ -8,13 +8,15 @@
 
 import fs from 'node:fs';
 import type { FileHandle } from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { formatZxid, type Zxid } from '../../../core/kit/zxid.ts';
+import { formatZxid } from '../../../core/kit/zxid.ts';
 import { type DirectoryLock, lockDirectory } from '../../ensemble/storage/directory-lock.ts';
+import { isStorageError } from '../../ensemble/storage/errors.ts';
 import { nodeFileSystem } from '../../ensemble/storage/file-system.ts';
 import { readLog } from '../../ensemble/storage/log-reader.ts';
 import { wallMs } from '../../kit/clock.ts';
+import { type CheckedFile, checkMoment, damageError, historyAdvice } from './check.ts';
 import {
   BackupError,
   type BackupFile,
@@ -37,15 +39,14 @@ const HARMLESS_NAMES = /^(\..*|lost\+found|threadkeeper\.lock\..*)$/;
 export interface CopyProgress {
   /** The size of the backup. */
   readonly bytes: number;
+  /** Of segments, before the copying begins. */
+  readonly checkedBytes: number;
   /** Copied, or found in the folder. */
   readonly doneBytes: number;
   readonly copiedBytes: number;
 }
 
-interface FileToCopy {
-  readonly path: string;
-  readonly link: string;
-  readonly bytes: number;
+interface FileToCopy extends CheckedFile {
   readonly stamp: string;
 }
 
@@ -53,17 +54,15 @@ interface FileToCopy {
 export class BackupRun {
   readonly #folder: string;
   readonly #lock: DirectoryLock;
-  #progress: CopyProgress = { bytes: 0, doneBytes: 0, copiedBytes: 0 };
+  #progress: CopyProgress = { bytes: 0, checkedBytes: 0, doneBytes: 0, copiedBytes: 0 };
   #failure: { readonly error: unknown } | null = null;
 
   /** Creates the folder if necessary. @throws BackupError, DirectoryInUseError, a system error */
   constructor(folder: string) {
     checkFolder(folder);
-    nodeFileSystem.makeDirectory(dirname(folder));
     makePrivateFolder(folder);
     // Before the lock, so that the folder never looks like a new data directory.
     if (!fs.existsSync(join(folder, MANIFEST_FILE))) makePrivateFolder(join(folder, PARTIAL_FOLDER));
-    nodeFileSystem.syncDirectorySync(dirname(folder));
     const onLost = (): void => {
       this.#failure ??= { error: new BackupError(`another process has taken over ${folder}`) };
     };
@@ -86,12 +85,18 @@ export class BackupRun {
       const advice = 'choose another folder, or remove this one if you no longer need it';
       throw new BackupError(`${folder} holds the backup of another data directory, from ${before.time}: ${advice}`);
     }
+    const known = new Map(before?.files.map((file) => [file.path, file]));
+    const sources = sourcesOf(moment).map((source) => ({
+      ...source,
+      isNew: !this.#has(source, known.get(source.path)),
+    }));
+    this.#progress = { ...this.#progress, bytes: sources.reduce((sum, { bytes }) => sum + bytes, 0) };
+    await checkMoment(moment, sources, (checked) => this.#advance({ checked }));
     makePrivateFolder(join(folder, PARTIAL_FOLDER));
-    const sources = sourcesOf(moment);
-    this.#progress = { bytes: sources.reduce((sum, { bytes }) => sum + bytes, 0), doneBytes: 0, copiedBytes: 0 };
-    const files = await this.#copyAll(sources, new Map(before?.files.map((file) => [file.path, file])));
-    const { origin, timeMs, zxid } = moment;
-    commitRun(folder, { origin, time: new Date(timeMs).toISOString(), zxid: formatZxid(zxid), files });
+    const files = await this.#copyAll(sources, known);
+    const { origin, timeMs, zxid, ends } = moment;
+    const endOffsets = Object.fromEntries(ends.map((end) => [end.folder, end.endOffset]));
+    commitRun(folder, { origin, time: new Date(timeMs).toISOString(), zxid: formatZxid(zxid), files, endOffsets });
     await this.#finish();
   }
 
@@ -130,11 +135,15 @@ export class BackupRun {
     return files;
   }
 
+  #has({ path, stamp, bytes }: Omit<FileToCopy, 'isNew'>, before: BackupFile | undefined): boolean {
+    return before?.stamp === stamp && before.bytes === bytes && sizeOf(join(this.#folder, path)) === bytes;
+  }
+
   /** @returns `BackupFile.keptBytes` */
   async #copyFile(source: FileToCopy, before: BackupFile | undefined): Promise<number | null> {
     const target = join(this.#folder, source.path);
     const isThere = before !== undefined && before.bytes <= source.bytes && sizeOf(target) === before.bytes;
-    if (isThere && before.stamp === source.stamp && before.bytes === source.bytes) {
+    if (!source.isNew) {
       this.#advance({ found: source.bytes });
       return null;
     }
@@ -165,9 +174,14 @@ export class BackupRun {
     await piece.datasync();
   }
 
-  #advance({ found = 0, copied = 0 }: { readonly found?: number; readonly copied?: number }): void {
-    const { bytes, doneBytes, copiedBytes } = this.#progress;
-    this.#progress = { bytes, doneBytes: doneBytes + found + copied, copiedBytes: copiedBytes + copied };
+  #advance({ checked = 0, found = 0, copied = 0 }: Partial<Record<'checked' | 'found' | 'copied', number>>): void {
+    const { bytes, checkedBytes, doneBytes, copiedBytes } = this.#progress;
+    this.#progress = {
+      bytes,
+      checkedBytes: checkedBytes + checked,
+      doneBytes: doneBytes + found + copied,
+      copiedBytes: copiedBytes + copied,
+    };
   }
 
   #checkRunning(): void {
@@ -187,29 +201,37 @@ function checkFolder(folder: string): void {
 }
 
 function makePrivateFolder(path: string): void {
-  if (!fs.existsSync(path)) fs.mkdirSync(path, { mode: 0o700 });
+  nodeFileSystem.makeDirectory(path, 0o700);
 }
 
-function sourcesOf({ files, zxid }: BackupPoint): readonly FileToCopy[] {
+function sourcesOf(moment: BackupPoint): readonly Omit<FileToCopy, 'isNew'>[] {
   // All replicas have the same history.
-  const known = new Map<string, Omit<FileToCopy, 'path'>>();
-  return files.map((file) => {
-    const source = known.get(file.link) ?? sourceOf(file, zxid);
-    known.set(file.link, source);
-    return { ...source, path: file.path };
+  const known = new Map<string, Pick<FileToCopy, 'link' | 'bytes' | 'stamp'>>();
+  return moment.files.map((file) => {
+    const source = file.source ?? join(moment.dataDir, file.path);
+    const content = known.get(file.link) ?? contentOf({ ...file, source }, moment);
+    known.set(file.link, content);
+    return { ...content, path: file.path, source };
   });
 }
 
-function sourceOf({ link, end }: MomentFile, zxid: Zxid): Omit<FileToCopy, 'path'> {
+function contentOf(file: Required<MomentFile>, moment: BackupPoint): Pick<FileToCopy, 'link' | 'bytes' | 'stamp'> {
+  const { link, end } = file;
   const { ino, mtimeNs, size } = fs.statSync(link, { bigint: true });
-  const bytes = end === 'zxid' ? endOfTxn(link, zxid) : (end ?? Number(size));
+  const bytes = end === 'zxid' ? endOfTxn(file, moment) : (end ?? Number(size));
   return { link, bytes, stamp: `${ino}.${mtimeNs}` };
 }
 
-function endOfTxn(path: string, zxid: Zxid): number {
-  const { lastZxid, end } = readLog(nodeFileSystem, path, () => {}, { upTo: zxid });
-  if (lastZxid !== zxid) throw new BackupError(`the transaction log ${path} lacks txn ${formatZxid(zxid)}`);
-  return end;
+function endOfTxn({ link, source }: Required<MomentFile>, { zxid, dataDir }: BackupPoint): number {
+  let problem = `it lacks txn ${formatZxid(zxid)}`;
+  try {
+    const { lastZxid, end } = readLog(nodeFileSystem, link, () => {}, { upTo: zxid });
+    if (lastZxid === zxid) return end;
+  } catch (error) {
+    if (!isStorageError(error)) throw error;
+    problem = error.message.replace(link, source);
+  }
+  throw damageError([{ path: source, problem, advice: historyAdvice(dataDir) }]);
 }
 
 /** Bytes of a source. */

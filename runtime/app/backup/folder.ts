@@ -48,6 +48,8 @@ export interface Manifest {
   readonly time: string;
   readonly zxid: string;
   readonly files: readonly BackupFile[];
+  /** By the folder of each partition, the offset after its last batch. Empty if an earlier release wrote it. */
+  readonly endOffsets: Readonly<Record<string, number>>;
 }
 
 /** Null: the folder has no complete backup. @throws DataDirectoryError */
@@ -64,7 +66,11 @@ export function commitRun(folder: string, manifest: Manifest): void {
   const partial = join(folder, PARTIAL_FOLDER);
   nodeFileSystem.syncDirectorySync(folder);
   nodeFileSystem.syncDirectorySync(partial);
-  replaceFile(nodeFileSystem, partial, NEXT_MANIFEST, Buffer.from(JSON.stringify({ version: VERSION, ...manifest })));
+  replaceFile(
+    nodeFileSystem,
+    join(partial, NEXT_MANIFEST),
+    Buffer.from(JSON.stringify({ version: VERSION, ...manifest })),
+  );
 }
 
 /** Moves the pieces of a committed run into place, if there is one. The folder must be locked. Yields after each file. */
@@ -177,9 +183,8 @@ export function restoreInPlace(
 
 /** Why a folder is not a whole backup; null if it is, and for an ordinary data directory. Changes nothing. */
 export function backupProblem({ path, logPath = path }: DataDirectoryPaths): string | null {
-  if (fs.existsSync(join(path, PARTIAL_FOLDER, NEXT_MANIFEST))) {
-    return 'a backup was interrupted in its last step: the next backup into it, or a start on it, completes that step';
-  }
+  const unfinished = unfinishedStep(path);
+  if (unfinished !== null) return unfinished;
   const manifest = readManifest(path);
   if (manifest === null) {
     if (!fs.existsSync(join(path, PARTIAL_FOLDER))) return null;
@@ -191,6 +196,12 @@ export function backupProblem({ path, logPath = path }: DataDirectoryPaths): str
   if (first === undefined) return null;
   const files = others.length === 0 ? `${first.path} is` : `${first.path} and ${others.length} more files are`;
   return `it holds an incomplete copy of a backup (${files} missing or changed): copy it again, or remove ${MANIFEST_FILE} to use it as it is`;
+}
+
+/** Null unless the files are between two backups. */
+export function unfinishedStep(folder: string): string | null {
+  if (!fs.existsSync(join(folder, PARTIAL_FOLDER, NEXT_MANIFEST))) return null;
+  return 'a backup was interrupted in its last step: the next backup into it, or a start on it, completes that step';
 }
 
 /** Removes the links of backups during which the process was killed. The directories must be locked. */
@@ -215,9 +226,10 @@ function readManifestAt(folder: string, name: string): Manifest | null {
 
 function parseManifest(text: string): Manifest | null {
   try {
-    const { version, origin, time, zxid, files } = JSON.parse(text);
+    const { version, origin, time, zxid, files, endOffsets = {} } = JSON.parse(text);
     const isValid = [origin, time, zxid].every((value) => typeof value === 'string') && files.every(isBackupFile);
-    return version === VERSION && isValid ? { origin, time, zxid, files } : null;
+    const hasEnds = Object.values(endOffsets).every(Number.isSafeInteger);
+    return version === VERSION && isValid && hasEnds ? { origin, time, zxid, files, endOffsets } : null;
   } catch {
     return null;
   }

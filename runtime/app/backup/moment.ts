@@ -28,7 +28,7 @@ import { lacksHardLinks, systemCodeOf } from '../../ensemble/storage/errors.ts';
 import { listFiles, logsAfter, type NamedFile } from '../../ensemble/storage/file-names.ts';
 import { nodeFileSystem, readSmallFile, replaceFile } from '../../ensemble/storage/file-system.ts';
 import { historyOf, type ReplicaDirectories, VERSION_DIRECTORY } from '../../ensemble/storage/replica-place.ts';
-import { SESSION_SECRET_FILE } from '../../ensemble/storage/session-secret.ts';
+import { readSessionSecret, SESSION_SECRET_FILE } from '../../ensemble/storage/session-secret.ts';
 import type { EventLog } from '../../events/topics/event-log.ts';
 import type { TopicLog } from '../../events/topics/topic-log.ts';
 import { monotonicMs, wallMs } from '../../kit/clock.ts';
@@ -46,10 +46,20 @@ const DAMAGED_MAX = 100;
 export interface MomentFile {
   /** Its path in the backup. */
   readonly path: string;
+  /** Its path in the data directory, if that may differ. */
+  readonly source?: string;
   /** The path of a hard link to its content. */
   readonly link: string;
   /** Where to cut it: at a byte offset, after the backup's last txn, or nowhere (null). */
   readonly end: number | 'zxid' | null;
+}
+
+/** The files of a partition cannot show that their end is missing. */
+export interface PartitionEnd {
+  /** Its path in the backup. */
+  readonly folder: string;
+  readonly topicId: string;
+  readonly endOffset: number;
 }
 
 export interface BackupPoint {
@@ -62,9 +72,10 @@ export interface BackupPoint {
   readonly partitions: number;
   /** The longest pause of any replica, including failed attempts. */
   readonly pauseMs: number;
-  /** The first partitions in which the process has found damage, as `topic/number`. The backup has that damage too. */
+  /** The first partitions in which the process has found damage, as `topic/number`. */
   readonly damaged: readonly string[];
   readonly files: readonly MomentFile[];
+  readonly ends: readonly PartitionEnd[];
 }
 
 export interface MomentSource {
@@ -145,13 +156,20 @@ export class MomentKeeper {
     const timeMs = wallMs();
     const replicas = await this.#meet(serving, links);
     if (eventLog.topicsRevision !== revision) throw new TryAgain('topics are being created or deleted');
-    const events = partitionFiles(wanted, replicas);
+    const pinned = pinnedPartitions(wanted, replicas);
+    const events = pinned.flatMap((one) => one.files);
     const zxid = await this.#zxidOf(replicas, serving);
     const history = await this.#pinHistory(keeper, { snapshots, zxid, signal });
     const { origin, files } = this.#pinOwnFiles();
     const lossy = wanted.filter(({ losses }) => losses.length > 0).slice(0, DAMAGED_MAX);
     const damaged = lossy.map(({ topic, index }) => `${topic}/${index}`);
-    const facts = { topics: topics.length, partitions: wanted.length, pauseMs: this.#pauseMs, damaged };
+    const facts = {
+      topics: topics.length,
+      partitions: wanted.length,
+      pauseMs: this.#pauseMs,
+      damaged,
+      ends: pinned.map(({ end }) => end),
+    };
     return { origin, dataDir: config.dataDir, timeMs, zxid, ...facts, files: [...files, ...history, ...events] };
   }
 
@@ -226,13 +244,16 @@ export class MomentKeeper {
     } catch (error) {
       throw systemCodeOf(error) === 'ENOENT' ? new TryAgain('old snapshots are being purged') : error;
     }
-    return { path: `${VERSION_DIRECTORY}/${name}`, link, end };
+    return { path: `${VERSION_DIRECTORY}/${name}`, source: path, link, end };
   }
 
   #pinOwnFiles(): { readonly origin: string; readonly files: readonly MomentFile[] } {
     const { dataDir } = this.#source.config;
+    // Throws if it is damaged.
+    readSessionSecret(dataDir);
     const read = (name: string): string => readSmallFile(nodeFileSystem, join(dataDir, name))?.toString() ?? '';
-    if (read(ORIGIN_FILE) === '') replaceFile(nodeFileSystem, dataDir, ORIGIN_FILE, Buffer.from(`${randomUUID()}\n`));
+    if (read(ORIGIN_FILE) === '')
+      replaceFile(nodeFileSystem, join(dataDir, ORIGIN_FILE), Buffer.from(`${randomUUID()}\n`));
     const names = [ORIGIN_FILE, SESSION_SECRET_FILE].filter((name) => read(name) !== '');
     return { origin: read(ORIGIN_FILE).trim(), files: names.map((name) => this.#write(name, read(name))) };
   }
@@ -331,22 +352,27 @@ export function committedZxid(present: readonly ReplicaPosition[], voterCount: n
 
 interface WantedPartition {
   readonly topic: string;
+  readonly topicId: string;
   readonly index: number;
   readonly owned: { readonly epoch: number };
 }
 
 /** Only the pins of a partition's present owner count: a later owner may have changed files before they were pinned. */
-function partitionFiles(wanted: readonly WantedPartition[], replicas: readonly PinnedReplica[]): readonly MomentFile[] {
+function pinnedPartitions(
+  wanted: readonly WantedPartition[],
+  replicas: readonly PinnedReplica[],
+): readonly { readonly end: PartitionEnd; readonly files: readonly MomentFile[] }[] {
   const pinned = new Map<string, PinnedPartition>();
   for (const one of replicas.flatMap(({ partitions }) => partitions)) {
     pinned.set(`${one.topic}/${one.partition}/${one.epoch}`, one);
   }
-  return wanted.flatMap(({ topic, index, owned }) => {
+  return wanted.map(({ topic, topicId, index, owned }) => {
     const found = pinned.get(`${topic}/${index}/${owned.epoch}`);
     if (found === undefined) throw new TryAgain(`partition ${topic}/${index} is moving to another replica`);
     if (found.problem !== null) throw new TryAgain(`partition ${topic}/${index}: ${found.problem}`);
     const folder = `${EVENTS_FOLDER}/${topic}/${index}`;
-    return found.files.map(({ name, link, bytes }) => ({ path: `${folder}/${name}`, link, end: bytes }));
+    const files = found.files.map(({ name, link, bytes }) => ({ path: `${folder}/${name}`, link, end: bytes }));
+    return { end: { folder, topicId, endOffset: found.endOffset }, files };
   });
 }
 

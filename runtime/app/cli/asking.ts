@@ -16,6 +16,7 @@ import type { MoveProgress } from '../../events/move/move-topic.ts';
 import type { ParkedEvent, PipelineStatus } from '../../events/pipeline/pipeline-status.ts';
 import type { KeyState, TimerOfKey } from '../../events/pipeline/state/key-states.ts';
 import type { CopyReport } from '../../events/registry/copy-registry.ts';
+import type { LossReport } from '../../events/topics/admin/losses.ts';
 import type { GroupSummary } from '../../events/topics/admin/summaries.ts';
 import type { TailedEvent, TailProblem } from '../../events/topics/consume/topic-tail.ts';
 import type { EntryHead } from '../live-config/config-entry.ts';
@@ -53,6 +54,8 @@ interface AdminResponses {
   'events.seek': GroupSummary;
   'events.abortMove': readonly string[];
   'events.lag': readonly LagReport[];
+  'events.losses': LossReport;
+  'events.acceptLosses': LossReport;
   'pipelines.pause': PipelineStatus;
   'pipelines.resume': PipelineStatus;
   'pipelines.drain': PipelineStatus & { readonly inTime: boolean };

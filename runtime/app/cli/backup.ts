@@ -7,7 +7,7 @@ import type { AdminClient } from '../../ensemble/admin/admin-client.ts';
 import { systemCodeOf } from '../../ensemble/storage/errors.ts';
 import { BackupRun, type CopyProgress } from '../backup/copy.ts';
 import { BackupError, LINKS_PREFIX } from '../backup/folder.ts';
-import type { BackupPoint, MomentFile } from '../backup/moment.ts';
+import type { BackupPoint, MomentFile, PartitionEnd } from '../backup/moment.ts';
 import { type AskFlags, asking, askStream } from './asking.ts';
 import { ExitCode } from './exit-code.ts';
 
@@ -38,9 +38,6 @@ export async function runBackup(given: string, { clientPort, json }: AskFlags): 
     const run = new BackupRun(directory);
     try {
       const moment = await takeMoment(client);
-      if (moment.damaged.length > 0) {
-        console.error(`warning: the backup gets the damage in ${moment.damaged.join(', ')}: see threadkeeper status`);
-      }
       await copyWithProgress(run, moment);
       const report = reportOf(directory, moment, run.progress);
       console.log(json ? JSON.stringify(report, null, 2) : reportText(report));
@@ -54,11 +51,14 @@ export async function runBackup(given: string, { clientPort, json }: AskFlags): 
 /** The process keeps the files until the client is closed. */
 async function takeMoment(client: AdminClient): Promise<BackupPoint> {
   const files: MomentFile[] = [];
+  const ends: PartitionEnd[] = [];
   const told = new Set<string>();
   for await (const piece of askStream(client, 'backup.hold', {})) {
-    if (piece.type === 'moment') return { ...piece.moment, files };
-    if (piece.type === 'files') files.push(...piece.files);
-    else if (!told.has(piece.reason)) {
+    if (piece.type === 'moment') return { ...piece.moment, files, ends };
+    if (piece.type === 'files') {
+      files.push(...piece.files);
+      ends.push(...(piece.ends ?? []));
+    } else if (!told.has(piece.reason)) {
       told.add(piece.reason);
       console.error(`waiting: ${piece.reason}`);
     }
@@ -85,7 +85,8 @@ async function copyWithProgress(run: BackupRun, moment: BackupPoint): Promise<vo
   }
 }
 
-function progressText({ bytes, doneBytes, copiedBytes }: CopyProgress): string {
+function progressText({ bytes, checkedBytes, doneBytes, copiedBytes }: CopyProgress): string {
+  if (doneBytes === 0) return `${sizeText(checkedBytes)} checked`;
   const percent = bytes === 0 ? 0 : Math.floor((100 * doneBytes) / bytes);
   return `${sizeText(doneBytes)} of ${sizeText(bytes)} (${percent} %), ${sizeText(copiedBytes)} copied`;
 }

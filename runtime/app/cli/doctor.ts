@@ -26,7 +26,10 @@ import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
 import { allPorts } from '../../ensemble/replica/ensemble-ports.ts';
 import { checkDataDirectory, type DataDirectorySpec } from '../../ensemble/storage/data-directory.ts';
 import { refuseIfInUse } from '../../ensemble/storage/directory-lock.ts';
+import { DataDirectoryError } from '../../ensemble/storage/errors.ts';
+import { readSessionSecret } from '../../ensemble/storage/session-secret.ts';
 import { preciseMs, wallMs } from '../../kit/clock.ts';
+import { backupProblem, unfinishedStep } from '../backup/folder.ts';
 import { loadConfig } from '../config/load.ts';
 import { placesOf } from '../data-directories.ts';
 import { listenError } from '../listen-error.ts';
@@ -131,7 +134,12 @@ function whyRefused(place: DataDirectorySpec, nowMs: number): DirectoryFact | nu
     for (const root of new Set([path, logPath])) {
       if (statSync(root, { throwIfNoEntry: false })?.isDirectory()) refuseIfInUse(root, nowMs);
     }
+    // A start completes the last step of a backup, and only then are its files in place.
+    if (unfinishedStep(path) !== null) return null;
+    const problem = backupProblem(place);
+    if (problem !== null) throw new DataDirectoryError(path, problem);
     checkDataDirectory(place);
+    readSessionSecret(path);
     return null;
   } catch (error) {
     return { path, freeBytes: null, syncMs: null, newestMs: null, problem: messageOf(error) };

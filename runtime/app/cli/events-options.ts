@@ -30,6 +30,7 @@ export function declareEvents(program: Command, run: RunCommand): void {
   declareParked(events, run);
   declareState(events, run);
   declareDeadLetters(events, run);
+  declareLosses(events, run);
 }
 
 function declareReading(events: Command, run: RunCommand): void {
@@ -220,6 +221,18 @@ function declareDeadLetters(events: Command, run: RunCommand): void {
       ),
     )
     .action(run(async () => (await import('./events/dead-letters.ts')).redriveLetters));
+}
+
+function declareLosses(events: Command, run: RunCommand): void {
+  askingCommand(events, 'losses', 'read a whole topic, and show what damaged files have cost it')
+    .argument('<TOPIC>', "a topic of the event log; a pipeline's state is in PIPELINE.state")
+    .option('--accept', 'give up on the lost records for good, so that pipelines and backups continue', false)
+    .option('--limit <N>', 'name at most N keys, up to 10000', wholeNumber({ min: 0, max: 10_000 }), 100)
+    .addHelpText(
+      'after',
+      examples('threadkeeper events losses carts.state', 'threadkeeper events losses carts.state --accept'),
+    )
+    .action(run(async () => (await import('./events/losses.ts')).printLosses));
 }
 
 function lettersOf(dlq: Command, name: string, description: string): Command {

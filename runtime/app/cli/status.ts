@@ -2,6 +2,7 @@
 
 import { epochOf, toZxid, type Zxid } from '../../../core/kit/zxid.ts';
 import type { PipelineStatus } from '../../events/pipeline/pipeline-status.ts';
+import { lossAdvice } from '../../events/shared/loss-advice.ts';
 import { describeConnection } from '../connection.ts';
 import { type CombinedFlow, combineFlows, discardLines, stallLines } from '../processes/combined-flows.ts';
 import type { ProcessStatus } from '../processes/process-reports.ts';
@@ -86,6 +87,7 @@ function formatDamage(damaged: NonNullable<RuntimeStatus['damaged']>): readonly 
   const lines = damaged.flatMap(({ topic, partition, stoppedFor, losses }) => [
     ...(stoppedFor === null ? [] : [`${topic}/${partition} is stopped: ${stoppedFor}`]),
     ...losses.map(({ message }) => `${topic}/${partition} is damaged: ${message}`),
+    ...(losses.length === 0 ? [] : [`  ${lossAdvice(topic)}`]),
   ]);
   return lines.length === 0 ? [] : ['', ...lines];
 }

@@ -23,6 +23,7 @@ const READS: ReadonlySet<string> = new Set([
   'dashboard',
   'events.groups',
   'events.lag',
+  'events.losses',
   'events.members',
   'events.schema',
   'events.schemas',

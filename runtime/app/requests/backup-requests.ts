@@ -2,7 +2,7 @@
 
 import { type AdminRequestGroup, streamed } from '../../ensemble/admin/admin-requests.ts';
 import { untilAborted } from '../../kit/race-abort.ts';
-import type { BackupPoint, MomentFile } from '../backup/moment.ts';
+import type { BackupPoint, MomentFile, PartitionEnd } from '../backup/moment.ts';
 import type { Runtime } from '../runtime.ts';
 
 /** Keeps a line far below its limit, even with the longest paths. */
@@ -11,8 +11,9 @@ const FILES_PER_PIECE = 500;
 /** Any number of `waiting`, any number of `files`, and then one `moment`. */
 export type BackupPiece =
   | { readonly type: 'waiting'; readonly reason: string }
-  | { readonly type: 'files'; readonly files: readonly MomentFile[] }
-  | { readonly type: 'moment'; readonly moment: Omit<BackupPoint, 'files'> };
+  /** A process of an earlier release sends no `ends`. */
+  | { readonly type: 'files'; readonly files: readonly MomentFile[]; readonly ends?: readonly PartitionEnd[] }
+  | { readonly type: 'moment'; readonly moment: Omit<BackupPoint, 'files' | 'ends'> };
 
 export const BACKUP_REQUESTS: AdminRequestGroup<Runtime> = {
   'backup.hold': streamed({}, async function* (_, { host, signal }): AsyncGenerator<BackupPiece> {
@@ -28,9 +29,9 @@ export const BACKUP_REQUESTS: AdminRequestGroup<Runtime> = {
   }),
 };
 
-function* piecesOf({ files, ...moment }: BackupPoint): Generator<BackupPiece> {
-  for (let at = 0; at < files.length; at += FILES_PER_PIECE) {
-    yield { type: 'files', files: files.slice(at, at + FILES_PER_PIECE) };
+function* piecesOf({ files, ends, ...moment }: BackupPoint): Generator<BackupPiece> {
+  for (let at = 0; at < Math.max(files.length, ends.length); at += FILES_PER_PIECE) {
+    yield { type: 'files', files: files.slice(at, at + FILES_PER_PIECE), ends: ends.slice(at, at + FILES_PER_PIECE) };
   }
   yield { type: 'moment', moment };
 }

@@ -5,6 +5,7 @@ import type { Runtime } from '../runtime.ts';
 import { BACKUP_REQUESTS } from './backup-requests.ts';
 import { CONFIG_REQUESTS } from './config-requests.ts';
 import { EVENT_REQUESTS } from './event-requests.ts';
+import { LOSS_REQUESTS } from './loss-requests.ts';
 import { PIPELINE_REQUESTS } from './pipeline-requests.ts';
 import { PROCESS_REQUESTS, REPLICA_REQUESTS } from './process-requests.ts';
 import { REMOTE_REQUESTS } from './remote-requests.ts';
@@ -22,6 +23,7 @@ export function adminRequests(...more: readonly AdminRequestGroup<Runtime>[]): A
     PIPELINE_REQUESTS,
     CONFIG_REQUESTS,
     BACKUP_REQUESTS,
+    LOSS_REQUESTS,
     REMOTE_REQUESTS,
     ...more,
   ]);

@@ -30,6 +30,8 @@ export interface PinnedPartition {
   readonly partition: number;
   /** The epoch of its owner. */
   readonly epoch: number;
+  /** The offset after its last batch. */
+  readonly endOffset: number;
   readonly files: readonly PinnedFile[];
   /** Why its files could not be pinned. */
   readonly problem: string | null;

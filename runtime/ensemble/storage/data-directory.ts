@@ -9,7 +9,6 @@
  */
 
 import fs from 'node:fs';
-import { dirname } from 'node:path';
 import { isLogHeader, LOG_HEADER_SIZE } from '../../../core/ensemble/jute/log-header.ts';
 import { type PeerId, toPeerId } from '../../../core/kit/ids.ts';
 import { wallMs } from '../../kit/clock.ts';
@@ -18,7 +17,7 @@ import { checkEnsembleChange, type EnsembleChange, prepareEnsembleChange } from 
 import { readEpoch } from './epoch-files.ts';
 import { DataDirectoryError, EpochFileError, ForeignFileError, systemCodeOf } from './errors.ts';
 import { type Compression, listFiles, SNAPSHOT_MAGIC } from './file-names.ts';
-import { nodeFileSystem, readFully } from './file-system.ts';
+import { nodeFileSystem, readFully, replaceFile } from './file-system.ts';
 import { myIdText } from './my-id.ts';
 import { type HistoryDirectories, historyOf, type ReplicaDirectories, VERSION_DIRECTORY } from './replica-place.ts';
 
@@ -78,10 +77,7 @@ function openChecked({ onLost, ...place }: DataDirectoryOptions): DataDirectory 
     // Check again: before the lock, another process could change the files.
     for (const peer of replicas) checkReplica(placeOf(peer), peer);
     if (!('single' in place.layout)) prepareEnsembleChange(ensembleChangeOf(place));
-    const changed = replicas.flatMap((peer) => prepareReplica(placeOf(peer), peer));
-    // The directories must survive a crash with the logs in them, so their parents are synced too.
-    const parents = roots.flatMap((root) => [root, dirname(root)]);
-    if (changed.length > 0) for (const path of [...changed, ...parents]) nodeFileSystem.syncDirectorySync(path);
+    for (const peer of replicas) prepareReplica(placeOf(peer), peer);
   } catch (error) {
     release();
     throw error;
@@ -123,7 +119,7 @@ function checkRoot(path: string, layout: DataDirectorySpec['layout']): void {
     throw new DataDirectoryError(path, `it holds a single server, not an ensemble: ${advice}`);
   }
   const isOurs = isSingle || ensemble.length > 0 || names.includes('myid');
-  const foreign = names.filter((name) => !OWN_NAMES.test(name) && !isReplicaDirectory(path, name));
+  const foreign = names.filter((name) => !OWN_NAMES.test(name) && !isUnfinishedReplica(path, name));
   if (!isOurs && foreign.length > 0) {
     const shown = foreign.slice(0, 3).join(', ');
     throw new DataDirectoryError(path, `it holds other files (${shown}) and no ensemble: choose another directory`);
@@ -134,8 +130,17 @@ function checkRoot(path: string, layout: DataDirectorySpec['layout']): void {
 const OWN_NAMES =
   /^(\..*|threadkeeper\.(lock\..*|session-secret(\.tmp)?)|lost\+found|initialize|zookeeper_server\.pid|version-2\.damaged-\d+)$/;
 
+const REPLICA_NAME = /^(0|[1-9]\d{0,2})$/;
+
+/** A crash in the first start can leave an empty folder. */
+function isUnfinishedReplica(path: string, name: string): boolean {
+  const folder = `${path}/${name}`;
+  if (!REPLICA_NAME.test(name) || fs.statSync(folder, { throwIfNoEntry: false })?.isDirectory() !== true) return false;
+  return fs.readdirSync(folder).length === 0;
+}
+
 function isReplicaDirectory(path: string, name: string): boolean {
-  if (!/^(0|[1-9]\d{0,2})$/.test(name)) return false;
+  if (!REPLICA_NAME.test(name)) return false;
   return fs.existsSync(`${path}/${name}/${VERSION_DIRECTORY}`) || fs.existsSync(`${path}/${name}/myid`);
 }
 
@@ -146,6 +151,11 @@ function checkReplica(place: ReplicaDirectories, peer: PeerId): void {
     if (stat !== undefined && !stat.isDirectory()) throw new DataDirectoryError(path, 'it is not a directory');
   }
   checkMyId(replicaPath, peer);
+  checkHistoryFiles(place);
+}
+
+/** @throws ForeignFileError, DataDirectoryError if a start would refuse a replica's snapshots, logs or epochs */
+export function checkHistoryFiles(place: ReplicaDirectories): void {
   const { snapshots, logs } = historyOf(place);
   for (const directory of new Set([snapshots, logs])) checkVersionDirectory(directory);
   for (const log of listFiles(nodeFileSystem, logs, 'log')) checkHeader(log.path, isLogStart);
@@ -173,12 +183,18 @@ function checkApart({ snapshots, logs }: HistoryDirectories): void {
   }
 }
 
+export const MY_ID_ADVICE = 'if the directory belongs to this replica, remove its myid';
+
 function checkMyId(path: string, peer: PeerId): void {
-  const text = myIdText(path);
-  if (text !== null && text !== String(peer)) {
-    const found = JSON.stringify(text.slice(0, 16));
-    throw new DataDirectoryError(path, `its myid is ${found}, but the configuration has replica ${peer} here`);
-  }
+  const problem = myIdProblem(path, peer);
+  if (problem !== null) throw new DataDirectoryError(path, `${problem}: ${MY_ID_ADVICE}`);
+}
+
+/** An empty one is fine, and is written again: earlier releases did not sync it, so a power cut could empty it. */
+export function myIdProblem(path: string, peer: PeerId): string | null {
+  const text = myIdText(path) ?? '';
+  if (text === '' || text === String(peer)) return null;
+  return `its myid is ${JSON.stringify(text.slice(0, 16))}, but the configuration has replica ${peer} here`;
 }
 
 function checkEpoch(directory: string, name: string): void {
@@ -228,13 +244,8 @@ function prepare(path: string, onLost: () => void): DirectoryLock {
 
 /** A directory that has files keeps its mode: its owner may have opened it on purpose. */
 function makePrivateDirectory(path: string): void {
-  nodeFileSystem.makeDirectory(dirname(path));
-  try {
-    fs.mkdirSync(path, { mode: 0o700 });
-  } catch (error) {
-    if (systemCodeOf(error) !== 'EEXIST') throw error;
-    if (fs.readdirSync(path).every((name) => name === 'lost+found')) closeToOthers(path);
-  }
+  nodeFileSystem.makeDirectory(path, 0o700);
+  if (fs.readdirSync(path).every((name) => name === 'lost+found')) closeToOthers(path);
 }
 
 /** The group keeps its permissions, because volumes of containers are shared through it. */
@@ -246,14 +257,8 @@ function closeToOthers(path: string): void {
   }
 }
 
-/** @returns the directories in which something was created */
-function prepareReplica({ replicaPath, logPath }: ReplicaDirectories, peer: PeerId): string[] {
-  // The myid need not be synced: after a crash it is simply written again.
-  if (!fs.existsSync(`${replicaPath}/myid`)) {
-    nodeFileSystem.makeDirectory(replicaPath);
-    fs.writeFileSync(`${replicaPath}/myid`, `${peer}\n`);
-  }
-  const missing = [...new Set([replicaPath, logPath])].filter((path) => !fs.existsSync(`${path}/${VERSION_DIRECTORY}`));
-  for (const path of missing) nodeFileSystem.makeDirectory(`${path}/${VERSION_DIRECTORY}`);
-  return missing;
+/** The folders come first: they show that the directory is ours, whatever a crash leaves of `myid`. */
+function prepareReplica({ replicaPath, logPath }: ReplicaDirectories, peer: PeerId): void {
+  for (const path of new Set([replicaPath, logPath])) nodeFileSystem.makeDirectory(`${path}/${VERSION_DIRECTORY}`);
+  if (!myIdText(replicaPath)) replaceFile(nodeFileSystem, `${replicaPath}/myid`, Buffer.from(`${peer}\n`));
 }

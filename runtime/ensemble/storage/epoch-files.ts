@@ -17,7 +17,7 @@ interface Epochs {
 /** Durable on return. @throws StorageWriteError; the old value is then still valid */
 export function saveEpoch(fileSystem: FileSystem, directory: string, name: EpochName, epoch: Epoch): void {
   try {
-    replaceFile(fileSystem, directory, name, Buffer.from(String(epoch), 'latin1'));
+    replaceFile(fileSystem, `${directory}/${name}`, Buffer.from(String(epoch), 'latin1'));
   } catch (cause) {
     throw new StorageWriteError(`${directory}/${name}`, 'saving the epoch in', cause);
   }
@@ -32,7 +32,7 @@ const NOTE = 'currentEpoch.tmp';
  */
 export function noteEpoch(fileSystem: FileSystem, directory: string, epoch: Epoch): void {
   try {
-    replaceFile(fileSystem, directory, NOTE, Buffer.from(String(epoch), 'latin1'));
+    replaceFile(fileSystem, `${directory}/${NOTE}`, Buffer.from(String(epoch), 'latin1'));
   } catch (cause) {
     throw new StorageWriteError(`${directory}/${NOTE}`, 'noting the epoch in', cause);
   }

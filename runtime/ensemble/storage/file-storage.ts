@@ -323,7 +323,7 @@ class FileStorage implements ReplicaStorage {
     }
     const name = fileName('snapshot', ZXID_ZERO, this.#settings.snapshotCompression);
     const { snapshots, logs } = this.#history;
-    placeFile(this.#fileSystem, snapshots, name, Buffer.concat(parts));
+    placeFile(this.#fileSystem, `${snapshots}/${name}`, Buffer.concat(parts));
     // In the same directory, the log's first sync covers this entry too, before anything is acknowledged.
     if (snapshots !== logs) this.#fileSystem.syncDirectorySync(snapshots);
     this.#hasSnapshot = true;

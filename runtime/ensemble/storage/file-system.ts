@@ -4,17 +4,26 @@
  *
  * Most calls are synchronous, because a buffered write is only a memory copy (18 µs for 4 KiB). Calls that wait for the
  * disk have an asynchronous form. Errors are those of the system, thrown or passed to the callback.
+ *
+ * A power cut keeps only what was synced, and a name is synced through its parent. So create folders with `makeDirectory`,
+ * and whole files with `replaceFile` or `placeFile`. Any other file is a log that syncs itself, or one that a start can do
+ * without.
  */
 
 import fs from 'node:fs';
 import { dirname } from 'node:path';
 import { preciseMs } from '../../kit/clock.ts';
+import { systemCodeOf } from './errors.ts';
 
 export type SyncCallback = (error: Error | null) => void;
 
 export interface FileSystem {
-  /** `create` fails if the file exists, `read` and `update` if it does not. @returns a descriptor */
-  open(path: string, mode: 'read' | 'update' | 'create'): number;
+  /**
+   * `create` fails if the file exists, `read` and `update` if it does not.
+   * @param permissions  of a new file. Default: 0o644
+   * @returns a descriptor
+   */
+  open(path: string, mode: 'read' | 'update' | 'create', permissions?: number): number;
   close(fd: number): void;
   /** May read fewer bytes than requested; 0 at the end of the file. */
   read(fd: number, target: Uint8Array, offset: number, length: number, position: number): number;
@@ -39,7 +48,11 @@ export interface FileSystem {
   /** The names in a directory, in any order; none if it does not exist. */
   list(path: string): string[];
   exists(path: string): boolean;
-  makeDirectory(path: string): void;
+  /**
+   * Creates a directory and its parents, unless they exist. Their names are durable on return.
+   * @param permissions  of the last one, if it is new
+   */
+  makeDirectory(path: string, permissions?: number): void;
 }
 
 const INLINE_BELOW_MS = 1;
@@ -84,7 +97,7 @@ const FLAGS = { read: 'r', update: 'r+', create: 'wx+' } as const;
 const SYNCS_DIRECTORIES = process.platform !== 'win32';
 
 export const nodeFileSystem: FileSystem = {
-  open: (path, mode) => fs.openSync(path, FLAGS[mode], 0o644),
+  open: (path, mode, permissions = 0o644) => fs.openSync(path, FLAGS[mode], permissions),
   close: (fd) => fs.closeSync(fd),
   read: (fd, target, offset, length, position) => fs.readSync(fd, target, offset, length, position),
   write: (fd, source, offset, length, position) => fs.writeSync(fd, source, offset, length, position),
@@ -129,19 +142,28 @@ export const nodeFileSystem: FileSystem = {
   makeDirectory,
 };
 
+/** A parent that we may not read, or whose file system has no syncs, as on a read-only image. */
+const UNSYNCABLE = ['EACCES', 'EPERM', 'EINVAL', 'EROFS', 'ENOTSUP'];
+
 /**
- * With its parents. The option `recursive` of Node.js loops forever on a file system that refuses a directory with
- * ENOENT (/proc).
+ * The name of an existing directory is synced too: another thread may have just created it, or a process that was
+ * killed before its sync. Its parents need none, because each name is synced before anything is created below it.
  */
-function makeDirectory(path: string): void {
-  if (fs.existsSync(path)) return;
+function makeDirectory(path: string, permissions?: number): void {
   const parent = dirname(path);
-  if (parent !== path) makeDirectory(parent);
+  if (parent === path) return;
+  if (!fs.existsSync(path)) {
+    makeDirectory(parent);
+    unless(['EEXIST'], () => fs.mkdirSync(path, permissions));
+  }
+  unless(UNSYNCABLE, () => nodeFileSystem.syncDirectorySync(parent));
+}
+
+function unless(harmless: readonly string[], call: () => void): void {
   try {
-    fs.mkdirSync(path);
+    call();
   } catch (error) {
-    // Another thread has made it.
-    if (!(error instanceof Error && 'code' in error && error.code === 'EEXIST')) throw error;
+    if (!harmless.includes(systemCodeOf(error))) throw error;
   }
 }
 
@@ -172,25 +194,46 @@ export function readFully(
   return done === length ? bytes : bytes.subarray(0, done);
 }
 
-/** Replaces a small file atomically and durably: temporary name, sync, rename, sync of the directory. */
-export function replaceFile(fileSystem: FileSystem, directory: string, name: string, bytes: Uint8Array): void {
-  placeFile(fileSystem, directory, name, bytes);
-  fileSystem.syncDirectorySync(directory);
+interface Placing {
+  /** Its path while it is written. Default: its own, with `.tmp`. */
+  readonly temporary?: string;
+  /** It has them from the beginning, so that a secret is never readable. */
+  readonly permissions?: number;
+  /** False for a topic without `fsync`. */
+  readonly isSynced?: boolean;
+}
+
+/** Replaces a file atomically and durably: temporary name, sync, rename, sync of the directory. */
+export function replaceFile(
+  fileSystem: FileSystem,
+  path: string,
+  content: Uint8Array | Iterable<Uint8Array>,
+  placing?: Placing,
+): void {
+  placeFile(fileSystem, path, content, placing);
+  fileSystem.syncDirectorySync(dirname(path));
 }
 
 /** The same without the sync of the directory: for files that are only needed once something else in it was synced. */
-export function placeFile(fileSystem: FileSystem, directory: string, name: string, bytes: Uint8Array): void {
-  const target = `${directory}/${name}`;
-  const temporary = `${target}.tmp`;
+export function placeFile(
+  fileSystem: FileSystem,
+  path: string,
+  content: Uint8Array | Iterable<Uint8Array>,
+  { temporary = `${path}.tmp`, permissions, isSynced = true }: Placing = {},
+): void {
   fileSystem.remove(temporary);
-  const fd = fileSystem.open(temporary, 'create');
+  const fd = fileSystem.open(temporary, 'create', permissions);
   try {
-    writeFully(fileSystem, fd, bytes, 0);
-    fileSystem.datasyncSync(fd);
+    let position = 0;
+    for (const chunk of content instanceof Uint8Array ? [content] : content) {
+      writeFully(fileSystem, fd, chunk, position);
+      position += chunk.length;
+    }
+    if (isSynced) fileSystem.datasyncSync(fd);
   } finally {
     fileSystem.close(fd);
   }
-  fileSystem.rename(temporary, target);
+  fileSystem.rename(temporary, path);
 }
 
 /** Reads a small file; null if it does not exist. */

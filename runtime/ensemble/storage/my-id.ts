@@ -6,11 +6,12 @@ import { decodeText } from '../../../core/kit/saved-text.ts';
 
 export const SERVER_ID_MAX = 254;
 
-/** The trimmed content of the file; null if it does not exist. */
+/** The trimmed content of the file; null if it does not exist. Zeros, as a power cut may leave them, count as empty. */
 export function myIdText(dataDir: string): string | null {
   const path = join(dataDir, 'myid');
   if (!existsSync(path)) return null;
   const bytes = readFileSync(path);
+  if (bytes.every((byte) => byte === 0)) return '';
   try {
     return decodeText(bytes).trim();
   } catch {

@@ -44,7 +44,7 @@ export function quarantine(files: ReplicaFiles): string {
   const directory = `${replicaPath}/version-2`;
   try {
     const accepted = acceptedEpochOf(fileSystem, replicaPath);
-    replaceFile(fileSystem, replicaPath, MARK, Buffer.from(String(accepted), 'latin1'));
+    replaceFile(fileSystem, `${replicaPath}/${MARK}`, Buffer.from(String(accepted), 'latin1'));
     const aside = moveAside(fileSystem, directory);
     if (logPath !== replicaPath) moveAside(fileSystem, `${logPath}/version-2`);
     prepareResync(files);
@@ -64,17 +64,17 @@ export function withholdVote(files: ReplicaFiles): void {
   if (needsResync(files)) return;
   const { fileSystem, replicaPath } = files;
   fileSystem.makeDirectory(replicaPath);
-  replaceFile(fileSystem, replicaPath, MARK, Buffer.from(String(acceptedEpochOf(fileSystem, replicaPath)), 'latin1'));
+  replaceFile(
+    fileSystem,
+    `${replicaPath}/${MARK}`,
+    Buffer.from(String(acceptedEpochOf(fileSystem, replicaPath)), 'latin1'),
+  );
 }
 
 /** Completes a quarantine that a crash has interrupted. Does nothing if the directory has its epoch. */
 export function prepareResync({ fileSystem, replicaPath, logPath }: ReplicaFiles): void {
   const directory = `${replicaPath}/version-2`;
-  for (const path of [replicaPath, logPath]) {
-    if (fileSystem.exists(`${path}/version-2`)) continue;
-    fileSystem.makeDirectory(`${path}/version-2`);
-    fileSystem.syncDirectorySync(path);
-  }
+  for (const path of new Set([replicaPath, logPath])) fileSystem.makeDirectory(`${path}/version-2`);
   if (readEpoch(fileSystem, directory, 'acceptedEpoch') !== null) return;
   const accepted = readEpoch(fileSystem, replicaPath, MARK);
   if (accepted !== null && accepted > 0) saveEpoch(fileSystem, directory, 'acceptedEpoch', accepted);

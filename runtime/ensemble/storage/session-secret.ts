@@ -9,7 +9,7 @@
 import fs from 'node:fs';
 import { randomKey } from '../../kit/random.ts';
 import { DataDirectoryError, systemCodeOf } from './errors.ts';
-import { nodeFileSystem, writeFully } from './file-system.ts';
+import { nodeFileSystem, replaceFile } from './file-system.ts';
 
 export interface SessionSecret {
   readonly key: Uint8Array;
@@ -78,20 +78,7 @@ function parse(text: string): SessionSecret | null {
   return { key: Buffer.from(key, 'hex'), madeAtMs };
 }
 
-// Written under a temporary name, so that a crash never leaves half a file. It is created with its final mode, so that
-// others cannot read it even for a moment.
 function save(path: string, { key, madeAtMs }: SessionSecret): void {
-  const file = `${path}/${SESSION_SECRET_FILE}`;
-  const temporary = `${file}.tmp`;
-  fs.rmSync(temporary, { force: true });
-  const fd = fs.openSync(temporary, 'wx', 0o600);
-  try {
-    const content = { version: VERSION, madeAtMs, key: Buffer.from(key).toString('hex') };
-    writeFully(nodeFileSystem, fd, Buffer.from(`${JSON.stringify(content)}\n`), 0);
-    fs.fsyncSync(fd);
-  } finally {
-    fs.closeSync(fd);
-  }
-  fs.renameSync(temporary, file);
-  nodeFileSystem.syncDirectorySync(path);
+  const text = `${JSON.stringify({ version: VERSION, madeAtMs, key: Buffer.from(key).toString('hex') })}\n`;
+  replaceFile(nodeFileSystem, `${path}/${SESSION_SECRET_FILE}`, Buffer.from(text), { permissions: 0o600 });
 }

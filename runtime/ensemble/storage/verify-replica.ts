@@ -12,7 +12,7 @@ import type { HistoryDirectories } from './replica-place.ts';
 import { readSnapshot } from './snapshot-files.ts';
 
 export interface Finding {
-  /** A note is about what a crash or an earlier recovery has left, and needs no action. */
+  /** A note needs no action: nothing is lost, or the loss was accepted. */
   readonly level: 'damage' | 'note';
   readonly path: string;
   readonly problem: string;
@@ -27,7 +27,15 @@ export interface VerifiedReplica {
   readonly notes: readonly Finding[];
 }
 
-export function verifyReplica(files: FileSystem, place: HistoryDirectories): VerifiedReplica {
+/** The advice for a damaged snapshot or log of a replica that has a `state`. */
+export const SPARE_FILE = 'remove it: the replica starts without it, but `history` may reach less far back';
+
+/** @param isToRead  selects files to check besides those that a start reads. Default: all */
+export function verifyReplica(
+  files: FileSystem,
+  place: HistoryDirectories,
+  isToRead = (_path: string): boolean => true,
+): VerifiedReplica {
   const damage: Pick<Finding, 'path' | 'problem'>[] = [];
   const notes: Finding[] = [];
   const check = <Result>(path: string, read: () => Result): Result | null => {
@@ -39,14 +47,14 @@ export function verifyReplica(files: FileSystem, place: HistoryDirectories): Ver
       return null;
     }
   };
-  for (const file of listFiles(files, place.snapshots, 'snapshot')) {
+  for (const file of listFiles(files, place.snapshots, 'snapshot').filter(({ path }) => isToRead(path))) {
     check(file.path, () => {
       const reader = new SnapshotReader('file', {});
       readSnapshot(files, file, (chunk) => reader.push(chunk));
       reader.finish(file.zxid);
     });
   }
-  for (const { path } of listFiles(files, place.logs, 'log')) {
+  for (const { path } of listFiles(files, place.logs, 'log').filter((log) => isToRead(log.path))) {
     const { tornBytes = 0 } = check(path, () => readLog(files, path, () => undefined)) ?? {};
     const problem = `it ends with an unfinished write of ${tornBytes} bytes`;
     if (tornBytes > 0) notes.push({ level: 'note', path, problem, advice: 'the next start removes it' });

@@ -186,6 +186,12 @@ export class Broker {
     await home.log.close();
   }
 
+  /** Forgets the batches that it has in memory, which would hide damage in their files. */
+  uncache(home: PartitionHome): void {
+    home.log.uncache();
+    this.#ahead.forget(home);
+  }
+
   /** Closes all files of a topic. */
   async forget(topic: string): Promise<void> {
     const theirs = [...this.#homes.values()].filter((home) => home.topic === topic);

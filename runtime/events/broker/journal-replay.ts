@@ -26,7 +26,7 @@ import { checkName } from '../../../core/events/topics/names.ts';
 import type { TopicPartition } from '../../../core/events/topics/outcome.ts';
 import { JuteWriter } from '../../../core/kit/jute-writer.ts';
 import { systemCodeOf } from '../../ensemble/storage/errors.ts';
-import { type FileSystem, placeFile, readSmallFile, writeFully } from '../../ensemble/storage/file-system.ts';
+import { type FileSystem, readSmallFile, replaceFile, writeFully } from '../../ensemble/storage/file-system.ts';
 import { settled } from '../storage/partition/group-sync.ts';
 import { PartitionFiles } from '../storage/partition/partition-files.ts';
 
@@ -112,21 +112,19 @@ export function readJournal(files: FileSystem, path: string): JournalContent {
   try {
     return decodeJournal(unlessGone(() => readSmallFile(files, path)) ?? Buffer.alloc(0));
   } catch (error) {
-    if (systemCodeOf(error) === 'EIO') return { pieces: [], unreadAt: [0] };
+    if (systemCodeOf(error) === 'EIO') return { pieces: [], unreadAt: [0], readTo: Number.POSITIVE_INFINITY };
     throw error;
   }
 }
 
 /** Writes the pieces of one segment durably to a journal of their partition. */
 function hold(name: string, pieces: Pieces, place: JournalReplayOptions): void {
-  const { files, directory } = place;
+  const { files } = place;
   const folder = heldFolderOf(pieces[0], place);
   const sized = pieces.map((piece) => ({ ...piece, size: piece.bytes.length }));
   const record = encodeRecord(new JuteWriter(), sized, ({ bytes }, target) => bytes.copy(target));
   files.makeDirectory(folder);
-  placeFile(files, folder, `${pieces[0].baseOffset}.${name}`, record);
-  for (let path = folder; path !== directory; path = path.slice(0, path.lastIndexOf('/')))
-    files.syncDirectorySync(path);
+  replaceFile(files, `${folder}/${pieces[0].baseOffset}.${name}`, record);
 }
 
 type Pieces = [JournalPiece, ...JournalPiece[]];

@@ -9,7 +9,6 @@
  * whatever reason, is synced in its segment.
  */
 
-import { dirname } from 'node:path';
 import { encodeRecord, JOURNAL_EXTENSION } from '../../../core/events/log/journal-record.ts';
 import { JuteWriter } from '../../../core/kit/jute-writer.ts';
 import { type FileSystem, writeFully } from '../../ensemble/storage/file-system.ts';
@@ -135,7 +134,6 @@ export class Journal {
     const path = `${directory}/${name}.${this.#fileCount}${JOURNAL_EXTENSION}`;
     if (!this.#hasDirectory) {
       files.makeDirectory(directory);
-      files.syncDirectorySync(dirname(directory));
       this.#hasDirectory = true;
     }
     const fd = files.open(path, 'create');

@@ -9,11 +9,13 @@
  *       close             int id · int handle
  *       forget, remove    int id · string topic        no file of it is open any more; its files are gone, durably
  *       explain           int id · int handle · long from      why nothing can be read there, which Kafka's protocol cannot say
+ *       uncache           int id · int handle          the next reads go to the files
+ *       accept            int id · int handle · int count · { long first · long next }      losses that an operator gives up on
  *       replay            int id · string prefix       the journals of ended owners whose names begin with it
  *     from the owner
  *       kafka             the response, in no order
  *       done              int id · for open: long start · long stable · int count · { long producerId · int epoch }
- *                                  for explain: long next (where to continue) · string problem
+ *                                  for explain: long next (where to continue) · string problem · boolean isAccepted
  *       failed            int id · string code · string message
  *       moved             int handle · long start · long stable · boolean isSpaced      see `ExtentReport`
  *       lost              int handle · long first · long next · string message         see `Loss`
@@ -38,6 +40,8 @@ export const LinkFrame = {
   explain: 8,
   replay: 9,
   lost: 10,
+  accept: 11,
+  uncache: 12,
 } as const;
 
 /** A transaction whose marker is missing in a partition. */

@@ -91,6 +91,10 @@ export class OwnerService {
         return this.#answerAfter(id, this.#closeHome(reader.readInt()));
       case LinkFrame.explain:
         return this.#explain(id, reader.readInt(), reader.readLong());
+      case LinkFrame.uncache:
+        return this.#answerAfter(id, this.#uncache(reader.readInt()));
+      case LinkFrame.accept:
+        return this.#answerAfter(id, this.#accept(reader));
       case LinkFrame.forget:
         return this.#answerAfter(id, this.#forget(reader.readString() ?? ''));
       case LinkFrame.remove:
@@ -177,14 +181,30 @@ export class OwnerService {
     const log = this.#homes.get(handle)?.log;
     if (log === undefined) return this.#refuse(id, new Error('the partition was closed meanwhile'));
     try {
-      const { next, problem } = log.read(from, { bytesMax: 1, isolation: 'committed' });
+      const { next, problem, isAccepted = false } = log.read(from, { bytesMax: 1, isolation: 'committed' });
       this.#answer(id, (writer) => {
         writer.writeLong(next);
         writer.writeString(problem ?? '');
+        writer.writeBoolean(isAccepted);
       });
     } catch (error) {
       this.#refuse(id, error);
     }
+  }
+
+  async #uncache(handle: number): Promise<void> {
+    const home = this.#homes.get(handle);
+    if (home !== undefined) this.broker.uncache(home);
+  }
+
+  async #accept(reader: JuteReader): Promise<void> {
+    const home = this.#homes.get(reader.readInt());
+    const ranges = Array.from({ length: reader.readInt() }, () => ({
+      first: reader.readLong(),
+      next: reader.readLong(),
+    }));
+    if (home === undefined) throw new Error('the partition was closed meanwhile');
+    await home.log.acceptLosses(ranges);
   }
 
   async #remove(topic: string): Promise<void> {

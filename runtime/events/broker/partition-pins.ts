@@ -23,15 +23,16 @@ const SLICE_MS = 2;
 interface NotedPartition {
   readonly home: PartitionHome;
   readonly growing: SegmentFacts | null;
+  readonly endOffset: number;
 }
 
 export class PartitionPins {
   /** For owners: the file system, with the guard. */
   readonly files: FileSystem = {
     ...nodeFileSystem,
-    open: (path, mode) => {
+    open: (path, mode, permissions) => {
       if (mode === 'create') this.#beforeChange(path);
-      return nodeFileSystem.open(path, mode);
+      return nodeFileSystem.open(path, mode, permissions);
     },
     rename: (from, to) => {
       this.#beforeChange(from);
@@ -49,7 +50,9 @@ export class PartitionPins {
    * @returns a function that pins their files with names that begin with `prefix`. Call it in the same turn, or never
    */
   note(homes: readonly PartitionHome[]): (prefix: string) => Promise<readonly PinnedPartition[]> {
-    const noted = homes.filter(({ log }) => !log.isFailed).map((home) => ({ home, growing: home.log.growing }));
+    const noted = homes
+      .filter(({ log }) => !log.isFailed)
+      .map((home) => ({ home, growing: home.log.growing, endOffset: home.log.endOffset }));
     return async (prefix) => {
       const pinning = new Pinning(noted, prefix);
       this.#pinnings.add(pinning);
@@ -96,10 +99,11 @@ class Pinning {
     if (noted === undefined) return;
     this.#waiting.delete(directory);
     const { topic, partition, epoch } = noted.home;
+    const facts = { topic, partition, epoch, endOffset: noted.endOffset };
     try {
-      this.#pinned.push({ topic, partition, epoch, files: this.#link(directory, noted.growing), problem: null });
+      this.#pinned.push({ ...facts, files: this.#link(directory, noted.growing), problem: null });
     } catch (error) {
-      this.#pinned.push({ topic, partition, epoch, files: [], problem: messageOf(error) });
+      this.#pinned.push({ ...facts, files: [], problem: messageOf(error) });
     }
   }
 

@@ -418,7 +418,7 @@ export class EventLog implements EventLogAccess {
 
   /** The stopped or damaged partitions of open topics. */
   damaged(): readonly DamagedPartition[] {
-    return damageIn(this.#topics.values());
+    return damageIn(this.#topics.values(), (topic) => this.#uses.has(topic));
   }
 
   /** The most recent partition moves, oldest first. */

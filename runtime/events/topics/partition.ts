@@ -10,6 +10,7 @@ import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import { apis } from '../../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../../core/events/kafka/error-code.ts';
 import { type Loss, Losses } from '../../../core/events/log/partition/loss.ts';
+import { OffsetRanges } from '../../../core/events/log/partition/offset-ranges.ts';
 import { stampAppendTime, stampPlace } from '../../../core/events/records/batch-header.ts';
 import { copyEvents } from '../../../core/events/records/event-copy.ts';
 import type { PartitionOwner } from '../../../core/events/topics/partition-owner.ts';
@@ -72,6 +73,8 @@ export interface ReadReply extends ReadBatches {
   readonly next: number;
   /** Describes the part of the range that is no longer readable, or null if all of it is. */
   readonly problem: string | null;
+  /** Whether an operator has accepted that loss. */
+  readonly isAccepted?: boolean;
 }
 
 interface OwnerHandle {
@@ -93,6 +96,8 @@ export class Partition {
   readonly topicId: string;
   readonly index: number;
   readonly path: string;
+  /** Why the last scan has failed at a loss; null once one gets through, or the loss is accepted. */
+  scanProblem: string | null = null;
   readonly #options: PartitionOptions;
   readonly #queue: WriteQueue<ProduceItem>;
   #owned: PartitionOwner;
@@ -181,9 +186,23 @@ export class Partition {
     return this.#stoppedFor;
   }
 
-  /** The damage that was found since the start of the process, and that retention has not removed. */
+  /** The damage that was found since the start of the process, and is neither accepted nor removed by retention. */
   get losses(): readonly Loss[] {
     return this.#losses.all.filter(({ next }) => next > this.start);
+  }
+
+  /** Makes the next reads go to the files. Waits for an owner. */
+  async uncache(): Promise<void> {
+    await this.#atOwner(({ link, handle }) => link.uncache(handle));
+  }
+
+  /** Gives up on lost offsets, durably. Waits for an owner. @throws OwnerError */
+  async acceptLosses(ranges: readonly LogRange[]): Promise<void> {
+    const isDone = await this.#atOwner(({ link, handle }) => link.acceptLosses(handle, ranges).then(() => true));
+    if (isDone === null) throw this.#closedFor;
+    const accepted = new OffsetRanges(ranges);
+    this.#losses.forget((loss) => accepted.covers(loss));
+    this.scanProblem = null;
   }
 
   enqueue(item: ProduceItem): void {

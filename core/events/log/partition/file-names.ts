@@ -1,6 +1,6 @@
 /**
  * The names of a partition's files. They and the layouts are those of Apache Kafka (`LogFileUtils`), except for the files in
- * segment-checkpoint.ts and synced-end.ts.
+ * segment-checkpoint.ts, synced-end.ts and offset-ranges.ts.
  */
 
 const NAME = /^(\d{20})\.(log|index|timeindex|txnindex|snapshot)$/;
@@ -13,6 +13,7 @@ export const FILE_NAMES = {
   segments: 'segment-checkpoint',
   cleanShutdown: 'clean-shutdown',
   syncedEnd: 'synced-end',
+  acceptedLosses: 'accepted-losses',
 } as const;
 
 export interface OffsetFile {

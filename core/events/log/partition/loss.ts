@@ -39,6 +39,11 @@ export class Losses {
     for (const listener of this.#listeners) listener(loss);
   }
 
+  /** Removes those that an operator has accepted. */
+  forget(isAccepted: (loss: Loss) => boolean): void {
+    this.#losses = this.#losses.filter((loss) => !isAccepted(loss));
+  }
+
   /** Called with each new one. */
   watch(listener: (loss: Loss) => void): void {
     this.#listeners.push(listener);

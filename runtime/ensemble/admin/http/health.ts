@@ -51,6 +51,13 @@ export function pipelineChecks(runtime: Pick<RuntimeReport, 'pipelines'> | null)
   ]);
 }
 
+/** One for each partition whose damage keeps a pipeline from its state. That lasts until an operator acts. */
+export function stateChecks(runtime: Pick<RuntimeReport, 'eventLog'> | null): readonly HealthCheck<unknown>[] {
+  return (runtime?.eventLog?.damaged ?? []).flatMap(({ topic, partition, stateProblem }) =>
+    stateProblem === undefined ? [] : { name: `state in ${topic}/${partition}`, problem: () => stateProblem },
+  );
+}
+
 interface Health {
   readonly status: 200 | 503;
   readonly text: string;

@@ -13,7 +13,7 @@ import { SNAPSHOT_COMMANDS } from '../commands/snapshot-commands.ts';
 import { type Json, jsonPieces } from '../java-text.ts';
 import { PROMETHEUS_CONTENT_TYPE, prometheusText } from '../metrics/prometheus.ts';
 import { NOT_SERVING, type ReplicaView, serverState } from '../replica-view.ts';
-import { HEALTH_CHECKS, type HealthCheck, health, pipelineChecks } from './health.ts';
+import { HEALTH_CHECKS, type HealthCheck, health, pipelineChecks, stateChecks } from './health.ts';
 
 export interface PageRequest {
   readonly method: 'GET' | 'POST';
@@ -42,8 +42,8 @@ export const findAdminPage: FindReplicaPage = async (view, request) => {
     return await commandPage(view, path.slice(COMMANDS_PATH.length + 1), request);
   const checks = HEALTH_CHECKS.get(path);
   if (checks !== undefined && method === 'GET') {
-    const all = path === '/readyz' ? [...checks, ...pipelineChecks(await view.askRuntime())] : checks;
-    return healthPage(view, all, request);
+    const runtime = path === '/readyz' ? await view.askRuntime() : null;
+    return healthPage(view, [...checks, ...pipelineChecks(runtime), ...stateChecks(runtime)], request);
   }
   return await findMetricsPage(view, request);
 };

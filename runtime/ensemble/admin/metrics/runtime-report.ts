@@ -73,6 +73,8 @@ export interface DamagedPartition {
   readonly stoppedFor: string | null;
   /** The offsets `first` to `next - 1` cannot be read. */
   readonly losses: readonly { readonly first: number; readonly next: number; readonly message: string }[];
+  /** Present while it keeps a pipeline from its state. Names the way out. */
+  readonly stateProblem?: string;
 }
 
 /** Counts since the start of the process. */

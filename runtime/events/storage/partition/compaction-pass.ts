@@ -5,7 +5,8 @@
  *     map ──> for each group of neighbours: rewrite ──> sync ──> rename ──> sync of the directory ──> remove the others
  *
  * Nothing is lost at any point: replaced segments are removed only once the new file and its name are durable. A damaged segment is not
- * changed, so that its damage still shows. Tombstones after it stay too, because they may delete records in it.
+ * changed, so that its damage still shows. Tombstones after it stay too, because they may delete records in it. That ends once an
+ * operator has accepted the loss.
  *
  * Records of aborted transactions are removed. Those of committed ones become plain records, so the marker of a commit is removed too. The
  * marker of an abort stays, because readers may get it in a list of aborted transactions.
@@ -17,6 +18,7 @@ import {
   type PassLimits,
   staysInLog,
 } from '../../../../core/events/log/partition/compaction.ts';
+import { emptyBatch } from '../../../../core/events/log/partition/empty-batch.ts';
 import { offsetFileName } from '../../../../core/events/log/partition/file-names.ts';
 import { FILE_SHORT } from '../../../../core/events/log/partition/loss.ts';
 import type { ProducerStates } from '../../../../core/events/log/partition/producer-states.ts';
@@ -178,19 +180,34 @@ export class CompactionPass {
   ): Slices<Pick<Damage, 'position' | 'reason'> | null> {
     const scan = segment.scan(0, CHUNK_BYTES);
     try {
-      for (let found = scan.next(); found !== null; found = scan.next()) {
-        if (found.type === 'damage') return found;
-        const isLast = scan.nextOffset === endOffset;
-        const batch = this.#compacted(found, isLast);
-        if (batch === 'unreadable') return { position: found.position, reason: 'a batch does not decode' };
-        if (batch !== null) file.add(batch);
-        if (this.#isSliceOver(found)) yield;
+      for (let from = segment.baseOffset, epoch = 0; from < segment.endOffset; ) {
+        const found = scan.next();
+        if (found?.type === 'batch') {
+          from = scan.nextOffset;
+          epoch = found.header.leaderEpoch;
+          const batch = this.#compacted(found, from === endOffset);
+          if (batch === 'unreadable') return { position: found.position, reason: 'a batch does not decode' };
+          if (batch !== null) file.add(batch);
+          if (this.#isSliceOver(found)) yield;
+          continue;
+        }
+        const to = Math.min(found?.nextOffset ?? segment.endOffset, segment.endOffset);
+        if (!this.#mayDrop(from, to)) return found ?? { position: scan.position, reason: FILE_SHORT };
+        if (to === endOffset) file.add(emptyBatch({ from, to, epoch }));
+        from = to;
       }
-      if (scan.nextOffset >= segment.endOffset) return null;
-      return { position: scan.position, reason: FILE_SHORT };
+      return null;
     } finally {
       scan.close();
     }
+  }
+
+  /** Whether damage may become an ordinary gap. The place of a lost abort marker stays, because readers stop there. */
+  #mayDrop(first: number, next: number): boolean {
+    const hadMarker = [...this.#aborted.values()]
+      .flat()
+      .some(({ lastOffset }) => lastOffset >= first && lastOffset < next);
+    return !hadMarker && this.#options.place.files.accepted.covers({ first, next });
   }
 
   /** The remaining part of a batch. Of the last one in a file at least the header stays, so that the file keeps its end. */

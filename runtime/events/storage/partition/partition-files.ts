@@ -1,6 +1,6 @@
 /**
  * The small files of a partition next to its segments: its leader epochs, facts about the segments, and its producers. All can be
- * rebuilt from the segments, so a damaged one counts as missing.
+ * rebuilt from the segments, so a damaged one counts as missing. So does the file of accepted losses: the operator is asked again.
  *
  * They also protect against a replaced owner that does not know it yet. Each owner takes its steps in this order, so at least one of
  * them notices the other:
@@ -19,6 +19,7 @@ import {
   parseOffsetFileName,
 } from '../../../../core/events/log/partition/file-names.ts';
 import { LeaderEpochs } from '../../../../core/events/log/partition/leader-epochs.ts';
+import { OffsetRanges } from '../../../../core/events/log/partition/offset-ranges.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../../../core/events/log/partition/producer-snapshot.ts';
 import type { ProducerState } from '../../../../core/events/log/partition/producer-states.ts';
 import {
@@ -34,7 +35,13 @@ import {
   type SyncedEnd,
 } from '../../../../core/events/log/partition/synced-end.ts';
 import { systemCodeOf } from '../../../ensemble/storage/errors.ts';
-import { type FileSystem, readSmallFile, writeFully } from '../../../ensemble/storage/file-system.ts';
+import {
+  type FileSystem,
+  placeFile,
+  readSmallFile,
+  replaceFile,
+  writeFully,
+} from '../../../ensemble/storage/file-system.ts';
 import { EpochFencedError, ForeignPartitionError } from '../segments/errors.ts';
 
 export interface PartitionFilesOptions {
@@ -50,6 +57,7 @@ export class PartitionFiles {
   readonly directory: string;
   readonly #epoch: number;
   readonly #isSynced: boolean;
+  #accepted: OffsetRanges | null = null;
 
   constructor(files: FileSystem, { directory, epoch, isSynced }: PartitionFilesOptions) {
     this.files = files;
@@ -117,16 +125,7 @@ export class PartitionFiles {
   /** Replaces a file as a whole. Its name is durable with the next sync of the directory. */
   write(name: string, bytes: Uint8Array): void {
     const path = `${this.directory}/${name}`;
-    const temporary = this.temporaryOf(path);
-    this.files.remove(temporary);
-    const fd = this.files.open(temporary, 'create');
-    try {
-      writeFully(this.files, fd, bytes, 0);
-      if (this.#isSynced) this.files.datasyncSync(fd);
-    } finally {
-      this.files.close(fd);
-    }
-    this.files.rename(temporary, path);
+    placeFile(this.files, path, bytes, { temporary: this.temporaryOf(path), isSynced: this.#isSynced });
   }
 
   /** Writes a file that has a checksum and may be missing, so directly: replacing it by a rename would take the disk milliseconds. */
@@ -141,17 +140,35 @@ export class PartitionFiles {
     }
   }
 
+  /** The topic's id; null if its file is missing or damaged. */
+  readTopic(): string | null {
+    const bytes = this.read(FILE_NAMES.metadata);
+    return bytes === null ? null : decodeMetadata(bytes);
+  }
+
   /** @throws ForeignPartitionError */
   checkTopic(topicId: string): void {
-    const bytes = this.read(FILE_NAMES.metadata);
-    const found = bytes === null ? null : decodeMetadata(bytes);
+    const found = this.readTopic();
     if (found !== null && found !== topicId) throw new ForeignPartitionError(this.directory, { topicId, found });
   }
 
+  /** Not synced: each opening writes it again if a power cut has emptied it. */
   writeTopic(topicId: string): void {
-    if (!this.files.exists(`${this.directory}/${FILE_NAMES.metadata}`)) {
-      this.writeSelfChecked(FILE_NAMES.metadata, encodeMetadata(topicId));
-    }
+    if (this.readTopic() === null) this.writeSelfChecked(FILE_NAMES.metadata, encodeMetadata(topicId));
+  }
+
+  /** Read once: only the owner changes it. */
+  get accepted(): OffsetRanges {
+    this.#accepted ??=
+      OffsetRanges.decode(this.read(FILE_NAMES.acceptedLosses) ?? Buffer.alloc(0)) ?? new OffsetRanges();
+    return this.#accepted;
+  }
+
+  /** Durable on return. */
+  writeAccepted(accepted: OffsetRanges): void {
+    const path = `${this.directory}/${FILE_NAMES.acceptedLosses}`;
+    replaceFile(this.files, path, accepted.encode(), { temporary: this.temporaryOf(path) });
+    this.#accepted = accepted;
   }
 
   readEpochs(): LeaderEpochs | null {

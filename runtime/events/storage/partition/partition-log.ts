@@ -12,6 +12,7 @@
 import { type BatchRules, checkClientBatch } from '../../../../core/events/log/partition/batch-checks.ts';
 import type { LeaderEpochs } from '../../../../core/events/log/partition/leader-epochs.ts';
 import { type Loss, Losses } from '../../../../core/events/log/partition/loss.ts';
+import type { OffsetRange } from '../../../../core/events/log/partition/offset-ranges.ts';
 import type {
   OpenTransaction,
   ProducerState,
@@ -95,6 +96,8 @@ export interface ReadResult {
   readonly aborted: readonly { readonly producerId: number; readonly firstOffset: number }[];
   /** What was damaged between the offset asked for and `next`, with file and byte. */
   readonly problem: string | null;
+  /** Whether an operator has accepted that loss. */
+  readonly isAccepted?: boolean;
 }
 
 /** After this time without a write, a partition closes its file and frees memory. */
@@ -108,7 +111,7 @@ const SEGMENT_BYTES_MAX = 2 ** 31 - 1;
 const SEGMENT_OFFSETS_MAX = 2 ** 31 - 1;
 
 export class PartitionLog {
-  /** Offsets that were found to be unreadable, when the log was opened or read. `warn` gets each range once. */
+  /** Offsets that were found to be unreadable, when the log was opened or read, and are not accepted. `warn` gets each range once. */
   readonly losses: Losses;
   readonly #options: PartitionLogOptions;
   readonly #place: SegmentOptions;
@@ -146,7 +149,9 @@ export class PartitionLog {
     };
     const losses = new Losses();
     losses.watch(({ message }) => warn(message));
-    const onLoss = (loss: Loss): void => losses.add(loss);
+    const onLoss = (loss: Loss): void => {
+      if (!place.files.accepted.covers(loss)) losses.add(loss);
+    };
     const takeover = { place, epoch, topicId, forceSync, nowMs: nowMs(), warn, onLoss };
     if (version1 !== null) await convertPartition(takeover, version1.highWater);
     const found = await openPartition(takeover);
@@ -318,13 +323,39 @@ export class PartitionLog {
     const recent = this.#tail.read(from, { to, bytesMax });
     const found = recent === null ? this.#reader.read(from, { to, bytesMax, memory }) : { loss: null, ...recent };
     const { batches, first, next, loss } = found;
-    if (loss !== null) {
-      // A replaced owner misses the files that its successor has compacted or removed.
-      this.#place.files.checkFence();
-      this.losses.add(loss);
-    }
     const aborted = isolation === 'committed' ? this.#producers.transactions.abortedIn(first, next) : [];
-    return { batches, next, aborted, problem: loss?.message ?? null };
+    if (loss === null) return { batches, next, aborted, problem: null };
+    // A replaced owner misses the files that its successor has compacted or removed.
+    this.#place.files.checkFence();
+    const isAccepted = this.#place.files.accepted.covers(loss);
+    if (!isAccepted) this.losses.add(loss);
+    return { batches, next, aborted, problem: loss.message, isAccepted };
+  }
+
+  /** The next reads go to the files. */
+  uncache(): void {
+    this.#tail.clear();
+  }
+
+  /**
+   * Gives up on lost offsets, durably. They no longer count as damage, and compaction removes what is left of them.
+   * @throws DiskFullError, SegmentWriteError, EpochFencedError: nothing is accepted
+   */
+  async acceptLosses(ranges: readonly OffsetRange[]): Promise<void> {
+    while (this.#sync.isFlushing) await this.#sync.settled();
+    this.#checkUsable();
+    const { files } = this.#place;
+    const segment = this.#growing;
+    this.#orWriteError(() => {
+      // Otherwise a recovery could take a loss at its end for an unfinished write, and use the offsets again.
+      if (segment !== null && ranges.some(({ next }) => next > segment.baseOffset)) {
+        if (!this.#isWriting) this.#claim(segment);
+        this.#seal(segment, this.#options.nowMs());
+      }
+      files.checkFence();
+      files.writeAccepted(files.accepted.with(ranges));
+    });
+    this.losses.forget((loss) => files.accepted.covers(loss));
   }
 
   /** The first record with a time at or after `timeMs`; null when there is none. */
@@ -532,7 +563,7 @@ export class PartitionLog {
   #prepareDirectory(): void {
     const { epoch, topicId } = this.#options;
     const { files } = this.#place;
-    files.files.makeDirectory(files.directory);
+    if (this.#segments.length === 0) files.files.makeDirectory(files.directory);
     files.checkFence();
     if (files.readEpochs()?.latest !== epoch) {
       files.writeEpochs(this.#epochs);

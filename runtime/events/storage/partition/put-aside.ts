@@ -1,7 +1,7 @@
 /** Keeps what recovery cuts off a segment, in a file next to it that the log never reads or removes. */
 
 import { lengthWithoutZeros } from '../../../../core/ensemble/jute/txn-log.ts';
-import { type FileSystem, readFully, writeFully } from '../../../ensemble/storage/file-system.ts';
+import { type FileSystem, readFully, replaceFile } from '../../../ensemble/storage/file-system.ts';
 
 const CHUNK_BYTES = 1 << 20;
 
@@ -26,21 +26,12 @@ export function putAside(files: FileSystem, tail: Tail, bytes: number): string {
   const stem = `${tail.path}.cut-${tail.position}`;
   let target = stem;
   for (let count = 2; files.exists(target); count++) target = `${stem}-${count}`;
-  const temporary = `${target}.tmp`;
-  const fd = files.open(temporary, 'create');
   try {
-    let position = 0;
-    for (const chunk of chunksOf(files, tail, bytes)) {
-      writeFully(files, fd, chunk, position);
-      position += chunk.length;
-    }
-    files.datasyncSync(fd);
-    files.rename(temporary, target);
+    replaceFile(files, target, chunksOf(files, tail, bytes));
   } finally {
-    files.close(fd);
-    files.remove(temporary);
+    // On a full disk, half a copy would take the last space.
+    files.remove(`${target}.tmp`);
   }
-  files.syncDirectorySync(tail.path.slice(0, tail.path.lastIndexOf('/')));
   return target;
 }
 

@@ -85,6 +85,7 @@ export async function openPartition(takeover: Takeover): Promise<FoundPartition>
   if (!isSameOwner && epochs.begin(epoch, expectedEnd)) quietly(() => files.writeEpochs(epochs));
   const found = await new Recovery(takeover, surveyPartition(files, files.tidy()), isSameOwner).run();
   if (epochs.begin(epoch, found.endOffset)) quietly(() => files.writeEpochs(epochs));
+  quietly(() => files.writeTopic(topicId));
   return { ...found, epochs };
 }
 

@@ -45,7 +45,8 @@ export interface PartitionSurvey {
 
 const SCAN_CHUNK_BYTES = 1 << 20;
 
-export function surveyPartition(files: PartitionFiles, listed: readonly OffsetFile[]): PartitionSurvey {
+/** @param reached  an offset that the log is known to have reached, whatever its files say */
+export function surveyPartition(files: PartitionFiles, listed: readonly OffsetFile[], reached = 0): PartitionSurvey {
   const synced = files.readSyncedEnd();
   const closed = files.readCleanShutdown();
   const checkpoint = files.readCheckpoint();
@@ -55,7 +56,13 @@ export function surveyPartition(files: PartitionFiles, listed: readonly OffsetFi
   const clean = isClean ? closed : null;
   const { startOffset = 0, segments: sealed = [] } = checkpoint ?? {};
   const snapshot = listed.findLast(({ kind }) => kind === 'snapshot');
-  const syncedTo = Math.max(startOffset, synced?.endOffset ?? 0, closed?.endOffset ?? 0, snapshot?.offset ?? 0);
+  const syncedTo = Math.max(
+    reached,
+    startOffset,
+    synced?.endOffset ?? 0,
+    closed?.endOffset ?? 0,
+    snapshot?.offset ?? 0,
+  );
   // Earlier releases, which wrote no checksums, left segments in the checkpoint when retention removed them.
   const expected = sealed.filter(
     ({ baseOffset, endOffset, abortedChecksum }) =>

@@ -12,6 +12,8 @@ import { PartitionFiles, quietly } from './partition-files.ts';
 /** No topic can have this name. */
 export const WRITTEN_FOLDER = '@partitions';
 
+export const FOLDER_MISSING = 'the folder is missing or empty, but the partition had records';
+
 export interface MissingPartition {
   readonly path: string;
   readonly problem: string;
@@ -55,7 +57,7 @@ export class WrittenPartitions {
     if (!this.#files.exists(note) || folder.hasHistory()) return null;
     const anew = `remove ${note} to begin at offset 0 again, and move the topic's groups there (events seek)`;
     const advice = `put it back, or restore the data directory from a backup, or ${anew}`;
-    return { path, problem: 'the folder is missing or empty, but the partition had records', advice };
+    return { path, problem: FOLDER_MISSING, advice };
   }
 
   /** Comes before the topic's files are removed. */

@@ -1,13 +1,14 @@
 /**
  * Reads all events that a topic has at one moment, from its start to its high water, a fetch at a time, without a group.
  *
- * It serves to rebuild state from events, which must not miss one: an unreadable batch ends the scan with an error. Gaps of compaction are
- * skipped. Waits for partitions that move meanwhile.
+ * It serves to rebuild state from events, which must not miss one: an unreadable batch ends the scan with an error, unless an operator has
+ * accepted its loss. Gaps of compaction are skipped. Waits for partitions that move meanwhile.
  */
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { lossAdvice } from '../../shared/loss-advice.ts';
 import { decodedBytes, PIECE_BYTES_MAX, type ReadBatches, readEvents } from '../batches.ts';
-import type { Partition } from '../partition.ts';
+import type { Partition, ReadReply } from '../partition.ts';
 
 /** Bytes of one fetch, unless a single batch is larger. */
 const SCAN_BYTES = 256 << 10;
@@ -20,6 +21,21 @@ export async function* scanTopic(
 }
 
 async function* scanPartition(partition: Partition, signal: AbortSignal): AsyncGenerator<readonly CloudEvent[]> {
+  for await (const { reply, from, end } of readPartition(partition, signal)) {
+    if (reply.problem !== null && reply.isAccepted !== true) {
+      partition.scanProblem = `${reply.problem}: ${lossAdvice(partition.topic)}`;
+      throw unreadable(partition, partition.scanProblem);
+    }
+    yield* piecesOf(partition, reply, { from, end });
+  }
+  partition.scanProblem = null;
+}
+
+/** The replies to all fetches from the start of a partition to its present end, also those that report a loss. */
+export async function* readPartition(
+  partition: Partition,
+  signal: AbortSignal,
+): AsyncGenerator<{ readonly reply: ReadReply; readonly from: number; readonly end: number }> {
   const end = await partition.visibleEnd();
   if (end === null) throw closed(partition);
   // The first read skips offsets that were removed at the front.
@@ -27,9 +43,8 @@ async function* scanPartition(partition: Partition, signal: AbortSignal): AsyncG
     const reply = await partition.read(from, SCAN_BYTES);
     signal.throwIfAborted();
     if (reply === null) throw closed(partition);
-    if (reply.problem !== null) throw unreadable(partition, reply.problem);
     if (reply.next <= from) throw unreadable(partition, `nothing follows offset ${from}, and the end is ${end}`);
-    yield* piecesOf(partition, reply, { from, end });
+    yield { reply, from, end };
     from = reply.next;
   }
 }

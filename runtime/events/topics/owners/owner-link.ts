@@ -12,6 +12,7 @@ import { apis } from '../../../../core/events/kafka/apis.ts';
 import type { Fields, ReadOf, WrittenOf } from '../../../../core/events/kafka/field.ts';
 import { decodeResponse, encodeRequestParts } from '../../../../core/events/kafka/frames.ts';
 import type { Loss } from '../../../../core/events/log/partition/loss.ts';
+import type { OffsetRange } from '../../../../core/events/log/partition/offset-ranges.ts';
 import { JuteReader } from '../../../../core/kit/jute-reader.ts';
 import type { JuteWriter } from '../../../../core/kit/jute-writer.ts';
 import { TransientMap } from '../../../../core/kit/transient-map.ts';
@@ -131,13 +132,38 @@ export class OwnerLink {
   }
 
   /** For a fetch that failed with CORRUPT_MESSAGE. @returns the damage, and where to continue */
-  explain(handle: number, from: number): Promise<{ readonly next: number; readonly problem: string }> {
+  explain(
+    handle: number,
+    from: number,
+  ): Promise<{ readonly next: number; readonly problem: string; readonly isAccepted: boolean }> {
     const write = (writer: JuteWriter): void => {
       writer.writeInt(handle);
       writer.writeLong(from);
     };
-    const read = (reader: JuteReader) => ({ next: reader.readLong(), problem: reader.readString() ?? '' });
+    const read = (reader: JuteReader) => ({
+      next: reader.readLong(),
+      problem: reader.readString() ?? '',
+      isAccepted: reader.readBoolean(),
+    });
     return this.#tell(LinkFrame.explain, write, read);
+  }
+
+  /** See `Broker.uncache`. */
+  uncache(handle: number): Promise<void> {
+    return this.#tell(LinkFrame.uncache, (writer) => writer.writeInt(handle), nothing);
+  }
+
+  /** See `PartitionLog.acceptLosses`. */
+  acceptLosses(handle: number, ranges: readonly OffsetRange[]): Promise<void> {
+    const write = (writer: JuteWriter): void => {
+      writer.writeInt(handle);
+      writer.writeInt(ranges.length);
+      for (const { first, next } of ranges) {
+        writer.writeLong(first);
+        writer.writeLong(next);
+      }
+    };
+    return this.#tell(LinkFrame.accept, write, nothing);
   }
 
   /** Closes all files of a topic, also those of earlier openings. */

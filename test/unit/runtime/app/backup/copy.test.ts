@@ -36,6 +36,7 @@ function momentOf(content: Content, origin = 'ours'): BackupPoint {
     partitions: 0,
     pauseMs: 0,
     damaged: [],
+    ends: [],
     files,
   };
 }
@@ -146,7 +147,9 @@ for (const [before, outcomes] of [
         if (first !== null) await backUp(folder, first);
         if (!(await interrupt(folder, second, nth))) break;
         seen.add(outcomeOf(folder));
-        assert.is(await backUp(folder, second), 0, `after step ${nth}, its pieces are used`);
+        const copiedBytes = await backUp(folder, second);
+        // The first two steps may create the folder of the pieces, before there are any.
+        if (nth > 2) assert.is(copiedBytes, 0, `after step ${nth}, its pieces are used`);
         assert.is(outcomeOf(folder), 'second');
       }
       assert.equal([...seen], outcomes);

@@ -1,0 +1,98 @@
+/**
+ * The power fails at every sync of a new application's first steps, and only what was synced stays: files and folder entries
+ * alike. Each time `verify` finds no damage, the process starts, has all that it acknowledged, and handles a request.
+ *
+ * One real process takes the steps and records its syncs (support/sync-record.ts). Each cut is a prefix of that record.
+ */
+
+import { mkdirSync, mkdtempSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import { verifyDirectory } from '../../runtime/app/verify-directory.ts';
+import { configOf, type Setup, STEPS } from '../kills/first-steps.ts';
+import { start } from '../support/start-runtime.ts';
+import { assert, suite } from '../support/suite.ts';
+import { type PowerCut, powerCutsOf, restoreDisk } from '../support/sync-record.ts';
+import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+import { runThreadkeeper } from '../support/threadkeeper-process.ts';
+
+const t = suite('faults/power cut', { timeoutMs: 900_000 });
+const directory = makeTemporaryDirectory('power-cut');
+t.after(() => directory.remove());
+
+const ALL = Object.keys(STEPS);
+const PROGRAM = fileURLToPath(new URL('../kills/first-steps-program.js', import.meta.url));
+const RECORDER = new URL('../support/recorded-syncs.js', import.meta.url).href;
+const IS_LONG = process.env.SEEDS !== undefined;
+
+async function takeSteps(setup: Omit<Setup, 'root'>, steps: readonly string[]) {
+  const folder = mkdtempSync(join(directory.path, 'run'));
+  const [root, record] = [join(folder, 'disk'), join(folder, 'record')];
+  mkdirSync(root);
+  const options = { main: PROGRAM, nodeArgs: ['--import', RECORDER], env: { SYNC_RECORD: record } };
+  const { stdout, stderr } = await runThreadkeeper([JSON.stringify({ ...setup, root }), ...steps], options);
+  assert.match(stdout, /^done$/m, stderr);
+  return (ignored?: 'files' | 'folders') => powerCutsOf(record, root, ignored);
+}
+
+/** @returns the acknowledged steps that a start after the cut lacks */
+async function lostIn(cut: PowerCut, replicas: number): Promise<readonly string[]> {
+  const root = join(directory.path, 'after');
+  restoreDisk(cut, root);
+  const config = configOf({ root, replicas }, 'second');
+  const { dataDir, dataLogDir } = config.ensemble;
+  if ([...cut.disk.keys()].some((path) => path.endsWith('myid'))) {
+    const place = { directory: dataDir, logDirectory: dataLogDir ?? dataDir, onProgress: () => undefined };
+    assert.equal(
+      verifyDirectory(place).findings.filter(({ level }) => level === 'damage'),
+      [],
+    );
+  }
+  const runtime = await start({ config, log: () => undefined });
+  try {
+    const lost: string[] = [];
+    for (const name of cut.acknowledged) if (!(await STEPS[name]?.isKept(runtime, root))) lost.push(name);
+    await runtime.request('in', { type: 'set', partitionkey: 'eve' }, { timeoutMs: 120_000 });
+    assert.is((await runtime.status()).damaged, undefined);
+    return lost;
+  } finally {
+    await runtime.close();
+  }
+}
+
+async function checkEveryCut(replicas: number, steps: readonly string[]): Promise<void> {
+  const cuts = (await takeSteps({ replicas }, steps))();
+  assert.equal(cuts.at(-1)?.acknowledged, steps);
+  for (const [index, cut] of cuts.entries()) {
+    const lost = await lostIn(cut, replicas).catch((error: unknown) => [
+      String(error),
+      Reflect.get(Object(error), 'actual'),
+    ]);
+    assert.equal(lost, [], `cut ${index} of ${cuts.length} has left:\n${[...cut.disk.keys()].join('\n')}`);
+  }
+  console.log(`${cuts.length} cuts with ${replicas} replicas`);
+}
+
+t('one server survives a cut at every sync of its first start, event, state, dead letter and file', async () => {
+  await checkEveryCut(1, ALL);
+});
+
+t('three replicas with separate logs survive a cut at every sync of their first start and event', async () => {
+  await checkEveryCut(3, IS_LONG ? ALL : ['znode', 'event']);
+});
+
+t('with syncs switched off, a cut loses what was acknowledged', async () => {
+  const last = (await takeSteps({ replicas: 1, hasSyncs: false }, ALL))().at(-1);
+  assert.ok(last);
+  assert.equal(await lostIn(last, 1), ['znode', 'event', 'journal', 'state', 'dead letter']);
+});
+
+t('without the syncs of folders, or without those of files, a cut is fatal', async () => {
+  const cutsWithout = await takeSteps({ replicas: 1 }, ALL);
+  const [folders, files] = [cutsWithout('folders').at(-1), cutsWithout('files').at(-1)];
+  assert.ok(folders && files);
+  assert.equal(await lostIn(folders, 1), ALL);
+  await assert.rejects(() => lostIn(files, 1), /./);
+});
+
+t.run();
