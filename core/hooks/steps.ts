@@ -27,8 +27,12 @@ export interface Clock {
    * the same thread is meaningful.
    */
   elapsedMs(): number;
-  /** Resolves after `ms`. Rejects with the signal's reason if the signal aborts first. */
-  wait(ms: number, signal: AbortSignal): Promise<void>;
+  /**
+   * Resolves after `ms`. Rejects with the signal's reason if the signal aborts first.
+   * @param dueInMs  for a wait that ends early only to check whether the wall clock was set: how long until something is due. A
+   * virtual clock knows when it is set, and skips these checks.
+   */
+  wait(ms: number, signal: AbortSignal, dueInMs?: number): Promise<void>;
 }
 
 export interface PluginLog {

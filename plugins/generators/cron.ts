@@ -74,13 +74,15 @@ export default defineGenerator({
       for (let { made } = before; due !== null && (count === null || made < count); ) {
         const at = momentOf(clock);
         const setByMs = at.nowMs - from.nowMs - (at.elapsedMs - from.elapsedMs);
+        // A virtual clock skips the checks before it is set.
+        const checkedMs = Math.max(from.nowMs + setByMs, due.getTime() > at.nowMs ? at.nowMs - WAIT_MS_MAX : -Infinity);
         // A time that another process has missed is due even if the clock was set.
-        if (setByMs < 0 && due.getTime() > from.nowMs) due = calendar.next(from.nowMs + setByMs);
+        if (setByMs < 0 && due.getTime() > from.nowMs) due = calendar.next(checkedMs);
         from = at;
         if (due === null) break;
         const leftMs = due.getTime() - at.nowMs;
         if (leftMs > 0) {
-          await clock.wait(Math.min(leftMs, WAIT_MS_MAX), signal);
+          await clock.wait(Math.min(leftMs, WAIT_MS_MAX), signal, leftMs);
           continue;
         }
         made += 1;

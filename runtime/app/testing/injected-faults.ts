@@ -7,6 +7,7 @@ import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';
 import type { Handler } from '../../../core/hooks/steps.ts';
 import type { CommitFault } from './map-znodes.ts';
+import type { RunningCalls } from './running-calls.ts';
 
 /** The maximum number of pending faults. */
 export const FAULTS_MAX = 1000;
@@ -86,7 +87,7 @@ export class InjectedFaults {
   }
 
   /** Wraps the pipeline's handler, so that its faults occur before each call. */
-  handlerOf(pipeline: string, inner: Handler): Handler {
+  handlerOf(pipeline: string, inner: Handler, calls: RunningCalls): Handler {
     const { handle, handleBatch, onTimer, close } = inner;
     const failIfDue = (events: readonly CloudEvent[], signal?: AbortSignal): Promise<void> =>
       this.#failHandler(pipeline, events, signal);
@@ -94,19 +95,19 @@ export class InjectedFaults {
       ...(handle && {
         handle: async (event, delivery) => {
           await failIfDue([event], delivery.signal);
-          return await handle.call(inner, event, delivery);
+          return await calls.track(pipeline, () => handle.call(inner, event, delivery));
         },
       }),
       ...(handleBatch && {
         handleBatch: async (events, deliveries) => {
           await failIfDue(events, deliveries[0]?.signal);
-          return await handleBatch.call(inner, events, deliveries);
+          return await calls.track(pipeline, () => handleBatch.call(inner, events, deliveries));
         },
       }),
       ...(onTimer && {
         onTimer: async (timer, handling) => {
           await failIfDue([handling.event], handling.signal);
-          return await onTimer.call(inner, timer, handling);
+          return await calls.track(pipeline, () => onTimer.call(inner, timer, handling));
         },
       }),
       ...(close && { close: () => close.call(inner) }),

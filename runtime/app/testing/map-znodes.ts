@@ -5,6 +5,8 @@
 
 import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';
 import type { TreeChange, WatchedZnode } from '../../../core/hooks/tree-access.ts';
+import { EnsembleError } from '../../../core/kit/errors.ts';
+import { validatePath } from '../../../core/kit/path.ts';
 import { Observable } from '../../kit/rxjs.ts';
 import { historyOf } from './map-history.ts';
 
@@ -20,6 +22,14 @@ export type FaultOfCommit = (ops: readonly ZnodeOp[]) => CommitFault;
 
 /** How many values of each znode are kept. */
 export const HISTORY_MAX = 10_000;
+
+/** Every ensemble has these, and they cannot be deleted. `paths` leaves them out until they are written. */
+const BUILT_IN: ReadonlyMap<string, MapZnode> = new Map(
+  ['/zookeeper', '/zookeeper/quota', '/zookeeper/config'].map((path) => [
+    path,
+    { data: new Uint8Array(0), version: 0 },
+  ]),
+);
 
 const CHANGES = { create: 'created', set: 'changed', delete: 'deleted' } as const;
 
@@ -65,12 +75,13 @@ export class MapZnodes {
    * await znodes.read('/nobody'); // → null
    */
   async read(path: string): Promise<MapZnode | null> {
-    return this.#tree.get(path) ?? null;
+    return this.#tree.get(path) ?? BUILT_IN.get(path) ?? null;
   }
 
   /**
    * Applies the operations atomically.
    * @returns `conflict` if a znode already exists, is missing, or has a different version
+   * @throws EnsembleError where an ensemble refuses, such as NOT_EMPTY for deleting a znode that has children
    * @throws an error with `retryable` and `applied: 'unknown'` if a fault fires, like a client that lost its connection
    *
    * @example
@@ -168,12 +179,13 @@ export class MapZnodes {
    * znodes.paths; // → ['/a', '/a/b']
    */
   setOrCreate(path: string, data: Uint8Array): readonly ZnodeOp[] {
-    const known = this.#tree.get(path);
+    const known = this.#tree.get(path) ?? BUILT_IN.get(path);
     if (known !== undefined) return [{ type: 'set', path, data, version: known.version }];
     const missing: ZnodeOp[] = [];
     for (let at = path.indexOf('/', 1); at !== -1; at = path.indexOf('/', at + 1)) {
       const parent = path.slice(0, at);
-      if (!this.#tree.has(parent)) missing.push({ type: 'create', path: parent, data: new Uint8Array(0) });
+      if (!this.#tree.has(parent) && !BUILT_IN.has(parent))
+        missing.push({ type: 'create', path: parent, data: new Uint8Array(0) });
     }
     return [...missing, { type: 'create', path, data }];
   }
@@ -234,14 +246,18 @@ export class MapZnodes {
     const next = new Map(this.#tree);
     const changes: TreeChange[] = [];
     for (const op of ops) {
-      const current = next.get(op.path);
+      if (validatePath(op.path) !== null) throw new EnsembleError('BAD_ARGUMENTS', op.path);
+      if (op.type === 'delete' && BUILT_IN.has(op.path)) throw new EnsembleError('BAD_ARGUMENTS', op.path);
+      if (op.type === 'set' && op.path === '/zookeeper/config') throw new EnsembleError('NO_AUTH', op.path);
+      const current = next.get(op.path) ?? BUILT_IN.get(op.path);
       const parent = op.path.slice(0, op.path.lastIndexOf('/'));
       if (op.type === 'create') {
-        if (current !== undefined || (parent !== '' && !next.has(parent))) return 'conflict';
+        if (current !== undefined || (parent !== '' && !next.has(parent) && !BUILT_IN.has(parent))) return 'conflict';
         next.set(op.path, { data: op.data, version: 0 });
       } else {
         // -1: whatever version it has.
         if (current === undefined || (op.version !== -1 && current.version !== op.version)) return 'conflict';
+        if (op.type === 'delete' && hasChildren(next, op.path)) throw new EnsembleError('NOT_EMPTY', op.path);
         if (op.type === 'delete') next.delete(op.path);
         else if (op.type === 'set') next.set(op.path, { data: op.data, version: current.version + 1 });
       }
@@ -259,4 +275,9 @@ export class MapZnodes {
     }
     return 'committed';
   }
+}
+
+function hasChildren(tree: ReadonlyMap<string, MapZnode>, parent: string): boolean {
+  for (const path of tree.keys()) if (path.startsWith(`${parent}/`)) return true;
+  return false;
 }

@@ -4,6 +4,7 @@
  * the same transactions as on disk. The same configuration, seed and calls give the same events at the same times.
  *
  * The clock waits for files that plugins read and write, but not for their sockets and timers (virtual-clock.ts).
+ * Only `request` waits for those, while a handler is running (running-calls.ts).
  */
 
 import { fileURLToPath } from 'node:url';
@@ -32,6 +33,7 @@ import { historyOf } from './map-history.ts';
 import { mapTree } from './map-tree.ts';
 import { MapZnodes } from './map-znodes.ts';
 import { MemoryEventLog } from './memory-event-log.ts';
+import { RunningCalls } from './running-calls.ts';
 import { seededChance } from './seeded-chance.ts';
 import { withStandIns } from './stand-ins.ts';
 import { type SeenEvent, TopologyRecord } from './topology-record.ts';
@@ -97,7 +99,12 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
     for (const parent of parentsOf(path)) if (znodes.text(parent) === null) znodes.put(parent, '');
     znodes.put(path, text);
   }
-  const stop = znodes.interfere((ops) => faults.ofCommit(ops));
+  const calls = new RunningCalls(clock);
+  const stopFaults = znodes.interfere((ops) => faults.ofCommit(ops));
+  const stop = (): void => {
+    stopFaults();
+    calls.close();
+  };
   let pipelines: Pipelines | null = null;
   try {
     pipelines = await startPipelines({
@@ -109,7 +116,7 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
       eventLog: new MemoryEventLog(znodes, clock, record.log),
       seams: { clock, random, log: record.log, startTimer: (ms, onTime) => clock.startTimer(ms, onTime) },
       onPublished: (topic, events) => record.take(topic, events, clock.elapsedMs() - startMs),
-      wrapHandler: (pipeline, handler) => faults.handlerOf(pipeline, handler),
+      wrapHandler: (pipeline, handler) => faults.handlerOf(pipeline, handler, calls),
     });
     await clock.advance(0);
     return new TestTopology({
@@ -118,6 +125,7 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
       znodes,
       record,
       faults,
+      calls,
       frameMs,
       pipelines,
       config: config.config,
@@ -137,6 +145,7 @@ interface TopologyParts {
   readonly znodes: MapZnodes;
   readonly record: TopologyRecord;
   readonly faults: InjectedFaults;
+  readonly calls: RunningCalls;
   readonly frameMs: number;
   readonly pipelines: Pipelines;
   readonly config: Config;
@@ -317,7 +326,8 @@ export class TestTopology {
   }
 
   /**
-   * Like `runtime.request`. Advances the clock until the reply arrives or the request times out.
+   * Like `runtime.request`. Advances the clock until the reply arrives or the request times out. While a handler
+   * waits for something real, such as a mock server, the clock stands still, for one real second at most.
    *
    * @example
    * topology.fail('ship', { at: 'handler' });
@@ -334,7 +344,7 @@ export class TestTopology {
     void Promise.allSettled([reply]).then(() => {
       isOver = true;
     });
-    await this.clock.advance(Number.MAX_SAFE_INTEGER, () => isOver);
+    await this.#parts.calls.advanceUntil(() => isOver);
     return await readReply(topic, await reply);
   }
 

@@ -24,8 +24,22 @@ const TURNS_MAX = 1000;
 const FILE_TURNS_MAX = 10_000;
 
 interface Wait {
-  readonly dueMs: number;
+  dueMs: number;
   readonly end: () => void;
+  /** For a wait that skips its checks of the wall time: when it began, and how often it would check. */
+  readonly checks: { readonly fromMs: number; readonly everyMs: number } | null;
+}
+
+/** Called where a wait begins. Returns what to call when it is over. */
+type WaitObserver = () => () => void;
+
+const observers = new WeakMap<VirtualClock, Set<WaitObserver>>();
+
+/** It is no member of `VirtualClock`, because users have no need of it. */
+export function waitObserversOf(clock: VirtualClock): Set<WaitObserver> {
+  const found = observers.get(clock) ?? new Set();
+  observers.set(clock, found);
+  return found;
 }
 
 /** Advances by `ms` along with the clock. Resolves once everything due in that time has finished. */
@@ -97,11 +111,17 @@ export class VirtualClock implements Clock {
     if (!Number.isFinite(wallMs))
       throw new RangeError(`expected milliseconds since 1970 to set a clock, found ${wallMs}`);
     this.#originMs = wallMs - this.#elapsedMs;
+    for (const wait of this.#waits) {
+      if (wait.checks === null) continue;
+      const { fromMs, everyMs } = wait.checks;
+      wait.dueMs = Math.min(wait.dueMs, this.#elapsedMs + everyMs - ((this.#elapsedMs - fromMs) % everyMs));
+    }
   }
 
   /**
    * Resolves once the clock has advanced by `ms`. If `ms` is 0 or less, resolves on the next `advance`, even
    * `advance(0)`.
+   * @param dueInMs  as in `Clock`: unless `set` is called meanwhile, the wait takes this long
    * @throws the signal's reason on abort; RangeError if 100,000 waits are pending
    *
    * @example
@@ -110,7 +130,7 @@ export class VirtualClock implements Clock {
    * await clock.advance(1000);
    * await waited; // → 'a second later'
    */
-  wait(ms: number, signal: AbortSignal): Promise<void> {
+  wait(ms: number, signal: AbortSignal, dueInMs = ms): Promise<void> {
     return new Promise((resolve, reject) => {
       if (signal.aborted) {
         reject(signal.reason);
@@ -120,7 +140,8 @@ export class VirtualClock implements Clock {
         cancel();
         reject(signal.reason);
       };
-      const cancel = this.startTimer(ms, () => {
+      const checks = dueInMs > ms && ms > 0 ? { fromMs: this.#elapsedMs, everyMs: ms } : null;
+      const cancel = this.#add(checks === null ? ms : dueInMs, checks, () => {
         signal.removeEventListener('abort', onAbort);
         resolve();
       });
@@ -144,11 +165,7 @@ export class VirtualClock implements Clock {
    * rings; // → 0
    */
   startTimer(ms: number, onTime: () => void): () => void {
-    if (this.#waits.size >= WAITS_MAX)
-      throw new RangeError(`${WAITS_MAX} waits are already open on this clock: advance it`);
-    const wait: Wait = { dueMs: this.#elapsedMs + Math.max(0, ms), end: onTime };
-    this.#waits.add(wait);
-    return () => this.#waits.delete(wait);
+    return this.#add(ms, null, onTime);
   }
 
   /**
@@ -211,6 +228,23 @@ export class VirtualClock implements Clock {
     return () => this.#followers.delete(follower);
   }
 
+  #add(ms: number, checks: Wait['checks'], onTime: () => void): () => void {
+    if (this.#waits.size >= WAITS_MAX)
+      throw new RangeError(`${WAITS_MAX} waits are already open on this clock: advance it`);
+    const ends = Array.from(waitObserversOf(this), (observe) => observe());
+    const cancel = (): void => {
+      this.#waits.delete(wait);
+      for (const end of ends.splice(0)) end();
+    };
+    const end = (): void => {
+      cancel();
+      onTime();
+    };
+    const wait: Wait = { dueMs: this.#elapsedMs + Math.max(0, ms), end, checks };
+    this.#waits.add(wait);
+    return cancel;
+  }
+
   async #moveTo(endMs: number, isDone: () => boolean): Promise<void> {
     await untilIdle();
     let stops = 0;
@@ -221,7 +255,7 @@ export class VirtualClock implements Clock {
       }
       await this.#bringTo(next.dueMs);
       // A follower may have cancelled this wait.
-      if (this.#waits.delete(next)) next.end();
+      if (this.#waits.has(next)) next.end();
       await untilIdle();
     }
     if (!isDone()) await this.#bringTo(endMs);

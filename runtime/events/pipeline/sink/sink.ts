@@ -456,7 +456,7 @@ export class Sink {
       this.#settlement.commits.index.waitMs() || Infinity,
       isBlocked ? STUCK_MS : Infinity,
     );
-    return waitMs === Infinity ? null : Math.min(ALARM_MAX_MS, waitMs);
+    return waitMs === Infinity ? null : waitMs;
   }
 
   /** One timer, for whatever comes next. One that rings too early does no harm. */
@@ -467,7 +467,7 @@ export class Sink {
     if (waitMs === null) return;
     const alarm = { atMs: elapsedMs + waitMs, abort: new AbortController() };
     this.#alarm = alarm;
-    this.#parts.seams.clock.wait(waitMs, alarm.abort.signal).then(
+    this.#parts.seams.clock.wait(Math.min(ALARM_MAX_MS, waitMs), alarm.abort.signal, waitMs).then(
       () => {
         if (this.#alarm === alarm) this.#alarm = null;
         this.#step();
