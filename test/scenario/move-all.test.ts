@@ -293,6 +293,16 @@ t('if one topic would be refused, none is written and nothing pauses', async () 
   await count('ada', 2);
 });
 
+t('the command names each place that has the old propagator, and no other', async () => {
+  const handler = { ...COUNTER.handler, order: 'key' } as const;
+  flow = {
+    topics: { clicks: { propagator: 'log' } },
+    pipelines: [{ ...COUNTER, operators: [{ use: 'sample', options: { every: 1 } }], handler }],
+  };
+  await restart('log');
+  assert.match(await moveAll('kafka'), /, set topics\.clicks\.propagator, "propagator" to \{/);
+});
+
 t('schemas are copied on request, and topics that only clients use move too', async () => {
   flow = { ...flow, schemas: { orders: { schema: { type: 'string' } } } };
   await restart('log');

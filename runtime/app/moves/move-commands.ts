@@ -302,8 +302,10 @@ class MoveOfAll {
     const { topics, pipelines } = this.#context.pipelines.config;
     const old = this.#to === 'kafka' ? 'log' : 'kafka';
     const declared = Object.values(topics).flatMap(({ propagator, key }) => (propagator.use === old ? key : []));
-    const own = pipelines.flatMap(({ name, topic, propagator }) =>
-      propagator.use === old && !Object.hasOwn(topics, topic) ? `the propagator of pipeline ${name}` : [],
+    const own = pipelines.flatMap(({ name, topic, propagator, splitFrom }) =>
+      propagator.use === old && splitFrom === null && !Object.hasOwn(topics, topic)
+        ? `the propagator of pipeline ${name}`
+        : [],
     );
     return [...new Set([...declared, ...own])];
   }
