@@ -1,5 +1,6 @@
 /** `events move` keeps each topic in one place, through restarts, failures and changes of mind. A second ensemble of ours is Kafka. */
 
+import { Kafka } from 'kafkajs';
 import { apis } from '../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../core/events/kafka/error-code.ts';
 import { RecordBatchWriter } from '../../core/events/records/record-batch-writer.ts';
@@ -230,8 +231,8 @@ async function startSlowEvent(): Promise<{ finish(): void }> {
   const slow = defineHandler({
     name: 'slow',
     create: () => ({
-      async handle() {
-        calls.push('slow');
+      async handle({ data }) {
+        calls.push(data);
         await finished;
       },
     }),
@@ -259,8 +260,9 @@ t('a move that stops in its last copy refuses a start on the new side, and a rep
   await moveAll('kafka');
   await restart('kafka');
   await app.pipelines.resume('slow');
-  await app.pipelines.drain('slow');
-  assert.equal(calls, ['slow']);
+  await app.publish('orders', event('ada', 'next'));
+  await eventually(() => calls.includes('next'));
+  assert.equal(calls, ['ada', 'next']);
 });
 
 t('a command that is interrupted while it waits for a running event can be aborted', async () => {
@@ -293,11 +295,37 @@ t('if one topic would be refused, none is written and nothing pauses', async () 
   await count('ada', 2);
 });
 
+t('a transaction that a client commits after the topic was closed is copied too', async () => {
+  flow = { topics: { orders: { partitions: 1 } } };
+  await restart('log');
+  const kafka = new Kafka({ brokers: [`127.0.0.1:${ownPort}`], logLevel: 0 });
+  const producer = kafka.producer({ transactionalId: 'slow', createPartitioner: () => () => 0 });
+  await producer.connect();
+  const transaction = await producer.transaction();
+  await transaction.send({ topic: 'orders', messages: [{ value: '"in a transaction"' }] });
+  const moving = moveAll('kafka');
+  await eventually(() => app.pipelines.heldFor !== null);
+  await eventually(async () => (await writeHere('orders'))?.errorCode === KafkaErrorCode.invalidTopic);
+  await transaction.commit();
+  await producer.disconnect();
+  await moving;
+  const there = await typeCommand([
+    'events',
+    'tail',
+    'orders',
+    '--from',
+    'start',
+    '--client-port',
+    `${cluster.clientPorts[0]}`,
+  ]);
+  assert.match(there.stdout, /"in a transaction"/);
+});
+
 t('the command names each place that has the old propagator, and no other', async () => {
   const handler = { ...COUNTER.handler, order: 'key' } as const;
   flow = {
     topics: { clicks: { propagator: 'log' } },
-    pipelines: [{ ...COUNTER, operators: [{ use: 'sample', options: { every: 1 } }], handler }],
+    pipelines: [{ ...COUNTER, operators: [{ use: 'sample', options: { rate: 1 } }], handler }],
   };
   await restart('log');
   assert.match(await moveAll('kafka'), /, set topics\.clicks\.propagator, "propagator" to \{/);

@@ -146,7 +146,8 @@ export class TopicPlaces {
 
   async #reportNamesake(topic: string, pipelines: Pipelines): Promise<void> {
     const there = await pipelines.externalTopic(topic)?.end();
-    const here = await (await this.#options.eventLog?.())?.findTopic(topic);
+    const eventLog = await this.#options.eventLog?.();
+    const here = await eventLog?.findTopic(topic);
     // The broker may be this process.
     if (!there || !here || there.topicId.replaceAll('-', '') === Buffer.from(here.id, 'base64url').toString('hex'))
       return;
@@ -155,8 +156,9 @@ export class TopicPlaces {
     log('warn', `topic ${topic} is in Kafka, and no pipeline reads the topic with the same name in the event log`);
     let hasWarned = false;
     for (const partition of here.partitions) {
-      const end = (await partition.visibleEnd()) ?? Infinity;
+      let end = (await partition.visibleEnd()) ?? Infinity;
       partition.watch(() => {
+        if (eventLog?.isReceivingCopy(topic) === true) end = partition.highWater;
         if (hasWarned || partition.highWater <= end) return;
         hasWarned = true;
         log('warn', `a client writes to topic ${topic} in the event log, but its pipelines read it from Kafka`);

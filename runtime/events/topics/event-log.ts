@@ -331,6 +331,11 @@ export class EventLog implements EventLogAccess {
     }
   }
 
+  /** Whether an `intake` of the topic is open. */
+  isReceivingCopy(topic: string): boolean {
+    return this.#intakes.has(topic);
+  }
+
   /** The groups of one topic or of all topics, with their offsets and lag, sorted by topic and name. */
   async groups(topic?: string): Promise<readonly GroupSummary[]> {
     const { coordinator } = this.groupServices;

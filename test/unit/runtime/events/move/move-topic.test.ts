@@ -4,7 +4,12 @@ import type { CloudEvent } from '../../../../../core/events/envelope/envelope.ts
 import { TOPIC_DEFAULTS, type TopicSettings } from '../../../../../core/events/topics/topic-settings.ts';
 import { LogTarget, LogTopic } from '../../../../../runtime/events/move/log-topic.ts';
 import type { CopiedRecords } from '../../../../../runtime/events/move/move-sides.ts';
-import { type MoveProgress, type MoveReport, moveTopic } from '../../../../../runtime/events/move/move-topic.ts';
+import {
+  type MoveProgress,
+  type MoveReport,
+  moveTopic,
+  TopicCopy,
+} from '../../../../../runtime/events/move/move-topic.ts';
 import { memoryFileSystem } from '../../../../../runtime/events/storage/segments/memory-file-system.ts';
 import type { EventLog } from '../../../../../runtime/events/topics/event-log.ts';
 import type { IntakeSource } from '../../../../../runtime/events/topics/produce/topic-intake.ts';
@@ -107,6 +112,36 @@ t('groups go on at the same event, never back, and stay where they have members'
     [null, null, null],
   );
   assert.equal(await groups(), ['active: 4 4 4', 'audit: 6 6 6', 'billing: 4 6 4']);
+});
+
+t('in a large topic that is copied in two rounds, a group has the same events left on both sides', async () => {
+  const [{ log }, there] = [begin(), begin().log];
+  const source = new LogTopic(log, await log.openTopic('orders', {}));
+  const to = await target(there, { ...FROM, partitions: 1 });
+  const copy = new TopicCopy({ source, target: to, nowMs: () => 0, signal });
+  for (const first of [0, 11_000]) {
+    await log.publish(
+      'orders',
+      Array.from({ length: 11_000 }, (_, index) => ({ type: 't', id: `${first + index}` })),
+    );
+    for await (const _ of copy.copy());
+  }
+  const ahead = [
+    [10_006, 10_999],
+    [11_001, 19_999],
+    [20_001, 21_998],
+    [21_999, 22_000],
+  ] as const;
+  await log.continueAt('orders', 'billing', [{ offset: 10_005, ahead }]);
+  await copy.finish('exact');
+  const { offset = 0, ahead: done = [] } = (await to.groups())[0]?.positions[0] ?? {};
+  const left: string[] = [];
+  for await (const records of to.scan(0, offset, (await to.ends())[0] ?? 0)) {
+    for (const { offset: at, record } of records)
+      if (!done.some(([first, next]) => at >= first && at < next))
+        left.push(String(new Map(record.headers).get('ce_id')));
+  }
+  assert.equal(left, ['10005', '10999', '11000', '19999', '20000', '21998']);
 });
 
 t('a topic in use, one with other events and one of another copy are refused and stay as they are', async () => {
