@@ -7,6 +7,9 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Observable } from 'rxjs';
+import type { WantedPipeline } from '../../core/events/plan/catalog.ts';
+import { isReader } from '../../core/events/plan/config-shape.ts';
+import type { Mismatch } from '../../core/events/plan/mismatches.ts';
 import type { RequestOptions } from '../../core/events/results/reply.ts';
 import type { PluginHealth } from '../../core/hooks/plugin-hooks.ts';
 import type { EventLogAccess } from '../../core/hooks/steps.ts';
@@ -41,6 +44,8 @@ import { sharedAbort } from '../kit/shared-abort.ts';
 import type { Owners } from './access/exposure.ts';
 import { OwnZnodes } from './access/own-znodes.ts';
 import type { MomentKeeper } from './backup/moment.ts';
+import type { Comparison } from './catalog/comparison.ts';
+import type { Forgotten, PipelineCatalog } from './catalog/pipeline-catalog.ts';
 import type { LoadedConfig } from './config/load.ts';
 import type { ConnectedEnsemble } from './connected-ensemble.ts';
 import type { Connection } from './connection.ts';
@@ -81,6 +86,8 @@ export interface RuntimeStatus {
   readonly processes?: readonly ProcessStatus[];
   /** Partitions that are stopped or have lost offsets. Absent if there are none. */
   readonly damaged?: readonly DamagedPartition[];
+  /** What removed or changed pipelines have left behind. Absent if nothing. */
+  readonly leftBehind?: readonly Mismatch[];
   /** The health of plugins that report it. */
   readonly plugins: readonly PluginHealth[];
 }
@@ -144,6 +151,7 @@ export class Runtime {
   readonly #clients = new Set<ObservableClient>();
   #pipelines: Pipelines | null = null;
   #liveConfig: LiveConfig | null = null;
+  #catalog: PipelineCatalog | null = null;
   #places: TopicPlaces | null = null;
   /** Null: no other process shares the pipelines. */
   #processes: Processes | null = null;
@@ -360,7 +368,7 @@ export class Runtime {
   /**
    * Consumes a topic of the event log or of Kafka as a member of a group, as an async iterable or an observable. Members share the
    * partitions. Delivery is at least once: see `EventConsumer`.
-   * @throws RangeError for an unknown topic
+   * @throws RangeError for an unknown topic, and under `strict` for the group of a pipeline that reads the topic
    */
   async consumer<Topic extends TopicRef, Ack extends 'auto' | 'manual' = 'auto'>(
     topic: Topic,
@@ -372,6 +380,7 @@ export class Runtime {
     ]);
     checkConsumerOptions(options);
     const name = topicName(topic);
+    this.#checkGroup(name, options.group);
     const external = this.#external(name);
     const source = await (external === null
       ? joinAsSource(await this.eventLog(), name, options, (pulled) => this.#pipelines?.decode(name, pulled) ?? pulled)
@@ -379,7 +388,26 @@ export class Runtime {
     return new EventConsumer({ source, topic, options, warn: (text) => this.#log('warn', text) });
   }
 
+  /**
+   * Deletes what a removed pipeline has left: offsets, state, timers, waiting events, dead letters, checkpoint, pause and names. A
+   * pipeline that is still configured loses only what it has left on topics that it no longer reads.
+   * @returns what it deletes, or with `dryRun` would delete
+   * @throws RangeError for a name that is unknown or in use
+   */
+  async forget(
+    pipeline: string,
+    { dryRun = false }: { readonly dryRun?: boolean } = {},
+  ): Promise<readonly Forgotten[]> {
+    return await this.pipelines.betweenReloads(() => this.#startedCatalog.forget(pipeline, { dryRun }));
+  }
+
+  /** Used by `threadkeeper config lint`. */
+  async compare(pipelines: readonly WantedPipeline[]): Promise<Comparison> {
+    return await this.#startedCatalog.compare(pipelines);
+  }
+
   async status(): Promise<RuntimeStatus> {
+    const leftBehind = this.#catalog?.leftBehind ?? [];
     const ensemble = this.#ensemble;
     const damaged = this.#openLog?.damaged() ?? [];
     return {
@@ -391,6 +419,7 @@ export class Runtime {
       pipelines: this.#pipelines?.status() ?? { pipelines: [], topics: [] },
       ...(isHere(ensemble) ? {} : { processes: await this.processes() }),
       ...(damaged.length === 0 ? {} : { damaged }),
+      ...(leftBehind.length === 0 ? {} : { leftBehind }),
       plugins: (await this.#pipelines?.health()) ?? [],
     };
   }
@@ -502,10 +531,11 @@ export class Runtime {
   }
 
   async #startPipelines(
-    { config: whole, directory, file }: LoadedConfig,
+    loaded: LoadedConfig,
     { pipelines: wantsPipelines = true, onRunning }: StartContext,
     znodes: ZnodesWithChildren,
   ): Promise<Pipelines> {
+    const { config: whole, directory, file } = loaded;
     const [{ startPipelines }, { clientTree }, { TopicPlaces }] = await Promise.all([
       import('../events/pipeline/pipelines.ts'),
       import('../events/shared/tree-access/client-tree.ts'),
@@ -534,6 +564,7 @@ export class Runtime {
     const processes = wantsPipelines ? await this.#joinOthers(config.ensemble.name) : null;
     return await startPipelines({
       config,
+      catalog: await this.#openCatalog(loaded, { znodes, wantsPipelines }),
       directory,
       ...(file === null ? {} : { origin: file }),
       znodes,
@@ -561,6 +592,43 @@ export class Runtime {
         await onRunning?.(config, { kafkaPorts: this.#kafka?.ports ?? [], ...registry });
       },
     });
+  }
+
+  async #openCatalog(
+    { config, sections, directory }: LoadedConfig,
+    { znodes, wantsPipelines }: { readonly znodes: ZnodesWithChildren; readonly wantsPipelines: boolean },
+  ): Promise<PipelineCatalog> {
+    const { PipelineCatalog } = await import('./catalog/pipeline-catalog.ts');
+    this.#catalog = new PipelineCatalog({
+      config,
+      sections,
+      directory,
+      znodes,
+      wantsPipelines,
+      isShared: this.#processes !== null,
+      eventLog: this.hasEventLog ? () => this.eventLog() : null,
+      hasMembers: (group, topic) =>
+        this.#openLog?.report().groups.some((one) => one.group === group && one.topic === topic && one.members > 0) ===
+        true,
+      log: this.#log,
+      signal: this.#ending.signal,
+    });
+    return this.#catalog;
+  }
+
+  get #startedCatalog(): PipelineCatalog {
+    if (this.#catalog === null) throw new RangeError('the runtime is still starting: try again');
+    return this.#catalog;
+  }
+
+  /** Members of a group share its events, so a consumer would take them from the pipeline. */
+  #checkGroup(topic: string, group: string): void {
+    const { strict = false, pipelines = [] } = this.#pipelines?.config ?? {};
+    const owner = pipelines.find((one) => one.storedName === group && one.topic === topic && isReader(one));
+    if (owner === undefined) return;
+    const problem = `a consumer in group ${group} takes events of topic ${topic} away from pipeline ${owner.name}: give it another group`;
+    if (strict) throw new RangeError(problem);
+    this.#log('warn', problem);
   }
 
   #showPipelines(pipelines: Pipelines): void {

@@ -89,11 +89,19 @@ export async function openOn(threads: StandbyThreads, options: StartOptions): Pr
     env,
     cwd,
   });
+  return await openLoaded(loaded, threads, { ...options, env, cwd });
+}
+
+/** Like `openOn`, for a configuration that is already loaded. */
+export async function openLoaded(
+  loaded: LoadedConfig,
+  threads: StandbyThreads,
+  start: RuntimeOpenOptions['start'],
+): Promise<OpenedRuntime> {
   setLogFormat(loaded.config.ensemble.logFormat);
-  const log = options.log ?? createLog('runtime');
+  const log = start.log ?? createLog('runtime');
   for (const warning of loaded.warnings) log('warn', warning);
   for (const { message } of exposuresOf(loaded.config.ensemble)) log('warn', message);
-  const start = { ...options, env, cwd };
   if (loaded.config.ensemble.connect === null) return await openHere({ loaded, start, log, threads });
   await threads.close();
   return await openElsewhere({ loaded, start, log });

@@ -14,6 +14,8 @@ export interface StepShape {
 
 export interface PipelineShape {
   readonly name: string;
+  /** What a rename keeps. Default: `name`. */
+  readonly storedName?: string;
   readonly topic: string;
   readonly generator: StepShape | null;
   readonly propagator: StepShape;
@@ -34,6 +36,7 @@ export interface FlowShape {
 }
 
 export interface ConfigShape extends FlowShape {
+  readonly strict?: boolean;
   /** Settings by name. */
   readonly ensemble: object;
   readonly znodes: Readonly<Record<string, string>>;

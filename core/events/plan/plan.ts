@@ -11,6 +11,7 @@ import { type ConfigShape, inFlowOrder, type PipelineShape, type StepShape, topi
 import { differences, isPlain, isSame } from './differences.ts';
 
 export type PlanStep =
+  | { readonly type: 'set-strict'; readonly strict: boolean }
   | { readonly type: 'load-plugin'; readonly plugin: string }
   | { readonly type: 'create-znode'; readonly path: string }
   | { readonly type: 'open-topic'; readonly topic: string }
@@ -25,6 +26,8 @@ export type PlanStep =
 
 export interface PipelineChange {
   readonly pipeline: string;
+  /** Its running name, if it is renamed. */
+  readonly formerly?: string;
   /** The stages to replace. Any other stage keeps running. */
   readonly stages: readonly Stage[];
   /** Whether it will read a different topic. */
@@ -48,6 +51,8 @@ export interface Plan {
   readonly restart: readonly string[];
   /** Pipelines that do not change. */
   readonly untouched: readonly string[];
+  /** What it would repeat or leave behind. Absent if nothing; under `strict` these are refusals. */
+  readonly warnings?: readonly string[];
 }
 
 interface PlanInput {
@@ -69,20 +74,22 @@ const SINK_KEYS = ['operators', 'to', 'handler', 'handling', 'inFlightMax'] as c
 
 export function plan(question: PlanInput): Plan {
   const { running, wanted } = question;
-  const before = byName(running.pipelines);
-  const after = byName(wanted.pipelines);
-  const removed = inFlowOrder(running.pipelines.filter(({ name }) => !after.has(name)));
-  const added = inFlowOrder(wanted.pipelines.filter(({ name }) => !before.has(name)));
+  const before = byIdentity(running.pipelines);
+  const after = byIdentity(wanted.pipelines);
+  const removed = inFlowOrder(running.pipelines.filter((pipeline) => !after.has(identityOf(pipeline))));
+  const added = inFlowOrder(wanted.pipelines.filter((pipeline) => !before.has(identityOf(pipeline))));
   const changes = inFlowOrder(wanted.pipelines).flatMap((pipeline) => {
-    const old = before.get(pipeline.name);
+    const old = before.get(identityOf(pipeline));
     return old === undefined ? [] : (changeOf(old, pipeline, question.edited) ?? []);
   });
   const topics = topicSteps(question);
   const plugins = pluginSteps(running.plugins, wanted.plugins);
-  const changed = new Set(changes.map(({ pipeline }) => pipeline));
+  const changed = new Set([...changes.map(({ pipeline }) => pipeline), ...added.map(({ name }) => name)]);
+  const { strict = false } = wanted;
   return {
     refusals: topics.refusals,
     steps: [
+      ...(strict === (running.strict ?? false) ? [] : [{ type: 'set-strict', strict } as const]),
       ...plugins.steps,
       ...znodeSteps(running, wanted),
       ...schemaSteps(running, wanted),
@@ -93,7 +100,7 @@ export function plan(question: PlanInput): Plan {
       ...topics.closing,
     ],
     restart: [...differences(running.ensemble, wanted.ensemble, 'ensemble'), ...plugins.restart],
-    untouched: [...after.keys()].filter((name) => before.has(name) && !changed.has(name)).sort(),
+    untouched: wanted.pipelines.flatMap(({ name }) => (changed.has(name) ? [] : name)).sort(),
   };
 }
 
@@ -109,12 +116,13 @@ function changeOf(old: PipelineShape, wanted: PipelineShape, edited: ReadonlySet
     (key) => !inSink.includes(key.replace(/^handling\b/, 'handler')) || !/^handling\b/.test(key),
   );
   const moves = old.topic !== wanted.topic;
-  const keys = [...(moves ? ['topic'] : []), ...source, ...sink];
+  const isRenamed = old.name !== wanted.name;
+  const keys = [...(isRenamed ? ['name'] : []), ...(moves ? ['topic'] : []), ...source, ...sink];
   if (keys.length === 0) return null;
   const stages: Stage[] = [];
-  if (moves || source.length > 0) stages.push('source');
-  if (moves || sink.length > 0) stages.push('sink');
-  return { pipeline: wanted.name, stages, moves, keys };
+  if (isRenamed || moves || source.length > 0) stages.push('source');
+  if (isRenamed || moves || sink.length > 0) stages.push('sink');
+  return { pipeline: wanted.name, ...(isRenamed ? { formerly: old.name } : {}), stages, moves, keys };
 }
 
 /** Leaves out plugins written inline: `edited` reports their changes, as it does for modules. */
@@ -210,6 +218,10 @@ function schemaSteps({ schemas: before }: ConfigShape, { schemas: after }: Confi
   ];
 }
 
-function byName(pipelines: readonly PipelineShape[]): ReadonlyMap<string, PipelineShape> {
-  return new Map(pipelines.map((pipeline) => [pipeline.name, pipeline]));
+function byIdentity(pipelines: readonly PipelineShape[]): ReadonlyMap<string, PipelineShape> {
+  return new Map(pipelines.map((pipeline) => [identityOf(pipeline), pipeline]));
+}
+
+function identityOf({ name, storedName = name }: PipelineShape): string {
+  return storedName;
 }

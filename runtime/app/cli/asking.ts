@@ -19,6 +19,8 @@ import type { CopyReport } from '../../events/registry/copy-registry.ts';
 import type { LossReport } from '../../events/topics/admin/losses.ts';
 import type { GroupSummary } from '../../events/topics/admin/summaries.ts';
 import type { TailedEvent, TailProblem } from '../../events/topics/consume/topic-tail.ts';
+import type { Comparison } from '../catalog/comparison.ts';
+import type { Forgotten } from '../catalog/pipeline-catalog.ts';
 import type { EntryHead } from '../live-config/config-entry.ts';
 import type { AppliedConfig, ConfigPlan } from '../live-config/live-config.ts';
 import type { AllMoved, AllProgress } from '../moves/move-commands.ts';
@@ -61,6 +63,8 @@ interface AdminResponses {
   'pipelines.drain': PipelineStatus & { readonly inTime: boolean };
   'pipelines.release': { readonly released: number };
   'letters.redrive': Omit<LettersReport, 'type' | 'since' | 'keptMax'>;
+  'pipelines.forget': readonly Forgotten[];
+  'config.compare': Comparison;
   'config.plan': ConfigPlan;
   'config.apply': AppliedConfig;
   'config.history': readonly EntryHead[];
@@ -92,7 +96,7 @@ export async function asking(clientPort: ProcessName, work: (client: AdminClient
   }
 }
 
-function exitCodeOf(error: unknown): number {
+export function exitCodeOf(error: unknown): number {
   if (error instanceof NotRunningError) return ExitCode.cannotConnect;
   if (error instanceof RefusedError && error.code === 'CONFIG') return ExitCode.usage;
   if (error instanceof RefusedError && error.code === 'PLUGIN') return ExitCode.pluginFailed;

@@ -21,14 +21,16 @@ export function askingCommand(parent: Command, name: string, description: string
   return withProcessOptions(parent.command(name).description(description)).option('--json', 'as JSON', false);
 }
 
-/** A process is named by the client port of its first replica, or by its process id. */
-export function withProcessOptions(command: Command): Command {
+/**
+ * A process is named by the client port of its first replica, or by its process id.
+ * @param need  `optional`: the command also works without a process, and looks for one itself
+ */
+export function withProcessOptions(command: Command, need: 'required' | 'optional' = 'required'): Command {
+  const port = new Option('--client-port <P>', 'client port of the first replica').argParser(
+    wholeNumber({ min: 1, max: 65_535 }),
+  );
   return command
-    .addOption(
-      new Option('--client-port <P>', 'client port of the first replica')
-        .default(2181, 'the configured port, or 2181')
-        .argParser(wholeNumber({ min: 1, max: 65_535 })),
-    )
+    .addOption(need === 'required' ? port.default(2181, 'the configured port, or 2181') : port)
     .addOption(
       new Option('--pid <PID>', 'process id, to choose one of several processes').argParser(
         wholeNumber({ min: 1, max: PID_MAX }),

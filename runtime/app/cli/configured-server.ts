@@ -34,7 +34,10 @@ export async function configuredServer(): Promise<Server> {
 
 /** The process that a start here would be. */
 export async function configuredProcess(): Promise<ProcessName> {
-  const ensemble = await configuredEnsemble();
+  return processOf(await configuredEnsemble());
+}
+
+export function processOf(ensemble: EnsembleConfig | null): ProcessName {
   if (ensemble?.connect != null) return { connect: ensemble.connect };
   const { host = ENSEMBLE_DEFAULTS.host, clientPort = 0 } = ensemble?.servers[0] ?? {};
   return { port: clientPort || ENSEMBLE_DEFAULTS.clientPort, host };

@@ -5,7 +5,7 @@ import { messageOf } from '../../../core/kit/errors.ts';
 import { parseKafkaAddress } from '../../events/move/kafka-address.ts';
 import type { ReleaseMode } from '../../events/pipeline/sink/sink.ts';
 import { wallMs } from '../../kit/clock.ts';
-import { askingCommand, type RunCommand } from './client-port.ts';
+import { askingCommand, type RunCommand, withProcessOptions } from './client-port.ts';
 import { addFilter, FILTER_HELP, PLACE_HELP, parsePlace } from './events/arguments.ts';
 import { wholeNumber } from './start-options.ts';
 
@@ -31,6 +31,7 @@ export function declareEvents(program: Command, run: RunCommand): void {
   declareState(events, run);
   declareDeadLetters(events, run);
   declareLosses(events, run);
+  declareForget(events, run);
 }
 
 function declareReading(events: Command, run: RunCommand): void {
@@ -126,7 +127,7 @@ function declareGroups(events: Command, run: RunCommand): void {
     .argument('<TOPIC>', 'a topic of the event log')
     .action(run(async () => (await import('./events/topics.ts')).printGroups));
   askingCommand(events, 'offsets', "show a group's offset in each partition")
-    .argument('<GROUP>', "a consumer group; a pipeline's group has the pipeline's name")
+    .argument('<GROUP>', "a consumer group; a pipeline's group has the pipeline's first name")
     .argument('<TOPIC>', 'a topic of the event log')
     .action(run(async () => (await import('./events/topics.ts')).printOffsets));
   askingCommand(events, 'seek', 'reset the offsets of a group; its unsettled deliveries are discarded')
@@ -233,6 +234,17 @@ function declareLosses(events: Command, run: RunCommand): void {
       examples('threadkeeper events losses carts.state', 'threadkeeper events losses carts.state --accept'),
     )
     .action(run(async () => (await import('./events/losses.ts')).printLosses));
+}
+
+function declareForget(events: Command, run: RunCommand): void {
+  withProcessOptions(events.command('forget'), 'optional')
+    .description('show what a removed pipeline has left, and delete it; also works while no process runs')
+    .argument('<PIPELINE>', 'name of a pipeline that the configuration no longer has')
+    .option('--config <FILE>', 'the configuration; default: the one that start would find')
+    .option('--dry-run', 'only show it', false)
+    .option('-y, --yes', 'do not ask for confirmation', false)
+    .option('--json', 'as JSON', false)
+    .action(run(async () => (await import('./events/forget.ts')).forgetPipeline));
 }
 
 function lettersOf(dlq: Command, name: string, description: string): Command {

@@ -176,9 +176,8 @@ function declareConfigReading(config: Command, run: RunCommand): void {
     .argument('[FILE...]', FILES)
     .option('--origins', 'show where each value comes from', false)
     .action(run(async () => (await import('./config/print.ts')).printConfig));
-  config
-    .command('lint')
-    .description('check a configuration without starting it: errors, and settings that are probably mistakes')
+  withProcessOptions(config.command('lint'), 'optional')
+    .description('check a configuration without starting it, and compare it with the running process or its data')
     .argument('[FILE...]', FILES)
     .option('--json', 'as JSON', false)
     .action(run(async () => (await import('./config/lint.ts')).lintConfig));

@@ -1,5 +1,6 @@
 /** `threadkeeper status` and `threadkeeper debug`: print the state of a running process, or inject faults into it. */
 
+import { textOfMismatch } from '../../../core/events/plan/mismatches.ts';
 import { epochOf, toZxid, type Zxid } from '../../../core/kit/zxid.ts';
 import type { PipelineStatus } from '../../events/pipeline/pipeline-status.ts';
 import { lossAdvice } from '../../events/shared/loss-advice.ts';
@@ -34,7 +35,7 @@ const PORT_COLUMNS = [
 ] as const;
 
 export function formatStatus(status: RuntimeStatus): string {
-  const { connection, replicas, pipelines, processes = [], plugins, damaged = [] } = status;
+  const { connection, replicas, pipelines, processes = [], plugins, damaged = [], leftBehind = [] } = status;
   const parts = [
     connection === undefined ? formatReplicas(replicas) : describeConnection(connection),
     ...(processes.length === 0
@@ -50,6 +51,7 @@ export function formatStatus(status: RuntimeStatus): string {
       dropped === 0 ? [] : `topic ${name} has dropped ${dropped} duplicate events (dedupeMs)`,
     ),
     ...formatDamage(damaged),
+    ...(leftBehind.length === 0 ? [] : ['', ...leftBehind.map(textOfMismatch)]),
     ...(plugins.length === 0
       ? []
       : [

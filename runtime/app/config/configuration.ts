@@ -8,6 +8,7 @@ import {
   derived,
   type Field,
   type Fields,
+  flag,
   json,
   list,
   record,
@@ -54,6 +55,11 @@ const znodeText = textLike({ expected: 'text, the initial data of the znode', pa
 export const SECTIONS = {
   /** For editors. `threadkeeper init` sets it. */
   $schema: derived(json()),
+  /**
+   * Refuse what is most likely a mistake, instead of warning of it: a change that would repeat events or leave data behind, state on a
+   * topic in memory, and a consumer in a pipeline's group.
+   */
+  strict: flag(false),
   /** The replicas, their ports, files and limits. */
   ensemble: derived(written(ENSEMBLE_SETTINGS)),
   /** Znodes to create at startup if they do not exist, as a map from paths to strings. Existing znodes are never changed. */
@@ -71,7 +77,7 @@ export const SECTIONS = {
 };
 
 /** The sections that a reload can change. */
-export const LIVE_SECTIONS = ['znodes', 'plugins', 'propagator', 'topics', 'pipelines', 'schemas'] as const;
+export const LIVE_SECTIONS = ['strict', 'znodes', 'plugins', 'propagator', 'topics', 'pipelines', 'schemas'] as const;
 
 /** The validated content of a file, without defaults. */
 export type Sections = NonNullable<ReturnType<typeof CONFIGURATION.read>>;
@@ -116,7 +122,9 @@ export interface TopicEntry
 
 export interface PipelineSettings
   extends Pick<ValuesOf<Pipeline>, 'name' | 'topic'>,
-    Loose<Pick<ValuesOf<Pipeline>, 'to' | 'inFlightMax' | 'overflow' | 'overflowMax' | 'overflowBytesMax'>>,
+    Loose<
+      Pick<ValuesOf<Pipeline>, 'formerly' | 'to' | 'inFlightMax' | 'overflow' | 'overflowMax' | 'overflowBytesMax'>
+    >,
     Key<Pipeline, 'generator', Step | null>,
     Key<Pipeline, 'propagator', Step>,
     Key<Pipeline, 'operators', readonly Step[]>,
@@ -132,6 +140,7 @@ type Sectioned = typeof SECTIONS;
 
 export interface Configuration
   extends Key<Sectioned, '$schema', string>,
+    Key<Sectioned, 'strict', boolean>,
     Key<Sectioned, 'ensemble', EnsembleSettings>,
     Key<Sectioned, 'znodes', Readonly<Record<string, string>>>,
     Key<Sectioned, 'plugins', readonly (PluginUse | readonly [use: PluginUse, options: unknown])[]>,

@@ -96,6 +96,7 @@ export async function inspectConfig(
     origins[section] = sections[section] === undefined ? 'default' : fileOrigin;
   }
   const config = deepFreeze({
+    strict: sections.strict ?? false,
     ensemble,
     znodes: sections.znodes ?? {},
     plugins: sections.plugins ?? [],

@@ -70,12 +70,22 @@ export function completePipelines(
   // Without a top-level propagator, a topic that pipelines only send to has the sender's.
   const used = propagator === null ? [] : [...topicsOf({ pipelines }).keys()];
   const topics = Object.fromEntries([...declared, ...used].map((name) => [name, topicOf(name)]));
+  found.push(...formerlyProblems(pipelines));
   found.push(...stateTopicProblems(pipelines), ...keyOrderProblems(pipelines), ...reservedTopics(declared, pipelines));
   problems.push(...found.map((problem) => ({ origin, ...problem })));
   const parts = pipelines.map(splitForKeyOrder);
   // The handlers' own pipelines come last, so that the others keep their index in messages.
   const all = [...parts.map(([first]) => first), ...parts.flatMap(([, second]) => second ?? [])];
   return { propagator, topics, pipelines: all };
+}
+
+function formerlyProblems(pipelines: readonly PipelineConfig[]): Problem[] {
+  return pipelines.flatMap(({ formerly }, index) => {
+    const other = pipelines.findIndex((one, at) => one.name === formerly || (at < index && one.formerly === formerly));
+    if (formerly === null || other < 0) return [];
+    const expected = `the name of a pipeline that is gone, and that only this one replaces (see pipelines[${other}])`;
+    return { key: `pipelines[${index}].formerly`, expected, found: JSON.stringify(formerly) };
+  });
 }
 
 /** A pipeline's own topics need settings that an entry in `topics` could break. */
@@ -93,7 +103,8 @@ function reservedTopics(declared: readonly string[], pipelines: readonly Pipelin
 function splitForKeyOrder(pipeline: PipelineConfig): readonly [PipelineConfig, PipelineConfig?] {
   const { handler, operators, propagator, handling } = pipeline;
   if (handler?.order !== 'key' || operators.length === 0) return [pipeline];
-  const name = handlerPipelineOf(pipeline.name);
+  const [name, storedName] = [handlerPipelineOf(pipeline.name), handlerPipelineOf(pipeline.storedName)];
+  const names = { name, storedName, formerly: null, formerNames: pipeline.formerNames.map(handlerPipelineOf) };
   const { retry, onPoison, onExpired, deadLetter, stateMiB, stopTimeoutMs } = handling;
   const ofOperators = {
     ...handlingOf({ batchMax: OPERATOR_BATCH_MAX }),
@@ -106,16 +117,15 @@ function splitForKeyOrder(pipeline: PipelineConfig): readonly [PipelineConfig, P
   return [
     {
       ...pipeline,
-      to: name,
+      to: storedName,
       handler: null,
       handling: { ...ofOperators, onPoison: onPoison === 'skip' ? 'skip' : 'dead-letter' },
     },
     {
       ...pipeline,
-      name,
-      storedName: name,
+      ...names,
       splitFrom: pipeline.name,
-      topic: name,
+      topic: storedName,
       generator: null,
       propagator: keepingAll(propagator),
       operators: [],
@@ -202,8 +212,9 @@ function completePipeline(given: PipelineValues, propagator: StepConfig): Pipeli
   const values = complete(PIPELINE_SETTINGS, given);
   return {
     ...values,
-    storedName: values.name,
-    formerNames: [],
+    // The catalog has the last word, if there is one.
+    storedName: values.formerly ?? values.name,
+    formerNames: values.formerly === null ? [] : [values.formerly],
     splitFrom: null,
     generator: stepOf(given.generator),
     propagator,

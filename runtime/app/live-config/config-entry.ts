@@ -60,8 +60,9 @@ export function sectionsOf(
       `configuration ${entry.number} was stored without ${places}, and the running configuration does not have it: apply a file that has it, or write it as \${NAME}`,
     );
   }
-  const { znodes, plugins, propagator, topics, pipelines, schemas } = asObject(value);
+  const { strict, znodes, plugins, propagator, topics, pipelines, schemas } = asObject(value);
   return {
+    strict,
     znodes,
     propagator,
     topics,

@@ -93,7 +93,7 @@ function cardOf({ pipelines }: Runtime, { flow, config, recent, lag, status }: C
   const [retry] = flow.retrying === 0 ? [] : pipelines.unfinished(name, { kind: 'retrying', limit: 1 });
   const configured = [...outputsOf(config), ...sideOutputsOf(config), config.handling.deadLetter ?? []].flat();
   const outputs = new Set([...configured.map(({ topic }) => topic), ...pipelines.emittedTo(name)]);
-  outputs.delete(stateTopicOf(name));
+  outputs.delete(stateTopicOf(config.storedName));
   const rates = recent.handled.slice(-2).filter((rate) => rate !== null);
   return {
     ...flow,

@@ -56,7 +56,8 @@ export function findingsOfPipeline(facts: PipelineFacts, status: RuntimeStatus):
 }
 
 /** What concerns all pipelines. */
-export function findingsOfProcess({ connection, replicas, processes = [], plugins }: RuntimeStatus): Finding[] {
+export function findingsOfProcess(status: RuntimeStatus): Finding[] {
+  const { connection, replicas, processes = [], plugins, leftBehind = [] } = status;
   const findings: Finding[] = [];
   const serving = replicas.filter(({ role }) => role.active).length;
   if (connection?.server === null) {
@@ -70,7 +71,7 @@ export function findingsOfProcess({ connection, replicas, processes = [], plugin
     if (state === 'failing') findings.push(bad('Plugin failing', `${plugin}: ${detail}`));
     if (state === 'degraded') findings.push(warn('Plugin degraded', `${plugin}: ${detail}`));
   }
-  return findings;
+  return [...findings, ...leftBehind.map(({ problem, fix }) => warn('Left behind', problem, `${fix}.`))];
 }
 
 /** Its own, or else those of other processes that share the pipeline. */

@@ -54,11 +54,12 @@ const READS: ReadonlySet<string> = new Set([
   'znodes.watchers',
 ]);
 
-/** These load code, read or keep files, or connect to servers that the request names, so they need a password. */
+/** These load code, read, keep or delete files, or connect to servers that the request names, so they need a password. */
 const NEEDS_PASSWORD: ReadonlySet<string> = new Set([
   'backup.hold',
   'config.plan',
   'config.apply',
+  'pipelines.forget',
   'events.move',
   'events.moveAll',
   'events.abortMove',

@@ -1,8 +1,10 @@
-/** The requests of `threadkeeper config`: plan, apply, history and rollback. */
+/** The requests of `threadkeeper config`: plan, apply, history, rollback and lint; and `events forget`. */
 
+import { existsSync, realpathSync } from 'node:fs';
 import { ConfigError, PluginError } from '../../../core/kit/errors.ts';
-import { json, number, optional, text, type ValuesOf } from '../../../core/kit/fields.ts';
+import { flag, json, list, number, optional, text, type ValuesOf } from '../../../core/kit/fields.ts';
 import { type AdminRequestGroup, answered } from '../../ensemble/admin/admin-requests.ts';
+import { WANTED_PIPELINE } from '../catalog/comparison.ts';
 import type { Runtime } from '../runtime.ts';
 import { COUNT_MAX, count } from './request-fields.ts';
 
@@ -24,10 +26,26 @@ export const CONFIG_REQUESTS: AdminRequestGroup<Runtime> = {
         : host.liveConfig.rollback(to, given(applying)),
     ),
   ),
+  'config.compare': answered({ pipelines: list(WANTED_PIPELINE), dataDir: optional(text()) }, (params, { host }) =>
+    withData(host, params.dataDir).compare(params.pipelines),
+  ),
+  'pipelines.forget': answered(
+    { pipeline: text(), dryRun: flag(false), dataDir: optional(text()) },
+    (params, { host }) => withData(host, params.dataDir).forget(params.pipeline, params),
+  ),
   'config.history': answered({}, (_, { host }) => host.liveConfig.history()),
   'config.entry': answered({ number: entryNumber }, (params, { host }) => host.liveConfig.entry(params.number)),
   'config.show': answered({}, (_, { host }) => host.liveConfig.inForce),
 };
+
+/** A command that has found this process by its port alone must not mistake another application for its own. */
+function withData(host: Runtime, dataDir: string | null): Runtime {
+  const { connect, dataDir: own } = host.pipelines.config.ensemble;
+  const real = (path: string): string => (existsSync(path) ? realpathSync(path) : path);
+  if (dataDir === null || connect !== null || real(own) === real(dataDir)) return host;
+  const message = `the process on this port has the data directory ${own}, not ${dataDir}: name it with --client-port if you mean it`;
+  throw Object.assign(new Error(message), { code: 'OTHER_DATA' });
+}
 
 type Given<Values> = { readonly [Name in keyof Values]?: NonNullable<Values[Name]> };
 

@@ -48,8 +48,10 @@ export interface TopicReport {
 export interface LagReport {
   readonly group: string;
   readonly topic: string;
-  /** Whether it is the group of a pipeline, which has the same name. */
+  /** Whether it is the group of a pipeline, which has the same name unless it was renamed. */
   readonly isPipeline: boolean;
+  /** The present name of a renamed pipeline. */
+  readonly pipeline?: string;
   /** Members in this process; null: unknown. */
   readonly members: number | null;
   /** Null: unknown. */
@@ -113,7 +115,10 @@ export const EVENT_REQUESTS: AdminRequestGroup<Runtime> = {
   ),
   'events.groups': answered({ topic: text() }, ({ topic }, { host }) => groupsOf(host, topic)),
   'events.seek': answered({ topic: text(), group: text(), to: place, partition }, async (params, { host }) => {
-    const { topic, group, to } = params;
+    const { topic, to } = params;
+    // After a rename, the pipeline's name would create a group that nothing reads.
+    const pipeline = host.pipelines.config.pipelines.find((one) => one.name === params.group && one.topic === topic);
+    const group = pipeline?.storedName ?? params.group;
     const log = await host.eventLog();
     if (typeof to === 'object' && 'offset' in to) checkTypedOffset(await log.openTopic(topic), to.offset);
     await log.seek(topic, group, to, params.partition ?? undefined);
@@ -277,12 +282,13 @@ async function lagsOf(host: Runtime): Promise<readonly LagReport[]> {
   const known = host.hasEventLog ? await (await host.eventLog()).groups() : [];
   const groups = new Map(known.map((one) => [keyOf(one), one]));
   const { pipelines } = host.pipelines.status();
+  const named = pipelines.map(({ name, topic }) => ({ name, topic, group: host.pipelines.storedNameOf(name) }));
   const processes = await host.processes();
   const flows = await Promise.all(
-    pipelines.map(async ({ name: group, topic }) => {
+    named.map(async ({ name, topic, group }) => {
       const members = groups.get(keyOf({ group, topic }))?.members ?? null;
-      const lag = processes.length > 0 ? combineLags(processes, group) : await host.pipelines.lag(group);
-      return { group, topic, isPipeline: true, members, lag };
+      const lag = processes.length > 0 ? combineLags(processes, name) : await host.pipelines.lag(name);
+      return { group, topic, isPipeline: true, ...(name === group ? {} : { pipeline: name }), members, lag };
     }),
   );
   for (const flow of flows) groups.delete(keyOf(flow));

@@ -295,6 +295,7 @@ async function makeSink(
   const { runner, states: known } = await makeRunner(checked, { subscription, states }, services);
   const sink = new Sink({
     pipeline,
+    storedName,
     topic: topic.name,
     step: { plugin, hook },
     handler: handling,

@@ -35,6 +35,7 @@ import { sharedAbort, sharedSignal } from '../../kit/shared-abort.ts';
 import type { RegistryApi } from '../registry/registry-api.ts';
 import { momentOf, type Seams, SYSTEM_SEAMS } from '../shared/seams.ts';
 import type { Znodes } from '../shared/znodes.ts';
+import { type Admission, admitted, type CatalogAccess, NO_CATALOG } from './catalog-access.ts';
 import {
   type CheckedConfig,
   type CheckedPipeline,
@@ -81,6 +82,8 @@ interface PipelinesOptions {
   /** For handlers that watch znodes. */
   readonly watch?: WatchZnode;
   readonly seams?: Seams;
+  /** Default: nothing was stored before. */
+  readonly catalog?: CatalogAccess;
   /** This process's names among the processes that share the configuration. Default: not shared. */
   readonly sharing?: SharingNames | null;
   /**
@@ -125,15 +128,17 @@ type ObserveFeed = typeof import('./observe.ts').observeFeed;
  */
 export async function startPipelines(options: PipelinesOptions): Promise<Pipelines> {
   const seams = options.seams ?? SYSTEM_SEAMS;
-  const { config, directory, origin = 'configuration', wrapHandler } = options;
+  const { directory, origin = 'configuration', catalog = NO_CATALOG, wrapHandler } = options;
+  const config = await catalog.withStoredNames(options.config, origin);
   const loader = mainThreadLoader(directory, seams);
   const [checked, { observeFeed }] = await Promise.all([
     checkPipelines({ config, loader, origin, directory, seams, wrapHandler }),
     import('./observe.ts'),
   ]);
-  const pipelines = new Pipelines(options, seams, loader, observeFeed);
+  const admission = admitted(await catalog.check(config, 'start'), origin);
+  const pipelines = new Pipelines({ ...options, config }, seams, loader, observeFeed);
   try {
-    await pipelines.open(checked);
+    await pipelines.open(checked, admission);
   } catch (error) {
     await pipelines.close();
     throw error;
@@ -523,11 +528,19 @@ export class Pipelines {
   }
 
   /** Returns what a reload would do, without changing anything. @throws ConfigError or PluginError, like `reload` */
-  async plan(wanted: Config, origin = this.#origin): Promise<Plan> {
+  async plan(config: Config, origin = this.#origin): Promise<Plan> {
     const { planReload } = await import('./reload/plan-reload.ts');
     const { seams, directory, znodes } = this.#services;
     const place = { origin, directory, seams, znodes };
-    return await planReload({ running: this.#config, wanted, loaded: this.#loader, ...place });
+    const wanted = await this.#catalog.withStoredNames(config, origin);
+    const plan = await planReload({ running: this.#config, wanted, loaded: this.#loader, ...place });
+    const { refusals, warnings } = await this.#catalog.check(wanted, 'reload');
+    return { ...plan, refusals: [...plan.refusals, ...refusals], ...(warnings.length === 0 ? {} : { warnings }) };
+  }
+
+  /** Runs `act` while no reload does. */
+  betweenReloads<Result>(act: () => Promise<Result>): Promise<Result> {
+    return this.#inTurn(act);
   }
 
   /** The generators that any of the sharing processes can run, and how many instances of each should run, by stored name. */
@@ -569,7 +582,7 @@ export class Pipelines {
   }
 
   /** Creates everything and starts the flow. Only for `startPipelines`. */
-  async open(checked: CheckedConfig): Promise<void> {
+  async open(checked: CheckedConfig, admission: Admission): Promise<void> {
     const { hooks } = this.#loader;
     const info = { pipelines: checked.pipelines.map(({ config }) => config.name) };
     const services = this.#services;
@@ -586,6 +599,7 @@ export class Pipelines {
     // If a handler could not be loaded, events would use up their attempts.
     await Promise.all([...this.#pipelines.values()].map((pipeline) => pipeline.stages.sink?.ready()));
     await hooks.run('start', info);
+    await admission.record();
     await this.#options.beforeStart?.(this);
     for (const pipeline of this.#pipelines.values()) pipeline.start();
     // Processes that share a pipeline each list their own.
@@ -674,20 +688,27 @@ export class Pipelines {
     const { Reload } = await import('./reload/reload.ts');
     this.#reloads += 1;
     const { onPublished, wrapHandler } = this.#options;
-    const reload = new Reload(options, {
-      services: { ...this.#services, run: `${this.#services.run}.${this.#reloads}` },
-      loader: this.#loader,
-      pipelines: this.#pipelines,
-      checked: this.#checked,
-      config: this.#config,
-      origin: options.origin ?? this.#origin,
-      ...(onPublished === undefined ? {} : { onPublished }),
-      wrapHandler,
-    });
-    const { config, checked, outcome } = await reload.run();
-    this.#config = config;
-    this.#checked = checked;
-    return outcome;
+    const origin = options.origin ?? this.#origin;
+    const wanted = await this.#catalog.withStoredNames(options.wanted, origin);
+    const reload = new Reload(
+      { ...options, wanted },
+      {
+        services: { ...this.#services, run: `${this.#services.run}.${this.#reloads}` },
+        loader: this.#loader,
+        pipelines: this.#pipelines,
+        checked: this.#checked,
+        config: this.#config,
+        origin,
+        catalog: this.#catalog,
+        adopt: (config, checked) => {
+          this.#config = config;
+          this.#checked = checked;
+        },
+        ...(onPublished === undefined ? {} : { onPublished }),
+        wrapHandler,
+      },
+    );
+    return await reload.run();
   }
 
   #closeUnusedKeys(): void {
@@ -721,6 +742,10 @@ export class Pipelines {
     return checked.generator !== null && !runsHere(checked, this.#services.sharing);
   }
 
+  get #catalog(): CatalogAccess {
+    return this.#options.catalog ?? NO_CATALOG;
+  }
+
   get #origin(): string {
     return this.#options.origin ?? 'configuration';
   }
@@ -733,15 +758,22 @@ export class Pipelines {
   #named(name: string): Pipeline {
     const pipeline = this.#pipelines.get(name);
     if (pipeline !== undefined) return pipeline;
-    throw new RangeError(
-      `there is no pipeline ${name} (pipelines: ${[...this.#pipelines.keys()].join(', ') || 'none'})`,
-    );
+    throw this.#unknown(name);
   }
 
-  /** During a reload, a new pipeline runs a moment before its configuration is adopted. */
-  #configOf(name: string): Pick<PipelineConfig, 'storedName' | 'formerNames'> {
-    const config = this.#checked.pipelines.find((one) => one.config.name === name)?.config;
-    return config ?? { storedName: this.#named(name).name, formerNames: [] };
+  #configOf(name: string): PipelineConfig {
+    const config = this.#config.pipelines.find((one) => one.name === name);
+    if (config === undefined) throw this.#unknown(name);
+    return config;
+  }
+
+  #unknown(name: string): RangeError {
+    const renamed = this.#config.pipelines.find(({ formerNames }) => formerNames.includes(name));
+    const hint =
+      renamed === undefined
+        ? `pipelines: ${[...this.#pipelines.keys()].join(', ') || 'none'}`
+        : `it is now called ${renamed.name}`;
+    return new RangeError(`there is no pipeline ${name} (${hint})`);
   }
 
   #chosen(name: string | undefined): readonly Pipeline[] {

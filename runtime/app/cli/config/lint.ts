@@ -1,23 +1,32 @@
 /**
- * `threadkeeper config lint [FILE] [--json]`: prints everything in a configuration that `start` would refuse, and warnings. It starts
+ * `threadkeeper config lint [FILE] [--json]`: prints everything in a configuration that `start` would refuse, and warnings. It changes
  * nothing; `doctor` checks ports and directories.
  *
  * Exit code 0 without errors, 2 for errors in the configuration, 4 if only plugins fail.
  */
 
-import { ConfigError } from '../../../../core/kit/errors.ts';
+import { textOfMismatch } from '../../../../core/events/plan/mismatches.ts';
+import { ConfigError, messageOf } from '../../../../core/kit/errors.ts';
 import { readSecurity } from '../../../ensemble/security/read-security.ts';
 import { type Finding, lintPipelines, problemFinding } from '../../../events/pipeline/config/lint.ts';
 import { systemClock } from '../../../events/shared/seams.ts';
 import { exposuresOf } from '../../access/exposure.ts';
 import { clientOptionsOf } from '../../config/client-options.ts';
-import { inspectConfig, usablePart } from '../../config/load.ts';
+import { kindOfFile } from '../../config/kind-of-file.ts';
+import { inspectConfig, type LoadedConfig, usablePart } from '../../config/load.ts';
 import { withPlaceholders } from '../../config/variables.ts';
 import { ExitCode } from '../exit-code.ts';
+import { namedProcess, type ProcessFlags } from '../stopped-process.ts';
+import { compareConfig } from './compare.ts';
+
+interface LintFlags extends ProcessFlags {
+  readonly json: boolean;
+}
 
 /** @param files  empty: search for the configuration, as `start` does */
-export async function lintConfig(files: readonly string[], { json }: { readonly json: boolean }): Promise<ExitCode> {
-  const { file, findings } = await lint(files);
+export async function lintConfig(files: readonly string[], flags: LintFlags): Promise<ExitCode> {
+  const { json } = flags;
+  const { file, findings } = await lint(files, flags);
   const errors = findings.filter(({ level }) => level === 'error');
   const warnings = findings.filter(({ level }) => level === 'warning');
   if (json) console.log(JSON.stringify({ file, errors, warnings }, null, 2));
@@ -34,6 +43,7 @@ export async function lintConfig(files: readonly string[], { json }: { readonly 
 
 async function lint(
   files: readonly string[],
+  flags: ProcessFlags,
 ): Promise<{ readonly file: string | null; readonly findings: readonly Finding[] }> {
   let inspected: Awaited<ReturnType<typeof inspectConfig>>;
   try {
@@ -60,7 +70,29 @@ async function lint(
   const seams = { clock: systemClock, random: Math.random, log };
   const written = withPlaceholders(config, loaded.placeholders);
   const pipelines = await lintPipelines({ config, written, problems, origin, directory, seams });
-  return { file, findings: [...security, ...pipelines, ...exposures, ...fileWarnings] };
+  // With errors, some pipelines could only seem to be missing.
+  const isComparable = problems.length === 0 && (file === null || kindOfFile(file) !== 'zoo.cfg');
+  const stored = isComparable ? await storedFindings(loaded, flags) : [];
+  return { file, findings: [...security, ...pipelines, ...stored, ...exposures, ...fileWarnings] };
+}
+
+async function storedFindings(loaded: LoadedConfig, flags: ProcessFlags): Promise<readonly Finding[]> {
+  const origin = loaded.file ?? 'default';
+  try {
+    const { problems = [], mismatches = [] } = (await compareConfig(loaded, flags)) ?? {};
+    const level = loaded.config.strict ? 'error' : 'warning';
+    return [
+      ...problems.map((problem) => problemFinding({ origin, ...problem })),
+      ...mismatches.map(
+        (one): Finding => ({ level, code: one.code, origin, key: one.key, message: textOfMismatch(one) }),
+      ),
+    ];
+  } catch (error) {
+    const message = `it was not compared with what is stored: ${messageOf(error)}`;
+    return [
+      { level: namedProcess(flags) === null ? 'warning' : 'error', code: 'not-compared', origin, key: null, message },
+    ];
+  }
 }
 
 function findingsOf(error: unknown): readonly Finding[] {

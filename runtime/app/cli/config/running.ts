@@ -82,13 +82,14 @@ function formatEntry({ number, time, author, digest, comment }: EntryHead): read
 }
 
 /** The steps in order, what needs a restart, and the pipelines that stay as they are. */
-function formatPlan({ number, origin, steps, restart, untouched, refusals }: ConfigPlan): string {
+function formatPlan({ number, origin, steps, restart, untouched, refusals, warnings = [] }: ConfigPlan): string {
   const running = number === 0 ? 'what runs' : `configuration ${number}`;
   const lines = [
     `${origin} compared with ${running}:`,
     ...steps.map((step) => `  ${formatStep(step)}`),
     ...(steps.length === 0 ? ['  nothing to do'] : []),
     ...refusals.map(({ key, expected, found }) => `  REFUSED  ${key}: expected ${expected}, found ${found}`),
+    ...warnings.map((text) => `  warning: ${text}`),
     ...restart.map((key) => `  needs a restart: ${key}`),
     ...(untouched.length === 0 || steps.length === 0 ? [] : [`  unchanged: ${untouched.join(', ')}`]),
   ];
@@ -97,6 +98,8 @@ function formatPlan({ number, origin, steps, restart, untouched, refusals }: Con
 
 function formatStep(step: PlanStep): string {
   switch (step.type) {
+    case 'set-strict':
+      return `turn strict      ${step.strict ? 'on' : 'off'}`;
     case 'load-plugin':
       return `load plugin      ${step.plugin}`;
     case 'create-znode':
@@ -112,6 +115,8 @@ function formatStep(step: PlanStep): string {
     case 'remove-pipeline':
       return `remove pipeline  ${step.pipeline}`;
     case 'change-pipeline':
+      if (step.formerly !== undefined)
+        return `rename pipeline  ${step.formerly} to ${step.pipeline} (${step.keys.join(', ')})`;
       return `change pipeline  ${step.pipeline}: ${step.stages.map((stage) => STAGES[stage]).join(' and ')} (${step.keys.join(', ')})`;
     case 'add-pipeline':
       return `add pipeline     ${step.pipeline}`;

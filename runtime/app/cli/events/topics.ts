@@ -62,8 +62,14 @@ export async function seekGroup(group: string, topic: string, { to, partition, .
 
 export async function printLag(flags: AskFlags): Promise<number> {
   return await printAnswer(flags, { name: 'events.lag' }, (lags) => {
-    const rows = lags.map(({ group, topic, isPipeline, members, lag }) => {
-      return [group, isPipeline ? 'pipeline' : 'group', topic, String(members ?? '-'), String(lag ?? '-')];
+    const rows = lags.map(({ group, topic, isPipeline, pipeline = '', members, lag }) => {
+      return [
+        group,
+        isPipeline ? `pipeline ${pipeline}`.trim() : 'group',
+        topic,
+        String(members ?? '-'),
+        String(lag ?? '-'),
+      ];
     });
     return formatTable(['group', 'of', 'topic', 'members', 'lag'], rows);
   });

@@ -31,10 +31,10 @@ function Groups(): JSX.Element {
           heads={['Group', 'Topic', 'Kind', 'Members', 'Lag']}
           numbers={[3, 4]}
           empty="No consumer groups."
-          rows={groups.map(({ group, topic, isPipeline, members, lag }) => [
+          rows={groups.map(({ group, topic, isPipeline, pipeline = group, members, lag }) => [
             <a
               key="group"
-              href={members === null ? linkTo('pipelines', { name: group }) : linkTo('groups', { topic, group })}
+              href={members === null ? linkTo('pipelines', { name: pipeline }) : linkTo('groups', { topic, group })}
             >
               {group}
             </a>,

@@ -127,6 +127,10 @@ export async function checkPipelines(options: AssembleOptions): Promise<CheckedC
       const expected = '"key": after operators, a handler with state needs the order of its keys';
       problems.push({ origin: options.origin, key: `${key}.handler.order`, expected, found: '"partition"' });
     }
+    if (config.strict && !config.ensemble.inMemory && handler?.hasState === true && propagator?.name === 'memory') {
+      const expected = 'log or kafka, because the handler has state, which a restart would lose (strict)';
+      problems.push({ origin: options.origin, key: `${key}.propagator`, expected, found: 'memory' });
+    }
     if (propagator !== null) checked.push({ config: pipeline, generator, propagator, operators, handler });
   }
   loader.hooks.seal();

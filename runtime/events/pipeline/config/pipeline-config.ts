@@ -3,6 +3,7 @@
  * complete, checked and frozen.
  */
 
+import { handlerPipelineOf } from '../../../../core/events/plan/config-shape.ts';
 import type { HandlingLimits } from '../../../../core/events/scheduling/handling-limits.ts';
 import { OVERFLOW_POLICIES } from '../../../../core/events/scheduling/overflow.ts';
 import {
@@ -106,6 +107,11 @@ export const HANDLER_SETTINGS = {
 export const PIPELINE_SETTINGS = {
   /** A unique name, which is also the name of the pipeline's consumer group. */
   name: plainName(),
+  /**
+   * Its name before you renamed it. It takes over that pipeline's offsets, state, timers, waiting events and dead letters. You can remove
+   * this setting after the first start.
+   */
+  formerly: optional(plainName()),
   /** The topic that the generator publishes to and the handler reads from. Pipelines can share a topic. */
   topic: plainName(),
   /** Produces the events. Without a generator, events come from another pipeline, a handler or your program. */
@@ -176,6 +182,7 @@ export const TOPIC_SCHEMA_SETTINGS = {
 };
 
 export interface Config {
+  readonly strict: boolean;
   readonly ensemble: EnsembleConfig;
   readonly znodes: Readonly<Record<string, string>>;
   readonly plugins: readonly PluginConfig[];
@@ -209,7 +216,7 @@ export interface HandlingConfig extends Omit<ValuesOf<typeof HANDLING_SETTINGS>,
 type PoolKeys = 'threads' | 'concurrency' | 'order' | 'timeoutMs' | 'memoryMiB';
 export interface HandlerConfig extends StepConfig, HandlingConfig, Pick<ValuesOf<typeof HANDLER_SETTINGS>, PoolKeys> {}
 
-type FlowKeys = 'name' | 'topic' | 'to' | 'inFlightMax' | 'overflow' | 'overflowMax' | 'overflowBytesMax';
+type FlowKeys = 'name' | 'formerly' | 'topic' | 'to' | 'inFlightMax' | 'overflow' | 'overflowMax' | 'overflowBytesMax';
 export interface PipelineConfig extends Pick<ValuesOf<typeof PIPELINE_SETTINGS>, FlowKeys> {
   /** Its first name, which its group, its own topics and its znodes keep when it is renamed. */
   readonly storedName: string;
@@ -227,6 +234,21 @@ export interface PipelineConfig extends Pick<ValuesOf<typeof PIPELINE_SETTINGS>,
 
 type SchemaValues = ValuesOf<typeof TOPIC_SCHEMA_SETTINGS>;
 export type TopicSchemaConfig = Partial<SchemaValues> & Pick<SchemaValues, 'version' | 'compatibility'>;
+
+/** Gives the pipelines their stored names. The topic between operators and their handler has one too. @param names  by name */
+export function withStoredNames<Flow extends Pick<Config, 'pipelines'>>(
+  config: Flow,
+  names: ReadonlyMap<string, Pick<PipelineConfig, 'storedName' | 'formerNames'>>,
+): Flow {
+  const feeding = new Set(config.pipelines.map(({ splitFrom }) => splitFrom));
+  const pipelines = config.pipelines.map((pipeline) => {
+    const { storedName, formerNames } = names.get(pipeline.name) ?? pipeline;
+    const topic = typeof pipeline.splitFrom === 'string' ? storedName : pipeline.topic;
+    const to = feeding.has(pipeline.name) ? handlerPipelineOf(storedName) : pipeline.to;
+    return Object.freeze({ ...pipeline, storedName, formerNames, topic, to });
+  });
+  return Object.freeze({ ...config, pipelines: Object.freeze(pipelines) });
+}
 
 /** For items of a list: an invalid one keeps its place, so that problems of later ones name the right index. */
 export function inPlace<Value>(inner: Field<Value>, otherwise: Value): Field<Value> {

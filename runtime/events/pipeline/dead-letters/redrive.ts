@@ -202,7 +202,7 @@ class Redrive {
   async #sendFromMemory(found: readonly MatchedLetter[]): Promise<void> {
     const { letters, signal } = this.#parts;
     for (const { letter } of found) {
-      const event = this.#options.discards === true ? null : redrivenEvent(letter, this.#targetOf(letter));
+      const event = this.#options.discards === true ? null : this.#eventOf(letter);
       if (event !== null) await this.#parts.topics.named(this.#targetOf(letter)).publish([event], signal);
       letters.remove(new Set([letter]));
     }
@@ -213,7 +213,7 @@ class Redrive {
     { subscription, writer }: { readonly subscription: Subscription; readonly writer: EffectWriter },
   ): Promise<void> {
     if (this.#options.discards === true && delivery !== null) return await subscription.settle([delivery]);
-    const event = redrivenEvent(letter, this.#targetOf(letter));
+    const event = this.#eventOf(letter);
     if (event === null || delivery === null) return;
     const topic = this.#parts.topics.named(this.#targetOf(letter));
     if (topic.canPrepare && subscription.progress !== undefined) {
@@ -223,6 +223,11 @@ class Redrive {
     // A crash in between sends the event twice, but never loses it.
     await topic.publish([event], this.#parts.signal);
     await subscription.settle([delivery]);
+  }
+
+  /** The pipeline may be renamed before it reads the event. */
+  #eventOf(letter: DeadLetter) {
+    return redrivenEvent({ ...letter, pipeline: this.#parts.storedName }, this.#targetOf(letter));
   }
 
   #targetOf(letter: DeadLetter): string {

@@ -24,6 +24,8 @@ import type { Topic } from '../topic.ts';
 
 interface ReplacementOptions {
   readonly pipeline: Pipeline;
+  /** Takes over from `pipeline` in a rename. Default: `pipeline` itself goes on. */
+  readonly successor?: Pipeline;
   /** Null: the pipeline is new. */
   readonly old: CheckedPipeline | null;
   /** Null: the pipeline is removed. */
@@ -35,6 +37,8 @@ const NOTHING: Stages = Object.freeze({ source: null, sink: null });
 
 export class PipelineReplacement {
   readonly pipeline: Pipeline;
+  /** The one that gets the new stages. */
+  readonly successor: Pipeline;
   readonly #old: CheckedPipeline | null;
   readonly #wanted: CheckedPipeline | null;
   readonly #stages: readonly Stage[];
@@ -49,8 +53,9 @@ export class PipelineReplacement {
   #membership: GroupMembership | null = null;
   #created: Stages = NOTHING;
 
-  constructor({ pipeline, old, wanted, change }: ReplacementOptions) {
+  constructor({ pipeline, successor = pipeline, old, wanted, change }: ReplacementOptions) {
     this.pipeline = pipeline;
+    this.successor = successor;
     this.#old = old;
     this.#wanted = wanted;
     this.#stages = change.stages;
@@ -92,10 +97,10 @@ export class PipelineReplacement {
     const isFresh = this.#moves || this.#oldMembership === null;
     const wantsSink = this.#stages.includes('sink') && isReader(wanted.config);
     this.#membership = !wantsSink ? null : isFresh ? joinGroup(wanted, topic) : this.#oldMembership;
-    this.pipeline.letters.redirect(lettersTopicOf(wanted, services));
+    this.successor.letters.redirect(lettersTopicOf(wanted, services));
     const isSameChain = isSame(withoutCode(this.#old?.config.operators), withoutCode(wanted.config.operators));
     const states = isSameChain && !this.#moves ? this.#oldStates : null;
-    const { letters } = this.pipeline;
+    const { letters } = this.successor;
     this.#created = await makeStages(
       wanted,
       { topic, letters, membership: this.#membership, stages: this.#stages, states },
@@ -106,15 +111,20 @@ export class PipelineReplacement {
 
   /** Starts the new stages. */
   startNew(): void {
-    if (this.#topic !== null) this.pipeline.take(this.#created, this.#topic);
-    if (this.#wanted !== null) this.pipeline.start();
+    const { pipeline, successor } = this;
+    if (successor !== pipeline) {
+      successor.letters.recall(pipeline.letters.list());
+      if (pipeline.status().state === 'paused') successor.pause();
+    }
+    if (this.#topic !== null) successor.take(this.#created, this.#topic);
+    if (this.#wanted !== null) successor.start();
   }
 
   /** Frees what is no longer used, once everything runs. */
   async cleanUp(): Promise<void> {
     if (this.#oldMembership !== null && this.#oldMembership !== this.#membership)
       await this.#endMembership(this.#oldMembership);
-    if (this.#wanted === null) await this.pipeline.close();
+    if (this.#wanted === null || this.successor !== this.pipeline) await this.pipeline.close();
   }
 
   /** Creates the old stages again. @throws PluginError, Error if that fails: the pipeline then stays stopped */

@@ -17,6 +17,7 @@ import { stateTopicOf } from '../../../../core/events/state/state-log.ts';
 import { ConfigError, type ConfigProblem } from '../../../../core/kit/errors.ts';
 import { sharedSignal } from '../../../kit/shared-abort.ts';
 import { namedLog } from '../../shared/pipeline-log.ts';
+import { admitted, type CatalogAccess } from '../catalog-access.ts';
 import {
   type CheckedConfig,
   type CheckedPipeline,
@@ -30,6 +31,7 @@ import { contextOfTopic, type OnPublished, openTopics } from '../open-topics.ts'
 import { Pipeline } from '../pipeline.ts';
 import type { PluginLoader } from '../plugins/plugin-loader.ts';
 import { schemasOf } from '../schemas/schemas.ts';
+import type { Topic } from '../topic.ts';
 import { PipelineReplacement } from './pipeline-replacement.ts';
 import { changeableOf, editedPlugins, usesOf } from './plan-reload.ts';
 
@@ -62,14 +64,11 @@ interface ReloadContext {
   readonly config: Config;
   /** The configuration's name in error messages. */
   readonly origin: string;
+  readonly catalog: CatalogAccess;
+  /** Called at the moment when the new pipelines take over. */
+  readonly adopt: (config: Config, checked: CheckedConfig) => void;
   readonly onPublished?: OnPublished;
   readonly wrapHandler?: WrapHandler | undefined;
-}
-
-interface Reloaded {
-  readonly config: Config;
-  readonly checked: CheckedConfig;
-  readonly outcome: ReloadOutcome;
 }
 
 export class Reload {
@@ -78,13 +77,15 @@ export class Reload {
   readonly #opened: string[] = [];
   /** Topics whose propagators have received new options. */
   readonly #changedTopics: string[] = [];
+  /** Whether the catalog may have the new configuration. */
+  #isRecorded = false;
 
   constructor(options: ReloadOptions, context: ReloadContext) {
     this.#options = options;
     this.#context = context;
   }
 
-  async run(): Promise<Reloaded> {
+  async run(): Promise<ReloadOutcome> {
     const { loader } = this.#context;
     loader.beginReload();
     try {
@@ -97,9 +98,9 @@ export class Reload {
     }
   }
 
-  async #run(): Promise<Reloaded> {
+  async #run(): Promise<ReloadOutcome> {
     const { wanted, commit = async () => {} } = this.#options;
-    const { loader, config, services, checked: old } = this.#context;
+    const { loader, config, services, catalog, origin, checked: old } = this.#context;
     const before = new Map(loader.plugins);
     const checked = await this.#check();
     const edited = usesOf(editedPlugins(before, loader.plugins), checked.pipelines);
@@ -111,12 +112,16 @@ export class Reload {
     const replacements = [...this.#replacementsOfRunning(todo.steps, checked)];
     try {
       await this.#stopOld(replacements);
+      // Only now is it certain what the old stages leave.
+      const admission = admitted(await catalog.check(wanted, 'reload'), origin);
       await this.#changeTopics(todo.steps, checked);
       await openTopics(checked, services, this.#context.onPublished, this.#opened);
       replacements.push(...this.#replacementsOfNew(todo.steps, checked));
       for (const replacement of replacements) await replacement.createNew(services);
       await loader.hooks.run('start', info);
       const schemas = await this.#openSchemas(true);
+      this.#isRecorded = true;
+      await admission.record();
       await commit();
       for (const topic of services.topics.all()) topic.setSchema(schemas.get(topic.name) ?? null);
     } catch (error) {
@@ -124,7 +129,7 @@ export class Reload {
       throw error;
     }
     await this.#startNew(replacements, checked);
-    return { config: this.#effectiveConfig(), checked, outcome: { plan: todo } };
+    return { plan: todo };
   }
 
   /** Loads new plugins and checks everything. @throws PluginError, ConfigError */
@@ -141,25 +146,32 @@ export class Reload {
     const { pipelines, checked: running } = this.#context;
     return steps.flatMap((step): PipelineReplacement[] => {
       if (step.type !== 'remove-pipeline' && step.type !== 'change-pipeline') return [];
-      const pipeline = pipelines.get(step.pipeline);
-      const [old, wanted] = [named(running, step.pipeline), named(checked, step.pipeline)];
-      const change = step.type === 'change-pipeline' ? step : BOTH_STAGES;
-      return pipeline === undefined ? [] : [new PipelineReplacement({ pipeline, old, wanted, change })];
+      const isChange = step.type === 'change-pipeline';
+      const name = (isChange ? step.formerly : undefined) ?? step.pipeline;
+      const pipeline = pipelines.get(name);
+      if (pipeline === undefined) return [];
+      const [old, wanted] = [named(running, name), isChange ? named(checked, step.pipeline) : null];
+      const successor = name === step.pipeline ? pipeline : this.#emptyPipeline(step.pipeline, pipeline.topic);
+      return [new PipelineReplacement({ pipeline, successor, old, wanted, change: isChange ? step : BOTH_STAGES })];
     });
   }
 
   /** For new pipelines; their topics are open. */
   #replacementsOfNew(steps: readonly PlanStep[], checked: CheckedConfig): readonly PipelineReplacement[] {
-    const { hooks, seams, topics } = this.#context.services;
+    const { topics } = this.#context.services;
     return steps.flatMap((step): PipelineReplacement[] => {
       const wanted = step.type === 'add-pipeline' ? named(checked, step.pipeline) : null;
       if (wanted === null) return [];
       const { name, topic } = wanted.config;
-      const log = namedLog(seams.log, name);
-      const letters = new DeadLetters({ hooks, log, topic: null });
-      const pipeline = new Pipeline({ name, topic: topics.named(topic), letters, log });
+      const pipeline = this.#emptyPipeline(name, topics.named(topic));
       return [new PipelineReplacement({ pipeline, old: null, wanted, change: BOTH_STAGES })];
     });
+  }
+
+  #emptyPipeline(name: string, topic: Topic): Pipeline {
+    const { hooks, seams } = this.#context.services;
+    const log = namedLog(seams.log, name);
+    return new Pipeline({ name, topic, letters: new DeadLetters({ hooks, log, topic: null }), log });
   }
 
   /** Removed pipelines first, then changed ones, each in the order of the flow, so that events in progress still arrive. */
@@ -191,6 +203,9 @@ export class Reload {
     const attempt = (what: string, act: () => Promise<void>): Promise<void> => {
       return this.#attempt(`the reload failed, and restoring ${what}`, act);
     };
+    const { catalog, config } = this.#context;
+    if (this.#isRecorded)
+      await attempt('the catalog', async () => await (await catalog.check(config, 'reload')).record());
     for (const topic of this.#changedTopics) await attempt(`topic ${topic}`, () => this.#changeTopic(topic, old));
     for (const replacement of [...replacements].reverse()) {
       await attempt(`pipeline ${replacement.pipeline.name}`, () => replacement.restoreOld(again));
@@ -200,12 +215,13 @@ export class Reload {
 
   async #startNew(replacements: readonly PipelineReplacement[], checked: CheckedConfig): Promise<void> {
     const { pipelines, services } = this.#context;
-    const known = new Map([...pipelines, ...replacements.map(({ pipeline }) => [pipeline.name, pipeline] as const)]);
+    const known = new Map([...pipelines, ...replacements.map(({ successor }) => [successor.name, successor] as const)]);
     pipelines.clear();
     for (const { config } of checked.pipelines) {
       const pipeline = known.get(config.name);
       if (pipeline !== undefined) pipelines.set(config.name, pipeline);
     }
+    this.#context.adopt(this.#effectiveConfig(), checked);
     for (const replacement of replacements) replacement.startNew();
     for (const replacement of replacements) {
       await this.#attempt(`pipeline ${replacement.pipeline.name} was replaced, and cleaning up`, () =>

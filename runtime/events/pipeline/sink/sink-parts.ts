@@ -25,6 +25,7 @@ export interface SinkReplies {
 
 export interface SinkOptions {
   readonly pipeline: string;
+  readonly storedName: string;
   readonly topic: string;
   /** The step to blame for failures that name no plugin. */
   readonly step: StepName;

@@ -411,14 +411,14 @@ export class Sink {
   #forThisPipeline(deliveries: readonly Delivery[]): readonly Delivery[] {
     if (deliveries.every(({ event }) => event.redrivefor === undefined && event.replytopic === undefined))
       return deliveries;
-    const { pipeline, subscription, seams, replies } = this.#parts;
-    const others = deliveries.filter((delivery) => deliveryFor(pipeline, delivery) === null);
+    const { pipeline, storedName, subscription, seams, replies } = this.#parts;
+    const others = deliveries.filter((delivery) => deliveryFor(storedName, delivery) === null);
     if (others.length > 0) {
       subscription.settle(others).catch((error: unknown) => {
         seams.log.warn(new PluginError(pipeline, 'propagator settle', error).message);
       });
     }
-    return deliveries.flatMap((delivery) => deliveryFor(pipeline, takeRequest(delivery, replies.topic)) ?? []);
+    return deliveries.flatMap((delivery) => deliveryFor(storedName, takeRequest(delivery, replies.topic)) ?? []);
   }
 
   /** Does everything that can be done now. Every change ends here. */

@@ -24,7 +24,7 @@ import { GroupOffsets } from './group-offsets.ts';
 import { OffsetCommits } from './offset-commits.ts';
 import type { PulledEvent } from './partition-cursor.ts';
 
-const BROKERS_PATH = '/threadkeeper/brokers';
+export const BROKERS_PATH = '/threadkeeper/brokers';
 /** Events of a partition that wait to be pulled, below which it wants more. */
 const QUEUE_MIN = 512;
 const QUEUED_BYTES_MAX = 8 << 20;

@@ -1,0 +1,184 @@
+/**
+ * Compares a configuration with what is stored, and says what it would repeat or leave behind, each with its fix.
+ *
+ * In: the changes of the catalog, with the leftovers counted. Out: mismatches, which are warnings, or refusals under `strict`.
+ */
+
+import type { CloudEvent } from '../envelope/envelope.ts';
+import { deadLetterTopicOf } from '../results/dead-letter.ts';
+import { parseKeyRecord } from '../state/key-record.ts';
+import { stateTopicOf } from '../state/state-log.ts';
+import { readStoreEvent } from '../state/store-records.ts';
+import type { CatalogChange, CatalogEntry, EarlierPlace, Leftovers, NameProblem } from './catalog.ts';
+
+/** Events and dead letters are counted up to this number. */
+export const COUNTED_MAX = 10_000;
+
+export interface Mismatch {
+  readonly code: 'renamed-pipeline' | 'left-behind' | 'state-by-partition' | 'shared-group';
+  /** The pipeline that it is about. */
+  readonly pipeline: string;
+  /** The setting's full key. */
+  readonly key: string;
+  /** What is wrong. */
+  readonly problem: string;
+  readonly fix: string;
+}
+
+const NO_STORE = { keys: 0, timers: 0, waiting: 0 } as const;
+export const NOTHING_LEFT: Leftovers = { hasRead: false, partitions: null, unhandled: 0, ...NO_STORE, deadLetters: 0 };
+
+export function mismatchesOf(changes: readonly CatalogChange[]): readonly Mismatch[] {
+  const missing = changes.flatMap(({ after, wanted }) => (wanted === null ? after : []));
+  return changes.flatMap((change) => [...renamed(change, missing), ...splitState(change), ...leftBehind(change)]);
+}
+
+export function textOfMismatch({ problem, fix }: Mismatch): string {
+  return `${problem}. ${fix}`;
+}
+
+export function refusalOf(mismatch: Mismatch): NameProblem {
+  const expected = 'a change that repeats and loses nothing (strict)';
+  return { key: mismatch.key, expected, found: `that ${textOfMismatch(mismatch)}` };
+}
+
+/** For a pipeline that is about to join a group in which consumers read. */
+export function sharedGroup({ after: { name, storedName, topic }, wanted }: CatalogChange): Mismatch {
+  const problem = `pipeline ${name} would share group ${storedName} of topic ${topic} with a consumer, and each would get only some events`;
+  return {
+    code: 'shared-group',
+    pipeline: name,
+    key: `${wanted?.key}.name`,
+    problem,
+    fix: 'Give one of them another name',
+  };
+}
+
+function renamed({ before, wanted }: CatalogChange, missing: readonly CatalogEntry[]): readonly Mismatch[] {
+  if (before !== null || wanted === null || !wanted.isReader) return [];
+  const { name, topic, key } = wanted;
+  const readers = missing.filter(({ earlier }) =>
+    earlier.some((one) => one.topic === topic && one.left?.hasRead !== false),
+  );
+  return readers.map(({ name: old }) => ({
+    code: 'renamed-pipeline',
+    pipeline: name,
+    key: `${key}.name`,
+    problem: `pipeline ${name} is new on topic ${topic}, and does not continue where the missing pipeline ${old} stopped`,
+    fix: `If you renamed it, set "formerly": "${old}" before it first runs. Otherwise run "threadkeeper events forget ${old}"`,
+  }));
+}
+
+/** State is kept by partition, and a waiting event belongs to the topic that it came from. */
+function splitState({ before, after, wanted }: CatalogChange): readonly Mismatch[] {
+  const { name, topic, place, earlier } = after;
+  if (wanted === null || place === null || before?.place?.topic === topic) return [];
+  const old = earlier.findLast(({ propagator }) => propagator === place.propagator);
+  if (old?.left == null || before?.topic === topic) return [];
+  const { keys, timers, waiting, partitions } = old.left;
+  const found = { code: 'state-by-partition', pipeline: name, key: `${wanted.key}.topic` } as const;
+  if (waiting > 0) {
+    const problem = `pipeline ${name} changes to topic ${topic}, but has ${listOf({ waiting })} of topic ${old.topic}`;
+    return [{ ...found, problem, fix: `Keep it on topic ${old.topic} until they are handled` }];
+  }
+  if (keys + timers === 0 || partitions === null || partitions === wanted.partitions) return [];
+  const problem = `pipeline ${name} keeps ${listOf({ keys, timers })} by the ${partitions} partitions of topic ${old.topic}, and would not find them in topic ${topic}`;
+  return [{ ...found, problem, fix: `Use a topic with "partitions": ${partitions}` }];
+}
+
+function leftBehind({ after, wanted }: CatalogChange): readonly Mismatch[] {
+  const { name } = after;
+  const forget = `run "threadkeeper events forget ${name}"`;
+  return inUseRemoved(after).earlier.flatMap(({ topic, propagator, left }): Mismatch[] => {
+    const found = { code: 'left-behind', pipeline: name, key: wanted?.key ?? 'pipelines' } as const;
+    const isMoved = wanted?.isReader === true && wanted.propagator !== propagator;
+    const subject =
+      wanted === null
+        ? `pipeline ${name} is missing`
+        : `pipeline ${name} no longer reads topic ${topic} on ${propagator}`;
+    const back = isMoved
+      ? 'Change it back and use "threadkeeper events move --all"'
+      : wanted === null
+        ? `Add it again, set "formerly": "${name}" if you renamed it`
+        : 'Change it back until it has finished';
+    const fix = `${back}, or ${forget}`;
+    if (left === null)
+      return [{ ...found, problem: `${subject}, and what it has left on ${propagator} cannot be read`, fix }];
+    // Once a pipeline is removed, nobody expects it to handle its topic.
+    const list = listOf(wanted?.isReader === true ? left : { ...left, unhandled: 0 });
+    return list === '' ? [] : [{ ...found, problem: `${subject}, and leaves ${list} behind`, fix }];
+  });
+}
+
+/**
+ * The entry without what is not left behind after all. State and dead letters follow a pipeline to another topic of their propagator,
+ * so only its last place there has them.
+ */
+export function inUseRemoved(entry: CatalogEntry): CatalogEntry {
+  const earlier = entry.earlier.map((place, index, all) => {
+    const isFollowed = [...all.slice(index + 1), entry.place].some((later) => later?.propagator === place.propagator);
+    return isFollowed && place.left !== null
+      ? { ...place, left: { ...place.left, ...NO_STORE, deadLetters: 0 } }
+      : place;
+  });
+  return { ...entry, earlier };
+}
+
+/** The place without the leftovers that `events move` has taken along. @param hasMoved  to the pipeline's present propagator */
+export function movedRemoved(
+  place: EarlierPlace,
+  storedName: string,
+  hasMoved: (topic: string) => boolean,
+): EarlierPlace {
+  const { topic, letters, left } = place;
+  if (left === null) return hasMoved(topic) ? { ...place, left: NOTHING_LEFT } : place;
+  const moved = {
+    ...(hasMoved(topic) ? { unhandled: 0 } : {}),
+    ...(hasMoved(stateTopicOf(storedName)) ? NO_STORE : {}),
+    ...(hasMoved(letters?.topic ?? deadLetterTopicOf(storedName)) ? { deadLetters: 0 } : {}),
+  };
+  return { ...place, left: { ...left, ...moved } };
+}
+
+const NOUNS = [
+  ['unhandled', 'unhandled event', ''],
+  ['keys', 'key', ' with state'],
+  ['timers', 'timer', ''],
+  ['waiting', 'waiting event', ''],
+  ['deadLetters', 'dead letter', ''],
+] as const;
+
+/** `3 keys with state and 1 timer`; empty if all are 0. */
+export function listOf(counts: Partial<Leftovers>): string {
+  const parts = NOUNS.flatMap(([key, noun, rest]) => {
+    const count = counts[key] ?? 0;
+    const isCut = count >= COUNTED_MAX && (key === 'unhandled' || key === 'deadLetters');
+    return count === 0 ? [] : `${isCut ? 'at least ' : ''}${count} ${noun}${count === 1 ? '' : 's'}${rest}`;
+  });
+  return parts.length < 2 ? parts.join('') : `${parts.slice(0, -1).join(', ')} and ${parts.at(-1)}`;
+}
+
+/** Counts the content of a state topic, in which later events replace earlier ones. */
+export class StoreTally {
+  /** By key: the number of timers, doubled, plus 1 if it has state; -1 for a waiting event. */
+  readonly #live = new Map<string | undefined, number>();
+
+  add(event: CloudEvent): void {
+    const record = readStoreEvent(event);
+    if (event.data === undefined) this.#live.delete(event.partitionkey);
+    else if (record?.type !== 'key') this.#live.set(event.partitionkey, record === null ? 1 : -1);
+    else {
+      const { state, timers } = parseKeyRecord(record.text);
+      this.#live.set(event.partitionkey, 2 * timers.length + Number(state !== undefined));
+    }
+  }
+
+  get counts(): Pick<Leftovers, 'keys' | 'timers' | 'waiting'> {
+    const counts = { keys: 0, timers: 0, waiting: 0 };
+    for (const value of this.#live.values()) {
+      if (value < 0) counts.waiting += 1;
+      else [counts.keys, counts.timers] = [counts.keys + (value & 1), counts.timers + (value >> 1)];
+    }
+    return counts;
+  }
+}

@@ -1,0 +1,101 @@
+/** Counts what a pipeline has left in a place where it no longer reads, and deletes it. */
+
+import type { Delivery } from '../../../core/events/contracts.ts';
+import { parseOffset } from '../../../core/events/groups/group-state.ts';
+import {
+  type CatalogEntry,
+  hasName,
+  isInspectable,
+  type Leftovers,
+  type Place,
+  type TopicPlace,
+} from '../../../core/events/plan/catalog.ts';
+import { COUNTED_MAX, NOTHING_LEFT, StoreTally } from '../../../core/events/plan/mismatches.ts';
+import { deadLetterIn, deadLetterTopicOf } from '../../../core/events/results/dead-letter.ts';
+import { replyTopicOf } from '../../../core/events/results/reply.ts';
+import { stateTopicOf } from '../../../core/events/state/state-log.ts';
+import { OWN_TOPICS_PATH } from '../../../core/events/topics/names.ts';
+import type { EventZnodes } from '../../events/shared/event-znodes.ts';
+import type { StoredTopic, StoredTopics } from './stored-topics.ts';
+
+/** @throws Error if the place cannot be read */
+export async function countLeftovers(topics: StoredTopics, entry: CatalogEntry, place: Place): Promise<Leftovers> {
+  const { storedName } = entry;
+  const { znodes } = topics;
+  const events = await topics.use(place, async (topic) => {
+    const { count: unhandled, hasRead } = await countUnsettled(znodes, topic, storedName);
+    return { unhandled, hasRead, partitions: topic.partitions };
+  });
+  const store = await topics.use({ ...place, topic: stateTopicOf(storedName) }, async (topic) => {
+    const tally = new StoreTally();
+    for await (const some of topic.scan()) for (const event of some) tally.add(event);
+    return tally.counts;
+  });
+  // Pipelines can share a topic for their dead letters.
+  const isOwn = ({ event }: Delivery): boolean => hasName(entry, deadLetterIn(event)?.pipeline ?? '');
+  const dead = lettersOf(storedName, place);
+  const letters = isInspectable(dead)
+    ? await topics.use(dead, (topic) => countUnsettled(znodes, topic, `${storedName}.redrive`, isOwn))
+    : null;
+  return { ...NOTHING_LEFT, ...events, ...store, deadLetters: letters?.count ?? 0 };
+}
+
+function lettersOf(storedName: string, { propagator, letters }: Place): TopicPlace {
+  return letters ?? { topic: deadLetterTopicOf(storedName), propagator };
+}
+
+async function countUnsettled(
+  znodes: EventZnodes,
+  topic: StoredTopic,
+  group: string,
+  isCounted: (delivery: Delivery) => boolean = () => true,
+): Promise<{ readonly count: number; readonly hasRead: boolean }> {
+  const paths = Array.from({ length: topic.partitions }, (_, partition) => `${topic.offsetsPath(group)}/${partition}`);
+  const found = await znodes.readMany(paths);
+  const positions = paths.map((path, at) =>
+    found[at] == null ? { offset: 0, ahead: [] } : parseOffset(path, found[at].data),
+  );
+  const isSettled = ({ partition, offset }: Delivery): boolean =>
+    positions[partition]?.ahead.some(([first, next]) => offset >= first && offset < next) === true;
+  let count = 0;
+  for await (const deliveries of topic.readFrom(positions.map(({ offset }) => offset))) {
+    count += deliveries.filter((delivery) => !isSettled(delivery) && isCounted(delivery)).length;
+    if (count >= COUNTED_MAX) break;
+  }
+  const hasRead = positions.some(({ offset, ahead }) => offset + ahead.length > 0);
+  return { count: Math.min(count, COUNTED_MAX), hasRead };
+}
+
+/** The topics that only this pipeline writes. */
+export function ownTopicsOf({ storedName, topic }: CatalogEntry): readonly string[] {
+  const isSplit = storedName === topic && storedName.endsWith('.handler');
+  return [
+    stateTopicOf(storedName),
+    deadLetterTopicOf(storedName),
+    replyTopicOf(storedName),
+    ...(isSplit ? [topic] : []),
+  ];
+}
+
+/**
+ * Deletes the pipeline's offsets in that place, and its own topics there unless it still uses the propagator. It can be repeated.
+ * @param kept  topics that the configuration names
+ */
+export async function deleteLeftovers(
+  topics: StoredTopics,
+  entry: CatalogEntry,
+  { place, kept }: { readonly place: Place; readonly kept: ReadonlySet<string> },
+): Promise<void> {
+  const { storedName } = entry;
+  await topics.use(place, (topic) => topic.deleteGroup(storedName));
+  if (entry.place?.propagator === place.propagator) return;
+  const dead = lettersOf(storedName, place);
+  // In a topic that stays, the offsets say which dead letters were redriven.
+  if (place.letters === null && !kept.has(dead.topic))
+    await topics.use(dead, (topic) => topic.deleteGroup(`${storedName}.redrive`));
+  for (const name of ownTopicsOf(entry).filter((one) => !kept.has(one))) {
+    // First, so that nothing expects the topic once it is gone.
+    if (entry.place === null) await topics.znodes.removeTree(`${OWN_TOPICS_PATH}/${name}`);
+    await topics.use({ ...place, topic: name }, (topic) => topic.delete());
+  }
+}

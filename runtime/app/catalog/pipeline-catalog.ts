@@ -1,0 +1,293 @@
+/**
+ * The catalog of a running process: gives pipelines their stored names, checks each configuration before it runs, and forgets pipelines.
+ *
+ *     withStoredNames ─▶ check ─▶ record ─▶ events flow
+ *
+ * Only `record` and `forget` write. A crash before `record` has changed nothing, and after it the old configuration is a rename back.
+ */
+
+import {
+  type CatalogChange,
+  type CatalogEntry,
+  changeCatalog,
+  type EarlierPlace,
+  hasName,
+  type WantedPipeline,
+} from '../../../core/events/plan/catalog.ts';
+import { handlerPipelineOf, isReader, topicsOf } from '../../../core/events/plan/config-shape.ts';
+import {
+  inUseRemoved,
+  listOf,
+  type Mismatch,
+  refusalOf,
+  sharedGroup,
+  textOfMismatch,
+} from '../../../core/events/plan/mismatches.ts';
+import { ConfigError, messageOf } from '../../../core/kit/errors.ts';
+import { ADMITTED, type Admission, type CatalogAccess } from '../../events/pipeline/catalog-access.ts';
+import { type Config, withStoredNames } from '../../events/pipeline/config/pipeline-config.ts';
+import { EventZnodes } from '../../events/shared/event-znodes.ts';
+import { type Seams, SYSTEM_SEAMS } from '../../events/shared/seams.ts';
+import type { Log } from '../../kit/logger.ts';
+import { raceAbort } from '../../kit/race-abort.ts';
+import { sharedSignal } from '../../kit/shared-abort.ts';
+import { type ConfigSections, entryOf } from '../live-config/config-entry.ts';
+import { APPLIED_PATH, ConfigHistory } from '../live-config/config-history.ts';
+import { PROCESSES_PATH } from '../processes/membership.ts';
+import { PAUSED_PATH } from '../processes/shared-pauses.ts';
+import { CATALOG_PATH, pipelinesIn, readCatalog, writeCatalog } from './catalog-znodes.ts';
+import { type CatalogComparison, type Comparison, compareWithStored, type Inspector, wantedBy } from './comparison.ts';
+import type { StoredTopics, StoredTopicsOptions } from './stored-topics.ts';
+
+/** How long a start or a reload waits for Kafka to say what one pipeline has left. */
+const KAFKA_MS = 30_000;
+
+interface CatalogOptions extends Omit<StoredTopicsOptions, 'kafkaFor' | 'seams'> {
+  /** The configuration of the start, with its pipelines even if they don't run. */
+  readonly config: Config;
+  readonly sections: ConfigSections;
+  readonly wantsPipelines: boolean;
+  /** Whether other processes run the same configuration. */
+  readonly isShared: boolean;
+  readonly log: Log;
+  /** Whether consumers are reading a topic of the event log in this group. */
+  readonly hasMembers: (group: string, topic: string) => boolean;
+}
+
+/** What `events forget` deletes. */
+export interface Forgotten {
+  readonly pipeline: string;
+  /** If true, it stays, and loses only what it has left in other places. */
+  readonly isConfigured: boolean;
+  readonly places: readonly (EarlierPlace & { readonly isReachable: boolean })[];
+}
+
+export class PipelineCatalog implements CatalogAccess {
+  /** What the running configuration leaves behind. */
+  leftBehind: readonly Mismatch[] = [];
+  readonly #options: CatalogOptions & { readonly seams: Seams };
+  readonly #znodes: EventZnodes;
+  #config: Config;
+
+  constructor(options: CatalogOptions) {
+    const log = {
+      info: (text: string) => options.log('info', text),
+      warn: (text: string) => options.log('warn', text),
+    };
+    const seams = { ...SYSTEM_SEAMS, log };
+    this.#options = { ...options, seams };
+    this.#config = options.config;
+    this.#znodes = new EventZnodes(options.znodes, seams, options.signal);
+  }
+
+  async withStoredNames(config: Config, origin: string): Promise<Config> {
+    if (config.pipelines.length === 0) return config;
+    const { changes, problems } = changeCatalog((await readCatalog(this.#znodes)).entries, wantedBy(config));
+    if (problems.length > 0) throw new ConfigError(problems.map((problem) => ({ origin, ...problem })));
+    return withStoredNames(config, new Map(changes.map(({ after }) => [after.name, after])));
+  }
+
+  async check(config: Config, moment: 'start' | 'reload'): Promise<Admission> {
+    if (moment === 'start' && (await this.#isExempt())) return ADMITTED;
+    const wanted = wantedBy(config);
+    const compare = () => this.#compare(wanted, config);
+    const first = await compare();
+    const { problems, mismatches } = first;
+    const record = async (): Promise<void> => {
+      let compared = first;
+      while (!(await this.#write(compared))) compared = await compare();
+      this.#config = config;
+      const known = new Set(this.leftBehind.map(textOfMismatch));
+      this.leftBehind = compared.mismatches.filter(({ code }) => code === 'left-behind');
+      for (const text of compared.mismatches.map(textOfMismatch))
+        if (!known.has(text)) this.#options.seams.log.warn(text);
+    };
+    const [refused, warned] = config.strict ? [mismatches, []] : [[], mismatches];
+    return { refusals: [...problems, ...refused.map(refusalOf)], warnings: warned.map(textOfMismatch), record };
+  }
+
+  /** For `config lint`. */
+  async compare(wanted: readonly WantedPipeline[]): Promise<Comparison> {
+    const { problems, mismatches } = await this.#compare(wanted, this.#config);
+    return { problems, mismatches };
+  }
+
+  /** Reads topics with the propagators of this configuration, and of the running one. */
+  #inspector(config = this.#config): Inspector {
+    const { seams, signal } = this.#options;
+    const read = async <Result>(propagator: string, act: (topics: StoredTopics) => Promise<Result>) => {
+      const bound = propagator === 'kafka' ? sharedSignal(signal, AbortSignal.timeout(KAFKA_MS)) : signal;
+      try {
+        return await raceAbort(act(await this.#topics(config, bound)), bound);
+      } catch (error) {
+        signal.throwIfAborted();
+        seams.log.info(`what pipelines have left on ${propagator} cannot be read: ${messageOf(error)}`);
+        return null;
+      }
+    };
+    return {
+      leftovers: (entry, place) =>
+        read(place.propagator, async (topics) => (await import('./leftovers.ts')).countLeftovers(topics, entry, place)),
+      partitionsOf: (place) => read(place.propagator, (topics) => topics.use(place, async (topic) => topic.partitions)),
+    };
+  }
+
+  /**
+   * Deletes what a removed pipeline has left: offsets, state, timers, waiting events, dead letters, checkpoint, pause and names. A
+   * configured one loses only what it has left in other places. If it is interrupted, call it again.
+   * @throws RangeError for a name that is unknown or in use
+   */
+  async forget(name: string, { dryRun }: { readonly dryRun: boolean }): Promise<readonly Forgotten[]> {
+    const wanted = wantedBy(this.#config);
+    const catalog = await readCatalog(this.#znodes);
+    // A pipeline with a name problem has no entry here, and cannot run: forgetting may be the fix.
+    const { changes } = changeCatalog(catalog.entries, wanted);
+    const chosen = toForget(name, changes);
+    await this.#checkNotShared(chosen);
+    const topics = await this.#topics(this.#config, this.#options.signal);
+    const { deleteLeftovers } = await import('./leftovers.ts');
+    const forgotten: Forgotten[] = [];
+    for (const { after, wanted: pipeline } of chosen) {
+      const earlier: EarlierPlace[] = [];
+      for (const place of after.earlier)
+        earlier.push({
+          ...place,
+          left: topics.canReach(place) ? await this.#inspector().leftovers(after, place) : place.left,
+        });
+      const places = inUseRemoved({ ...after, earlier }).earlier.map((one) => ({
+        ...one,
+        isReachable: topics.canReach(one),
+      }));
+      forgotten.push({ pipeline: after.name, isConfigured: pipeline !== null, places });
+    }
+    const hasSomething = ({ isConfigured, places }: Forgotten): boolean =>
+      !isConfigured || places.some(({ left }) => left === null || listOf(left) !== '');
+    if (!forgotten.some(hasSomething))
+      throw new RangeError(`pipeline ${name} is in use: remove it from the configuration first`);
+    if (dryRun) return forgotten;
+    // From now on the history is not consulted, which would bring the entry back.
+    if (
+      !(await writeCatalog(
+        this.#znodes,
+        catalog,
+        catalog.entries.map((entry) => ({ before: entry, after: entry })),
+      ))
+    )
+      throw new Error('another process has changed the catalog of pipelines: try again');
+    const kept = new Set(topicsOf(withStoredNames(this.#config, configuredIn(changes))).keys());
+    for (const { after, wanted: pipeline } of chosen) {
+      for (const place of after.earlier)
+        if (topics.canReach(place)) await deleteLeftovers(topics, after, { place, kept });
+      await (pipeline === null ? this.#removeEntry(after) : this.#dropPlaces(after));
+    }
+    this.leftBehind = this.leftBehind.filter(({ pipeline }) => !chosen.some(({ after }) => after.name === pipeline));
+    return forgotten;
+  }
+
+  /** Whether the configuration of the start says nothing about which pipelines exist. */
+  async #isExempt(): Promise<boolean> {
+    const { wantsPipelines, isShared, sections, config } = this.#options;
+    if (!wantsPipelines) return true;
+    // A plain ensemble must start even if other clients have closed our znodes to it.
+    if (config.pipelines.length === 0 && !(await readCatalog(this.#znodes).then(Boolean, () => false))) return true;
+    if (!isShared) return false;
+    // A machine that returns with an old file follows the others a moment later.
+    const { digest } = entryOf(sections);
+    const history = await new ConfigHistory(this.#znodes).list().catch(() => []);
+    return history.findIndex((entry) => entry.digest === digest) > 0;
+  }
+
+  async #compare(wanted: readonly WantedPipeline[], config: Config): Promise<CatalogComparison> {
+    const compared = await compareWithStored(wanted, { znodes: this.#znodes, inspector: this.#inspector(config) });
+    const joining = compared.changes.filter(({ after: { storedName, topic, place } }) => {
+      const isRunning = this.#config.pipelines.some(
+        (one) => one.storedName === storedName && one.topic === topic && isReader(one),
+      );
+      return place?.propagator === 'log' && !isRunning && this.#options.hasMembers(storedName, topic);
+    });
+    return { ...compared, mismatches: [...compared.mismatches, ...joining.map(sharedGroup)] };
+  }
+
+  async #write({ catalog, changes }: CatalogComparison): Promise<boolean> {
+    const settled = changes.map(({ before, after }) => ({ before, after: inUseRemoved(after) }));
+    return await writeCatalog(this.#znodes, catalog, settled);
+  }
+
+  async #topics(config: Config, signal: AbortSignal): Promise<StoredTopics> {
+    const { StoredTopics } = await import('./stored-topics.ts');
+    const steps = [config, this.#config].flatMap(({ propagator, topics = {}, pipelines }) => [
+      ...pipelines,
+      ...Object.entries(topics).map(([topic, { propagator }]) => ({ topic, propagator })),
+      { topic: '', propagator },
+    ]);
+    const onKafka = steps.filter(({ propagator }) => propagator?.use === 'kafka');
+    const kafkaFor = (name: string) => (onKafka.find(({ topic }) => topic === name) ?? onKafka[0])?.propagator ?? null;
+    return new StoredTopics({ ...this.#options, signal, kafkaFor });
+  }
+
+  /** A process without pipelines has only its own file, which may be newer than what the others run. */
+  async #checkNotShared(chosen: readonly CatalogChange[]): Promise<void> {
+    if ((await this.#znodes.children(PROCESSES_PATH)).length === 0) return;
+    const running = pipelinesIn((await this.#znodes.read(APPLIED_PATH))?.data);
+    const used = running.find(({ name }) =>
+      chosen.some(({ after, wanted }) => wanted === null && hasName(after, name)),
+    );
+    if (used !== undefined)
+      throw new RangeError(`pipeline ${used.name} is in use by other processes: remove it there first`);
+  }
+
+  /** The entry goes last, so that an interrupted call can be repeated. */
+  async #removeEntry({ storedName }: CatalogEntry): Promise<void> {
+    const znodes = this.#znodes;
+    await znodes.removeTree(`/threadkeeper/pipelines/${storedName}`);
+    for (let isDone = false; !isDone; ) {
+      const found = await znodes.read(PAUSED_PATH);
+      const paused: unknown = JSON.parse(Buffer.from(found?.data ?? []).toString() || '[]');
+      if (found === null || !Array.isArray(paused) || !paused.includes(storedName)) break;
+      const data = Buffer.from(JSON.stringify(paused.filter((name) => name !== storedName)));
+      isDone =
+        (await znodes.commit([{ type: 'set', path: PAUSED_PATH, data, version: found.version }])) === 'committed';
+    }
+    await znodes.removeTree(`${CATALOG_PATH}/${storedName}`);
+  }
+
+  /** Where its state follows the pipeline, the place stays: the next comparison needs its partitions. */
+  async #dropPlaces(after: CatalogEntry): Promise<void> {
+    const earlier: EarlierPlace[] = [];
+    for (const place of after.earlier.filter(({ propagator }) => propagator === after.place?.propagator)) {
+      const left = await this.#inspector().leftovers(after, place);
+      if (left !== null) earlier.push({ ...place, left: { ...left, hasRead: false, unhandled: 0 } });
+    }
+    for (let isDone = false; !isDone; ) {
+      const catalog = await readCatalog(this.#znodes);
+      const before = catalog.entries.find(({ storedName }) => storedName === after.storedName);
+      if (before === undefined) return;
+      // Its name and topic change only when the configuration runs.
+      const place =
+        before.place?.topic === after.place?.topic && before.place?.propagator === after.place?.propagator
+          ? before.place
+          : null;
+      isDone = await writeCatalog(this.#znodes, catalog, [{ before, after: { ...before, place, earlier } }]);
+    }
+  }
+}
+
+function configuredIn(changes: readonly CatalogChange[]): ReadonlyMap<string, CatalogEntry> {
+  return new Map(changes.flatMap(({ after, wanted }) => (wanted === null ? [] : [[after.name, after]])));
+}
+
+/** The pipeline, and the handler that was split from it. */
+function toForget(name: string, changes: readonly CatalogChange[]): readonly CatalogChange[] {
+  const found = changes.find(({ before, after }) => before !== null && hasName(after, name));
+  if (found === undefined) {
+    const missing = changes.flatMap(({ after, wanted }) => (wanted === null ? after.name : []));
+    throw new RangeError(`no pipeline ${name} has run here (removed pipelines: ${missing.join(', ') || 'none'})`);
+  }
+  const { name: latest, storedName } = found.after;
+  if (latest !== name)
+    throw new RangeError(`the name ${name} is in use: pipeline ${latest} was called so, and has its data`);
+  const part = changes.filter(
+    ({ before, after }) => before !== null && after.storedName === handlerPipelineOf(storedName),
+  );
+  return [found, ...part.filter(({ wanted }) => wanted === null || wanted.splitFrom !== null)];
+}

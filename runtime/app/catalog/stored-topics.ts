@@ -1,0 +1,151 @@
+/**
+ * Reads and deletes topics that no pipeline has open, in the event log and on Kafka. It joins no group and creates nothing.
+ *
+ * Kafka is reached only with options from a configuration. The catalog has none, because a znode must not decide where a password goes.
+ */
+
+import type { Delivery } from '../../../core/events/contracts.ts';
+import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
+import type { TopicPlace } from '../../../core/events/plan/catalog.ts';
+import { groupPath, groupRootPath } from '../../../core/events/topics/names.ts';
+import type { FollowedPiece } from '../../../core/hooks/followed-topic.ts';
+import type { Propagator } from '../../../core/hooks/steps.ts';
+import { invariant } from '../../../core/kit/assert.ts';
+import type { StepConfig } from '../../events/pipeline/config/pipeline-config.ts';
+import { checkOptions } from '../../events/pipeline/plugins/check-options.ts';
+import { mainThreadLoader } from '../../events/pipeline/plugins/plugin-loader.ts';
+import { EventZnodes, type ZnodesWithChildren } from '../../events/shared/event-znodes.ts';
+import type { Seams } from '../../events/shared/seams.ts';
+import { followTopic } from '../../events/topics/consume/topic-follow.ts';
+import { scanTopic } from '../../events/topics/consume/topic-scan.ts';
+import type { EventLog } from '../../events/topics/event-log.ts';
+import { BROKERS_PATH, brokerGroupsPath, openBrokerGroups } from '../../events/topics/groups/broker-member.ts';
+
+export interface StoredTopic {
+  readonly partitions: number;
+  /** The znode above a group's offsets. */
+  offsetsPath(group: string): string;
+  scan(): AsyncIterable<readonly CloudEvent[]>;
+  /** The committed events from these offsets to the present end. */
+  readFrom(offsets: readonly number[]): AsyncIterable<readonly Delivery[]>;
+  deleteGroup(group: string): Promise<void>;
+  delete(): Promise<void>;
+}
+
+export interface StoredTopicsOptions {
+  readonly znodes: ZnodesWithChildren;
+  /** Null with an external ensemble. */
+  readonly eventLog: (() => Promise<EventLog>) | null;
+  /** A `kafka` propagator of the configuration, for this topic if it has one. Null if there is none. */
+  readonly kafkaFor: (topic: string) => StepConfig | null;
+  readonly directory: string;
+  readonly seams: Seams;
+  readonly signal: AbortSignal;
+}
+
+export class StoredTopics {
+  readonly znodes: EventZnodes;
+  readonly #options: StoredTopicsOptions;
+
+  constructor(options: StoredTopicsOptions) {
+    this.#options = options;
+    this.znodes = new EventZnodes(options.znodes, options.seams, options.signal);
+  }
+
+  /** Whether this process knows how to get there. */
+  canReach({ topic, propagator }: TopicPlace): boolean {
+    const { eventLog, kafkaFor } = this.#options;
+    return propagator === 'log' ? eventLog !== null : propagator === 'kafka' && kafkaFor(topic) !== null;
+  }
+
+  /** @returns null if the topic does not exist  @throws Error if it cannot be reached */
+  async use<Result>(place: TopicPlace, act: (topic: StoredTopic) => Promise<Result>): Promise<Result | null> {
+    const { eventLog, kafkaFor } = this.#options;
+    const kafka = place.propagator === 'kafka' ? kafkaFor(place.topic) : null;
+    if (kafka !== null) return await this.#onKafka(place.topic, kafka, act);
+    if (place.propagator !== 'log' || eventLog === null)
+      throw new Error(`the configuration has no ${place.propagator} propagator`);
+    return await this.#inLog(place.topic, await eventLog(), act);
+  }
+
+  async #inLog<Result>(name: string, log: EventLog, act: (topic: StoredTopic) => Promise<Result>) {
+    const topic = (await log.hasTopic(name)) ? await log.findTopic(name) : null;
+    if (topic === null) return null;
+    const { znodes } = this;
+    return await act({
+      partitions: topic.partitions.length,
+      offsetsPath: (group) => groupPath(group, name),
+      scan: () => scanTopic(topic.partitions, this.#options.signal),
+      readFrom: (offsets) =>
+        until(
+          followTopic({ open: async () => topic, from: { topicId: topic.id, offsets }, signal: AbortSignal.abort() }),
+        ),
+      async deleteGroup(group) {
+        await znodes.removeTree(groupPath(group, name));
+        if ((await znodes.children(groupRootPath(group))).length === 0) await znodes.removeTree(groupRootPath(group));
+        log.groupServices.offsets.of(group, name).forgetAll();
+      },
+      delete: () => log.deleteTopic(name),
+    });
+  }
+
+  async #onKafka<Result>(name: string, step: StepConfig, act: (topic: StoredTopic) => Promise<Result>) {
+    const { directory, seams, signal } = this.#options;
+    const loader = mainThreadLoader(directory, seams);
+    await loader.loadStep(loader.hooks.propagator, 'kafka');
+    const recipe = loader.hooks.propagator.recipeOf('kafka');
+    invariant(recipe !== null, 'kafka is a built-in propagator', {});
+    const checked = await checkOptions(recipe, step.options, { origin: 'configuration', key: 'propagator.options' });
+    const options = { ...Object(checked), create: false };
+    const { KafkaClients } = await (await import('../../events/move/kafka-topic.ts')).loadKafkaClient();
+    const admin = new KafkaClients(options, directory).admin();
+    let propagator: Propagator | undefined;
+    try {
+      if (!(await admin.listTopics()).includes(name)) return null;
+      const { id: cluster, topics } = await admin.metadata({ topics: [name] });
+      const brokerGroups = async () => openBrokerGroups(this.#options.znodes, seams, signal);
+      const context = { pipeline: '', topic: name, directory, ...seams, signal, checkpoint: null, brokerGroups };
+      propagator = await recipe.create(options, context);
+      const { external } = propagator;
+      const scan = propagator.scan?.bind(propagator);
+      const end = await external?.end();
+      if (end == null || external === undefined || scan === undefined) throw new Error('Kafka does not respond');
+      const broker = `${cluster}/${topics.get(name)?.id}`;
+      const offsetsPath = (group: string): string => `${brokerGroupsPath(broker)}/${group}/${name}`;
+      return await act({
+        partitions: end.offsets.length,
+        offsetsPath,
+        scan: () => scan(signal),
+        readFrom: (offsets) => until(external.follow({ ...end, offsets }, signal), end.offsets),
+        deleteGroup: async (group) => {
+          // Kafka has a copy of the offsets, where a new group of this name would start.
+          const partitions = end.offsets.map((_, partition) => partition);
+          if ((await admin.listGroups()).has(group))
+            await admin.deleteConsumerGroupOffsets({
+              groupId: group,
+              topics: [{ name, partitionIndexes: partitions }],
+            });
+          await this.znodes.removeTree(`${brokerGroupsPath(broker)}/${group}`);
+        },
+        delete: async () => {
+          await admin.deleteTopics({ topics: [name] });
+          await this.znodes.removeTree(`${BROKERS_PATH}/${broker}`);
+        },
+      });
+    } finally {
+      await propagator?.close();
+      await admin.close();
+    }
+  }
+}
+
+/** @param ends  default: the pieces end by themselves */
+async function* until(
+  pieces: AsyncIterable<FollowedPiece>,
+  ends?: readonly number[],
+): AsyncGenerator<readonly Delivery[]> {
+  for await (const { deliveries, place } of pieces) {
+    yield deliveries;
+    if (ends?.every((end, partition) => (place.offsets[partition] ?? 0) >= end) === true) return;
+  }
+}

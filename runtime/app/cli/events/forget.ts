@@ -1,0 +1,95 @@
+/**
+ * `threadkeeper events forget`: shows what a removed pipeline has left, and deletes it after confirmation.
+ *
+ * It also works while no process runs, because `strict` refuses to start until the pipeline is forgotten.
+ */
+
+import { createInterface } from 'node:readline';
+import { listOf } from '../../../../core/events/plan/mismatches.ts';
+import { ConfigError, messageOf } from '../../../../core/kit/errors.ts';
+import { AdminClient } from '../../../ensemble/admin/admin-client.ts';
+import type { Forgotten } from '../../catalog/pipeline-catalog.ts';
+import { loadConfig } from '../../config/load.ts';
+import { ask, exitCodeOf } from '../asking.ts';
+import { ExitCode } from '../exit-code.ts';
+import { connectIfRunning, hasData, namedProcess, openQuietly, type ProcessFlags } from '../stopped-process.ts';
+
+interface ForgetFlags extends ProcessFlags {
+  readonly config?: string;
+  readonly yes: boolean;
+  readonly dryRun: boolean;
+  readonly json: boolean;
+}
+
+/** A running process, or the data of a stopped one. */
+interface Owner {
+  forget(pipeline: string, options: { readonly dryRun: boolean }): Promise<readonly Forgotten[]>;
+  close(): void | Promise<void>;
+}
+
+export async function forgetPipeline(pipeline: string, flags: ForgetFlags): Promise<number> {
+  const { yes, dryRun, json } = flags;
+  let owner: Owner | null = null;
+  try {
+    owner = await findOwner(flags);
+    const found = await owner.forget(pipeline, { dryRun: true });
+    if (!json) console.log(found.flatMap(describe).join('\n'));
+    const isWanted = !dryRun && (yes || (await confirm()));
+    if (isWanted) await owner.forget(pipeline, { dryRun: false });
+    if (json) console.log(JSON.stringify({ pipelines: found, deleted: isWanted }, null, 2));
+    else console.log(isWanted ? 'deleted' : `nothing was deleted${dryRun ? '' : ': answer yes, or add --yes'}`);
+    return isWanted || dryRun ? ExitCode.ok : ExitCode.failure;
+  } catch (error) {
+    console.error(`threadkeeper: ${messageOf(error)}`);
+    return error instanceof ConfigError ? ExitCode.usage : exitCodeOf(error);
+  } finally {
+    await owner?.close();
+  }
+}
+
+async function findOwner(flags: ForgetFlags): Promise<Owner> {
+  const named = namedProcess(flags);
+  if (named !== null) return ownerAt(await AdminClient.connect(named));
+  const loaded = await loadConfig({ file: flags.config, env: process.env, cwd: process.cwd() });
+  const { ensemble } = loaded.config;
+  const client = await connectIfRunning(ensemble);
+  if (client !== null) return ownerAt(client, ensemble.dataDir);
+  if (ensemble.connect === null && !hasData(ensemble))
+    throw new Error(`no process runs this configuration, and ${ensemble.dataDir} has no data`);
+  const runtime = await openQuietly(loaded);
+  return { forget: (...asked) => runtime.forget(...asked), close: () => runtime.close() };
+}
+
+/** @param dataDir  the process refuses if it has another one */
+function ownerAt(client: AdminClient, dataDir?: string): Owner {
+  return {
+    forget: (pipeline, { dryRun }) => ask(client, 'pipelines.forget', { pipeline, dryRun, dataDir }),
+    close: () => client.close(),
+  };
+}
+
+function describe({ pipeline, isConfigured, places }: Forgotten): readonly string[] {
+  const lines = places.map(({ topic, propagator, left, isReachable }) => {
+    const list = left === null ? '' : listOf({ ...left, unhandled: 0 });
+    const unhandled = left === null || left.unhandled === 0 ? '' : ` (${listOf({ unhandled: left.unhandled })})`;
+    const kept = isReachable
+      ? ''
+      : `; the configuration has no ${propagator} propagator, so delete its topics there yourself`;
+    return `  on ${propagator}: its offsets in topic ${topic}${unhandled}${list === '' ? '' : `, ${list}`}${kept}`;
+  });
+  if (isConfigured) return lines.length === 0 ? [] : [`pipeline ${pipeline} stays, and has left:`, ...lines];
+  return [`pipeline ${pipeline} has left:`, ...lines, '  its name, and any checkpoint and pause'];
+}
+
+/** The end of the input means no. */
+async function confirm(): Promise<boolean> {
+  process.stderr.write('Delete this permanently? [y/N] ');
+  const lines = createInterface({ input: process.stdin });
+  try {
+    for await (const line of lines) return /^y(es)?$/i.test(line.trim());
+    return false;
+  } finally {
+    lines.close();
+    if (!process.stdin.isTTY) process.stderr.write('\n');
+  }
+}
