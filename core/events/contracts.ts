@@ -14,7 +14,7 @@ import type { RecordJson } from './envelope/record-json.ts';
 export interface Delivery {
   readonly topic: string;
   readonly partition: number;
-  /** The position in the partition, starting at 0. It is -1 for events that operators emit because time has passed. */
+  /** The position in the partition, starting at 0. It is -1 for timers, redriven events, and what operators emit because time has passed. */
   readonly offset: number;
   readonly key: string | null;
   readonly event: CloudEvent;
@@ -106,6 +106,7 @@ export interface DeadLetter {
   readonly topic: string;
   /** Null if the data never reached the topic. */
   readonly partition: number | null;
+  /** Also null for a timer, and for a redriven event that has failed again. */
   readonly offset: number | null;
   /** The event, or the invalid value that the generator yielded. */
   readonly event: unknown;

@@ -150,6 +150,7 @@ export type {
   Handling,
   HealthReport,
   Neighbours,
+  PartitionOffsets,
   PluginLog,
   Propagator,
   ReadEvents,

@@ -57,7 +57,7 @@ export interface StepContext {
   /**
    * For propagators: what the topic is used for. Defaults to `events`.
    * - `state`: a change log. Keep the last event of each key; the runtime reads the whole topic with `scan`.
-   * - `letters`: dead letters. Keep each one, regardless of its key.
+   * - `letters`: dead letters. Keep each one, regardless of its key and its age.
    * - `replies`: read immediately, so a short retention is enough.
    */
   readonly purpose?: 'events' | 'letters' | 'state' | 'replies';
@@ -337,7 +337,22 @@ export interface Subscription {
    * The lag of each partition known to this process. Omitted partitions have no lag. If absent, the lags are unknown.
    */
   lags?(): PartitionLags | Promise<PartitionLags>;
+  /**
+   * Where this member is in one of its partitions. A timer waits until the partition is read up to the end that it had
+   * when the timer came due. May wait or reject while the partition is unavailable. If absent, timers can overtake a
+   * backlog, and an event that ends the process is not found.
+   */
+  offsetsOf?(partition: number): PartitionOffsets | Promise<PartitionOffsets>;
   close(): Promise<void>;
+}
+
+export interface PartitionOffsets {
+  /** The first offset that is not settled. */
+  readonly unsettled: number;
+  /** `pull` has returned all events before this offset. Skip offsets that have no event, so that it reaches `end`. */
+  readonly next: number;
+  /** All events that were stored before the call are before this offset. */
+  readonly end: number;
 }
 
 type PartitionLags = readonly { readonly partition: number; readonly lag: number }[];

@@ -77,6 +77,11 @@ const CHANGE_LOG = {
 /** Dead letters have the keys of their events, so compaction would keep only the last one of each key. */
 const LETTERS = { cleanup: 'delete' } as const;
 
+/** They wait for a person, so the retention of their pipeline's topic does not apply. One that was set for their own topic does. */
+function retentionOfLetters({ retentionMs, retentionBytes }: Partial<Options>) {
+  return { retentionMs: retentionMs && null, retentionBytes: retentionBytes && null };
+}
+
 /** A reply is read at once, or never. */
 const REPLIES = { partitions: 1, cleanup: 'delete', retentionMs: 3_600_000, segmentMs: 600_000, dedupeMs: 0 } as const;
 
@@ -90,7 +95,8 @@ async function open(
 ): Promise<Propagator> {
   if (eventLog === undefined)
     throw new Error('the log propagator needs the runtime with its ensemble: use memory here');
-  const opened = await eventLog.topic(topic, { ...settings, ...KEPT[purpose] }, { from, prefetchBytes });
+  const retention = purpose === 'letters' ? retentionOfLetters(settings) : {};
+  const opened = await eventLog.topic(topic, { ...settings, ...KEPT[purpose], ...retention }, { from, prefetchBytes });
   const subscribe = opened.subscribe.bind(opened);
   // In place, because a copy would lose the methods of a class.
   opened.subscribe = (...member) => {

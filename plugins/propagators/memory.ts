@@ -17,6 +17,7 @@ import {
   largeBytesOf,
   number,
   Partitioner,
+  type PartitionOffsets,
   type Propagator,
   type Subscription,
 } from 'threadkeeper/plugin';
@@ -190,6 +191,13 @@ class MemorySubscription implements Subscription {
     return nextOffsets.flatMap((next, partition) =>
       next === 0 ? [] : { partition, lag: this.#backlog.lagOf(partition) },
     );
+  }
+
+  /** Nothing here outlives the process, so the first unsettled offset does not matter. */
+  offsetsOf(partition: number): PartitionOffsets {
+    const end = this.#options.nextOffsets[partition] ?? 0;
+    const next = this.#queue.find((delivery) => delivery.partition === partition)?.offset ?? end;
+    return { unsettled: next, next, end };
   }
 
   close(): Promise<void> {

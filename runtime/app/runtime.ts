@@ -579,12 +579,10 @@ export class Runtime {
       watch: (path) => this.watch(path),
       sharing: processes?.names ?? null,
       onPublished: this.#warnOfJson,
-      onPause: async (...change) => await processes?.onPause(...change),
       beforeReload: (wanted) => places.check(wanted, 'reload'),
       beforeStart: async (pipelines) => {
         // Before `ready` is reported, because `status` and `/readyz` may be requested immediately after it.
         this.#showPipelines(pipelines);
-        await processes?.pause(pipelines);
         await places.follow(pipelines);
         await this.#openRegistry(config.ensemble, znodes);
         await this.#openKafka(config.ensemble);

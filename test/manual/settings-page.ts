@@ -10,6 +10,7 @@ import { KAFKA_SETTINGS } from '../../runtime/ensemble/security/kafka-settings.t
 import { ACCESS_SETTINGS, TLS_SETTINGS } from '../../runtime/ensemble/security/security-config.ts';
 import { STORAGE_SETTINGS } from '../../runtime/ensemble/storage/storage-settings.ts';
 import * as pipeline from '../../runtime/events/pipeline/config/pipeline-config.ts';
+import { TOPIC_SCHEMA_SETTINGS } from '../../runtime/events/pipeline/schemas/schema-settings.ts';
 import type { Meanings } from './meanings.ts';
 
 const HEAD = `# Settings
@@ -73,7 +74,7 @@ const PIPELINES: readonly Group[] = [
   },
   { title: 'Retries', about: '`retry`:', settings: EVENT_RETRY_SETTINGS },
   { title: 'Rate limits', about: '`limits` of a handler, and `limits.perKey`:', settings: pipeline.LIMIT_SETTINGS },
-  { title: 'Schemas of topics', about: 'An entry of `schemas`:', settings: pipeline.TOPIC_SCHEMA_SETTINGS },
+  { title: 'Schemas of topics', about: 'An entry of `schemas`:', settings: TOPIC_SCHEMA_SETTINGS },
 ];
 
 export function settingsPage(meanings: Meanings): string {

@@ -66,8 +66,6 @@ async function startMember(
     znodes: clientZnodes(() => ensemble.client()),
     seams: { ...SYSTEM_SEAMS, log },
     sharing: processes.names,
-    onPause: (...change) => processes.onPause(...change),
-    beforeStart: (made) => processes.pause(made),
     onPublished: (_, events) => void seen.push(...events.map((event) => ({ by: name, event }))),
   });
   processes.share({ pipelines, liveConfig: { condition: { number: 1, problem: null }, follow: async () => {} } });

@@ -53,6 +53,13 @@ export class OffsetTracker {
     return this.#position;
   }
 
+  /** The first offset that is not settled, and the offset after the last delivery. */
+  get offsets(): { readonly unsettled: number; readonly next: number } {
+    const run = this.#runs.peek();
+    const unsettled = run === undefined ? this.#position : run.first + 31 - Math.clz32(run.unsettled & -run.unsettled);
+    return { unsettled, next: this.#position };
+  }
+
   get hasUnsettled(): boolean {
     return this.#unsettledCount > 0;
   }

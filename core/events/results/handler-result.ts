@@ -1,23 +1,95 @@
 /**
- * Checks what handlers return: turns any value into a `HandlerResult` of plain data, or throws an error that names the
- * problem. Runs on the handler's own thread, so no unchecked value reaches the main thread.
+ * Checks what a handler returns, all of it: effects, reply, state and timers. Turns any value into plain data, or throws an error that
+ * names the problem. Runs on the handler's own thread, so no unchecked value reaches the main thread.
+ *
+ * What has no meaning is ignored with a warning instead, because the handler has done its work by then, and a retry would repeat it.
  */
 
+import { clone } from '../../kit/clone.ts';
 import { validatePath } from '../../kit/path.ts';
-import type { Combination, EmittedEvent, HandlerResult, ZnodeEffect } from '../contracts.ts';
-import { EventFormatError, type EventInit, isRecord } from '../envelope/envelope.ts';
+import type { Combination, Delivery, EmittedEvent, HandlerResult, ZnodeEffect } from '../contracts.ts';
+import { packRecords, unpackRecords } from '../envelope/carried-record.ts';
+import { type CloudEvent, EventFormatError, type EventInit, isRecord } from '../envelope/envelope.ts';
+import { withTraceOf } from '../envelope/trace-context.ts';
+import { type KeyRecord, keyRecordText, withChange } from '../state/key-record.ts';
+import { NonRetryableError } from './failure.ts';
+import { type RepliedResult, withEmptyReplies, withReply } from './reply.ts';
 
 const NOTHING: HandlerResult = Object.freeze({});
 /** The runtime's own znodes: offsets, marks, checkpoints. A handler that wrote there would break their guarantees. */
 const RESERVED = /^\/threadkeeper(\/|$)/;
 
-/** @throws TypeError that names the location and what was expected */
-export function parseHandlerResult(value: unknown): HandlerResult {
-  if (value === undefined || value === null) return NOTHING;
-  const { znodes, events } = recordOf(value, 'the result');
+export interface CheckedResult {
+  readonly result: RepliedResult;
+  /** The key's state and timers afterwards (see key-record.ts). Undefined: unchanged. */
+  readonly record?: string | null | undefined;
+}
+
+/** Reports a part of a result that is ignored. The caller logs only the first of each kind. */
+export type WarnOnce = (kind: 'value' | 'function' | 'no state', text: string) => void;
+
+/** The key of a call, for a handler with state. */
+export interface CalledKey {
+  /** Its record before the call. */
+  readonly text: string | null;
+  /** The same, parsed, and without the timer that has fired. */
+  readonly record: KeyRecord;
+  readonly hasOnTimer: boolean;
+  readonly nowMs: number;
+}
+
+/** @throws TypeError or RangeError that names the location and what was expected */
+export function checkResult(
+  returned: unknown,
+  delivery: Delivery,
+  key: CalledKey | null,
+  warn: WarnOnce,
+): CheckedResult {
+  const given = fieldsOf(returned, key !== null, warn);
+  const result = withReply(effectsIn(given, delivery.event), delivery, given);
+  if (key === null) return { result };
+  const after = withChange(key.record, given, key.nowMs);
+  if (after.timers.length > 0 && !key.hasOnTimer)
+    throw new NonRetryableError('the handler sets a timer, but has no onTimer');
+  const record = keyRecordText(after, (name) =>
+    warn('function', `state and timers hold JSON, so ${name} is not stored: it is a function`),
+  );
+  return record === key.text ? { result } : { result, record };
+}
+
+/** Like `checkResult`. A batch has no key, no reply, and no single trace to join. */
+export function checkBatchResult(returned: unknown, deliveries: readonly Delivery[], warn: WarnOnce): CheckedResult {
+  return { result: withEmptyReplies(effectsIn(fieldsOf(returned, false, warn), null), deliveries) };
+}
+
+function fieldsOf(returned: unknown, hasState: boolean, warn: WarnOnce): Readonly<Record<string, unknown>> {
+  if (returned === undefined || returned === null) return {};
+  if (!isRecord(returned)) {
+    const found = Array.isArray(returned) ? 'a list' : `a ${typeof returned}`;
+    warn('value', `it returned ${found}, which is ignored: return nothing, or an object such as { events, reply }`);
+    return {};
+  }
+  if (!hasState && (returned.timers != null || returned.state != null)) {
+    const what = returned.timers != null ? 'timers, which never fire' : 'a state, which is not stored';
+    warn('no state', `it returned ${what}: declare state: true in defineHandler`);
+  }
+  return returned;
+}
+
+/** Clones the events, because their `data` must be able to cross threads. They join the trace of their origin. */
+function effectsIn({ znodes, events }: Readonly<Record<string, unknown>>, origin: CloudEvent | null): HandlerResult {
+  if (znodes === undefined && events === undefined) return NOTHING;
   const result: { znodes?: ZnodeEffect[]; events?: EmittedEvent[] } = {};
   if (znodes !== undefined) result.znodes = listOf(znodes, 'znodes').map(parseEffect);
-  if (events !== undefined) result.events = listOf(events, 'events').map(parseEmitted);
+  if (events === undefined) return result;
+  const parsed = listOf(events, 'events').map(parseEmitted);
+  const copies = clone(parsed);
+  // The clone of a large event has lost its record.
+  unpackRecords(copies, packRecords(parsed));
+  result.events =
+    origin?.traceparent === undefined
+      ? copies
+      : copies.map(({ topic, event }) => ({ topic, event: withTraceOf(origin, event) }));
   return result;
 }
 

@@ -2,12 +2,13 @@
  * Selects dead letters to redrive, and restores their events.
  *
  * A filter is plain data, the same for the command line and the API; a dead letter has to match all of its fields.
- * The event is sent as it was, and its record too, with four changes:
- * - A new id (`<id>~r1`, the first one is in `redriveof`), or topics with deduplication would drop it.
+ * The event is sent as it was, and its record too, with three changes:
+ * - A new id (`<id>~r1`, the first one is in `redriveof`), or whatever drops duplicates would drop it.
  * - `redrives` counts how often it was sent, which shows events that fail again and again.
  * - It no longer expires, because someone asked for it to be handled.
- * - In its original topic, `redrivefor` names the pipeline that gave it up, because the other pipelines there have handled
- * it.
+ *
+ * It goes to its pipeline's index of waiting events, so the topic's other readers never see it. Only a pipeline without an index gets it
+ * through the topic, as in earlier releases: `redrivefor` then names that pipeline, and the others skip the event.
  */
 
 import { parseTime } from '../../kit/written-time.ts';
@@ -57,8 +58,8 @@ export function checkFilter({ since, until }: RedriveFilter): void {
   }
 }
 
-/** The event to send to the topic `to`; null if the dead letter does not hold a valid event. */
-export function redrivenEvent({ event, record, topic, pipeline }: DeadLetter, to: string): CloudEvent | null {
+/** The event to send again; null if the dead letter does not hold a valid event. */
+export function redrivenEvent({ event, record }: DeadLetter): CloudEvent | null {
   try {
     // An event that could not be nested is stored as text. One that is too large leaves only its record.
     const stored = typeof event === 'string' ? JSON.parse(event) : (event ?? eventOfRecordJson(record));
@@ -66,11 +67,24 @@ export function redrivenEvent({ event, record, topic, pipeline }: DeadLetter, to
     const { expiresat: _, redrives: before, redriveof, ...rest } = whole;
     const redrives = (typeof before === 'number' ? before : 0) + 1;
     const origin = typeof redriveof === 'string' ? redriveof : rest.id;
-    const mark = to === topic ? { redrivefor: readerIn(topic, pipeline) } : {};
-    return { ...rest, id: `${origin}~r${redrives}`, redriveof: origin, redrives, ...mark };
+    return { ...rest, id: `${origin}~r${redrives}`, redriveof: origin, redrives };
   } catch {
     return null;
   }
+}
+
+/** The event for a topic of which only one pipeline should handle it. */
+export function markedFor(pipeline: string, topic: string, event: CloudEvent): CloudEvent {
+  return { ...event, redrivefor: readerIn(topic, pipeline) };
+}
+
+/** A key remembers its timers that are dead letters. This event tells it that one of them was discarded. */
+export function discardOf(timerEvent: CloudEvent): CloudEvent {
+  return { ...timerEvent, discarded: true };
+}
+
+export function isDiscard({ discarded }: CloudEvent): boolean {
+  return discarded === true;
 }
 
 /** The delivery as the pipeline should handle it; null if it was redriven for another pipeline of the topic. */

@@ -9,9 +9,9 @@
  *     { "reply": … }     { }: the handler returned none     { "error": { "reason", "message" } }
  */
 
+import { losslessJson } from '../../kit/lossless-json.ts';
 import type { Delivery, HandlerResult } from '../contracts.ts';
 import { type CloudEvent, type EventInit, isRecord } from '../envelope/envelope.ts';
-import { losslessJson } from '../state/key-record.ts';
 
 /** The maximum length of a reply's JSON, in characters. */
 export const REPLY_MAX = 256 * 1024;

@@ -26,16 +26,9 @@ export class DueQueue<Item extends DueItem> {
     return this.#heap[0];
   }
 
-  /** The items that are due first, in order. Looks at no more than twice as many. */
-  earliest(count: number): readonly Item[] {
-    const found: Item[] = [];
-    const candidates = this.#heap.slice(0, 1);
-    for (let item = candidates.pop(); item !== undefined && found.length < count; item = candidates.pop()) {
-      found.push(item);
-      candidates.push(...this.#heap.slice(2 * item.heapIndex + 1, 2 * item.heapIndex + 3));
-      candidates.sort((a, b) => (isBefore(a, b) ? 1 : -1));
-    }
-    return found;
+  /** All items, in no particular order. Don't change the queue while you use them. */
+  get items(): readonly Item[] {
+    return this.#heap;
   }
 
   /** Adds the item, or moves it if it is in the queue. */
@@ -65,13 +58,6 @@ export class DueQueue<Item extends DueItem> {
     if (first === undefined || first.dueMs > nowMs) return undefined;
     this.remove(first);
     return first;
-  }
-
-  /** Removes the items that match. @returns them, in no particular order */
-  takeWhere(matches: (item: Item) => boolean): Item[] {
-    const taken = this.#heap.filter(matches);
-    for (const item of taken) this.remove(item);
-    return taken;
   }
 
   #rise(item: Item, from: number): void {

@@ -25,12 +25,11 @@ export const NO_LIMITS: HandlingLimits = Object.freeze({
 /** The key count that triggers a sweep for full buckets. After each sweep, it becomes twice what is left. */
 const SWEEP_FROM = 256;
 
-/** Applies the limits: counts running attempts, and keeps the buckets. */
+/** Applies the limits, and keeps the buckets. */
 export class AttemptLimiter {
   readonly #limits: HandlingLimits;
   readonly #byKey = new Map<string, TokenBucket>();
   #all: TokenBucket | null = null;
-  #out = 0;
   #sweepAt = SWEEP_FROM;
 
   constructor(limits: HandlingLimits) {
@@ -42,15 +41,10 @@ export class AttemptLimiter {
     return this.#byKey.size;
   }
 
-  /** Running attempts. */
-  get out(): number {
-    return this.#out;
-  }
-
   /** How many attempts may start now, over all keys. */
-  room(elapsedMs: number): number {
+  room(running: number, elapsedMs: number): number {
     const { concurrent, rate } = this.#limits;
-    const places = concurrent === null ? Infinity : concurrent - this.#out;
+    const places = concurrent === null ? Infinity : concurrent - running;
     return rate === null ? places : Math.min(places, this.#bucket(rate, elapsedMs).available(elapsedMs));
   }
 
@@ -61,14 +55,6 @@ export class AttemptLimiter {
     if (rate === null || key === null) return places;
     const bucket = this.#byKey.get(key);
     return Math.min(places, bucket === undefined ? Math.floor(rate.burst) : bucket.available(elapsedMs));
-  }
-
-  started(count: number): void {
-    this.#out += count;
-  }
-
-  ended(): void {
-    this.#out -= 1;
   }
 
   /** Takes tokens for started attempts: from the common bucket, and from the key's own. */

@@ -1,10 +1,13 @@
-/** Decides why a pipeline is not moving, from facts about one moment. */
+/** Decides why a pipeline is not moving, and why its timers are late, from facts about one moment. */
+
+import type { OverdueTimers } from './timers.ts';
 
 /**
  * - `source-failed`: the generator has failed, or the topic cannot be read.
  * - `loading`: the pipeline is loading its state and waiting events.
  * - `commit-waits`: a write is stuck, because the ensemble or a broker is unavailable, a broker refuses it, or a disk is full.
  * - `target-away`: the handler throws `UnavailableError`.
+ * - `suspects`: the process has ended repeatedly, so the events that were in flight run one at a time.
  * - `no-room`: waiting events have used up `inFlightMax`, and cannot move to the index.
  * - `slots-busy`: all slots are occupied by calls that don't finish.
  */
@@ -13,6 +16,7 @@ export const STALL_CAUSES = [
   'loading',
   'commit-waits',
   'target-away',
+  'suspects',
   'no-room',
   'slots-busy',
 ] as const;
@@ -37,6 +41,8 @@ export interface StallFacts {
   readonly commitProblem: string | null;
   /** The failure of the last call, if it reported an unavailable target and its event is still waiting. */
   readonly away: string | null;
+  /** Whether an event runs alone because it may have ended the process. */
+  readonly hasSuspect: boolean;
   /** Since a call last started or ended. */
   readonly quietMs: number;
   /** Since events last moved to the index, which makes room. */
@@ -63,6 +69,8 @@ export function stallOf(facts: StallFacts): Stall | null {
     return { cause: 'commit-waits', detail: `a commit has waited for ${seconds(committingMs)}: ${why}` };
   }
   if (away !== null) return { cause: 'target-away', detail: `its target is away, and events wait for it: ${away}` };
+  if (facts.hasSuspect)
+    return { cause: 'suspects', detail: 'the process has ended repeatedly, so unfinished events run one at a time' };
   if (running >= slots && (ready > 0 || !hasRoom) && quietMs >= STALL_MS) {
     const which = slots === 1 ? 'its only slot has' : `all ${slots} slots have`;
     return { cause: 'slots-busy', detail: `${which} waited for the handler for ${seconds(quietMs)}` };
@@ -79,6 +87,47 @@ function noRoom({ counts: { retrying, delayed, parked }, indexProblem }: StallFa
     cause: 'no-room',
     detail: `it takes no new events, because waiting ones use up inFlightMax or unsettledBytesMax (${counts})${why}`,
   };
+}
+
+/** Timers that are due, and have not had their turn yet. */
+export interface LateTimers {
+  /** The number of keys with such a timer. */
+  readonly keys: number;
+  /** How late the earliest one is. */
+  readonly lateMs: number;
+  /**
+   * - `backlog`: the events that were stored before it came due are not all read yet.
+   * - `unreadable`: its partition does not report where it ends.
+   * - `busy`: more timers come due than the handler manages.
+   * - `paused`: the pipeline is paused.
+   * - `no-state`: the handler no longer declares `state`.
+   */
+  readonly cause: 'backlog' | 'unreadable' | 'busy' | 'paused' | 'no-state';
+  /** One sentence for operators. */
+  readonly detail: string;
+}
+
+/** A partition needs a moment to report its end. */
+const LATE_MIN_MS = 1000;
+
+/** Returns null if no timer is a second late. */
+export function lateTimersOf(
+  overdue: OverdueTimers | null,
+  { wallMs, hasState, isPaused }: { readonly wallMs: number; readonly hasState: boolean; readonly isPaused: boolean },
+): LateTimers | null {
+  if (overdue === null || wallMs - overdue.dueMs < LATE_MIN_MS) return null;
+  const { count: keys, partition, unread } = overdue;
+  const lateMs = Math.round(wallMs - overdue.dueMs);
+  const late = (cause: LateTimers['cause'], why: string): LateTimers => {
+    const whose = keys === 1 ? 'a timer is' : `the timers of ${keys} keys are up to`;
+    return { keys, lateMs, cause, detail: `${whose} ${seconds(lateMs)} late: ${why}` };
+  };
+  if (!hasState) return late('no-state', 'timers fire only while the handler declares state');
+  if (isPaused) return late('paused', 'the pipeline is paused');
+  if (unread === null) return late('unreadable', `partition ${partition} does not report where it ends`);
+  if (unread > 0)
+    return late('backlog', `about ${unread} earlier events of partition ${partition} have to be read first`);
+  return late('busy', 'more timers come due than the handler manages');
 }
 
 function seconds(ms: number): string {

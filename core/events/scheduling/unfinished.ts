@@ -1,8 +1,8 @@
 /** Lists the events that run, wait for a retry, or are not due yet, for people who look at a pipeline. */
 
 import type { Moment } from '../envelope/event-times.ts';
-import type { Attempt } from './attempt.ts';
-import type { KeyLine } from './key-line.ts';
+import type { KeyQueue, KeyQueues } from './key-queue.ts';
+import type { PendingEvent } from './pending-event.ts';
 
 export const UNFINISHED_KINDS = ['running', 'retrying', 'delayed'] as const;
 export type UnfinishedKind = (typeof UNFINISHED_KINDS)[number];
@@ -17,7 +17,7 @@ export interface UnfinishedEvent {
   readonly type: string;
   readonly key: string | null;
   readonly partition: number;
-  /** Null for a timer. */
+  /** Null for a timer, and for a redriven event. */
   readonly offset: number | null;
   /** The number of the current or next attempt, starting at 1. */
   readonly attempt: number;
@@ -27,39 +27,51 @@ export interface UnfinishedEvent {
   readonly failure: string | null;
 }
 
-/** The first running or retrying event of each line, the earliest first. */
+/** The earliest events of a kind. Of a key's running events, only the first. */
 export function unfinishedIn(
-  lines: readonly KeyLine[],
-  { kind, limit }: { readonly kind: 'running' | 'retrying'; readonly limit: number },
+  { queues, due }: { readonly queues: KeyQueues; readonly due: readonly PendingEvent[] },
+  { kind, limit }: UnfinishedSelection,
   { wallMs, elapsedMs }: Moment,
 ): readonly UnfinishedEvent[] {
-  const isRunning = kind === 'running';
-  const timeOf = (line: KeyLine): number => (isRunning ? line.movedMs : line.pausedUntilMs);
-  // A million keys may be retrying, which is too many to sort.
-  const earliest: KeyLine[] = [];
-  for (const line of lines) {
-    if (isRunning ? line.running === 0 : !line.isRetrying) continue;
-    const at = earliest.findLastIndex((other) => timeOf(other) <= timeOf(line)) + 1;
-    if (at < limit) earliest.splice(at, 0, line);
-    if (earliest.length > limit) earliest.pop();
+  if (kind !== 'running') {
+    const waiting = due.filter(({ status }) => status === kind);
+    return earliest(waiting, ({ dueMs }) => dueMs, limit).map((event) => describe(event, event.dueMs));
   }
-  return earliest.flatMap((line) => {
-    const attempt = isRunning ? runningIn(line) : line.cursor;
-    if (attempt === null) return [];
-    const failure = attempt.number === 1 && line.outage === null ? null : line.failure;
-    return describeAttempt(attempt, Math.round(wallMs + timeOf(line) - elapsedMs), failure);
+  const busy = queues.all().filter(({ active }) => active > 0);
+  return earliest(busy, ({ movedMs }) => movedMs, limit).flatMap((queue) => {
+    const event = runningIn(queue);
+    return event === null ? [] : describe(event, wallMs + queue.movedMs - elapsedMs);
   });
 }
 
-export function describeAttempt(attempt: Attempt, atMs: number, failure: string | null = null): UnfinishedEvent {
-  const { event, key, partition, offset } = attempt.delivery;
-  attempt.shrink();
-  const { id, type } = event;
-  return { id, type, key, partition, offset: attempt.isTimer ? null : offset, attempt: attempt.number, atMs, failure };
+/** A million events may be waiting, which is too many to sort. */
+function earliest<Item>(items: readonly Item[], timeOf: (item: Item) => number, limit: number): readonly Item[] {
+  const found: Item[] = [];
+  for (const item of items) {
+    const at = found.findLastIndex((other) => timeOf(other) <= timeOf(item)) + 1;
+    if (at < limit) found.splice(at, 0, item);
+    if (found.length > limit) found.pop();
+  }
+  return found;
 }
 
-function runningIn({ first }: KeyLine): Attempt | null {
-  let attempt = first;
-  while (attempt !== null && attempt.phase !== 'running') attempt = attempt.next;
-  return attempt;
+function describe(pending: PendingEvent, atMs: number): UnfinishedEvent {
+  const { event, key, partition, offset } = pending.delivery;
+  const { attempt, failure } = pending;
+  pending.shrink();
+  const place = { key, partition, offset: offset < 0 ? null : offset };
+  return {
+    id: event.id,
+    type: event.type,
+    ...place,
+    attempt,
+    atMs: Math.round(atMs),
+    failure: failure?.message || null,
+  };
+}
+
+function runningIn({ first }: KeyQueue): PendingEvent | null {
+  let event = first;
+  while (event !== null && event.status !== 'running') event = event.next;
+  return event;
 }

@@ -8,6 +8,7 @@
  */
 
 import { isoTime } from '../../kit/iso-time.ts';
+import { losslessJson, type OnDropped } from '../../kit/lossless-json.ts';
 import { parseTime } from '../../kit/written-time.ts';
 import type { Delivery, TimerSetting } from '../contracts.ts';
 import { type CloudEvent, isRecord } from '../envelope/envelope.ts';
@@ -50,10 +51,14 @@ export function parseKeyRecord(text: string | null): KeyRecord {
 }
 
 /** @throws RangeError if it is too large; TypeError for a value that JSON cannot express */
-export function keyRecordText({ state, timers, dead }: KeyRecord): string | null {
+export function keyRecordText({ state, timers, dead }: KeyRecord, onDropped?: OnDropped): string | null {
   if (state === undefined && timers.length + dead.length === 0) return null;
   const parts = [timers[0]?.atMs ?? null, state ?? null, timers.map(rowOf), dead.map(rowOf)];
-  const text = losslessJson(parts.slice(0, dead.length > 0 ? 4 : timers.length > 0 ? 3 : 2), 'state and timers');
+  const text = losslessJson(
+    parts.slice(0, dead.length > 0 ? 4 : timers.length > 0 ? 3 : 2),
+    'state and timers',
+    onDropped,
+  );
   if (text.length <= KEY_RECORD_MAX) return text;
   throw new RangeError(`the state and timers of one key take ${text.length} characters, more than ${KEY_RECORD_MAX}`);
 }
@@ -65,6 +70,8 @@ export function dueMsOf(text: string | null): number | null {
 
 /** @throws TypeError that names an invalid timer */
 export function withChange(record: KeyRecord, { state, timers: settings }: KeyChange, nowMs: number): KeyRecord {
+  if (typeof state === 'function' || typeof state === 'symbol')
+    throw new TypeError(`state and timers hold JSON, and the state is a ${typeof state}`);
   const kept = state === undefined ? record.state : (state ?? undefined);
   if (settings === undefined) return { ...record, state: kept };
   if (!isRecord(settings)) throw new TypeError('timers: expected an object with a setting or null for each name');
@@ -85,14 +92,38 @@ export function withoutTimer(record: KeyRecord, timer: KeyTimer, how: 'over' | '
   return { ...record, timers: without(record.timers, name), dead };
 }
 
-/** Sets a redriven timer again, unless its name was set or cancelled since it was given up. */
-export function withRevived(record: KeyRecord, timer: KeyTimer): KeyRecord {
+/**
+ * The dead letter of a timer was redriven or discarded. A redrive sets the timer again, unless its name was set or cancelled since it
+ * was given up.
+ */
+export function withoutDead(record: KeyRecord, timer: KeyTimer, how: 'redriven' | 'discarded'): KeyRecord {
   if (!record.dead.some(({ name, atMs }) => name === timer.name && atMs === timer.atMs)) return record;
-  return { ...record, timers: withTimer(record.timers, timer), dead: without(record.dead, timer.name) };
+  const timers = how === 'redriven' ? withTimer(record.timers, timer) : record.timers;
+  return { ...record, timers, dead: without(record.dead, timer.name) };
 }
 
-/** Turns a timer firing into a delivery, so it can queue, fail and become a dead letter like an event. */
-export function timerDelivery({ topic, partition, key }: Delivery, pipeline: string, timer: KeyTimer): Delivery {
+/** A firing in its key's queue. It stands for the key's earliest timer, if that was due by `atMs`. */
+export function firingOf(
+  { topic, partition, key }: Pick<Delivery, 'topic' | 'partition' | 'key'>,
+  atMs: number,
+): Delivery {
+  const event: CloudEvent = { specversion: '1.0', id: '', source: '', type: TIMER_EVENT, data: { name: '', atMs } };
+  return { topic, partition, offset: -1, key, event };
+}
+
+/** False for the redrive of a timer's dead letter. */
+export function isFiring({ offset, event }: Delivery): boolean {
+  return offset < 0 && event.type === TIMER_EVENT && event.redriveof === undefined;
+}
+
+/**
+ * What a firing delivers, now that it is next in its key's queue, so that it can fail and become a dead letter like an event.
+ * @returns null if the events before it have cancelled or moved the timer
+ */
+export function timerDelivery(firing: Delivery, pipeline: string, record: string | null): Delivery | null {
+  const { topic, partition, key } = firing;
+  const [timer] = parseKeyRecord(record).timers;
+  if (timer === undefined || timer.atMs > (timerIn(firing.event)?.atMs ?? 0)) return null;
   const event: CloudEvent = {
     specversion: '1.0',
     id: `${key}/${timer.name}/${timer.atMs}`,
@@ -131,17 +162,6 @@ function millisecondsOf(at: unknown): number {
   } catch {
     return Number.NaN;
   }
-}
-
-/** @throws TypeError for values that JSON would turn into `{}` or null. @param what  for the message, in the plural */
-export function losslessJson(whole: unknown, what: string): string {
-  return JSON.stringify(whole, (name, value: unknown) => {
-    const isLost =
-      value instanceof Map || value instanceof Set || (typeof value === 'number' && !Number.isFinite(value));
-    if (!isLost) return value;
-    const found = typeof value === 'number' ? String(value) : `a ${value.constructor.name}`;
-    throw new TypeError(`${what} hold JSON, and ${/^\d*$/.test(name) ? 'a value' : name} is ${found}`);
-  });
 }
 
 function withTimer(timers: readonly KeyTimer[], timer: KeyTimer): readonly KeyTimer[] {

@@ -1,173 +1,101 @@
 /**
- * The records of all keys of a handler with state, by partition, and their timers by due time.
+ * The records of all keys of a handler with state, by partition.
  *
- * A key has a committed record, and may have a staged one: that of its latest result, which its next event sees. Only committed
- * timers fall due. A key is in the queue once, with its earliest timer, so setting a timer again leaves nothing behind.
+ * A key has a committed record, and may have a staged one: that of its latest result, which its next event sees.
  */
 
-import { type DueItem, DueQueue } from '../scheduling/due-queue.ts';
+import type { KeyAddress } from '../scheduling/timers.ts';
 import { dueMsOf } from './key-record.ts';
 
 /** What a key costs in memory beside its characters. */
 const ENTRY_BYTES = 160;
 
-export interface KeyAddress {
-  readonly partition: number;
-  readonly key: string;
+interface Staged {
+  text: string | null;
+  /** Results that are staged and not committed. Their records cannot tell them apart: a state may return to an earlier value. */
+  uncommitted: number;
 }
 
-class Entry implements DueItem, KeyAddress {
-  readonly partition: number;
-  readonly key: string;
-  text: string | null = null;
-  /** Undefined: nothing is staged. */
-  staged: string | null | undefined = undefined;
-  /** Results that are staged and not committed. Their records cannot tell them apart: a state may return to an earlier value. */
-  uncommitted = 0;
-  /** Its timer waits in the key's line. */
-  isFiring = false;
-  dueMs = 0;
-  turn = 0;
-  heapIndex = -1;
-
-  constructor({ partition, key }: KeyAddress) {
-    this.partition = partition;
-    this.key = key;
-  }
+interface PartitionKeys {
+  readonly committed: Map<string, string>;
+  readonly staged: Map<string, Staged>;
 }
 
 export class KeyTable {
-  readonly #partitions = new Map<number, Map<string, Entry>>();
-  readonly #due = new DueQueue<Entry>();
-  #bytes = 0;
-  #keys = 0;
-  #withTimers = 0;
-
-  get keys(): number {
-    return this.#keys;
-  }
-
-  get keysWithTimers(): number {
-    return this.#withTimers;
-  }
-
+  keys = 0;
+  keysWithTimers = 0;
   /** An estimate of the memory that the committed records take. */
-  get bytes(): number {
-    return this.#bytes;
-  }
-
-  /** When the next timer is due, in wall time. Null if no timer is set. */
-  get nextMs(): number | null {
-    return this.#due.first?.dueMs ?? null;
-  }
+  bytes = 0;
+  readonly #partitions = new Map<number, PartitionKeys>();
 
   /** The record that the key's next event sees. */
-  latest(address: KeyAddress): string | null {
-    const entry = this.#find(address);
-    return entry === undefined ? null : entry.staged === undefined ? entry.text : entry.staged;
+  latest({ partition, key }: KeyAddress): string | null {
+    const keys = this.#partitions.get(partition);
+    const staged = keys?.staged.get(key);
+    return staged === undefined ? (keys?.committed.get(key) ?? null) : staged.text;
   }
 
   /** The committed record of a key, in whichever partition has it. */
   committed(key: string): string | null {
-    for (const entries of this.#partitions.values()) {
-      const text = entries.get(key)?.text ?? null;
-      if (text !== null) return text;
+    for (const { committed } of this.#partitions.values()) {
+      const text = committed.get(key);
+      if (text !== undefined) return text;
     }
     return null;
   }
 
   /** All committed records. Don't change the table while iterating. */
   *records(): Iterable<KeyAddress & { readonly text: string }> {
-    for (const entries of this.#partitions.values()) {
-      for (const { partition, key, text } of entries.values()) if (text !== null) yield { partition, key, text };
+    for (const [partition, { committed }] of this.#partitions) {
+      for (const [key, text] of committed) yield { partition, key, text };
     }
   }
 
   /** How many bytes the table grows by if this record is committed. */
-  growth(address: KeyAddress, text: string | null): number {
-    return sizeOf(address.key, text) - sizeOf(address.key, this.#find(address)?.text ?? null);
+  growth({ partition, key }: KeyAddress, text: string | null): number {
+    return sizeOf(key, text) - sizeOf(key, this.#of(partition).committed.get(key) ?? null);
   }
 
-  stage(address: KeyAddress, text: string | null): void {
-    const entry = this.#entryOf(address);
-    entry.staged = text;
-    entry.uncommitted += 1;
+  stage({ partition, key }: KeyAddress, text: string | null): void {
+    const { staged } = this.#of(partition);
+    staged.set(key, { text, uncommitted: (staged.get(key)?.uncommitted ?? 0) + 1 });
   }
 
   /** Discards the key's staged results after they were rejected. */
-  discard(address: KeyAddress): void {
-    const entry = this.#find(address);
-    if (entry === undefined) return;
-    entry.staged = undefined;
-    entry.uncommitted = 0;
-    this.#file(entry);
+  discard({ partition, key }: KeyAddress): void {
+    this.#partitions.get(partition)?.staged.delete(key);
   }
 
-  commit(address: KeyAddress, text: string | null): void {
-    const entry = this.#entryOf(address);
-    this.#count(entry, -1);
-    entry.text = text;
-    this.#count(entry, 1);
-    entry.uncommitted = Math.max(0, entry.uncommitted - 1);
-    if (entry.uncommitted === 0) entry.staged = undefined;
-    this.#file(entry);
-  }
-
-  /** Takes the key with the earliest timer, if that is due by `wallMs`. The key is not due again until `endFiring`. */
-  takeDue(wallMs: number): KeyAddress | undefined {
-    const entry = this.#due.takeDue(wallMs);
-    if (entry !== undefined) entry.isFiring = true;
-    return entry;
-  }
-
-  endFiring(address: KeyAddress): void {
-    const entry = this.#find(address);
-    if (entry === undefined) return;
-    entry.isFiring = false;
-    this.#file(entry);
-  }
-
-  /** Resets all firings for the next scheduler, which does not inherit the ones waiting in this one. */
-  endAllFirings(): void {
-    for (const entries of this.#partitions.values()) {
-      for (const entry of entries.values()) if (entry.isFiring) this.endFiring(entry);
-    }
+  commit({ partition, key }: KeyAddress, text: string | null): void {
+    const { committed, staged } = this.#of(partition);
+    this.#count(key, committed.get(key) ?? null, -1);
+    this.#count(key, text, 1);
+    if (text === null) committed.delete(key);
+    else committed.set(key, text);
+    const latest = staged.get(key);
+    if (latest !== undefined) latest.uncommitted -= 1;
+    if (latest?.uncommitted === 0) staged.delete(key);
   }
 
   dropPartition(partition: number): void {
-    for (const entry of this.#partitions.get(partition)?.values() ?? []) {
-      this.#due.remove(entry);
-      this.#count(entry, -1);
-    }
+    for (const [key, text] of this.#of(partition).committed) this.#count(key, text, -1);
     this.#partitions.delete(partition);
   }
 
-  #find({ partition, key }: KeyAddress): Entry | undefined {
-    return this.#partitions.get(partition)?.get(key);
+  #of(partition: number): PartitionKeys {
+    let keys = this.#partitions.get(partition);
+    if (keys === undefined) {
+      keys = { committed: new Map(), staged: new Map() };
+      this.#partitions.set(partition, keys);
+    }
+    return keys;
   }
 
-  #entryOf(address: KeyAddress): Entry {
-    const known = this.#find(address);
-    if (known !== undefined) return known;
-    const entry = new Entry(address);
-    const entries = this.#partitions.get(address.partition) ?? new Map<string, Entry>();
-    this.#partitions.set(address.partition, entries.set(address.key, entry));
-    return entry;
-  }
-
-  #count({ key, text }: Entry, sign: 1 | -1): void {
+  #count(key: string, text: string | null, sign: 1 | -1): void {
     if (text === null) return;
-    this.#keys += sign;
-    this.#bytes += sign * sizeOf(key, text);
-    if (dueMsOf(text) !== null) this.#withTimers += sign;
-  }
-
-  #file(entry: Entry): void {
-    const dueMs = entry.isFiring ? null : dueMsOf(entry.text);
-    if (dueMs === null) this.#due.remove(entry);
-    else if (entry.heapIndex < 0 || entry.dueMs !== dueMs) this.#due.add(dueMs, entry);
-    const isEmpty = entry.text === null && entry.staged === undefined && !entry.isFiring;
-    if (isEmpty) this.#partitions.get(entry.partition)?.delete(entry.key);
+    this.keys += sign;
+    this.bytes += sign * sizeOf(key, text);
+    if (dueMsOf(text) !== null) this.keysWithTimers += sign;
   }
 }
 

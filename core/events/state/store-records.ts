@@ -6,6 +6,8 @@
  *     threadkeeper.waiting    w/<partition>/<id>       [dueMs, attempt, seek, delivery, Kafka record?]; attempt 0: a delayed event
  *     threadkeeper.key        k/<partition>/<key>      the key's state and timers: see key-record.ts
  *
+ * A waiting delivery with the offset -1 is a timer in its key's queue, or a redriven dead letter. The latter has a negative id.
+ *
  * The data is a string with its numbers first, so that a restart can keep a million records without parsing them.
  */
 
@@ -16,6 +18,9 @@ import { recordJsonOf, withRecordJson } from '../envelope/record-json.ts';
 const WAITING = 'threadkeeper.waiting';
 const KEY = 'threadkeeper.key';
 
+/** `as` of a delayed event. Those in the queue of their key are stored with the number of their attempt. */
+export const AS_DELAYED = 0;
+
 export interface WaitingHead {
   /** Wall time before which it does not start; 0: none. */
   readonly dueMs: number;
@@ -23,6 +28,23 @@ export interface WaitingHead {
   readonly as: number;
   /** The partition's last seek when it was stored: see `Subscription.seekOf`. */
   readonly seek: number;
+}
+
+/** What the index of waiting events has of an event. */
+export interface StoredEvent extends Omit<WaitingHead, 'seek'> {
+  /** Unique in its partition. The events of a key wait in the order of their ids. */
+  readonly id: number;
+  /** Null if the index is in memory only, and the delivery is kept as it is. */
+  readonly text: string | null;
+  readonly bytes: number;
+}
+
+/** An event from the index. */
+export interface WaitingEvent {
+  readonly partition: number;
+  readonly stored: StoredEvent;
+  /** Needed if it has no text. */
+  readonly delivery?: Delivery;
 }
 
 export type StoreRecord =

@@ -25,10 +25,10 @@ const CLOSE_MS = 5000;
 /** A write without a response is reported after this time. */
 const SILENT_MS = 5000;
 
-/** The change log of operators is read as a whole, and dead letters have the keys of their events. */
+/** The change log of operators is read as a whole, and dead letters have the keys of their events, and wait for a person. */
 const KEPT = {
   events: {},
-  letters: { settings: { 'cleanup.policy': 'delete' } },
+  letters: { settings: { 'cleanup.policy': 'delete', 'retention.ms': '-1', 'retention.bytes': '-1' } },
   state: { partitions: 1, settings: { 'cleanup.policy': 'compact' } },
   replies: {
     partitions: 1,

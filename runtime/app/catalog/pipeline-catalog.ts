@@ -26,6 +26,7 @@ import {
 import { ConfigError, messageOf } from '../../../core/kit/errors.ts';
 import { ADMITTED, type Admission, type CatalogAccess } from '../../events/pipeline/catalog-access.ts';
 import { type Config, withStoredNames } from '../../events/pipeline/config/pipeline-config.ts';
+import { PAUSED_PATH } from '../../events/pipeline/pauses.ts';
 import { EventZnodes } from '../../events/shared/event-znodes.ts';
 import { type Seams, SYSTEM_SEAMS } from '../../events/shared/seams.ts';
 import type { Log } from '../../kit/logger.ts';
@@ -34,7 +35,6 @@ import { sharedSignal } from '../../kit/shared-abort.ts';
 import { type ConfigSections, entryOf } from '../live-config/config-entry.ts';
 import { APPLIED_PATH, ConfigHistory } from '../live-config/config-history.ts';
 import { PROCESSES_PATH } from '../processes/membership.ts';
-import { PAUSED_PATH } from '../processes/shared-pauses.ts';
 import { CATALOG_PATH, pipelinesIn, readCatalog, writeCatalog } from './catalog-znodes.ts';
 import { type CatalogComparison, type Comparison, compareWithStored, type Inspector, wantedBy } from './comparison.ts';
 import type { StoredTopics, StoredTopicsOptions } from './stored-topics.ts';

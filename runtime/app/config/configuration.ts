@@ -4,6 +4,7 @@
  */
 
 import type { ConfiguredPlugin, Plugin } from '../../../core/hooks/define.ts';
+import { isPlugin } from '../../../core/hooks/define.ts';
 import {
   derived,
   type Field,
@@ -17,7 +18,7 @@ import {
   written,
 } from '../../../core/kit/fields.ts';
 import { ENSEMBLE_SETTINGS, type SERVER_SETTINGS } from '../../ensemble/replica/ensemble-config.ts';
-import { isPlugin, step } from '../../events/pipeline/config/inline-plugin.ts';
+import { step } from '../../events/pipeline/config/inline-plugin.ts';
 import {
   type HANDLER_SETTINGS,
   type HANDLING_SETTINGS,
@@ -27,10 +28,9 @@ import {
   type PluginConfig,
   plainName,
   STEP_SETTINGS,
-  TOPIC_SCHEMA_SETTINGS,
   TOPIC_SETTINGS,
-  type TopicSchemaConfig,
 } from '../../events/pipeline/config/pipeline-config.ts';
+import { TOPIC_SCHEMA_SETTINGS, type TopicSchemaConfig } from '../../events/pipeline/schemas/schema-settings.ts';
 
 /** A path, a package, or the result of `definePlugin` and similar functions. */
 type PluginUse = string | Plugin | ConfiguredPlugin;

@@ -25,10 +25,9 @@ import {
   PIPELINE_SETTINGS,
   type PipelineConfig,
   type StepConfig,
-  TOPIC_SCHEMA_SETTINGS,
   type TopicConfig,
-  type TopicSchemaConfig,
 } from '../../events/pipeline/config/pipeline-config.ts';
+import { TOPIC_SCHEMA_SETTINGS, type TopicSchemaConfig } from '../../events/pipeline/schemas/schema-settings.ts';
 import type { Sections } from './configuration.ts';
 import { completeTopic, type Problem } from './topics.ts';
 

@@ -40,6 +40,7 @@ const ADVICE: Readonly<Record<Stall['cause'], string>> = {
   loading: 'Wait until the state is loaded, or fix the error.',
   'commit-waits': 'Check the ensemble, the brokers and the disk.',
   'target-away': 'Bring the target back. The events wait, and lose no attempts.',
+  suspects: 'Wait. If one of them ends the process, it becomes a dead letter after its attempts.',
   'no-room': 'Raise stateMiB or inFlightMax, or release parked events.',
   'slots-busy': 'Raise concurrency, or lower timeoutMs.',
 };
@@ -77,7 +78,7 @@ export function findingsOfProcess(status: RuntimeStatus): Finding[] {
 /** Its own, or else those of other processes that share the pipeline. */
 function stalls({ name, stall }: PipelineFacts, { processes = [] }: RuntimeStatus): readonly Finding[] {
   const findingOf = ({ cause, detail }: Stall, where = ''): Finding => ({
-    level: cause === 'loading' || cause === 'slots-busy' ? 'warn' : 'bad',
+    level: cause === 'loading' || cause === 'slots-busy' || cause === 'suspects' ? 'warn' : 'bad',
     label: 'Stalled',
     detail: `${where}${detail} (${cause})`,
     advice: ADVICE[cause],
@@ -115,6 +116,7 @@ function ofGenerator({ generator, generatorProblem, state }: PipelineFacts): rea
 function ofEvents(facts: PipelineFacts): readonly Finding[] {
   const { parked, parkedKeys, stoppedPartitions, retrying, failure, letters, lastCause, recent, stall, state } = facts;
   const findings: Finding[] = [];
+  if (facts.lateTimers !== null && state !== 'paused') findings.push(warn('Timers late', facts.lateTimers.detail));
   const release = 'Fix the cause and retry, or skip the event.';
   if (stoppedPartitions.length > 0) {
     const detail = `a failed event blocks partition ${stoppedPartitions.join(', ')}`;

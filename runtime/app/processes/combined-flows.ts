@@ -48,10 +48,17 @@ export function combineFlows(processes: readonly ProcessStatus[]): readonly Comb
   });
 }
 
-/** A line such as `orders is not moving (target-away): …`; none if it moves, or if its generator's line has the cause. */
-export function stallLines({ name, stall, generatorProblem }: PipelineStatus, where = ''): readonly string[] {
-  if (!stall || (generatorProblem !== null && stall.detail.endsWith(generatorProblem))) return [];
-  return [`${name}${where} is not moving (${stall.cause}): ${stall.detail}`];
+/**
+ * Lines such as `orders is not moving (target-away): …` and `orders: a timer is 9 s late: …`. A stall has none if its generator's line
+ * has the cause.
+ */
+export function stallLines(
+  { name, stall, lateTimers, generatorProblem }: PipelineStatus,
+  where = '',
+): readonly string[] {
+  const late = lateTimers ? [`${name}${where}: ${lateTimers.detail}`] : [];
+  if (!stall || (generatorProblem !== null && stall.detail.endsWith(generatorProblem))) return late;
+  return [`${name}${where} is not moving (${stall.cause}): ${stall.detail}`, ...late];
 }
 
 /** A line such as `clicks: its operators discarded 7 events: 6 late, 1 too-early`; none if they discarded nothing. */

@@ -4,7 +4,7 @@
  *
  *     /threadkeeper/processes/<name>    each process: see `ProcessFacts`
  *     /threadkeeper/generators/<name>   the election for each generator (generator-elections.ts)
- *     /threadkeeper/paused              paused pipelines (shared-pauses.ts)
+ *     /threadkeeper/paused              paused pipelines (events/pipeline/pauses.ts)
  *     /threadkeeper/status              questions and answers about their status (process-reports.ts)
  *     /threadkeeper/config/applied      the configuration (live-config/)
  *
@@ -13,7 +13,7 @@
 
 import type { Neighbours } from '../../../core/hooks/steps.ts';
 import type { ClientOptions, ObservableClient } from '../../client/index.ts';
-import { persist } from '../../client/recipes/persist.ts';
+import { PAUSED_PATH } from '../../events/pipeline/pauses.ts';
 import type { Pipelines } from '../../events/pipeline/pipelines.ts';
 import type { SharingNames } from '../../events/pipeline/sharing.ts';
 import { seedZnodes } from '../../events/shared/client-znodes.ts';
@@ -29,7 +29,6 @@ import { generatorName } from './generator-elections.ts';
 import { Membership, PROCESSES_PATH, type SharedWork, sessionEnd, takeName } from './membership.ts';
 import { machineName, makeProcessId } from './process-facts.ts';
 import { type ProcessReport, type ProcessStatus, QUESTION_PATH } from './process-reports.ts';
-import { PAUSED_PATH, SharedPauses } from './shared-pauses.ts';
 
 /** After this time without a heartbeat, other processes take over. */
 const SESSION_TIMEOUT_MS = 10_000;
@@ -55,7 +54,6 @@ export class Processes {
   readonly #machine = machineName();
   readonly #id = makeProcessId();
   readonly #closing = sharedAbort();
-  readonly #pauses = new SharedPauses(() => this.#present.client);
   /** Generators that could not be made here, with the timers for the next attempt. */
   readonly #unable = new Map<string, NodeJS.Timeout>();
   readonly #standbySince = new Map<string, number>();
@@ -90,13 +88,6 @@ export class Processes {
     this.#running = this.#run(first);
   }
 
-  /** Pauses the pipelines that are paused everywhere, before any event flows. */
-  async pause(pipelines: Pipelines): Promise<void> {
-    const { client } = this.#present;
-    const { data } = await persist(client, () => client.getData(PAUSED_PATH));
-    this.#pauses.follow(data, pipelines);
-  }
-
   /** Starts sharing: takes generators, and follows pauses and configuration changes of other processes. */
   share({ pipelines, liveConfig }: SharedParts): void {
     this.#pipelines = pipelines;
@@ -104,7 +95,7 @@ export class Processes {
       pipelines,
       report: async () => await reportOf(pipelines, liveConfig),
       followed: {
-        [PAUSED_PATH]: (data) => this.#pauses.follow(data, pipelines),
+        [PAUSED_PATH]: (data) => pipelines.followPauses(data),
         [APPLIED_PATH]: (data) => void liveConfig.follow(data),
       },
       standbySince: (generator) => this.#standbySince.get(generator) ?? wallMs(),
@@ -117,7 +108,6 @@ export class Processes {
   /** Call it after the pipelines of this process have changed. */
   update(): void {
     if (this.#pipelines === null) return;
-    this.#pauses.apply(this.#pipelines);
     const generators = this.#generators;
     for (const generator of this.#standbySince.keys()) {
       if (!generators.includes(generator)) this.#standbySince.delete(generator);
@@ -126,11 +116,6 @@ export class Processes {
       if (!this.#standbySince.has(generator)) this.#standbySince.set(generator, wallMs());
     }
     this.#membership?.tell(generators);
-  }
-
-  /** A pipeline was paused or resumed here. Resolves once the others will follow. */
-  async onPause(pipeline: string, isPaused: boolean): Promise<void> {
-    await this.#pauses.change(pipeline, isPaused);
   }
 
   /** Asks all processes for their status. @throws Error without a session */

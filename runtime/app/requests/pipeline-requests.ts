@@ -11,7 +11,7 @@ import {
   type RedriveReport,
 } from '../../events/pipeline/dead-letters/redrive.ts';
 import type { ParkedEvent, PipelineStatus } from '../../events/pipeline/pipeline-status.ts';
-import { RELEASE_MODES } from '../../events/pipeline/sink/sink.ts';
+import { RELEASE_MODES } from '../../events/pipeline/sink/executor.ts';
 import type { KeyState, TimerOfKey } from '../../events/pipeline/state/key-states.ts';
 import type { Runtime } from '../runtime.ts';
 import { letterFilter, partition } from './request-fields.ts';

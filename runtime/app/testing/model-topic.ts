@@ -13,7 +13,7 @@ import { combinePlaces, type GroupPosition, type OffsetRange } from '../../../co
 import { FencedError } from '../../../core/events/results/failure.ts';
 import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';
 import { type DedupeWindow, identityOf } from '../../../core/events/topics/dedupe-window.ts';
-import type { Clock, Propagator, Subscription, TransactionPart } from '../../../core/hooks/steps.ts';
+import type { Clock, PartitionOffsets, Propagator, Subscription, TransactionPart } from '../../../core/hooks/steps.ts';
 import type { Repeat } from '../../client/requests/exactly-once.ts';
 import { commitOnce, parentsOf } from '../../events/shared/znodes.ts';
 import type { SegmentSettings } from '../../events/storage/partition/segment-settings.ts';
@@ -389,6 +389,11 @@ export class ModelSubscription implements Subscription {
       const settled = ahead.reduce((sum, [first, next]) => sum + next - first, offset);
       return { partition, lag: this.#topic.highWater(partition) - settled };
     });
+  }
+
+  offsetsOf(partition: number): PartitionOffsets {
+    const unsettled = this.#reached(partition).offset;
+    return { unsettled, next: this.#next[partition] ?? 0, end: this.#topic.highWater(partition) };
   }
 
   /** Delivers all unsettled events again, as after a rebalance. */

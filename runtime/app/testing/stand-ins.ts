@@ -12,8 +12,9 @@ import { TOPIC_DEFAULTS, type TopicSettings } from '../../../core/events/topics/
 import type { Plugin } from '../../../core/hooks/define.ts';
 import type { PluginLog, Propagator, StepContext, StepRecipe, TopicReading } from '../../../core/hooks/steps.ts';
 import { invariant } from '../../../core/kit/assert.ts';
-import type { Config, StepConfig, TopicSchemaConfig } from '../../events/pipeline/config/pipeline-config.ts';
+import type { Config, StepConfig } from '../../events/pipeline/config/pipeline-config.ts';
 import { PluginLoader } from '../../events/pipeline/plugins/plugin-loader.ts';
+import type { TopicSchemaConfig } from '../../events/pipeline/schemas/schema-settings.ts';
 
 /** The options of `kafka` that change the flow of events. */
 interface KafkaFlow extends TopicReading {
@@ -58,7 +59,7 @@ async function kafkaStandIn(): Promise<Plugin> {
 /** What the propagator sets for its own topics, as far as it concerns the flow of events. */
 const KEPT = {
   events: {},
-  letters: { cleanup: 'delete' },
+  letters: { cleanup: 'delete', retentionMs: null, retentionBytes: null },
   state: { partitions: 1, cleanup: 'compact' },
   replies: { partitions: 1, cleanup: 'delete', retentionMs: 3_600_000 },
 } as const;

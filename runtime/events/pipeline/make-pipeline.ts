@@ -9,7 +9,7 @@ import type { EventInit } from '../../../core/events/envelope/envelope.ts';
 import { isReader } from '../../../core/events/plan/config-shape.ts';
 import { deadLetterTopicOf } from '../../../core/events/results/dead-letter.ts';
 import type { RequestOptions } from '../../../core/events/results/reply.ts';
-import { CREDITS_PER_SLOT } from '../../../core/events/scheduling/store-plan.ts';
+import { CREDITS_PER_SLOT } from '../../../core/events/scheduling/index-plan.ts';
 import { stateTopicOf } from '../../../core/events/state/state-log.ts';
 import type { HookTable } from '../../../core/hooks/plugin-hooks.ts';
 import type { BrokerGroups, EventLogAccess, StepContext, Subscription } from '../../../core/hooks/steps.ts';
@@ -20,23 +20,27 @@ import { namedLog } from '../shared/pipeline-log.ts';
 import type { Seams } from '../shared/seams.ts';
 import type { Znodes } from '../shared/znodes.ts';
 import { type CheckedPipeline, lostStateWarning, makeStep } from './config/check-pipelines.ts';
-import { DeadLetters, type LettersTopic, writeDeadLetters } from './dead-letters/dead-letters.ts';
-import { EffectWriter } from './effects/effect-writer.ts';
+import { DeadLetters, type LettersTopic } from './dead-letters/dead-letters.ts';
+import { redrivesPath } from './dead-letters/resend.ts';
+import { TransactionWriter } from './effects/transaction-writer.ts';
 import type { HandlerRunner } from './handler/handler-runner.ts';
 import type { StepName } from './handler/outcome.ts';
 import { makeOperatorRunner } from './operators/operator-runner.ts';
 import { OwnTopic } from './own-topic.ts';
+import type { Pauses } from './pauses.ts';
 import { Pipeline, type SinkStage, type SourceStage } from './pipeline.ts';
 import { type Requests, replyTopicFor } from './requests.ts';
 import { fenceOf, type GeneratorLease, placeOf, runsHere, type Sharing } from './sharing.ts';
-import { GroupMembership } from './sink/group-membership.ts';
+import type { Replies } from './sink/committer.ts';
+import type { CrashGuardPlace } from './sink/crash-guard.ts';
+import { Intake } from './sink/intake.ts';
 import { Sink } from './sink/sink.ts';
-import type { SinkReplies } from './sink/sink-parts.ts';
 import { Checkpoint, checkpointPath, readCheckpoint } from './source/checkpoint.ts';
 import { GeneratorHealth, Source } from './source/source.ts';
 import { KeyStates } from './state/key-states.ts';
 import type { OperatorStates } from './state/operator-states.ts';
 import { PipelineStore } from './state/pipeline-store.ts';
+import { StateTopic } from './state/state-topic.ts';
 import type { Topic } from './topic.ts';
 import type { Topics } from './topics.ts';
 
@@ -68,6 +72,9 @@ export interface PipelineServices {
   readonly requests: Requests;
   /** The key states of the pipelines whose handler has state, by name. */
   readonly keyStates: Map<string, KeyStates>;
+  readonly pauses: Pauses;
+  /** Lets one suspect of a crash run at a time. */
+  readonly suspectTurns: CrashGuardPlace['turns'];
   /** Distinguishes this run of the process from earlier ones, and new stages from those that they replaced. */
   readonly run: string;
   /** Null: no other process runs these pipelines. */
@@ -79,13 +86,24 @@ export interface PipelineServices {
 }
 
 export async function makePipeline(checked: CheckedPipeline, services: PipelineServices): Promise<Pipeline> {
-  const { name, topic: topicName } = checked.config;
-  const { hooks, seams, topics } = services;
-  const topic = topics.named(topicName);
-  const log = namedLog(seams.log, name);
-  const letters = new DeadLetters({ hooks, log, topic: lettersTopicOf(checked, services) });
-  const pipeline = new Pipeline({ name, topic, letters, log });
-  pipeline.take(await makeStages(checked, { topic, letters, membership: joinGroup(checked, topic) }, services));
+  const topic = services.topics.named(checked.config.topic);
+  const pipeline = emptyPipeline(checked, topic, services);
+  const { letters } = pipeline;
+  letters.redirect(lettersTopicOf(checked, services));
+  pipeline.take(await makeStages(checked, { topic, letters, intake: joinGroup(checked, topic, services) }, services));
+  return pipeline;
+}
+
+/** A pipeline without stages. */
+export function emptyPipeline({ config }: CheckedPipeline, topic: Topic, services: PipelineServices): Pipeline {
+  const { name, storedName } = config;
+  const { hooks, seams, topics, pauses } = logsFor(name, services);
+  const letters = new DeadLetters({ pipeline: storedName, hooks, topics, seams, topic: null });
+  const pipeline = new Pipeline({ name, topic, letters, log: seams.log });
+  if (pauses.has(storedName)) {
+    pipeline.pause();
+    seams.log.warn(`it starts paused, as it was left. To resume it: threadkeeper events resume ${name}`);
+  }
   return pipeline;
 }
 
@@ -93,7 +111,7 @@ interface StageParts {
   readonly topic: Topic;
   readonly letters: DeadLetters;
   /** Null: the pipeline does not read its topic. */
-  readonly membership: GroupMembership | null;
+  readonly intake: Intake | null;
   /** Which stages to create. Default: both. */
   readonly stages?: readonly ('source' | 'sink')[];
   /** State of the previous operators, if they are the same ones. */
@@ -117,14 +135,31 @@ function ownTopic(
 }
 
 /** Joins the pipeline's consumer group; null if the pipeline does not read its topic. */
-export function joinGroup({ config }: CheckedPipeline, topic: Topic): GroupMembership | null {
-  return isReader(config) ? new GroupMembership(topic.propagator.subscribe(config.storedName), topic) : null;
+export function joinGroup(checked: CheckedPipeline, topic: Topic, shared: PipelineServices): Intake | null {
+  const { name, storedName: pipeline } = checked.config;
+  if (!isReader(checked.config)) return null;
+  const services = logsFor(name, shared);
+  const { znodes, seams, watch, sharing, suspectTurns: turns } = services;
+  const subscription = topic.propagator.subscribe(pipeline);
+  const onRedrives = (listener: () => void): (() => void) => {
+    const watching = watch?.(redrivesPath(pipeline)).subscribe((value) => value !== null && listener());
+    return () => watching?.unsubscribe();
+  };
+  return new Intake({
+    pipeline,
+    topic,
+    subscription,
+    store: makeStore(checked, { topic, subscription }, services),
+    crashes: { znodes, path: `/threadkeeper/pipelines/${pipeline}/starts`, turns },
+    onRedrives: sharing === null ? null : onRedrives,
+    seams,
+  });
 }
 
 /** Nothing flows yet. If one stage fails, the other is closed. */
 export async function makeStages(
   checked: CheckedPipeline,
-  { topic, letters, membership, stages = ['source', 'sink'], states = null }: StageParts,
+  { topic, letters, intake, stages = ['source', 'sink'], states = null }: StageParts,
   shared: PipelineServices,
 ): Promise<{ readonly source: SourceStage | null; readonly sink: SinkStage | null }> {
   const { generator, config } = checked;
@@ -135,9 +170,9 @@ export async function makeStages(
       : await makeSource({ checked, generator, topic, letters }, services);
   try {
     const sink =
-      membership === null || !stages.includes('sink')
+      intake === null || !stages.includes('sink')
         ? null
-        : await makeSink({ checked, topic, letters, membership, states }, services);
+        : await makeSink({ checked, topic, letters, intake, states }, services);
     return { source, sink };
   } catch (error) {
     source?.end();
@@ -180,13 +215,13 @@ export function writerOf(
   pipeline: string,
   services: PipelineServices,
   { part, subscription = null, lease = null }: WriterParts,
-): EffectWriter {
+): TransactionWriter {
   const { znodes, run, frameBytesMax, seams, sharing } = services;
   // Writers in several processes would wait for each other at one marker.
   const own = part ?? (sharing === null ? null : `effects@${sharing.process}`);
   const marker = own === null ? {} : { marker: `/threadkeeper/pipelines/${pipeline}/${own}` };
   const fence = lease === null ? null : () => fenceOf(lease);
-  return new EffectWriter({ znodes, pipeline, run, frameBytesMax, seams, subscription, fence, ...marker });
+  return new TransactionWriter({ znodes, pipeline, run, frameBytesMax, seams, subscription, fence, ...marker });
 }
 
 interface WriterParts {
@@ -251,7 +286,7 @@ async function makeSource(
     run,
     signal,
     closing,
-    writeDeadLetters: (lost) => writeDeadLetters(lost, { pipeline, topics, letters, seams, signal: closing }),
+    writeDeadLetters: (lost) => letters.write(lost, closing),
   });
   return {
     source,
@@ -272,19 +307,17 @@ function batchSizeFor({ canPrepare, batchMax }: Topic, { overflow, overflowMax }
 
 interface SinkParts extends Pick<StageParts, 'topic' | 'letters'> {
   readonly checked: CheckedPipeline;
-  readonly membership: GroupMembership;
+  readonly intake: Intake;
   readonly states: OperatorStates | null;
 }
 
 async function makeSink(
-  { checked, topic, letters, membership, states }: SinkParts,
+  { checked, topic, letters, intake, states }: SinkParts,
   services: PipelineServices,
 ): Promise<SinkStage> {
   const { name: pipeline, storedName, handling } = checked.config;
   const { hooks, seams, topics } = services;
-  const subscription = membership.hold();
-  const store = membership.store ?? makeStore(checked, { topic, subscription }, services);
-  membership.store = store;
+  const { subscription, store } = intake;
   const { plugin, hook } = stepOf(checked);
   const hasState = checked.handler?.hasState === true;
   if (hasState) {
@@ -292,17 +325,15 @@ async function makeSink(
       throw new PluginError(plugin, hook, cause);
     });
   }
-  const { runner, states: known } = await makeRunner(checked, { subscription, states }, services);
+  const { runner, states: known } = await makeRunner(checked, { intake, states }, services);
   const sink = new Sink({
     pipeline,
-    storedName,
-    topic: topic.name,
     step: { plugin, hook },
     handler: handling,
     hasState,
+    timeoutMs: checked.handler?.config.timeoutMs ?? 0,
     inFlightMax: inFlightMaxOf(checked),
-    store,
-    subscription,
+    intake,
     runner,
     writer: writerOf(storedName, services, { part: null, subscription }),
     topics,
@@ -311,20 +342,20 @@ async function makeSink(
     hooks,
     seams,
   });
-  if (hasState) showKeys(checked.config, { sink, topic }, services);
+  if (hasState) showKeys(checked.config, sink, services);
   const ready = async (): Promise<void> => {
     await runner.ready().catch((cause: unknown) => {
       throw new PluginError(plugin, hook, cause);
     });
   };
-  return { sink, membership, states: known, ready };
+  return { sink, states: known, ready };
 }
 
 function repliesOf(
   checked: CheckedPipeline,
   { canPrepare }: Topic,
   { requests, seams, closing }: PipelineServices,
-): SinkReplies {
+): Replies {
   const name = replyTopicFor(checked);
   let hasWarned = false;
   const open = async (): Promise<Topic | null> => {
@@ -345,13 +376,13 @@ function repliesOf(
 /** Lets programs read the keys of the new sink. */
 function showKeys(
   { name: pipeline, storedName }: CheckedPipeline['config'],
-  { sink, topic }: { readonly sink: Sink; readonly topic: Topic },
-  { keyStates, topics, sharing, seams }: PipelineServices,
+  sink: Sink,
+  { keyStates, sharing, seams }: PipelineServices,
 ): void {
   const known = keyStates.get(pipeline);
-  if (known !== undefined) return known.attach(sink, topic);
-  keyStates.set(pipeline, new KeyStates(storedName, { sink, topic }, { topics, isShared: sharing !== null }));
-  if (sink.store.kind === 'memory') seams.log.warn(lostStateWarning(topic.name));
+  if (known !== undefined) return known.attach(sink);
+  keyStates.set(pipeline, new KeyStates(storedName, sink, { isShared: sharing !== null }));
+  if (sink.intake.store.kind === 'memory') seams.log.warn(lostStateWarning(sink.intake.topic.name));
 }
 
 function makeStore(
@@ -362,7 +393,10 @@ function makeStore(
   const { storedName: pipeline } = checked.config;
   const isDurable = canPrepare && propagator.scan !== undefined && subscription.progress !== undefined;
   const kind = isDurable ? 'durable' : propagator.guarantee === 'at-most-once' ? 'memory' : 'none';
-  const topic = ownTopic(checked, { name: stateTopicOf(pipeline), purpose: 'state' }, services);
+  const topic = new StateTopic(
+    ownTopic(checked, { name: stateTopicOf(pipeline), purpose: 'state' }, services),
+    services,
+  );
   return new PipelineStore({ pipeline, kind, topic, topics: services.topics, seams: services.seams });
 }
 
@@ -370,7 +404,7 @@ function makeStore(
 async function requireStore({ kind, topic }: PipelineStore): Promise<void> {
   if (kind === 'none')
     throw new Error('it has state, which needs a propagator with prepare, scan and progress, such as log');
-  if (kind === 'durable') await topic.open();
+  if (kind === 'durable') await topic.own.open();
 }
 
 function inFlightMaxOf({ config, handler, operators }: CheckedPipeline): number {
@@ -387,13 +421,17 @@ function stepOf({ config, handler }: CheckedPipeline): StepName {
 
 async function makeRunner(
   checked: CheckedPipeline,
-  { subscription, states }: { readonly subscription: Subscription; readonly states: OperatorStates | null },
+  { intake, states }: { readonly intake: Intake; readonly states: OperatorStates | null },
   services: PipelineServices,
 ): Promise<{ readonly runner: HandlerRunner; readonly states: OperatorStates | null }> {
   const { config, handler, operators } = checked;
   const context = contextOf(config.storedName, config.topic, services);
   if (operators.length > 0) {
-    const runner = await makeOperatorRunner({ checked, subscription, context, states }, services);
+    const { subscription, store } = intake;
+    const runner = await makeOperatorRunner(
+      { checked, subscription, stateTopic: store.topic, context, states },
+      services,
+    );
     return { runner, states: runner.states };
   }
   if (handler === null) throw new Error(`pipeline ${config.name} has neither operators nor a handler`);

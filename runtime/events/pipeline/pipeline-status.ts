@@ -1,7 +1,7 @@
 /** What pipelines report for `threadkeeper status`, metrics and programs. Plain data; counters start with the process. */
 
-import type { ParkedKey } from '../../../core/events/scheduling/parked-lines.ts';
-import type { Stall } from '../../../core/events/scheduling/stall.ts';
+import type { ParkedKey } from '../../../core/events/scheduling/scheduler.ts';
+import type { LateTimers, Stall } from '../../../core/events/scheduling/stall.ts';
 import type { GeneratorState } from '../../ensemble/admin/metrics/runtime-report.ts';
 
 /**
@@ -34,6 +34,8 @@ export interface SinkStatus {
   /** `keys` counts the keys that have state or timers. `timers` counts those that have timers. */
   readonly keys: number;
   readonly timers: number;
+  /** Timers that are more than a second late, and why. Null if there are none. */
+  readonly lateTimers: LateTimers | null;
   /** The estimated memory used by stored events, state and timers. `stateMiB` limits it. */
   readonly storeBytes: number;
   /** How long the oldest due event has been in this process, or null if no event is due. */

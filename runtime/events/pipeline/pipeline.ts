@@ -8,12 +8,13 @@
  * dead letters stay. The caller's signal bounds everything that takes time; the log names what did not finish.
  */
 
-import type { ParkedSelection } from '../../../core/events/scheduling/parked-lines.ts';
+import type { ParkedSelection } from '../../../core/events/scheduling/scheduler.ts';
 import type { PluginLog } from '../../../core/hooks/steps.ts';
 import type { DeadLetters } from './dead-letters/dead-letters.ts';
 import type { FlowState, ParkedEvent, PipelineStatus, SinkStatus } from './pipeline-status.ts';
-import type { GroupMembership } from './sink/group-membership.ts';
-import type { ReleaseMode, Sink } from './sink/sink.ts';
+import type { ReleaseMode } from './sink/executor.ts';
+import type { Intake } from './sink/intake.ts';
+import type { Sink } from './sink/sink.ts';
 import type { Source } from './source/source.ts';
 import type { OperatorStates } from './state/operator-states.ts';
 import type { Topic } from './topic.ts';
@@ -28,7 +29,6 @@ export interface SourceStage {
 
 export interface SinkStage {
   readonly sink: Sink;
-  readonly membership: GroupMembership;
   /** State of its operators; null without operators. */
   readonly states: OperatorStates | null;
   /** Resolves once the handler is loaded wherever it runs; rejects if it cannot be. */
@@ -73,6 +73,7 @@ const NO_SINK: SinkStatus = Object.freeze({
   stored: 0,
   keys: 0,
   timers: 0,
+  lateTimers: null,
   storeBytes: 0,
   oldestMs: null,
   handlerMs: null,
@@ -85,6 +86,8 @@ const ABORTED_MS = 500;
 export class Pipeline {
   readonly name: string;
   readonly letters: DeadLetters;
+  /** Of its last sink, also while a reload replaces that. */
+  intake: Intake | null = null;
   readonly #log: PluginLog;
   #topic: Topic;
   #stages: Stages = { source: null, sink: null };
@@ -114,6 +117,10 @@ export class Pipeline {
     return this.#stages.sink?.sink ?? null;
   }
 
+  get state(): FlowState {
+    return this.#state;
+  }
+
   get stages(): Stages {
     return this.#stages;
   }
@@ -121,6 +128,7 @@ export class Pipeline {
   /** Installs stages. Null leaves the current stage in place. */
   take({ source, sink }: Stages, topic = this.#topic): void {
     this.#stages = { source: source ?? this.#stages.source, sink: sink ?? this.#stages.sink };
+    this.intake = this.#sink?.intake ?? null;
     this.#topic = topic;
   }
 
@@ -166,20 +174,20 @@ export class Pipeline {
   }
 
   /**
-   * Removes the sink once its running handlers have finished. Unsettled deliveries wait for the next sink. Does
+   * Removes the sink once its running handlers have finished. Its intake keeps the waiting events for the next sink. Does
    * nothing without a sink.
    * @returns false if that takes longer than `late` allows: the sink then continues
    */
   async removeSink(late: AbortSignal): Promise<boolean> {
     const stage = this.#stages.sink;
     if (stage === null) return true;
-    const { sink, membership } = stage;
+    const { sink } = stage;
     sink.pause();
     if (!(await isBefore(late, sink.untilHandlersFinish()))) {
       if (this.#state !== 'paused') sink.resume();
       return false;
     }
-    membership.returnDeliveries(await sink.handOver(() => membership.release()));
+    await sink.handOver();
     this.#past = sum(this.#past, sinkCounts(sink));
     this.#started.delete(sink);
     this.#stages = { ...this.#stages, sink: null };
@@ -279,6 +287,7 @@ export class Pipeline {
       if (unfinished > 0)
         this.#log.warn(`${unfinished} events did not finish within ${boundMs} ms (stopTimeoutMs): ${fate}`);
     }
+    await isBefore(AbortSignal.timeout(ABORTED_MS), sink.intake.guard?.onCleanStop() ?? Promise.resolve());
     this.#reportLeft(sink);
     return isInTime || unfinished === 0;
   }

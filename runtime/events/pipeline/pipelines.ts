@@ -6,11 +6,10 @@
  *     source.ts             runs the generator, and completes and checks its events
  *     checkpoint.ts         publishes them together with the generator's checkpoint
  *     topic.ts              gives them to the propagator, and shows them to observers
- *     group-membership.ts   gets them delivered, for the present sink
- *     sink.ts               pulls as many as it has credits for, and gives them to the scheduler (core/events/scheduling)
+ *     sink/intake.ts        pulls as many as it has credits for, and gives them to the scheduler (core/events/scheduling)
+ *     sink/executor.ts      starts it, and decides what follows from the outcome: a commit, a retry, or a dead letter
  *     handler/              slot-runner.ts sends it to a thread, and slots.ts calls the handler
- *     settlement.ts         decides what follows from the outcome: a commit, a retry, or a dead letter
- *     commit-queue.ts       commits effects, emitted events (topics.ts), state and offsets in one marked-transaction.ts
+ *     sink/committer.ts     commits effects, emitted events (topics.ts), state and offsets in one marked-transaction.ts
  *
  * Start: load plugins, check, hooks `init`, create topics, sources and sinks, hooks `start`, let events flow.
  * Reload: replace what differs, stage by stage, while the rest keeps running (reload/).
@@ -25,7 +24,7 @@ import { type CloudEvent, EventFormatError, type EventInit } from '../../../core
 import { handlerPipelineOf, inFlowOrder } from '../../../core/events/plan/config-shape.ts';
 import type { Plan } from '../../../core/events/plan/plan.ts';
 import { RequestError, type RequestOptions } from '../../../core/events/results/reply.ts';
-import type { ParkedSelection } from '../../../core/events/scheduling/parked-lines.ts';
+import type { ParkedSelection } from '../../../core/events/scheduling/scheduler.ts';
 import type { UnfinishedEvent, UnfinishedSelection } from '../../../core/events/scheduling/unfinished.ts';
 import type { PluginHealth } from '../../../core/hooks/plugin-hooks.ts';
 import type { BrokerGroups, EventLogAccess, ExternalTopic, GeneratorInstances } from '../../../core/hooks/steps.ts';
@@ -49,6 +48,7 @@ import { endPipelines } from './end-pipelines.ts';
 import { logsFor, makePipeline, makeStages, type PipelineServices, writerOf } from './make-pipeline.ts';
 import { openOwnTopic, openTopics } from './open-topics.ts';
 import type { DiscardsByPipeline } from './operators/discards.ts';
+import { Pauses } from './pauses.ts';
 import type { Pipeline } from './pipeline.ts';
 import type { ParkedEvent, PipelinesStatus, TopicStatus } from './pipeline-status.ts';
 import { mainThreadLoader, type PluginLoader } from './plugins/plugin-loader.ts';
@@ -58,7 +58,7 @@ import { Requests, type RunningEvents } from './requests.ts';
 import { schemasOf } from './schemas/schemas.ts';
 import type { TopicSchema } from './schemas/topic-schema.ts';
 import { type GeneratorLease, runsHere, type SharingNames } from './sharing.ts';
-import type { ReleaseMode } from './sink/sink.ts';
+import type { ReleaseMode } from './sink/executor.ts';
 import type { KeyStates } from './state/key-states.ts';
 import type { Topic } from './topic.ts';
 import { Topics } from './topics.ts';
@@ -86,11 +86,6 @@ interface PipelinesOptions {
   readonly catalog?: CatalogAccess;
   /** This process's names among the processes that share the configuration. Default: not shared. */
   readonly sharing?: SharingNames | null;
-  /**
-   * Called with its stored name when a pipeline is paused or resumed. Resolves once the other processes are sure to follow. Default: no
-   * other processes.
-   */
-  readonly onPause?: (pipeline: string, isPaused: boolean) => Promise<void>;
   /** Called immediately and in order with all events that a topic accepts. Must not throw. Default: does nothing. */
   readonly onPublished?: (topic: string, events: readonly CloudEvent[]) => void;
   /** Wraps handlers that run on the main thread. Default: does nothing. */
@@ -214,6 +209,8 @@ export class Pipelines {
       }),
       discards: new Map(),
       keyStates: new Map(),
+      pauses: new Pauses({ znodes, time: seams, signal: this.#closing.signal }),
+      suspectTurns: { last: Promise.resolve() },
       run,
       sharing: sharing === null ? null : { ...sharing, leases: this.#leases },
       draining: this.#draining.signal,
@@ -389,14 +386,14 @@ export class Pipelines {
   }
 
   /**
-   * Stops taking new events; running handlers finish. Takes effect in this process immediately. Idempotent.
-   * @returns a promise that resolves once the pause applies to all processes that share the pipeline, and rejects if it
-   * applies only to this one
+   * Stops taking new events; running handlers finish. Takes effect in this process immediately, and lasts through
+   * restarts and reloads, until you resume the pipeline. Idempotent.
+   * @returns a promise that resolves once the pause is stored, and so applies to all processes that share the pipeline
    */
   pause(pipeline: string): Promise<void> {
     this.#named(pipeline).pause();
     this.#hold?.resumed.delete(pipeline);
-    return this.#share(pipeline, true);
+    return this.#storePause(pipeline, true);
   }
 
   /** Resumes a paused or drained pipeline. Idempotent. The promise settles as for `pause`. */
@@ -404,7 +401,17 @@ export class Pipelines {
     const named = this.#named(pipeline);
     if (this.#hold === null) named.resume();
     else this.#hold.resumed.add(pipeline);
-    return this.#share(pipeline, false);
+    return this.#storePause(pipeline, false);
+  }
+
+  /** Takes the znode with the pauses, which another process has changed. */
+  followPauses(data: Uint8Array | null): void {
+    const { pauses } = this.#services;
+    pauses.follow(data);
+    for (const { name, state } of this.#pipelines.values()) {
+      const isPaused = pauses.has(this.storedNameOf(name));
+      if (isPaused !== (state === 'paused')) void (isPaused ? this.pause(name) : this.resume(name));
+    }
   }
 
   /**
@@ -420,7 +427,8 @@ export class Pipelines {
     if (pipeline === undefined) return await this.#end('handle', withinMs);
     this.#checkNotHeld();
     const late = sharedSignal(AbortSignal.timeout(withinMs ?? DRAIN_TIMEOUT_MS), this.#closing.signal);
-    return await this.#named(pipeline).drain(late);
+    const [isInTime] = await Promise.all([this.#named(pipeline).drain(late), this.#storePause(pipeline, false)]);
+    return isInTime;
   }
 
   /**
@@ -432,7 +440,7 @@ export class Pipelines {
     return await this.#end('keep');
   }
 
-  /** Sends dead letters back to their topics. Rejects if the pipeline already has a redrive in progress. */
+  /** Sends the events of dead letters to their pipeline again. Rejects if the pipeline already has a redrive in progress. */
   async redrive(options: RedriveOptions): Promise<RedriveReport> {
     const { name } = this.#named(options.pipeline);
     await this.#recalling;
@@ -497,7 +505,7 @@ export class Pipelines {
     const running = this.#pipelines.get(checked.config.name);
     if (running === undefined || running.stages.source !== null) return;
     if (this.#hold !== null || this.#draining.signal.aborted) return;
-    const parts = { topic: running.topic, letters: running.letters, membership: null, stages: ['source'] } as const;
+    const parts = { topic: running.topic, letters: running.letters, intake: null, stages: ['source'] } as const;
     running.take(await makeStages(checked, parts, services));
     running.start();
   }
@@ -590,6 +598,7 @@ export class Pipelines {
     const schemas = await schemasOf({ schemas: this.#config.schemas, directory, origin: this.#origin, services });
     await hooks.run('init', info);
     this.#checked = checked;
+    await services.pauses.load();
     await openTopics(checked, this.#services, this.#options.onPublished);
     for (const topic of this.#services.topics.all()) topic.setSchema(schemas.get(topic.name) ?? null);
     for (const pipeline of checked.pipelines) {
@@ -620,7 +629,7 @@ export class Pipelines {
   }
 
   async #redrive(options: RedriveOptions): Promise<RedriveReport> {
-    const { letters, name } = this.#named(options.pipeline);
+    const { letters, name, intake } = this.#named(options.pipeline);
     const services = logsFor(name, this.#services);
     const { storedName, formerNames } = this.#configOf(name);
     const { topics, seams, closing } = services;
@@ -628,6 +637,7 @@ export class Pipelines {
     return await redrive(options, {
       storedName,
       formerNames,
+      intake,
       letters,
       topics,
       seams,
@@ -686,6 +696,8 @@ export class Pipelines {
     this.#checkNotHeld();
     await this.#options.beforeReload?.(options.wanted);
     const { Reload } = await import('./reload/reload.ts');
+    // `events forget` may have removed a pause.
+    await this.#services.pauses.load();
     this.#reloads += 1;
     const { onPublished, wrapHandler } = this.#options;
     const origin = options.origin ?? this.#origin;
@@ -722,14 +734,14 @@ export class Pipelines {
   }
 
   /** A caller may ignore the promise, so its rejection is handled here too. */
-  #share(pipeline: string, isPaused: boolean): Promise<void> {
-    const shared = this.#options.onPause?.(this.storedNameOf(pipeline), isPaused) ?? Promise.resolve();
-    shared.catch((error: unknown) => {
-      this.#services.seams.log.warn(
-        `${pipeline} is ${isPaused ? 'paused' : 'resumed'} in this process alone: ${String(error)}`,
-      );
+  #storePause(pipeline: string, isPaused: boolean): Promise<void> {
+    const { pauses, seams } = this.#services;
+    const stored = pauses.change(this.storedNameOf(pipeline), isPaused);
+    stored.catch((error: unknown) => {
+      const what = isPaused ? 'paused' : 'resumed';
+      seams.log.warn(`${pipeline} is ${what} only in this process, and only until it ends: ${String(error)}`);
     });
-    return shared;
+    return stored;
   }
 
   #inTurn<Result>(act: () => Promise<Result>): Promise<Result> {
@@ -783,6 +795,7 @@ export class Pipelines {
   async #close(): Promise<void> {
     this.#draining.abort(new Error('the pipelines are closing'));
     this.#ended.abort(new Error('the pipelines are closing'));
+    await this.#services.pauses.untilWritten();
     this.#closing.abort(new Error('the pipelines are closing'));
     await this.#turn;
     for (const keys of this.#services.keyStates.values()) keys.close();

@@ -3,6 +3,7 @@
 import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';
 import { EnsembleError, isOutcome } from '../../../core/kit/errors.ts';
 import { type Repeat, writeOnce } from '../../client/requests/exactly-once.ts';
+import { type RetryTime, retry } from '../../kit/retry.ts';
 
 export interface Znodes {
   /** Returns null if the znode does not exist. Reflects at least everything that this process has committed. */
@@ -55,4 +56,41 @@ export function parentsOf(path: string): readonly string[] {
   const parents: string[] = [];
   for (let at = path.indexOf('/', 1); at !== -1; at = path.indexOf('/', at + 1)) parents.push(path.slice(0, at));
   return parents;
+}
+
+/** Undefined if there is no znode, or it holds no JSON. */
+export function jsonIn(data: Uint8Array | null): unknown {
+  try {
+    return JSON.parse(Buffer.from(data ?? []).toString('utf8'));
+  } catch {
+    return undefined;
+  }
+}
+
+interface JsonPlace {
+  readonly znodes: Znodes;
+  readonly path: string;
+  readonly time: RetryTime;
+  readonly signal: AbortSignal;
+}
+
+/**
+ * Changes the JSON in a znode once, and creates the znode and its parents if needed. Waits while the ensemble is unavailable.
+ * @param change  called again if another writer was faster
+ */
+export async function updateJson(place: JsonPlace, change: (value: unknown) => unknown): Promise<void> {
+  const { znodes, path, signal } = place;
+  const patiently: Repeat = (call) => retry(call, place);
+  for (;;) {
+    signal.throwIfAborted();
+    const found = await patiently(() => znodes.read(path));
+    const data = Buffer.from(JSON.stringify(change(jsonIn(found?.data ?? null))));
+    const ops: ZnodeOp[] = [];
+    for (const parent of found === null ? parentsOf(path) : []) {
+      if ((await patiently(() => znodes.read(parent))) === null)
+        ops.push({ type: 'create', path: parent, data: Buffer.alloc(0) });
+    }
+    ops.push(found === null ? { type: 'create', path, data } : { type: 'set', path, data, version: found.version });
+    if ((await commitOnce(znodes, ops, patiently)) === 'committed') return;
+  }
 }

@@ -4,7 +4,7 @@
  */
 
 import type { ParkedEvent, PipelineStatus } from '../../../events/pipeline/pipeline-status.ts';
-import type { ReleaseMode } from '../../../events/pipeline/sink/sink.ts';
+import type { ReleaseMode } from '../../../events/pipeline/sink/executor.ts';
 import { type AskFlags, ask, asking, askStream, printAnswer } from '../asking.ts';
 import { ExitCode } from '../exit-code.ts';
 import { formatTable, printable } from '../printing.ts';

@@ -6,14 +6,15 @@
 
 import type { Delivery, HandlerResult } from '../../../../core/events/contracts.ts';
 import { keyOf } from '../../../../core/events/envelope/envelope.ts';
-import { Attempt } from '../../../../core/events/scheduling/attempt.ts';
 import { NO_LIMITS } from '../../../../core/events/scheduling/handling-limits.ts';
+import { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import { parseKeyRecord } from '../../../../core/events/state/key-record.ts';
 import type { Handler } from '../../../../core/hooks/steps.ts';
 import type { HandlerRunner } from '../../../events/pipeline/handler/handler-runner.ts';
 import { InlineHost } from '../../../events/pipeline/handler/inline-host.ts';
 import { joined, type Outcome } from '../../../events/pipeline/handler/outcome.ts';
 import { SlotRunner } from '../../../events/pipeline/handler/slot-runner.ts';
+import { consoleLog } from '../../../events/shared/pipeline-log.ts';
 import { systemClock, systemTimer } from '../../../events/shared/seams.ts';
 import { ExitCode } from '../exit-code.ts';
 import { type CompletedEvent, readCompletedEvents } from '../input-events.ts';
@@ -45,6 +46,7 @@ export async function handleEvents(use: string, data: readonly string[], flags: 
       batchMax: batch,
       hasState: state !== null,
       limits: NO_LIMITS,
+      log: consoleLog,
     });
     const records = new Map<string | null, string | null>();
     let exitCode: number = ExitCode.ok;
@@ -74,53 +76,57 @@ async function handleOnce(
   deliveries: readonly Delivery[],
   records: Records,
 ): Promise<Outcome[]> {
-  const attempts = deliveries.map((delivery) => new Attempt(delivery.partition, delivery));
-  if (runner.unit === 'batch') return [...(await call(runner, attempts, null))];
-  const byKey = new Map<unknown, Attempt[]>();
-  for (const attempt of attempts) {
-    const key = attempt.delivery.key ?? attempt;
-    byKey.set(key, [...(byKey.get(key) ?? []), attempt]);
+  const pending = deliveries.map((delivery) => new PendingEvent(delivery.partition, delivery));
+  if (runner.unit === 'batch') return [...(await call(runner, pending, null))];
+  const byKey = new Map<unknown, PendingEvent[]>();
+  for (const one of pending) {
+    const key = one.delivery.key ?? one;
+    byKey.set(key, [...(byKey.get(key) ?? []), one]);
   }
   const outcomes: Outcome[] = [];
   for (const ofKey of byKey.values()) outcomes.push(...(await handleKey(runner, ofKey, records)));
-  const plain = outcomes.flatMap(({ status, attempts: its }) => (status === 'plain' ? its : []));
+  const plain = outcomes.flatMap(({ status, events: its }) => (status === 'plain' ? its : []));
   const others = outcomes.filter(({ status }) => status !== 'plain');
-  return plain.length === 0 ? others : [{ status: 'plain', attempts: plain }, ...others];
+  return plain.length === 0 ? others : [{ status: 'plain', events: plain }, ...others];
 }
 
-async function handleKey(runner: HandlerRunner, attempts: readonly Attempt[], records: Records): Promise<Outcome[]> {
-  const key = attempts[0]?.delivery.key ?? null;
+async function handleKey(
+  runner: HandlerRunner,
+  pending: readonly PendingEvent[],
+  records: Records,
+): Promise<Outcome[]> {
+  const key = pending[0]?.delivery.key ?? null;
   const [results, rest]: [HandlerResult[], Outcome[]] = [[], []];
   let count = 0;
-  for (const attempt of attempts) {
-    const [outcome] = await call(runner, [attempt], records.get(key) ?? null);
+  for (const one of pending) {
+    const [outcome] = await call(runner, [one], records.get(key) ?? null);
     if (outcome?.status === 'failed') {
-      rest.push(outcome, { status: 'returned', attempts: attempts.slice(count + 1) });
+      rest.push(outcome, { status: 'returned', events: pending.slice(count + 1) });
       break;
     }
     if (outcome?.status === 'done') results.push(outcome.result);
     if (outcome?.status === 'done' && outcome.record !== undefined) records.set(key, outcome.record);
     count += 1;
   }
-  const done = { attempts: attempts.slice(0, count), result: joined(results), record: records.get(key) };
+  const done = { events: pending.slice(0, count), result: joined(results), record: records.get(key) };
   const outcomes: Outcome[] = [{ status: results.length === 0 ? 'plain' : 'done', ...done }, ...rest];
-  return outcomes.filter((outcome) => outcome.attempts.length > 0);
+  return outcomes.filter((outcome) => outcome.events.length > 0);
 }
 
 /** Resolves once the call has ended, or has outlasted its timeout twice. */
 async function call(
   runner: HandlerRunner,
-  attempts: readonly Attempt[],
+  pending: readonly PendingEvent[],
   record: string | null,
 ): Promise<readonly Outcome[]> {
-  let next = attempts[0] ?? null;
+  let next = pending[0] ?? null;
   const outcomes = await new Promise<readonly Outcome[]>((resolve) => {
     runner.listen(resolve);
-    const takeBatch = (): readonly Attempt[] => {
+    const takeBatch = (): readonly PendingEvent[] => {
       next = null;
-      return attempts;
+      return pending;
     };
-    runner.feed({ peek: () => next, take: () => ({ attempts: takeBatch(), record }), takeBatch });
+    runner.feed({ peek: () => next, take: () => ({ events: takeBatch(), record }), takeBatch });
   });
   for (const outcome of outcomes) if (outcome.status === 'failed') await outcome.lingering;
   return outcomes;
@@ -133,7 +139,7 @@ function deliveryOf(topic: string, { event, place, index }: CompletedEvent): Del
 }
 
 function describeOutcome(outcome: Outcome): Readonly<Record<string, unknown>> {
-  const of = outcome.attempts.map(({ delivery: { partition, offset, key, event } }) => ({
+  const of = outcome.events.map(({ delivery: { partition, offset, key, event } }) => ({
     partition,
     offset,
     key,

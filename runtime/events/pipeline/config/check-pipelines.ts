@@ -249,7 +249,8 @@ async function checkHandler(
       context,
       contexts.map(({ module }) => module),
     );
-    return new SlotRunner({ ...config, ...facts, host, contextsOf, threads: Math.max(1, threads), startTimer });
+    const log = namedLog(context.log, `handler ${name}`);
+    return new SlotRunner({ ...config, ...facts, host, log, contextsOf, threads: Math.max(1, threads), startTimer });
   };
   return { name, plugin, config, ...facts, open };
 }

@@ -3,7 +3,7 @@
  * object that one of the `define…` functions made or, for a handler, the function that handles an event.
  */
 
-import type { Plugin } from '../../../../core/hooks/define.ts';
+import { isPlugin, type Plugin } from '../../../../core/hooks/define.ts';
 import type { Handler } from '../../../../core/hooks/steps.ts';
 import { type Field, type Fields, textLike, type Written, written } from '../../../../core/kit/fields.ts';
 
@@ -74,9 +74,4 @@ function inlinePlugin(use: Plugin | HandleFunction, name: string): Plugin {
   const plugin = wrapped.get(use) ?? { name, apply: ({ hooks }) => hooks.handler.for(name).tap(() => recipe) };
   wrapped.set(use, plugin);
   return plugin;
-}
-
-export function isPlugin(value: unknown): value is Plugin {
-  const isNamed = typeof value === 'object' && value !== null && 'name' in value && typeof value.name === 'string';
-  return isNamed && 'apply' in value && typeof value.apply === 'function';
 }

@@ -15,7 +15,6 @@ import {
   checked,
   derived,
   type Field,
-  flag,
   json,
   list,
   number,
@@ -26,6 +25,7 @@ import {
   written,
 } from '../../../../core/kit/fields.ts';
 import type { EnsembleConfig } from '../../../ensemble/replica/ensemble-config.ts';
+import type { TopicSchemaConfig } from '../schemas/schema-settings.ts';
 import { handlerUse, type StepConfig, step, stepUse } from './inline-plugin.ts';
 
 /** Each of them may be a gap in what is settled of its partition. All gaps are in one znode, which ends at a MiB. */
@@ -152,35 +152,6 @@ export const TOPIC_SETTINGS = {
   propagator: derived(step(STEP_SETTINGS)),
 };
 
-const REGISTRY = '"registry", or the http or https URL of a schema registry';
-
-export const TOPIC_SCHEMA_SETTINGS = {
-  /**
-   * A JSON Schema, or the path to a JSON Schema (`.json`), an Avro schema (`.avsc`), a Protobuf schema (`.proto`) or a module whose default
-   * export is a Standard Schema. It is registered at startup. Default: the latest version in the registry.
-   */
-  schema: derived({ expected: 'a value', read: (value: unknown) => value } satisfies Field<unknown>),
-  /**
-   * `registry` for the ensemble's schema registry, or the URL of an external one. Values are then stored in the registry's wire
-   * format, and decoded for handlers. Default: `registry` for Avro and Protobuf; otherwise values are plain JSON.
-   */
-  from: derived(
-    checked(textLike({ expected: REGISTRY }), (from) =>
-      from === 'registry' || (/^https?:\/\//i.test(from) && URL.canParse(from)) ? null : REGISTRY,
-    ),
-  ),
-  /** The subject in the registry. Default: `<topic>-value`. */
-  subject: derived(textLike({ expected: 'the name of a subject', pattern: /^\P{Cc}{1,1000}$/u })),
-  /** Also accept records with schemas of other subjects, for topics with several record types. Default: `false`. */
-  anySubject: derived(flag(false)),
-  /** The Protobuf message that published data is encoded as. Default: the first one in the schema. */
-  message: derived(textLike({ expected: 'the name of a Protobuf message' })),
-  /** A name for this version. Required for a Standard Schema, which is code and cannot be compared. */
-  version: optional(textLike({ expected: 'a version name' })),
-  /** The compatibility that a new version must have with the latest one. */
-  compatibility: oneOf(['none', 'backward', 'forward', 'full'], 'backward'),
-};
-
 export interface Config {
   readonly strict: boolean;
   readonly ensemble: EnsembleConfig;
@@ -231,9 +202,6 @@ export interface PipelineConfig extends Pick<ValuesOf<typeof PIPELINE_SETTINGS>,
   /** The handler's settings or, for operators without a handler, the configuration's `handling`. */
   readonly handling: HandlingConfig;
 }
-
-type SchemaValues = ValuesOf<typeof TOPIC_SCHEMA_SETTINGS>;
-export type TopicSchemaConfig = Partial<SchemaValues> & Pick<SchemaValues, 'version' | 'compatibility'>;
 
 /** Gives the pipelines their stored names. The topic between operators and their handler has one too. @param names  by name */
 export function withStoredNames<Flow extends Pick<Config, 'pipelines'>>(

@@ -2,7 +2,8 @@
  * The dead letters of one pipeline. The last `DEAD_LETTERS_MAX` are kept in memory. All of them go to the pipeline's topic for
  * dead letters: the configured one, or on a durable topic `<pipeline>.dead-letters`, which the first dead letter creates.
  *
- * `commit-queue.ts` writes those of events with an offset, together with the offset; `writeDeadLetters` writes the others.
+ * If that topic has transactions, the committer adds a handler's dead letters to the transaction of their offsets (`forTransaction`).
+ * `write` is for all others.
  */
 
 import type { DeadLetter, Delivery, FailureCause } from '../../../../core/events/contracts.ts';
@@ -12,10 +13,10 @@ import { type RecordJson, recordJsonOf } from '../../../../core/events/envelope/
 import { deadLetterEvent } from '../../../../core/events/results/dead-letter.ts';
 import type { Failure } from '../../../../core/events/results/failure.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
-import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { CauseLog } from '../../shared/pipeline-log.ts';
 import type { Seams } from '../../shared/seams.ts';
+import type { TopicEvents } from '../effects/transaction.ts';
 import type { StepName } from '../handler/outcome.ts';
 import type { OwnTopic } from '../own-topic.ts';
 import { publishWithRetries, type Topic } from '../topic.ts';
@@ -24,8 +25,11 @@ import type { Topics } from '../topics.ts';
 export const DEAD_LETTERS_MAX = 1000;
 
 interface DeadLettersOptions {
+  readonly pipeline: string;
   readonly hooks: HookTable;
-  readonly log: PluginLog;
+  readonly topics: Topics;
+  /** Its log names the pipeline. */
+  readonly seams: Seams;
   /** If null, dead letters are kept in memory only. */
   readonly topic: LettersTopic;
 }
@@ -34,17 +38,15 @@ export type LettersTopic = Topic | OwnTopic | null;
 
 export class DeadLetters {
   #place: LettersTopic;
-  readonly #hooks: HookTable;
-  readonly #plainLog: PluginLog;
+  readonly #options: DeadLettersOptions;
   readonly #log: CauseLog;
   #letters: DeadLetter[] = [];
   #count = 0;
 
-  constructor({ hooks, log, topic }: DeadLettersOptions) {
-    this.#hooks = hooks;
-    this.#plainLog = log;
-    this.#log = new CauseLog(log);
-    this.#place = topic;
+  constructor(options: DeadLettersOptions) {
+    this.#options = options;
+    this.#log = new CauseLog(options.seams.log);
+    this.#place = options.topic;
   }
 
   get place(): LettersTopic {
@@ -62,20 +64,66 @@ export class DeadLetters {
     this.#place = topic;
   }
 
-  /** Creates the pipeline's own topic if it is needed. Returns null if there is nothing to wait for. Never rejects. */
-  open(): Promise<void> | null {
+  /** What a transaction has to publish for these letters; nothing if the topic has no transactions. Call `add` after the commit. */
+  async forTransaction(lost: readonly DeadLetter[]): Promise<readonly TopicEvents[]> {
+    const topic = await this.#open();
+    return topic?.canPrepare === true ? [{ topic, events: lost.map((letter) => this.eventOf(letter)) }] : [];
+  }
+
+  /**
+   * Writes dead letters outside a transaction: to their topic first, then to memory. Those that the topic does not accept are kept in
+   * memory only, and logged. Rejects with the signal's reason.
+   */
+  async write(lost: readonly DeadLetter[], signal: AbortSignal): Promise<void> {
+    const { topics, seams } = this.#options;
+    const topic = lost.length === 0 ? null : await this.#open();
+    const events = topic === null ? [] : lost.map((letter) => this.eventOf(letter));
+    const warn = (message: string): void => seams.log.warn(`dead letters are kept in memory only: ${message}`);
+    if (topic?.canPrepare === true) {
+      await publishWithRetries(events, { topic, seams }, signal).catch((error: unknown) => {
+        signal.throwIfAborted();
+        warn(String(error));
+      });
+    } else if (topic !== null) {
+      const later = events.map((event) => ({ topic, event }));
+      for (const { message } of await topics.publishLater(later, signal)) warn(message);
+    }
+    signal.throwIfAborted();
+    for (const letter of lost) this.add(letter);
+  }
+
+  /**
+   * The dead letter as an event that its topic accepts. An event that cannot be nested is included as text. If the result is
+   * too large, it goes without the stack; then with only one of the event and its record; then with neither, and the event remains
+   * where the dead letter says.
+   */
+  eventOf(letter: DeadLetter): CloudEvent {
+    const { pipeline, topics } = this.#options;
+    const { topic } = this;
+    const holding = (content: LetterContent, cause: FailureCause): CloudEvent =>
+      topics.complete({ ...deadLetterEvent(letter), data: { ...letter, ...content, cause } }, `/pipelines/${pipeline}`);
+    for (const content of contentsOf(letter)) {
+      const { stack: _, ...bare } = content.cause;
+      for (const cause of [content.cause, bare]) {
+        const event = holding(content, cause);
+        if (topic === null || topic.faultOf(event) === null) return event;
+      }
+    }
+    return holding({ event: null, cause: letter.cause }, letter.cause);
+  }
+
+  /** Creates the pipeline's own topic when it is first needed. Never rejects. */
+  async #open(): Promise<Topic | null> {
     const place = this.#place;
-    if (place === null || !('current' in place) || place.current !== null) return null;
-    return place.create().then(
-      () => {},
-      (error: unknown) => {
-        if (this.#place !== place) return;
-        this.#place = null;
-        this.#plainLog.warn(
-          `dead letters are kept in memory only, and a restart loses them. Topic ${place.name} cannot be created: ${String(error)}`,
-        );
-      },
-    );
+    if (place === null || !('current' in place) || place.current !== null) return this.topic;
+    await place.create().catch((error: unknown) => {
+      if (this.#place !== place) return;
+      this.#place = null;
+      this.#options.seams.log.warn(
+        `dead letters are kept in memory only, and a restart loses them. Topic ${place.name} cannot be created: ${String(error)}`,
+      );
+    });
+    return this.topic;
   }
 
   /** Opens and returns the topic, or returns null if it does not exist. */
@@ -101,7 +149,7 @@ export class DeadLetters {
     this.#letters.push(letter);
     // Trimmed only now and then, so that many dead letters do not move the whole list each time.
     if (this.#letters.length >= 2 * DEAD_LETTERS_MAX) this.#letters = this.#letters.slice(-DEAD_LETTERS_MAX);
-    this.#hooks.deadLettered.call(letter);
+    this.#options.hooks.deadLettered.call(letter);
     this.#log.warn(`dead letter ${this.#count}`, letter.cause);
   }
 
@@ -131,40 +179,13 @@ interface LetterFacts {
   readonly nowMs: number;
 }
 
-/** The dead letter of a delivery. Timers, and what operators emit on time, have no offset. */
+/** The dead letter of a delivery. Timers, redriven events, and what operators emit on time have no offset. */
 export function letterOf({ topic, partition, offset, event }: Delivery, facts: LetterFacts): DeadLetter {
   const { pipeline, attempts, failure, by, nowMs } = facts;
   const { message } = new PluginError(by.plugin, by.hook, failure.message);
   const cause = { ...by, message, ...(failure.stack === undefined ? {} : { stack: failure.stack }) };
-  const place = offset < 0 ? { partition: null, offset: null } : { partition, offset };
+  const place = { partition, offset: offset < 0 ? null : offset };
   return { pipeline, topic, ...place, event, attempts, time: new Date(nowMs).toISOString(), cause };
-}
-
-interface DeadLetterTarget {
-  readonly pipeline: string;
-  readonly topics: Topics;
-  readonly letters: DeadLetters;
-}
-
-/**
- * The dead letter as an event that its topic accepts. An event that cannot be nested is included as text. If the result is
- * too large, it goes without the stack; then with only one of the event and its record; then with neither, and the event remains
- * where the dead letter says.
- */
-export function deadLetterEventFor(
-  letter: DeadLetter,
-  { pipeline, topics, letters: { topic } }: DeadLetterTarget,
-): CloudEvent {
-  const holding = (content: LetterContent, cause: FailureCause): CloudEvent =>
-    topics.complete({ ...deadLetterEvent(letter), data: { ...letter, ...content, cause } }, `/pipelines/${pipeline}`);
-  for (const content of contentsOf(letter)) {
-    const { stack: _, ...bare } = content.cause;
-    for (const cause of [content.cause, bare]) {
-      const event = holding(content, cause);
-      if (topic === null || topic.faultOf(event) === null) return event;
-    }
-  }
-  return holding({ event: null, cause: letter.cause }, letter.cause);
 }
 
 interface LetterContent {
@@ -185,32 +206,6 @@ function* contentsOf({ event, cause }: DeadLetter): Iterable<LetterContent> {
   const noted = { ...cause, message: cause.message + note };
   yield { event, cause: noted };
   yield { event: textOf(event), cause: noted };
-}
-
-/**
- * Writes dead letters of events without an offset: to their topic first, then to memory. Resolves once that is done. Those
- * that the topic does not accept are kept in memory only, and logged. Rejects with the signal's reason.
- */
-export async function writeDeadLetters(
-  lost: readonly DeadLetter[],
-  { seams, signal, ...target }: DeadLetterTarget & { readonly seams: Seams; readonly signal: AbortSignal },
-): Promise<void> {
-  const { topics, letters } = target;
-  if (lost.length > 0) await letters.open();
-  const { topic } = letters;
-  const events = topic === null ? [] : lost.map((letter) => deadLetterEventFor(letter, target));
-  const warn = (message: string): void => seams.log.warn(`dead letters are kept in memory only: ${message}`);
-  if (topic?.canPrepare === true) {
-    await publishWithRetries(events, { topic, seams }, signal).catch((error: unknown) => {
-      signal.throwIfAborted();
-      warn(String(error));
-    });
-  } else if (topic !== null) {
-    const later = events.map((event) => ({ topic, event }));
-    for (const { message } of await topics.publishLater(later, signal)) warn(message);
-  }
-  signal.throwIfAborted();
-  for (const letter of lost) letters.add(letter);
 }
 
 function textOf(event: unknown): string {

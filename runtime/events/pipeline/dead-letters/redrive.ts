@@ -1,10 +1,10 @@
 /**
- * Redrives dead letters: selects them by a filter and sends their events back to the topics that they came from, or discards them.
+ * Redrives dead letters: selects them by a filter and sends their events again (`resend.ts`), or discards them.
  *
  * Letters come from the pipeline's dead letter topic, if its propagator can prepare transactions. The consumer group
- * `<pipeline>.redrive` reads those that it has not redriven yet. If the target topic can prepare too, one transaction
- * publishes the event and settles its letter. Letters that do not match stay where they are. Without such a topic, letters
- * come from memory, and are removed once their events are published.
+ * `<pipeline>.redrive` reads those that it has not redriven yet. If the target can prepare too, one transaction
+ * writes the events and settles their letters. Letters that do not match stay where they are. Without such a topic, letters
+ * come from memory, and are removed once their events are sent.
  * Bounds: only the letters that existed at the beginning, so that one that fails again waits for the next redrive; `PULL_MAX`
  * letters at a time; an end when none arrives for `QUIET_MS`; `shownMax` letters in the report. The caller allows only one
  * redrive of a pipeline at a time.
@@ -12,15 +12,14 @@
 
 import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts';
 import { deadLetterIn } from '../../../../core/events/results/dead-letter.ts';
-import { checkFilter, matches, type RedriveFilter, redrivenEvent } from '../../../../core/events/results/redrive.ts';
+import { checkFilter, matches, type RedriveFilter } from '../../../../core/events/results/redrive.ts';
 import { TokenBucket } from '../../../../core/events/scheduling/handling-limits.ts';
 import type { Subscription } from '../../../../core/hooks/steps.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
-import type { Seams } from '../../shared/seams.ts';
-import type { EffectWriter } from '../effects/effect-writer.ts';
+import type { TransactionWriter } from '../effects/transaction-writer.ts';
 import type { Topic } from '../topic.ts';
-import type { Topics } from '../topics.ts';
 import type { DeadLetters } from './dead-letters.ts';
+import { Resender, type ResendParts } from './resend.ts';
 
 const PULL_MAX = 100;
 const LETTERS_SHOWN = 100;
@@ -41,7 +40,7 @@ export interface RedriveOptions {
   readonly perSecond?: number;
   /** The maximum number of dead letters to match. Default: no limit. */
   readonly limit?: number;
-  /** The topic to send to. Default: the event's original topic. */
+  /** A topic to publish the events to, for all its readers. Default: only the pipeline where they failed gets them. */
   readonly to?: string;
   /** The maximum number of dead letters in the report, up to `LETTERS_SHOWN_MAX`. Default 100. */
   readonly shownMax?: number;
@@ -62,16 +61,11 @@ export interface RedriveReport {
   readonly letters: readonly DeadLetter[];
 }
 
-interface RedriveParts {
-  readonly storedName: string;
+interface RedriveParts extends ResendParts {
   readonly formerNames: readonly string[];
   readonly letters: DeadLetters;
-  readonly topics: Topics;
-  readonly seams: Seams;
-  /** Aborted when the pipelines close. */
-  readonly signal: AbortSignal;
   /** Creates the writer for transactions that settle the subscription's deliveries. */
-  readonly writer: (subscription: Subscription) => EffectWriter;
+  readonly writer: (subscription: Subscription | null) => TransactionWriter;
 }
 
 /** A matching letter, and where it was found. */
@@ -93,6 +87,7 @@ export async function redrive(options: RedriveOptions, parts: RedriveParts): Pro
 class Redrive {
   readonly #options: RedriveOptions;
   readonly #parts: RedriveParts;
+  readonly #resender: Resender;
   readonly #bucket: TokenBucket | null;
   readonly #shown: DeadLetter[] = [];
   readonly #shownMax: number;
@@ -101,6 +96,7 @@ class Redrive {
   constructor(options: RedriveOptions, parts: RedriveParts) {
     this.#options = options;
     this.#parts = parts;
+    this.#resender = new Resender(options, parts);
     const { perSecond, shownMax = LETTERS_SHOWN } = options;
     this.#shownMax = Math.min(shownMax, LETTERS_SHOWN_MAX);
     // Bursts of a tenth of a second: few waits, and a steady rate.
@@ -157,7 +153,8 @@ class Redrive {
 
   async fromMemory(): Promise<RedriveReport> {
     const found = this.#parts.letters.list().map((letter) => ({ letter, delivery: null }));
-    await this.#send(this.#choose(found), null);
+    const writer = this.#parts.writer(null);
+    await this.#send(this.#choose(found), { subscription: null, writer }).finally(() => writer.close());
     return this.#report('memory');
   }
 
@@ -175,9 +172,7 @@ class Redrive {
       if (one === null || !names.includes(one.letter.pipeline) || !matches(filter, one.letter)) continue;
       this.#counts.matched += 1;
       if (this.#shown.length < this.#shownMax) this.#shown.push(one.letter);
-      const target = this.#targetOf(one.letter);
-      const isOpen = this.#parts.topics.get(target) !== undefined;
-      const isFit = isOpen && redrivenEvent(one.letter, target) !== null;
+      const isFit = this.#resender.canSend(one.letter);
       if (!isFit) this.#counts.unfit += 1;
       if (isFit || this.#options.discards === true) chosen.push(one);
     }
@@ -186,52 +181,16 @@ class Redrive {
 
   async #send(
     found: readonly MatchedLetter[],
-    group: { readonly subscription: Subscription; readonly writer: EffectWriter } | null,
+    group: { readonly subscription: Subscription | null; readonly writer: TransactionWriter },
   ): Promise<void> {
     for (let at = 0; at < found.length; ) {
-      const count = await this.#allowed(found.length - at);
-      const slice = found.slice(at, at + count);
-      if (group === null) await this.#sendFromMemory(slice);
-      else await Promise.all(slice.map((one) => this.#sendFromTopic(one, group)));
-      if (group !== null) this.#parts.letters.remove(new Set(slice.map(({ letter }) => letter)));
+      const slice = found.slice(at, at + (await this.#allowed(Math.min(this.#resender.batchMax, found.length - at))));
+      const letters = slice.map(({ letter }) => letter);
+      await this.#resender.send(letters, { ...group, settles: slice.flatMap(({ delivery }) => delivery ?? []) });
+      this.#parts.letters.remove(new Set(letters));
       this.#counts.redriven += slice.length;
-      at += count;
+      at += slice.length;
     }
-  }
-
-  async #sendFromMemory(found: readonly MatchedLetter[]): Promise<void> {
-    const { letters, signal } = this.#parts;
-    for (const { letter } of found) {
-      const event = this.#options.discards === true ? null : this.#eventOf(letter);
-      if (event !== null) await this.#parts.topics.named(this.#targetOf(letter)).publish([event], signal);
-      letters.remove(new Set([letter]));
-    }
-  }
-
-  async #sendFromTopic(
-    { letter, delivery }: MatchedLetter,
-    { subscription, writer }: { readonly subscription: Subscription; readonly writer: EffectWriter },
-  ): Promise<void> {
-    if (this.#options.discards === true && delivery !== null) return await subscription.settle([delivery]);
-    const event = this.#eventOf(letter);
-    if (event === null || delivery === null) return;
-    const topic = this.#parts.topics.named(this.#targetOf(letter));
-    if (topic.canPrepare && subscription.progress !== undefined) {
-      await writer.apply([], { publishes: [{ topic, events: [event] }], settles: [delivery] });
-      return;
-    }
-    // A crash in between sends the event twice, but never loses it.
-    await topic.publish([event], this.#parts.signal);
-    await subscription.settle([delivery]);
-  }
-
-  /** The pipeline may be renamed before it reads the event. */
-  #eventOf(letter: DeadLetter) {
-    return redrivenEvent({ ...letter, pipeline: this.#parts.storedName }, this.#targetOf(letter));
-  }
-
-  #targetOf(letter: DeadLetter): string {
-    return this.#options.to ?? letter.topic;
   }
 
   /** Waits until the rate allows at least one. @returns how many it allows */

@@ -1,5 +1,5 @@
 /**
- * One transaction of an `EffectWriter`, applied once or not at all, even if answers are lost.
+ * One transaction of a `TransactionWriter`, applied once or not at all, even if answers are lost.
  *
  * It also sets a marker znode to its own number, which shows `commitOnce` whether it was applied. If it is refused,
  * another client has changed a znode, so it is planned again. If every znode of the plan still has the version that the

@@ -1,8 +1,8 @@
 /**
  * The propagators' part of a transaction: events to publish and offsets to commit, as operations on znodes.
  *
- * `openPart` lets every topic prepare its events and the subscription its offsets, once for all batches of a group, and joins
- * the results. Topics are prepared in the order of their names, so that two pipelines that emit to the same two topics never
+ * `openPart` lets every topic prepare its events and the subscription its offsets, and joins the results.
+ * Topics are prepared in the order of their names, so that two pipelines that emit to the same two topics never
  * wait for each other. If one fails, those prepared before it are aborted.
  */
 
@@ -25,7 +25,7 @@ export interface TopicEvents {
   readonly events: readonly CloudEvent[];
 }
 
-/** What a batch publishes and settles. */
+/** What a transaction publishes and settles. */
 export interface Marks {
   readonly publishes: readonly TopicEvents[];
   /** Deliveries to settle. Empty if the subscription has no `progress`. */
@@ -42,7 +42,7 @@ export interface Marks {
 export const NO_MARKS: Marks = Object.freeze({ publishes: [], settles: [] });
 
 interface PartRequest {
-  readonly marks: readonly Marks[];
+  readonly marks: Marks;
   readonly subscription: Subscription | null;
   /** An op that fails once another process may do the same work; throws a FencedError when that is known. Default: none. */
   readonly fence?: (() => ZnodeOp) | null;
@@ -52,16 +52,14 @@ interface PartRequest {
 /** @throws FencedError for a duplicate delivery, or a lost hold; any error of the propagators. Nothing stays prepared then */
 export async function openPart({ marks, subscription, fence = null, signal }: PartRequest): Promise<TransactionPart> {
   const parts: TransactionPart[] = fence === null ? [] : [{ ops: [fence()], committed() {}, aborted() {} }];
-  // `flatMap` is many times slower for long lists.
-  const settles = ([] as Delivery[]).concat(...marks.map(({ settles }) => settles));
+  const { publishes, settles, guards = [], isCurrent } = marks;
   rejectDuplicates(settles);
   try {
-    for (const { topic, events } of byTopic(marks)) parts.push(await topic.prepare(events, signal));
-    const guards = marks.flatMap(({ guards = [] }) => guards);
+    for (const { topic, events } of byTopic(publishes)) parts.push(await topic.prepare(events, signal));
     if (settles.length + guards.length > 0 && subscription?.progress !== undefined) {
       parts.push(await subscription.progress(settles, guards));
     }
-    if (marks.some(({ isCurrent }) => isCurrent?.() === false)) throw new FencedError('a partition has moved');
+    if (isCurrent?.() === false) throw new FencedError('a partition has moved');
     return joinParts(parts);
   } catch (error) {
     joinParts(parts).aborted();
@@ -87,12 +85,12 @@ function rejectDuplicates(settles: readonly Delivery[]): void {
   }
 }
 
-function byTopic(marks: readonly Marks[]): readonly TopicEvents[] {
+function byTopic(publishes: readonly TopicEvents[]): readonly TopicEvents[] {
   const gathered = new Map<string, { readonly topic: PreparingTopic; readonly events: CloudEvent[] }>();
-  for (const { topic, events } of marks.flatMap(({ publishes }) => publishes)) {
+  for (const { topic, events } of publishes) {
     const known = gathered.get(topic.name);
     if (known === undefined) gathered.set(topic.name, { topic, events: [...events] });
-    else known.events.push(...events);
+    else for (const event of events) known.events.push(event);
   }
   return [...gathered.values()].sort((a, b) => (a.topic.name < b.topic.name ? -1 : 1));
 }

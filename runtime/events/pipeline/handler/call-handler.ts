@@ -1,30 +1,31 @@
 /**
- * One call of a handler, on whichever thread: what it gets, and how its result is checked and applied to the key's record.
+ * One call of a handler, on whichever thread: what it gets, and what becomes of its result.
  *
  * A handler that returns at once causes no promise here. That is what keeps instant handlers fast.
  */
 
-import type { Delivery, HandlerResult } from '../../../../core/events/contracts.ts';
-import { packRecords, unpackRecords } from '../../../../core/events/envelope/carried-record.ts';
+import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { type DeliveredRecord, recordOf } from '../../../../core/events/envelope/plain-record.ts';
-import { withTraceOf } from '../../../../core/events/envelope/trace-context.ts';
 import { NonRetryableError } from '../../../../core/events/results/failure.ts';
-import { parseHandlerResult } from '../../../../core/events/results/handler-result.ts';
-import { type RepliedResult, withEmptyReplies, withReply } from '../../../../core/events/results/reply.ts';
 import {
-  type KeyRecord,
+  type CheckedResult,
+  checkBatchResult,
+  checkResult,
+  type WarnOnce,
+} from '../../../../core/events/results/handler-result.ts';
+import { isDiscard } from '../../../../core/events/results/redrive.ts';
+import {
+  isFiring,
   keyRecordText,
   parseKeyRecord,
   timerIn,
-  withChange,
+  withoutDead,
   withoutTimer,
-  withRevived,
 } from '../../../../core/events/state/key-record.ts';
 import type { Clock, Handler, Handling } from '../../../../core/hooks/steps.ts';
 import { andThen, type Maybe } from '../../../../core/hooks/topic-definition.ts';
 import { withTopicNames } from '../../../../core/hooks/typed-handler.ts';
-import { clone } from '../../../../core/kit/clone.ts';
 import type { StandardResult, StandardSchema } from '../../../../core/kit/standard-schema.ts';
 
 export interface LoadedHandler {
@@ -32,12 +33,6 @@ export interface LoadedHandler {
   /** As its plugin declares it; null: it has neither state nor timers. */
   readonly state: StandardSchema | true | null;
   readonly clock: Clock;
-}
-
-export interface CallResult {
-  readonly result: RepliedResult;
-  /** Undefined: unchanged. */
-  readonly record?: string | null | undefined;
 }
 
 /** The signal of one call. An AbortController costs more than an instant handler, so it is created when someone asks. */
@@ -112,64 +107,65 @@ export function unitOf({ handler, state }: LoadedHandler): 'event' | 'batch' {
 }
 
 /** Throws or rejects with what the handler does. */
-export function callBatch({ handler }: LoadedHandler, handlings: readonly Handling[]): Maybe<CallResult> {
+export function callBatch(
+  { handler }: LoadedHandler,
+  handlings: readonly Handling[],
+  warn: WarnOnce,
+): Maybe<CheckedResult> {
   const events = handlings.map(({ event }) => event);
-  return whenReturned(handler.handleBatch?.(events, handlings), (value) => ({
-    result: withEmptyReplies(portable(value, null), handlings),
-  }));
+  return whenReturned(handler.handleBatch?.(events, handlings), (value) => checkBatchResult(value, handlings, warn));
 }
 
 /** Throws or rejects with what the handler does. */
-export function callEvent(loaded: LoadedHandler, handling: Handling, record: string | null): Maybe<CallResult> {
-  if (loaded.state !== null) return callWithState(loaded, handling, record);
+export function callEvent(
+  loaded: LoadedHandler,
+  handling: Handling,
+  record: string | null,
+  warn: WarnOnce,
+): Maybe<CheckedResult> {
+  if (loaded.state !== null) return callWithState(loaded, handling, record, warn);
   const value = handle(loaded.handler, handling);
   if (value === undefined && handling.replyId === undefined) return NO_EFFECT;
-  return whenReturned(value, (returned) => ({
-    result: withReply(portable(returned, handling.event), handling, returned),
-  }));
+  return whenReturned(value, (returned) => checkResult(returned, handling, null, warn));
 }
 
-const NO_EFFECT: CallResult = Object.freeze({ result: Object.freeze({}) });
+const NO_EFFECT: CheckedResult = Object.freeze({ result: Object.freeze({}) });
 
 function handle(handler: Handler, handling: Handling): unknown {
   if (handler.handle === undefined) throw new NonRetryableError('the handler has neither handle nor handleBatch');
   return handler.handle(handling.event, handling);
 }
 
-function callWithState(loaded: LoadedHandler, handling: Handling, text: string | null): Maybe<CallResult> {
-  const { handler, state: schema, clock } = loaded;
-  const { event, key, offset } = handling;
+function callWithState(
+  { handler, state: schema, clock }: LoadedHandler,
+  handling: Handling,
+  text: string | null,
+  warn: WarnOnce,
+): Maybe<CheckedResult> {
+  const { event, key } = handling;
   if (key === null) throw new NonRetryableError('the handler has state, so each event needs a key: set partitionkey');
   const before = parseKeyRecord(text);
   const timer = timerIn(event);
-  if (timer !== null && offset >= 0) return changed({}, text, withRevived(before, timer));
+  if (timer !== null && !isFiring(handling)) {
+    const after = keyRecordText(withoutDead(before, timer, isDiscard(event) ? 'discarded' : 'redriven'));
+    return after === text ? NO_EFFECT : { result: {}, record: after };
+  }
+  const hasOnTimer = handler.onTimer !== undefined;
+  const record = timer === null ? before : withoutTimer(before, timer, 'over');
   // Parsed twice: what the handler does to its copy must not reach the record.
   const { state: stored } = before.state === undefined ? before : parseKeyRecord(text);
   return andThen(checkState(schema, stored, `the stored state of key ${JSON.stringify(key)}`), (state) => {
     const own = Object.assign(handling, { state });
-    if (timer !== null && handler.onTimer === undefined)
+    if (timer !== null && !hasOnTimer)
       throw new NonRetryableError(`timer ${timer.name} is due, and the handler has no onTimer`);
     const value = timer === null ? handle(handler, own) : handler.onTimer?.({ ...timer, key, data: timer.data }, own);
     return whenReturned(value, (returned) => {
-      const result = withReply(portable(returned, event), handling, returned);
-      const after = withChange(
-        timer === null ? before : withoutTimer(before, timer, 'over'),
-        Object(returned),
-        clock.now(),
-      );
-      if (after.timers.length > 0 && handler.onTimer === undefined)
-        throw new NonRetryableError('the handler sets a timer, but has no onTimer');
-      const made = changed(result, text, after);
-      if (schema === true || made.record === undefined || after.state === before.state) return made;
+      const checked = checkResult(returned, handling, { text, record, hasOnTimer, nowMs: clock.now() }, warn);
+      if (schema === true || checked.record === undefined || Object(returned).state === undefined) return checked;
       // As the next event will find it.
-      return andThen(checkState(schema, parseKeyRecord(made.record).state, 'the returned state'), () => made);
+      return andThen(checkState(schema, parseKeyRecord(checked.record).state, 'the returned state'), () => checked);
     });
   });
-}
-
-function changed(result: HandlerResult, before: string | null, after: KeyRecord): CallResult {
-  const record = keyRecordText(after);
-  return record === before ? { result } : { result, record };
 }
 
 /** @returns the schema's output */
@@ -183,20 +179,6 @@ function checkState(schema: LoadedHandler['state'], state: unknown, what: string
     });
     throw new NonRetryableError(`${what} does not match the handler's schema: ${issues.join('; ')}`);
   });
-}
-
-/**
- * Checks the result and clones its events, because their `data` must be able to cross threads. They join the trace of their
- * origin; a batch has no single trace to join.
- */
-function portable(value: unknown, origin: CloudEvent | null): HandlerResult {
-  const result = parseHandlerResult(value);
-  if (result.events === undefined) return result;
-  const events = clone(result.events);
-  // The clone of a large event has lost its record.
-  unpackRecords(events, packRecords(result.events));
-  if (origin?.traceparent === undefined) return { ...result, events };
-  return { ...result, events: events.map(({ topic, event }) => ({ topic, event: withTraceOf(origin, event) })) };
 }
 
 function whenReturned<Next>(value: unknown, next: (returned: unknown) => Maybe<Next>): Maybe<Next> {

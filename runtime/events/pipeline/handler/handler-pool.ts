@@ -12,6 +12,7 @@
 import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import type { Piscina } from 'piscina';
 import { packRecords, unpackRecords } from '../../../../core/events/envelope/carried-record.ts';
+import type { Failure } from '../../../../core/events/results/failure.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import type { WatchZnode } from '../../../../core/hooks/tree-access.ts';
 import { flatten } from './flat-deliveries.ts';
@@ -24,8 +25,8 @@ import {
   pulseMsOf,
   type ThreadMessage,
 } from './handler-thread.ts';
-import { emittedIn, type SlotBoard, type SlotMessage } from './slot-board.ts';
-import type { ThreadEnd } from './slot-ledger.ts';
+import type { ThreadEnd } from './sent-runs.ts';
+import { emittedIn, type SharedTable, type SlotMessage } from './shared-table.ts';
 import type { HandlerHost, HandlerThread, ThreadEvents } from './slot-runner.ts';
 import { serveWatches } from './watches.ts';
 
@@ -65,7 +66,7 @@ export async function openHandlerPool(
     if (!parts.isClosed) log.warn(`an idle handler thread ended: ${describe(error, origin)}`);
   });
   return {
-    start: (board, events) => new PoolThread(parts, board, events),
+    start: (table, events) => new PoolThread(parts, table, events),
     close: async () => {
       parts.isClosed = true;
       await pool.destroy();
@@ -75,17 +76,18 @@ export async function openHandlerPool(
 
 class PoolThread implements HandlerThread {
   readonly #parts: PoolParts;
-  readonly #board: SlotBoard;
+  readonly #table: SharedTable;
   readonly #events: ThreadEvents;
   readonly #port: MessagePort;
   readonly #task = new AbortController();
   #timer: NodeJS.Timeout;
   #isLoaded = false;
   #why: ThreadEnd | null = null;
+  #onClosed: ((failure: Failure | null) => void) | null = null;
 
-  constructor(parts: PoolParts, board: SlotBoard, events: ThreadEvents) {
+  constructor(parts: PoolParts, table: SharedTable, events: ThreadEvents) {
     this.#parts = parts;
-    this.#board = board;
+    this.#table = table;
     this.#events = events;
     const { port1, port2: port } = new MessageChannel();
     this.#port = port1;
@@ -99,7 +101,7 @@ class PoolThread implements HandlerThread {
     } as const;
     this.#timer = setTimeout(() => this.end(late), LOAD_TIMEOUT_MS);
     parts.pool
-      .run({ port, memory: board.memory }, { transferList: [port], signal: this.#task.signal })
+      .run({ port, memory: table.memory }, { transferList: [port], signal: this.#task.signal })
       .catch((error: unknown) => this.#onEnd(error));
   }
 
@@ -113,6 +115,15 @@ class PoolThread implements HandlerThread {
       flat,
       carried: packRecords(deliveries),
     });
+  }
+
+  async close(): Promise<void> {
+    if (!this.#isLoaded) return;
+    const failure = await new Promise<Failure | null>((resolve) => {
+      this.#onClosed = resolve;
+      this.#port.postMessage({ type: 'close' });
+    });
+    if (failure !== null) throw Object.assign(new Error(failure.message), { stack: failure.stack });
   }
 
   end(why: ThreadEnd): void {
@@ -137,13 +148,15 @@ class PoolThread implements HandlerThread {
         return this.#events.onLoaded(message.unit);
       case 'not loaded':
         return this.end({ message: withAddonHint(message.error), blames: 'all' });
+      case 'closed':
+        return this.#onClosed?.(message.failure);
       case 'overdue':
         return this.end({
           message: `a call ignored its signal for ${origin.timeoutMs} ms after its timeout`,
           blames: 'nobody',
         });
-      case 'worn':
-        return this.#events.onWorn({
+      case 'overMemoryLimit':
+        return this.#events.onOverMemoryLimit({
           message: `it used more than ${origin.memoryMiB} MiB outside its heap`,
           blames: 'nobody',
         });
@@ -153,10 +166,10 @@ class PoolThread implements HandlerThread {
   /** Counts looks and not time, so that a process that was suspended does not take its threads for blocked. */
   #watchPulse(): void {
     const { timeoutMs } = this.#parts.origin;
-    let [last, missed] = [this.#board.pulse, 0];
+    let [last, missed] = [this.#table.pulse, 0];
     clearTimeout(this.#timer);
     this.#timer = setInterval(() => {
-      const { pulse } = this.#board;
+      const { pulse } = this.#table;
       missed = pulse === last ? missed + 1 : 0;
       last = pulse;
       if (missed > PULSES_MISSED_MAX)
@@ -170,6 +183,7 @@ class PoolThread implements HandlerThread {
     for (let last = this.#receive(); last !== null; last = this.#receive()) this.#onMessage(last);
     clearTimeout(this.#timer);
     this.#port.close();
+    if (this.#onClosed !== null) return this.#onClosed(null);
     if (parts.isClosed) return;
     const why = this.#why ?? this.#crashOf(error);
     if (!isOutOfDescriptors(why.message) || this.#isLoaded) {

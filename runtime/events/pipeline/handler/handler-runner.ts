@@ -2,10 +2,11 @@
  * The interface through which a pipeline runs its handler or its operators.
  *
  * A runner takes as much work as it has room for, and reports outcomes as they come. Whatever a handler does (throws, hangs,
- * dies) comes back as an outcome, and every attempt comes back once.
+ * dies) comes back as an outcome, and every event comes back once.
  */
 
-import type { Attempt } from '../../../../core/events/scheduling/attempt.ts';
+import type { HandlingLimits } from '../../../../core/events/scheduling/handling-limits.ts';
+import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { DoneOutcome, Outcome } from './outcome.ts';
 
 export interface HandlerRunner {
@@ -13,6 +14,8 @@ export interface HandlerRunner {
   readonly unit: 'event' | 'batch';
   /** With `partition`, each batch builds on the previous one, so a partition is one queue regardless of keys. */
   readonly order: 'key' | 'partition';
+  /** The limits that its scheduler has to apply. */
+  readonly limits: HandlingLimits;
   readonly load: RunnerLoad;
   /** Resolves once the handler is loaded on all its threads. Rejects if loading fails. */
   ready(): Promise<void>;
@@ -23,7 +26,7 @@ export interface HandlerRunner {
   /** Returns the events that it has taken and not started. */
   recall(): void;
   /** Aborts the signals of the running events that match. */
-  abort(matches: (attempt: Attempt) => boolean, reason: string): void;
+  abort(matches: (event: PendingEvent) => boolean, reason: string): void;
   /** Runs time-based work, and returns null if nothing was due. Called regularly, while nothing else is uncommitted. */
   tick?: (() => Promise<DoneOutcome | null>) | undefined;
   /** Ends running events. Idempotent. */
@@ -51,18 +54,18 @@ export interface RunnerLoad {
 
 /** The next events of one key. They run one after another, in one slot. */
 export interface Run {
-  readonly attempts: readonly Attempt[];
+  readonly events: readonly PendingEvent[];
   /** The key's state and timers, for a handler that has them. */
   readonly record: string | null;
 }
 
 export interface RunSource {
   /** The first event of the next run; null if nothing may start. */
-  peek(): Attempt | null;
+  peek(): PendingEvent | null;
   /** Call it after `peek` has found an event. */
   take(max: number): Run;
   /** Runs of several keys, for a runner without state and timers. Empty if nothing may start. */
-  takeBatch(max: number): readonly Attempt[];
+  takeBatch(max: number): readonly PendingEvent[];
   /** Runs have been taken, and are about to start. */
   announce?(): void;
 }

@@ -13,7 +13,7 @@ import {
   packRecords,
   unpackRecords,
 } from '../../../../core/events/envelope/carried-record.ts';
-import { failureOf } from '../../../../core/events/results/failure.ts';
+import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import type { WatchZnode } from '../../../../core/hooks/tree-access.ts';
 import { noteLargeGarbage } from '../../../kit/large-garbage.ts';
@@ -25,7 +25,7 @@ import { PluginLoader, type PluginSource } from '../plugins/plugin-loader.ts';
 import { type EnterContexts, loadCallContexts } from './call-contexts.ts';
 import type { LoadedHandler } from './call-handler.ts';
 import { unflatten } from './flat-deliveries.ts';
-import { emittedIn, SlotBoard, type SlotMessage, type SlotReport } from './slot-board.ts';
+import { emittedIn, SharedTable, type SlotMessage, type SlotReport } from './shared-table.ts';
 import { Slots } from './slots.ts';
 import { HandlerWatches, relayedWatch } from './watches.ts';
 
@@ -47,7 +47,7 @@ export interface HandlerOrigin {
 
 export interface HandlerTask {
   readonly port: MessagePort;
-  /** The memory of its `SlotBoard`. */
+  /** The memory of its `SharedTable`. */
   readonly memory: Int32Array;
 }
 
@@ -67,7 +67,9 @@ export type ThreadMessage =
   /** A call has outlasted its timeout twice. */
   | { readonly type: 'overdue' }
   /** It uses too much memory outside its heap. */
-  | { readonly type: 'worn' };
+  | { readonly type: 'overMemoryLimit' }
+  /** The handler's `close` has ended. */
+  | { readonly type: 'closed'; readonly failure: Failure | null };
 
 /** The exit code of a thread that could not read its modules. */
 export const EXIT_OUT_OF_DESCRIPTORS = 79;
@@ -105,7 +107,7 @@ export default async function run({ port, memory }: HandlerTask): Promise<never>
     const loaded = await loadHandler(origin, outbox.log, watch);
     // After the handler, which may set up what these modules look for.
     const enter = await loadCallContexts(origin.contextModules ?? [], outbox.log);
-    serve(loaded, { origin, enter, port, outbox, board: new SlotBoard(memory) });
+    serve(loaded, { origin, enter, port, outbox, table: new SharedTable(memory) });
   } catch (error) {
     const message = error instanceof Error ? error.message : String(error);
     // Node.js never retries a module that it could not read. A new thread can.
@@ -120,18 +122,18 @@ interface HandlerThreadParts {
   readonly origin: HandlerOrigin;
   readonly port: MessagePort;
   readonly outbox: Outbox;
-  readonly board: SlotBoard;
+  readonly table: SharedTable;
 }
 
-function serve(loaded: LoadedHandler, { origin, enter, port, outbox, board }: HandlerThreadParts): void {
+function serve(loaded: LoadedHandler, { origin, enter, port, outbox, table }: HandlerThreadParts): void {
   const { concurrency, timeoutMs, memoryMiB } = origin;
-  let isWorn = false;
+  let isOverMemoryLimit = false;
   let largeBytes = 0;
   const report = (report: SlotReport): void => {
     // Before the report, which makes room for more events.
-    if (!isWorn && getHeapStatistics().external_memory > memoryMiB * MIB) {
-      isWorn = true;
-      outbox.send({ type: 'worn' });
+    if (!isOverMemoryLimit && getHeapStatistics().external_memory > memoryMiB * MIB) {
+      isOverMemoryLimit = true;
+      outbox.send({ type: 'overMemoryLimit' });
     }
     outbox.send({ type: 'report', report, carried: packRecords(emittedIn(report)) });
     // In the next turn, when the calls have let go of their events.
@@ -139,10 +141,14 @@ function serve(loaded: LoadedHandler, { origin, enter, port, outbox, board }: Ha
     largeBytes = 0;
   };
   const onOverdue = (): void => outbox.send({ type: 'overdue' });
-  const slots = new Slots({ loaded, enter, board, concurrency, timeoutMs, startTimer: systemTimer, report, onOverdue });
-  setInterval(() => board.beat(), pulseMsOf(timeoutMs));
+  const slots = new Slots({ loaded, enter, table, concurrency, timeoutMs, startTimer: systemTimer, report, onOverdue });
+  setInterval(() => table.beat(), pulseMsOf(timeoutMs));
   outbox.send({ type: 'loaded', unit: slots.unit });
-  port.on('message', (message: SlotMessage) => {
+  port.on('message', (message: SlotMessage | { readonly type: 'close' }) => {
+    if (message.type === 'close') {
+      const closed = slots.close().then(() => null, failureOf);
+      return void closed.then((failure) => outbox.send({ type: 'closed', failure }));
+    }
     if (message.type !== 'runs') return slots.take(message);
     const { flat = null, carried = null } = message;
     const deliveries = flat === null ? message.deliveries : unflatten(flat);

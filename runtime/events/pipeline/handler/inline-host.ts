@@ -3,10 +3,11 @@
  * Only one that waits can time out, and its work then continues unobserved.
  */
 
+import { copyForHandler } from '../../../../core/events/envelope/handler-copy.ts';
 import type { StartTimer } from '../../shared/seams.ts';
 import type { EnterContexts } from './call-contexts.ts';
 import type { LoadedHandler } from './call-handler.ts';
-import type { SlotBoard, SlotMessage } from './slot-board.ts';
+import type { SharedTable, SlotMessage } from './shared-table.ts';
 import type { HandlerHost, HandlerThread, ThreadEvents } from './slot-runner.ts';
 import { Slots } from './slots.ts';
 import type { HandlerWatches } from './watches.ts';
@@ -34,20 +35,25 @@ export class InlineHost implements HandlerHost {
   }
 
   /** @throws TypeError as `unitOf` */
-  start(board: SlotBoard, { onLoaded, onReport }: ThreadEvents): HandlerThread {
-    this.#slots = new Slots({ ...this.#options, board, report: onReport });
+  start(table: SharedTable, { onLoaded, onReport }: ThreadEvents): HandlerThread {
+    this.#slots = new Slots({ ...this.#options, table, report: onReport });
     onLoaded(this.#slots.unit);
-    return { post: (message) => this.#post(message), end: () => {} };
+    return { post: (message) => this.#post(message), close: () => this.#closeHandler(), end: () => {} };
   }
 
+  /** A handler that was created and never started is closed too. */
   async close(): Promise<void> {
-    this.#slots?.close();
+    if (this.#slots === null) await this.#closeHandler();
+  }
+
+  async #closeHandler(): Promise<void> {
     this.#options.watches?.close();
-    await this.#options.loaded.handler.close?.();
+    await (this.#slots ?? this.#options.loaded.handler).close?.();
   }
 
   #post(message: SlotMessage): void {
-    if (this.#inbox.push(message) > 1) return;
+    const own = message.type === 'runs' ? { ...message, deliveries: message.deliveries.map(copyForHandler) } : message;
+    if (this.#inbox.push(own) > 1) return;
     this.#posts += 1;
     if (this.#posts % MESSAGES_PER_TURN === 0) setImmediate(this.#deliver);
     else void Promise.resolve().then(this.#deliver);

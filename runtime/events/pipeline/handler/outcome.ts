@@ -1,22 +1,22 @@
-/** What comes back from a handler: plain facts about attempts, never a throw. The outcomes of one key come in order. */
+/** What comes back from a handler: plain facts about events, never a throw. The outcomes of one key come in order. */
 
 import type { DeadLetter } from '../../../../core/events/contracts.ts';
 import type { Failure } from '../../../../core/events/results/failure.ts';
 import type { RepliedResult } from '../../../../core/events/results/reply.ts';
-import type { Attempt } from '../../../../core/events/scheduling/attempt.ts';
+import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 
 export type Outcome =
   /** These succeeded without effects. Settling costs more than most handlers, so they are reported together. */
-  | { readonly status: 'plain'; readonly attempts: readonly Attempt[] }
+  | { readonly status: 'plain'; readonly events: readonly PendingEvent[] }
   | DoneOutcome
   | FailedOutcome
   /** These were not attempted, or were interrupted from outside. They run again without using up an attempt. */
-  | { readonly status: 'returned'; readonly attempts: readonly Attempt[] };
+  | { readonly status: 'returned'; readonly events: readonly PendingEvent[] };
 
 /** The result of one event, or of a whole batch. */
 export interface DoneOutcome {
   readonly status: 'done';
-  readonly attempts: readonly Attempt[];
+  readonly events: readonly PendingEvent[];
   readonly result: RepliedResult;
   /** The key's state and timers after the event (see key-record.ts), or undefined if unchanged. */
   readonly record?: string | null | undefined;
@@ -26,14 +26,14 @@ export interface DoneOutcome {
   readonly letters?: readonly DeadLetter[];
   /** The number of derived events that were dropped without a dead letter. */
   readonly skipped?: number;
-  /** How many of the attempts were discarded by an operator, or given up by the handler after it. They do not count as handled. */
+  /** How many of the events were discarded by an operator, or given up by the handler after it. They do not count as handled. */
   readonly unhandled?: number;
 }
 
-/** Several attempts share a failure when their batch threw or their thread died. */
+/** Several events share a failure when their batch threw or their thread died. */
 export interface FailedOutcome {
   readonly status: 'failed';
-  readonly attempts: readonly Attempt[];
+  readonly events: readonly PendingEvent[];
   readonly failure: Failure;
   /** The plugin that failed. Default: the handler. */
   readonly by?: StepName;

@@ -7,13 +7,15 @@
  */
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
-import type { Attempt } from '../../../../core/events/scheduling/attempt.ts';
+import { failureOf } from '../../../../core/events/results/failure.ts';
 import type { HandlingLimits } from '../../../../core/events/scheduling/handling-limits.ts';
-import type { StartTimer } from '../../shared/seams.ts';
+import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
+import type { PluginLog } from '../../../../core/hooks/steps.ts';
+import { type StartTimer, systemTimer } from '../../shared/seams.ts';
 import type { HandlerRunner, RunnerLoad, RunSource } from './handler-runner.ts';
 import type { Outcome } from './outcome.ts';
-import type { SlotBoard, SlotMessage, SlotReport } from './slot-board.ts';
-import { SlotLedger, type ThreadEnd } from './slot-ledger.ts';
+import { SentRuns, type ThreadEnd } from './sent-runs.ts';
+import type { SharedTable, SlotMessage, SlotReport } from './shared-table.ts';
 
 /** How much work a slot gets in advance. */
 const AHEAD_MS = 5;
@@ -23,10 +25,16 @@ const AHEAD_BATCHES = 4;
 const STEAL_MS = 20;
 /** A report of so many calls makes half of the mean duration. */
 const MEAN_CALLS = 16;
+/** How long a handler's `close` may take; and on a thread that still has events, which may be blocked. */
+const CLOSE_MS = 5000;
+const BUSY_CLOSE_MS = 250;
 
+/** The same contract on a pool thread and on the main thread. */
 export interface HandlerThread {
-  /** @throws if the message cannot be cloned */
+  /** The handler gets its own copy of each event. @throws if the message cannot be cloned */
   post(message: SlotMessage): void;
+  /** Aborts the running calls, and calls the handler's `close`. Rejects with what that throws. */
+  close(): Promise<void>;
   end(why: ThreadEnd): void;
 }
 
@@ -34,14 +42,14 @@ export interface ThreadEvents {
   onLoaded(unit: 'event' | 'batch'): void;
   onReport(report: SlotReport): void;
   /** The thread should get nothing more, and be ended for this reason once its events are done. */
-  onWorn(why: ThreadEnd): void;
+  onOverMemoryLimit(why: ThreadEnd): void;
   /** After its last report. */
   onEnd(why: ThreadEnd): void;
 }
 
 /** Where a handler runs: on pool threads, or on this one. */
 export interface HandlerHost {
-  start(board: SlotBoard, events: ThreadEvents): HandlerThread;
+  start(table: SharedTable, events: ThreadEvents): HandlerThread;
   close(): Promise<void>;
 }
 
@@ -53,15 +61,16 @@ export interface SlotRunnerOptions {
   readonly hasState: boolean;
   readonly limits: HandlingLimits;
   readonly startTimer: StartTimer;
+  readonly log: PluginLog;
   /** An event's values of the hook `callContext`. Absent: no plugin taps it. */
   readonly contextsOf?: ((event: CloudEvent) => readonly unknown[]) | undefined;
 }
 
 interface Worker {
-  ledger: SlotLedger;
+  sent: SentRuns;
   /** Null: not started, or ended. */
   thread: HandlerThread | null;
-  worn: ThreadEnd | null;
+  overMemoryLimit: ThreadEnd | null;
 }
 
 export class SlotRunner implements HandlerRunner {
@@ -70,6 +79,7 @@ export class SlotRunner implements HandlerRunner {
   readonly #options: SlotRunnerOptions;
   readonly #workers: readonly Worker[];
   readonly #totals = { calls: 0, totalMs: 0, waitedMs: 0, restarts: 0 };
+  readonly #warned = new Set<string>();
   #meanMs: number | null = null;
   #onOutcomes: (outcomes: readonly Outcome[]) => void = () => {};
   #ready: Promise<void> | null = null;
@@ -79,16 +89,20 @@ export class SlotRunner implements HandlerRunner {
   constructor(options: SlotRunnerOptions) {
     this.#options = options;
     this.#workers = Array.from({ length: options.threads }, () => ({
-      ledger: this.#newLedger(),
+      sent: this.#newSentRuns(),
       thread: null,
-      worn: null,
+      overMemoryLimit: null,
     }));
+  }
+
+  get limits(): HandlingLimits {
+    return this.#options.limits;
   }
 
   get load(): RunnerLoad {
     const slots = this.#slots;
     let running = 0;
-    for (const { ledger } of this.#workers) running += Math.min(slots, ledger.runs);
+    for (const { sent } of this.#workers) running += Math.min(slots, sent.runs);
     return { slots: slots * this.#workers.length, running, meanMs: this.#meanMs, ...this.#totals };
   }
 
@@ -110,11 +124,11 @@ export class SlotRunner implements HandlerRunner {
     let next = source.peek();
     for (; next !== null; next = source.peek()) {
       const isAlone = next.isAlone && this.unit === 'event';
-      const ledger = this.#leastBusy();
-      if (ledger === null || (isAlone && ledger.runs > 0)) break;
-      if (ledger.runs >= this.#slots && ledger.events - this.#slots >= ahead) break;
-      ledger.add(this.unit === 'batch' ? { attempts: source.takeBatch(batchMax), record: null } : source.take(runMax));
-      ledger.isExclusive = isAlone;
+      const sent = this.#leastBusy();
+      if (sent === null || (isAlone && sent.runs > 0)) break;
+      if (sent.runs >= this.#slots && sent.eventCount - this.#slots >= ahead) break;
+      sent.add(this.unit === 'batch' ? { events: source.takeBatch(batchMax), record: null } : source.take(runMax));
+      sent.isExclusive = isAlone;
     }
     // The contexts of the calls may be made by taps of `handling`.
     if (this.#options.contextsOf !== undefined) source.announce?.();
@@ -123,13 +137,13 @@ export class SlotRunner implements HandlerRunner {
   }
 
   recall(): void {
-    this.#tellSoon(this.#workers.flatMap(({ ledger }) => ledger.recall('cut')));
+    this.#tellSoon(this.#workers.flatMap(({ sent }) => sent.recall('cut')));
   }
 
-  abort(matches: (attempt: Attempt) => boolean, reason: string): void {
-    for (const { ledger, thread } of this.#workers) {
-      const cells = ledger.cellsOf(matches);
-      if (cells.length > 0) thread?.post({ type: 'abort', cells, reason });
+  abort(matches: (event: PendingEvent) => boolean, reason: string): void {
+    for (const { sent, thread } of this.#workers) {
+      const rows = sent.rowsOf(matches);
+      if (rows.length > 0) thread?.post({ type: 'abort', rows, reason });
     }
   }
 
@@ -137,7 +151,27 @@ export class SlotRunner implements HandlerRunner {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#stopStealing?.();
+    await Promise.all(this.#workers.map((worker) => this.#closeHandler(worker)));
     await this.#options.host.close();
+  }
+
+  /** Real time bounds it, so that a test on a virtual clock can end too. */
+  async #closeHandler({ thread, sent }: Worker): Promise<void> {
+    const { log } = this.#options;
+    const boundMs = sent.runs === 0 ? CLOSE_MS : BUSY_CLOSE_MS;
+    let stopTimer = (): void => {};
+    const late = new Promise<'late'>((resolve) => {
+      stopTimer = systemTimer(boundMs, () => resolve('late'));
+    });
+    try {
+      if ((await Promise.race([thread?.close(), late])) === 'late')
+        log.warn(`its close() did not finish within ${boundMs} ms`);
+    } catch (error) {
+      const { message, stack } = failureOf(error);
+      log.warn(`its close() failed: ${message}`, stack);
+    } finally {
+      stopTimer();
+    }
   }
 
   /** The slots per thread. */
@@ -152,58 +186,58 @@ export class SlotRunner implements HandlerRunner {
     return Math.floor((slots * AHEAD_MS) / Math.max(this.#meanMs, 1e-6));
   }
 
-  #leastBusy(): SlotLedger | null {
-    let least: SlotLedger | null = null;
-    for (const { ledger, worn } of this.#workers) {
-      if (worn === null && !ledger.isFull && (least === null || ledger.runs < least.runs)) least = ledger;
+  #leastBusy(): SentRuns | null {
+    let least: SentRuns | null = null;
+    for (const { sent, overMemoryLimit } of this.#workers) {
+      if (overMemoryLimit === null && !sent.isFull && (least === null || sent.runs < least.runs)) least = sent;
     }
     return least;
   }
 
-  #newLedger(): SlotLedger {
-    return new SlotLedger(this.#options.concurrency + AHEAD_BATCHES * this.#options.batchMax);
+  #newSentRuns(): SentRuns {
+    return new SentRuns(this.#options.concurrency + AHEAD_BATCHES * this.#options.batchMax);
   }
 
   /** @returns null once the thread has loaded the handler; otherwise why it could not */
   #start(worker: Worker): Promise<ThreadEnd | null> {
-    const { ledger } = worker;
+    const { sent } = worker;
     return new Promise((resolve) => {
-      worker.thread = this.#options.host.start(ledger.board, {
+      worker.thread = this.#options.host.start(sent.table, {
         onLoaded: (unit) => {
           this.unit = unit;
           resolve(null);
         },
         onReport: (report) => this.#onReport(worker, report),
-        onWorn: (why) => {
-          worker.worn = why;
-          this.#tell(ledger.recall('cut'));
+        onOverMemoryLimit: (why) => {
+          worker.overMemoryLimit = why;
+          this.#tell(sent.recall('cut'));
           this.#retire(worker);
         },
         onEnd: (why) => {
           resolve(why);
-          Object.assign(worker, { ledger: this.#newLedger(), thread: null, worn: null });
+          Object.assign(worker, { sent: this.#newSentRuns(), thread: null, overMemoryLimit: null });
           this.#totals.restarts += 1;
-          this.#tell(ledger.end(why, this.unit));
+          this.#tell(sent.end(why, this.unit));
         },
       });
     });
   }
 
   #send(worker: Worker): void {
-    const cells = worker.ledger.takeUnsent();
-    if (cells.length === 0) return;
+    const rows = worker.sent.takeUnsent();
+    if (rows.length === 0) return;
     if (worker.thread === null) void this.#start(worker);
-    if (this.#post(worker, cells) === null) return;
-    for (const cell of cells) {
-      const error = this.#post(worker, [cell]);
-      if (error !== null) this.#tellSoon([unsendable(worker.ledger.withdraw(cell), error)]);
+    if (this.#post(worker, rows) === null) return;
+    for (const row of rows) {
+      const error = this.#post(worker, [row]);
+      if (error !== null) this.#tellSoon([unsendable(worker.sent.withdraw(row), error)]);
     }
   }
 
-  #post({ ledger, thread }: Worker, cells: readonly number[]): Error | null {
+  #post({ sent, thread }: Worker, rows: readonly number[]): Error | null {
     const { hasState, contextsOf } = this.#options;
     try {
-      const message = ledger.messageOf(cells, { state: hasState });
+      const message = sent.messageOf(rows, { state: hasState });
       if (contextsOf !== undefined) message.contexts = message.deliveries.map(({ event }) => contextsOf(event));
       thread?.post(message);
       return null;
@@ -212,7 +246,8 @@ export class SlotRunner implements HandlerRunner {
     }
   }
 
-  #onReport(worker: Worker, { entries, calls, totalMs, waitedMs }: SlotReport): void {
+  #onReport(worker: Worker, { entries, calls, totalMs, waitedMs, warnings }: SlotReport): void {
+    if (warnings !== undefined) this.#warnOnce(warnings);
     this.#totals.calls += calls;
     this.#totals.totalMs += totalMs;
     this.#totals.waitedMs += waitedMs;
@@ -220,26 +255,34 @@ export class SlotRunner implements HandlerRunner {
       const before = this.#meanMs ?? totalMs / calls;
       this.#meanMs = (before * MEAN_CALLS + totalMs) / (MEAN_CALLS + calls);
     }
-    this.#tell(worker.ledger.read(entries, this.unit));
+    this.#tell(worker.sent.read(entries, this.unit));
     this.#retire(worker);
   }
 
-  #retire({ worn, ledger, thread }: Worker): void {
-    if (worn !== null && ledger.runs === 0) thread?.end(worn);
+  /** Each thread reports its own first. */
+  #warnOnce(warnings: Readonly<Record<string, string>>): void {
+    for (const [kind, text] of Object.entries(warnings)) {
+      if (!this.#warned.has(kind)) this.#options.log.warn(text);
+      this.#warned.add(kind);
+    }
+  }
+
+  #retire({ overMemoryLimit, sent, thread }: Worker): void {
+    if (overMemoryLimit !== null && sent.runs === 0) thread?.end(overMemoryLimit);
   }
 
   #planStealing(): void {
     if (this.#workers.length === 1 || this.#stopStealing !== null || !this.#isUneven) return;
     this.#stopStealing = this.#options.startTimer(STEAL_MS, () => {
       this.#stopStealing = null;
-      const crowded = this.#isUneven ? this.#workers.filter(({ ledger }) => ledger.runs > this.#slots) : [];
-      this.#tell(crowded.flatMap(({ ledger }) => ledger.recall('unstarted')));
+      const crowded = this.#isUneven ? this.#workers.filter(({ sent }) => sent.runs > this.#slots) : [];
+      this.#tell(crowded.flatMap(({ sent }) => sent.recall('unstarted')));
     });
   }
 
   get #isUneven(): boolean {
     const slots = this.#slots;
-    return (this.#leastBusy()?.runs ?? slots) < slots && this.#workers.some(({ ledger }) => ledger.runs > slots);
+    return (this.#leastBusy()?.runs ?? slots) < slots && this.#workers.some(({ sent }) => sent.runs > slots);
   }
 
   #tell(outcomes: readonly Outcome[]): void {
@@ -252,12 +295,12 @@ export class SlotRunner implements HandlerRunner {
 }
 
 /** With several events, it is unknown which one cannot be cloned. They are sent one by one, so only that one fails. */
-function unsendable(attempts: readonly Attempt[], error: Error): Outcome {
-  if (attempts.length > 1) {
-    for (const attempt of attempts) attempt.isAlone = true;
-    return { status: 'returned', attempts };
+function unsendable(events: readonly PendingEvent[], error: Error): Outcome {
+  if (events.length > 1) {
+    for (const event of events) event.isAlone = true;
+    return { status: 'returned', events };
   }
   const why = error instanceof RangeError ? 'their data is nested too deeply or too large' : error.message;
   const message = `its events cannot be sent to a handler thread: ${why}`;
-  return { status: 'failed', attempts, failure: { message, retryable: true } };
+  return { status: 'failed', events, failure: { message, retryable: true } };
 }

@@ -9,20 +9,13 @@
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { failureOf } from '../../../../core/events/results/failure.ts';
+import type { CheckedResult, WarnOnce } from '../../../../core/events/results/handler-result.ts';
 import { Fifo } from '../../../../core/kit/fifo.ts';
 import { preciseMs } from '../../../kit/clock.ts';
 import { type StartTimer, systemClock } from '../../shared/seams.ts';
 import type { EnterContexts } from './call-contexts.ts';
-import {
-  type CallResult,
-  CallSignal,
-  callBatch,
-  callEvent,
-  handlingOf,
-  type LoadedHandler,
-  unitOf,
-} from './call-handler.ts';
-import type { RunsMessage, SlotBoard, SlotEntry, SlotMessage, SlotReport } from './slot-board.ts';
+import { CallSignal, callBatch, callEvent, handlingOf, type LoadedHandler, unitOf } from './call-handler.ts';
+import type { RunsMessage, SharedTable, SlotEntry, SlotMessage, SlotReport } from './shared-table.ts';
 
 /** A call that takes longer has waited for something, or has done real work. */
 const INSTANT_MS = 0.5;
@@ -37,7 +30,7 @@ const SLICE_MS = 20;
 export interface SlotsOptions {
   readonly loaded: LoadedHandler;
   readonly enter?: EnterContexts | null | undefined;
-  readonly board: SlotBoard;
+  readonly table: SharedTable;
   readonly concurrency: number;
   readonly timeoutMs: number;
   readonly startTimer: StartTimer;
@@ -47,8 +40,8 @@ export interface SlotsOptions {
 }
 
 interface SlotRun {
-  readonly cell: number;
-  readonly ticket: number;
+  readonly row: number;
+  readonly runId: number;
   readonly deliveries: readonly Delivery[];
   readonly contexts: RunsMessage['contexts'];
   readonly attempt: number;
@@ -77,6 +70,9 @@ export class Slots {
   /** Runs that keep their slot, and continue after the next report. */
   #resuming: SlotRun[] = [];
   readonly #waiting = new Map<number, WaitingCall>();
+  /** The first warning of each kind about the handler's results, and those that the next report carries. */
+  readonly #warned = new Set<string>();
+  #warnings: Record<string, string> | undefined;
   #busy = 0;
   #entries: SlotEntry[] = [];
   #times = { calls: 0, totalMs: 0, waitedMs: 0 };
@@ -100,11 +96,11 @@ export class Slots {
 
   take(message: SlotMessage): void {
     if (message.type === 'runs') return this.#enqueue(message);
-    for (const cell of message.cells) this.#waiting.get(cell)?.signal.abort(new Error(message.reason));
+    for (const row of message.rows) this.#waiting.get(row)?.signal.abort(new Error(message.reason));
   }
 
-  /** Aborts the running calls, and reports nothing more. */
-  close(): void {
+  /** Aborts the running calls, reports nothing more, and closes the handler. Rejects with what its `close` throws. */
+  async close(): Promise<void> {
     this.#isClosed = true;
     if (this.#turn !== null) clearImmediate(this.#turn);
     for (const call of this.#waiting.values()) {
@@ -112,17 +108,23 @@ export class Slots {
       call.signal.abort(new Error('the pipeline was closed'));
     }
     this.#waiting.clear();
+    await this.#options.loaded.handler.close?.();
   }
+
+  readonly #warn: WarnOnce = (kind, text) => {
+    if (!this.#warned.has(kind)) this.#warnings = { ...this.#warnings, [kind]: text };
+    this.#warned.add(kind);
+  };
 
   #enqueue({ runs, deliveries: all, records, contexts: allContexts }: RunsMessage): void {
     for (let at = 0, from = 0; at < runs.length; at += 4) {
-      const [cell, ticket, count, attempt] = [runs[at] ?? 0, runs[at + 1] ?? 0, runs[at + 2] ?? 0, runs[at + 3] ?? 1];
+      const [row, runId, count, attempt] = [runs[at] ?? 0, runs[at + 1] ?? 0, runs[at + 2] ?? 0, runs[at + 3] ?? 1];
       const deliveries = all.slice(from, from + count);
       const record = records.length === 0 ? null : (records[at / 4] ?? null);
       const contexts = allContexts?.slice(from, from + count);
       this.#queue.push({
-        cell,
-        ticket,
+        row,
+        runId,
         deliveries,
         contexts,
         attempt,
@@ -141,7 +143,7 @@ export class Slots {
     while (this.#busy < this.#count && !this.#mustReport && !this.#isClosed) {
       const run = this.#queue.shift();
       if (run === undefined) break;
-      if (!this.#options.board.claim(run.cell, run.ticket)) continue;
+      if (!this.#options.table.claim(run.row, run.runId)) continue;
       this.#busy += 1;
       run.startedMs = this.#now();
       this.#continue(run, run.startedMs);
@@ -165,8 +167,8 @@ export class Slots {
   #continue(run: SlotRun, fromMs: number): void {
     for (let nowMs: number | null = fromMs; nowMs !== null; nowMs = this.#call(run, nowMs)) {
       if (run.at === run.deliveries.length) return this.#free();
-      if (run.at > 0 && (nowMs - run.startedMs > SLICE_MS || this.#options.board.isCut(run.cell))) {
-        this.#add({ type: 'returned', cell: run.cell }, nowMs);
+      if (run.at > 0 && (nowMs - run.startedMs > SLICE_MS || this.#options.table.isCut(run.row))) {
+        this.#add({ type: 'returned', row: run.row }, nowMs);
         return this.#free();
       }
       if (this.#mustReport) return void this.#resuming.push(run);
@@ -181,10 +183,10 @@ export class Slots {
 
   /** @returns when the call ended; null if it waits */
   #call(run: SlotRun, startedMs: number): number | null {
-    const { board, enter } = this.#options;
+    const { table, enter } = this.#options;
     const values = this.unit === 'event' ? run.contexts?.[run.at] : undefined;
     const signal = new CallSignal();
-    board.enter(run.cell, run.at + 1);
+    table.enter(run.row, run.at + 1);
     try {
       const called = values && enter ? enter(values, () => this.#invoke(run, signal)) : this.#invoke(run, signal);
       if (!(called instanceof Promise)) return this.#succeed(run, called, this.#timed(startedMs, null));
@@ -193,34 +195,35 @@ export class Slots {
     } catch (error) {
       return this.#fail(run, error, this.#timed(startedMs, null));
     } finally {
-      board.leave();
+      table.leave();
     }
   }
 
-  #invoke({ deliveries, at, attempt, record }: SlotRun, signal: CallSignal): CallResult | Promise<CallResult> {
+  #invoke({ deliveries, at, attempt, record }: SlotRun, signal: CallSignal): CheckedResult | Promise<CheckedResult> {
     const { loaded } = this.#options;
     const delivery = deliveries[at];
     if (this.unit === 'event' && delivery !== undefined)
-      return callEvent(loaded, handlingOf(delivery, attempt, signal), record);
+      return callEvent(loaded, handlingOf(delivery, attempt, signal), record, this.#warn);
     return callBatch(
       loaded,
       deliveries.map((one) => handlingOf(one, attempt, signal)),
+      this.#warn,
     );
   }
 
   #await(
     run: SlotRun,
-    { called, signal, startedMs }: { called: Promise<CallResult>; signal: CallSignal; startedMs: number },
+    { called, signal, startedMs }: { called: Promise<CheckedResult>; signal: CallSignal; startedMs: number },
   ): void {
     const { startTimer, timeoutMs } = this.#options;
     const returnedMs = this.#now();
     const stopTimer = startTimer(timeoutMs, () => this.#timeOut(run, call, startedMs));
     const call: WaitingCall = { signal, stopTimer, isLate: false };
-    this.#waiting.set(run.cell, call);
+    this.#waiting.set(run.row, call);
     const end = (record: (nowMs: number) => number): void => {
-      if (this.#waiting.get(run.cell) !== call) return;
+      if (this.#waiting.get(run.row) !== call) return;
       if (call.isLate) return this.#release(run, call);
-      this.#waiting.delete(run.cell);
+      this.#waiting.delete(run.row);
       stopTimer();
       this.#continue(run, record(this.#timed(startedMs, returnedMs)));
       this.#fill();
@@ -232,42 +235,42 @@ export class Slots {
   }
 
   #timeOut(run: SlotRun, call: WaitingCall, startedMs: number): void {
-    const { startTimer, timeoutMs, board, onOverdue = () => this.#release(run, call) } = this.#options;
+    const { startTimer, timeoutMs, table, onOverdue = () => this.#release(run, call) } = this.#options;
     const failure = { message: `took longer than ${timeoutMs} ms`, retryable: true };
     call.isLate = true;
     call.stopTimer = startTimer(timeoutMs, onOverdue);
-    this.#add({ type: 'failed', cell: run.cell, failure, lingers: true }, this.#timed(startedMs, startedMs));
-    board.finish(run.cell, run.at + 1, run.plain);
+    this.#add({ type: 'failed', row: run.row, failure, lingers: true }, this.#timed(startedMs, startedMs));
+    table.finish(run.row, run.at + 1, run.plain);
     this.#report();
     call.signal.abort(new DOMException(`the handler ${failure.message}`, 'TimeoutError'));
     this.#turn ??= setImmediate(this.#onTurn);
   }
 
-  #release({ cell }: SlotRun, call: WaitingCall): void {
+  #release({ row }: SlotRun, call: WaitingCall): void {
     call.stopTimer();
-    this.#waiting.delete(cell);
-    this.#add({ type: 'released', cell }, this.#now());
+    this.#waiting.delete(row);
+    this.#add({ type: 'released', row }, this.#now());
     this.#free();
     this.#fill();
   }
 
-  #succeed(run: SlotRun, { result, record }: CallResult, nowMs: number): number {
-    const { cell } = run;
+  #succeed(run: SlotRun, { result, record }: CheckedResult, nowMs: number): number {
+    const { row } = run;
     const effects = (result.znodes?.length ?? 0) + (result.events?.length ?? 0);
     const isPlain = record === undefined && effects === 0 && result.replies === undefined;
-    this.#add(isPlain ? cell : { type: 'done', cell, result, record }, nowMs);
+    this.#add(isPlain ? row : { type: 'done', row, result, record }, nowMs);
     if (record !== undefined) run.record = record;
     if (!isPlain) run.dueIn = this.#reports;
     const finished = run.at + 1;
     run.at = this.unit === 'batch' ? run.deliveries.length : finished;
     if (run.dueIn < this.#reports) run.plain = finished;
-    this.#options.board.finish(cell, finished, run.plain);
+    this.#options.table.finish(row, finished, run.plain);
     return nowMs;
   }
 
   #fail(run: SlotRun, error: unknown, nowMs: number): number {
-    this.#add({ type: 'failed', cell: run.cell, failure: failureOf(error), lingers: false }, nowMs);
-    this.#options.board.finish(run.cell, run.at + 1, run.plain);
+    this.#add({ type: 'failed', row: run.row, failure: failureOf(error), lingers: false }, nowMs);
+    this.#options.table.finish(run.row, run.at + 1, run.plain);
     run.at = run.deliveries.length;
     return nowMs;
   }
@@ -295,7 +298,8 @@ export class Slots {
   #report(): void {
     this.#mustReport = false;
     if (this.#entries.length === 0 || this.#isClosed) return;
-    const report = { entries: this.#entries, ...this.#times };
+    const report = { entries: this.#entries, ...this.#times, warnings: this.#warnings };
+    this.#warnings = undefined;
     this.#entries = [];
     this.#times = { calls: 0, totalMs: 0, waitedMs: 0 };
     this.#reports += 1;

@@ -1,8 +1,8 @@
 /**
  * The handler that follows operators: it handles their output in the same transaction.
  *
- * When an event fails here, the operators have already processed its origin. So it is retried right here, by the handler's retry
- * policy, while its batch waits; other keys of the batch continue. After that it is given up: as a dead letter, or skipped. The
+ * When an event fails here, the operators have already processed its origin. So it is retried right here, by an executor of
+ * its own, while its batch waits; other keys of the batch continue. After that it is given up: as a dead letter, or skipped. The
  * dead letter holds the operators' output, marked with `pastoperators`: redriven into the pipeline's topic, it comes back here
  * without passing the operators again.
  * Bound: one batch at a time. With `order: 'key'` the handler is a pipeline of its own instead.
@@ -10,15 +10,14 @@
 
 import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
-import { type RepliedResult, refusal } from '../../../../core/events/results/reply.ts';
-import type { Attempt } from '../../../../core/events/scheduling/attempt.ts';
-import { KeyedOrder } from '../../../../core/events/scheduling/ordering.ts';
-import { decideAfterFailure } from '../../../../core/events/scheduling/poison.ts';
+import type { RepliedResult } from '../../../../core/events/results/reply.ts';
+import { Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
 import { momentOf, type Seams } from '../../shared/seams.ts';
 import type { HandlerConfig } from '../config/pipeline-config.ts';
-import { letterOf } from '../dead-letters/dead-letters.ts';
 import type { HandlerRunner, RunnerLoad } from '../handler/handler-runner.ts';
-import { type FailedOutcome, joined, type Outcome, type StepName } from '../handler/outcome.ts';
+import { joined, type StepName } from '../handler/outcome.ts';
+import type { Commit } from '../sink/commit.ts';
+import { Executor } from '../sink/executor.ts';
 
 interface HandlerStageOptions {
   readonly pipeline: string;
@@ -45,24 +44,47 @@ const BATCH_MS = 250;
 
 export class HandlerStage {
   readonly #options: HandlerStageOptions;
-  readonly #order = new KeyedOrder({ hasTimes: false });
-  #work = { results: [] as RepliedResult[], letters: [] as DeadLetter[], skipped: 0, givenUp: [] as Delivery[] };
-  #retried = 0;
-  #away: string | null = null;
-  #isAborted = false;
+  readonly #scheduler: Scheduler;
+  readonly #executor: Executor;
+  /** What the present batch has come to. The pipeline commits it as one result. */
+  #commits: Commit[] = [];
+  /** How many events the rate limits let a batch have. */
+  #ratedMax = 1;
   #onChange: () => void = () => {};
 
   constructor(options: HandlerStageOptions) {
+    const { pipeline, step, handler, runner, seams, signal } = options;
+    const onChange = (): void => this.#onChange();
+    const add = (commit: Commit): void => {
+      this.#commits.push(commit);
+      this.#executor.onCommitted([commit]);
+    };
     this.#options = options;
-    options.signal.addEventListener('abort', () => this.#onChange(), { once: true });
-    options.runner.listen((outcomes) => {
-      for (const outcome of outcomes) this.#settle(outcome);
-      this.#onChange();
+    this.#scheduler = new Scheduler({ limits: runner.limits, hasTimes: false });
+    this.#executor = new Executor({
+      pipeline,
+      step,
+      // Nothing can be parked here.
+      policy: { ...handler, onPoison: handler.onPoison === 'skip' ? 'skip' : 'dead-letter' },
+      scheduler: this.#scheduler,
+      runner,
+      commits: { add, settle: () => {} },
+      keys: null,
+      guard: null,
+      observers: null,
+      seams,
+      onChange,
+    });
+    signal.addEventListener('abort', onChange, { once: true });
+    runner.listen((outcomes) => {
+      this.#executor.onOutcomes(outcomes);
+      onChange();
     });
   }
 
   get load(): RunnerLoad {
-    const inner = { retried: this.#retried, retrying: this.#order.retrying, away: this.#away };
+    const { counts, outage: away } = this.#executor;
+    const inner = { retried: counts.retried, retrying: this.#scheduler.counts.retrying, away };
     return { ...this.#options.runner.load, inner };
   }
 
@@ -70,8 +92,11 @@ export class HandlerStage {
   get batchMax(): number {
     const { runner, handler } = this.#options;
     const { slots, meanMs } = runner.load;
-    if (runner.unit === 'batch') return handler.batchMax;
-    return Math.min(handler.batchMax, slots * Math.max(1, Math.floor(BATCH_MS / (meanMs ?? Infinity))));
+    const { rate, perKey } = runner.limits;
+    const allowed =
+      rate === null && perKey.rate === null ? handler.batchMax : Math.min(handler.batchMax, this.#ratedMax);
+    if (runner.unit === 'batch') return allowed;
+    return Math.min(allowed, slots * Math.max(1, Math.floor(BATCH_MS / (meanMs ?? Infinity))));
   }
 
   /** Resolves once the handler is loaded. */
@@ -81,29 +106,28 @@ export class HandlerStage {
 
   /** Never rejects. Null if the pipeline closes first, or the stop's time is over. */
   async run(deliveries: readonly Delivery[]): Promise<StageResult | null> {
-    const { runner, seams, signal } = this.#options;
-    const order = this.#order;
-    this.#work = { results: [], letters: [], skipped: 0, givenUp: [] };
-    order.offer(deliveries, momentOf(seams.clock));
-    while (order.held > 0) {
-      if (signal.aborted || this.#isAborted) return null;
+    const { seams, signal, handler } = this.#options;
+    const scheduler = this.#scheduler;
+    const started = momentOf(seams.clock);
+    this.#commits = [];
+    scheduler.offer(deliveries, started);
+    while (scheduler.held > 0) {
+      if (signal.aborted || this.#executor.isAborting) return null;
       const now = momentOf(seams.clock);
-      order.wake(now);
-      runner.feed({
-        peek: () => order.peek(now),
-        take: (max) => ({ attempts: order.takeRun(max, now), record: null }),
-        takeBatch: (max) => order.takeBatch(max, now),
-      });
-      await this.#change(order.waitMs(now));
+      scheduler.wake(now);
+      this.#executor.start(now);
+      await this.#change(scheduler.waitMs(now));
     }
-    this.#away = null;
-    const { results, ...lost } = this.#work;
-    return { result: joined(results), ...lost };
+    this.#executor.outage = null;
+    // How long the rates hold up a batch depends on its keys, and on how many events the operators make of each.
+    const growth = Math.min(2, BATCH_MS / Math.max(1, seams.clock.elapsedMs() - started.elapsedMs));
+    this.#ratedMax = Math.max(1, Math.min(handler.batchMax, Math.floor(this.#ratedMax * growth)));
+    return resultOf(this.#commits.splice(0));
   }
 
   /** Aborts the running events. The batch is given up, and nothing runs here again. */
   abort(reason: string): void {
-    this.#isAborted = true;
+    this.#executor.isAborting = true;
     this.#options.runner.recall();
     this.#options.runner.abort(() => true, reason);
     this.#onChange();
@@ -122,44 +146,17 @@ export class HandlerStage {
     });
     alarm?.abort(null);
   }
+}
 
-  #settle(outcome: Outcome): void {
-    if (outcome.status === 'failed') return this.#onFailed(outcome);
-    if (outcome.status === 'done') this.#work.results.push(outcome.result);
-    for (const attempt of outcome.attempts) {
-      if (outcome.status === 'returned') this.#order.putBack(attempt);
-      else this.#order.finish(attempt);
-    }
-  }
-
-  #onFailed(outcome: FailedOutcome): void {
-    const { attempts, failure, lingering } = outcome;
-    this.#away = failure.isUnavailable === true ? failure.message : null;
-    for (const attempt of attempts) {
-      void lingering?.then(this.#order.hold(attempt)).then(() => this.#onChange());
-      this.#fail(attempt, outcome);
-    }
-  }
-
-  #fail(attempt: Attempt, { attempts, failure }: FailedOutcome): void {
-    const { handler, seams, pipeline, step } = this.#options;
-    const now = momentOf(seams.clock);
-    const outage = this.#order.outageOf(attempt);
-    const failed = { attempt: attempt.number, together: attempts.length, failure, chance: seams.random() };
-    const decision = decideAfterFailure({ ...failed, outage, nowMs: now.elapsedMs }, handler);
-    if (decision.type === 'retry') {
-      this.#retried += decision.isCounted ? 1 : 0;
-      return this.#order.retry(attempt, decision, now);
-    }
-    const { delivery, number } = attempt;
-    const marked = { ...delivery, event: { ...delivery.event, [PAST]: true } };
-    this.#work.givenUp.push(delivery);
-    this.#work.results.push(refusal(delivery, decision.type === 'skip' ? 'skipped' : 'dead-letter', failure.message));
-    if (decision.type === 'skip') this.#work.skipped += 1;
-    else
-      this.#work.letters.push(letterOf(marked, { pipeline, attempts: number, failure, by: step, nowMs: now.wallMs }));
-    this.#order.finish(attempt);
-  }
+function resultOf(commits: readonly Commit[]): StageResult {
+  const givenUp = commits.filter(({ fate }) => fate !== 'handled');
+  const letters = givenUp.flatMap(({ letters = [] }) => letters);
+  return {
+    result: joined(commits.map(({ result }) => result)),
+    letters: letters.map((letter) => ({ ...letter, event: { ...Object(letter.event), [PAST]: true } })),
+    skipped: givenUp.length - letters.length,
+    givenUp: givenUp.flatMap(({ events }) => events.map(({ delivery }) => delivery)),
+  };
 }
 
 /** The event without its mark, if it has passed the operators before; otherwise null. */

@@ -16,7 +16,8 @@ import type { Delivery, EmittedEvent } from '../../../../core/events/contracts.t
 import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
 import { asRequest, type Reply, replyTopicOf } from '../../../../core/events/results/reply.ts';
-import type { Attempt } from '../../../../core/events/scheduling/attempt.ts';
+import { NO_LIMITS } from '../../../../core/events/scheduling/handling-limits.ts';
+import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { PartitionState } from '../../../../core/events/state/partition-state.ts';
 import { stateTopicOf } from '../../../../core/events/state/state-log.ts';
 import {
@@ -32,7 +33,8 @@ import type { Seams } from '../../shared/seams.ts';
 import { type CheckedPipeline, makeStep } from '../config/check-pipelines.ts';
 import type { HandlerRunner, RunnerLoad, RunSource } from '../handler/handler-runner.ts';
 import type { DoneOutcome, Outcome } from '../handler/outcome.ts';
-import { ChangeLog, OperatorStates } from '../state/operator-states.ts';
+import { changesOf, OperatorStates } from '../state/operator-states.ts';
+import type { StateTopic } from '../state/state-topic.ts';
 import type { Topics } from '../topics.ts';
 import { Discards, type DiscardsByPipeline } from './discards.ts';
 import { HandlerStage, pastOperators, type StageResult } from './handler-stage.ts';
@@ -48,7 +50,7 @@ interface OperatorRunnerOptions {
   readonly chain: OperatorChain;
   readonly subscription: Subscription;
   readonly states: OperatorStates;
-  readonly changeLog: ChangeLog | null;
+  readonly changeLog: StateTopic | null;
   readonly discards: Discards;
   /** Handles what passes the last operator; null: it goes to the topic `to`. */
   readonly stage: HandlerStage | null;
@@ -90,12 +92,14 @@ interface ApplyOptions {
 class OperatorRunner implements HandlerRunner {
   readonly unit = 'batch';
   readonly order = 'partition';
+  /** The limits are the handler's, so its stage applies them. */
+  readonly limits = NO_LIMITS;
   readonly #options: OperatorRunnerOptions;
   /** Only operators that act on time need the pause that a tick takes. */
   readonly tick: (() => Promise<DoneOutcome | null>) | undefined;
   readonly #gate: TickGate;
   #onOutcomes: (outcomes: readonly Outcome[]) => void = () => {};
-  #batch: readonly Attempt[] = [];
+  #batch: readonly PendingEvent[] = [];
   readonly #times = { meanMs: null as number | null, calls: 0, totalMs: 0 };
 
   constructor(options: OperatorRunnerOptions) {
@@ -150,19 +154,20 @@ class OperatorRunner implements HandlerRunner {
   }
 
   /** A partition that moves fences its batch at the commit. Only a stop aborts the handler. */
-  abort(matches: (attempt: Attempt) => boolean, reason: string): void {
-    if (this.#batch.some((attempt) => !attempt.isDropped && matches(attempt))) this.#options.stage?.abort(reason);
+  abort(matches: (pending: PendingEvent) => boolean, reason: string): void {
+    if (this.#batch.some((pending) => pending.status !== 'revoked' && matches(pending)))
+      this.#options.stage?.abort(reason);
   }
 
-  async #run(batch: readonly Attempt[]): Promise<readonly Outcome[]> {
+  async #run(batch: readonly PendingEvent[]): Promise<readonly Outcome[]> {
     const states = await this.#statesOf(batch.map(({ partition }) => partition));
-    if (states === null) return [{ status: 'returned', attempts: batch }];
+    if (states === null) return [{ status: 'returned', events: batch }];
     const output = emptyOutput();
     const { done, left, failed } = this.#applyAll(batch, states, output);
-    const outcomes = [...failed, { status: 'returned', attempts: left } as const];
+    const outcomes = [...failed, { status: 'returned', events: left } as const];
     if (done.length === 0) return outcomes;
     const outcome = await this.#outcomeOf(done, output);
-    return outcome === null ? [{ status: 'returned', attempts: batch }] : [outcome, ...outcomes];
+    return outcome === null ? [{ status: 'returned', events: batch }] : [outcome, ...outcomes];
   }
 
   /**
@@ -195,30 +200,34 @@ class OperatorRunner implements HandlerRunner {
   }
 
   #applyAll(
-    batch: readonly Attempt[],
+    batch: readonly PendingEvent[],
     states: ReadonlyMap<number, PartitionState>,
     output: BatchOutput,
-  ): { readonly done: readonly Attempt[]; readonly left: readonly Attempt[]; readonly failed: readonly Outcome[] } {
-    const [done, left, failed]: [Attempt[], Attempt[], Outcome[]] = [[], [], []];
+  ): {
+    readonly done: readonly PendingEvent[];
+    readonly left: readonly PendingEvent[];
+    readonly failed: readonly Outcome[];
+  } {
+    const [done, left, failed]: [PendingEvent[], PendingEvent[], Outcome[]] = [[], [], []];
     const halted = new Set<number>();
-    for (const attempt of batch) {
-      const { delivery } = attempt;
+    for (const pending of batch) {
+      const { delivery } = pending;
       const state = states.get(delivery.partition);
       if (state === undefined || halted.has(delivery.partition)) {
-        left.push(attempt);
+        left.push(pending);
         continue;
       }
       const roomMax = done.length === 0 ? Number.POSITIVE_INFINITY : this.#options.changesMax;
       const { event, offset, timeMs, topicId, replyId } = delivery;
       const options = { state, offset, timeMs, topicId, replyId, output, roomMax };
       const outcome = this.#apply(() => this.#outputsOf(event, state), options);
-      if (outcome === 'applied') done.push(attempt);
+      if (outcome === 'applied') done.push(pending);
       else if (outcome === 'no room') {
-        left.push(attempt);
+        left.push(pending);
         for (const partition of states.keys()) halted.add(partition);
       } else {
         halted.add(delivery.partition);
-        failed.push({ status: 'failed', attempts: [attempt], ...outcome });
+        failed.push({ status: 'failed', events: [pending], ...outcome });
       }
     }
     return { done, left, failed };
@@ -285,21 +294,21 @@ class OperatorRunner implements HandlerRunner {
   }
 
   /** Null if the handler was aborted. */
-  async #outcomeOf(attempts: readonly Attempt[], output: BatchOutput): Promise<DoneOutcome | null> {
+  async #outcomeOf(events: readonly PendingEvent[], output: BatchOutput): Promise<DoneOutcome | null> {
     const { states, emitted, passed } = output;
     const { stage, changeLog } = this.#options;
     const nothing: StageResult = { result: {}, letters: [], skipped: 0, givenUp: [] };
-    const changes = changeLog?.eventsOf(states.values()) ?? [];
+    const changes = changeLog === null ? [] : changesOf(states.values(), changeLog.name);
     const handled = stage === null || passed.length === 0 ? nothing : await stage.run(passed);
     if (handled === null) return null;
     const { result, letters, skipped, givenUp } = handled;
     for (const { partition, offset } of givenUp) if (offset >= 0) output.unhandled.add(`${partition}/${offset}`);
     for (const state of states.values()) state.seal();
-    const events = [...emitted, ...(result.events ?? []), ...changes];
+    const published = [...emitted, ...(result.events ?? []), ...changes];
     return {
       status: 'done',
-      attempts,
-      result: { ...result, events, replies: [...output.replies, ...(result.replies ?? [])] },
+      events,
+      result: { ...result, events: published, replies: [...output.replies, ...(result.replies ?? [])] },
       staged: this.#staged([...states.values()], output.discards),
       unhandled: output.unhandled.size,
       letters,
@@ -371,6 +380,7 @@ function failedBy(error: unknown) {
 interface OperatorParts {
   readonly checked: CheckedPipeline;
   readonly subscription: Subscription;
+  readonly stateTopic: StateTopic;
   readonly context: StepContext;
   /** State of the previous runner of the same operators: used if there is no change log. */
   readonly states?: OperatorStates | null;
@@ -399,7 +409,7 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     links.push({ name, plugin, operator, isStateless: recipe.stateless === true });
   }
   const log = subscription.progress === undefined ? undefined : topics.get(stateTopicOf(storedName));
-  const changeLog = log === undefined ? null : new ChangeLog({ topic: log, seams, signal: closing.signal });
+  const changeLog = log === undefined ? null : parts.stateTopic;
   const discards = services.discards?.get(pipeline) ?? new Discards();
   services.discards?.set(pipeline, discards);
   return new OperatorRunner({
@@ -411,7 +421,7 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     states:
       changeLog === null && parts.states
         ? parts.states
-        : new OperatorStates({ operators: loggedNames(links), subscription, changeLog }),
+        : new OperatorStates({ operators: loggedNames(links), subscription, changeLog, signal: closing.signal }),
     changeLog,
     discards,
     stage: await makeStage(parts, seams, closing.signal),

@@ -1,12 +1,12 @@
 /**
  * One pipeline's part in a reload: its old stages stop, new ones are created, and either these start or the old ones return.
  *
- *     stopOld ─▶ createNew ─┬─▶ startNew, cleanUp   the new stages run; an unused group membership ends
+ *     stopOld ─▶ createNew ─┬─▶ startNew, cleanUp   the new stages run; an unused intake closes
  *         │                 └─▶ restoreOld          the old stages return, with committed state and unsettled deliveries
  *         └── too late ─▶ restoreOld
  *
  * Between `stopOld` and the end these stages process nothing, and nothing is lost: the generator has its checkpoint, events
- * wait in their topic, and unsettled deliveries wait in the group membership. Old
+ * wait in their topic, and unsettled deliveries wait in the intake. Old
  * stages end before new ones are created, because a port, a file or a consumer has one owner; so a handler that cannot be
  * created costs its pipeline a pause.
  */
@@ -18,7 +18,7 @@ import type { CheckedPipeline } from '../config/check-pipelines.ts';
 import type { LettersTopic } from '../dead-letters/dead-letters.ts';
 import { joinGroup, lettersTopicOf, makeStages, type PipelineServices } from '../make-pipeline.ts';
 import type { Pipeline, Stages } from '../pipeline.ts';
-import type { GroupMembership } from '../sink/group-membership.ts';
+import type { Intake } from '../sink/intake.ts';
 import type { OperatorStates } from '../state/operator-states.ts';
 import type { Topic } from '../topic.ts';
 
@@ -45,12 +45,12 @@ export class PipelineReplacement {
   readonly #moves: boolean;
   readonly #oldTopic: Topic;
   readonly #oldLetters: LettersTopic;
-  #oldMembership: GroupMembership | null = null;
+  #oldIntake: Intake | null = null;
   #oldStates: OperatorStates | null = null;
   /** The generator was signalled to stop and is still running. */
   #isStillEnding = false;
   #topic: Topic | null = null;
-  #membership: GroupMembership | null = null;
+  #intake: Intake | null = null;
   #created: Stages = NOTHING;
 
   constructor({ pipeline, successor = pipeline, old, wanted, change }: ReplacementOptions) {
@@ -81,10 +81,10 @@ export class PipelineReplacement {
         `pipeline ${name}: its topic did not become empty in time, and would lose its events; pause the pipeline first to discard them`,
       );
     }
-    this.#oldMembership = sink.membership;
+    this.#oldIntake = sink.sink.intake;
     this.#oldStates = sink.states;
     if (await pipeline.removeSink(late)) return;
-    this.#oldMembership = null;
+    this.#oldIntake = null;
     throw new Error(`pipeline ${name}: its handler did not finish in time`);
   }
 
@@ -94,16 +94,16 @@ export class PipelineReplacement {
     if (wanted === null) return;
     const topic = services.topics.named(wanted.config.topic);
     this.#topic = topic;
-    const isFresh = this.#moves || this.#oldMembership === null;
+    const isFresh = this.#moves || this.#oldIntake === null;
     const wantsSink = this.#stages.includes('sink') && isReader(wanted.config);
-    this.#membership = !wantsSink ? null : isFresh ? joinGroup(wanted, topic) : this.#oldMembership;
+    this.#intake = !wantsSink ? null : isFresh ? joinGroup(wanted, topic, services) : this.#oldIntake;
     this.successor.letters.redirect(lettersTopicOf(wanted, services));
     const isSameChain = isSame(withoutCode(this.#old?.config.operators), withoutCode(wanted.config.operators));
     const states = isSameChain && !this.#moves ? this.#oldStates : null;
     const { letters } = this.successor;
     this.#created = await makeStages(
       wanted,
-      { topic, letters, membership: this.#membership, stages: this.#stages, states },
+      { topic, letters, intake: this.#intake, stages: this.#stages, states },
       services,
     );
     await this.#created.sink?.ready();
@@ -122,8 +122,7 @@ export class PipelineReplacement {
 
   /** Frees what is no longer used, once everything runs. */
   async cleanUp(): Promise<void> {
-    if (this.#oldMembership !== null && this.#oldMembership !== this.#membership)
-      await this.#endMembership(this.#oldMembership);
+    if (this.#oldIntake !== null && this.#oldIntake !== this.#intake) await this.#endIntake(this.#oldIntake);
     if (this.#wanted === null || this.successor !== this.pipeline) await this.pipeline.close();
   }
 
@@ -135,13 +134,11 @@ export class PipelineReplacement {
     letters.redirect(this.#oldLetters);
     // If stopping took too long, some of the old stages still run.
     const missing = this.#stages.filter((stage) => stages[stage] === null);
-    const [topic, membership, states] = [this.#oldTopic, this.#oldMembership, this.#oldStates];
+    const [topic, intake, states] = [this.#oldTopic, this.#oldIntake, this.#oldStates];
     try {
-      this.pipeline.take(
-        await makeStages(this.#old, { topic, letters, membership, stages: missing, states }, services),
-      );
+      this.pipeline.take(await makeStages(this.#old, { topic, letters, intake, stages: missing, states }, services));
     } catch (error) {
-      await membership?.close();
+      await intake?.close();
       throw error;
     }
     this.pipeline.start();
@@ -153,7 +150,7 @@ export class PipelineReplacement {
     const { pipeline } = this;
     if (this.#old === null || !(await pipeline.removeSource(services.closing))) return;
     try {
-      const parts = { topic: this.#oldTopic, letters: pipeline.letters, membership: null, stages: ['source'] } as const;
+      const parts = { topic: this.#oldTopic, letters: pipeline.letters, intake: null, stages: ['source'] } as const;
       pipeline.take(await makeStages(this.#old, parts, services));
       pipeline.start();
     } catch (error) {
@@ -169,11 +166,11 @@ export class PipelineReplacement {
   }
 
   /** A durable topic keeps its events for the next pipeline of this name. */
-  async #endMembership(membership: GroupMembership): Promise<void> {
-    const isLost = this.#oldTopic.propagator.guarantee === 'at-most-once' && membership.size > 0;
-    if (isLost)
-      this.pipeline.warn(`it no longer reads ${this.#oldTopic.name}, and discards ${membership.size} waiting events`);
-    await membership.close();
+  async #endIntake(intake: Intake): Promise<void> {
+    const { held } = intake.scheduler;
+    const isLost = this.#oldTopic.propagator.guarantee === 'at-most-once' && held > 0;
+    if (isLost) this.pipeline.warn(`it no longer reads ${this.#oldTopic.name}, and discards ${held} waiting events`);
+    await intake.close();
   }
 
   async #discardNew(): Promise<void> {
@@ -181,9 +178,7 @@ export class PipelineReplacement {
     this.#created = NOTHING;
     source?.end();
     source?.release();
-    // Released first, so that closing the sink does not end the subscription.
-    if (sink !== null) sink.membership.release();
     await sink?.sink.close();
-    if (this.#membership !== null && this.#membership !== this.#oldMembership) await this.#membership.close();
+    if (this.#intake !== null && this.#intake !== this.#oldIntake) await this.#intake.close();
   }
 }

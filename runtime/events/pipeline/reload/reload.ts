@@ -16,7 +16,6 @@ import { replyTopicOf } from '../../../../core/events/results/reply.ts';
 import { stateTopicOf } from '../../../../core/events/state/state-log.ts';
 import { ConfigError, type ConfigProblem } from '../../../../core/kit/errors.ts';
 import { sharedSignal } from '../../../kit/shared-abort.ts';
-import { namedLog } from '../../shared/pipeline-log.ts';
 import { admitted, type CatalogAccess } from '../catalog-access.ts';
 import {
   type CheckedConfig,
@@ -25,13 +24,11 @@ import {
   type WrapHandler,
 } from '../config/check-pipelines.ts';
 import type { Config } from '../config/pipeline-config.ts';
-import { DeadLetters } from '../dead-letters/dead-letters.ts';
-import type { PipelineServices } from '../make-pipeline.ts';
+import { emptyPipeline, type PipelineServices } from '../make-pipeline.ts';
 import { contextOfTopic, type OnPublished, openTopics } from '../open-topics.ts';
-import { Pipeline } from '../pipeline.ts';
+import type { Pipeline } from '../pipeline.ts';
 import type { PluginLoader } from '../plugins/plugin-loader.ts';
 import { schemasOf } from '../schemas/schemas.ts';
-import type { Topic } from '../topic.ts';
 import { PipelineReplacement } from './pipeline-replacement.ts';
 import { changeableOf, editedPlugins, usesOf } from './plan-reload.ts';
 
@@ -151,27 +148,23 @@ export class Reload {
       const pipeline = pipelines.get(name);
       if (pipeline === undefined) return [];
       const [old, wanted] = [named(running, name), isChange ? named(checked, step.pipeline) : null];
-      const successor = name === step.pipeline ? pipeline : this.#emptyPipeline(step.pipeline, pipeline.topic);
+      const successor =
+        name === step.pipeline || wanted === null
+          ? pipeline
+          : emptyPipeline(wanted, pipeline.topic, this.#context.services);
       return [new PipelineReplacement({ pipeline, successor, old, wanted, change: isChange ? step : BOTH_STAGES })];
     });
   }
 
   /** For new pipelines; their topics are open. */
   #replacementsOfNew(steps: readonly PlanStep[], checked: CheckedConfig): readonly PipelineReplacement[] {
-    const { topics } = this.#context.services;
+    const { services } = this.#context;
     return steps.flatMap((step): PipelineReplacement[] => {
       const wanted = step.type === 'add-pipeline' ? named(checked, step.pipeline) : null;
       if (wanted === null) return [];
-      const { name, topic } = wanted.config;
-      const pipeline = this.#emptyPipeline(name, topics.named(topic));
+      const pipeline = emptyPipeline(wanted, services.topics.named(wanted.config.topic), services);
       return [new PipelineReplacement({ pipeline, old: null, wanted, change: BOTH_STAGES })];
     });
-  }
-
-  #emptyPipeline(name: string, topic: Topic): Pipeline {
-    const { hooks, seams } = this.#context.services;
-    const log = namedLog(seams.log, name);
-    return new Pipeline({ name, topic, letters: new DeadLetters({ hooks, log, topic: null }), log });
   }
 
   /** Removed pipelines first, then changed ones, each in the order of the flow, so that events in progress still arrive. */

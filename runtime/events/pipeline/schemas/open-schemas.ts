@@ -20,8 +20,8 @@ import { SchemaCache, subjectPath } from '../../registry/schema-cache.ts';
 import { candidateOf, registryIn } from '../../registry/schema-registry.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { Znodes } from '../../shared/znodes.ts';
-import type { TopicSchemaConfig } from '../config/pipeline-config.ts';
 import { codeSource, jsonSource, registerConfigured } from './configured-schemas.ts';
+import type { TopicSchemaConfig } from './schema-settings.ts';
 import { plainSchema, RegisteredSchema, type TopicSchema } from './topic-schema.ts';
 import { loadStandardSchema, standardSchemaValidator, type Validator, withDatesRevived } from './validator.ts';
 

@@ -1,259 +1,277 @@
 /**
- * The last stage of a pipeline: pulls deliveries, and keeps the scheduler, the runner and the commits going.
+ * The last stage of a pipeline: connects the parts of an event's path, keeps them going, and reports on them.
  *
- *     pull ─▶ order ─▶ dispatcher ─▶ runner ─▶ settlement ─▶ commit queue: effects, events, state, offsets
- *              ▲  ▲                               │
- *              │  └───────── retry, park ─────────┘
- *              └──▶ index of waiting events: delayed ones, and those behind a key that waits
+ *     intake ─▶ scheduler ─▶ executor ⇄ runner
+ *                   ▲           │
+ *                   │           ▼
+ *                 store ◀── committer: effects, events, state, dead letters, waiting events, offsets
  *
- * Credits bound it: at most `inFlightMax` deliveries have uncommitted offsets, plus `setAsideMax` that are parked or delayed.
- * So a slow handler, or an unavailable ensemble, stops the pulling; the propagator fills up, and the generator waits.
+ * executor.ts shows what happens to an event. The intake, with its scheduler and its store, outlives the sink in a reload.
  */
 
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
-import type { Delivery } from '../../../../core/events/contracts.ts';
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { Moment } from '../../../../core/events/envelope/event-times.ts';
-import { deliveryFor } from '../../../../core/events/results/redrive.ts';
-import { takeRequest } from '../../../../core/events/results/reply.ts';
-import { KeyedOrder } from '../../../../core/events/scheduling/ordering.ts';
-import type { ParkedKey, ParkedSelection } from '../../../../core/events/scheduling/parked-lines.ts';
-import { type Stall, stallOf } from '../../../../core/events/scheduling/stall.ts';
-import { STUCK_MS } from '../../../../core/events/scheduling/store-plan.ts';
+import { STUCK_MS } from '../../../../core/events/scheduling/index-plan.ts';
+import type { ParkedKey, ParkedSelection, Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
+import { type LateTimers, lateTimersOf, type Stall, stallOf } from '../../../../core/events/scheduling/stall.ts';
 import type { UnfinishedEvent, UnfinishedSelection } from '../../../../core/events/scheduling/unfinished.ts';
-import { PluginError } from '../../../../core/kit/errors.ts';
+import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
-import { momentOf } from '../../shared/seams.ts';
+import { momentOf, type Seams } from '../../shared/seams.ts';
+import type { HandlingConfig } from '../config/pipeline-config.ts';
+import type { DeadLetters } from '../dead-letters/dead-letters.ts';
+import type { TransactionWriter } from '../effects/transaction-writer.ts';
+import type { HandlerRunner } from '../handler/handler-runner.ts';
+import type { StepName } from '../handler/outcome.ts';
 import type { SinkCounts, SinkStatus } from '../pipeline-status.ts';
-import type { PipelineStore } from '../state/pipeline-store.ts';
-import { Dispatcher } from './dispatcher.ts';
+import type { Topics } from '../topics.ts';
+import { Committer, type Replies } from './committer.ts';
+import { Executor, type ReleaseMode } from './executor.ts';
 import { FlowMonitor } from './flow-monitor.ts';
-import { OwnedPartitions } from './owned-partitions.ts';
-import { Settlement } from './settlement.ts';
-import type { SinkOptions, SinkParts } from './sink-parts.ts';
+import type { Intake, IntakeReader } from './intake.ts';
 
 /** An alarm set for later than this rings early and checks again: delayed events wait for wall time, and the clock may be set. */
 const ALARM_MAX_MS = 60_000;
 /** How often operators can act because time has passed. */
 export const TICK_MS = 1000;
+/** After a tick that emits this many events, the next one follows immediately. */
+const TICK_EVENTS = 200;
 /** How often a drain checks for remaining events while none arrive. */
 const LAG_MS = 20;
-/** After this many pulls the event loop gets a turn, in case neither propagator nor handler ever waits. */
-const PULLS_PER_TURN = 32;
 /** The lag includes stored events, so it waits this long for them to be loaded. */
 const LOAD_WAIT_MS = 1000;
-/** After a pull has failed. */
-const PULL_AGAIN_MS = 5000;
 
-/** How to release poison events: retry them, or give up on them. */
-export type ReleaseMode = (typeof RELEASE_MODES)[number];
-export const RELEASE_MODES = ['retry', 'skip', 'dead-letter'] as const;
+interface SinkOptions {
+  readonly pipeline: string;
+  /** The step to blame for failures that name no plugin. */
+  readonly step: StepName;
+  readonly handler: HandlingConfig;
+  /** Whether the handler has state and timers. */
+  readonly hasState: boolean;
+  readonly timeoutMs: number;
+  readonly inFlightMax: number;
+  readonly intake: Intake;
+  readonly runner: HandlerRunner;
+  readonly writer: TransactionWriter;
+  readonly topics: Topics;
+  readonly letters: DeadLetters;
+  readonly replies: Replies;
+  readonly hooks: HookTable;
+  readonly seams: Seams;
+}
 
-export class Sink {
-  readonly #parts: SinkParts;
-  readonly #order: KeyedOrder;
-  readonly #settlement: Settlement;
-  readonly #dispatcher: Dispatcher;
-  readonly #partitions: OwnedPartitions;
+export class Sink implements IntakeReader {
+  readonly intake: Intake;
+  isPaused = false;
+  readonly #options: SinkOptions;
+  readonly #scheduler: Scheduler;
+  readonly #executor: Executor;
+  readonly #committer: Committer;
   readonly #monitor: FlowMonitor;
   readonly #closing = sharedAbort();
-  /** Aborted when it closes or hands over. */
-  readonly #pulls = sharedAbort();
   #alarm: { readonly atMs: number; readonly abort: AbortController } | null = null;
-  #isStarted = false;
-  #isPulling = false;
-  /** Deliveries that wait for their partition to be loaded. */
-  #arriving = 0;
-  #isPaused = false;
-  #readProblem: string | null = null;
-  /** Elapsed time at which an outcome last came. */
-  #outcomeMs = 0;
-  #running: Promise<void> = Promise.resolve();
-  #stopListening: (() => void) | undefined;
+  #isAttached = false;
+  /** What the time-based work of operators is doing. */
+  #tick: 'waiting' | 'due' | 'running' = 'waiting';
   /** Resolvers of promises that wait for the next change. */
   #waiting: (() => void)[] = [];
 
   constructor(options: SinkOptions) {
-    const { handler, runner } = options;
-    this.#order = new KeyedOrder({ limits: handler.limits, by: runner.order, setAsideMax: handler.setAsideMax });
-    this.#parts = {
-      ...options,
-      order: this.#order,
-      signal: this.#closing.signal,
-      onChange: () => this.#step(),
-      onIdle: () => this.#wake(),
-      dropReassigned: () => this.#partitions.dropReassigned(),
+    const { pipeline, step, intake, handler, hasState, runner, hooks, seams } = options;
+    const { scheduler, store, guard } = intake;
+    const { signal } = this.#closing;
+    const onChange = (): void => this.onChange();
+    const observer = (hook: HookTable['handling' | 'handled']) => {
+      const call = (events: readonly CloudEvent[]): void => hook.call(events, { pipeline, topic: intake.topic.name });
+      return () => (hook.isUsed() ? call : null);
     };
-    this.#settlement = new Settlement(this.#parts);
-    this.#dispatcher = new Dispatcher(this.#parts, this.#settlement);
-    this.#partitions = new OwnedPartitions(this.#parts);
-    this.#monitor = new FlowMonitor(this.#parts, this);
-    runner.listen((outcomes) => {
-      if (this.#closing.signal.aborted) return;
-      const { away } = this.#settlement;
-      this.#outcomeMs = options.seams.clock.elapsedMs();
-      for (const outcome of outcomes) this.#settlement.settle(outcome);
-      if (away === null && this.#settlement.away !== null) this.#monitor.look();
-      this.#step();
+    this.intake = intake;
+    this.#options = options;
+    this.#scheduler = scheduler;
+    this.#committer = new Committer({ ...options, listener: () => this.#executor, signal, onChange });
+    this.#executor = new Executor({
+      pipeline,
+      step,
+      policy: handler,
+      scheduler,
+      runner,
+      commits: this.#committer,
+      keys: hasState ? store.keys : null,
+      guard,
+      observers: { starting: observer(hooks.handling), handled: observer(hooks.handled) },
+      seams,
+      onChange,
     });
-  }
-
-  get store(): PipelineStore {
-    return this.#parts.store;
+    this.#monitor = new FlowMonitor({ flow: this, runner, scheduler, limits: handler.limits, seams, signal, onChange });
+    runner.listen((outcomes) => {
+      if (signal.aborted) return;
+      const { outage } = this.#executor;
+      this.#executor.onOutcomes(outcomes);
+      if (outage === null && this.#executor.outage !== null) this.#monitor.look();
+      this.onChange();
+    });
   }
 
   /** Whether it is started and not closed. It may be paused. */
   get isRunning(): boolean {
-    return this.#isStarted && !this.#closing.signal.aborted;
+    return this.#isAttached && !this.#closing.signal.aborted;
   }
 
-  get hasMovingPartitions(): boolean {
-    return this.#parts.subscription.assignments !== undefined;
+  get settling(): number {
+    return this.#committer.settling;
   }
 
   get counts(): SinkCounts {
-    const { counts } = this.#settlement;
-    const { restarts, calls, totalMs, inner } = this.#parts.runner.load;
-    return {
-      ...counts,
-      retried: counts.retried + (inner?.retried ?? 0),
-      threadRestarts: restarts,
-      calls,
-      callsMs: totalMs,
-    };
+    const { counts } = this.#executor;
+    const { restarts, calls, totalMs, inner } = this.#options.runner.load;
+    const retried = counts.retried + (inner?.retried ?? 0);
+    return { ...counts, retried, threadRestarts: restarts, calls, callsMs: totalMs };
   }
 
   /** Events in flight, excluding parked and delayed ones. */
   get inFlight(): number {
-    return this.#order.held - this.setAside + this.#settlement.committing + this.#arriving;
+    return this.#scheduler.held - this.setAside + this.settling + this.intake.arriving;
   }
 
   /** Parked and delayed events. */
   get setAside(): number {
-    return this.#order.parked + this.#order.delayed;
+    const { parked, blocked, delayed } = this.#scheduler.counts;
+    return parked + blocked + delayed;
   }
 
   /** Events that are being handled, or whose results are not committed yet. */
   get unfinished(): number {
-    return this.#order.out + this.#order.ended;
+    return this.#scheduler.out;
   }
 
   get parkedKeys(): readonly ParkedKey[] {
-    this.#partitions.dropReassigned();
-    return this.#order.parkedKeys;
+    this.intake.dropReassigned();
+    return this.#scheduler.parkedKeys;
   }
 
   list(selection: UnfinishedSelection): readonly UnfinishedEvent[] {
-    this.#partitions.dropReassigned();
-    return this.#order.unfinished(selection, momentOf(this.#parts.seams.clock));
+    this.intake.dropReassigned();
+    return this.#scheduler.unfinished(selection, momentOf(this.#options.seams.clock));
   }
 
   status(): SinkStatus {
-    this.#partitions.dropReassigned();
-    const { runner, store, seams } = this.#parts;
-    const order = this.#order;
+    this.intake.dropReassigned();
+    const { runner, seams } = this.#options;
+    const { counts, stoppedPartitions, stored, storedBytes } = this.#scheduler;
     const { slots, running, meanMs, inner } = runner.load;
+    const { keys } = this.intake.store;
     return {
       inFlight: this.inFlight,
       slots,
       running,
-      retrying: order.retrying + (inner?.retrying ?? 0),
-      delayed: order.delayed,
-      parked: order.parked,
-      parkedKeys: order.poisons,
-      stoppedPartitions: order.stoppedPartitions,
-      stored: order.stored,
-      keys: store.keys.keys,
-      timers: store.keys.keysWithTimers,
-      storeBytes: order.storedBytes + store.keys.bytes,
-      oldestMs: order.oldestMs(seams.clock.elapsedMs()),
+      retrying: counts.retrying + (inner?.retrying ?? 0),
+      delayed: counts.delayed,
+      parked: counts.parked + counts.blocked,
+      parkedKeys: counts.parked,
+      stoppedPartitions,
+      stored,
+      keys: keys.keys,
+      timers: keys.keysWithTimers,
+      lateTimers: this.lateTimers(),
+      storeBytes: storedBytes + keys.bytes,
+      oldestMs: this.#scheduler.oldestMs(seams.clock.elapsedMs()),
       handlerMs: meanMs,
       stall: this.stall(),
     };
   }
 
+  /** Null unless timers are due and wait for their turn. */
+  lateTimers(): LateTimers | null {
+    const { seams, hasState } = this.#options;
+    if (this.#scheduler.counts.overdue === 0) return null;
+    return lateTimersOf(this.#scheduler.timers.overdue, {
+      wallMs: seams.clock.now(),
+      hasState,
+      isPaused: this.isPaused,
+    });
+  }
+
   /** Why it is stalled. Null if it is making progress, paused or idle. */
   stall(): Stall | null {
-    const { runner, seams, subscription } = this.#parts;
-    const { commits, away } = this.#settlement;
+    if (this.isPaused || !this.#isAttached) return null;
+    const { runner, seams } = this.#options;
+    const { intake } = this;
     const { slots, running, inner } = runner.load;
-    const order = this.#order;
+    const { counts, ready } = this.#scheduler;
+    const { waitingSinceMs, problem: commitProblem, index } = this.#committer;
     const nowMs = seams.clock.elapsedMs();
-    if (this.#isPaused) return null;
     return stallOf({
-      readProblem: this.#readProblem ?? subscription.problem?.() ?? null,
-      loadingMs: nowMs - (this.#partitions.loadingSinceMs ?? nowMs),
-      loadProblem: this.#partitions.problem,
-      committingMs: nowMs - (commits.busySinceMs ?? this.#settlement.committingSinceMs ?? nowMs),
-      commitProblem: commits.problem,
-      away: inner?.away ?? (order.retrying + order.out + order.ready > 0 ? away : null),
-      quietMs: nowMs - Math.max(this.#outcomeMs, this.#dispatcher.startedMs),
-      unmovedMs: nowMs - commits.index.movedMs,
+      readProblem: intake.problem,
+      loadingMs: nowMs - (intake.loadingSinceMs ?? nowMs),
+      loadProblem: intake.store.topic.problem,
+      committingMs: nowMs - (waitingSinceMs ?? nowMs),
+      commitProblem,
+      away: inner?.away ?? (counts.retrying + counts.running + ready > 0 ? this.#executor.outage : null),
+      hasSuspect: intake.guard?.hasTrial === true,
+      quietMs: nowMs - this.#executor.activeMs,
+      unmovedMs: nowMs - index.movedMs,
       slots,
       running,
-      ready: order.ready,
-      hasRoom: this.#hasRoom,
-      counts: order,
-      indexProblem: commits.index.problem,
+      ready,
+      hasRoom: intake.hasRoom,
+      counts: { ...counts, parked: counts.parked + counts.blocked },
+      indexProblem: index.problem,
     });
   }
 
   /** Events that are due and not finished; null if the propagator cannot tell, or fails. */
   async lag(): Promise<number | null> {
-    if (this.#partitions.loadingSinceMs !== null) {
-      await Promise.race([this.loaded(), pause(LOAD_WAIT_MS, undefined, { ref: false })]);
-      if (this.#partitions.loadingSinceMs !== null) return null;
+    const { intake } = this;
+    if (intake.loadingSinceMs !== null) {
+      await Promise.race([intake.loaded(), pause(LOAD_WAIT_MS, undefined, { ref: false })]);
+      if (intake.loadingSinceMs !== null) return null;
     }
     try {
-      const lag = (await this.#parts.subscription.lag?.()) ?? null;
-      return lag === null ? null : lag + this.#order.storedDue;
+      const lag = (await intake.subscription.lag?.()) ?? null;
+      return lag === null ? null : lag + this.#scheduler.storedDue;
     } catch {
       return null;
     }
   }
 
-  /** Resolves once the state of all its partitions is loaded. */
-  async loaded(): Promise<void> {
-    for (let load = this.#partitions.load(); load !== null; load = this.#partitions.load()) await load;
+  /** Attaches it to the intake, and lets events flow. */
+  run(): void {
+    const { handler, inFlightMax, timeoutMs, hasState, runner, replies, seams } = this.#options;
+    const { setAsideMax, stateMiB } = handler;
+    const { order: by, limits } = runner;
+    this.#isAttached = true;
+    this.#executor.activeMs = seams.clock.elapsedMs();
+    const flow = { inFlightMax, setAsideMax, stateMiB, timeoutMs, replyTopic: replies.topic };
+    this.intake.attach(this, { ...flow, by, limits, hasTimers: hasState });
+    if (runner.tick !== undefined) void this.#keepTicking();
+    this.onChange();
   }
 
   /** Starts nothing and pulls nothing until `resume`; running handlers finish. Idempotent. */
   pause(): void {
-    this.#isPaused = true;
-    this.#parts.runner.recall();
+    this.isPaused = true;
+    this.#options.runner.recall();
   }
 
   resume(): void {
-    this.#isPaused = false;
-    this.#step();
+    this.isPaused = false;
+    this.onChange();
   }
 
-  /**
-   * Aborts the signals of running events when the stop timeout expires. Failures after that don't count as attempts.
-   */
+  /** Aborts the signals of running events when the stop timeout expires. Failures after that don't count as attempts. */
   abortRunning(): void {
-    this.#settlement.isGivingUp = true;
-    this.#parts.runner.abort(() => true, 'the pipeline is stopping, and stopTimeoutMs has passed');
+    this.#executor.isAborting = true;
+    this.#options.runner.abort(() => true, 'the pipeline is stopping, and stopTimeoutMs has passed');
   }
 
-  /**
-   * Releases poison events, so that the events behind them continue. @returns how many matched
-   * @param mode  `retry` resets their attempts. The other modes act like the poison policy of the same name.
-   */
+  /** Releases poison events, so that the events behind them continue. @returns how many matched, once that is committed */
   async release(selection: ParkedSelection, mode: ReleaseMode): Promise<number> {
-    this.#partitions.dropReassigned();
-    const taken = mode === 'retry' ? [] : this.#order.takeParked(selection);
-    const count = mode === 'retry' ? this.#order.release(selection) : taken.length;
-    let left = taken.length;
-    for (const { attempt, letter } of taken) {
-      void this.#settlement
-        .giveUp(attempt, mode === 'skip' ? null : letter, { message: letter.cause.message })
-        .then(() => {
-          left -= 1;
-          this.#wake();
-        });
-    }
-    this.#step();
-    await this.#until(() => left === 0);
+    this.intake.dropReassigned();
+    let over = 0;
+    const count = this.#executor.release(selection, mode, () => (over += 1));
+    this.onChange();
+    await this.#until(() => mode === 'retry' || over === count);
     return count;
   }
 
@@ -262,15 +280,21 @@ export class Sink {
    * events.
    */
   async untilIdle(): Promise<void> {
-    const { seams, signal } = this.#parts;
-    const isBusy = (): boolean => this.inFlight > 0 || !this.#isQuiet || this.#partitions.loadingSinceMs !== null;
+    const { seams, hasState } = this.#options;
+    const { intake } = this;
+    const { signal } = this.#closing;
+    const isBusy = (): boolean =>
+      this.inFlight > 0 ||
+      !this.#isQuiet ||
+      intake.loadingSinceMs !== null ||
+      (hasState && this.#scheduler.counts.overdue > 0 && (this.#scheduler.timers.hasReleased || intake.hasRoom));
     while (!signal.aborted) {
       // One turn of the event loop lets a pull resolve if a propagator in memory has events.
       await nextTurn();
-      const isAtRest = !isBusy() && (this.#isPulling || this.#room === 0 || this.#readProblem !== null);
+      const isAtRest = !isBusy() && intake.isStarted && intake.isAtRest;
       // A durable propagator may have events that it has not fetched or handed out yet. Its lag includes them.
       const lag = isAtRest ? ((await this.lag()) ?? 0) : Infinity;
-      if (lag <= this.#order.creditsAside + this.#order.storedDue && !isBusy()) return;
+      if (lag <= this.#scheduler.creditsAside + this.#scheduler.storedDue && !isBusy()) return;
       if (isBusy()) await this.#change();
       else if (isAtRest) await seams.clock.wait(LAG_MS, signal).catch(() => {}); // closed
     }
@@ -281,179 +305,74 @@ export class Sink {
     await this.#until(() => this.#isQuiet);
   }
 
-  /** Pulls until the subscription closes. */
-  run(): void {
-    const { store, subscription, runner, seams } = this.#parts;
-    this.#isStarted = true;
-    this.#outcomeMs = seams.clock.elapsedMs();
-    // What waited between two sinks may belong to a partition that has moved meanwhile: the first step drops it.
-    this.#order.restore(store.handedOver, momentOf(seams.clock));
-    store.handedOver = [];
-    this.#stopListening = subscription.onAssigned?.(() => {
-      // The caller may be in the middle of its own change.
-      void Promise.resolve().then(() => this.#partitions.load() ?? this.#step());
-    });
-    void this.#partitions.load();
-    if (runner.tick !== undefined) void this.#keepTicking();
-    this.#running = this.#pull();
-    this.#step();
-  }
-
-  /**
-   * Stops permanently so that another sink can take over. The caller pauses this one first, and closes it afterwards.
-   * @param release  resolves the pending pull
-   * @returns all unsettled deliveries, whatever they were waiting for, by partition and offset. Stored ones stay in the store
-   */
-  async handOver(release: () => void): Promise<readonly Delivery[]> {
-    const { store } = this.#parts;
-    this.#pulls.abort(new Error('another sink takes over'));
-    release();
-    this.#wake();
-    await this.#running;
+  /** Stops for good, and leaves the intake to another sink. The caller pauses this one first, and closes it afterwards. */
+  async handOver(): Promise<void> {
     while (!this.#isQuiet && !this.#closing.signal.aborted) await this.#change();
-    if (!this.#isStarted || this.#closing.signal.aborted) return [];
+    if (this.#isAttached) this.intake.detach();
+    this.#isAttached = false;
     this.#closing.abort(new Error('another sink takes over'));
-    const { deliveries, stored } = this.#order.takeUnsettled();
-    store.handedOver = stored;
-    store.keys.endAllFirings();
-    return deliveries;
   }
 
-  /** Stops pulling and retrying; running events end with their thread. Idempotent. */
+  /** Running events end with their thread. Closes the intake too, if it is attached. Idempotent. */
   async close(): Promise<void> {
-    const { subscription, runner, writer } = this.#parts;
+    const { runner, writer } = this.#options;
     this.#closing.abort(new Error('the pipeline was closed'));
-    this.#pulls.abort(new Error('the pipeline was closed'));
     this.#alarm?.abort.abort();
     this.#monitor.close();
-    this.#stopListening?.();
     this.#wake();
-    await subscription.close();
+    if (this.#isAttached) await this.intake.close();
     writer.close();
     await runner.close();
   }
 
-  get #isQuiet(): boolean {
-    const { commits, committing } = this.#settlement;
-    return this.unfinished === 0 && committing === 0 && commits.isIdle && !this.#dispatcher.isTicking;
-  }
-
-  /**
-   * How many deliveries may be pulled. Parked and delayed ones need no credit, up to `setAsideMax`; nor do as many others as have
-   * credits, once only their offsets are to be committed: handlers need not wait for that.
-   */
-  get #room(): number {
-    const { inFlightMax, handler } = this.#parts;
-    const free = Math.min(this.#order.creditsAside, handler.setAsideMax);
-    const committing = Math.max(0, this.#settlement.committing - inFlightMax);
-    return Math.max(0, inFlightMax - this.#order.credits + free - committing);
-  }
-
-  get #hasRoom(): boolean {
-    return this.#room > 0 && this.#parts.subscription.isFull?.() !== true;
-  }
-
-  async #pull(): Promise<void> {
-    for (let pulls = 1; !this.#pulls.signal.aborted; ) {
-      if (this.#room === 0 || this.#isPaused || this.#isOverdue()) {
-        await this.#change();
-        continue;
-      }
-      if (!(await this.#takeDeliveries())) return;
-      pulls += 1;
-      if (pulls % PULLS_PER_TURN === 0) await nextTurn();
-    }
-  }
-
-  /** Apart from the loop, which would keep the deliveries in memory until the next ones have come. @returns false at the end */
-  async #takeDeliveries(): Promise<boolean> {
-    const deliveries = await this.#pullOnce();
-    if (deliveries === null) return false;
-    this.#arriving = deliveries.length;
-    // Nothing may come between the last look and the offer.
-    for (let load = this.#partitions.load(); load !== null; load = this.#partitions.load()) await load;
-    this.#arriving = 0;
-    const now = momentOf(this.#parts.seams.clock);
-    this.#dispatcher.offerTimers(now);
-    this.#order.offer(this.#forThisPipeline(this.#partitions.stillAssigned(deliveries)), now);
-    this.#step();
-    return true;
-  }
-
-  /** A failure is reported, and the pull is tried again: a right may be restored, or a topic created. */
-  async #pullOnce(): Promise<readonly Delivery[] | null> {
-    const { subscription, seams, pipeline } = this.#parts;
-    const problem = this.#readProblem;
-    try {
-      this.#isPulling = true;
-      this.#readProblem = null;
-      return await subscription.pull(this.#room);
-    } catch (error) {
-      this.#readProblem = new PluginError(pipeline, 'propagator', error).message;
-      if (this.#readProblem !== problem) seams.log.warn(this.#readProblem);
-    } finally {
-      this.#isPulling = false;
-    }
-    await seams.clock.wait(PULL_AGAIN_MS, this.#pulls.signal).catch(() => {}); // closed
-    return [];
-  }
-
-  /** Whether delayed events or timers are due, and wait for room in the lines. New deliveries would overtake them. */
-  #isOverdue(): boolean {
-    const { store, hasState, seams } = this.#parts;
-    const timerMs = hasState ? store.keys.nextMs : null;
-    if (timerMs === null && this.#order.delayed === 0) return false;
-    const wallMs = seams.clock.now();
-    return this.#order.isOverdue(wallMs) || (timerMs ?? Infinity) <= wallMs;
-  }
-
-  /** Settles deliveries that were redriven for other pipelines, and returns the rest, with their requests noted. */
-  #forThisPipeline(deliveries: readonly Delivery[]): readonly Delivery[] {
-    if (deliveries.every(({ event }) => event.redrivefor === undefined && event.replytopic === undefined))
-      return deliveries;
-    const { pipeline, storedName, subscription, seams, replies } = this.#parts;
-    const others = deliveries.filter((delivery) => deliveryFor(storedName, delivery) === null);
-    if (others.length > 0) {
-      subscription.settle(others).catch((error: unknown) => {
-        seams.log.warn(new PluginError(pipeline, 'propagator settle', error).message);
-      });
-    }
-    return deliveries.flatMap((delivery) => deliveryFor(storedName, takeRequest(delivery, replies.topic)) ?? []);
+  onDropped(partition: number): void {
+    const { runner } = this.#options;
+    runner.recall();
+    runner.abort(({ status }) => status === 'revoked', `partition ${partition} has moved, or was assigned again`);
   }
 
   /** Does everything that can be done now. Every change ends here. */
-  #step(): void {
-    if (this.#closing.signal.aborted) return;
-    const now = momentOf(this.#parts.seams.clock);
-    const isRunning = this.#isStarted && !this.#isPaused;
-    if (isRunning) this.#dispatcher.dispatch(now);
-    const expired = this.#order.takeExpired();
-    if (expired.length > 0) this.#settlement.expire(expired);
-    const isBlocked = isRunning && this.#isBlocked;
+  onChange(): void {
+    if (!this.isRunning) return;
+    const { runner, seams } = this.#options;
+    const { intake } = this;
+    const now = momentOf(seams.clock);
+    // Also while it is paused, so that timers keep their place among the events.
+    this.#scheduler.wake(now);
+    intake.markTimers();
+    intake.guard?.step();
+    if (!this.isPaused && this.#tick === 'waiting') this.#executor.start(now);
+    if (!this.isPaused && this.#tick === 'due') this.#tickWhenQuiet();
+    this.#executor.settleExpired();
+    const isBlocked = !this.isPaused && this.#isBlocked;
     if (isBlocked) {
-      const meanMs = this.#parts.runner.load.meanMs ?? 0;
-      this.#order.plan.relieve(now.elapsedMs, { meanMs, isOutage: this.#settlement.away !== null });
+      const facts = { meanMs: runner.load.meanMs ?? 0, isOutage: this.#executor.outage !== null };
+      this.#scheduler.index.relieve(now.elapsedMs, facts);
     }
-    this.#settlement.commits.run();
-    this.#setAlarm(isRunning ? this.#waitMs(now, isBlocked) : null, now);
-    if (!this.#isQuiet || this.#partitions.loadingSinceMs !== null || this.#monitor.isStalled) this.#monitor.watch();
-    else if (isRunning && !this.#hasRoom) this.#monitor.watch();
+    this.#committer.run();
+    intake.pullIfRoom();
+    this.#setAlarm(this.#waitMs(now, isBlocked), now);
+    const isWaiting = intake.loadingSinceMs !== null || this.#monitor.hasLogged || this.#scheduler.counts.overdue > 0;
+    if (!this.#isQuiet || isWaiting || (!this.isPaused && !intake.hasRoom)) this.#monitor.watch();
     this.#wake();
+  }
+
+  get #isQuiet(): boolean {
+    return !this.#isAttached || (this.unfinished === 0 && this.#committer.isIdle && this.#tick !== 'running');
   }
 
   /** Whether slots are idle because a few keys hold all the credits. */
   get #isBlocked(): boolean {
-    if (!this.#order.plan.hasLongLines || this.#order.ready > 0 || this.#hasRoom) return false;
-    const { running, slots } = this.#parts.runner.load;
+    if (!this.#scheduler.index.hasLongQueues || this.#scheduler.ready > 0 || this.intake.hasRoom) return false;
+    const { running, slots } = this.#options.runner.load;
     return running < slots;
   }
 
   #waitMs(now: Moment, isBlocked: boolean): number | null {
     const waitMs = Math.min(
-      this.#order.waitMs(now) ?? Infinity,
-      this.#dispatcher.timerWaitMs(now) ?? Infinity,
-      // At 0, the commit queue is already working on it.
-      this.#settlement.commits.index.waitMs() || Infinity,
+      this.#scheduler.waitMs(now) ?? Infinity,
+      // At 0, the committer is already working on it.
+      this.#committer.index.waitMs() || Infinity,
       isBlocked ? STUCK_MS : Infinity,
     );
     return waitMs === Infinity ? null : waitMs;
@@ -467,22 +386,38 @@ export class Sink {
     if (waitMs === null) return;
     const alarm = { atMs: elapsedMs + waitMs, abort: new AbortController() };
     this.#alarm = alarm;
-    this.#parts.seams.clock.wait(Math.min(ALARM_MAX_MS, waitMs), alarm.abort.signal, waitMs).then(
+    this.#options.seams.clock.wait(Math.min(ALARM_MAX_MS, waitMs), alarm.abort.signal, waitMs).then(
       () => {
         if (this.#alarm === alarm) this.#alarm = null;
-        this.#step();
+        this.onChange();
       },
       () => {}, // replaced, or closed
     );
   }
 
   async #keepTicking(): Promise<void> {
-    const { seams, signal } = this.#parts;
+    const { signal } = this.#closing;
     while (!signal.aborted) {
-      await seams.clock.wait(TICK_MS, signal).catch(() => {}); // closed
-      this.#dispatcher.isTickDue = true;
-      this.#step();
+      await this.#options.seams.clock.wait(TICK_MS, signal).catch(() => {}); // closed
+      if (this.#tick === 'waiting') this.#tick = 'due';
+      this.onChange();
     }
+  }
+
+  /** A tick runs alone: it builds on what is committed, and later batches build on it. */
+  #tickWhenQuiet(): void {
+    if (this.unfinished > 0) return;
+    this.#tick = 'running';
+    void this.#options.runner.tick?.().then((outcome) => {
+      if (outcome === null || this.#closing.signal.aborted) this.#tick = 'waiting';
+      else {
+        this.#executor.commitResult(outcome, (isCommitted) => {
+          // Much was due, so there may be more.
+          this.#tick = isCommitted && (outcome.result.events?.length ?? 0) >= TICK_EVENTS ? 'due' : 'waiting';
+        });
+      }
+      this.onChange();
+    });
   }
 
   async #until(holds: () => boolean): Promise<void> {

@@ -11,7 +11,7 @@ import type { GeneratedBatch } from '../../../../core/events/scheduling/overflow
 import { retry } from '../../../kit/retry.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { Znodes } from '../../shared/znodes.ts';
-import type { EffectWriter } from '../effects/effect-writer.ts';
+import type { TransactionWriter } from '../effects/transaction-writer.ts';
 import { fenceOf, type GeneratorLease } from '../sharing.ts';
 import { publishWithRetries, type RemoveUnacceptable, type Topic } from '../topic.ts';
 
@@ -41,7 +41,7 @@ interface CheckpointOptions {
   readonly topic: Topic;
   readonly seams: Seams;
   /** With a marker of its own. */
-  readonly writer: EffectWriter;
+  readonly writer: TransactionWriter;
   /** Null: no other process can run the generator. */
   readonly lease: GeneratorLease | null;
   /** Called if a checkpoint cannot be written. The next one is tried all the same. */

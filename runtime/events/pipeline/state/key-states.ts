@@ -2,17 +2,14 @@
  * Lets programs read the committed state and timers of keys. It outlives reloads.
  *
  * A key comes from the store in memory if this process has its partition. Otherwise it comes from the state topic: through a
- * mirror where processes share the pipeline, and by a scan while a single process still waits for its partitions.
+ * copy that follows it where processes share the pipeline, and by a scan while a single process still waits for its partitions.
  */
 
 import { dueMsOf, type KeyTimer, parseKeyRecord } from '../../../../core/events/state/key-record.ts';
-import { stateTopicOf } from '../../../../core/events/state/state-log.ts';
 import { Observable } from '../../../kit/rxjs.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
-import type { Sink } from '../sink/sink.ts';
-import type { Topic } from '../topic.ts';
-import type { Topics } from '../topics.ts';
-import { StateMirror } from './state-mirror.ts';
+import { type PipelineStore, put } from './pipeline-store.ts';
+import type { StateRecord } from './state-topic.ts';
 
 export interface KeyState {
   readonly key: string;
@@ -29,8 +26,13 @@ export interface KeySelection {
   readonly limit: number;
 }
 
+/** The sink that has the pipeline's keys in this process. */
+interface KeyOwner {
+  readonly isRunning: boolean;
+  readonly intake: { readonly store: PipelineStore; readonly hasAllPartitions: boolean; loaded(): Promise<void> };
+}
+
 interface KeyStatesOptions {
-  readonly topics: Topics;
   /** Whether other processes run the same pipelines. */
   readonly isShared: boolean;
 }
@@ -49,30 +51,28 @@ export class KeyStates {
   readonly #options: KeyStatesOptions;
   readonly #watchers = new Map<string, Set<Watcher>>();
   readonly #ending = sharedAbort();
-  #sink: Sink;
-  #topic: Topic;
+  #sink: KeyOwner;
   #stopListening = (): void => {};
-  #mirror: StateMirror | null = null;
+  /** Catches up with the state topic, and returns all its keys. */
+  #mirror: (() => Promise<ReadonlyMap<string, string>>) | null = null;
   #scanning: Promise<ReadonlyMap<string, string>> | null = null;
 
-  constructor(pipeline: string, { sink, topic }: { sink: Sink; topic: Topic }, options: KeyStatesOptions) {
+  constructor(pipeline: string, sink: KeyOwner, options: KeyStatesOptions) {
     this.#pipeline = pipeline;
     this.#options = options;
     this.#sink = sink;
-    this.#topic = topic;
-    this.attach(sink, topic);
+    this.attach(sink);
   }
 
   /** Switches to the new sink after a reload. */
-  attach(sink: Sink, topic: Topic): void {
-    const isOtherStore = sink.store !== this.#sink.store;
+  attach(sink: KeyOwner): void {
+    const isOtherStore = sink.intake.store !== this.#store;
     this.#sink = sink;
-    this.#topic = topic;
     this.#stopListening();
     // A mirror gets the commits of this process too, in order with those of the others.
-    if (!this.#isMirrored) this.#stopListening = sink.store.onCommitted((key, record) => this.#tell(key, record));
+    if (!this.#isMirrored) this.#stopListening = this.#store.onCommitted(({ key }, record) => this.#tell(key, record));
     if (!isOtherStore) return;
-    for (const [key, watchers] of this.#watchers) for (const watcher of watchers) this.#greet(key, watcher);
+    for (const [key, watchers] of this.#watchers) for (const watcher of watchers) this.#sendCurrent(key, watcher);
   }
 
   /** Returns undefined if the key has no state. */
@@ -99,7 +99,7 @@ export class KeyStates {
       };
       const watchers = this.#watchers.get(key) ?? new Set();
       this.#watchers.set(key, watchers.add(watcher));
-      this.#greet(key, watcher);
+      this.#sendCurrent(key, watcher);
       return () => {
         watchers.delete(watcher);
         if (watchers.size === 0) this.#watchers.delete(key);
@@ -139,26 +139,22 @@ export class KeyStates {
     for (const watcher of this.#allWatchers()) watcher.complete();
   }
 
-  get #stateTopic(): Topic | undefined {
-    return this.#options.topics.get(stateTopicOf(this.#pipeline));
+  get #store(): PipelineStore {
+    return this.#sink.intake.store;
   }
 
   get #isMirrored(): boolean {
-    const { kind } = this.#sink.store;
-    return this.#options.isShared && kind === 'durable' && this.#stateTopic?.propagator.cursor !== undefined;
+    return this.#options.isShared && this.#store.kind === 'durable' && this.#store.topic.canFollow;
   }
 
   get #hasAllKeys(): boolean {
-    const { kind, assignments, isLoaded } = this.#sink.store;
-    if (kind !== 'durable') return true;
-    if (this.#options.isShared && !this.#sink.isRunning) return false;
-    if (!this.#sink.hasMovingPartitions) return isLoaded;
-    return assignments.size === this.#topic.propagator.partitionCount?.();
+    if (this.#store.kind !== 'durable') return true;
+    return (!this.#options.isShared || this.#sink.isRunning) && this.#sink.intake.hasAllPartitions;
   }
 
   async #recordOf(key: string): Promise<string | null> {
-    if (this.#sink.isRunning) await this.#sink.loaded();
-    const record = this.#sink.store.keys.committed(key);
+    if (this.#sink.isRunning) await this.#sink.intake.loaded();
+    const record = this.#store.keys.committed(key);
     if (this.#hasAllKeys || (record !== null && this.#sink.isRunning)) return record;
     return (await this.#fromTopic()).get(key) ?? null;
   }
@@ -169,50 +165,58 @@ export class KeyStates {
       const text = await this.#recordOf(key);
       return text === null ? [] : [{ key, text }];
     }
-    if (this.#sink.isRunning) await this.#sink.loaded();
-    return this.#hasAllKeys ? this.#sink.store.keys.records() : recordsIn(await this.#fromTopic());
+    if (this.#sink.isRunning) await this.#sink.intake.loaded();
+    return this.#hasAllKeys ? this.#store.keys.records() : recordsIn(await this.#fromTopic());
   }
 
   async #fromTopic(): Promise<ReadonlyMap<string, string>> {
     const { signal } = this.#ending;
     if (!this.#isMirrored) return await this.#scan(signal);
     this.#mirror ??= this.#startMirror(signal);
-    const mirror = this.#mirror;
-    await mirror.catchUp();
-    return mirror.records;
+    return await this.#mirror();
   }
 
-  #startMirror(signal: AbortSignal): StateMirror {
-    const cursor = this.#stateTopic?.propagator.cursor?.('start', signal) ?? Promise.reject(signal.reason);
-    const mirror = new StateMirror(cursor, signal, (key, record) => this.#tell(key, record));
-    mirror.follow().catch((error: unknown) => {
+  #startMirror(signal: AbortSignal): () => Promise<ReadonlyMap<string, string>> {
+    const records = new Map<string, string>();
+    let hasCaughtUp = false;
+    const { catchUp, ended } = this.#store.topic.follow(signal, (record) => {
+      keep(records, record);
+      if (hasCaughtUp && record.type === 'key') this.#tell(record.key, record.text);
+    });
+    ended.catch((error: unknown) => {
       this.#mirror = null;
       if (!signal.aborted) for (const watcher of this.#allWatchers()) watcher.error(error);
     });
-    return mirror;
+    return async () => {
+      await catchUp();
+      hasCaughtUp = true;
+      return records;
+    };
   }
 
   /** One at a time. A scan that began before the call may miss a commit, so callers share the one after it. */
   async #scan(signal: AbortSignal): Promise<ReadonlyMap<string, string>> {
     await this.#scanning?.catch(() => {}); // its callers get the error
-    this.#scanning ??= this.#sink.store.readKeys(signal).finally(() => {
-      this.#scanning = null;
-    });
+    const records = new Map<string, string>();
+    this.#scanning ??= this.#store.topic
+      .read('handler', signal, (record) => keep(records, record))
+      .then(() => records)
+      .finally(() => (this.#scanning = null));
     return await this.#scanning;
   }
 
   /** Gives a watcher the current record, unless a commit has given it a newer one meanwhile. */
-  #greet(key: string, watcher: Watcher): void {
+  #sendCurrent(key: string, watcher: Watcher): void {
     let isOutdated = false;
-    const stop = this.#sink.store.onCommitted((committed) => {
-      isOutdated ||= committed === key;
+    const stop = this.#store.onCommitted((committed) => {
+      isOutdated ||= committed.key === key;
     });
-    const greet = async (): Promise<void> => {
+    const send = async (): Promise<void> => {
       if (this.#isMirrored) return watcher.next((await this.#fromTopic()).get(key) ?? null);
       const record = await this.#recordOf(key);
       if (!isOutdated) watcher.next(record);
     };
-    greet()
+    send()
       .catch((error: unknown) => watcher.error(error))
       .finally(stop);
   }
@@ -224,6 +228,10 @@ export class KeyStates {
   #allWatchers(): readonly Watcher[] {
     return [...this.#watchers.values()].flatMap((watchers) => [...watchers]);
   }
+}
+
+function keep(records: Map<string, string>, record: StateRecord): void {
+  if (record.type === 'key') put(records, record.key, record.text);
 }
 
 function* recordsIn(records: ReadonlyMap<string, string>): KeyRecords {

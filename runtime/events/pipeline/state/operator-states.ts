@@ -10,18 +10,18 @@
 
 import type { EmittedEvent } from '../../../../core/events/contracts.ts';
 import { PartitionState } from '../../../../core/events/state/partition-state.ts';
-import { readStateEvent, stateEvent } from '../../../../core/events/state/state-log.ts';
+import { stateEvent } from '../../../../core/events/state/state-log.ts';
 import type { Subscription } from '../../../../core/hooks/steps.ts';
-import { retry } from '../../../kit/retry.ts';
-import type { Seams } from '../../shared/seams.ts';
-import type { Topic } from '../topic.ts';
+import type { StateTopic } from './state-topic.ts';
 
 interface OperatorStatesOptions {
   /** Names of the operators in the change log. */
   readonly operators: readonly string[];
   readonly subscription: Subscription;
   /** Null: the state is kept in memory only. */
-  readonly changeLog: ChangeLog | null;
+  readonly changeLog: StateTopic | null;
+  /** Aborted when the operators close. */
+  readonly signal: AbortSignal;
 }
 
 interface OwnedState {
@@ -65,66 +65,18 @@ export class OperatorStates {
   }
 
   async #restored(partitions: readonly number[]): Promise<ReadonlyMap<number, PartitionState>> {
-    const { operators, changeLog } = this.#options;
+    const { operators, changeLog, signal } = this.#options;
     const make = () => new Map(partitions.map((partition) => [partition, new PartitionState(partition, operators)]));
-    return changeLog === null ? make() : await changeLog.restore(make);
-  }
-}
-
-interface ChangeLogOptions {
-  readonly topic: Topic;
-  readonly seams: Seams;
-  /** Aborted when the pipeline closes. */
-  readonly signal: AbortSignal;
-}
-
-/**
- * The change log of a pipeline's operators: the durable copy of their state.
- *
- * Written by the transactions that change the state. Read from the start, a chunk at a time, when this member is assigned
- * partitions. A failed read starts over, with growing pauses, for as long as the pipeline lives: waiting is better than
- * working with half a state.
- */
-export class ChangeLog {
-  readonly #options: ChangeLogOptions;
-
-  constructor(options: ChangeLogOptions) {
-    this.#options = options;
-  }
-
-  /** Changes since the last commit, as events to emit. */
-  eventsOf(states: Iterable<PartitionState>): readonly EmittedEvent[] {
-    const topic = this.#options.topic.name;
-    const events: EmittedEvent[] = [];
-    for (const state of states) for (const change of state.changes()) events.push({ topic, event: stateEvent(change) });
-    return events;
-  }
-
-  /**
-   * Fills the empty states that `make` returns, by partition, with everything committed before the call.
-   * @throws the signal's reason once the pipeline closes
-   */
-  restore(make: () => ReadonlyMap<number, PartitionState>): Promise<ReadonlyMap<number, PartitionState>> {
-    const { seams, signal } = this.#options;
-    return retry(() => this.#fill(make()), {
-      time: seams,
-      signal,
-      passes: () => true,
-      onFailure: (error, attempt) => {
-        if (attempt === 1)
-          seams.log.warn(`cannot read the state of its operators yet, and tries again: ${String(error)}`);
-      },
+    if (changeLog === null) return make();
+    return await changeLog.load('operators', signal, make, (states, record) => {
+      if (record.type === 'operator') states.get(record.partition)?.restore(record);
     });
   }
+}
 
-  async #fill(states: ReadonlyMap<number, PartitionState>): Promise<ReadonlyMap<number, PartitionState>> {
-    const { topic, signal } = this.#options;
-    for await (const events of topic.propagator.scan?.(signal) ?? []) {
-      for (const event of events) {
-        const change = readStateEvent(event);
-        if (change !== null) states.get(change.partition)?.restore(change);
-      }
-    }
-    return states;
-  }
+/** The changes since the last commit, as events for the change log. */
+export function changesOf(states: Iterable<PartitionState>, topic: string): readonly EmittedEvent[] {
+  const events: EmittedEvent[] = [];
+  for (const state of states) for (const change of state.changes()) events.push({ topic, event: stateEvent(change) });
+  return events;
 }

@@ -3,25 +3,27 @@
  *
  * Everything is in memory, and durable in the topic `<pipeline>.state`, written by the transactions that move the offsets. A
  * partition's part is read when the partition is assigned to this member, and dropped when it moves. The store belongs to the
- * group membership, so it outlives a reload.
+ * intake, so it outlives a reload.
  */
 
+import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
-import { AS_DELAYED, Attempt, type StoredEvent } from '../../../../core/events/scheduling/attempt.ts';
-import type { RestoredEvent } from '../../../../core/events/scheduling/ordering.ts';
-import type { ToStore } from '../../../../core/events/scheduling/store-plan.ts';
+import type { ToStore } from '../../../../core/events/scheduling/index-plan.ts';
+import type { KeyAddress } from '../../../../core/events/scheduling/timers.ts';
 import { KeyTable } from '../../../../core/events/state/key-table.ts';
 import {
+  AS_DELAYED,
   headOf,
-  readStoreEvent,
+  type StoredEvent,
   type StoreRecord,
   storeEvent,
+  type WaitingEvent,
+  type WaitingHead,
   waitingText,
 } from '../../../../core/events/state/store-records.ts';
-import { retry } from '../../../kit/retry.ts';
 import type { Seams } from '../../shared/seams.ts';
-import type { OwnTopic } from '../own-topic.ts';
 import type { Topics } from '../topics.ts';
+import type { StateTopic } from './state-topic.ts';
 
 /** What a waiting event costs in memory beside its text. */
 const EVENT_BYTES = 200;
@@ -36,7 +38,7 @@ export type StoreKind = 'durable' | 'memory' | 'none';
 interface PipelineStoreOptions {
   readonly pipeline: string;
   readonly kind: StoreKind;
-  readonly topic: OwnTopic;
+  readonly topic: StateTopic;
   readonly topics: Topics;
   readonly seams: Seams;
 }
@@ -48,26 +50,22 @@ export interface LoadedPartition {
 }
 
 /** An event as the index will store it, and the topic changes that do that. */
-export interface Encoded {
-  readonly stored: StoredEvent;
+export interface Encoded extends WaitingEvent {
   readonly events: readonly CloudEvent[];
 }
 
+type KeyListener = (address: KeyAddress, record: string | null) => void;
+
 export class PipelineStore {
   readonly kind: StoreKind;
-  readonly topic: OwnTopic;
+  readonly topic: StateTopic;
   readonly keys = new KeyTable();
-  /** The partitions that are loaded, each with the number of its assignment. */
-  readonly assignments = new Map<number, number>();
-  /** Waiting events on their way from one sink to its replacement. */
-  handedOver: readonly RestoredEvent[] = [];
   /** Waiting events that a seek has cleared, and that are still in the topic. */
   readonly cleared: StoreRecord[] = [];
-  /** For a subscription whose partitions never move. */
-  isLoaded = false;
   readonly #options: PipelineStoreOptions;
-  readonly #listeners = new Set<(key: string, record: string | null) => void>();
+  readonly #listeners = new Set<KeyListener>();
   #nextId = 0;
+  #lastRedrivenId = Number.MIN_SAFE_INTEGER;
 
   constructor(options: PipelineStoreOptions) {
     this.kind = options.kind;
@@ -75,58 +73,42 @@ export class PipelineStore {
     this.#options = options;
   }
 
-  /** Calls the listener with each committed record. @returns a function that removes the listener */
-  onCommitted(listener: (key: string, record: string | null) => void): () => void {
+  /** Calls the listener with each record that is committed or loaded. @returns a function that removes the listener */
+  onCommitted(listener: KeyListener): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
 
-  commitKey(partition: number, key: string, record: string | null): void {
-    this.keys.commit({ partition, key }, record);
-    for (const listener of this.#listeners) listener(key, record);
+  commitKey(address: KeyAddress, record: string | null): void {
+    this.keys.commit(address, record);
+    for (const listener of this.#listeners) listener(address, record);
   }
 
-  /**
-   * Reads the committed data of these partitions. A failed read is retried for as long as the pipeline lives, because
-   * waiting is better than working with partial state.
-   * @param has  selects the partitions
-   * @throws the signal's reason
-   */
+  /** Reads the committed records that `has` selects, by partition. @throws the signal's reason */
   async read(
-    has: (partition: number) => boolean,
-    { signal, onFailure }: { readonly signal: AbortSignal; readonly onFailure: (error: unknown) => void },
+    has: (record: StoreRecord) => boolean,
+    signal: AbortSignal,
   ): Promise<ReadonlyMap<number, LoadedPartition>> {
-    if (this.kind !== 'durable') return new Map();
-    return await retry(() => this.#scan(has, signal), {
-      time: this.#options.seams,
-      signal,
-      passes: () => true,
-      onFailure,
+    const create = (): Map<number, LoadedPartition> => new Map();
+    if (this.kind !== 'durable') return create();
+    return await this.topic.load('handler', signal, create, (found, record) => {
+      if (record.type === 'operator' || !has(record)) return;
+      const loaded = found.get(record.partition) ?? { waiting: new Map(), keys: new Map() };
+      found.set(record.partition, loaded);
+      if (record.type === 'key') put(loaded.keys, record.key, record.text);
+      else put(loaded.waiting, record.id, record.text);
     });
   }
 
-  /** Reads the committed records of all keys from the topic. @throws any error from the propagator */
-  async readKeys(signal: AbortSignal): Promise<ReadonlyMap<string, string>> {
-    const found = await this.#scan(() => true, signal);
-    return new Map([...found.values()].flatMap(({ keys }) => [...keys]));
-  }
-
-  /** Installs what `read` found. @returns the partition's waiting events, by ascending id */
-  install(partition: number, { waiting, keys }: LoadedPartition, seek: number): readonly RestoredEvent[] {
-    for (const [key, record] of keys) this.commitKey(partition, key, record);
-    const events: RestoredEvent[] = [];
+  /** The waiting events that `read` has found, by ascending id. A seek clears those from before it, except redriven ones. */
+  waitingIn(partition: number, { waiting }: LoadedPartition, seek: number): readonly WaitingEvent[] {
+    const events: WaitingEvent[] = [];
     for (const id of Float64Array.from(waiting.keys()).sort()) {
       const text = waiting.get(id) ?? '';
-      const head = headOf(text);
+      const { as, dueMs, seek: itsSeek } = headOf(text);
       this.#nextId = Math.max(this.#nextId, id + 1);
-      if (seek !== 0 && head.seek !== seek) {
-        this.cleared.push({ type: 'waiting', partition, id, text: null });
-        continue;
-      }
-      const attempt = new Attempt(partition, null);
-      attempt.number = Math.max(1, head.as);
-      attempt.markStored({ id, as: head.as, text, bytes: EVENT_BYTES + text.length });
-      events.push({ attempt, dueMs: head.dueMs });
+      if (seek !== 0 && itsSeek !== seek && id >= 0) this.cleared.push({ type: 'waiting', partition, id, text: null });
+      else events.push({ partition, stored: { id, as, dueMs, text, bytes: EVENT_BYTES + text.length } });
     }
     const cleared = waiting.size - events.length;
     if (cleared > 0)
@@ -135,31 +117,33 @@ export class PipelineStore {
   }
 
   dropPartition(partition: number): void {
-    this.assignments.delete(partition);
     this.keys.dropPartition(partition);
     const others = this.cleared.splice(0).filter((record) => record.partition !== partition);
     for (const record of others) this.cleared.push(record);
   }
 
   /** @returns why the event cannot be stored, as a string */
-  encode({ attempt, as, dueMs }: ToStore, seek: number): Encoded | string {
-    const { partition } = attempt;
-    const keepsId = attempt.isStored && attempt.storedAs !== AS_DELAYED;
-    const id = keepsId ? attempt.storeId : this.#nextId++;
-    let text = '';
-    try {
-      text = waitingText({ dueMs, as, seek }, attempt.delivery);
-    } catch (error) {
-      if (this.kind === 'durable') return String(error);
-    }
-    const bytes = EVENT_BYTES + text.length;
-    if (this.kind !== 'durable') return { stored: { id, as, text: null, bytes }, events: [] };
-    const event = this.eventOf({ type: 'waiting', partition, id, text });
-    const events = attempt.isStored && !keepsId ? [event, this.removalOf(attempt)] : [event];
-    return this.topic.current?.faultOf(event) ?? { stored: { id, as, text, bytes }, events };
+  encode({ event: { partition, stored, delivery }, as, dueMs }: ToStore, seek: number): Encoded | string {
+    const keepsId = stored !== null && stored.as !== AS_DELAYED;
+    const encoded = this.#encode(keepsId ? stored.id : this.#nextId++, { as, dueMs, seek }, delivery);
+    if (typeof encoded === 'string' || stored === null || keepsId || this.kind !== 'durable') return encoded;
+    return { ...encoded, events: [...encoded.events, this.removalOf(partition, stored)] };
   }
 
-  removalOf({ partition, storeId: id }: Attempt): CloudEvent {
+  /**
+   * A redriven event, as one that is due now. Any process may redrive, and only a partition's owner counts ids up from 0. So these are
+   * negative, and count up from the time and a random number.
+   * @returns why the event cannot be stored, as a string
+   */
+  encodeRedriven(delivery: Delivery): Encoded | string {
+    const { clock, random } = this.#options.seams;
+    const dueMs = Math.floor(clock.now());
+    const fromTime = Number.MIN_SAFE_INTEGER + Math.floor((dueMs + random()) * 1024);
+    this.#lastRedrivenId = Math.max(this.#lastRedrivenId + 1, fromTime);
+    return this.#encode(this.#lastRedrivenId, { as: AS_DELAYED, dueMs, seek: 0 }, delivery);
+  }
+
+  removalOf(partition: number, { id }: StoredEvent): CloudEvent {
     return this.eventOf({ type: 'waiting', partition, id, text: null });
   }
 
@@ -167,24 +151,27 @@ export class PipelineStore {
     return this.#options.topics.complete(storeEvent(record), `/pipelines/${this.#options.pipeline}`);
   }
 
-  async #scan(has: (partition: number) => boolean, signal: AbortSignal): Promise<ReadonlyMap<number, LoadedPartition>> {
-    const found = new Map<number, LoadedPartition>();
-    const topic = await this.topic.find();
-    for await (const events of topic?.propagator.scan?.(signal) ?? []) {
-      for (const event of events) {
-        const record = readStoreEvent(event);
-        if (record === null || !has(record.partition)) continue;
-        const loaded = found.get(record.partition) ?? { waiting: new Map(), keys: new Map() };
-        found.set(record.partition, loaded);
-        if (record.type === 'key') put(loaded.keys, record.key, record.text);
-        else put(loaded.waiting, record.id, record.text);
-      }
+  #encode(id: number, head: WaitingHead, delivery: Delivery): Encoded | string {
+    const { partition } = delivery;
+    const { as, dueMs } = head;
+    let text = '';
+    try {
+      text = waitingText(head, delivery);
+    } catch (error) {
+      if (this.kind === 'durable') return String(error);
     }
-    return found;
+    const bytes = EVENT_BYTES + text.length;
+    if (this.kind !== 'durable')
+      return { partition, delivery, stored: { id, as, dueMs, text: null, bytes }, events: [] };
+    const event = this.eventOf({ type: 'waiting', partition, id, text });
+    return (
+      this.topic.own.current?.faultOf(event) ?? { partition, stored: { id, as, dueMs, text, bytes }, events: [event] }
+    );
   }
 }
 
-function put<Key>(map: Map<Key, string>, key: Key, text: string | null): void {
+/** A record without a text deletes its key. */
+export function put<Key>(map: Map<Key, string>, key: Key, text: string | null): void {
   if (text === null) map.delete(key);
   else map.set(key, text);
 }

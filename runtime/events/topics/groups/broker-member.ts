@@ -14,7 +14,13 @@ import { keyOf } from '../../../../core/events/envelope/envelope.ts';
 import type { CommittedOffset } from '../../../../core/events/groups/group-state.ts';
 import { OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
 import { checkName } from '../../../../core/events/topics/names.ts';
-import type { BrokerGroups, BrokerMember, BrokerMembership, ReadEvents } from '../../../../core/hooks/steps.ts';
+import type {
+  BrokerGroups,
+  BrokerMember,
+  BrokerMembership,
+  PartitionOffsets,
+  ReadEvents,
+} from '../../../../core/hooks/steps.ts';
 import { Fifo } from '../../../../core/kit/fifo.ts';
 import { EventZnodes, type ZnodesWithChildren } from '../../shared/event-znodes.ts';
 import type { Seams } from '../../shared/seams.ts';
@@ -128,6 +134,8 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
   #assigned: ReadonlySet<number> = new Set();
   /** As of the last `lags`. */
   #ends: ReadonlyMap<number, number> = new Map();
+  /** The partitions whose ends the next request asks for. */
+  #asking: { readonly partitions: Set<number>; readonly ends: Promise<ReadonlyMap<number, number>> } | null = null;
   #assignments = 0;
   #reads = 0;
   #wasAssigned = false;
@@ -226,6 +234,23 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
   async lags(): Promise<readonly { readonly partition: number; readonly lag: number }[]> {
     const lags = await this.#measure();
     return lags.map(({ partition, lag, isReached }) => ({ partition, lag: isReached ? lag : Math.max(1, lag) }));
+  }
+
+  /** Calls that come together share a request to the broker. */
+  async offsetsOf(partition: number): Promise<PartitionOffsets> {
+    if (this.#asking === null) {
+      const partitions = new Set<number>();
+      const ends = Promise.resolve().then(() => {
+        this.#asking = null;
+        return this.#options.ends([...partitions]);
+      });
+      this.#asking = { partitions, ends };
+    }
+    this.#asking.partitions.add(partition);
+    const end = (await this.#asking.ends).get(partition);
+    const share = this.cursor(partition);
+    if (share === null || end === undefined) throw new Error(`partition ${partition} cannot be reached`);
+    return { ...share.tracker.offsets, end };
   }
 
   /** A partition that cannot be reached counts with its last known end. */

@@ -6,7 +6,7 @@
 import { clearImmediate, setImmediate } from 'node:timers';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { GroupPosition } from '../../../../core/events/groups/offset-tracker.ts';
-import type { Subscription } from '../../../../core/hooks/steps.ts';
+import type { PartitionOffsets, Subscription } from '../../../../core/hooks/steps.ts';
 import type { Partition } from '../partition.ts';
 import { GroupMember } from './group-member.ts';
 import type { OffsetCommits } from './offset-commits.ts';
@@ -91,6 +91,13 @@ export class Member extends GroupMember<PartitionCursor> implements Subscription
 
   lags(): readonly { readonly partition: number; readonly lag: number }[] {
     return this.#options.group.lags();
+  }
+
+  async offsetsOf(partition: number): Promise<PartitionOffsets> {
+    const cursor = this.cursor(partition);
+    const end = (await cursor?.partition.visibleEnd()) ?? null;
+    if (cursor === null || end === null) throw new Error(`it does not read partition ${partition}`);
+    return { ...cursor.tracker.offsets, end };
   }
 
   /** Stops delivering, but does not leave the group. */

@@ -1,10 +1,11 @@
 import type { CombineFields } from '../../../../core/events/contracts.ts';
 import { Partitioner, partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
 import { readYielded } from '../../../../core/events/envelope/yielded.ts';
-import { parseHandlerResult } from '../../../../core/events/results/handler-result.ts';
+import { checkBatchResult } from '../../../../core/events/results/handler-result.ts';
 import { applyFields, CombineError, mergeFields, parseObject } from '../../../../core/events/state/combine.ts';
 import { assert, suite } from '../../../support/suite.ts';
 
+const parseHandlerResult = (value: unknown) => checkBatchResult(value, [], () => {}).result;
 const rules = suite('core/events/rules');
 
 rules('a key always has the same partition, whatever happens in between', () => {
@@ -69,7 +70,7 @@ rules('arithmetic on a value that is not a number is refused', () => {
 
 rules('a handler may return nothing, and any invalid result is an error that names the problem', () => {
   assert.equal(parseHandlerResult(undefined), {});
-  assert.throws(() => parseHandlerResult('text'), /the result: expected an object/);
+  assert.throws(() => parseHandlerResult({ events: 'text' }), /events: expected a list/);
   assert.throws(() => parseHandlerResult({ znodes: [{ type: 'put', path: '/a' }] }), /znodes\[0\]\.data/);
   assert.throws(() => parseHandlerResult({ znodes: [{ type: 'burn', path: '/a' }] }), /put, delete or combine/);
   assert.throws(

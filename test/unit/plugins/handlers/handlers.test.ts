@@ -1,7 +1,7 @@
 import type { HandlerResult } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { recordOf } from '../../../../core/events/envelope/plain-record.ts';
-import { parseHandlerResult } from '../../../../core/events/results/handler-result.ts';
+import { checkBatchResult } from '../../../../core/events/results/handler-result.ts';
 import type { Handler, Handling } from '../../../../core/hooks/steps.ts';
 import { ConfigError } from '../../../../core/kit/errors.ts';
 import log from '../../../../plugins/handlers/log.ts';
@@ -10,6 +10,7 @@ import { foldEffects, planOps } from '../../../../runtime/events/pipeline/effect
 import { makeBench, makeHandler } from '../../../support/plugin-bench.ts';
 import { assert, suite } from '../../../support/suite.ts';
 
+const parseHandlerResult = (value: unknown) => checkBatchResult(value, [], () => {}).result;
 const handlers = suite('plugins/handlers');
 
 function quake(mag: unknown, place?: string, time = '2018-02-01T10:30:00Z'): CloudEvent {

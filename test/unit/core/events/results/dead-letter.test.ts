@@ -1,7 +1,13 @@
 import type { DeadLetter } from '../../../../../core/events/contracts.ts';
 import { completeEvent } from '../../../../../core/events/envelope/envelope.ts';
 import { deadLetterEvent, deadLetterIn } from '../../../../../core/events/results/dead-letter.ts';
-import { checkFilter, deliveryFor, matches, redrivenEvent } from '../../../../../core/events/results/redrive.ts';
+import {
+  checkFilter,
+  deliveryFor,
+  markedFor,
+  matches,
+  redrivenEvent,
+} from '../../../../../core/events/results/redrive.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const letters = suite('core/events/results/dead-letter');
@@ -43,7 +49,7 @@ letters('data that never was an event becomes a dead letter too', () => {
   assert.is(sent.id, 'fallback');
   const back = deadLetterIn(sent);
   assert.ok(back);
-  assert.is(redrivenEvent(back, 'incoming'), null);
+  assert.is(redrivenEvent(back), null);
 });
 
 letters('other events are not read as dead letters, whatever they look like', () => {
@@ -79,21 +85,21 @@ letters('a filter selects the dead letters that match all of its fields', () => 
 });
 
 letters('a redriven event has a new id, counts its redrives, and does not expire', () => {
-  const once = redrivenEvent(letter, 'elsewhere');
+  const once = redrivenEvent(letter);
   assert.equal([once?.id, once?.redriveof, once?.redrives], ['7~r1', '7', 1]);
   assert.equal([once?.data, once?.partitionkey, once?.expiresat], [{ total: 3 }, 'anna', undefined]);
-  const twice = redrivenEvent({ ...letter, event: once }, 'elsewhere');
+  const twice = redrivenEvent({ ...letter, event: once });
   assert.equal([twice?.id, twice?.redriveof, twice?.redrives], ['7~r2', '7', 2]);
 });
 
 letters('an event that could not be nested in its dead letter is restored from text', () => {
-  const sent = redrivenEvent({ ...letter, event: JSON.stringify(event) }, 'elsewhere');
+  const sent = redrivenEvent({ ...letter, event: JSON.stringify(event) });
   assert.equal([sent?.id, sent?.data], ['7~r1', { total: 3 }]);
-  assert.is(redrivenEvent({ ...letter, event: 'no event' }, 'elsewhere'), null);
+  assert.is(redrivenEvent({ ...letter, event: 'no event' }), null);
 });
 
 letters('an event redriven to its own topic is only for the pipeline that gave it up', () => {
-  const sent = redrivenEvent(letter, 'incoming');
+  const sent = markedFor(letter.pipeline, 'incoming', redrivenEvent(letter) ?? event);
   assert.ok(sent);
   const delivery = { topic: 'incoming', partition: 0, offset: 1, key: 'anna', event: sent };
   const { redrivefor: _, ...plain } = sent;
@@ -102,7 +108,7 @@ letters('an event redriven to its own topic is only for the pipeline that gave i
   // Copied to another topic, it is for all pipelines there.
   const copied = { ...delivery, topic: 'copies' };
   assert.equal(deliveryFor('billing', copied), { ...copied, event: plain });
-  assert.is(redrivenEvent(letter, 'elsewhere')?.redrivefor, undefined);
+  assert.is(redrivenEvent(letter)?.redrivefor, undefined);
 });
 
 letters.run();

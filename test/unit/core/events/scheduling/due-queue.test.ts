@@ -37,11 +37,6 @@ due('the queue agrees with a sorted list while items are added, moved and remove
     }
     if (below(5) === 0) assert.is(queue.takeDue(100), plain.shift()?.one);
     assert.is(queue.size, plain.length);
-    if (step % 50 === 0)
-      assert.equal(
-        queue.earliest(20),
-        plain.slice(0, 20).map((entry) => entry.one),
-      );
   }
 });
 

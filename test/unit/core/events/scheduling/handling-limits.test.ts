@@ -46,12 +46,4 @@ limits('buckets of keys are forgotten once they are full again', () => {
   assert.is(pace.roomOf('key-1', 9999), 1);
 });
 
-limits('running attempts count until they end', () => {
-  const pace = new AttemptLimiter({ ...NO_LIMITS, concurrent: 3 });
-  pace.started(2);
-  assert.is(pace.room(0), 1);
-  pace.ended();
-  assert.is(pace.room(0), 2);
-});
-
 limits.run();

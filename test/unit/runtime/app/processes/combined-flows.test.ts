@@ -25,6 +25,7 @@ const ORDERS: PipelineStatus = {
   storeBytes: 0,
   oldestMs: null,
   handlerMs: null,
+  lateTimers: null,
   stall: null,
   inFlight: 1,
   handled: 10,

@@ -6,10 +6,7 @@ import { deadLetterIn } from '../../../../../../core/events/results/dead-letter.
 import { redrivenEvent } from '../../../../../../core/events/results/redrive.ts';
 import { HookTable } from '../../../../../../core/hooks/plugin-hooks.ts';
 import memory from '../../../../../../plugins/propagators/memory.ts';
-import {
-  DeadLetters,
-  deadLetterEventFor,
-} from '../../../../../../runtime/events/pipeline/dead-letters/dead-letters.ts';
+import { DeadLetters } from '../../../../../../runtime/events/pipeline/dead-letters/dead-letters.ts';
 import { Topic } from '../../../../../../runtime/events/pipeline/topic.ts';
 import { Topics } from '../../../../../../runtime/events/pipeline/topics.ts';
 import { SYSTEM_SEAMS } from '../../../../../../runtime/events/shared/seams.ts';
@@ -24,16 +21,20 @@ const VALUE = `{ "text": "${'x'.repeat(9000)}" }`;
 async function stored(bytesMax: number) {
   const faultOf = (event: CloudEvent) => (JSON.stringify(event).length > bytesMax ? 'too large' : null);
   const topic = new Topic('letters', Object.assign(await makePropagator(memory, {}, makeBench()), { faultOf }));
-  const letters = new DeadLetters({ hooks: new HookTable(() => {}), log: { info: () => {}, warn: () => {} }, topic });
+  const topics = new Topics({ run: 'r', clock: SYSTEM_SEAMS.clock });
+  const letters = new DeadLetters({
+    pipeline: 'p',
+    hooks: new HookTable(() => {}),
+    topics,
+    seams: SYSTEM_SEAMS,
+    topic,
+  });
   const place = { topic: 'in', partition: 0, offset: 1 };
   const event = eventOfRecord({ key: null, value: Buffer.from(VALUE), headers: [] }, { ...place, timeMs: 0 });
   const cause = { plugin: 'x', hook: 'handler x', message: 'no' };
-  const written = deadLetterEventFor(
-    { pipeline: 'p', ...place, event, attempts: 1, time: '2024-01-01T00:00:00Z', cause },
-    { pipeline: 'p', topics: new Topics({ run: 'r', clock: SYSTEM_SEAMS.clock }), letters },
-  );
+  const written = letters.eventOf({ pipeline: 'p', ...place, event, attempts: 1, time: '2024-01-01T00:00:00Z', cause });
   const letter = deadLetterIn(JSON.parse(JSON.stringify(written)));
-  const redriven = letter === null ? null : redrivenEvent(letter, 'in');
+  const redriven = letter === null ? null : redrivenEvent(letter);
   return { letter, value: redriven === null ? null : String(recordToWrite(redriven).value) };
 }
 

@@ -3,8 +3,10 @@
 import type { DeadLetter } from '../../../../../../core/events/contracts.ts';
 import { HookTable } from '../../../../../../core/hooks/plugin-hooks.ts';
 import memory from '../../../../../../plugins/propagators/memory.ts';
+import { MapZnodes } from '../../../../../../runtime/app/testing.ts';
 import { DeadLetters } from '../../../../../../runtime/events/pipeline/dead-letters/dead-letters.ts';
 import { redrive } from '../../../../../../runtime/events/pipeline/dead-letters/redrive.ts';
+import { TransactionWriter } from '../../../../../../runtime/events/pipeline/effects/transaction-writer.ts';
 import { Topic } from '../../../../../../runtime/events/pipeline/topic.ts';
 import { Topics } from '../../../../../../runtime/events/pipeline/topics.ts';
 import { SYSTEM_SEAMS } from '../../../../../../runtime/events/shared/seams.ts';
@@ -25,13 +27,12 @@ t('a dead letter of an unknown topic stays where it is, and does not keep others
   const seams = { ...SYSTEM_SEAMS, log };
   const topics = new Topics({ run: 'r', clock });
   topics.add(new Topic('here', await makePropagator(memory, {}, makeBench())));
-  const letters = new DeadLetters({ hooks: new HookTable(() => {}), log, topic: null });
+  const letters = new DeadLetters({ pipeline: 'p', hooks: new HookTable(() => {}), topics, seams, topic: null });
   for (const topic of ['gone', 'here']) letters.add(letterOf(topic));
   const { signal } = new AbortController();
-  const writer = (): never => {
-    throw new Error('letters in memory need no transaction');
-  };
-  const parts = { storedName: 'p', formerNames: [], letters, topics, seams, signal, writer };
+  const writer = () =>
+    new TransactionWriter({ znodes: new MapZnodes(), pipeline: 'p', run: 'r', frameBytesMax: 1000, seams });
+  const parts = { storedName: 'p', formerNames: [], intake: null, letters, topics, seams, signal, writer };
   const { matched, redriven, unfit } = await redrive({ pipeline: 'p' }, parts);
   assert.equal([matched, redriven, unfit], [2, 1, 1]);
   assert.equal(

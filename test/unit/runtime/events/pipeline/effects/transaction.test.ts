@@ -5,8 +5,8 @@ import { FencedError } from '../../../../../../core/events/results/failure.ts';
 import type { ZnodeOp } from '../../../../../../core/events/results/znode-op.ts';
 import { type ModelSubscription, ModelTopic } from '../../../../../../runtime/app/testing/model-topic.ts';
 import { MapZnodes } from '../../../../../../runtime/app/testing.ts';
-import { EffectWriter } from '../../../../../../runtime/events/pipeline/effects/effect-writer.ts';
 import { joinOps, openPart } from '../../../../../../runtime/events/pipeline/effects/transaction.ts';
+import { TransactionWriter } from '../../../../../../runtime/events/pipeline/effects/transaction-writer.ts';
 import { Topic } from '../../../../../../runtime/events/pipeline/topic.ts';
 import { seedsToPlay } from '../../../../../support/seeds.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
@@ -29,14 +29,14 @@ interface World {
   readonly to: ModelTopic;
   readonly out: Topic;
   readonly subscription: ModelSubscription;
-  readonly writer: EffectWriter;
+  readonly writer: TransactionWriter;
 }
 
 function open(znodes = new MapZnodes(), frameBytesMax = 100_000): World {
   const from = new ModelTopic({ topic: 'from', znodes });
   const to = new ModelTopic({ topic: 'to', znodes, batchMax: 10 });
   const subscription = from.subscribe('p');
-  const writer = new EffectWriter({ znodes, pipeline: 'p', run: 'run', frameBytesMax, seams, subscription });
+  const writer = new TransactionWriter({ znodes, pipeline: 'p', run: 'run', frameBytesMax, seams, subscription });
   return { znodes, from, to, out: new Topic('to', to), subscription, writer };
 }
 
@@ -78,17 +78,7 @@ transaction('if the transaction is refused, none of them changes, and the propag
   assert.is(world.out.published, 0);
 });
 
-transaction('batches that arrive together form one group, with one part for each topic', async () => {
-  const world = open();
-  await world.from.publish([1, 2, 3, 4].map(event), signal);
-  const published = world.from.parts.committed;
-  await Promise.all([1, 2, 3, 4].map(() => handleNext(world)));
-  assert.equal(idsOf(world), ['1', '2', '3', '4']);
-  // The first leaves at once; the three that arrive meanwhile leave together.
-  assert.equal([world.to.parts.committed, world.from.parts.committed - published], [2, 2]);
-});
-
-transaction('a group never has more events of a topic than one part may hold', async () => {
+transaction('transactions that arrive together take turns', async () => {
   const world = open();
   await world.from.publish(
     Array.from({ length: 40 }, (_, id) => event(id)),
@@ -99,7 +89,7 @@ transaction('a group never has more events of a topic than one part may hold', a
   assert.is(world.to.parts.aborted, 0);
 });
 
-transaction('a refused batch does not affect the others of its group', async () => {
+transaction('a refused transaction does not affect those that wait behind it', async () => {
   const world = open();
   world.znodes.put('/broken', 'no json');
   await world.from.publish([1, 2, 3, 4].map(event), signal);
@@ -247,7 +237,7 @@ transaction('topics are prepared in the order of their names, whichever is emitt
     },
   });
   const publishes = ['b', 'a', 'b'].map((name) => ({ topic: named(name), events: [event(1)] }));
-  await openPart({ marks: [{ publishes, settles: [] }], subscription: null, signal });
+  await openPart({ marks: { publishes, settles: [] }, subscription: null, signal });
   assert.equal(order, ['a', 'b']);
 });
 
@@ -266,7 +256,7 @@ transaction('if one topic cannot prepare, those before it are aborted', async ()
   };
   const bad = { name: 'b', batchMax: 10, prepare: () => Promise.reject(new Error('disk full')) };
   const publishes = [good, bad].map((topic) => ({ topic, events: [event(1)] }));
-  await assert.rejects(openPart({ marks: [{ publishes, settles: [] }], subscription: null, signal }), /disk full/);
+  await assert.rejects(openPart({ marks: { publishes, settles: [] }, subscription: null, signal }), /disk full/);
   assert.is(aborted, 1);
 });
 

@@ -3,7 +3,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { NonRetryableError, UnavailableError } from '../../../../../../core/events/results/failure.ts';
 import type { Clock, Handler } from '../../../../../../core/hooks/steps.ts';
-import { SlotBoard, type SlotReport } from '../../../../../../runtime/events/pipeline/handler/slot-board.ts';
+import { SharedTable, type SlotReport } from '../../../../../../runtime/events/pipeline/handler/shared-table.ts';
 import { Slots } from '../../../../../../runtime/events/pipeline/handler/slots.ts';
 import { systemClock, systemTimer } from '../../../../../../runtime/events/shared/seams.ts';
 import { HandlerRig, range } from '../../../../../support/handler-rig.ts';
@@ -263,9 +263,9 @@ t(
 
 /** Gives one run of 200 events to a handler that returns at once. */
 function runInstantly(clock: Clock, handle: () => undefined, report: (report: SlotReport) => void = () => {}): Slots {
-  const board = SlotBoard.withCells(1);
+  const table = SharedTable.withRows(1);
   const loaded = { handler: { handle }, state: null, clock };
-  const slots = new Slots({ loaded, board, concurrency: 1, timeoutMs: 1000, startTimer: systemTimer, report });
+  const slots = new Slots({ loaded, table, concurrency: 1, timeoutMs: 1000, startTimer: systemTimer, report });
   const event = { specversion: '1.0', id: '1', source: '/t', type: 't' } as const;
   const deliveries = Array.from({ length: 200 }, (_, offset) => ({
     topic: 't',
@@ -274,7 +274,7 @@ function runInstantly(clock: Clock, handle: () => undefined, report: (report: Sl
     key: 'k',
     event,
   }));
-  board.open(0, 1);
+  table.open(0, 1);
   slots.take({ type: 'runs', runs: [0, 1, deliveries.length, 1], deliveries, records: [] });
   return slots;
 }

@@ -382,7 +382,7 @@ running('no event is processed while the state cannot be read completely', async
     throw new Error('offset 0 does not read');
   };
   await second.publish(['2']);
-  await eventually(() => second.lines.some((line) => line.includes('cannot read the state of its operators yet')));
+  await eventually(() => second.lines.some((line) => line.includes('cannot read topic p.state yet')));
   state.scan = scan;
   await eventually(async () => {
     await second.clock.advance(1000);
@@ -492,7 +492,7 @@ running('stateless operators need no change log, and are still exactly once', as
   assert.not(world.topics.has('p.state'));
 });
 
-running('an event from a timed action that the handler gives up is a dead letter without an origin', async () => {
+running('an event from a timed action that the handler gives up is a dead letter without an offset', async () => {
   script.act = ({ type }) => {
     if (type === 'tick') throw new Error('not now');
     return undefined;
@@ -505,7 +505,7 @@ running('an event from a timed action that the handler gives up is a dead letter
   await run.clock.advance(1000);
   await eventually(() => run.status.deadLetters === 1);
   const [letter] = run.pipelines.deadLetters('p');
-  assert.equal([letter?.partition, letter?.offset, letter?.cause.hook], [null, null, 'handler scripted']);
+  assert.equal([letter?.partition, letter?.offset, letter?.cause.hook], [0, null, 'handler scripted']);
 });
 
 running('a drain waits for published events that have not been fetched yet', async () => {

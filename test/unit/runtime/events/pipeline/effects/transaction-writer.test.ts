@@ -1,12 +1,12 @@
 import type { ZnodeEffect } from '../../../../../../core/events/contracts.ts';
 import { EnsembleError } from '../../../../../../core/kit/errors.ts';
 import { MapZnodes } from '../../../../../../runtime/app/testing.ts';
-import { EffectWriter } from '../../../../../../runtime/events/pipeline/effects/effect-writer.ts';
+import { TransactionWriter } from '../../../../../../runtime/events/pipeline/effects/transaction-writer.ts';
 import { eventually } from '../../../../../support/eventually.ts';
 import { seedsToPlay } from '../../../../../support/seeds.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
 
-const writer = suite('runtime/pipeline/effect-writer');
+const writer = suite('runtime/pipeline/transaction-writer');
 
 const log = { info: () => {}, warn: () => {} };
 /** Waits end at once: only the order of events matters here. */
@@ -18,8 +18,8 @@ const clock = {
 };
 const seams = { clock, random: () => 0.5, log };
 
-function open(znodes: MapZnodes, run = 'run'): EffectWriter {
-  return new EffectWriter({ znodes, pipeline: 'p', run, frameBytesMax: 10_000, seams });
+function open(znodes: MapZnodes, run = 'run'): TransactionWriter {
+  return new TransactionWriter({ znodes, pipeline: 'p', run, frameBytesMax: 10_000, seams });
 }
 
 function add(value: number, path = '/a/count'): readonly ZnodeEffect[] {
@@ -38,12 +38,12 @@ writer('the writer creates parents, combines values, and marks its transactions'
   assert.is(znodes.text('/text'), null);
 });
 
-writer('effects that arrive during a transaction share the next one', async () => {
+writer('effects that arrive during a transaction wait for their turn', async () => {
   const znodes = new MapZnodes();
   const effects = open(znodes);
   await Promise.all(Array.from({ length: 50 }, () => effects.apply(add(1))));
   assert.equal(znodes.json('/a/count'), { count: 50 });
-  assert.is(znodes.commits, 2);
+  assert.is(znodes.commits, 50);
 });
 
 writer('a lost reply applies no effect twice, and a lost request loses none', async () => {
@@ -147,7 +147,7 @@ writer('closing a writer with many waiting effects logs the wait only once', asy
   znodes.faultOf = () => 'request lost';
   const lines: string[] = [];
   const loud = { ...seams, log: { ...log, warn: (text: string) => void lines.push(text) } };
-  const effects = new EffectWriter({ znodes, pipeline: 'p', run: 'run', frameBytesMax: 10_000, seams: loud });
+  const effects = new TransactionWriter({ znodes, pipeline: 'p', run: 'run', frameBytesMax: 10_000, seams: loud });
   const waiting = Promise.allSettled(Array.from({ length: 300 }, () => effects.apply(add(1))));
   await eventually(() => lines.length > 0);
   effects.close();

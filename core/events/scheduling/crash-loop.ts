@@ -1,0 +1,57 @@
+/**
+ * Finds the event that ends the whole process, as an out-of-memory kill or a crash in an addon does (E87).
+ *
+ * Such an attempt reports nothing, and recording every attempt would cost a sync each. So only starts are recorded, and only for a
+ * partition that has work left over. If two processes in a row end before the oldest of that work is finished, the leftover events
+ * are suspects: each runs alone, and is recorded first. A process that ends then has used up one of that event's attempts.
+ * A single kill or power cut can look the same, so it takes two such ends before an event is given up.
+ */
+
+import type { PendingEvent } from './pending-event.ts';
+
+/** Starts that find the same work unfinished, after which it runs alone. */
+const STARTS_MAX = 2;
+const CRASHES_MIN = 2;
+const ID_MAX = 200;
+
+/** What is durable about one partition. */
+export interface StartRecord {
+  /** Ids of its oldest unfinished work: at most one each of the topic, the index and the timers. */
+  readonly oldest: readonly string[];
+  /** How many starts in a row have found some of that. */
+  readonly starts: number;
+  /** The suspect that is running. */
+  readonly running?: string | undefined;
+  /** The last suspect that was running when the process ended, and how often it was. */
+  readonly accused?: string | undefined;
+  readonly crashes?: number | undefined;
+}
+
+/** The record for a start that finds this work left over. */
+export function recordStart(before: StartRecord | undefined, oldest: readonly string[]): StartRecord {
+  if (before?.running !== undefined) {
+    const crashes = before.running === before.accused ? (before.crashes ?? 0) + 1 : 1;
+    return { oldest, starts: STARTS_MAX, accused: before.running, crashes };
+  }
+  const isStuck = before?.oldest.some((id) => oldest.includes(id)) === true;
+  return isStuck ? { ...before, oldest, starts: before.starts + 1 } : { oldest, starts: 1 };
+}
+
+export function hasSuspects({ starts }: StartRecord): boolean {
+  return starts >= STARTS_MAX;
+}
+
+/** How often the event has ended the process while it ran alone. */
+export function crashesOf({ accused, crashes = 0 }: StartRecord, event: PendingEvent): number {
+  return accused === idOf(event) ? crashes : 0;
+}
+
+/** @param attempt  the number of its next attempt, crashes included */
+export function isGuilty(crashes: number, attempt: number, attemptsMax: number): boolean {
+  return crashes >= CRASHES_MIN && attempt > attemptsMax;
+}
+
+/** Stays the same through restarts, also if the event moves to the index. */
+export function idOf({ delivery: { offset, event } }: PendingEvent): string {
+  return offset >= 0 ? String(offset) : `~${event.id}`.slice(0, ID_MAX);
+}

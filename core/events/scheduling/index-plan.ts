@@ -1,0 +1,135 @@
+/**
+ * Chooses the events that move to the index of waiting events, so that they hold no credit and no offset, and their wait
+ * survives a restart. Owned by `Scheduler`.
+ *
+ * Delayed events move, and so do queues that are parked or back off for long. A queue that is merely slow moves only when the
+ * pipeline has no room left and its slots are idle. A queue is stored from its front, timers included (E81): after a restart its
+ * stored events come before those that are delivered again.
+ */
+
+import { Fifo } from '../../kit/fifo.ts';
+import { AS_DELAYED } from '../state/store-records.ts';
+import { type KeyQueue, queueOf } from './key-queue.ts';
+import type { PendingEvent } from './pending-event.ts';
+
+/** Shorter waits are spent in memory: storing an event costs two transactions. */
+export const LONG_WAIT_MS = 1000;
+/** A queue that has started nothing for this long is stuck. */
+export const STUCK_MS = 250;
+/** Shorter queues cannot use up the credits, because each slot has at least this many. */
+export const CREDITS_PER_SLOT = 4;
+
+/**
+ * `all`        a durable index
+ * `set-aside`  an index in memory: slow queues stay out, so that their back-pressure reaches the generator
+ * `delayed`    a queue is a whole partition, whose backlog belongs in its topic
+ * `nothing`    no index
+ */
+export type IndexPolicy = 'all' | 'set-aside' | 'delayed' | 'nothing';
+
+/** An event to store, or to store again with a new attempt. */
+export interface ToStore {
+  readonly event: PendingEvent;
+  /** `AS_DELAYED`, or the number of its next attempt. */
+  readonly as: number;
+  /** The earliest wall time at which it can start, or 0. */
+  readonly dueMs: number;
+}
+
+export class IndexPlan {
+  policy: IndexPolicy = 'nothing';
+  readonly #delayed = new Fifo<PendingEvent>();
+  readonly #wanted = new Set<KeyQueue>();
+  readonly #long = new Set<KeyQueue>();
+
+  get hasWork(): boolean {
+    return this.policy !== 'nothing' && (this.#delayed.size > 0 || this.#wanted.size > 0);
+  }
+
+  /** Whether some queue could be relieved. */
+  get hasLongQueues(): boolean {
+    return this.policy === 'all' && this.#long.size > 0;
+  }
+
+  wantDelayed(event: PendingEvent): void {
+    if (this.policy !== 'nothing') this.#delayed.push(event);
+  }
+
+  want(queue: KeyQueue): void {
+    if (this.policy === 'nothing' || this.policy === 'delayed') return;
+    queue.isStoreDeferred = isCommitting(queue);
+    if (!queue.isStoreDeferred) this.#wanted.add(queue);
+  }
+
+  /** An event follows the stored ones of its key, as long as the key waits. */
+  onJoined(queue: KeyQueue, event: PendingEvent): void {
+    if (queue.credits === CREDITS_PER_SLOT) this.#long.add(queue);
+    const isWaiting = queue.isBlocked || (queue.lastStored !== null && queue.cursor?.status === 'retrying');
+    if (isWaiting && event.hasCredit) this.want(queue);
+  }
+
+  forget(queue: KeyQueue): void {
+    if (this.#long.size > 0) this.#long.delete(queue);
+    if (this.#wanted.size > 0) this.#wanted.delete(queue);
+  }
+
+  /**
+   * Picks the long queues that will not give their credits back soon.
+   * @param isOutage  whether nothing succeeds at the moment: the backlog then stays in its topic
+   */
+  relieve(elapsedMs: number, { meanMs, isOutage }: { readonly meanMs: number; readonly isOutage: boolean }): void {
+    if (this.policy !== 'all') return;
+    for (const queue of this.#long) {
+      const isSlow = queue.length * meanMs >= LONG_WAIT_MS || elapsedMs - queue.movedMs >= STUCK_MS;
+      if (queue.credits < CREDITS_PER_SLOT) this.#long.delete(queue);
+      else if (isSlow && !(isOutage && queue.first?.failure?.outage != null)) this.want(queue);
+    }
+  }
+
+  /** The next events to store, at most `max`; each queue's in order. Answer each with `Scheduler.markStored` or `markNotStored`. */
+  take(max: number): readonly ToStore[] {
+    const taken: ToStore[] = [];
+    for (const queue of this.#wanted) {
+      if (taken.length >= max) break;
+      queue.isStoreDeferred = isCommitting(queue);
+      if (queue.isStoreDeferred || takeFrom(queue, taken, max)) this.#wanted.delete(queue);
+    }
+    while (taken.length < max) {
+      const event = this.#delayed.shift();
+      if (event === undefined) break;
+      if (event.status === 'delayed') taken.push({ event, as: AS_DELAYED, dueMs: event.dueMs });
+    }
+    for (const { event } of taken) event.isStoring = true;
+    return taken;
+  }
+
+  /** The index did not take the event. @param again  whether to offer it again later */
+  markNotStored(event: PendingEvent, again: 'later' | 'never'): void {
+    event.isStoring = false;
+    if (event.status === 'done' || again === 'never') return;
+    if (event.status === 'delayed') this.wantDelayed(event);
+    else this.want(queueOf(event));
+  }
+}
+
+/** Its results may be committed already, offsets included. Discarded ones are about to come back. */
+function isCommitting({ first }: KeyQueue): boolean {
+  return first !== null && (first.status === 'committing' || first.isDiscarded);
+}
+
+/** @returns whether the whole queue was taken */
+function takeFrom({ first, lastStored }: KeyQueue, taken: ToStore[], max: number): boolean {
+  if (first?.stored != null && lastStored !== null) {
+    const wanted = toStore(first);
+    if (wanted.as !== first.stored.as || wanted.dueMs > first.stored.dueMs) taken.push(wanted);
+  }
+  for (let event = lastStored === null ? first : lastStored.next; event !== null; event = event.next) {
+    if (taken.length >= max) return false;
+    if (event.status !== 'revoked') taken.push(toStore(event));
+  }
+  return true;
+}
+
+function toStore(event: PendingEvent): ToStore {
+  return { event, as: event.attempt, dueMs: event.status === 'retrying' ? Math.round(event.dueMs) : 0 };
+}

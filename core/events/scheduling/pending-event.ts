@@ -1,0 +1,222 @@
+/**
+ * An event or a timer on its way through a pipeline, from its delivery to its commit. It has one status, which changes only as
+ * `TRANSITIONS` allows.
+ *
+ *     delayed ─────────────┐          ┌── retrying, parked ◀──┬─────────────┐
+ *                          ▼          ▼                       │             │
+ *     new ───────────────▶ queued ──────────────────────▶ running ──▶ committing ──▶ done
+ *                          ▲  ▲ ▼
+ *     armed ──▶ overdue ───┘  throttled, blocked
+ *
+ * Apart from that, it is in one place: in its topic, where it holds a credit, or in the index of waiting events (`stored`).
+ */
+
+import { InvariantViolation, invariant } from '../../kit/assert.ts';
+import type { Delivery } from '../contracts.ts';
+import { deliveryIn, type StoredEvent } from '../state/store-records.ts';
+import type { DueItem } from './due-queue.ts';
+import type { Outage } from './poison.ts';
+
+export type Status =
+  | 'new'
+  /** An event whose `notbefore` has not come. */
+  | 'delayed'
+  /** A timer that is not due. */
+  | 'armed'
+  /** A timer that is due, and waits for the events that were stored before that. */
+  | 'overdue'
+  /** It waits for the earlier events of its key, or for a slot. */
+  | 'queued'
+  /** It waits for its key's rate limit. */
+  | 'throttled'
+  /** It has failed, and waits for its next attempt. */
+  | 'retrying'
+  /** It has failed for good, and waits until someone releases it. */
+  | 'parked'
+  /** It waits behind a parked event of its key or its partition. */
+  | 'blocked'
+  | 'running'
+  /** Its result waits for the commit. */
+  | 'committing'
+  /** Running or committing, on top of a result that was refused. Its own result is discarded, and it runs again. */
+  | 'stale'
+  /** Running or committing, but its partition has moved. Its result is discarded, and the new owner gets it. */
+  | 'revoked'
+  | 'done';
+
+type Input =
+  | 'delay'
+  | 'arm'
+  | 'join'
+  | 'wake'
+  | 'throttle'
+  | 'block'
+  | 'start'
+  | 'end'
+  | 'putBack'
+  | 'retry'
+  | 'park'
+  | 'unpark'
+  | 'invalidate'
+  | 'finish'
+  | 'drop';
+
+const RETURNS = { putBack: 'queued', retry: 'retrying', park: 'parked', finish: 'done' } as const;
+
+/** The status after each input. Any other input is our bug (E1). */
+const TRANSITIONS: Readonly<Record<Status, Readonly<Partial<Record<Input, Status>>>>> = {
+  new: { join: 'queued', delay: 'delayed', arm: 'armed' },
+  delayed: { join: 'queued', drop: 'done' },
+  armed: { wake: 'overdue', arm: 'armed', drop: 'done' },
+  overdue: { join: 'queued', arm: 'armed', drop: 'done' },
+  queued: {
+    start: 'running',
+    throttle: 'throttled',
+    block: 'blocked',
+    retry: 'retrying',
+    end: 'committing',
+    drop: 'done',
+  },
+  throttled: { wake: 'queued', drop: 'done' },
+  retrying: { wake: 'queued', drop: 'done' },
+  parked: { unpark: 'queued', drop: 'done' },
+  blocked: { unpark: 'queued', drop: 'done' },
+  running: { ...RETURNS, end: 'committing', invalidate: 'stale', drop: 'revoked' },
+  committing: { ...RETURNS, end: 'committing', invalidate: 'stale', drop: 'revoked' },
+  stale: { end: 'stale', putBack: 'queued', invalidate: 'stale', drop: 'revoked' },
+  revoked: { end: 'revoked', putBack: 'done', finish: 'done', invalidate: 'revoked', drop: 'revoked' },
+  done: {},
+};
+
+export class PendingEvent implements DueItem {
+  readonly partition: number;
+  /** Only `StatusCounts.move` changes it. */
+  status: Status = 'new';
+  /** The number of its current or next attempt, starting at 1. */
+  attempt = 1;
+  /** Its last failure. Null if it has not failed in this process. */
+  failure: { readonly message: string; readonly outage: Outage | null } | null = null;
+  /** It shared a failure with others, so it runs by itself. */
+  isAlone = false;
+  /** Its record in the index of waiting events; null while it is in its topic. Only `StatusCounts.store` changes it. */
+  stored: StoredEvent | null = null;
+  /** A transaction is moving it to the index. */
+  isStoring = false;
+  /** In wall time; null: never. Undefined until a stored event has been read. */
+  expiresAtMs: number | null | undefined = undefined;
+  /** When it joined its key's queue, in elapsed time. */
+  joinedMs = 0;
+  /** Increases along a queue. */
+  sequence = 0;
+  next: PendingEvent | null = null;
+  /** Its `KeyQueue`, which imports this file. */
+  queue: object | null = null;
+  /** While it is in a due queue: when its wait ends, in wall time. */
+  dueMs = 0;
+  turn = 0;
+  heapIndex = -1;
+  #delivery: Delivery | null;
+
+  /** @param delivery  null for a stored event, or a timer that is not due */
+  constructor(partition: number, delivery: Delivery | null) {
+    this.partition = partition;
+    this.#delivery = delivery;
+  }
+
+  get delivery(): Delivery {
+    if (this.#delivery !== null) return this.#delivery;
+    const text = this.stored?.text ?? null;
+    invariant(text !== null, 'E80: an event is in memory as a delivery or as its stored text', {});
+    this.#delivery = deliveryIn(text);
+    return this.#delivery;
+  }
+
+  set delivery(delivery: Delivery) {
+    this.#delivery = delivery;
+  }
+
+  /** A timer fires the earliest timer of its key, and has no offset. */
+  get isTimer(): boolean {
+    return false;
+  }
+
+  /** Whether it starts without the events behind it. */
+  get isSolitary(): boolean {
+    return this.isAlone || this.attempt > 1 || this.isTimer;
+  }
+
+  /** Whether its offset is not committed yet. Only such events count towards `inFlightMax`. */
+  get hasCredit(): boolean {
+    return this.stored === null && !this.isTimer;
+  }
+
+  /** Whether the runner or the committer has it. */
+  get isOut(): boolean {
+    return this.status === 'running' || this.status === 'committing' || this.isDiscarded;
+  }
+
+  /** Whether its result must not be committed. */
+  get isDiscarded(): boolean {
+    return this.status === 'stale' || this.status === 'revoked';
+  }
+
+  /** While a stored event waits, only its text stays in memory, which is a third of the size. */
+  shrink(): void {
+    if (this.stored !== null && this.stored.text !== null && !this.isOut) this.#delivery = null;
+  }
+}
+
+/** Changes statuses, and counts the events in each. */
+export class StatusCounts {
+  readonly events = noEvents();
+  /** Of those, the ones that hold a credit. */
+  readonly withCredit = noEvents();
+  stored = 0;
+  storedBytes = 0;
+
+  /** @throws InvariantViolation if the table has no such transition */
+  move(event: PendingEvent, input: Input): void {
+    const from = event.status;
+    const to = TRANSITIONS[from][input];
+    if (to === undefined) throw new InvariantViolation('E1: an event follows the table of statuses', { from, input });
+    event.status = to;
+    this.events[from] -= 1;
+    this.events[to] += 1;
+    if (event.hasCredit) {
+      this.withCredit[from] -= 1;
+      this.withCredit[to] += 1;
+    } else if (to === 'done') this.#countStored(event, -1);
+  }
+
+  store(event: PendingEvent, stored: StoredEvent): void {
+    if (event.hasCredit) {
+      this.withCredit[event.status] -= 1;
+      // `new` is the negative of all that have ever arrived.
+      this.withCredit.new += 1;
+    }
+    this.#countStored(event, -1);
+    event.stored = stored;
+    this.#countStored(event, 1);
+  }
+
+  /** Events whose offsets are not committed. */
+  get credits(): number {
+    return 0 - this.withCredit.new - this.withCredit.done;
+  }
+
+  /** Events and timers that are due or delayed, and not finished. */
+  get held(): number {
+    const { events } = this;
+    return 0 - events.new - events.done - events.armed - events.overdue;
+  }
+
+  #countStored({ stored }: PendingEvent, sign: 1 | -1): void {
+    if (stored === null) return;
+    this.stored += sign;
+    this.storedBytes += sign * stored.bytes;
+  }
+}
+
+function noEvents(): Record<Status, number> {
+  return Object.fromEntries(Object.keys(TRANSITIONS).map((status) => [status, 0])) as Record<Status, number>;
+}

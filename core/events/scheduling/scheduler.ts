@@ -1,0 +1,668 @@
+/**
+ * Decides which event may start. Events and timers of one key run one after another, those of different keys side by side.
+ *
+ * A state machine without a clock: pending-event.ts has the statuses and their transitions. Deliveries come in (`offer`), and runs go
+ * out (`takeRun`): the next events of one key. Each comes back with a result (`end`, and `finish` after its commit), for a `retry`,
+ * unstarted (`putBack`), or as poison (`park`). A key's next event starts when the one before has its result, without waiting for the
+ * commit. If that is refused, the later results are stale (`invalidateAfter`), and their events run again.
+ *
+ * Whatever waits for a time is in one due queue: delayed events, timers, retries and throttled keys.
+ * The rules are E1, E23 to E27 and E80 to E86 in core/SPEC.md.
+ */
+
+import { invariant } from '../../kit/assert.ts';
+import { Fifo } from '../../kit/fifo.ts';
+import type { DeadLetter, Delivery } from '../contracts.ts';
+import { isExpired, type Moment, timesOf } from '../envelope/event-times.ts';
+import { firingOf, isFiring } from '../state/key-record.ts';
+import { AS_DELAYED, deliveryIn, type StoredEvent, type WaitingEvent } from '../state/store-records.ts';
+import { DueQueue } from './due-queue.ts';
+import { AttemptLimiter, type HandlingLimits, NO_LIMITS } from './handling-limits.ts';
+import { IndexPlan, type IndexPolicy, LONG_WAIT_MS } from './index-plan.ts';
+import { type KeyQueue, KeyQueues, queueOf } from './key-queue.ts';
+import { PendingEvent, type Status, StatusCounts } from './pending-event.ts';
+import type { Retry } from './poison.ts';
+import { PendingTimer, Timers } from './timers.ts';
+import { type UnfinishedEvent, type UnfinishedSelection, unfinishedIn } from './unfinished.ts';
+
+/** While more queues than this are ready, delayed events that are due wait in the due queue, where they are smaller. */
+const READY_MAX = 4096;
+/** Due timers fill the ready list up to this length, so a new event never waits behind more of them. */
+const READY_TIMERS_MAX = 256;
+/** While more results than this wait for their commit, no timer starts. Events have their credits instead. */
+const COMMITTING_MAX = 4096;
+/** A larger step between the two clocks means that the wall clock was set. */
+const CLOCK_STEP_MS = 100;
+
+export interface SchedulerSettings {
+  readonly topic: string;
+  readonly limits: HandlingLimits;
+  /** `partition`: all events of a partition are one queue. */
+  readonly by: 'key' | 'partition';
+  /** With so many delayed events outside the index, further ones are stored even if they are due soon. */
+  readonly setAsideMax: number;
+  /** Whether `notbefore` and `expiresat` count. */
+  readonly hasTimes: boolean;
+  /** Whether timers fire. */
+  readonly hasTimers: boolean;
+  readonly index: IndexPolicy;
+}
+
+const DEFAULTS: SchedulerSettings = Object.freeze({
+  topic: '',
+  limits: NO_LIMITS,
+  by: 'key',
+  setAsideMax: 1000,
+  hasTimes: true,
+  hasTimers: false,
+  index: 'nothing',
+});
+
+/** What a parked event blocks, and its dead letter in case it is given up. */
+export interface Poison {
+  readonly scope: 'key' | 'partition';
+  readonly letter: DeadLetter;
+}
+
+/** A poison event that blocks others. */
+export interface ParkedKey extends Poison {
+  readonly key: string | null;
+  readonly partition: number;
+  /** The number of waiting events with this key, including the poison event. */
+  readonly waiting: number;
+}
+
+/** Selects the poison events that match all given fields. With no fields, it selects all of them. */
+export interface ParkedSelection {
+  /** Null matches events without a key. */
+  readonly key?: string | null;
+  readonly partition?: number;
+}
+
+export class Scheduler {
+  readonly index = new IndexPlan();
+  readonly timers: Timers;
+  readonly #counts = new StatusCounts();
+  readonly #queues = new KeyQueues();
+  /** Queues that may start, first come, first served. */
+  readonly #ready = new Fifo<KeyQueue>();
+  readonly #due = new DueQueue<PendingEvent>();
+  /** In the order in which they were parked. */
+  readonly #parked = new Map<PendingEvent, Poison>();
+  /** By stopped partition: how many parked events stop it, and the queues that wait for them. */
+  readonly #stopped = new Map<number, { poisons: number; readonly queues: Set<KeyQueue> }>();
+  #settings = DEFAULTS;
+  #limiter = new AttemptLimiter(NO_LIMITS);
+  #expired: PendingEvent[] = [];
+  #sequence = 0;
+  /** Wall time minus elapsed time, as last seen. */
+  #clockOffsetMs: number | null = null;
+
+  constructor(settings: Partial<SchedulerSettings> = {}) {
+    this.timers = new Timers(this.#counts, this.#due);
+    this.configure(settings);
+  }
+
+  /** The number of events in each status. */
+  get counts(): Readonly<Record<Exclude<Status, 'new' | 'done'>, number>> {
+    return this.#counts.events;
+  }
+
+  /** Events, and timers in the queues of their keys, that are not finished. */
+  get held(): number {
+    return this.#counts.held;
+  }
+
+  /** Events whose offsets are not committed. */
+  get credits(): number {
+    return this.#counts.credits;
+  }
+
+  /** How many of `credits` are parked, blocked or delayed. */
+  get creditsAside(): number {
+    const { parked, blocked, delayed } = this.#counts.withCredit;
+    return parked + blocked + delayed;
+  }
+
+  /** Events that the runner or the committer has. */
+  get out(): number {
+    return this.#active + this.counts.committing;
+  }
+
+  /** Events in the index, and their size. */
+  get stored(): number {
+    return this.#counts.stored;
+  }
+
+  get storedBytes(): number {
+    return this.#counts.storedBytes;
+  }
+
+  /** Stored events that are due. Their offsets are committed, but they are still part of the backlog. */
+  get storedDue(): number {
+    return this.stored - (this.counts.delayed - this.#counts.withCredit.delayed);
+  }
+
+  /** Queues that wait for nothing but a slot, or for the common limits. */
+  get ready(): number {
+    return this.#ready.size;
+  }
+
+  get parkedKeys(): readonly ParkedKey[] {
+    return Array.from(this.#parked, ([event, poison]) => {
+      const { key, length } = queueOf(event);
+      return { ...poison, key, partition: event.partition, waiting: length };
+    });
+  }
+
+  /** Partitions that a poison event has stopped, ascending. */
+  get stoppedPartitions(): readonly number[] {
+    return [...this.#stopped.keys()].sort((a, b) => a - b);
+  }
+
+  /** Whether delayed events are due and wait for room in the ready list. New deliveries would overtake them. */
+  isOverdue(wallMs: number): boolean {
+    return this.#isDueHeldUp && (this.#due.first?.dueMs ?? Infinity) <= wallMs;
+  }
+
+  /** Milliseconds until `wake` has something to do, or the rate allows a start; null if nothing waits for a time. */
+  waitMs({ elapsedMs, wallMs }: Moment): number | null {
+    const waitMs = Math.min(
+      this.#isDueHeldUp ? Infinity : (this.#due.first?.dueMs ?? Infinity) - wallMs,
+      ((this.#ready.size === 0 ? null : this.#limiter.nextMs(elapsedMs)) ?? Infinity) - elapsedMs,
+    );
+    return waitMs === Infinity ? null : Math.max(0, waitMs);
+  }
+
+  /** How long the oldest event that is due has been here; null if no event is due. Visits every queue. */
+  oldestMs(elapsedMs: number): number | null {
+    let sinceMs = Infinity;
+    for (let queue = this.#queues.newest; queue !== null; queue = queue.older) {
+      sinceMs = Math.min(sinceMs, queue.first?.joinedMs ?? Infinity);
+    }
+    return sinceMs === Infinity ? null : Math.max(0, elapsedMs - sinceMs);
+  }
+
+  /** The earliest events of a kind. Visits every queue, or everything that waits for a time. */
+  unfinished(selection: UnfinishedSelection, now: Moment): readonly UnfinishedEvent[] {
+    return unfinishedIn({ queues: this.#queues, due: this.#due.items }, selection, now);
+  }
+
+  /**
+   * Applies the settings of a new handler. Nothing may be running. Retries keep their time and their attempt; parked events start
+   * again, because the new handler may cope with them.
+   */
+  configure(settings: Partial<SchedulerSettings>): void {
+    invariant(this.out === this.#expired.length, 'E38: nothing is out when the handler changes', { out: this.out });
+    const { by } = this.#settings;
+    this.#settings = { ...DEFAULTS, ...settings };
+    this.#limiter = new AttemptLimiter(this.#settings.limits);
+    this.index.policy = this.#settings.index;
+    this.unpark({});
+    for (const event of this.#due.items.filter(({ status }) => status === 'throttled')) this.#resume(event);
+    for (const queue of this.#queues.all()) {
+      // The calls that outlasted their timeout have ended with their runner.
+      queue.holds = 0;
+      this.#file(queue);
+    }
+    if (by !== this.#settings.by) this.#regroup();
+  }
+
+  /** Takes deliveries, in the order of their offsets. */
+  offer(deliveries: readonly Delivery[], now: Moment): void {
+    const { hasTimes, hasTimers } = this.#settings;
+    this.wake(now);
+    for (const delivery of deliveries) {
+      if (hasTimers) this.#admitTimersBefore(delivery, now);
+      const event = new PendingEvent(delivery.partition, delivery);
+      const times = timesOf(delivery.event);
+      event.expiresAtMs = times.expiresAtMs;
+      if (delivery.schemaFault !== undefined || (hasTimes && isExpired(times, now.wallMs))) this.#expire(event, now);
+      else if (hasTimes && (times.notBeforeMs ?? 0) > now.wallMs) this.#delay(event, times.notBeforeMs ?? 0, now);
+      else this.#join(event, now);
+    }
+  }
+
+  /** Takes events from the index, by ascending id, before any delivery or timer of their partitions. */
+  restore(waiting: Iterable<WaitingEvent>, now: Moment): void {
+    this.#followClock(now);
+    for (const { partition, stored, delivery = null } of waiting) {
+      const isDelayed = stored.as === AS_DELAYED;
+      const event = isDelayed ? new PendingEvent(partition, delivery) : this.#revive(stored);
+      this.#counts.store(event, stored);
+      if (isDelayed) {
+        this.#delay(event, stored.dueMs, now);
+        continue;
+      }
+      event.attempt = stored.as;
+      const queue = this.#join(event, now);
+      queue.lastStored = event;
+      if (stored.dueMs <= now.wallMs || event.status !== 'queued') continue;
+      this.#counts.move(event, 'retry');
+      this.#due.add(stored.dueMs, event);
+    }
+  }
+
+  /** Moves everything whose time has come. Call it before `peek`. */
+  wake(now: Moment): void {
+    this.#followClock(now);
+    while (!this.#isDueHeldUp) {
+      const event = this.#due.takeDue(now.wallMs);
+      if (event === undefined) break;
+      if (event.status === 'delayed') this.#joinDelayed(event, now);
+      else if (event.status === 'armed' && event instanceof PendingTimer) this.timers.onDue(event);
+      else this.#resume(event);
+    }
+  }
+
+  /** The event that `takeRun` would start with; null if none may start. */
+  peek(now: Moment): PendingEvent | null {
+    for (;;) {
+      while (this.timers.hasReleased && this.#ready.size < READY_TIMERS_MAX && this.#admitTimer(now));
+      const queue = this.#ready.peek();
+      if (queue === undefined || this.#limiter.room(this.#active, now.elapsedMs) <= 0) return null;
+      if (this.#mayStart(queue, now)) return queue.cursor;
+      this.#ready.shift();
+      queue.isReady = false;
+      this.#file(queue);
+    }
+  }
+
+  /**
+   * The next events of one key, at most `max`; empty if nothing may start. The key is busy until each has come back. A timer,
+   * and an event that has failed before, comes by itself.
+   * @param taken  the list to add them to
+   */
+  takeRun(max: number, now: Moment, taken: PendingEvent[] = []): readonly PendingEvent[] {
+    const first = this.peek(now);
+    if (first === null) return taken;
+    taken.push(first);
+    this.#start(first, max, now, taken);
+    return taken;
+  }
+
+  /** Events that expired before they started, or that the topic's schema refuses. Each is returned once, and has to be finished. */
+  takeExpired(): readonly PendingEvent[] {
+    const expired = this.#expired;
+    if (expired.length > 0) this.#expired = [];
+    return expired.length > 0 ? expired : NONE;
+  }
+
+  /** The event has its result, or is given up. The key's next event may start. */
+  end(event: PendingEvent): void {
+    const queue = queueOf(event);
+    if (event.status === 'running') queue.active -= 1;
+    this.#counts.move(event, 'end');
+    event.failure = null;
+    this.#file(queue);
+  }
+
+  /** Whether the event can be finished without a transaction: nothing of its key is ahead of it, and the index has no part in it. */
+  isPlain(event: PendingEvent): boolean {
+    return event.status === 'running' && event.hasCredit && !event.isStoring && queueOf(event).first === event;
+  }
+
+  /** The event is committed, or it is another member's now. */
+  finish(event: PendingEvent): void {
+    const queue = this.#comeBack(event, 'finish');
+    queue.remove(event);
+    if (event instanceof PendingTimer) this.timers.onFinished(event);
+    this.#file(queue);
+  }
+
+  /** The event starts again as the same attempt: it was not started, or its result was discarded. */
+  putBack(event: PendingEvent): void {
+    if (event.status === 'revoked') this.finish(event);
+    else this.#file(this.#requeue(event, 'putBack'));
+  }
+
+  /** The event has failed, and its key waits for the next attempt. */
+  retry(event: PendingEvent, retry: Omit<Retry, 'type' | 'isCounted'>, now: Moment, message = ''): void {
+    if (event.isDiscarded) return this.putBack(event);
+    const { atMs, attempt, isAlone, outage } = retry;
+    const queue = this.#requeue(event, 'retry');
+    event.attempt = attempt;
+    event.isAlone ||= isAlone;
+    event.failure = { message, outage };
+    this.#followClock(now);
+    this.#due.add(now.wallMs + atMs - now.elapsedMs, event);
+    if (outage === null && atMs - now.elapsedMs > LONG_WAIT_MS) this.index.want(queue);
+    this.#file(queue);
+  }
+
+  /** The results of these events were refused. Later results of their keys may build on them, so those are stale. */
+  invalidateAfter(refused: readonly PendingEvent[]): void {
+    const own = new Set(refused);
+    for (const queue of new Set(refused.map(queueOf))) {
+      let isAfter = false;
+      for (let at = queue.first; at !== null && at !== queue.cursor; at = at.next) {
+        if (own.has(at)) isAfter = true;
+        else if (isAfter) this.#discard(at, 'invalidate');
+      }
+      // A later event is no longer the next one, and will fail again if it has to.
+      if (queue.cursor?.status === 'parked') this.#unpark(queue.cursor);
+    }
+  }
+
+  /** Keeps the event's key from starting anything. @returns a function that ends this; call it once */
+  hold(event: PendingEvent): () => void {
+    const queue = queueOf(event);
+    queue.holds += 1;
+    return () => {
+      queue.holds -= 1;
+      this.#file(queue);
+    };
+  }
+
+  /** Blocks the key of a poison event, or its partition, until it is unparked. */
+  park(event: PendingEvent, poison: Poison): void {
+    // Events of one key can fail together, in a batch. Only the first is parked.
+    if (event.isDiscarded || queueOf(event).cursor?.status === 'parked') return this.putBack(event);
+    const queue = this.#requeue(event, 'park');
+    this.#parked.set(event, poison);
+    if (poison.scope === 'partition') {
+      const stopped = this.#stopped.get(event.partition) ?? { poisons: 0, queues: new Set() };
+      stopped.poisons += 1;
+      this.#stopped.set(event.partition, stopped);
+    }
+    this.#file(queue);
+  }
+
+  /** Poison events start again with their first attempt, and the events behind them follow. @returns how many */
+  unpark(selection: ParkedSelection): number {
+    const selected = this.#selectParked(selection);
+    for (const { event } of selected) {
+      event.attempt = 1;
+      event.failure = null;
+      this.#unpark(event);
+    }
+    return selected.length;
+  }
+
+  /** Takes poison events out to be given up, as if they were running. The events behind them then continue. */
+  takeParked(selection: ParkedSelection): readonly { readonly event: PendingEvent; readonly letter: DeadLetter }[] {
+    return this.#selectParked(selection).filter(({ event }) => {
+      const queue = queueOf(event);
+      if (queue.active > 0) return false;
+      queue.active = 1;
+      queue.cursor = event.next;
+      this.#unpark(event);
+      this.#counts.move(event, 'start');
+      return true;
+    });
+  }
+
+  /** The index has the event now, and its offset is committed. */
+  markStored(event: PendingEvent, stored: StoredEvent): void {
+    event.isStoring = false;
+    if (event.status === 'done') return;
+    const queue = event.queue === null ? null : queueOf(event);
+    const wasQueued = (event.stored?.as ?? AS_DELAYED) !== AS_DELAYED;
+    if (queue !== null && event.hasCredit) queue.credits -= 1;
+    if (queue !== null && !wasQueued && stored.as !== AS_DELAYED) queue.lastStored = event;
+    this.#counts.store(event, stored);
+    event.shrink();
+  }
+
+  /** Drops the events of a partition that was taken away or assigned again. Those that are out are finished when they come back. */
+  dropPartition(partition: number): void {
+    const isWaiting = (event: PendingEvent): boolean => event.partition === partition && !event.isOut;
+    this.timers.dropPartition(partition);
+    for (const { event } of this.#selectParked({ partition })) this.#unpark(event);
+    for (const event of this.#due.items.filter(isWaiting)) {
+      this.#due.remove(event);
+      if (event.status === 'delayed') this.#counts.move(event, 'drop');
+    }
+    for (const queue of this.#queues.all()) {
+      for (const event of queue.removeWhere(isWaiting)) this.#counts.move(event, 'drop');
+      for (const event of queue.events()) if (event.partition === partition) this.#discard(event, 'drop');
+      this.#file(queue);
+    }
+  }
+
+  get #active(): number {
+    const { running, stale, revoked } = this.counts;
+    return running + stale + revoked;
+  }
+
+  get #isDueHeldUp(): boolean {
+    return this.#ready.size >= READY_MAX && this.#due.first?.status === 'delayed';
+  }
+
+  /** The due queue is in wall time. Retries and rates are durations, so they move along when the wall clock is set. */
+  #followClock({ wallMs, elapsedMs }: Moment): void {
+    const stepMs = wallMs - elapsedMs - (this.#clockOffsetMs ?? wallMs - elapsedMs);
+    this.#clockOffsetMs = wallMs - elapsedMs;
+    if (Math.abs(stepMs) <= CLOCK_STEP_MS) return;
+    const durations = this.#due.items.filter(({ status }) => status === 'retrying' || status === 'throttled');
+    for (const event of durations) this.#due.add(event.dueMs + stepMs, event);
+    if (stepMs < 0) this.timers.forgetMarks();
+  }
+
+  #delay(event: PendingEvent, dueMs: number, { wallMs }: Moment): void {
+    this.#counts.move(event, 'delay');
+    this.#due.add(dueMs, event);
+    const isCrowded = this.#counts.withCredit.delayed > this.#settings.setAsideMax;
+    if (event.hasCredit && (isCrowded || dueMs - wallMs > LONG_WAIT_MS)) this.index.wantDelayed(event);
+  }
+
+  #joinDelayed(event: PendingEvent, now: Moment): void {
+    if (event.delivery.schemaFault !== undefined) this.#expire(event, now);
+    else this.#join(event, now);
+  }
+
+  /** The event or timer that waited in its key's queue when it was stored. */
+  #revive({ text }: StoredEvent): PendingEvent {
+    const delivery = deliveryIn(text ?? '');
+    const { partition, key } = delivery;
+    const event = key !== null && isFiring(delivery) ? this.timers.add({ partition, key }) : null;
+    return event === null ? new PendingEvent(partition, delivery) : Object.assign(event, { delivery });
+  }
+
+  /**
+   * The delivery's own key's timer goes first if it came due before the delivery was stored. One other timer takes its turn, so
+   * that a backlog of events cannot starve the timers.
+   */
+  #admitTimersBefore({ partition, key, offset }: Delivery, now: Moment): void {
+    this.timers.readTo(partition, offset);
+    if (this.timers.hasReleased) {
+      const own = key === null ? null : this.timers.takeReleasedOf({ partition, key });
+      if (own !== null) this.#joinTimer(own, now);
+      else this.#admitTimer(now);
+    }
+    this.timers.readTo(partition, offset + 1);
+  }
+
+  /** @returns whether a timer has joined its queue */
+  #admitTimer(now: Moment): boolean {
+    const hasRoom = this.#settings.hasTimers && this.counts.committing < COMMITTING_MAX;
+    const timer = hasRoom ? this.timers.takeReleased() : null;
+    if (timer !== null) this.#joinTimer(timer, now);
+    return timer !== null;
+  }
+
+  #joinTimer(timer: PendingTimer, now: Moment): void {
+    const { partition, key } = timer;
+    timer.delivery = firingOf({ topic: this.#settings.topic, partition, key }, this.timers.clockOf(partition));
+    timer.expiresAtMs = null;
+    this.#join(timer, now);
+  }
+
+  #join(event: PendingEvent, now: Moment): KeyQueue {
+    const queue = this.#queues.open(this.#keyOf(event), now.elapsedMs);
+    this.#counts.move(event, 'join');
+    this.#append(queue, event, now);
+    if (queue.isBlocked) this.#counts.move(event, 'block');
+    if (event.stored !== null) event.shrink();
+    this.index.onJoined(queue, event);
+    this.#file(queue);
+    return queue;
+  }
+
+  #keyOf(event: PendingEvent): string | null {
+    return this.#settings.by === 'key' ? event.delivery.key : `partition ${event.partition}`;
+  }
+
+  #append(queue: KeyQueue, event: PendingEvent, { elapsedMs }: Moment): void {
+    this.#sequence += 1;
+    event.sequence = this.#sequence;
+    event.joinedMs = elapsedMs;
+    queue.add(event);
+  }
+
+  /** Moves the waiting events into the queues that they have under a new `by`. */
+  #regroup(): void {
+    const old = this.#queues.all();
+    const events = old.flatMap((queue) => queue.removeWhere(({ isOut }) => !isOut));
+    for (const queue of old) this.#file(queue);
+    for (const event of events.sort((a, b) => a.sequence - b.sequence)) {
+      const queue = this.#queues.open(this.#keyOf(event), event.joinedMs);
+      queue.add(event);
+      if ((event.stored?.as ?? AS_DELAYED) !== AS_DELAYED) queue.lastStored = event;
+      event.shrink();
+      this.#file(queue);
+    }
+  }
+
+  /** Its key does not wait for it, so it gets a queue of its own. */
+  #expire(event: PendingEvent, now: Moment): void {
+    const queue = this.#queues.open(null, now.elapsedMs);
+    if (event.status !== 'queued') this.#counts.move(event, 'join');
+    this.#counts.move(event, 'end');
+    this.#append(queue, event, now);
+    queue.cursor = null;
+    this.#expired.push(event);
+  }
+
+  #isExpired(event: PendingEvent, { wallMs }: Moment): boolean {
+    if (event.expiresAtMs === undefined) event.expiresAtMs = timesOf(event.delivery.event).expiresAtMs;
+    return event.expiresAtMs !== null && event.expiresAtMs <= wallMs && this.#settings.hasTimes;
+  }
+
+  /** A queue may have changed since it became ready. */
+  #mayStart(queue: KeyQueue, now: Moment): boolean {
+    if (queue.active > 0 || queue.holds > 0) return false;
+    let next = queue.cursor;
+    for (; next?.status === 'queued' && this.#isExpired(next, now); next = queue.cursor) {
+      queue.remove(next);
+      this.#expire(next, now);
+    }
+    if (next?.status !== 'queued' || this.#isStopped(next)) return false;
+    if (this.#limiter.roomOf(queue.key, now.elapsedMs) > 0) return true;
+    this.#counts.move(next, 'throttle');
+    this.#due.add(now.wallMs + this.#limiter.nextMsOf(queue.key, now.elapsedMs) - now.elapsedMs, next);
+    return false;
+  }
+
+  #isStopped({ partition }: PendingEvent): boolean {
+    return this.#stopped.size > 0 && this.#stopped.has(partition);
+  }
+
+  /** Starts the event that `peek` has found, and those after it, which it adds to `taken`: at most `max` in all. */
+  #start(first: PendingEvent, max: number, now: Moment, taken: PendingEvent[]): void {
+    const queue = queueOf(first);
+    const { elapsedMs } = now;
+    let count = 1;
+    let { next } = first;
+    if (next !== null && !first.isSolitary) {
+      const limiter = this.#limiter;
+      const room = Math.min(max, limiter.room(this.#active, elapsedMs), limiter.roomOf(queue.key, elapsedMs));
+      for (; next?.status === 'queued' && count < room; next = next.next) {
+        if (next.isSolitary || next.partition !== first.partition || this.#isExpired(next, now)) break;
+        this.#counts.move(next, 'start');
+        taken.push(next);
+        count += 1;
+      }
+    }
+    this.#counts.move(first, 'start');
+    this.#ready.shift();
+    queue.isReady = false;
+    queue.movedMs = elapsedMs;
+    queue.cursor = next;
+    queue.active = count;
+    this.#limiter.spend(queue.key, count, elapsedMs);
+  }
+
+  /** Its key waits until it has come back. */
+  #discard(event: PendingEvent, input: 'invalidate' | 'drop'): void {
+    if (event.status === 'committing') queueOf(event).active += 1;
+    this.#counts.move(event, input);
+  }
+
+  #comeBack(event: PendingEvent, input: 'finish' | 'putBack' | 'retry' | 'park'): KeyQueue {
+    const wasActive = event.status !== 'committing';
+    this.#counts.move(event, input);
+    const queue = queueOf(event);
+    if (wasActive) queue.active -= 1;
+    return queue;
+  }
+
+  #requeue(event: PendingEvent, input: 'putBack' | 'retry' | 'park'): KeyQueue {
+    const queue = this.#comeBack(event, input);
+    queue.rewindTo(event);
+    event.shrink();
+    // The status of its new first event decides again.
+    if (queue.isBlocked) this.#unblock(queue);
+    return queue;
+  }
+
+  /** Ends the wait of a retry or of a throttled key. */
+  #resume(event: PendingEvent): void {
+    const queue = queueOf(event);
+    this.#due.remove(event);
+    this.#counts.move(event, 'wake');
+    if (queue.isBlocked) this.#counts.move(event, 'block');
+    this.#file(queue);
+  }
+
+  #selectParked({ key, partition }: ParkedSelection): { readonly event: PendingEvent; readonly letter: DeadLetter }[] {
+    return Array.from(this.#parked, ([event, { letter }]) => ({ event, letter })).filter(
+      ({ event }) =>
+        (key === undefined || queueOf(event).key === key) && (partition ?? event.partition) === event.partition,
+    );
+  }
+
+  #unpark(event: PendingEvent): void {
+    const stopped = this.#parked.get(event)?.scope === 'partition' ? this.#stopped.get(event.partition) : undefined;
+    this.#parked.delete(event);
+    this.#counts.move(event, 'unpark');
+    if (stopped !== undefined) stopped.poisons -= 1;
+    if (stopped?.poisons === 0) this.#stopped.delete(event.partition);
+    for (const queue of [queueOf(event), ...(stopped?.poisons === 0 ? stopped.queues : [])]) {
+      this.#unblock(queue);
+      this.#file(queue);
+    }
+  }
+
+  #block(queue: KeyQueue, next: PendingEvent): void {
+    queue.isBlocked = true;
+    this.#stopped.get(next.partition)?.queues.add(queue);
+    for (const event of queue.events()) if (event.status === 'queued') this.#counts.move(event, 'block');
+    this.index.want(queue);
+  }
+
+  #unblock(queue: KeyQueue): void {
+    queue.isBlocked = false;
+    for (const event of queue.events()) if (event.status === 'blocked') this.#counts.move(event, 'unpark');
+  }
+
+  /** Makes a queue ready, blocks it or forgets it, as its next event says. Every change of a queue ends here. */
+  #file(queue: KeyQueue): void {
+    const { cursor: next } = queue;
+    if (queue.isStoreDeferred) this.index.want(queue);
+    if (queue.active > 0) return;
+    if (queue.first === null && queue.holds === 0) {
+      if (this.#queues.close(queue)) this.index.forget(queue);
+      return;
+    }
+    if (next === null || queue.isBlocked) return;
+    if (next.status === 'parked' || (next.status === 'queued' && this.#isStopped(next))) this.#block(queue, next);
+    else if (next.status === 'queued' && queue.holds === 0 && !queue.isReady) {
+      queue.isReady = true;
+      this.#ready.push(queue);
+    }
+  }
+}
+
+/** Never changed. Not frozen, because V8 would take it for another kind of list, and loop over both more slowly. */
+const NONE: PendingEvent[] = [];

@@ -1,0 +1,244 @@
+/**
+ * Puts the timers of keys into one order of time with their events (E86). Owned by `Scheduler`.
+ *
+ * A producer's timestamps can be anything, so the order goes by offsets. When a timer comes due, the caller notes where its
+ * partition ends (`markEnd`). Once the partition is read up to there, the partition's clock moves to the time of that mark, and the
+ * timers that were due by then join the queues of their keys.
+ *
+ * A key has one pending timer, for the earliest time in its committed record. Which of its timers fires, if any, is decided only when
+ * it is next in the key's queue (E84).
+ */
+
+import { Fifo } from '../../kit/fifo.ts';
+import { DueQueue } from './due-queue.ts';
+import { PendingEvent, type StatusCounts } from './pending-event.ts';
+
+/** Without the oldest marks, timers only wait for a later one. */
+const MARKS_MAX = 4096;
+
+export interface KeyAddress {
+  readonly partition: number;
+  readonly key: string;
+}
+
+export class PendingTimer extends PendingEvent {
+  readonly key: string;
+  /** When the earliest timer in the key's committed record is due; null if it has none. */
+  nextMs: number | null = null;
+
+  constructor({ partition, key }: KeyAddress) {
+    super(partition, null);
+    this.key = key;
+  }
+
+  override get isTimer(): boolean {
+    return true;
+  }
+}
+
+/** Timers that are due, and have not joined their queues. */
+export interface OverdueTimers {
+  readonly count: number;
+  /** Of the earliest one. */
+  readonly dueMs: number;
+  readonly partition: number;
+  /** How many offsets it waits for; null if the end of its partition is not known yet. */
+  readonly unread: number | null;
+}
+
+class PartitionTimers {
+  readonly byKey = new Map<string, PendingTimer>();
+  readonly overdue = new DueQueue<PendingTimer>();
+  /** Where the partition ended at what time, oldest first. */
+  readonly marks = new Fifo<{ atMs: number; readonly end: number }>();
+  /** The scheduler has all events before this offset. */
+  next = 0;
+  /** So it has all that were stored by this time. */
+  clockMs = Number.NEGATIVE_INFINITY;
+  /** The time of the last mark, and the latest time at which a timer has come due. */
+  markedMs = Number.NEGATIVE_INFINITY;
+  latestDueMs = Number.NEGATIVE_INFINITY;
+}
+
+export class Timers {
+  readonly #counts: StatusCounts;
+  readonly #due: DueQueue<PendingEvent>;
+  readonly #partitions = new Map<number, PartitionTimers>();
+  /** Partitions with overdue timers that wait for a mark, or for the events before it. */
+  readonly #behind = new Set<number>();
+  /** Partitions with overdue timers that may join their queues. They take turns. */
+  readonly #released = new Set<PartitionTimers>();
+
+  constructor(counts: StatusCounts, due: DueQueue<PendingEvent>) {
+    this.#counts = counts;
+    this.#due = due;
+  }
+
+  /** The partitions for which the caller has to call `markEnd` and `readTo`. */
+  get behind(): ReadonlySet<number> {
+    return this.#behind;
+  }
+
+  get hasReleased(): boolean {
+    return this.#released.size > 0;
+  }
+
+  /** Null if no timer is overdue. */
+  get overdue(): OverdueTimers | null {
+    let earliest: OverdueTimers | null = null;
+    for (const [partition, { overdue, marks, next, clockMs }] of this.#partitions) {
+      const dueMs = overdue.first?.dueMs ?? Infinity;
+      if (dueMs >= (earliest?.dueMs ?? Infinity)) continue;
+      const end = dueMs <= clockMs ? next : [...marks.items()].find(({ atMs }) => atMs >= dueMs)?.end;
+      earliest = {
+        count: this.#counts.events.overdue,
+        dueMs,
+        partition,
+        unread: end === undefined ? null : end - next,
+      };
+    }
+    return earliest;
+  }
+
+  /** Whether a timer has come due since the partition's last mark. */
+  needsMark(partition: number): boolean {
+    const { latestDueMs, markedMs } = this.#of(partition);
+    return latestDueMs > markedMs;
+  }
+
+  /** A key's record was committed or loaded. @param nextMs  when its earliest timer is due; null if it has none */
+  set(address: KeyAddress, nextMs: number | null): void {
+    const timers = this.#of(address.partition);
+    const timer = timers.byKey.get(address.key) ?? (nextMs === null ? null : this.add(address));
+    if (timer === null || timer.nextMs === nextMs) return;
+    timer.nextMs = nextMs;
+    // One that is in its key's queue stays there, and is armed again when it has finished.
+    if (timer.queue !== null) return;
+    if (timer.status === 'overdue') timers.overdue.remove(timer);
+    if (nextMs === null) {
+      this.#due.remove(timer);
+      this.#counts.move(timer, 'drop');
+      timers.byKey.delete(timer.key);
+    } else {
+      this.#counts.move(timer, 'arm');
+      this.#due.add(nextMs, timer);
+    }
+    this.#file(address.partition, timers);
+  }
+
+  /** Creates the key's timer, with the status `new`. */
+  add(address: KeyAddress): PendingTimer {
+    const timer = new PendingTimer(address);
+    this.#of(address.partition).byKey.set(address.key, timer);
+    return timer;
+  }
+
+  /** The timer has left the scheduler's due queue. */
+  onDue(timer: PendingTimer): void {
+    const timers = this.#of(timer.partition);
+    this.#counts.move(timer, 'wake');
+    timers.overdue.add(timer.dueMs, timer);
+    timers.latestDueMs = Math.max(timers.latestDueMs, timer.dueMs);
+    this.#file(timer.partition, timers);
+  }
+
+  onFinished(timer: PendingTimer): void {
+    const byKey = this.#partitions.get(timer.partition)?.byKey;
+    if (byKey?.get(timer.key) !== timer) return;
+    byKey.delete(timer.key);
+    this.set(timer, timer.nextMs);
+  }
+
+  /** All events that were stored in the partition by `atMs` are before the offset `end`. */
+  markEnd(partition: number, mark: { readonly atMs: number; readonly end: number }): void {
+    const timers = this.#of(partition);
+    const last = timers.marks.size === 0 ? undefined : timers.marks.peek(timers.marks.size - 1);
+    if (last?.end === mark.end) last.atMs = mark.atMs;
+    else timers.marks.push({ ...mark });
+    if (timers.marks.size > MARKS_MAX) timers.marks.shift();
+    timers.markedMs = mark.atMs;
+    this.readTo(partition, 0);
+  }
+
+  /** The scheduler has all events of the partition before the offset `next`. */
+  readTo(partition: number, next: number): void {
+    const timers = this.#of(partition);
+    const { marks } = timers;
+    timers.next = Math.max(timers.next, next);
+    for (let mark = marks.peek(); mark !== undefined && mark.end <= timers.next; mark = marks.peek()) {
+      timers.clockMs = mark.atMs;
+      marks.shift();
+      this.#file(partition, timers);
+    }
+  }
+
+  /** The partition's clock: a timer that was due by then may fire. */
+  clockOf(partition: number): number {
+    return this.#of(partition).clockMs;
+  }
+
+  /** Takes a timer that may join its queue; null if there is none. */
+  takeReleased(): PendingTimer | null {
+    const [timers] = this.#released;
+    const timer = timers?.overdue.first;
+    if (timers === undefined || timer === undefined) return null;
+    if (this.#released.size > 1) this.#released.delete(timers);
+    return this.#take(timer, timers);
+  }
+
+  /** Takes the key's timer if it may join its queue. */
+  takeReleasedOf({ partition, key }: KeyAddress): PendingTimer | null {
+    const timers = this.#of(partition);
+    const timer = timers.byKey.get(key);
+    return timer?.status === 'overdue' && timer.dueMs <= timers.clockMs ? this.#take(timer, timers) : null;
+  }
+
+  /** After the wall clock was set back, the marks lie in the future, and would cover events that are still to come. */
+  forgetMarks(): void {
+    for (const [partition, timers] of this.#partitions) {
+      timers.marks.drain();
+      timers.clockMs = timers.markedMs = timers.latestDueMs = Number.NEGATIVE_INFINITY;
+      for (const timer of [...timers.overdue.items]) {
+        timers.overdue.remove(timer);
+        this.#counts.move(timer, 'arm');
+        this.#due.add(timer.dueMs, timer);
+      }
+      this.#file(partition, timers);
+    }
+  }
+
+  /** Drops its timers, except those in the queues of their keys, which the scheduler drops. */
+  dropPartition(partition: number): void {
+    const timers = this.#of(partition);
+    for (const timer of timers.byKey.values()) {
+      if (timer.status === 'armed') this.#due.remove(timer);
+      if (timer.queue === null) this.#counts.move(timer, 'drop');
+    }
+    this.#partitions.delete(partition);
+    this.#behind.delete(partition);
+    this.#released.delete(timers);
+  }
+
+  #take(timer: PendingTimer, timers: PartitionTimers): PendingTimer {
+    timers.overdue.remove(timer);
+    this.#file(timer.partition, timers);
+    return timer;
+  }
+
+  #file(partition: number, timers: PartitionTimers): void {
+    const { overdue, clockMs, latestDueMs } = timers;
+    if (overdue.size > 0 && latestDueMs > clockMs) this.#behind.add(partition);
+    else this.#behind.delete(partition);
+    if ((overdue.first?.dueMs ?? Infinity) <= clockMs) this.#released.add(timers);
+    else this.#released.delete(timers);
+  }
+
+  #of(partition: number): PartitionTimers {
+    let timers = this.#partitions.get(partition);
+    if (timers === undefined) {
+      timers = new PartitionTimers();
+      this.#partitions.set(partition, timers);
+    }
+    return timers;
+  }
+}

@@ -1,0 +1,24 @@
+/** JSON that refuses what it would silently turn into `{}` or null. */
+
+/** Called with the name of a property that is a function. JSON leaves it out. */
+export type OnDropped = (name: string) => void;
+
+/** @throws TypeError that names the value. @param what  for the message, in the plural */
+export function losslessJson(whole: unknown, what: string, onDropped?: OnDropped): string {
+  return JSON.stringify(whole, function (this: Readonly<Record<string, unknown>>, name: string, value: unknown) {
+    if (typeof value === 'function') onDropped?.(name);
+    // `toJSON` has run by now, and has turned an invalid Date into null.
+    const lost = lostIn(value ?? this[name]);
+    if (lost === null) return value;
+    throw new TypeError(`${what} hold JSON, and ${/^\d*$/.test(name) ? 'a value' : name} is ${lost}`);
+  });
+}
+
+function lostIn(value: unknown): string | null {
+  if (typeof value === 'number') return Number.isFinite(value) ? null : String(value);
+  if (typeof value !== 'object' || value === null) return null;
+  if (value instanceof Map || value instanceof Set) return `a ${value.constructor.name}`;
+  if ('getTime' in value && typeof value.getTime === 'function' && Number.isNaN(value.getTime()))
+    return 'an invalid Date';
+  return 'then' in value && typeof value.then === 'function' ? 'a promise: await it' : null;
+}

@@ -1,0 +1,151 @@
+/**
+ * Sends the events of dead letters again, each where it belongs.
+ *
+ * An event that failed in this pipeline goes to the pipeline's index of waiting events, as one that is due now. So the topic's other
+ * readers don't get it twice, and a timer meets no topic's schema. An event that never reached its topic is published there, and so is
+ * one that the caller sends to another topic. Only if the index cannot take an event does it go through its topic, with a mark.
+ */
+
+import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts';
+import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
+import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
+import { discardOf, markedFor, redrivenEvent } from '../../../../core/events/results/redrive.ts';
+import { timerIn } from '../../../../core/events/state/key-record.ts';
+import type { Subscription } from '../../../../core/hooks/steps.ts';
+import type { Seams } from '../../shared/seams.ts';
+import type { TopicEvents } from '../effects/transaction.ts';
+import type { TransactionWriter } from '../effects/transaction-writer.ts';
+import type { Intake } from '../sink/intake.ts';
+import type { Encoded } from '../state/pipeline-store.ts';
+import type { Topic } from '../topic.ts';
+import type { Topics } from '../topics.ts';
+
+/** Earlier releases gave the dead letter of a timer no partition, so its hook has to tell. */
+const OF_PIPELINE = /^(handler|operator)/;
+
+/** A znode that changes with each redrive, so that the processes which own the partitions look for its events. */
+export function redrivesPath(storedName: string): string {
+  return `/threadkeeper/pipelines/${storedName}/redriven`;
+}
+
+export interface ResendParts {
+  readonly storedName: string;
+  /** Null if the pipeline does not read its topic. */
+  readonly intake: Intake | null;
+  readonly topics: Topics;
+  readonly seams: Seams;
+  /** Aborted when the pipelines close. */
+  readonly signal: AbortSignal;
+}
+
+interface Settling {
+  /** The group that reads the dead letters, and their deliveries. Null and empty if they come from memory. */
+  readonly subscription: Subscription | null;
+  readonly settles: readonly Delivery[];
+  readonly writer: TransactionWriter;
+}
+
+export class Resender {
+  readonly #to: string | undefined;
+  readonly #discards: boolean;
+  readonly #parts: ResendParts;
+  #hasWarned = false;
+
+  constructor({ to, discards = false }: { readonly to?: string; readonly discards?: boolean }, parts: ResendParts) {
+    this.#to = to;
+    this.#discards = discards;
+    this.#parts = parts;
+  }
+
+  /** How many letters fit into one transaction. */
+  get batchMax(): number {
+    return this.#parts.topics.all().reduce((least, { batchMax }) => Math.min(least, batchMax), Infinity);
+  }
+
+  canSend(letter: DeadLetter): boolean {
+    const hasTarget =
+      this.#intakeFor(letter) !== null || this.#parts.topics.get(this.#to ?? letter.topic) !== undefined;
+    return hasTarget && redrivenEvent(letter) !== null;
+  }
+
+  /** @throws RangeError if the index is full */
+  async send(letters: readonly DeadLetter[], { subscription, settles, writer }: Settling): Promise<void> {
+    const { intake, storedName, signal } = this.#parts;
+    const { waiting, published } = await this.#route(letters);
+    const publishes: TopicEvents[] = [];
+    // A crash before the letters are settled sends these events twice, but never loses them.
+    for (const { topic, event } of published) {
+      if (topic.canPrepare) publishes.push({ topic, events: [event] });
+      else await topic.publish([event], signal);
+    }
+    const records = waiting.flatMap(({ events }) => events);
+    const stateTopic = intake?.store.topic.own.current ?? null;
+    if (stateTopic !== null && records.length > 0) publishes.push({ topic: stateTopic, events: records });
+    const isJoint = publishes.length > 0 && subscription?.progress !== undefined;
+    const notice =
+      records.length === 0
+        ? []
+        : [{ type: 'put', path: redrivesPath(storedName), data: records[0]?.id ?? '' } as const];
+    await writer.apply(notice, { publishes, settles: isJoint ? settles : [] });
+    if (waiting.length > 0) await intake?.takeRedriven(waiting);
+    if (!isJoint) await subscription?.settle(settles);
+  }
+
+  async #route(letters: readonly DeadLetter[]) {
+    const { topics, storedName } = this.#parts;
+    const waiting: Encoded[] = [];
+    const published: { readonly topic: Topic; readonly event: CloudEvent }[] = [];
+    for (const letter of letters) {
+      const redriven = redrivenEvent(letter);
+      const isTimer = redriven !== null && timerIn(redriven) !== null;
+      if (redriven === null || (this.#discards && !isTimer)) continue;
+      const event = this.#discards ? discardOf(redriven) : redriven;
+      const intake = this.#intakeFor(letter);
+      const encoded = intake === null ? null : await this.#encode(event, letter, intake);
+      if (encoded !== null) waiting.push(encoded);
+      if (encoded !== null || this.#discards) continue;
+      const topic = topics.named(this.#to ?? letter.topic);
+      const isOwn = topic.name === letter.topic && hasFailedHere(letter);
+      published.push({ topic, event: isOwn ? markedFor(storedName, topic.name, event) : event });
+    }
+    return { waiting, published };
+  }
+
+  /** Null if the letter's event does not go to an index. */
+  #intakeFor(letter: DeadLetter): Intake | null {
+    const { intake } = this.#parts;
+    const isOwn = hasFailedHere(letter) && (this.#discards || (this.#to ?? letter.topic) === letter.topic);
+    return isOwn && intake?.isStarted === true && intake.store.kind !== 'none' ? intake : null;
+  }
+
+  /** Null if the index cannot take it. */
+  async #encode(event: CloudEvent, letter: DeadLetter, intake: Intake): Promise<Encoded | null> {
+    const { store, topic } = intake;
+    if (intake.storeRoom <= 0 && !this.#discards) {
+      throw new RangeError(
+        `state and waiting events have reached stateMiB (${intake.settings.stateMiB}): redrive the rest when these are handled`,
+      );
+    }
+    const key = keyOf(event);
+    const count = Math.max(1, topic.propagator.partitionCount?.() ?? (letter.partition ?? 0) + 1);
+    const known = letter.topic === topic.name && letter.partition !== null && letter.partition < count;
+    const partition = known ? (letter.partition ?? 0) : key === null ? 0 : partitionOfKey(key, count);
+    const plain: Delivery = { topic: topic.name, partition, offset: -1, key, event };
+    // What the schema has refused was never decoded, and the schema may have been corrected since.
+    const [delivery = plain] = letter.cause.hook === 'schema' ? await topic.read([plain]) : [];
+    const opened = store.kind === 'durable' ? await store.topic.own.create().catch(String) : null;
+    const encoded = typeof opened === 'string' ? opened : store.encodeRedriven(delivery);
+    if (typeof encoded !== 'string') return encoded;
+    if (!this.#hasWarned)
+      this.#parts.seams.log.warn(
+        `redriven events go through topic ${topic.name}, because its index cannot take them: ${encoded}`,
+      );
+    this.#hasWarned = true;
+    return null;
+  }
+}
+
+/** False for what a generator yielded, and for an emitted event that its topic did not accept. */
+function hasFailedHere({ partition, cause }: DeadLetter): boolean {
+  return partition !== null || OF_PIPELINE.test(cause.hook);
+}

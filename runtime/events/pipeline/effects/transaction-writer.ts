@@ -1,0 +1,86 @@
+/**
+ * Writes a pipeline's transactions, one after another and each exactly once (`marked-transaction.ts`): effects on znodes, together with
+ * what durable propagators contribute, which is events to publish and offsets to commit (`transaction.ts`).
+ *
+ * The caller decides what goes into one. While the ensemble is unavailable it waits, and back-pressure stops the generator.
+ */
+
+import type { ZnodeEffect } from '../../../../core/events/contracts.ts';
+import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
+import type { Subscription } from '../../../../core/hooks/steps.ts';
+import { sharedAbort } from '../../../kit/shared-abort.ts';
+import type { Seams } from '../../shared/seams.ts';
+import type { Znodes } from '../../shared/znodes.ts';
+import { foldEffects } from './effect-plan.ts';
+import { MarkedTransaction, type TransactionGround } from './marked-transaction.ts';
+import { type Marks, NO_MARKS, openPart } from './transaction.ts';
+import { ZnodeCache } from './znode-cache.ts';
+
+interface TransactionWriterOptions {
+  readonly znodes: Znodes;
+  readonly pipeline: string;
+  /** Distinguishes this process from earlier ones in the marker. */
+  readonly run: string;
+  readonly frameBytesMax: number;
+  readonly seams: Seams;
+  /** The subscription whose offsets are committed in the transactions. Default null. */
+  readonly subscription?: Subscription | null;
+  /** See `openPart`. Default null. */
+  readonly fence?: (() => ZnodeOp) | null;
+  /** Path of the marker. Each writer needs its own. Default: the pipeline's. */
+  readonly marker?: string;
+}
+
+export class TransactionWriter {
+  readonly #run: string;
+  readonly #subscription: Subscription | null;
+  readonly #fence: (() => ZnodeOp) | null;
+  readonly #ground: TransactionGround;
+  readonly #closing = sharedAbort();
+  /** The end of the last transaction. Never rejects. */
+  #last: Promise<unknown> = Promise.resolve();
+  #sequence = 0;
+
+  constructor(options: TransactionWriterOptions) {
+    const { run, subscription = null, fence = null, znodes, pipeline, frameBytesMax, seams, marker } = options;
+    this.#run = run;
+    this.#subscription = subscription;
+    this.#fence = fence;
+    this.#ground = {
+      znodes,
+      cache: new ZnodeCache(znodes),
+      marker: marker ?? `/threadkeeper/pipelines/${pipeline}`,
+      pipeline,
+      frameBytesMax,
+      seams,
+      signal: this.#closing.signal,
+    };
+  }
+
+  /**
+   * Resolves once all effects and marks are applied. Rejects if they cannot be (an invalid path, a znode that does not
+   * hold a JSON object, fenced deliveries). Also rejects if the writer closes first, and the outcome is then unknown.
+   */
+  apply(effects: readonly ZnodeEffect[], marks: Marks = NO_MARKS): Promise<void> {
+    if (effects.length === 0 && marks.publishes.length === 0 && marks.settles.length === 0) return Promise.resolve();
+    const applied = this.#last.then(() => this.#write(effects, marks));
+    this.#last = applied.catch(() => {}); // the caller gets the error
+    return applied;
+  }
+
+  /** Stops waiting for the ensemble; everything that is not applied is rejected. Idempotent. */
+  close(): void {
+    this.#closing.abort(new Error(`pipeline ${this.#ground.pipeline} was closed`));
+  }
+
+  async #write(effects: readonly ZnodeEffect[], marks: Marks): Promise<void> {
+    const { signal } = this.#closing;
+    signal.throwIfAborted();
+    this.#sequence += 1;
+    await new MarkedTransaction(this.#ground, {
+      number: JSON.stringify({ run: this.#run, commit: this.#sequence }),
+      changes: foldEffects(effects),
+      openPart: () => openPart({ marks, subscription: this.#subscription, fence: this.#fence, signal }),
+    }).run();
+  }
+}

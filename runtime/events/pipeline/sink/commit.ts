@@ -1,0 +1,44 @@
+/** What the executor hands to a committer, and how it hears of the outcome. */
+
+import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts';
+import type { RepliedResult } from '../../../../core/events/results/reply.ts';
+import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
+import type { KeyAddress } from '../../../../core/events/scheduling/timers.ts';
+import type { DoneOutcome } from '../handler/outcome.ts';
+
+/** Events that end together, and what is committed for them. */
+export interface Commit {
+  readonly events: readonly PendingEvent[];
+  /** `cancelled`: a timer that the events before it have moved or cancelled. */
+  readonly fate: 'handled' | 'skipped' | 'expired' | 'dead-letter' | 'cancelled';
+  readonly result: RepliedResult;
+  /** The record of the one event's key. Undefined: unchanged. */
+  readonly record?: string | null | undefined;
+  readonly staged?: DoneOutcome['staged'];
+  readonly letters?: readonly DeadLetter[] | undefined;
+  readonly skipped?: number | undefined;
+  readonly unhandled?: number | undefined;
+  /** Called once, however the commit ends. */
+  readonly onOver?: ((isCommitted: boolean) => void) | undefined;
+}
+
+export interface Commits {
+  /** Commits take effect in the order in which they are added. */
+  add(commit: Commit): void;
+  /** Commits only the offsets of finished events. */
+  settle(deliveries: readonly Delivery[]): void;
+}
+
+/** Each commit gets one of these calls, unless the sink closes first. */
+export interface CommitListener {
+  onCommitted(commits: readonly Commit[]): void;
+  /** Only for a handler's result, or with a `FencedError`. Anything else is tried until it is committed. */
+  onRefused(commit: Commit, error: unknown): void;
+  /** One of its events is stale or revoked. */
+  onDiscarded(commit: Commit): void;
+}
+
+/** The key of a run, or of a commit with a record. */
+export function addressOf([event]: readonly PendingEvent[]): KeyAddress {
+  return { partition: event?.partition ?? 0, key: event?.delivery.key ?? '' };
+}

@@ -1,0 +1,396 @@
+/**
+ * Commits results, dead letters and moves to the index, in the order in which they came: as many in one transaction as have gathered
+ * during the one before.
+ *
+ * A transaction holds znodes, events for topics that can prepare, state, timers, dead letters, replies, and the offsets if the
+ * subscription has `progress`. What cannot join it follows: first events to other topics, then the offsets. So this is what a
+ * crash can do, by propagator:
+ *
+ *   events come from, and go to   | a handler's znodes | what it emits            | its dead letters
+ *   with progress, with prepare   | exactly once       | exactly once             | exactly once
+ *   with progress, without        | exactly once       | at most once             | at most once
+ *   without progress              | at least once where the propagator repeats, else at most once: as its guarantee says
+ *
+ * A group that is refused is halved until the commit at fault is alone. Later results of its keys are then stale (E83).
+ */
+
+import type { DeadLetter, Delivery, EmittedEvent, ZnodeEffect } from '../../../../core/events/contracts.ts';
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { FencedError } from '../../../../core/events/results/failure.ts';
+import { type Reply, replyEvent } from '../../../../core/events/results/reply.ts';
+import { PluginError } from '../../../../core/kit/errors.ts';
+import { Fifo } from '../../../../core/kit/fifo.ts';
+import { pauseAfter } from '../../../kit/retry.ts';
+import { CauseLog } from '../../shared/pipeline-log.ts';
+import type { Seams } from '../../shared/seams.ts';
+import type { DeadLetters } from '../dead-letters/dead-letters.ts';
+import type { TopicEvents } from '../effects/transaction.ts';
+import type { TransactionWriter } from '../effects/transaction-writer.ts';
+import type { StepName } from '../handler/outcome.ts';
+import type { Topic } from '../topic.ts';
+import { NO_EMISSION, type TopicEvent, type Topics } from '../topics.ts';
+import { addressOf, type Commit, type CommitListener, type Commits } from './commit.ts';
+import { IndexMoves } from './index-moves.ts';
+import type { Intake } from './intake.ts';
+
+/** The limit per transaction, unless a single commit has more. All effects on one znode become one write. */
+const GROUP_ZNODES_MAX = 500;
+const GROUP_COMMITS_MAX = 4096;
+
+export interface Replies {
+  /** The name by which requests address this pipeline. */
+  readonly topic: string;
+  /** Returns null if replies stay in this process. Never rejects. */
+  open(): Promise<Topic | null>;
+  /** Hands a committed reply to its caller, if that is in this process. */
+  deliver(reply: Reply): void;
+}
+
+interface CommitterOptions {
+  readonly pipeline: string;
+  readonly step: StepName;
+  readonly intake: Intake;
+  readonly writer: TransactionWriter;
+  readonly topics: Topics;
+  readonly letters: DeadLetters;
+  readonly replies: Replies;
+  readonly listener: () => CommitListener;
+  readonly seams: Seams;
+  /** Aborted when the sink closes. */
+  readonly signal: AbortSignal;
+  /** Something has been committed, or has failed. */
+  readonly onChange: () => void;
+}
+
+interface Composed {
+  readonly znodes: ZnodeEffect[];
+  readonly publishes: TopicEvents[];
+  /** Events for topics without transactions, in the order of the commits. */
+  readonly later: readonly TopicEvent[];
+}
+
+export class Committer implements Commits {
+  readonly index: IndexMoves;
+  /** Finished events whose offsets are still being committed, outside a transaction. */
+  settling = 0;
+  readonly #options: CommitterOptions;
+  readonly #causes: CauseLog;
+  readonly #queue = new Fifo<Commit>();
+  /** By key queue: the end of what still follows a transaction. Later commits of the key wait for it; other keys do not. */
+  readonly #tails = new Map<unknown, Promise<void>>();
+  /** How many times each commit was rejected and tried again. */
+  readonly #refusals = new WeakMap<Commit, number>();
+  /** What the present transaction publishes. */
+  #publishes: readonly TopicEvents[] = [];
+  /** Elapsed times at which the present transaction began, and since which no commit of offsets has finished. */
+  #busySinceMs: number | null = null;
+  #settlingSinceMs: number | null = null;
+
+  constructor(options: CommitterOptions) {
+    this.#options = options;
+    this.#causes = new CauseLog(options.seams.log);
+    this.index = new IndexMoves(options);
+  }
+
+  get isIdle(): boolean {
+    const isWriting = this.#busySinceMs !== null || this.#queue.size > 0 || this.#tails.size > 0;
+    return !isWriting && this.settling === 0 && !this.index.isOpening;
+  }
+
+  /** The elapsed time since which a write has been waiting; null if none is. */
+  get waitingSinceMs(): number | null {
+    return this.#busySinceMs ?? this.#settlingSinceMs;
+  }
+
+  /** Why a topic holds up the present transaction; null: none does. */
+  get problem(): string | null {
+    if (this.#busySinceMs === null) return null;
+    const { topics, intake } = this.#options;
+    const written = [...this.#publishes.map(({ topic }) => topics.get(topic.name)), intake.store.topic.own.current];
+    const topic = written.find((one) => one?.writeProblem);
+    return topic ? `topic ${topic.name} cannot be written: ${topic.writeProblem}` : null;
+  }
+
+  add(commit: Commit): void {
+    this.#queue.push(commit);
+  }
+
+  /** Later events of their keys need not wait for this: a commit with a later event has the earlier ones too. */
+  settle(deliveries: readonly Delivery[]): void {
+    const { intake, pipeline, seams, onChange } = this.#options;
+    if (deliveries.length === 0) return;
+    this.settling += deliveries.length;
+    this.#settlingSinceMs ??= seams.clock.elapsedMs();
+    const settle = async (): Promise<void> => await intake.subscription.settle(deliveries);
+    void settle()
+      // The effects are applied. If the propagator forgets the offsets it may deliver the events again, as its guarantee says.
+      .catch((error: unknown) => seams.log.warn(new PluginError(pipeline, 'propagator settle', error).message))
+      .then(() => {
+        this.settling -= deliveries.length;
+        this.#settlingSinceMs = this.settling === 0 ? null : seams.clock.elapsedMs();
+        onChange();
+      });
+  }
+
+  /** Starts a transaction if there is work and none is in progress. */
+  run(): void {
+    if (this.#busySinceMs === null && this.#hasWork) void this.#run();
+  }
+
+  get #hasWork(): boolean {
+    return (this.#queue.size > 0 || this.index.waitMs() === 0) && !this.#options.signal.aborted;
+  }
+
+  /** Results and moves to the index take turns, so an event is never stored and finished at the same time. */
+  async #run(): Promise<void> {
+    const { seams, onChange, intake } = this.#options;
+    while (this.#hasWork) {
+      this.#busySinceMs = seams.clock.elapsedMs();
+      await this.#commit(this.#takeGroup());
+      intake.dropReassigned();
+      if (this.index.waitMs() === 0) {
+        onChange();
+        await this.index.write();
+      }
+      if (this.#hasWork) onChange();
+    }
+    this.#busySinceMs = null;
+    onChange();
+  }
+
+  /** As many commits as fit into one transaction. */
+  #takeGroup(): readonly Commit[] {
+    const { topics, letters, intake, replies } = this.#options;
+    const group: Commit[] = [];
+    const rooms = new Map<string, number>();
+    const fits = (topic: string, count: number): boolean => {
+      if (count === 0) return true;
+      const room = (rooms.get(topic) ?? topics.get(topic)?.batchMax ?? Infinity) - count;
+      rooms.set(topic, room);
+      return room >= 0;
+    };
+    const paths = new Set<string>();
+    for (let next = this.#queue.peek(); next !== undefined; next = this.#queue.peek()) {
+      const { result, letters: lost } = next;
+      for (const { path } of result.znodes ?? []) paths.add(path);
+      let isFitting = paths.size <= GROUP_ZNODES_MAX && fits(intake.store.topic.name, storeChangesOf(next));
+      for (const { topic } of result.events ?? []) isFitting &&= fits(topic, 1);
+      if (lost !== undefined && letters.place !== null) isFitting &&= fits(letters.place.name, lost.length);
+      if (result.replies !== undefined) isFitting &&= fits(replies.topic, result.replies.length);
+      if (!isFitting && group.length > 0) break;
+      group.push(next);
+      this.#queue.shift();
+      if (!isFitting || group.length === GROUP_COMMITS_MAX) break;
+    }
+    return group;
+  }
+
+  /** Never rejects. */
+  async #commit(group: readonly Commit[]): Promise<void> {
+    const { signal, intake } = this.#options;
+    if (group.length === 0 || signal.aborted) return;
+    intake.dropReassigned();
+    // A discarded commit rolls back what is uncommitted, so those before it have to be committed first.
+    const firstDiscarded = group.findIndex(isDiscarded);
+    if (firstDiscarded >= 0) return await this.#commitAround(group, firstDiscarded);
+    try {
+      await this.#apply(group);
+    } catch (error) {
+      // Once the sink has closed, the effects may be applied or not, and nothing here needs to know.
+      if (signal.aborted) return;
+      const [only] = group;
+      if (only !== undefined && group.length === 1) return this.#refuse(only, error);
+      await this.#commit(group.slice(0, group.length >>> 1));
+      await this.#commit(group.slice(group.length >>> 1));
+    }
+  }
+
+  async #commitAround(group: readonly Commit[], firstDiscarded: number): Promise<void> {
+    await this.#commit(group.slice(0, firstDiscarded));
+    const rest: Commit[] = [];
+    for (const commit of group.slice(firstDiscarded)) {
+      if (this.#options.signal.aborted) return;
+      if (isDiscarded(commit) && (commit.staged === undefined || rest.length === 0))
+        this.#options.listener().onDiscarded(commit);
+      else rest.push(commit);
+    }
+    await this.#commit(rest);
+  }
+
+  /** An event that is given up has no attempt left to fail, so its commit is tried for as long as the pipeline lives. */
+  #refuse(commit: Commit, error: unknown): void {
+    const { seams, signal, letters, step, listener } = this.#options;
+    if (commit.fate === 'handled' || error instanceof FencedError) return listener().onRefused(commit, error);
+    const refusals = (this.#refusals.get(commit) ?? 0) + 1;
+    this.#refusals.set(commit, refusals);
+    const what =
+      commit.fate === 'dead-letter' ? `topic ${letters.topic?.name} refuses a dead letter` : 'a commit is refused';
+    if (refusals === 1) this.#causes.warn(`${what}, and is tried again`, { ...step, message: String(error) });
+    pauseAfter(refusals, seams, signal).then(
+      () => {
+        this.add(commit);
+        this.run();
+      },
+      () => {}, // closed
+    );
+  }
+
+  async #apply(group: readonly Commit[]): Promise<void> {
+    const { writer, intake } = this.#options;
+    const { znodes, publishes, later } = await this.#compose(group);
+    // If there is nothing else to commit, the propagator may commit offsets in its own, cheaper way.
+    const hasOffsets = (znodes.length > 0 || publishes.length > 0) && intake.subscription.progress !== undefined;
+    const [settles, guards] = [[] as Delivery[], new Set<number>()];
+    for (const { events, staged } of hasOffsets ? group : []) {
+      for (const partition of staged?.partitions ?? []) guards.add(partition);
+      for (const event of events) {
+        if (event.hasCredit) settles.push(event.delivery);
+        else guards.add(event.partition);
+      }
+    }
+    const isCurrent = (): boolean => {
+      intake.dropReassigned();
+      return !group.some(isDiscarded);
+    };
+    this.#publishes = publishes;
+    try {
+      await writer.apply(znodes, { publishes, settles, guards: [...guards], isCurrent });
+    } finally {
+      this.#publishes = [];
+    }
+    this.#conclude(group, later, hasOffsets);
+  }
+
+  /** @throws Error if something can never be committed */
+  async #compose(group: readonly Commit[]): Promise<Composed> {
+    const { topics, letters, pipeline, intake } = this.#options;
+    const { store } = intake;
+    const [znodes, emitted, lost]: [ZnodeEffect[], EmittedEvent[], DeadLetter[]] = [[], [], []];
+    this.#requireRoom(group);
+    for (const { result, letters: its } of group) {
+      for (const effect of result.znodes ?? []) znodes.push(effect);
+      for (const event of result.events ?? []) emitted.push(event);
+      for (const letter of its ?? []) lost.push(letter);
+    }
+    const stored = store.kind === 'durable' ? this.#storeEventsOf(group) : [];
+    const emission = emitted.length === 0 ? NO_EMISSION : await topics.emissionOf(emitted, pipeline);
+    if (typeof emission === 'string') throw new Error(emission);
+    const publishes = [...emission.publishes];
+    if (lost.length > 0) publishes.push(...(await letters.forTransaction(lost)));
+    if (stored.length > 0) publishes.push({ topic: await store.topic.own.create(), events: stored });
+    if (group.some(hasReplies)) publishes.push(...(await this.#repliesOf(group)));
+    return { znodes, publishes, later: emission.later };
+  }
+
+  async #repliesOf(group: readonly Commit[]): Promise<readonly TopicEvents[]> {
+    const { replies, topics, pipeline } = this.#options;
+    const topic = await replies.open();
+    if (topic === null) return [];
+    const events = group.flatMap(({ result }) => result.replies ?? []).map(replyEvent);
+    return [{ topic, events: topics.completeAll(events, `/pipelines/${pipeline}`) }];
+  }
+
+  /** If a key has several records, only the last is written. */
+  #storeEventsOf(group: readonly Commit[]): readonly CloudEvent[] {
+    const { store } = this.#options.intake;
+    const changes: CloudEvent[] = [];
+    const records = new Map<string, Commit>();
+    for (const commit of group) {
+      for (const { partition, stored } of commit.events)
+        if (stored !== null) changes.push(store.removalOf(partition, stored));
+      if (commit.record === undefined) continue;
+      const { partition, key } = addressOf(commit.events);
+      records.set(`${partition}/${key}`, commit);
+    }
+    for (const { events, record = null } of records.values()) {
+      changes.push(store.eventOf({ type: 'key', ...addressOf(events), text: record }));
+    }
+    return changes;
+  }
+
+  #requireRoom(group: readonly Commit[]): void {
+    const { intake } = this.#options;
+    let growth = 0;
+    for (const { events, record, fate } of group) {
+      if (record !== undefined && fate === 'handled') growth += intake.store.keys.growth(addressOf(events), record);
+    }
+    if (growth > 0 && growth > intake.storeRoom) {
+      const { stateMiB } = intake.settings;
+      throw new RangeError(`state and waiting events have reached stateMiB (${stateMiB}): raise it, or delete state`);
+    }
+  }
+
+  /** The transaction is committed. Commits that have nothing to follow it end now. */
+  #conclude(group: readonly Commit[], later: readonly TopicEvent[], hasOffsets: boolean): void {
+    const { intake, letters, topics } = this.#options;
+    const areLettersIn = letters.topic?.canPrepare === true;
+    const done: Commit[] = [];
+    let at = 0;
+    for (const commit of group) {
+      const { events, result, record } = commit;
+      commit.staged?.committed();
+      if (record !== undefined && !isDiscarded(commit)) intake.store.commitKey(addressOf(events), record);
+      if (areLettersIn) for (const letter of commit.letters ?? []) letters.add(letter);
+      const outside = later.length === 0 ? [] : result.events?.filter(({ topic }) => !topics.get(topic)?.canPrepare);
+      const own = later.slice(at, at + (outside?.length ?? 0));
+      const lost = areLettersIn ? [] : (commit.letters ?? []);
+      at += own.length;
+      const queue = intake.settings.by === 'partition' ? this : events[0]?.queue;
+      if (own.length + lost.length === 0 && !this.#tails.has(queue)) done.push(commit);
+      else
+        this.#follow(
+          queue,
+          () => this.#publish(own, lost),
+          () => this.#finish([commit], hasOffsets),
+        );
+    }
+    this.#finish(done, hasOffsets);
+  }
+
+  #finish(commits: readonly Commit[], hasOffsets: boolean): void {
+    const { listener, replies } = this.#options;
+    if (!hasOffsets) {
+      const unsettled: Delivery[] = [];
+      for (const { events } of commits) for (const one of events) if (one.hasCredit) unsettled.push(one.delivery);
+      this.settle(unsettled);
+    }
+    listener().onCommitted(commits);
+    for (const { result } of commits) for (const reply of result.replies ?? []) replies.deliver(reply);
+  }
+
+  #follow(queue: unknown, publish: () => Promise<void>, finish: () => void): void {
+    const tail = (this.#tails.get(queue) ?? Promise.resolve()).then(publish).then(() => {
+      if (this.#tails.get(queue) === tail) this.#tails.delete(queue);
+      if (this.#options.signal.aborted) return;
+      finish();
+      this.#options.onChange();
+    });
+    this.#tails.set(queue, tail);
+  }
+
+  /** An emitted event that finds no room becomes a dead letter of its own. The event that emitted it counts as handled. */
+  async #publish(events: readonly TopicEvent[], lost: readonly DeadLetter[]): Promise<void> {
+    const { topics, pipeline, seams, signal, letters } = this.#options;
+    const undeliverable = (await topics.publishLater(events, signal)).map(({ lost: { topic, event }, message }) => {
+      const [time, cause] = [new Date(seams.clock.now()).toISOString(), { plugin: pipeline, hook: 'emit', message }];
+      return { pipeline, topic: topic.name, partition: null, offset: null, event, attempts: 1, time, cause };
+    });
+    if (lost.length + undeliverable.length > 0)
+      await letters.write([...lost, ...undeliverable], signal).catch(() => {}); // closed
+  }
+}
+
+function hasReplies({ result }: Commit): boolean {
+  return result.replies !== undefined && result.replies.length > 0;
+}
+
+function isDiscarded({ events }: Commit): boolean {
+  for (const event of events) if (event.isDiscarded) return true;
+  return false;
+}
+
+function storeChangesOf({ events, record }: Commit): number {
+  let count = record === undefined ? 0 : 1;
+  for (const { stored } of events) if (stored !== null) count += 1;
+  return count;
+}

@@ -1,0 +1,96 @@
+/**
+ * Asks the propagator where partitions end, for timers that have come due (core/events/scheduling/timers.ts).
+ *
+ * Each partition is followed by itself, so one that does not respond holds up only its own timers. While timers wait, it is asked
+ * again from time to time: the offsets before its end may have no events, so no delivery shows that they were passed.
+ */
+
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { Timers } from '../../../../core/events/scheduling/timers.ts';
+import type { Subscription } from '../../../../core/hooks/steps.ts';
+import type { Seams } from '../../shared/seams.ts';
+
+/** The pause before a partition is asked again doubles within these, while nothing is read. */
+const PAUSE_MS = { min: 10, max: 1000 };
+
+interface EndMarksOptions {
+  readonly subscription: Subscription;
+  readonly timers: Timers;
+  /** Whether deliveries of the partition are pulled, and not in the scheduler yet. */
+  readonly isArriving: (partition: number) => boolean;
+  readonly stillOwns: (partition: number) => () => boolean;
+  readonly seams: Seams;
+  readonly signal: AbortSignal;
+  readonly onChange: () => void;
+}
+
+export class EndMarks {
+  readonly #options: EndMarksOptions;
+  readonly #asking = new Set<number>();
+  /** Partitions that did not respond. They are asked again only after the pause. */
+  readonly #failed = new Set<number>();
+  #pauseMs = PAUSE_MS.min;
+  #pause: AbortController | null = null;
+
+  constructor(options: EndMarksOptions) {
+    this.#options = options;
+    options.signal.addEventListener('abort', () => this.#pause?.abort(null), { once: true });
+  }
+
+  /** Marks the partitions in which a timer has come due. */
+  follow(): void {
+    const { timers } = this.#options;
+    for (const partition of [...timers.behind]) {
+      if (timers.needsMark(partition) && !this.#failed.has(partition)) void this.#mark(partition);
+    }
+    if ([...timers.behind].some((partition) => !this.#asking.has(partition))) this.#askAgainLater();
+  }
+
+  /** Deliveries have arrived, so the end may be near. */
+  onRead(): void {
+    if (this.#pauseMs > 2 * PAUSE_MS.min) {
+      this.#pause?.abort(null);
+      this.#pause = null;
+    }
+    this.#pauseMs = PAUSE_MS.min;
+  }
+
+  #askAgainLater(): void {
+    const { seams, timers, signal, onChange } = this.#options;
+    if (this.#pause !== null || signal.aborted) return;
+    this.#pause = new AbortController();
+    seams.clock.wait(this.#pauseMs, this.#pause.signal).then(
+      () => {
+        this.#pause = null;
+        this.#pauseMs = Math.min(PAUSE_MS.max, 2 * this.#pauseMs);
+        this.#failed.clear();
+        for (const partition of [...timers.behind]) void this.#mark(partition);
+        onChange();
+      },
+      () => {}, // shortened, or closed
+    );
+  }
+
+  async #mark(partition: number): Promise<void> {
+    const { subscription, timers, seams, signal, isArriving, stillOwns, onChange } = this.#options;
+    if (this.#asking.has(partition)) return;
+    const atMs = seams.clock.now();
+    if (subscription.offsetsOf === undefined) return timers.markEnd(partition, { atMs, end: 0 });
+    const isOurs = stillOwns(partition);
+    this.#asking.add(partition);
+    try {
+      const { next, end } = await subscription.offsetsOf(partition);
+      // The clock may have been set back meanwhile.
+      if (isOurs()) timers.markEnd(partition, { atMs: Math.min(atMs, seams.clock.now()), end });
+      if (timers.behind.has(partition)) {
+        // After a turn, whatever a pull has taken before `next` has reached the intake.
+        await nextTurn();
+        if (isOurs() && !isArriving(partition)) timers.readTo(partition, next);
+      }
+    } catch {
+      this.#failed.add(partition); // `status` shows the timers that wait for it
+    }
+    this.#asking.delete(partition);
+    if (!signal.aborted) onChange();
+  }
+}

@@ -1,0 +1,423 @@
+/**
+ * The life of an event, from top to bottom: it starts, and its outcome leads to a commit, a retry, a parked key or a dead letter.
+ * Timers have the same life, and so do the events of a handler after operators.
+ *
+ *     scheduler ──▶ start ──▶ runner ──▶ outcome ─┬─ success ──▶ commit ─┬─ committed ──▶ finished
+ *         ▲                                       │                      └─ refused ──┐
+ *         ├──────────── retry, park ◀─────────────┴─ failure ◀────────────────────────┘
+ *         │                                             └──▶ give up: a dead letter, or skipped ──▶ commit
+ *
+ * The scheduler says which event may start, the runner calls the handler and checks its result (results/handler-result.ts), and the
+ * committer writes. Every event that starts comes back to the scheduler once. Nothing here outlives a reload.
+ */
+
+import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts';
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import type { Moment } from '../../../../core/events/envelope/event-times.ts';
+import { type Failure, FencedError, failureOf } from '../../../../core/events/results/failure.ts';
+import { type RefusalReason, refusal } from '../../../../core/events/results/reply.ts';
+import { LONG_WAIT_MS } from '../../../../core/events/scheduling/index-plan.ts';
+import { queueOf } from '../../../../core/events/scheduling/key-queue.ts';
+import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
+import { decideAfterFailure, type Retry } from '../../../../core/events/scheduling/poison.ts';
+import type { ParkedSelection, Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
+import {
+  keyRecordText,
+  parseKeyRecord,
+  timerDelivery,
+  timerIn,
+  withoutTimer,
+} from '../../../../core/events/state/key-record.ts';
+import type { KeyTable } from '../../../../core/events/state/key-table.ts';
+import { CauseLog } from '../../shared/pipeline-log.ts';
+import { momentOf, type Seams } from '../../shared/seams.ts';
+import type { HandlingConfig } from '../config/pipeline-config.ts';
+import { letterOf } from '../dead-letters/dead-letters.ts';
+import type { HandlerRunner, Run, RunSource } from '../handler/handler-runner.ts';
+import type { DoneOutcome, FailedOutcome, Outcome, StepName } from '../handler/outcome.ts';
+import { addressOf, type Commit, type CommitListener, type Commits } from './commit.ts';
+import type { CrashGuard } from './crash-guard.ts';
+
+const NOTHING = Object.freeze({});
+
+/** How to release poison events: retry them, or give up on them. */
+export type ReleaseMode = (typeof RELEASE_MODES)[number];
+export const RELEASE_MODES = ['retry', 'skip', 'dead-letter'] as const;
+
+/** Calls a hook of plugins; null while the hook has no taps. */
+type Observer = () => ((events: readonly CloudEvent[]) => void) | null;
+
+interface ExecutorOptions {
+  readonly pipeline: string;
+  /** The step to blame for failures that name no plugin. */
+  readonly step: StepName;
+  readonly policy: Pick<HandlingConfig, 'retry' | 'onPoison' | 'onExpired'>;
+  readonly scheduler: Scheduler;
+  readonly runner: HandlerRunner;
+  readonly commits: Commits;
+  /** The state and timers of keys. Null if the handler has none. */
+  readonly keys: KeyTable | null;
+  /** Null if nothing survives a crash. */
+  readonly guard: CrashGuard | null;
+  /** The hooks `handling` and `handled`. */
+  readonly observers: { readonly starting: Observer; readonly handled: Observer } | null;
+  readonly seams: Seams;
+  /** Something has ended or become free, outside a call from the owner. */
+  readonly onChange: () => void;
+}
+
+export class Executor implements RunSource, CommitListener {
+  /** Since the start. `fenced`: events whose partition had moved by the time they were handled; their effects were discarded. */
+  readonly counts = { handled: 0, retried: 0, skipped: 0, expired: 0, fenced: 0 };
+  /** The failure of the last call, if it reported an unavailable target. */
+  outage: string | null = null;
+  /** The stop timeout has expired, so a failure is most likely caused by the abort, not by the event. */
+  isAborting = false;
+  /** Elapsed time at which a call last started or ended. */
+  activeMs: number;
+  readonly #options: ExecutorOptions;
+  readonly #scheduler: Scheduler;
+  readonly #causes: CauseLog;
+  /** Events whose present attempt the hook `handling` has seen. */
+  readonly #announced = new WeakSet<PendingEvent>();
+  /** Events that the hook has yet to see; null if it has no taps. */
+  #starting: CloudEvent[] | null = null;
+  #now: Moment;
+  /** Elapsed time of the last success. */
+  #succeededMs = Number.NEGATIVE_INFINITY;
+
+  constructor(options: ExecutorOptions) {
+    this.#options = options;
+    this.#scheduler = options.scheduler;
+    this.#causes = new CauseLog(options.seams.log);
+    this.#now = momentOf(options.seams.clock);
+    this.activeMs = this.#now.elapsedMs;
+  }
+
+  // 1. Start
+
+  /** Gives the runner as many events as it has room for. It calls `peek`, and `take` or `takeBatch`. */
+  start(now: Moment): void {
+    const { runner, observers } = this.#options;
+    this.#now = now;
+    this.#starting = observers?.starting() ? [] : null;
+    runner.feed(this);
+    this.announce();
+  }
+
+  peek(): PendingEvent | null {
+    const { guard } = this.#options;
+    for (;;) {
+      const next = this.#scheduler.peek(this.#now);
+      if (next === null) return null;
+      if (next.isTimer && !this.#findTimer(next)) {
+        this.#commit({ events: this.#scheduler.takeRun(1, this.#now), fate: 'cancelled', result: NOTHING });
+        continue;
+      }
+      const verdict = guard === null || !guard.isActive ? 'start' : guard.check(next, this.#options.policy.retry);
+      if (verdict === 'start' || verdict === 'wait') return verdict === 'start' ? next : null;
+      this.#fail(this.#scheduler.takeRun(1, this.#now), verdict);
+    }
+  }
+
+  take(max: number): Run {
+    const events = this.#noteStart(this.#scheduler.takeRun(max, this.#now));
+    const { keys } = this.#options;
+    return {
+      events,
+      record: keys === null || events[0]?.delivery.key === null ? null : keys.latest(addressOf(events)),
+    };
+  }
+
+  /** Runs of several keys. An event that has failed before comes alone, so that it cannot fail its neighbors again. */
+  takeBatch(max: number): readonly PendingEvent[] {
+    const batch: PendingEvent[] = [];
+    while (batch.length < max) {
+      const next = this.peek();
+      if (next === null || (next.isSolitary && batch.length > 0)) break;
+      this.#scheduler.takeRun(max - batch.length, this.#now, batch);
+      if (next.isSolitary) break;
+    }
+    return this.#noteStart(batch);
+  }
+
+  announce(): void {
+    if (this.#starting?.length) this.#options.observers?.starting()?.(this.#starting.splice(0));
+  }
+
+  #noteStart(events: readonly PendingEvent[]): readonly PendingEvent[] {
+    if (events.length > 0) this.activeMs = this.#now.elapsedMs;
+    if (this.#starting === null) return events;
+    for (const event of events) {
+      if (!this.#announced.has(event)) this.#starting.push(event.delivery.event);
+      this.#announced.add(event);
+    }
+    return events;
+  }
+
+  /** The events before a timer may have moved or cancelled it (E84). @returns whether one of the key's timers is still due */
+  #findTimer(firing: PendingEvent): boolean {
+    const { keys, pipeline } = this.#options;
+    const delivery = timerDelivery(firing.delivery, pipeline, keys?.latest(addressOf([firing])) ?? null);
+    if (delivery !== null) firing.delivery = delivery;
+    return delivery !== null;
+  }
+
+  /** Settles the events that never start: they have expired, or the topic's schema refuses them. */
+  settleExpired(): void {
+    const { policy, seams } = this.#options;
+    for (const event of this.#scheduler.takeExpired()) {
+      const { delivery } = event;
+      if (delivery.schemaFault !== undefined) {
+        // No plugin has seen it, so none is blamed.
+        const cause = { plugin: 'schemas', hook: 'schema', message: delivery.schemaFault };
+        this.#giveUp(event, { ...this.#letterOf(event, cause), cause, attempts: 0 }, cause.message);
+        continue;
+      }
+      this.counts.expired += 1;
+      const message = `it expired at ${delivery.event.expiresat}, before ${new Date(seams.clock.now()).toISOString()}`;
+      if (policy.onExpired === 'drop')
+        this.#commit({ events: [event], fate: 'expired', result: refusal(delivery, 'expired', message) });
+      else {
+        const letter = this.#letterOf(event, { message });
+        this.#giveUp(event, letter, letter.cause.message, { reason: 'expired' });
+      }
+    }
+  }
+
+  // 2. The outcome of the call
+
+  onOutcomes(outcomes: readonly Outcome[]): void {
+    const nowMs = this.#options.seams.clock.elapsedMs();
+    this.activeMs = nowMs;
+    for (const outcome of outcomes) {
+      if (outcome.status === 'returned') this.#putBack(outcome.events);
+      else if (outcome.status === 'failed') this.#onFailed(outcome);
+      else {
+        this.outage = null;
+        this.#succeededMs = nowMs;
+        if (outcome.status === 'done') this.commitResult(outcome);
+        else this.#onPlain(outcome.events);
+      }
+    }
+  }
+
+  #onFailed({ events, failure, by, lingering }: FailedOutcome): void {
+    // A call that has timed out still runs, so its key waits.
+    if (lingering !== undefined) void lingering.then(this.#hold(events)).then(this.#options.onChange);
+    if (this.isAborting) return this.#putBack(events);
+    this.outage = failure.isUnavailable === true ? failure.message : null;
+    this.#fail(events, failure, by);
+  }
+
+  // 3. Success: commit
+
+  /** Without effects, most events need no transaction: only their offsets move. */
+  #onPlain(events: readonly PendingEvent[]): void {
+    const settled: Delivery[] = [];
+    for (const event of events) {
+      if (!this.#scheduler.isPlain(event)) this.#commit({ events: [event], fate: 'handled', result: NOTHING });
+      else {
+        settled.push(event.delivery);
+        this.#scheduler.finish(event);
+      }
+    }
+    this.#options.commits.settle(settled);
+    this.#countHandled(settled);
+  }
+
+  /** @param onOver  for the result of an operator's tick, which has no events */
+  commitResult(
+    { events, result, record, staged, letters, skipped, unhandled }: DoneOutcome,
+    onOver?: Commit['onOver'],
+  ): void {
+    const { unit, order } = this.#options.runner;
+    // A batch is committed before its keys continue.
+    const release = unit === 'batch' && order === 'key' ? this.#hold(events) : onOver;
+    this.#commit({ events, fate: 'handled', result, record, staged, letters, skipped, unhandled, onOver: release });
+  }
+
+  /** The key's next event starts now, on the state that this one leaves. */
+  #commit(commit: Commit): void {
+    const { events, record } = commit;
+    if (record !== undefined && events[0]?.isDiscarded === false) this.#options.keys?.stage(addressOf(events), record);
+    for (const event of events) this.#scheduler.end(event);
+    this.#options.commits.add(commit);
+  }
+
+  onCommitted(commits: readonly Commit[]): void {
+    const handled: Delivery[] = [];
+    for (const { events, fate, skipped = 0, unhandled = 0 } of commits) {
+      this.counts.handled -= unhandled;
+      this.counts.skipped += skipped + (fate === 'skipped' ? events.length : 0);
+      for (const event of events) {
+        if (fate === 'handled') handled.push(event.delivery);
+        this.#scheduler.finish(event);
+      }
+    }
+    this.#countHandled(handled);
+    for (const { onOver } of commits) onOver?.(true);
+  }
+
+  #countHandled(deliveries: readonly Delivery[]): void {
+    this.counts.handled += deliveries.length;
+    if (deliveries.length > 0) this.#options.observers?.handled()?.(deliveries.map(({ event }) => event));
+  }
+
+  /** A result that cannot be committed fails its event, like an error that the handler throws. */
+  onRefused(commit: Commit, error: unknown): void {
+    const isFenced = error instanceof FencedError;
+    this.#undo(commit, isFenced ? 'fenced' : 'refused');
+    const failure = failureOf(error);
+    if (isFenced) this.#onFenced(commit.events);
+    else if (commit.events.length > 0) this.#fail(commit.events, failure);
+    else this.#options.seams.log.warn(`the result of a timed action was refused: ${failure.message}`, failure.stack);
+    commit.onOver?.(false);
+  }
+
+  /** The result builds on one that was refused, or its partition has moved. Its events run again, here or there. */
+  onDiscarded(commit: Commit): void {
+    const revoked = commit.events.filter(({ status }) => status === 'revoked').length;
+    this.#undo(commit, revoked > 0 ? 'fenced' : 'refused');
+    if (commit.fate === 'handled') this.counts.fenced += revoked;
+    this.#putBack(commit.events);
+    commit.onOver?.(false);
+  }
+
+  /** Discards what the commit has staged, and everything that builds on it (E83). */
+  #undo({ events, staged }: Commit, why: 'refused' | 'fenced'): void {
+    staged?.aborted(why);
+    if (events[0] !== undefined && events[0].status !== 'revoked') this.#options.keys?.discard(addressOf(events));
+    this.#scheduler.invalidateAfter(events);
+  }
+
+  /** Another member now owns one of these events. It is unknown which, so each runs again by itself. */
+  #onFenced(events: readonly PendingEvent[]): void {
+    const [only] = events;
+    // The index and the timers deliver nothing again, so theirs stay until the partition is dropped.
+    if (only !== undefined && events.length === 1 && (only.hasCredit || only.status === 'revoked')) {
+      this.counts.fenced += 1;
+      return this.#scheduler.finish(only);
+    }
+    const now = momentOf(this.#options.seams.clock);
+    for (const event of events) {
+      const atMs = now.elapsedMs + (event.hasCredit ? 0 : LONG_WAIT_MS);
+      this.#scheduler.retry(event, { atMs, attempt: event.attempt, isAlone: events.length > 1, outage: null }, now);
+    }
+  }
+
+  // 4. Failure: retry, park, or give up
+
+  #fail(events: readonly PendingEvent[], failure: Failure, by = this.#options.step): void {
+    const { policy, seams } = this.#options;
+    const now = momentOf(seams.clock);
+    for (const event of events) {
+      if (event.isDiscarded) {
+        this.#scheduler.putBack(event);
+        continue;
+      }
+      const failed = {
+        attempt: event.attempt,
+        together: events.length,
+        failure,
+        outage: event.failure?.outage ?? null,
+      };
+      const decision = decideAfterFailure({ ...failed, chance: seams.random(), nowMs: now.elapsedMs }, policy);
+      this.#announced.delete(event);
+      if (decision.type === 'retry') this.#retry(event, decision, failure, now);
+      else if (decision.type === 'skip') this.#giveUp(event, null, failure.message);
+      else if (decision.type === 'dead-letter')
+        this.#giveUp(event, this.#letterOf(event, failure, by), failure.message);
+      else this.#park(event, decision.type, this.#letterOf(event, failure, by));
+    }
+  }
+
+  /** A long backoff moves the key's events to the index, with the attempt, so it survives a restart. */
+  #retry(event: PendingEvent, retry: Retry, { message }: Failure, now: Moment): void {
+    const { isCounted, atMs, outage } = retry;
+    if (isCounted) this.counts.retried += 1;
+    this.#scheduler.retry(event, retry, now, message);
+    // While nothing succeeds, the backlog is better off in its topic.
+    const isPartial = outage !== null && this.#succeededMs > outage.sinceMs;
+    if (isPartial && atMs - outage.sinceMs > LONG_WAIT_MS) this.#scheduler.index.want(queueOf(event));
+  }
+
+  #park(event: PendingEvent, how: 'park' | 'stop', letter: DeadLetter): void {
+    const { key, partition, offset } = event.delivery;
+    this.#scheduler.park(event, { scope: how === 'park' ? 'key' : 'partition', letter });
+    const what = how === 'stop' ? `partition ${partition} is stopped` : `key ${JSON.stringify(key)} is parked`;
+    const which = offset < 0 ? JSON.stringify(Object(letter.event).id) : `${partition}/${offset}`;
+    this.#causes.warn(`${what} behind event ${which}, until it is released`, letter.cause);
+  }
+
+  /**
+   * Releases parked events, so that the events behind them continue.
+   * @param mode  `retry` resets their attempts. The other modes act like the poison policy of the same name.
+   * @param onOver  called for each event that is given up, once that is committed
+   * @returns how many matched
+   */
+  release(selection: ParkedSelection, mode: ReleaseMode, onOver: () => void): number {
+    if (mode === 'retry') return this.#scheduler.unpark(selection);
+    const taken = this.#scheduler.takeParked(selection);
+    for (const { event, letter } of taken)
+      this.#giveUp(event, mode === 'skip' ? null : letter, letter.cause.message, { onOver });
+    return taken.length;
+  }
+
+  /**
+   * Gives up on an event for good. Its key waits until that is committed, because the event would be lost without its dead letter.
+   * @param letter  null: it is only counted
+   * @param message  for the caller of a request
+   */
+  #giveUp(
+    event: PendingEvent,
+    letter: DeadLetter | null,
+    message: string,
+    { reason, onOver }: { readonly reason?: RefusalReason; readonly onOver?: () => void } = {},
+  ): void {
+    const fate = letter === null ? 'skipped' : 'dead-letter';
+    const release = this.#hold([event]);
+    this.#commit({
+      events: [event],
+      fate,
+      result: refusal(event.delivery, reason ?? fate, message),
+      record: event.isTimer ? this.#withoutTimer(event, letter === null ? 'over' : 'dead') : undefined,
+      letters: letter === null ? undefined : [letter],
+      onOver: () => {
+        release();
+        onOver?.();
+      },
+    });
+  }
+
+  /** The key's record once the timer that is given up is gone. */
+  #withoutTimer(firing: PendingEvent, how: 'over' | 'dead'): string | null | undefined {
+    const { keys } = this.#options;
+    const timer = timerIn(firing.delivery.event);
+    if (timer === null || keys === null) return undefined;
+    return keyRecordText(withoutTimer(parseKeyRecord(keys.latest(addressOf([firing]))), timer, how));
+  }
+
+  #letterOf(
+    { delivery, attempt: attempts }: PendingEvent,
+    failure: Pick<Failure, 'message' | 'stack'>,
+    by = this.#options.step,
+  ): DeadLetter {
+    const { pipeline, seams } = this.#options;
+    return letterOf(delivery, { pipeline, attempts, failure, by, nowMs: seams.clock.now() });
+  }
+
+  #putBack(events: readonly PendingEvent[]): void {
+    for (const event of events) this.#scheduler.putBack(event);
+  }
+
+  /** Keeps their keys from starting anything. @returns a function that ends this */
+  #hold(events: readonly PendingEvent[]): () => void {
+    const releases = events.flatMap((one, at) =>
+      one.queue === events[at - 1]?.queue ? [] : this.#scheduler.hold(one),
+    );
+    return () => {
+      for (const release of releases) release();
+    };
+  }
+}

@@ -1,0 +1,395 @@
+/**
+ * Brings a pipeline's events into its scheduler: it is the member of the consumer group, loads the partitions that it gets, and pulls as
+ * many deliveries as there are credits.
+ *
+ * A partition that arrives has its state, timers and waiting events loaded before any of its deliveries is taken (E82). One that leaves
+ * takes everything with it. The intake outlives reloads, with its scheduler and its store: one sink at a time is attached to it. So a
+ * new handler neither moves partitions, nor loses an event or a backoff (E38).
+ *
+ * Credits bound it: at most `inFlightMax` deliveries have uncommitted offsets, plus `setAsideMax` that are parked or delayed.
+ * So a slow handler, or an unavailable ensemble, stops the pulling; the propagator fills up, and the generator waits.
+ */
+
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { Delivery } from '../../../../core/events/contracts.ts';
+import { deliveryFor } from '../../../../core/events/results/redrive.ts';
+import { takeRequest } from '../../../../core/events/results/reply.ts';
+import { Scheduler, type SchedulerSettings } from '../../../../core/events/scheduling/scheduler.ts';
+import { dueMsOf } from '../../../../core/events/state/key-record.ts';
+import type { WaitingEvent } from '../../../../core/events/state/store-records.ts';
+import type { Subscription } from '../../../../core/hooks/steps.ts';
+import { PluginError } from '../../../../core/kit/errors.ts';
+import { sharedAbort } from '../../../kit/shared-abort.ts';
+import { momentOf, type Seams } from '../../shared/seams.ts';
+import type { LoadedPartition, PipelineStore } from '../state/pipeline-store.ts';
+import type { Topic } from '../topic.ts';
+import { CrashGuard, type CrashGuardPlace } from './crash-guard.ts';
+import { EndMarks } from './end-marks.ts';
+
+/** After this many pulls the event loop gets a turn, in case neither propagator nor handler ever waits. */
+const PULLS_PER_TURN = 32;
+/** After a pull has failed. */
+const PULL_AGAIN_MS = 5000;
+const MIB = 1024 * 1024;
+
+interface IntakeOptions {
+  /** The pipeline's stored name. */
+  readonly pipeline: string;
+  readonly topic: Topic;
+  readonly subscription: Subscription;
+  readonly store: PipelineStore;
+  readonly crashes: CrashGuardPlace;
+  /** Calls the listener when a process may have redriven dead letters. Null if no other process runs the pipeline. */
+  readonly onRedrives: ((listener: () => void) => () => void) | null;
+  readonly seams: Seams;
+}
+
+/** What the handler's settings say about its intake. */
+export interface IntakeSettings extends Pick<SchedulerSettings, 'limits' | 'by' | 'setAsideMax' | 'hasTimers'> {
+  readonly inFlightMax: number;
+  readonly stateMiB: number;
+  readonly timeoutMs: number;
+  /** The name by which requests address the pipeline. */
+  readonly replyTopic: string;
+}
+
+/** The sink that is attached. */
+export interface IntakeReader {
+  readonly isPaused: boolean;
+  /** Finished events whose offsets are not committed yet. */
+  readonly settling: number;
+  /** The scheduler has more to do. */
+  onChange(): void;
+  /** The events of this partition that are out have been revoked. */
+  onDropped(partition: number): void;
+}
+
+export class Intake {
+  readonly scheduler = new Scheduler();
+  readonly subscription: Subscription;
+  readonly store: PipelineStore;
+  readonly topic: Topic;
+  /** Null if no event outlives the process. */
+  readonly guard: CrashGuard | null;
+  /** The elapsed time at which the current load began. */
+  loadingSinceMs: number | null = null;
+  readonly #options: IntakeOptions;
+  readonly #marks: EndMarks;
+  readonly #closing = sharedAbort();
+  /** The partitions that are loaded, each with the number of its assignment. */
+  readonly #loaded = new Map<number, number>();
+  /** The ids of the redriven events that the scheduler has had. */
+  readonly #redriven = new Set<number>();
+  readonly #stops: (() => void)[] = [];
+  #settings: IntakeSettings | null = null;
+  #reader: IntakeReader | null = null;
+  #loading: Promise<void> | null = null;
+  #wasLoaded = false;
+  #mayHaveRedrives = false;
+  /** Deliveries that are pulled, and wait for their schema or for their partition to be loaded. */
+  #arriving: readonly Delivery[] = [];
+  #isPulling = false;
+  #pullProblem: string | null = null;
+  #onRoom: (() => void) | null = null;
+
+  constructor(options: IntakeOptions) {
+    const { subscription, store, topic, seams } = options;
+    const { scheduler } = this;
+    const { signal } = this.#closing;
+    const onChange = (): void => this.#reader?.onChange();
+    this.#options = options;
+    this.subscription = subscription;
+    this.store = store;
+    this.topic = topic;
+    const common = { subscription, seams, signal, onChange };
+    this.guard = store.kind === 'memory' ? null : new CrashGuard({ ...common, ...options.crashes, scheduler });
+    const isArriving = (partition: number): boolean => this.#arriving.some((one) => one.partition === partition);
+    const stillOwns = (partition: number) => this.stillOwns([partition]);
+    this.#marks = new EndMarks({ ...common, timers: scheduler.timers, isArriving, stillOwns });
+    store.onCommitted((address, record) => scheduler.timers.set(address, dueMsOf(record)));
+  }
+
+  /** Of the sink that was attached last. */
+  get settings(): IntakeSettings {
+    if (this.#settings === null) throw new Error(`pipeline ${this.#options.pipeline} has not started`);
+    return this.#settings;
+  }
+
+  get isStarted(): boolean {
+    return this.#settings !== null;
+  }
+
+  /** Events that are pulled and not in the scheduler yet. */
+  get arriving(): number {
+    return this.#arriving.length;
+  }
+
+  /** Bytes that `stateMiB` leaves. */
+  get storeRoom(): number {
+    return this.settings.stateMiB * MIB - this.scheduler.storedBytes - this.store.keys.bytes;
+  }
+
+  /** Why the topic cannot be read; null: it can. */
+  get problem(): string | null {
+    return this.#pullProblem ?? this.subscription.problem?.() ?? this.topic.schema?.registry.problem ?? null;
+  }
+
+  get hasRoom(): boolean {
+    return this.#room > 0 && this.subscription.isFull?.() !== true;
+  }
+
+  /** Whether nothing will arrive unless the propagator gets more, or the sink makes room. */
+  get isAtRest(): boolean {
+    return this.#isPulling || this.#room === 0 || this.#pullProblem !== null;
+  }
+
+  /** Whether it has loaded all partitions of the topic. */
+  get hasAllPartitions(): boolean {
+    if (this.subscription.assignments === undefined) return this.#wasLoaded;
+    return this.#loaded.size === this.topic.propagator.partitionCount?.();
+  }
+
+  /** The first sink starts the pulling. */
+  attach(reader: IntakeReader, settings: IntakeSettings): void {
+    const { isStarted, store } = this;
+    const ofKeys = store.kind === 'durable' ? 'all' : 'set-aside';
+    const index = store.kind === 'none' ? 'nothing' : settings.by === 'key' ? ofKeys : 'delayed';
+    this.#settings = settings;
+    this.scheduler.configure({ ...settings, topic: this.topic.name, index });
+    this.#reader = reader;
+    if (!isStarted) this.#start();
+  }
+
+  /** Pulls nothing more until the next sink is attached. */
+  detach(): void {
+    this.#reader = null;
+  }
+
+  /** Call it after `Scheduler.wake`: timers that have come due need to know where their partitions end. */
+  markTimers(): void {
+    if (this.scheduler.timers.behind.size > 0 && this.settings.hasTimers) this.#marks.follow();
+  }
+
+  /** Call it after every change. */
+  pullIfRoom(): void {
+    if (this.#onRoom === null || !this.#mayPull) return;
+    this.#onRoom();
+    this.#onRoom = null;
+  }
+
+  /** Leaves the group. Idempotent. */
+  async close(): Promise<void> {
+    this.#closing.abort(new Error('the pipeline was closed'));
+    this.detach();
+    for (const stop of this.#stops.splice(0)) stop();
+    this.#onRoom?.();
+    await this.subscription.close();
+  }
+
+  #start(): void {
+    // The caller may be in the middle of its own change.
+    const onAssigned = (): void => void Promise.resolve().then(() => this.#load() ?? this.#reader?.onChange());
+    const onRedrives = (): void => {
+      this.#mayHaveRedrives = true;
+      void this.#load();
+    };
+    for (const stop of [this.subscription.onAssigned?.(onAssigned), this.#options.onRedrives?.(onRedrives)]) {
+      if (stop !== undefined) this.#stops.push(stop);
+    }
+    void this.#load();
+    void this.#pull();
+  }
+
+  // Partitions
+
+  /** Drops the partitions that were taken away or assigned again, by a seek for instance. */
+  dropReassigned(): void {
+    const assignments = this.subscription.assignments?.();
+    if (assignments === undefined) return;
+    for (const [partition, assignment] of this.#loaded) {
+      if (assignments.get(partition) === assignment) continue;
+      this.#loaded.delete(partition);
+      this.store.dropPartition(partition);
+      this.scheduler.dropPartition(partition);
+      this.guard?.dropPartition(partition);
+      this.#reader?.onDropped(partition);
+      // It may be back already, and its stored events bring no delivery that would show that.
+      void Promise.resolve().then(() => this.#load());
+    }
+  }
+
+  /** @returns a function that says whether none of these partitions has moved since */
+  stillOwns(partitions: readonly number[]): () => boolean {
+    const before = partitions.map((partition) => this.#loaded.get(partition));
+    return () => {
+      this.dropReassigned();
+      return partitions.every((partition, at) => this.#loaded.get(partition) === before[at]);
+    };
+  }
+
+  /** Resolves once all its partitions are loaded, or it has closed. */
+  async loaded(): Promise<void> {
+    for (let load = this.#load(); load !== null; load = this.#load()) await load;
+  }
+
+  /** Takes dead letters that this process has redriven into the index. Other processes read them from the topic. */
+  async takeRedriven(events: readonly WaitingEvent[]): Promise<void> {
+    if (this.#options.onRedrives !== null && this.store.kind === 'durable') return;
+    await this.loaded();
+    const isOurs = ({ partition }: WaitingEvent): boolean =>
+      this.subscription.assignments === undefined || this.#loaded.has(partition);
+    this.#restore(events.filter((event) => isOurs(event) && !this.#redriven.has(event.stored.id)));
+    this.#reader?.onChange();
+  }
+
+  /** Null if all partitions are loaded; otherwise resolves once they were, or the intake has closed. Never rejects. */
+  #load(): Promise<void> | null {
+    this.dropReassigned();
+    const assignments = this.subscription.assignments?.();
+    const isComplete = assignments === undefined ? this.#wasLoaded : assignments.size === this.#loaded.size;
+    if (this.#loading !== null || this.#closing.signal.aborted || !this.isStarted) return this.#loading;
+    if (isComplete && !this.#mayHaveRedrives) return null;
+    this.loadingSinceMs = this.#options.seams.clock.elapsedMs();
+    this.#loading = (isComplete ? this.#loadRedriven() : this.#loadPartitions())
+      .catch(() => {}) // closed
+      .then(() => {
+        this.#loading = this.loadingSinceMs = null;
+        void this.#load();
+        this.#reader?.onChange();
+      });
+    return this.#loading;
+  }
+
+  async #loadPartitions(): Promise<void> {
+    const { subscription, store, guard } = this;
+    const { signal } = this.#closing;
+    // The partitions of one assignment arrive one by one, within a turn.
+    await Promise.resolve();
+    const assigned = subscription.assignments?.();
+    const wanted = new Map([...(assigned ?? [])].filter(([partition]) => !this.#loaded.has(partition)));
+    const found = await store.read(({ partition }) => assigned === undefined || wanted.has(partition), signal);
+    const partitions = [...(assigned === undefined ? found.keys() : wanted.keys())];
+    const suspects = await guard?.recordStart(partitions, found, this.settings);
+    signal.throwIfAborted();
+    this.#wasLoaded = true;
+    for (const partition of partitions) {
+      const assignment = wanted.get(partition);
+      if (subscription.assignments?.().get(partition) !== assignment) continue;
+      if (assignment !== undefined) this.#loaded.set(partition, assignment);
+      guard?.watch(partition, suspects?.get(partition));
+      const loaded = found.get(partition);
+      if (loaded !== undefined) this.#install(partition, loaded);
+    }
+  }
+
+  #install(partition: number, loaded: LoadedPartition): void {
+    const { store, subscription } = this;
+    this.#restore(store.waitingIn(partition, loaded, subscription.seekOf?.(partition) ?? 0));
+    for (const [key, record] of loaded.keys) store.commitKey({ partition, key }, record);
+  }
+
+  async #loadRedriven(): Promise<void> {
+    const { store } = this;
+    this.#mayHaveRedrives = false;
+    const owned = new Map([...this.#loaded.keys()].map((partition) => [partition, this.stillOwns([partition])]));
+    const isNew = (id: number): boolean => id < 0 && !this.#redriven.has(id);
+    const found = await store.read((record) => record.type === 'waiting' && isNew(record.id), this.#closing.signal);
+    for (const [partition, loaded] of found) {
+      if (owned.get(partition)?.() === true) this.#restore(store.waitingIn(partition, loaded, 0));
+    }
+  }
+
+  #restore(events: readonly WaitingEvent[]): void {
+    for (const { stored } of events) if (stored.id < 0) this.#redriven.add(stored.id);
+    this.scheduler.restore(events, momentOf(this.#options.seams.clock));
+  }
+
+  // Credits
+
+  /**
+   * How many deliveries may be pulled. Parked and delayed ones need no credit, up to `setAsideMax`; nor do as many others as have
+   * credits, once only their offsets are to be committed: handlers need not wait for that.
+   */
+  get #room(): number {
+    const { inFlightMax, setAsideMax } = this.settings;
+    const { credits, creditsAside } = this.scheduler;
+    const settling = Math.max(0, (this.#reader?.settling ?? 0) - inFlightMax);
+    return Math.max(0, inFlightMax - credits + Math.min(creditsAside, setAsideMax) - settling);
+  }
+
+  get #mayPull(): boolean {
+    if (this.#reader === null || this.#reader.isPaused || this.#room === 0) return false;
+    return this.scheduler.counts.delayed === 0 || !this.scheduler.isOverdue(this.#options.seams.clock.now());
+  }
+
+  async #pull(): Promise<void> {
+    for (let pulls = 1; !this.#closing.signal.aborted; ) {
+      if (!this.#mayPull) {
+        await new Promise<void>((resolve) => (this.#onRoom = resolve));
+        continue;
+      }
+      if (!(await this.#takeDeliveries())) return;
+      pulls += 1;
+      if (pulls % PULLS_PER_TURN === 0) await nextTurn();
+    }
+  }
+
+  /** Apart from the loop, which would keep the deliveries in memory until the next ones have come. @returns false at the end */
+  async #takeDeliveries(): Promise<boolean> {
+    const deliveries = await this.#pullOnce();
+    if (deliveries === null) return false;
+    // Nothing may come between the last look and the offer.
+    for (let load = this.#load(); load !== null; load = this.#load()) await load;
+    this.#arriving = [];
+    if (this.#closing.signal.aborted) return false;
+    this.scheduler.offer(this.#forThisPipeline(this.#stillAssigned(deliveries)), momentOf(this.#options.seams.clock));
+    this.#marks.onRead();
+    this.#reader?.onChange();
+    return true;
+  }
+
+  /** A failure is reported, and the pull is tried again: a right may be restored, or a topic created. */
+  async #pullOnce(): Promise<readonly Delivery[] | null> {
+    const { seams, pipeline } = this.#options;
+    const problem = this.#pullProblem;
+    try {
+      this.#isPulling = true;
+      this.#pullProblem = null;
+      const pulled = await this.subscription.pull(this.#room);
+      if (pulled === null) return null;
+      this.#arriving = pulled;
+      return this.topic.schema === null ? pulled : await this.topic.read(pulled);
+    } catch (error) {
+      if (this.#closing.signal.aborted) return null;
+      this.#pullProblem = new PluginError(pipeline, 'propagator', error).message;
+      if (this.#pullProblem !== problem) seams.log.warn(this.#pullProblem);
+    } finally {
+      this.#isPulling = false;
+    }
+    await seams.clock.wait(PULL_AGAIN_MS, this.#closing.signal).catch(() => {}); // closed
+    return [];
+  }
+
+  /** Without the deliveries whose partition was reassigned while they were on their way. */
+  #stillAssigned(deliveries: readonly Delivery[]): readonly Delivery[] {
+    const assignments = this.subscription.assignments?.();
+    if (assignments === undefined) return deliveries;
+    return deliveries.filter(
+      ({ partition, assignment }) => assignment === undefined || assignments.get(partition) === assignment,
+    );
+  }
+
+  /** Settles deliveries that were redriven for other pipelines, and returns the rest, with their requests noted. */
+  #forThisPipeline(deliveries: readonly Delivery[]): readonly Delivery[] {
+    if (deliveries.every(({ event }) => event.redrivefor === undefined && event.replytopic === undefined))
+      return deliveries;
+    const { pipeline, seams } = this.#options;
+    const others = deliveries.filter((delivery) => deliveryFor(pipeline, delivery) === null);
+    if (others.length > 0) {
+      this.subscription.settle(others).catch((error: unknown) => {
+        seams.log.warn(new PluginError(pipeline, 'propagator settle', error).message);
+      });
+    }
+    return deliveries.flatMap((one) => deliveryFor(pipeline, takeRequest(one, this.settings.replyTopic)) ?? []);
+  }
+}

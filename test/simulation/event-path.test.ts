@@ -1,0 +1,245 @@
+/**
+ * The scheduler with all parts around it, under a seeded world on a virtual clock: a backlog, timers, long backoffs, dead letters and
+ * their redrives, pauses, reloads, orderly stops, kills, and events that end the process. Checks E23, E38 and E84 to E89 of core/SPEC.md.
+ */
+
+import { NonRetryableError } from '../../core/events/results/failure.ts';
+import type { Clock, Handler, Handling } from '../../core/hooks/steps.ts';
+import { seededChance } from '../../runtime/app/testing/seeded-chance.ts';
+import { PathRig } from '../support/path-rig.ts';
+import { seedsToPlay } from '../support/seeds.ts';
+import { assert, suite } from '../support/suite.ts';
+
+const t = suite('simulation/event path');
+t.after.each(() => PathRig.closeAll());
+
+const KEYS = ['a', 'b', 'c', 'd', 'e', 'f'];
+const STEPS = 70;
+const BACKOFF_MS = 3000;
+const ATTEMPTS = 5;
+/** One end to begin with, one with the same work left, and one for each attempt. */
+const DEATHS_MAX = 2 + ATTEMPTS;
+
+/** What an event does. A timer does what the event that set it says. */
+type Kind = 'note' | 'arm' | 'arm flaky' | 'arm bad' | 'cancel' | 'flaky' | 'bad' | 'killer' | 'close';
+const KINDS: readonly Kind[] = ['note', 'note', 'note', 'arm', 'arm', 'arm flaky', 'arm bad', 'cancel', 'flaky', 'bad'];
+
+interface Account {
+  readonly seen: readonly string[];
+  /** The event that set the timer; null: none is set. */
+  readonly armedBy: string | null;
+}
+
+interface Sent {
+  readonly id: string;
+  readonly key: string;
+  readonly kind: Kind;
+  readonly atMs: number;
+}
+
+class World {
+  readonly #seed: number;
+  readonly #chance: () => number;
+  readonly #rig: PathRig<Account>;
+  readonly #sent: Sent[] = [];
+  /** By event or timer: its last failure. */
+  readonly #failures = new Map<string, { readonly atMs: number; readonly attempt: number }>();
+  readonly #problems: string[] = [];
+  #isPaused = false;
+  #deaths = 0;
+  /** Whether the causes of all failures are fixed. */
+  #isFixed = false;
+
+  constructor(seed: number) {
+    this.#seed = seed;
+    this.#chance = seededChance(seed);
+    const retry = { attempts: ATTEMPTS, delayMs: BACKOFF_MS, maxDelayMs: BACKOFF_MS, jitter: 0 };
+    this.#rig = new PathRig({
+      handler: (clock) => this.#handler(clock),
+      hasState: true,
+      settings: { retry, concurrency: 2 },
+      pipeline: { inFlightMax: 8 },
+      topic: { partitions: 2 },
+    });
+  }
+
+  async play(): Promise<void> {
+    const rig = this.#rig;
+    await rig.restart();
+    for (let step = 0; step < STEPS; step += 1) {
+      const count = this.#chance() < 0.1 ? 15 : 1;
+      for (let left = count; left > 0; left -= 1)
+        await this.#send(step === 20 && left === 1 ? 'killer' : this.#pick(KINDS));
+      await this.#pass(this.#chance() * 600);
+      await this.#disturb();
+    }
+    await this.#setPaused(false);
+    await this.#pass(200_000);
+    await this.#checkEnd();
+  }
+
+  #handler(clock: Clock): Handler<Account> {
+    return {
+      handle: async ({ id, type, redriveof = id }, handling) => {
+        const [kind, own] = [type as Kind, String(redriveof)];
+        if (kind === 'killer' && !this.#isFixed && !this.#rig.isDead) this.#deaths += 1;
+        if (kind === 'killer' && !this.#isFixed) await this.#rig.die();
+        await this.#work(clock, handling, { id, isFlaky: kind === 'flaky', isBad: kind === 'bad' });
+        const { seen, armedBy } = handling.state ?? { seen: [], armedBy: null };
+        if (kind === 'close') return { state: null };
+        const state = { seen: [...seen, own], armedBy };
+        if (kind === 'cancel') return { state: { ...state, armedBy: null }, timers: { t: null } };
+        if (!kind.startsWith('arm')) return { state };
+        const timer = { afterMs: this.#chance() * 2000, data: { id: own, kind } };
+        return { state: { ...state, armedBy: own }, timers: { t: timer } };
+      },
+      onTimer: async ({ key, atMs, data }, handling) => {
+        const { id, kind } = Object(data);
+        const { seen, armedBy } = handling.state ?? { seen: [], armedBy: null };
+        const isMissing = (one: Sent): boolean =>
+          one.key === key && one.atMs < atMs && one.kind !== 'bad' && one.kind !== 'killer' && !seen.includes(one.id);
+        this.#check(!this.#sent.some(isMissing), `E86: the timer of ${id} overtook ${this.#sent.find(isMissing)?.id}`);
+        this.#check(armedBy === id, `E84: the timer of ${id} was cancelled, or has fired before`);
+        await this.#work(clock, handling, {
+          id: `timer ${id}`,
+          isFlaky: kind === 'arm flaky',
+          isBad: kind === 'arm bad',
+        });
+        return { state: { seen, armedBy: null } };
+      },
+    };
+  }
+
+  async #work(
+    clock: Clock,
+    { attempt, signal }: Handling<Account>,
+    { id, isFlaky, isBad }: { readonly id: string; readonly isFlaky: boolean; readonly isBad: boolean },
+  ): Promise<void> {
+    if (this.#rig.isDead) await this.#rig.die();
+    const last = this.#failures.get(id) ?? { atMs: -Infinity, attempt: 0 };
+    this.#check(!this.#isPaused, `E88: ${id} runs in a pause`);
+    this.#check(clock.now() >= last.atMs + BACKOFF_MS - 1, `E88: ${id} runs during its backoff`);
+    this.#check(attempt > last.attempt, `E88: ${id} has attempt ${attempt} again`);
+    await clock.wait(this.#chance() * 150, signal);
+    if (this.#rig.isDead) await this.#rig.die();
+    if (isBad && !this.#isFixed) throw new NonRetryableError('bad');
+    if (!isFlaky || attempt > 2) return;
+    this.#failures.set(id, { atMs: clock.now(), attempt });
+    throw new Error('flaky');
+  }
+
+  async #send(kind: Kind, key = this.#pick(KEYS)): Promise<void> {
+    await this.#revive();
+    const one = { id: String(this.#sent.length), key, kind, atMs: this.#rig.clock.now() };
+    this.#sent.push(one);
+    await this.#rig.publish([`${one.id}:${key}`], { type: kind });
+  }
+
+  async #pass(ms: number): Promise<void> {
+    const { clock } = this.#rig;
+    for (const endMs = clock.elapsedMs() + ms; clock.elapsedMs() < endMs; ) {
+      await clock.advance(endMs - clock.elapsedMs(), () => this.#rig.isDead);
+      await this.#revive();
+    }
+  }
+
+  /** As a service manager does. What failed in the moment of the end may not have been stored. */
+  async #revive(): Promise<void> {
+    while (this.#rig.isDead) {
+      for (const [id, { atMs }] of this.#failures) if (atMs === this.#rig.clock.now()) this.#failures.delete(id);
+      await this.#rig.restart(10);
+    }
+  }
+
+  async #disturb(): Promise<void> {
+    const rig = this.#rig;
+    const luck = this.#chance();
+    // The stop and the reload would wait for a process that has ended.
+    const isSafe = !this.#sent.some(({ kind }) => kind === 'killer') || this.#isKillerSetAside;
+    if (luck < 0.06) await rig.restart(this.#chance() * 3000);
+    else if (luck < 0.1 && isSafe)
+      await rig.during(rig.pipelines.stop()).then(() => rig.restart(this.#chance() * 3000));
+    else if (luck < 0.14 && isSafe) await rig.reload();
+    else if (luck < 0.22) await this.#setPaused(!this.#isPaused);
+    else if (luck < 0.3) await rig.during(rig.pipelines.redrive({ pipeline: 'p', filter: { cause: 'bad' } }));
+    await this.#revive();
+    this.#check((rig.status.state === 'paused') === this.#isPaused, `E88: its state is ${rig.status.state}`);
+  }
+
+  get #isKillerSetAside(): boolean {
+    return this.#rig.pipelines.deadLetters('p').some(({ event }) => Object(event).type === 'killer');
+  }
+
+  async #setPaused(isPaused: boolean): Promise<void> {
+    const { pipelines } = this.#rig;
+    this.#isPaused = false;
+    // The killer may end the process before the resume is stored.
+    const stored = isPaused ? pipelines.pause('p') : pipelines.resume('p');
+    stored.catch(() => {});
+    await this.#rig.clock.advance(0);
+    this.#isPaused = isPaused;
+    if (!this.#rig.isDead) return;
+    await this.#revive();
+    this.#isPaused = this.#rig.status.state === 'paused';
+    if (this.#isPaused !== isPaused) await this.#setPaused(isPaused);
+  }
+
+  async #checkEnd(): Promise<void> {
+    const rig = this.#rig;
+    const { letters } = await rig.during(rig.pipelines.redrive({ pipeline: 'p', dryRun: true, shownMax: 1000 }));
+    const blamed = letters.filter(({ cause }) => !/: bad$/.test(cause.message)).map(({ event }) => Object(event).type);
+    this.#check(blamed.join() === 'killer', `E87: these were blamed for the crashes: ${blamed}`);
+    this.#check(this.#deaths <= 3 * DEATHS_MAX, `E87: the killer has ended ${this.#deaths} processes`);
+    this.#isFixed = true;
+    await rig.during(rig.pipelines.redrive({ pipeline: 'p', discards: true, filter: { type: 'threadkeeper.timer' } }));
+    await rig.during(rig.pipelines.redrive({ pipeline: 'p' }));
+    await this.#pass(60_000);
+    for (const key of KEYS) {
+      const { seen = [] }: Partial<Account> = Object(await rig.pipelines.keysOf('p').stateOf(key));
+      const own = this.#sent.filter((one) => one.key === key);
+      const inOrder = own.filter(({ kind }) => kind !== 'bad' && kind !== 'killer').map(({ id }) => id);
+      this.#check(
+        seen.toSorted().join() ===
+          own
+            .map(({ id }) => id)
+            .sort()
+            .join(),
+        `E80: key ${key} has seen ${seen}`,
+      );
+      this.#check(
+        seen.filter((id) => inOrder.includes(id)).join() === inOrder.join(),
+        `E23: key ${key} has seen ${seen}`,
+      );
+      await this.#send('close', key);
+    }
+    await this.#pass(1000);
+    const { keys, stored, inFlight } = rig.status;
+    this.#check(
+      keys + stored + inFlight === 0,
+      `E89: ${keys} keys, ${stored} stored and ${inFlight} other events are left`,
+    );
+    this.#check(rig.published.length === this.#sent.length, 'E89: a redrive has reached the topic');
+    assert.equal(this.#problems.slice(0, 3), []);
+  }
+
+  #pick<Item>(items: readonly Item[]): Item {
+    return items[Math.floor(this.#chance() * items.length)] as Item;
+  }
+
+  /** A handler that throws would only be retried, so problems are collected. */
+  #check(holds: boolean, problem: string): void {
+    if (!holds) this.#problems.push(`SEED=${this.#seed}, at ${this.#rig.clock.elapsedMs()} ms: ${problem}`);
+  }
+}
+
+t(
+  'timers keep their place in time, waits survive, a killer is set aside, and dead letters stay in their pipeline',
+  async () => {
+    for (const seed of seedsToPlay(6)) {
+      await new World(seed).play();
+      await PathRig.closeAll();
+    }
+  },
+);
+
+t.run();

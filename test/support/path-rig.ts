@@ -1,0 +1,140 @@
+/**
+ * A pipeline `p` on topic `in`, on a virtual clock, with all that a program can do to it: pause, redrive, reload, stop. Its process can
+ * end at any moment.
+ */
+
+import type { CloudEvent, EventInit } from '../../core/events/envelope/envelope.ts';
+import { defineHandler } from '../../core/hooks/define.ts';
+import type { Clock, Handler } from '../../core/hooks/steps.ts';
+import { loadConfig } from '../../runtime/app/config/load.ts';
+import { MapZnodes } from '../../runtime/app/testing/map-znodes.ts';
+import { MemoryEventLog } from '../../runtime/app/testing/memory-event-log.ts';
+import { seededChance } from '../../runtime/app/testing/seeded-chance.ts';
+import { VirtualClock } from '../../runtime/app/testing/virtual-clock.ts';
+import type { PipelineStatus } from '../../runtime/events/pipeline/pipeline-status.ts';
+import { type Pipelines, startPipelines } from '../../runtime/events/pipeline/pipelines.ts';
+import { assert } from './suite.ts';
+
+export interface PathOptions<State> {
+  readonly handler: (clock: Clock) => Handler<State>;
+  readonly hasState?: boolean;
+  /** Settings of the handler, of the pipeline, of its topic, and at the top level. */
+  readonly settings?: Readonly<Record<string, unknown>>;
+  readonly pipeline?: Readonly<Record<string, unknown>>;
+  readonly topic?: Readonly<Record<string, unknown>>;
+  readonly config?: Readonly<Record<string, unknown>>;
+}
+
+export class PathRig<State = unknown> {
+  static readonly #open = new Set<{ close(): Promise<void> }>();
+  readonly clock = new VirtualClock();
+  readonly znodes = new MapZnodes();
+  readonly lines: string[] = [];
+  /** All that was ever published to `in`. */
+  readonly published: CloudEvent[] = [];
+  options: PathOptions<State>;
+  /** From `die` until `restart`, nothing is committed. */
+  isDead = false;
+  #pipelines: Pipelines | null = null;
+  #lives = 0;
+
+  constructor(options: PathOptions<State>) {
+    this.options = options;
+    this.znodes.interfere(() => (this.isDead ? 'request lost' : 'none'));
+    PathRig.#open.add(this);
+  }
+
+  static async start<State>(options: PathOptions<State>): Promise<PathRig<State>> {
+    const rig = new PathRig(options);
+    await rig.restart();
+    return rig;
+  }
+
+  static async closeAll(): Promise<void> {
+    for (const rig of PathRig.#open) await rig.close();
+    PathRig.#open.clear();
+  }
+
+  get pipelines(): Pipelines {
+    assert.ok(this.#pipelines);
+    return this.#pipelines;
+  }
+
+  get status(): PipelineStatus {
+    const [status] = this.pipelines.status().pipelines;
+    assert.ok(status);
+    return status;
+  }
+
+  /** Events `id:key`. */
+  async publish(events: readonly string[], attributes: Partial<EventInit> = {}): Promise<void> {
+    const all = events.map((text) => text.split(':'));
+    await this.pipelines.publish(
+      'in',
+      all.map(([id = '', partitionkey = id]) => ({ type: 'job', id, partitionkey, ...attributes })),
+    );
+    await this.clock.advance(0);
+  }
+
+  /** For a handler: the process ends now, and the call never returns. */
+  die(): Promise<never> {
+    this.isDead = true;
+    return new Promise(() => {});
+  }
+
+  /** Ends the process as `kill -9` does, lets the time pass, and starts another. */
+  async restart(downMs = 0): Promise<void> {
+    const { clock, znodes } = this;
+    await this.close();
+    await clock.advance(downMs);
+    this.isDead = false;
+    this.#lives += 1;
+    const log = { info: () => {}, warn: (text: string) => void this.lines.push(text) };
+    this.#pipelines = await startPipelines({
+      ...(await this.#config()),
+      znodes,
+      eventLog: new MemoryEventLog(znodes, clock, log),
+      seams: { clock, random: seededChance(this.#lives), log, startTimer: (ms, ring) => clock.startTimer(ms, ring) },
+      onPublished: (topic, events) => void (topic === 'in' && this.published.push(...events)),
+    });
+    await clock.advance(0);
+  }
+
+  /** Lets time pass until the work is over. */
+  async during<Result>(work: Promise<Result>): Promise<Result> {
+    let isOver = false;
+    void Promise.allSettled([work]).then(() => (isOver = true));
+    while (!isOver) await this.clock.advance(10, () => isOver);
+    await this.clock.advance(0);
+    return await work;
+  }
+
+  /** Replaces the handler with a new one from `options`. */
+  async reload(): Promise<void> {
+    this.#lives += 1;
+    await this.during(this.pipelines.reload({ wanted: (await this.#config()).config }));
+  }
+
+  async close(): Promise<void> {
+    await this.#pipelines?.close();
+    this.#pipelines = null;
+  }
+
+  async #config() {
+    const { handler, hasState = false, settings, pipeline, topic, config } = this.options;
+    const use = defineHandler<undefined, State>({
+      name: `rig-${this.#lives}`,
+      ...(hasState && { state: true }),
+      create: (_, { clock }) => handler(clock),
+    });
+    const retry = { attempts: 3, delayMs: 100, jitter: 0 };
+    const inline = {
+      propagator: 'log',
+      topics: { in: { ...topic } },
+      pipelines: [{ name: 'p', topic: 'in', handler: { use, retry, ...settings }, ...pipeline }],
+      ...config,
+    };
+    const { config: loaded, directory } = await loadConfig({ inline, env: {}, cwd: process.cwd() });
+    return { config: loaded, directory };
+  }
+}
