@@ -2,7 +2,8 @@
  * The power fails at every sync of a new application's first steps, and only what was synced stays: files and folder entries
  * alike. Each time `verify` finds no damage, the process starts, has all that it acknowledged, and handles a request.
  *
- * One real process takes the steps and records its syncs (support/sync-record.ts). Each cut is a prefix of that record.
+ * One real process takes the steps and records its syncs (support/sync-record.ts). Each cut is a prefix of that record. Three
+ * replicas get every cut only in `npm run soak -- seeds`.
  */
 
 import { mkdirSync, mkdtempSync } from 'node:fs';
@@ -10,6 +11,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { verifyDirectory } from '../../runtime/app/verify-directory.ts';
 import { configOf, type Setup, STEPS } from '../kills/first-steps.ts';
+import { seedsToPlay } from '../support/seeds.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { type PowerCut, powerCutsOf, restoreDisk } from '../support/sync-record.ts';
@@ -23,7 +25,7 @@ t.after(() => directory.remove());
 const ALL = Object.keys(STEPS);
 const PROGRAM = fileURLToPath(new URL('../kills/first-steps-program.js', import.meta.url));
 const RECORDER = new URL('../support/recorded-syncs.js', import.meta.url).href;
-const IS_LONG = process.env.SEEDS !== undefined;
+const IS_LONG = seedsToPlay(1).length > 1;
 
 async function takeSteps(setup: Omit<Setup, 'root'>, steps: readonly string[]) {
   const folder = mkdtempSync(join(directory.path, 'run'));
@@ -46,6 +48,7 @@ async function lostIn(cut: PowerCut, replicas: number): Promise<readonly string[
     assert.equal(
       verifyDirectory(place).findings.filter(({ level }) => level === 'damage'),
       [],
+      'verify finds damage',
     );
   }
   const runtime = await start({ config, log: () => undefined });
@@ -60,9 +63,16 @@ async function lostIn(cut: PowerCut, replicas: number): Promise<readonly string[
   }
 }
 
-async function checkEveryCut(replicas: number, steps: readonly string[]): Promise<void> {
-  const cuts = (await takeSteps({ replicas }, steps))();
-  assert.equal(cuts.at(-1)?.acknowledged, steps);
+/** Those while the data directory is prepared, and those that an acknowledgement follows. */
+function isTelling(cut: PowerCut, before: PowerCut | undefined): boolean {
+  const hasHistory = [...cut.disk.keys()].some((path) => path.includes('version-2/'));
+  return !hasHistory || cut.acknowledged.length > (before?.acknowledged.length ?? 0);
+}
+
+async function checkCuts(replicas: number, which: 'all' | 'telling'): Promise<void> {
+  const all = (await takeSteps({ replicas }, ALL))();
+  assert.equal(all.at(-1)?.acknowledged, ALL);
+  const cuts = all.filter((cut, index) => which === 'all' || isTelling(cut, all[index - 1]));
   for (const [index, cut] of cuts.entries()) {
     const lost = await lostIn(cut, replicas).catch((error: unknown) => [
       String(error),
@@ -74,11 +84,11 @@ async function checkEveryCut(replicas: number, steps: readonly string[]): Promis
 }
 
 t('one server survives a cut at every sync of its first start, event, state, dead letter and file', async () => {
-  await checkEveryCut(1, ALL);
+  await checkCuts(1, 'all');
 });
 
-t('three replicas with separate logs survive a cut at every sync of their first start and event', async () => {
-  await checkEveryCut(3, IS_LONG ? ALL : ['znode', 'event']);
+t('three replicas with separate logs survive cuts in their first start, and after each acknowledgement', async () => {
+  await checkCuts(3, IS_LONG ? 'all' : 'telling');
 });
 
 t('with syncs switched off, a cut loses what was acknowledged', async () => {
@@ -92,7 +102,8 @@ t('without the syncs of folders, or without those of files, a cut is fatal', asy
   const [folders, files] = [cutsWithout('folders').at(-1), cutsWithout('files').at(-1)];
   assert.ok(folders && files);
   assert.equal(await lostIn(folders, 1), ALL);
-  await assert.rejects(() => lostIn(files, 1), /./);
+  // The epoch files are empty, which `verify` notices first.
+  await assert.rejects(() => lostIn(files, 1), /verify/);
 });
 
 t.run();
