@@ -1,6 +1,7 @@
 /** A pipeline refuses damaged state until an operator accepts the loss, and no backup takes in damage before that. */
 
-import { appendFileSync, readFileSync, truncateSync } from 'node:fs';
+import { appendFileSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
+import { LogTopic } from '../../runtime/events/move/log-topic.ts';
 import { SEGMENT, Shop } from '../support/damaged-shop.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -109,6 +110,32 @@ t("damage in an operator's state has the same way out", async () => {
   await accept('once.state');
   await eventually(async () => (await shop.get('di')) === 'second-id');
   await readyzSays(200, /pipeline once ok/);
+});
+
+t('events move reads past a loss only once it is accepted', async () => {
+  shop.flip(`data/events/in/0/${SEGMENT}`, 'older');
+  await shop.start();
+  const log = await shop.runtime.eventLog();
+  const side = new LogTopic(log, await log.openTopic('in'));
+  const offsets = async (): Promise<number[]> => {
+    const found: number[] = [];
+    for await (const records of side.scan(0, 0, 5)) found.push(...records.map(({ offset }) => offset));
+    return found;
+  };
+  await assert.rejects(offsets, /cannot be read whole/);
+  await accept('in');
+  assert.equal(await offsets(), [0, 1, 3, 4]);
+});
+
+t('a backup of data format 4, whose manifest has no end offsets, verifies, is protected and is continued', async () => {
+  const path = shop.at('nightly/threadkeeper.backup');
+  const { endOffsets: _, ...manifest } = JSON.parse(readFileSync(path, 'utf8'));
+  writeFileSync(path, JSON.stringify(manifest));
+  shop.flip(LOG, 'outdated');
+  await shop.start();
+  await backupFails(/offsets 0 to 0 are lost/);
+  await accept();
+  await backUp();
 });
 
 t('a missing state folder makes /readyz 503 until it is given up', async () => {

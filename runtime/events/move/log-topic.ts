@@ -29,15 +29,16 @@ export class LogTopic implements MoveSide {
     return await Promise.all(this.#topic.partitions.map(async (one) => (await one.visibleEnd()) ?? one.highWater));
   }
 
-  /** @throws Error for an event that does not read any more: a copy without it would not be one */
+  /** @throws Error for an event that does not read any more, unless its loss was accepted: a copy without it would not be one */
   async *scan(partition: number, from: number, end: number): AsyncGenerator<readonly RecordAtOffset[]> {
     for (let at = from; at < end; ) {
-      const { events, next, problems } = await readPiece(
+      const { events, next, problems, isAccepted } = await readPiece(
         this.#topic.partition(partition),
         { from: at, bytesMax: READ_BYTES },
         (logged) => ({ offset: logged.offset, timeMs: logged.timeMs, record: logged.record(), origin: null }),
       );
-      if (problems.length > 0) throw new Error(`${this.name} cannot be read whole: ${problems.join('; ')}`);
+      if (problems.length > 0 && isAccepted !== true)
+        throw new Error(`${this.name} cannot be read whole: ${problems.join('; ')}`);
       yield events.filter(({ offset }) => offset < end);
       at = next;
     }

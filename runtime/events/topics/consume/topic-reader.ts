@@ -17,12 +17,17 @@ export function topicReader(topic: TopicLog): TopicReader {
   };
 }
 
-/** Like `TopicReader.read`, but converts each record with `decode`. */
+/** Like `TopicReader.read`, but converts each record with `decode`. `isAccepted`: the only problem is an accepted loss. */
 export async function readPiece<Decoded>(
   partition: Partition,
   { from, bytesMax }: { readonly from: number; readonly bytesMax: number },
   decode: (logged: LoggedEvent) => Decoded,
-): Promise<{ readonly events: readonly Decoded[]; readonly next: number; readonly problems: readonly string[] }> {
+): Promise<{
+  readonly events: readonly Decoded[];
+  readonly next: number;
+  readonly problems: readonly string[];
+  readonly isAccepted?: boolean;
+}> {
   const end = (await partition.visibleEnd()) ?? 0;
   if (from >= end) return { events: [], next: from, problems: [] };
   const reply = await partition.read(from, bytesMax);
@@ -30,6 +35,7 @@ export async function readPiece<Decoded>(
   // Otherwise the caller would ask for the same offset forever.
   if (reply.next <= from) throw new Error(`${nameOf(partition)}: nothing follows offset ${from} of ${end}`);
   const problems = reply.problem === null ? [] : [`${nameOf(partition)}: ${reply.problem}`];
+  if (reply.isAccepted === true) return { events: [], next: Math.min(reply.next, end), problems, isAccepted: true };
   const onProblem = (text: string): void => void problems.push(`${nameOf(partition)}: ${text}`);
   const logged = readEvents(reply, { topic: partition.topic, partition: partition.index, from, onProblem });
   const events: Decoded[] = [];
