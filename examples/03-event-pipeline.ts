@@ -9,13 +9,13 @@ import { start } from 'threadkeeper';
 
 const runtime = await start({
   config: {
+    strict: true,
     ensemble: { clientPort: 0, inMemory: true },
     pipelines: [
       {
         name: 'ticks',
         topic: 'ticks',
         generator: { use: 'interval', options: { everyMs: 100 } },
-        propagator: { use: 'memory' },
         handler: { use: 'znode-aggregate', options: { root: '/examples/ticks', value: 'data.tick' } },
       },
     ],

@@ -11,7 +11,11 @@ import { start } from 'threadkeeper';
 const use = new URL('./plugins/greeter.js', import.meta.url).href;
 const handler = { use, options: { greeting: 'good evening' }, retry: { attempts: 2, delayMs: 10 } };
 const runtime = await start({
-  config: { ensemble: { clientPort: 0, inMemory: true }, pipelines: [{ name: 'greet', topic: 'guests', handler }] },
+  config: {
+    strict: true,
+    ensemble: { clientPort: 0, inMemory: true },
+    pipelines: [{ name: 'greet', topic: 'guests', handler }],
+  },
 });
 
 await runtime.publish('guests', [

@@ -12,7 +12,11 @@ import { start } from 'threadkeeper';
 const use = new URL('./plugins/cashier.js', import.meta.url).href;
 const handler = { use, threads: 0, onPoison: 'park', retry: { attempts: 2, delayMs: 10 } };
 const runtime = await start({
-  config: { ensemble: { clientPort: 0, inMemory: true }, pipelines: [{ name: 'till', topic: 'orders', handler }] },
+  config: {
+    strict: true,
+    ensemble: { clientPort: 0, inMemory: true },
+    pipelines: [{ name: 'till', topic: 'orders', handler }],
+  },
 });
 
 const order = (partitionkey: string, data: string) => ({ type: 'order', partitionkey, data });

@@ -18,12 +18,13 @@ const window = {
   aggregates: { mean: { by: 'mean', of: 'data' }, readings: { by: 'count' } },
 };
 const config = {
+  strict: true,
   ensemble: { clientPort: 0, dataDir },
+  propagator: 'log',
   pipelines: [
     {
       name: 'minutes',
       topic: 'readings',
-      propagator: { use: 'log' },
       operators: [{ use: 'window', options: window }],
       to: 'means',
     },

@@ -12,14 +12,15 @@ import { type Runtime, start } from 'threadkeeper';
 
 const dataDir = await mkdtemp(join(tmpdir(), 'threadkeeper-watch-'));
 const config = {
+  strict: true,
   ensemble: { clientPort: 0, dataDir },
   znodes: { '/stock': '' },
+  propagator: 'log',
   pipelines: [
     {
       name: 'stock',
       topic: 'stock-changes',
       generator: { use: 'znode-watch', options: { path: '/stock', data: 'json', order: 'all', from: 'listing' } },
-      propagator: { use: 'log' },
     },
   ],
 };

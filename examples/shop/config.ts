@@ -6,6 +6,7 @@ import { mail, orders } from './topics.ts';
 export function shopConfig(options: { readonly paymentsUrl: string; readonly unpaidMs: number }) {
   const customers = { use: new URL('./customers.ts', import.meta.url).href, options };
   return defineConfig({
+    strict: true,
     ensemble: { replicas: 1, clientPort: 0, dataDir: './data' },
     propagator: 'log',
     topics: { [orders.name]: { partitions: 4 } },

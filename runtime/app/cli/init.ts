@@ -14,14 +14,16 @@ import { ExitCode } from './exit-code.ts';
 const configuration = (plugin: string) => ({
   // With it, editors explain and check every setting.
   $schema: './node_modules/threadkeeper/docs/settings.schema.json',
+  strict: true,
   ensemble: { replicas: 3, clientPort: 2181, dataDir: './data', ui: {} },
   znodes: { '/config': 'initial_value' },
+  propagator: 'log',
+  topics: { guests: { partitions: 4, retentionMs: 7 * 24 * 3_600_000 } },
   pipelines: [
     {
       name: 'greetings',
       topic: 'guests',
       generator: { use: 'interval', options: { everyMs: 1000, type: 'arrived', key: 'ada' } },
-      propagator: { use: 'log', options: { partitions: 4, retentionMs: 7 * 24 * 3_600_000 } },
       handler: {
         use: `./${plugin}`,
         options: { greeting: 'hello' },
