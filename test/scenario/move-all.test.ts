@@ -61,7 +61,11 @@ async function restart(side: Side, { pipelines = true } = {}): Promise<void> {
   lines = [];
   const propagator = side === 'log' ? 'log' : { use: 'kafka', options: { brokers: broker } };
   const ensemble = { replicas: 1, clientPort: 0, dataDir: place.path, kafkaPort: ownPort, registryPort: 0 };
-  app = await start({ config: { ...flow, ensemble, propagator }, pipelines, log: (_, text) => lines.push(text) });
+  app = await start({
+    config: { strict: true, ...flow, ensemble, propagator },
+    pipelines,
+    log: (_, text) => lines.push(text),
+  });
 }
 
 /** @returns what it printed, after its exit code */
@@ -107,6 +111,7 @@ async function offsetsIn(runtime: Runtime): Promise<string> {
 }
 
 t('the old side stays paused and closed through a restart, and --abort opens it', async () => {
+  flow = { ...flow, strict: false };
   await restart('log');
   await count('ada', 1);
   assert.match(await moveAll('kafka'), /set "propagator" to \{"use":"kafka","options":\{"brokers":\["127/);
@@ -321,6 +326,30 @@ t('a transaction that a client commits after the topic was closed is copied too'
   assert.match(there.stdout, /"in a transaction"/);
 });
 
+t('a renamed pipeline takes its state and backlog along, also if it is renamed in the same restart', async () => {
+  await restart('log');
+  await count('ada', 1);
+  for (const [side, name, formerly] of [
+    ['kafka', 'tally', 'counter'],
+    ['log', 'counter', 'tally'],
+  ] as const) {
+    await app.pipelines.pause(formerly);
+    await app.publish('orders', event('ada'));
+    assert.match(await moveAll(side), /^counter\.state /m);
+    flow = { ...flow, pipelines: [{ ...COUNTER, name, formerly }] };
+    await restart(side);
+    await app.pipelines.resume(name);
+    await app.publish('orders', event('ada', side));
+    await eventually(() => calls.includes(side));
+    await eventually(async () => (await app.stateOf(name, 'ada')) === calls.length);
+    assert.equal(
+      lines.filter((line) => /left|behind/.test(line)),
+      [],
+    );
+  }
+  assert.equal(calls, ['ada', 'ada', 'kafka', 'ada', 'log']);
+});
+
 t('the command names each place that has the old propagator, and no other', async () => {
   const handler = { ...COUNTER.handler, order: 'key' } as const;
   flow = {
@@ -345,6 +374,7 @@ t('schemas are copied on request, and topics that only clients use move too', as
 });
 
 t('one moved topic is closed once its pipeline reads Kafka, and no command shows the old copy', async () => {
+  flow = { ...flow, strict: false };
   await restart('log');
   await app.pipelines.pause('counter');
   await app.publish('orders', event('old'));
@@ -379,6 +409,7 @@ t('a move back of one topic refuses events that Kafka lacks before it writes', a
 });
 
 t('a topic that has gone to Kafka without a move stays open here, and writes to it are reported', async () => {
+  flow = { ...flow, strict: false };
   await restart('log');
   await count('ada', 1);
   await restart('kafka');

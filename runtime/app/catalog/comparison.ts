@@ -90,7 +90,9 @@ export async function compareWithStored(
         now !== null && place.propagator !== now.propagator && moves.get(topic)?.to === now.propagator;
       // While a pipeline was away, more events may have come.
       const isBack = now !== null && before?.place === null && place === after.earlier.at(-1);
-      const left = (isBack ? null : place.left) ?? (await inspector.leftovers(after, place));
+      // Only `--all` moves a topic to the log. It leaves nothing, and the configuration may no longer name Kafka.
+      const isHome = now?.propagator === 'log' && hasMoved(place.topic);
+      const left = isHome ? null : ((isBack ? null : place.left) ?? (await inspector.leftovers(after, place)));
       earlier.push(movedRemoved({ ...place, left }, storedName, hasMoved));
     }
     const isElsewhere = now !== null && before !== null && before.topic !== now.topic;

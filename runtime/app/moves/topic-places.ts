@@ -57,6 +57,11 @@ export class TopicPlaces {
     return readMoves(this.#znodes);
   }
 
+  /** Aborted when the process begins to stop. */
+  get stopping(): AbortSignal {
+    return this.#options.signal;
+  }
+
   hasNamesake(topic: string): boolean {
     return this.#namesakes.has(topic);
   }

@@ -22,6 +22,7 @@ import { countTopic, type EventCount } from '../../events/topics/event-count.ts'
 import type { EventLog } from '../../events/topics/event-log.ts';
 import type { TopicLog } from '../../events/topics/topic-log.ts';
 import { monotonicMs, wallMs } from '../../kit/clock.ts';
+import { sharedSignal } from '../../kit/shared-abort.ts';
 import { combineLags } from '../processes/combined-flows.ts';
 import type { Runtime } from '../runtime.ts';
 import { watchLive } from './live-events.ts';
@@ -163,7 +164,9 @@ export const EVENT_REQUESTS: AdminRequestGroup<Runtime> = {
   ),
 };
 
-async function moveContext(host: Runtime, signal: AbortSignal) {
+async function moveContext(host: Runtime, asked: AbortSignal) {
+  // A stop lets running events finish, and a move that went on meanwhile could miss their results.
+  const signal = sharedSignal(asked, host.places.stopping);
   return { log: await host.eventLog(), places: host.places, pipelines: host.pipelines, nowMs: wallMs, signal };
 }
 
