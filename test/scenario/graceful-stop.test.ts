@@ -2,6 +2,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { type Configuration, type Runtime, start } from 'threadkeeper';
 import { type CloudEvent, RequestError } from 'threadkeeper/plugin';
 import { eventually } from '../support/eventually.ts';
+import { findFreePortRun } from '../support/free-ports.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
@@ -92,6 +93,16 @@ t('accepted requests that have not started get their replies, also after operato
     ['plain', 'split'].map((topic) => runtime.request(topic, { type: 'ask', partitionkey: 'ada', data })),
   );
   assert.equal(await Promise.all([runtime.stop(), ...replies]), [true, 1, 1, 2, 2, 3, 3]);
+});
+
+t('senders that wait at the http generator get their replies too', async () => {
+  const port = await findFreePortRun(1);
+  await run({ ...pipeline('orders', during(echo)), generator: { use: 'http', options: { port, reply: true } } });
+  const post = async (body: string): Promise<unknown> =>
+    await (await fetch(`http://127.0.0.1:${port}/`, { method: 'POST', body })).json();
+  const replies = ['tea', 'milk', 'sugar'].map(post);
+  await eventually(() => runtime.pipelines.status().pipelines[0]?.generated === 3);
+  assert.equal(await Promise.all([runtime.stop(), ...replies]), [true, 'tea', 'milk', 'sugar']);
 });
 
 t('a request that cannot run rejects with closed, does not hold up the stop, and is handled once later', async () => {
