@@ -74,9 +74,7 @@ t('damaged state stops its pipeline, with the way out everywhere, until the loss
   assert.is((await shop.runtime.status()).damaged, undefined);
   assert.match((await shop.ask('events', 'losses', 'keep.state')).stdout, 'has no loss to accept');
   await shop.stop();
-  const verdict = await shop.verify();
-  assert.is(verdict.exitCode, 0);
-  assert.match(verdict.stdout, 'the loss was accepted');
+  assert.is((await shop.verify()).exitCode, 0);
   await shop.start();
   assert.is(await shop.get('bob'), 'older');
 });
@@ -90,7 +88,8 @@ t('an accepted loss does not cover later damage next to it', async () => {
   shop.flip(LOG, 'current');
   assert.is((await shop.verify()).exitCode, 1);
   await shop.start({ adminPort: 0 });
-  await readyzSays(503, /offsets 2 to 2 are lost/);
+  // Which offsets depends on whether compaction has run since.
+  await readyzSays(503, /are lost/);
   await accept();
   assert.is(await shop.get('ada'), undefined);
 });
@@ -125,6 +124,8 @@ t('events move reads past a loss only once it is accepted', async () => {
   await assert.rejects(offsets, /cannot be read whole/);
   await accept('in');
   assert.equal(await offsets(), [0, 1, 3, 4]);
+  await shop.stop();
+  assert.match((await shop.verify()).stdout, /^note .*\n.*offsets 2 to 2 are lost\n +the loss was accepted/);
 });
 
 t('a backup of data format 4, whose manifest has no end offsets, verifies, is protected and is continued', async () => {
