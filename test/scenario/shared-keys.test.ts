@@ -1,5 +1,6 @@
 /** Two runtimes share a pipeline over `kafka`. Each can ask about any key, whichever of them has its partition. */
 
+import { NonRetryableError } from '../../core/events/results/failure.ts';
 import { defineHandler } from '../../core/hooks/define.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import { eventually } from '../support/eventually.ts';
@@ -13,6 +14,7 @@ const t = suite('scenario/shared keys', { timeoutMs: 90_000 });
 const KEYS = range(12, (n) => `k${n}`);
 const PATIENCE = { withinMs: 60_000 };
 const log = (): void => {};
+const fired: string[] = [];
 let server: Runtime;
 let first: Runtime;
 let second: Runtime;
@@ -22,10 +24,13 @@ async function startWorker(worker: string, brokers: string): Promise<Runtime> {
     name: 'counter',
     state: true,
     create: () => ({
-      handle: (_, { state }) => {
+      handle: ({ type, redriveof }, { state }) => {
+        if (type === 'bad' && redriveof === undefined) throw new NonRetryableError('no');
+        if (type === 'arm' || type === 'cancel') return { timers: { late: type === 'arm' ? { afterMs: 0 } : null } };
         const next = { count: (state?.count ?? 0) + 1, worker };
         return { state: next, reply: next };
       },
+      onTimer: ({ key }) => void fired.push(key),
     }),
   });
   const propagator = { use: 'kafka', options: { brokers, partitions: 4 } };
@@ -87,6 +92,47 @@ t('each gets the replies to its requests, whichever of them runs the handler', a
     assert.equal(replies, await statesOf(runtime));
     assert.equal(new Set(replies.map((reply) => Object(reply).worker)), new Set(['first', 'second']));
   }
+});
+
+t('what one redrives is handled once by the owner of its partition, and does not pass the topic', async () => {
+  const before = await statesOf(first);
+  const letters = (): number => [first, second].reduce((sum, one) => sum + one.pipelines.deadLetters().length, 0);
+  await first.publish(
+    'in',
+    KEYS.map((partitionkey) => ({ type: 'bad', partitionkey })),
+  );
+  await eventually(() => letters() === KEYS.length, PATIENCE);
+  const published = first.pipelines.status().topics.find(({ name }) => name === 'in')?.published;
+  const handledBefore = handled(first) + handled(second);
+  assert.is((await first.pipelines.redrive({ pipeline: 'visits' })).redriven, KEYS.length);
+  await eventually(() => handled(first) + handled(second) === handledBefore + KEYS.length, PATIENCE);
+  assert.is(first.pipelines.status().topics.find(({ name }) => name === 'in')?.published, published);
+  await visitAll();
+  assert.equal(
+    await statesOf(second),
+    before.map((state) => ({ ...Object(state), count: Object(state).count + 2 })),
+  );
+});
+
+t('a timer waits for the backlog of its partition, which has the event that cancels it', async () => {
+  await first.pipelines.pause('visits');
+  await eventually(() => second.pipelines.status().pipelines[0]?.state === 'paused', PATIENCE);
+  const [kept, ...cancelled] = KEYS;
+  await first.publish(
+    'in',
+    KEYS.map((partitionkey) => ({ type: 'arm', partitionkey })),
+  );
+  await first.publish('in', range(6000, (n) => `other ${n % 50}`).map(visit));
+  await first.publish(
+    'in',
+    cancelled.map((partitionkey) => ({ type: 'cancel', partitionkey })),
+  );
+  await second.pipelines.resume('visits');
+  await eventually(async () => {
+    const lags = await Promise.all([first, second].map((one) => one.pipelines.lag('visits')));
+    return fired.length > 0 && lags.every((lag) => lag === 0);
+  }, PATIENCE);
+  assert.equal(fired, [kept]);
 });
 
 t.run();

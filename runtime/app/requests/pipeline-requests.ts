@@ -14,7 +14,7 @@ import type { ParkedEvent, PipelineStatus } from '../../events/pipeline/pipeline
 import { RELEASE_MODES } from '../../events/pipeline/sink/executor.ts';
 import type { KeyState, TimerOfKey } from '../../events/pipeline/state/key-states.ts';
 import type { Runtime } from '../runtime.ts';
-import { letterFilter, partition } from './request-fields.ts';
+import { eventInit, letterFilter, partition } from './request-fields.ts';
 
 const WITHIN_MS_MAX = 24 * 3_600_000;
 const LIMIT_MAX = 1_000_000_000;
@@ -98,13 +98,15 @@ export const PIPELINE_REQUESTS: AdminRequestGroup<Runtime> = {
       perSecond: optional(number({ min: 0.001 })),
       limit: optional(limit),
       to: optional(text()),
+      edited: optional(eventInit),
     },
-    ({ perSecond, limit: most, to, ...options }, { host, signal }) =>
+    ({ perSecond, limit: most, to, edited, ...options }, { host, signal }) =>
       sendLetters(host, {
         ...options,
         ...(perSecond === null ? {} : { perSecond }),
         ...(most === null ? {} : { limit: most }),
         ...(to === null ? {} : { to }),
+        ...(edited === null ? {} : { edited }),
         signal,
       }),
   ),

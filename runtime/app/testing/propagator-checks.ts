@@ -2,7 +2,7 @@
  * Contract tests for propagators, for any test runner. They check what pipelines rely on, and the built-in propagators
  * must pass them too. Each check starts its own in-memory runtime and uses its own topic.
  *
- * Optional methods (`prepare`, `progress`, `scan`) are checked if they are present.
+ * Optional methods (`prepare`, `progress`, `offsetsOf`, `scan`) are checked if they are present.
  */
 
 import assert from 'node:assert/strict';
@@ -194,6 +194,18 @@ export const CHECKS: Readonly<Record<string, Check>> = {
     await topic.close();
     const rest = deliveries.filter((one) => !settled.includes(one));
     await assertReturned(await open(), rest);
+  },
+
+  'offsetsOf: the end is after all stored events, and is reached once they are pulled': async ({ open }) => {
+    const topic = await open();
+    const group = topic.subscribe('checks', 'start');
+    if (group.offsetsOf === undefined) return;
+    await publish(topic, eventsOf(10));
+    for (const { partition, offset } of await takeCount(group, 10)) {
+      const { unsettled, next, end } = await group.offsetsOf(partition);
+      assert.ok(offset < next && offset < end, `offset ${offset} was pulled, but next is ${next}, and the end ${end}`);
+      assert.ok(unsettled <= offset || topic.guarantee === 'at-most-once', `offset ${offset} is not settled`);
+    }
   },
 
   'scan: shows all events, and moves no offset': async ({ open }) => {

@@ -175,7 +175,7 @@ function Bulk({ pipeline, filter, count, onDone }: BulkProps): JSX.Element {
 }
 
 function Letter({ letter, onDone }: { readonly letter: DeadLetter; readonly onDone: () => void }): JSX.Element {
-  const { pipeline, topic, event, cause, attempts, time } = letter;
+  const { pipeline, event, cause, attempts, time } = letter;
   const [draft, setDraft] = useState<string | null>(null);
   const fields: Partial<Record<string, unknown>> = typeof event === 'object' && event !== null ? { ...event } : {};
   const one = { pipeline, filter: { id: String(fields.id) }, limit: 1 };
@@ -184,10 +184,7 @@ function Letter({ letter, onDone }: { readonly letter: DeadLetter; readonly onDo
     await act();
     onDone();
   };
-  const send = async (): Promise<void> => {
-    await ask('events.produce', { topic, events: [JSON.parse(draft ?? '')] });
-    await ask('letters.discard', one);
-  };
+  const send = () => ask('letters.redrive', { ...one, edited: JSON.parse(draft ?? '') });
   return (
     <details>
       <summary>
@@ -220,7 +217,7 @@ function Letter({ letter, onDone }: { readonly letter: DeadLetter; readonly onDo
       {draft !== null && (
         <p>
           <Action kind="main" act={after(send)}>
-            Send to {topic}
+            Send to {pipeline}
           </Action>{' '}
           <button type="button" onClick={() => setDraft(null)}>
             Cancel

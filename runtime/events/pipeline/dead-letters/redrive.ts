@@ -11,6 +11,7 @@
  */
 
 import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts';
+import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { deadLetterIn } from '../../../../core/events/results/dead-letter.ts';
 import { checkFilter, matches, type RedriveFilter } from '../../../../core/events/results/redrive.ts';
 import { TokenBucket } from '../../../../core/events/scheduling/handling-limits.ts';
@@ -42,6 +43,8 @@ export interface RedriveOptions {
   readonly limit?: number;
   /** A topic to publish the events to, for all its readers. Default: only the pipeline where they failed gets them. */
   readonly to?: string;
+  /** An event to send instead of the dead letter's own, such as a corrected copy. Select one dead letter with it. */
+  readonly edited?: EventInit;
   /** The maximum number of dead letters in the report, up to `LETTERS_SHOWN_MAX`. Default 100. */
   readonly shownMax?: number;
   /** Abort it to stop early. Unsent dead letters stay where they are. */
@@ -78,6 +81,8 @@ interface MatchedLetter {
 /** @throws RangeError for an unknown topic or an invalid time; Error if the topic cannot report how many letters it holds */
 export async function redrive(options: RedriveOptions, parts: RedriveParts): Promise<RedriveReport> {
   checkFilter(options.filter ?? {});
+  if (options.edited !== undefined && options.limit !== 1)
+    throw new RangeError('edited replaces one event: set limit to 1');
   if (options.to !== undefined) parts.topics.named(options.to);
   const run = new Redrive(options, parts);
   const topic = await parts.letters.find();

@@ -7,7 +7,7 @@
  */
 
 import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts';
-import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
+import { type CloudEvent, EventFormatError, type EventInit, keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
 import { discardOf, markedFor, redrivenEvent } from '../../../../core/events/results/redrive.ts';
 import { timerIn } from '../../../../core/events/state/key-record.ts';
@@ -45,13 +45,21 @@ interface Settling {
   readonly writer: TransactionWriter;
 }
 
+interface ResendOptions {
+  readonly to?: string;
+  readonly discards?: boolean;
+  readonly edited?: EventInit;
+}
+
 export class Resender {
+  readonly #edited: CloudEvent | null;
   readonly #to: string | undefined;
   readonly #discards: boolean;
   readonly #parts: ResendParts;
   #hasWarned = false;
 
-  constructor({ to, discards = false }: { readonly to?: string; readonly discards?: boolean }, parts: ResendParts) {
+  constructor({ to, discards = false, edited }: ResendOptions, parts: ResendParts) {
+    this.#edited = edited === undefined ? null : parts.topics.complete(edited, '/api');
     this.#to = to;
     this.#discards = discards;
     this.#parts = parts;
@@ -65,7 +73,7 @@ export class Resender {
   canSend(letter: DeadLetter): boolean {
     const hasTarget =
       this.#intakeFor(letter) !== null || this.#parts.topics.get(this.#to ?? letter.topic) !== undefined;
-    return hasTarget && redrivenEvent(letter) !== null;
+    return hasTarget && this.#eventOf(letter) !== null;
   }
 
   /** @throws RangeError if the index is full */
@@ -96,9 +104,10 @@ export class Resender {
     const waiting: Encoded[] = [];
     const published: { readonly topic: Topic; readonly event: CloudEvent }[] = [];
     for (const letter of letters) {
-      const redriven = redrivenEvent(letter);
+      const redriven = this.#eventOf(letter);
       const isTimer = redriven !== null && timerIn(redriven) !== null;
       if (redriven === null || (this.#discards && !isTimer)) continue;
+      if (this.#edited !== null && !isTimer) await this.#checkEdited(redriven, letter);
       const event = this.#discards ? discardOf(redriven) : redriven;
       const intake = this.#intakeFor(letter);
       const encoded = intake === null ? null : await this.#encode(event, letter, intake);
@@ -109,6 +118,17 @@ export class Resender {
       published.push({ topic, event: isOwn ? markedFor(storedName, topic.name, event) : event });
     }
     return { waiting, published };
+  }
+
+  #eventOf(letter: DeadLetter): CloudEvent | null {
+    const { record: _, ...withoutRecord } = letter;
+    return redrivenEvent(this.#edited === null ? letter : { ...withoutRecord, event: this.#edited });
+  }
+
+  async #checkEdited(event: CloudEvent, letter: DeadLetter): Promise<void> {
+    const topic = this.#parts.topics.get(this.#to ?? letter.topic);
+    const [fault = null] = (await topic?.faultsOf([event])) ?? [];
+    if (fault !== null) throw new EventFormatError([`it does not match the schema of topic ${topic?.name}: ${fault}`]);
   }
 
   /** Null if the letter's event does not go to an index. */
@@ -132,7 +152,7 @@ export class Resender {
     const partition = known ? (letter.partition ?? 0) : key === null ? 0 : partitionOfKey(key, count);
     const plain: Delivery = { topic: topic.name, partition, offset: -1, key, event };
     // What the schema has refused was never decoded, and the schema may have been corrected since.
-    const [delivery = plain] = letter.cause.hook === 'schema' ? await topic.read([plain]) : [];
+    const [delivery = plain] = letter.cause.hook === 'schema' && this.#edited === null ? await topic.read([plain]) : [];
     const opened = store.kind === 'durable' ? await store.topic.own.create().catch(String) : null;
     const encoded = typeof opened === 'string' ? opened : store.encodeRedriven(delivery);
     if (typeof encoded !== 'string') return encoded;

@@ -256,6 +256,19 @@ for (const propagator of ['log', 'memory']) {
   });
 }
 
+t('an edited dead letter is checked against the schema, and reaches only its pipeline', async () => {
+  const seen: string[] = [];
+  const rig = await PathRig.start(failing(seen, { config: { schemas: { in: { schema: { type: 'number' } } } } }));
+  await rig.publish(['bad:a'], { data: 1 });
+  const send = (data: unknown) =>
+    rig.during(
+      rig.pipelines.redrive({ pipeline: 'p', limit: 1, edited: { type: 'job', id: 'fixed', partitionkey: 'a', data } }),
+    );
+  await assert.rejects(send('two'), /does not match the schema of topic in/);
+  await send(2);
+  assert.equal([seen, rig.published.length, rig.pipelines.deadLetters()], [['fixed~r1'], 1, []]);
+});
+
 t('an event that is redriven in a pause survives a restart, and is handled once', async () => {
   const seen: string[] = [];
   const rig = await PathRig.start(failing(seen));

@@ -1,0 +1,72 @@
+/**
+ * A data directory of commit e07e445, after `kill -9`. Its pipeline `carts` has three partitions, and has left these keys:
+ *
+ *     ada, bob  a state, and a timer that is a dead letter, without a partition
+ *     cy        a state and a timer
+ *     di        an event that waits for its second attempt, and one behind it
+ *     ed        a delayed event
+ *     flo       a dead letter
+ *     gil       a dead letter that was redriven through the topic, and not handled yet
+ */
+
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { inflateRawSync } from 'node:zlib';
+import { defineHandler } from '../../core/hooks/define.ts';
+import type { Runtime } from '../../runtime/app/index.ts';
+import { eventually } from '../support/eventually.ts';
+import { start } from '../support/start-runtime.ts';
+import { assert, suite } from '../support/suite.ts';
+import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+
+const FIXTURE = new URL('../../../test/fixtures/data-directory-version-4.json', import.meta.url);
+/** By path, deflated and in base 64. */
+const files: Readonly<Record<string, string>> = JSON.parse(readFileSync(FIXTURE, 'utf8'));
+
+const t = suite('faults/version 4 upgrade');
+const directory = makeTemporaryDirectory('version-4');
+let runtime: Runtime | null = null;
+
+t.after(async () => {
+  await runtime?.close();
+  directory.remove();
+});
+
+t('state, timers, waiting events and dead letters of version 4 all take effect, once', async () => {
+  for (const [path, content] of Object.entries(files)) {
+    mkdirSync(dirname(join(directory.path, path)), { recursive: true });
+    writeFileSync(join(directory.path, path), inflateRawSync(Buffer.from(content, 'base64')));
+  }
+  const use = defineHandler<undefined, readonly string[]>({
+    name: 'carts',
+    state: true,
+    create: () => ({
+      handle: ({ id }, { state = [], attempt }) => ({ state: [...state, attempt === 1 ? id : `${id} again`] }),
+      onTimer: (_, { state = [] }) => ({ state: [...state, 'timer'] }),
+    }),
+  });
+  const ensemble = { clientPort: 0, replicas: 1, dataDir: join(directory.path, 'data') };
+  const opened = await start({
+    log: () => {},
+    config: { ensemble, propagator: 'log', pipelines: [{ name: 'carts', topic: 'items', handler: use }] },
+  });
+  runtime = opened;
+  const { pipelines } = opened;
+  await pipelines.redrive({ pipeline: 'carts', filter: { key: 'bob' }, discards: true });
+  assert.is((await pipelines.redrive({ pipeline: 'carts' })).redriven, 2);
+  const wanted = {
+    ada: ['arm-ada', 'timer'],
+    bob: ['arm-bob'],
+    cy: ['slow-cy', 'timer'],
+    di: ['flaky-di again', 'note-di'],
+    ed: ['note-ed'],
+    flo: ['bad-flo~r1'],
+    gil: ['bad-gil~r1'],
+  };
+  await eventually(() =>
+    pipelines.status().pipelines.every(({ stored, timers, handled }) => stored + timers === 0 && handled >= 9),
+  );
+  for (const [key, state] of Object.entries(wanted)) assert.equal(await opened.stateOf('carts', key), state, key);
+});
+
+t.run();
