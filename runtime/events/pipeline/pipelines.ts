@@ -687,6 +687,10 @@ export class Pipelines {
       clock: seams.clock,
       closing: this.#closing.signal,
     });
+    for (const { pipeline } of ending) {
+      const count = requests.countFor(pipeline.name);
+      if (count > 0 && !this.#ended.signal.aborted) pipeline.warn(`${count} requests got no reply before the stop`);
+    }
     this.#ended.abort(this.#draining.signal.reason);
     await this.#loader.hooks.run('drain', this.#info());
     return isInTime;

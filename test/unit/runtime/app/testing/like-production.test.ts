@@ -111,6 +111,63 @@ t(
   },
 );
 
+/** An order sets a reminder for a minute later, and a payment cancels it. Each other event takes 100 ms. */
+function reminders(seen: string[], propagator: object) {
+  const use = defineHandler({
+    name: 'reminders',
+    state: true,
+    create: (_, { clock }) => ({
+      async handle({ type }, { key, signal }) {
+        if (type === 'other') return await clock.wait(100, signal);
+        if (type === 'paid') seen.push(`${key} paid`);
+        return { timers: { unpaid: type === 'paid' ? null : { afterMs: 60_000 } } };
+      },
+      onTimer: ({ key }) => void seen.push(`${key} reminded`),
+    }),
+  });
+  return [{ name: 'orders', topic: 'orders', propagator, inFlightMax: 50, handler: { use } }];
+}
+
+const orders = ['ada', 'bob'].map((partitionkey) => ({ type: 'order', partitionkey }));
+const backlog = Array.from({ length: 900 }, (_, at) => ({ type: 'other', partitionkey: `other-${at}` }));
+
+for (const propagator of [{ use: 'log' }, { use: 'memory' }, { use: 'kafka', options: { brokers: ['127.0.0.1:1'] } }]) {
+  t(
+    `over ${propagator.use}, a payment behind a backlog comes before its timer if it was stored before it`,
+    async () => {
+      const seen: string[] = [];
+      topology = await testTopology({ pipelines: reminders(seen, propagator) });
+      await topology.publish('orders', [...orders, ...backlog]);
+      await topology.advance(54_000);
+      await topology.publish('orders', { type: 'paid', partitionkey: 'ada' });
+      await topology.advance(12_000);
+      await topology.publish('orders', { type: 'paid', partitionkey: 'bob' });
+      await topology.advance(60_000);
+      assert.equal(seen, ['ada paid', 'bob reminded', 'bob paid']);
+    },
+  );
+}
+
+t('a payment that was stored during downtime comes before the timer that came due later', async () => {
+  const seen: string[] = [];
+  const pipelines = reminders(seen, { use: 'log' });
+  topology = await testTopology({ pipelines });
+  const { znodes, clock } = topology;
+  await topology.publish('orders', orders);
+  await topology.close();
+  topology = await testTopology({
+    znodes,
+    clock,
+    pipelines: [{ name: 'in', topic: 'orders', propagator: { use: 'log' } }],
+  });
+  await topology.publish('orders', [...backlog, { type: 'paid', partitionkey: 'ada' }]);
+  await topology.close();
+  await clock.advance(DAY_MS);
+  topology = await testTopology({ znodes, clock, pipelines });
+  await topology.advance(120_000);
+  assert.equal(seen, ['ada paid', 'bob reminded']);
+});
+
 t('a handler that deletes a znode with children gets a dead letter', async () => {
   await startWith(() => ({ znodes: [{ type: 'delete', path: '/shop' }] }));
   topology.znodes.put('/shop', '');
