@@ -133,6 +133,7 @@ for (const side of ['log', 'kafka'] as const) {
       );
       await assert.rejects(reload(configOf([])), left);
       assert.is(await ask(topic, 'second'), 2);
+      await now().pipelines.pause(a);
       await assert.rejects(restart(configOf([])), left);
       await restart(whole, false);
       assert.equal([lines, (await now().status()).leftBehind], [[], undefined]);
@@ -275,6 +276,35 @@ t('data from before the catalog is compared through its history of configuration
   await assert.rejects(restart(configOf(as(b))), new RegExp(`set "formerly": "${a}"`));
   await restart(configOf(as(b, a)));
   assert.is(await ask(topic, 'second'), 2);
+});
+
+t('processes that share a pipeline follow its rename, and one that returns with the old file does too', async () => {
+  const { configOf, restart, reload, a, b, topic } = await newLife('kafka');
+  const ensemble = { connect: `${broker.connectString}/${topic}` };
+  const steps = { topic, handler: 'log' };
+  const old = configOf([{ name: a, ...steps }], { ensemble });
+  const renamed = [
+    { name: b, formerly: a, ...steps },
+    { name: topic, topic, handler: 'log' },
+  ];
+  const namesIn = ({ pipelines }: Runtime): string =>
+    pipelines
+      .status()
+      .pipelines.map(({ name }) => name)
+      .join();
+  const other = await start({ config: old, log: () => {} });
+  try {
+    await restart(old);
+    await reload(configOf(renamed, { ensemble }));
+    await eventually(() => namesIn(other) === `${b},${topic}`);
+    await restart(old);
+    await eventually(() => namesIn(now()) === `${b},${topic}`);
+    assert.not.match(lines.join('\n'), 'is missing');
+    await restart(configOf([], { ensemble }), false);
+    await assert.rejects(now().forget(b), /in use by other processes/);
+  } finally {
+    await other.stop();
+  }
 });
 
 t.run();

@@ -26,7 +26,7 @@ import {
 import { ConfigError, messageOf } from '../../../core/kit/errors.ts';
 import { ADMITTED, type Admission, type CatalogAccess } from '../../events/pipeline/catalog-access.ts';
 import { type Config, withStoredNames } from '../../events/pipeline/config/pipeline-config.ts';
-import { PAUSED_PATH } from '../../events/pipeline/pauses.ts';
+import { Pauses } from '../../events/pipeline/pauses.ts';
 import { EventZnodes } from '../../events/shared/event-znodes.ts';
 import { type Seams, SYSTEM_SEAMS } from '../../events/shared/seams.ts';
 import type { Log } from '../../kit/logger.ts';
@@ -240,14 +240,9 @@ export class PipelineCatalog implements CatalogAccess {
   async #removeEntry({ storedName }: CatalogEntry): Promise<void> {
     const znodes = this.#znodes;
     await znodes.removeTree(`/threadkeeper/pipelines/${storedName}`);
-    for (let isDone = false; !isDone; ) {
-      const found = await znodes.read(PAUSED_PATH);
-      const paused: unknown = JSON.parse(Buffer.from(found?.data ?? []).toString() || '[]');
-      if (found === null || !Array.isArray(paused) || !paused.includes(storedName)) break;
-      const data = Buffer.from(JSON.stringify(paused.filter((name) => name !== storedName)));
-      isDone =
-        (await znodes.commit([{ type: 'set', path: PAUSED_PATH, data, version: found.version }])) === 'committed';
-    }
+    const pauses = new Pauses({ ...this.#options, time: this.#options.seams });
+    await pauses.load();
+    await pauses.change(storedName, false);
     await znodes.removeTree(`${CATALOG_PATH}/${storedName}`);
   }
 
