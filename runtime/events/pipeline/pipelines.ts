@@ -170,8 +170,8 @@ export class Pipelines {
   readonly #redriving = new Set<string>();
   /** Reads the dead letters of earlier runs. Never rejects. */
   #recalling: Promise<unknown> = Promise.resolve();
-  /** See `hold`. `resumed` has the pipelines that run again after it. */
-  #hold: { reason: string; readonly resumed: Set<string> } | null = null;
+  /** The reason of `hold`; null without one. */
+  #hold: string | null = null;
   #closed: Promise<void> | null = null;
   readonly #stopWatchingStrays: () => void;
 
@@ -312,7 +312,7 @@ export class Pipelines {
       pipelines: [...this.#pipelines.values()].map((pipeline) => {
         const counted = pipeline.status();
         const status = this.#services.discards.get(pipeline.name)?.applyTo(counted) ?? counted;
-        if (this.#hold !== null) return { ...status, stall: { cause: 'commit-waits', detail: this.#hold.reason } };
+        if (this.#hold !== null) return { ...status, stall: { cause: 'commit-waits', detail: this.#hold } };
         const isStandby = status.generator === 'no generator' && elsewhere.has(status.name);
         return isStandby ? { ...status, generator: 'standby' } : status;
       }),
@@ -392,7 +392,6 @@ export class Pipelines {
    */
   pause(pipeline: string): Promise<void> {
     this.#named(pipeline).pause();
-    this.#hold?.resumed.delete(pipeline);
     return this.#storePause(pipeline, true);
   }
 
@@ -400,7 +399,6 @@ export class Pipelines {
   resume(pipeline: string): Promise<void> {
     const named = this.#named(pipeline);
     if (this.#hold === null) named.resume();
-    else this.#hold.resumed.add(pipeline);
     return this.#storePause(pipeline, false);
   }
 
@@ -457,7 +455,7 @@ export class Pipelines {
 
   /** Why `hold` has stopped the pipelines; null if it has not. */
   get heldFor(): string | null {
-    return this.#hold?.reason ?? null;
+    return this.#hold;
   }
 
   /**
@@ -472,9 +470,8 @@ export class Pipelines {
       const ended = await Promise.all(all.map((one) => one.removeSource(within(DRAIN_TIMEOUT_MS))));
       const late = within(drainMs);
       if (drainMs > 0) for (const one of all) await one.untilTopicIsEmpty(late);
-      const running = all.filter((one) => one.status().state !== 'paused');
-      this.#hold = { reason, resumed: this.#hold?.resumed ?? new Set(running.map(({ name }) => name)) };
-      for (const one of running) one.pause();
+      this.#hold = reason;
+      for (const one of all) one.pause();
       const slow = all.find((_, at) => !ended[at]);
       if (slow !== undefined)
         throw new Error(`the generator of ${slow.name} has not ended: restart, and repeat the move`);
@@ -484,13 +481,13 @@ export class Pipelines {
     while (this.#publishing + this.#redriving.size > 0) await this.#services.seams.clock.wait(HOLD_LOOK_MS, signal);
   }
 
-  /** Resumes the pipelines, and starts their generators from their checkpoints. Idempotent. */
+  /** Resumes the pipelines that nobody has paused, and starts the generators from their checkpoints. Idempotent. */
   async endHold(): Promise<void> {
     if (this.#hold === null) return;
     await this.#inTurn(async () => {
-      const resumed = this.#hold?.resumed ?? [];
       this.#hold = null;
-      for (const name of resumed) this.#named(name).resume();
+      for (const one of this.#pipelines.values())
+        if (!this.#services.pauses.has(this.storedNameOf(one.name))) one.resume();
       this.#reloads += 1;
       const services = { ...this.#services, run: `${this.#services.run}.${this.#reloads}` };
       for (const checked of this.#checked.pipelines) await this.#startSource(checked, services);
@@ -498,7 +495,7 @@ export class Pipelines {
   }
 
   #checkNotHeld(): void {
-    if (this.#hold !== null) throw new RangeError(this.#hold.reason);
+    if (this.#hold !== null) throw new RangeError(this.#hold);
   }
 
   async #startSource(checked: CheckedPipeline, services: PipelineServices): Promise<void> {
