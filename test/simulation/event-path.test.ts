@@ -1,6 +1,6 @@
 /**
  * The scheduler with all parts around it, under a seeded world on a virtual clock: a backlog, timers, long backoffs, dead letters and
- * their redrives, pauses, reloads, orderly stops, kills, and events that end the process. Checks E23, E38 and E84 to E89 of core/SPEC.md.
+ * their redrives, pauses, reloads, rebalances, orderly stops, kills, and events that end the process. Checks E23, E38 and E84 to E89 of core/SPEC.md.
  */
 
 import { NonRetryableError } from '../../core/events/results/failure.ts';
@@ -82,7 +82,7 @@ class World {
     return {
       handle: async ({ id, type, redriveof = id }, handling) => {
         const [kind, own] = [type as Kind, String(redriveof)];
-        if (kind === 'killer' && !this.#isFixed && !this.#rig.isDead) this.#deaths += 1;
+        if (kind === 'killer' && !this.#isFixed && !this.#rig.isDead) this.#onDeath();
         if (kind === 'killer' && !this.#isFixed) await this.#rig.die();
         await this.#work(clock, handling, { id, isFlaky: kind === 'flaky', isBad: kind === 'bad' });
         const { seen, armedBy } = handling.state ?? { seen: [], armedBy: null };
@@ -143,12 +143,15 @@ class World {
     }
   }
 
-  /** As a service manager does. What failed in the moment of the end may not have been stored. */
+  /** What has failed in the same moment may not have been stored. */
+  #onDeath(): void {
+    this.#deaths += 1;
+    for (const [id, { atMs }] of this.#failures) if (atMs === this.#rig.clock.now()) this.#failures.delete(id);
+  }
+
+  /** As a service manager does. */
   async #revive(): Promise<void> {
-    while (this.#rig.isDead) {
-      for (const [id, { atMs }] of this.#failures) if (atMs === this.#rig.clock.now()) this.#failures.delete(id);
-      await this.#rig.restart(10);
-    }
+    while (this.#rig.isDead) await this.#rig.restart(10);
   }
 
   async #disturb(): Promise<void> {
@@ -162,6 +165,7 @@ class World {
     else if (luck < 0.14 && isSafe) await rig.reload();
     else if (luck < 0.22) await this.#setPaused(!this.#isPaused);
     else if (luck < 0.3) await rig.during(rig.pipelines.redrive({ pipeline: 'p', filter: { cause: 'bad' } }));
+    else if (luck < 0.33) await rig.reassign();
     await this.#revive();
     this.#check((rig.status.state === 'paused') === this.#isPaused, `E88: its state is ${rig.status.state}`);
   }

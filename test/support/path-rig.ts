@@ -5,10 +5,11 @@
 
 import type { CloudEvent, EventInit } from '../../core/events/envelope/envelope.ts';
 import { defineHandler } from '../../core/hooks/define.ts';
-import type { Clock, Handler } from '../../core/hooks/steps.ts';
+import type { Clock, Handler, Propagator } from '../../core/hooks/steps.ts';
 import { loadConfig } from '../../runtime/app/config/load.ts';
 import { MapZnodes } from '../../runtime/app/testing/map-znodes.ts';
 import { MemoryEventLog } from '../../runtime/app/testing/memory-event-log.ts';
+import { ModelSubscription } from '../../runtime/app/testing/model-topic.ts';
 import { seededChance } from '../../runtime/app/testing/seeded-chance.ts';
 import { VirtualClock } from '../../runtime/app/testing/virtual-clock.ts';
 import type { PipelineStatus } from '../../runtime/events/pipeline/pipeline-status.ts';
@@ -36,6 +37,7 @@ export class PathRig<State = unknown> {
   /** From `die` until `restart`, nothing is committed. */
   isDead = false;
   #pipelines: Pipelines | null = null;
+  #subscription: unknown = null;
   #lives = 0;
 
   constructor(options: PathOptions<State>) {
@@ -90,14 +92,22 @@ export class PathRig<State = unknown> {
     this.isDead = false;
     this.#lives += 1;
     const log = { info: () => {}, warn: (text: string) => void this.lines.push(text) };
+    const eventLog = new MemoryEventLog(znodes, clock, log);
     this.#pipelines = await startPipelines({
       ...(await this.#config()),
       znodes,
-      eventLog: new MemoryEventLog(znodes, clock, log),
+      eventLog: { reader: (name) => eventLog.reader(name), topic: (...asked) => this.#watch(eventLog.topic(...asked)) },
       seams: { clock, random: seededChance(this.#lives), log, startTimer: (ms, ring) => clock.startTimer(ms, ring) },
       onPublished: (topic, events) => void (topic === 'in' && this.published.push(...events)),
     });
     await clock.advance(0);
+  }
+
+  /** The group gives the pipeline its partitions again, as after a rebalance. */
+  async reassign(): Promise<void> {
+    assert.ok(this.#subscription instanceof ModelSubscription);
+    this.#subscription.redeliver();
+    await this.clock.advance(0);
   }
 
   /** Lets time pass until the work is over. */
@@ -118,6 +128,18 @@ export class PathRig<State = unknown> {
   async close(): Promise<void> {
     await this.#pipelines?.close();
     this.#pipelines = null;
+  }
+
+  /** Remembers the pipeline's subscription. */
+  async #watch(opening: Promise<Propagator>): Promise<Propagator> {
+    const topic = await opening;
+    const subscribe = topic.subscribe.bind(topic);
+    topic.subscribe = (group, from) => {
+      const subscription = subscribe(group, from);
+      if (group === 'p') this.#subscription = subscription;
+      return subscription;
+    };
+    return topic;
   }
 
   async #config() {

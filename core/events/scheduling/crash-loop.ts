@@ -23,18 +23,30 @@ export interface StartRecord {
   /** The suspect that is running. */
   readonly running?: string | undefined;
   /** The last suspect that was running when the process ended, and how often it was. */
-  readonly accused?: string | undefined;
-  readonly crashes?: number | undefined;
+  readonly crashed?: Crashes | undefined;
+  /** The event that was found to end the process, while it is parked. It does not run again until someone releases it. */
+  readonly parked?: Crashes | undefined;
+}
+
+export interface Crashes {
+  readonly id: string;
+  readonly count: number;
 }
 
 /** The record for a start that finds this work left over. */
 export function recordStart(before: StartRecord | undefined, oldest: readonly string[]): StartRecord {
-  if (before?.running !== undefined) {
-    const crashes = before.running === before.accused ? (before.crashes ?? 0) + 1 : 1;
-    return { oldest, starts: STARTS_MAX, accused: before.running, crashes };
+  const { running: id, crashed, parked } = before ?? {};
+  if (id !== undefined) {
+    const count = id === crashed?.id ? crashed.count + 1 : 1;
+    return { oldest, starts: STARTS_MAX, crashed: { id, count }, parked };
   }
-  const isStuck = before?.oldest.some((id) => oldest.includes(id)) === true;
-  return isStuck ? { ...before, oldest, starts: before.starts + 1 } : { oldest, starts: 1 };
+  const isStuck = before?.oldest.some((one) => oldest.includes(one)) === true;
+  return isStuck ? { ...before, oldest, starts: before.starts + 1 } : { oldest, starts: 1, parked };
+}
+
+/** What stays of a record once the process has stopped in order, has run for a while, or has given the partition away. */
+export function withoutStarts(record: StartRecord | undefined): StartRecord | undefined {
+  return record?.parked === undefined ? undefined : { oldest: [], starts: 0, parked: record.parked };
 }
 
 export function hasSuspects({ starts }: StartRecord): boolean {
@@ -42,12 +54,12 @@ export function hasSuspects({ starts }: StartRecord): boolean {
 }
 
 /** How often the event has ended the process while it ran alone. */
-export function crashesOf({ accused, crashes = 0 }: StartRecord, event: PendingEvent): number {
-  return accused === idOf(event) ? crashes : 0;
+export function crashesOf({ crashed }: StartRecord, event: PendingEvent): number {
+  return crashed?.id === idOf(event) ? crashed.count : 0;
 }
 
 /** @param attempt  the number of its next attempt, crashes included */
-export function isGuilty(crashes: number, attempt: number, attemptsMax: number): boolean {
+export function isCause(crashes: number, attempt: number, attemptsMax: number): boolean {
   return crashes >= CRASHES_MIN && attempt > attemptsMax;
 }
 

@@ -151,7 +151,7 @@ export class PendingEvent implements DueItem {
   }
 
   /** Whether the runner or the committer has it. */
-  get isOut(): boolean {
+  get isInProgress(): boolean {
     return this.status === 'running' || this.status === 'committing' || this.isDiscarded;
   }
 
@@ -160,9 +160,9 @@ export class PendingEvent implements DueItem {
     return this.status === 'stale' || this.status === 'revoked';
   }
 
-  /** While a stored event waits, only its text stays in memory, which is a third of the size. */
+  /** While a stored event waits, only its text stays in memory, which is a third of the size. A timer's text may be older. */
   shrink(): void {
-    if (this.stored !== null && this.stored.text !== null && !this.isOut) this.#delivery = null;
+    if (this.stored !== null && this.stored.text !== null && !this.isInProgress && !this.isTimer) this.#delivery = null;
   }
 }
 

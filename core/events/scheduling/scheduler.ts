@@ -203,7 +203,7 @@ export class Scheduler {
     for (const queue of this.#queues.all()) {
       // The calls that outlasted their timeout have ended with their runner.
       queue.holds = 0;
-      this.#file(queue);
+      this.#reschedule(queue);
     }
     if (by !== this.#settings.by) this.#regroup();
   }
@@ -264,7 +264,7 @@ export class Scheduler {
       if (this.#mayStart(queue, now)) return queue.cursor;
       this.#ready.shift();
       queue.isReady = false;
-      this.#file(queue);
+      this.#reschedule(queue);
     }
   }
 
@@ -294,7 +294,7 @@ export class Scheduler {
     if (event.status === 'running') queue.active -= 1;
     this.#counts.move(event, 'end');
     event.failure = null;
-    this.#file(queue);
+    this.#reschedule(queue);
   }
 
   /** Whether the event can be finished without a transaction: nothing of its key is ahead of it, and the index has no part in it. */
@@ -307,13 +307,13 @@ export class Scheduler {
     const queue = this.#comeBack(event, 'finish');
     queue.remove(event);
     if (event instanceof PendingTimer) this.timers.onFinished(event);
-    this.#file(queue);
+    this.#reschedule(queue);
   }
 
   /** The event starts again as the same attempt: it was not started, or its result was discarded. */
   putBack(event: PendingEvent): void {
     if (event.status === 'revoked') this.finish(event);
-    else this.#file(this.#requeue(event, 'putBack'));
+    else this.#reschedule(this.#requeue(event, 'putBack'));
   }
 
   /** The event has failed, and its key waits for the next attempt. */
@@ -327,7 +327,7 @@ export class Scheduler {
     this.#followClock(now);
     this.#due.add(now.wallMs + atMs - now.elapsedMs, event);
     if (outage === null && atMs - now.elapsedMs > LONG_WAIT_MS) this.index.want(queue);
-    this.#file(queue);
+    this.#reschedule(queue);
   }
 
   /** The results of these events were refused. Later results of their keys may build on them, so those are stale. */
@@ -340,7 +340,9 @@ export class Scheduler {
         else if (isAfter) this.#discard(at, 'invalidate');
       }
       // A later event is no longer the next one, and will fail again if it has to.
-      if (queue.cursor?.status === 'parked') this.#unpark(queue.cursor);
+      const { cursor } = queue;
+      if (cursor?.status === 'parked' && refused.some((one) => one.queue === queue && one.sequence < cursor.sequence))
+        this.#unpark(cursor);
     }
   }
 
@@ -350,7 +352,7 @@ export class Scheduler {
     queue.holds += 1;
     return () => {
       queue.holds -= 1;
-      this.#file(queue);
+      this.#reschedule(queue);
     };
   }
 
@@ -365,7 +367,7 @@ export class Scheduler {
       stopped.poisons += 1;
       this.#stopped.set(event.partition, stopped);
     }
-    this.#file(queue);
+    this.#reschedule(queue);
   }
 
   /** Poison events start again with their first attempt, and the events behind them follow. @returns how many */
@@ -406,7 +408,7 @@ export class Scheduler {
 
   /** Drops the events of a partition that was taken away or assigned again. Those that are out are finished when they come back. */
   dropPartition(partition: number): void {
-    const isWaiting = (event: PendingEvent): boolean => event.partition === partition && !event.isOut;
+    const isWaiting = (event: PendingEvent): boolean => event.partition === partition && !event.isInProgress;
     this.timers.dropPartition(partition);
     for (const { event } of this.#selectParked({ partition })) this.#unpark(event);
     for (const event of this.#due.items.filter(isWaiting)) {
@@ -416,7 +418,7 @@ export class Scheduler {
     for (const queue of this.#queues.all()) {
       for (const event of queue.removeWhere(isWaiting)) this.#counts.move(event, 'drop');
       for (const event of queue.events()) if (event.partition === partition) this.#discard(event, 'drop');
-      this.#file(queue);
+      this.#reschedule(queue);
     }
   }
 
@@ -495,7 +497,7 @@ export class Scheduler {
     if (queue.isBlocked) this.#counts.move(event, 'block');
     if (event.stored !== null) event.shrink();
     this.index.onJoined(queue, event);
-    this.#file(queue);
+    this.#reschedule(queue);
     return queue;
   }
 
@@ -513,14 +515,14 @@ export class Scheduler {
   /** Moves the waiting events into the queues that they have under a new `by`. */
   #regroup(): void {
     const old = this.#queues.all();
-    const events = old.flatMap((queue) => queue.removeWhere(({ isOut }) => !isOut));
-    for (const queue of old) this.#file(queue);
+    const events = old.flatMap((queue) => queue.removeWhere(({ isInProgress }) => !isInProgress));
+    for (const queue of old) this.#reschedule(queue);
     for (const event of events.sort((a, b) => a.sequence - b.sequence)) {
       const queue = this.#queues.open(this.#keyOf(event), event.joinedMs);
       queue.add(event);
       if ((event.stored?.as ?? AS_DELAYED) !== AS_DELAYED) queue.lastStored = event;
       event.shrink();
-      this.#file(queue);
+      this.#reschedule(queue);
     }
   }
 
@@ -612,7 +614,7 @@ export class Scheduler {
     this.#due.remove(event);
     this.#counts.move(event, 'wake');
     if (queue.isBlocked) this.#counts.move(event, 'block');
-    this.#file(queue);
+    this.#reschedule(queue);
   }
 
   #selectParked({ key, partition }: ParkedSelection): { readonly event: PendingEvent; readonly letter: DeadLetter }[] {
@@ -630,7 +632,7 @@ export class Scheduler {
     if (stopped?.poisons === 0) this.#stopped.delete(event.partition);
     for (const queue of [queueOf(event), ...(stopped?.poisons === 0 ? stopped.queues : [])]) {
       this.#unblock(queue);
-      this.#file(queue);
+      this.#reschedule(queue);
     }
   }
 
@@ -647,7 +649,7 @@ export class Scheduler {
   }
 
   /** Makes a queue ready, blocks it or forgets it, as its next event says. Every change of a queue ends here. */
-  #file(queue: KeyQueue): void {
+  #reschedule(queue: KeyQueue): void {
     const { cursor: next } = queue;
     if (queue.isStoreDeferred) this.index.want(queue);
     if (queue.active > 0) return;

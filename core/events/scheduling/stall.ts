@@ -37,10 +37,10 @@ export interface StallFacts {
   readonly loadingMs: number;
   readonly loadProblem: string | null;
   readonly committingMs: number;
-  /** What the present transaction waits for, if that is known. */
+  /** What the current transaction waits for, if that is known. */
   readonly commitProblem: string | null;
   /** The failure of the last call, if it reported an unavailable target and its event is still waiting. */
-  readonly away: string | null;
+  readonly outage: string | null;
   /** Whether an event runs alone because it may have ended the process. */
   readonly hasSuspect: boolean;
   /** Since a call last started or ended. */
@@ -59,7 +59,7 @@ export interface StallFacts {
 
 /** Returns null if the pipeline is making progress or idle. */
 export function stallOf(facts: StallFacts): Stall | null {
-  const { readProblem, loadingMs, loadProblem, committingMs, away, quietMs, slots, running, ready, hasRoom } = facts;
+  const { readProblem, loadingMs, loadProblem, committingMs, outage, quietMs, slots, running, ready, hasRoom } = facts;
   if (readProblem !== null) return { cause: 'source-failed', detail: `its topic cannot be read: ${readProblem}` };
   if (loadProblem !== null) return { cause: 'loading', detail: `its state cannot be read yet: ${loadProblem}` };
   if (loadingMs >= STALL_MS)
@@ -68,7 +68,7 @@ export function stallOf(facts: StallFacts): Stall | null {
     const why = facts.commitProblem ?? 'the ensemble or a broker is away, or a disk is full';
     return { cause: 'commit-waits', detail: `a commit has waited for ${seconds(committingMs)}: ${why}` };
   }
-  if (away !== null) return { cause: 'target-away', detail: `its target is away, and events wait for it: ${away}` };
+  if (outage !== null) return { cause: 'target-away', detail: `its target is away, and events wait for it: ${outage}` };
   if (facts.hasSuspect)
     return { cause: 'suspects', detail: 'the process has ended repeatedly, so unfinished events run one at a time' };
   if (running >= slots && (ready > 0 || !hasRoom) && quietMs >= STALL_MS) {

@@ -13,7 +13,7 @@ import { Fifo } from '../../kit/fifo.ts';
 import { DueQueue } from './due-queue.ts';
 import { PendingEvent, type StatusCounts } from './pending-event.ts';
 
-/** Without the oldest marks, timers only wait for a later one. */
+/** Dropping old marks only delays timers. */
 const MARKS_MAX = 4096;
 
 export interface KeyAddress {
@@ -123,7 +123,7 @@ export class Timers {
       this.#counts.move(timer, 'arm');
       this.#due.add(nextMs, timer);
     }
-    this.#file(address.partition, timers);
+    this.#reschedule(address.partition, timers);
   }
 
   /** Creates the key's timer, with the status `new`. */
@@ -139,7 +139,7 @@ export class Timers {
     this.#counts.move(timer, 'wake');
     timers.overdue.add(timer.dueMs, timer);
     timers.latestDueMs = Math.max(timers.latestDueMs, timer.dueMs);
-    this.#file(timer.partition, timers);
+    this.#reschedule(timer.partition, timers);
   }
 
   onFinished(timer: PendingTimer): void {
@@ -168,7 +168,7 @@ export class Timers {
     for (let mark = marks.peek(); mark !== undefined && mark.end <= timers.next; mark = marks.peek()) {
       timers.clockMs = mark.atMs;
       marks.shift();
-      this.#file(partition, timers);
+      this.#reschedule(partition, timers);
     }
   }
 
@@ -203,7 +203,7 @@ export class Timers {
         this.#counts.move(timer, 'arm');
         this.#due.add(timer.dueMs, timer);
       }
-      this.#file(partition, timers);
+      this.#reschedule(partition, timers);
     }
   }
 
@@ -221,11 +221,11 @@ export class Timers {
 
   #take(timer: PendingTimer, timers: PartitionTimers): PendingTimer {
     timers.overdue.remove(timer);
-    this.#file(timer.partition, timers);
+    this.#reschedule(timer.partition, timers);
     return timer;
   }
 
-  #file(partition: number, timers: PartitionTimers): void {
+  #reschedule(partition: number, timers: PartitionTimers): void {
     const { overdue, clockMs, latestDueMs } = timers;
     if (overdue.size > 0 && latestDueMs > clockMs) this.#behind.add(partition);
     else this.#behind.delete(partition);

@@ -86,7 +86,7 @@ export function withChange(record: KeyRecord, { state, timers: settings }: KeyCh
 }
 
 /** The timer has fired, or was given up. @param how  `dead`: a redrive may set it again */
-export function withoutTimer(record: KeyRecord, timer: KeyTimer, how: 'over' | 'dead'): KeyRecord {
+export function withoutTimer(record: KeyRecord, timer: KeyTimer, how: 'gone' | 'dead'): KeyRecord {
   const { name, atMs } = timer;
   const dead = how === 'dead' ? [...without(record.dead, name), { name, atMs }] : record.dead;
   return { ...record, timers: without(record.timers, name), dead };

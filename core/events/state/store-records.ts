@@ -6,7 +6,7 @@
  *     threadkeeper.waiting    w/<partition>/<id>       [dueMs, attempt, seek, delivery, Kafka record?]; attempt 0: a delayed event
  *     threadkeeper.key        k/<partition>/<key>      the key's state and timers: see key-record.ts
  *
- * A waiting delivery with the offset -1 is a timer in its key's queue, or a redriven dead letter. The latter has a negative id.
+ * A waiting delivery with the offset -1 is a timer in its key's queue, or a redriven dead letter. The latter arrives with a negative id.
  *
  * The data is a string with its numbers first, so that a restart can keep a million records without parsing them.
  */
@@ -26,7 +26,7 @@ export interface WaitingHead {
   readonly dueMs: number;
   /** The number of its next attempt; 0 for a delayed event. */
   readonly as: number;
-  /** The partition's last seek when it was stored: see `Subscription.seekOf`. */
+  /** The partition's last seek when it was stored: see `Subscription.seekOf`. -1 for a redriven event. */
   readonly seek: number;
 }
 

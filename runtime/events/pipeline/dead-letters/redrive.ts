@@ -57,7 +57,8 @@ export interface RedriveReport {
   readonly matched: number;
   readonly redriven: number;
   /**
-   * Matching dead letters that cannot be sent, because their event is invalid or no pipeline uses their topic any more.
+   * Matching dead letters that cannot be sent, because their event is invalid, no pipeline uses their topic any more, or they are
+   * timers of a handler that no longer has state.
    */
   readonly unfit: number;
   /** The first matching dead letters. */
@@ -135,7 +136,7 @@ class Redrive {
     }
   }
 
-  /** The lag counts ends of transactions as well, until they are passed: without this look, the last pull would wait for letters. */
+  /** The lag counts ends of transactions as well, until they are passed: without this check, the last pull would wait for letters. */
   async #hasMore(subscription: Subscription): Promise<boolean> {
     const unsettled = this.#counts.examined - this.#counts.redriven;
     return ((await subscription.lag?.()) ?? 0) > unsettled;

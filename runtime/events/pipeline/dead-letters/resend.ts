@@ -73,7 +73,8 @@ export class Resender {
   canSend(letter: DeadLetter): boolean {
     const hasTarget =
       this.#intakeFor(letter) !== null || this.#parts.topics.get(this.#to ?? letter.topic) !== undefined;
-    return hasTarget && this.#eventOf(letter) !== null;
+    const event = this.#eventOf(letter);
+    return hasTarget && event !== null && !this.#isOrphanedTimer(event, letter);
   }
 
   /** @throws RangeError if the index is full */
@@ -106,7 +107,7 @@ export class Resender {
     for (const letter of letters) {
       const redriven = this.#eventOf(letter);
       const isTimer = redriven !== null && timerIn(redriven) !== null;
-      if (redriven === null || (this.#discards && !isTimer)) continue;
+      if (redriven === null || (this.#discards && !isTimer) || this.#isOrphanedTimer(redriven, letter)) continue;
       if (this.#edited !== null && !isTimer) await this.#checkEdited(redriven, letter);
       const event = this.#discards ? discardOf(redriven) : redriven;
       const intake = this.#intakeFor(letter);
@@ -118,6 +119,11 @@ export class Resender {
       published.push({ topic, event: isOwn ? markedFor(storedName, topic.name, event) : event });
     }
     return { waiting, published };
+  }
+
+  /** A handler that no longer has state would take it for an ordinary event. */
+  #isOrphanedTimer(event: CloudEvent, letter: DeadLetter): boolean {
+    return timerIn(event) !== null && this.#intakeFor(letter)?.settings.hasTimers === false;
   }
 
   #eventOf(letter: DeadLetter): CloudEvent | null {

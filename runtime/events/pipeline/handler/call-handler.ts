@@ -151,7 +151,7 @@ function callWithState(
     return after === text ? NO_EFFECT : { result: {}, record: after };
   }
   const hasOnTimer = handler.onTimer !== undefined;
-  const record = timer === null ? before : withoutTimer(before, timer, 'over');
+  const record = timer === null ? before : withoutTimer(before, timer, 'gone');
   // Parsed twice: what the handler does to its copy must not reach the record.
   const { state: stored } = before.state === undefined ? before : parseKeyRecord(text);
   return andThen(checkState(schema, stored, `the stored state of key ${JSON.stringify(key)}`), (state) => {

@@ -49,7 +49,7 @@ export interface RunnerLoad {
    * For a runner that retries internally: failed attempts since the start, events waiting for a retry, and why their
    * target is unavailable.
    */
-  readonly inner?: { readonly retried: number; readonly retrying: number; readonly away: string | null };
+  readonly inner?: { readonly retried: number; readonly retrying: number; readonly outage: string | null };
 }
 
 /** The next events of one key. They run one after another, in one slot. */

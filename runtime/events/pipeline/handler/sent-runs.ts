@@ -103,7 +103,7 @@ export class SentRuns {
     return outcomes;
   }
 
-  /** @param how  `cut`: runs that have started end with their present event, too */
+  /** @param how  `cut`: runs that have started end with their current event, too */
   recall(how: 'unstarted' | 'cut'): Outcome[] {
     const events: PendingEvent[] = [];
     for (const [row, run] of this.#open()) {

@@ -102,7 +102,7 @@ export class SharedTable {
     return Atomics.compareExchange(this.memory, HEAD + row * ROW + GATE, runId, 0) === runId;
   }
 
-  /** The run's present event is its last. */
+  /** The run's current event is its last. */
   cut(row: number): void {
     Atomics.store(this.memory, HEAD + row * ROW + GATE, 0);
   }

@@ -46,7 +46,7 @@ export class HandlerStage {
   readonly #options: HandlerStageOptions;
   readonly #scheduler: Scheduler;
   readonly #executor: Executor;
-  /** What the present batch has come to. The pipeline commits it as one result. */
+  /** The current batch's results so far. The pipeline commits them as one. */
   #commits: Commit[] = [];
   /** How many events the rate limits let a batch have. */
   #ratedMax = 1;
@@ -83,8 +83,8 @@ export class HandlerStage {
   }
 
   get load(): RunnerLoad {
-    const { counts, outage: away } = this.#executor;
-    const inner = { retried: counts.retried, retrying: this.#scheduler.counts.retrying, away };
+    const { counts, outage } = this.#executor;
+    const inner = { retried: counts.retried, retrying: this.#scheduler.counts.retrying, outage };
     return { ...this.#options.runner.load, inner };
   }
 

@@ -19,7 +19,7 @@ export interface Commit {
   readonly skipped?: number | undefined;
   readonly unhandled?: number | undefined;
   /** Called once, however the commit ends. */
-  readonly onOver?: ((isCommitted: boolean) => void) | undefined;
+  readonly onSettled?: ((isCommitted: boolean) => void) | undefined;
 }
 
 export interface Commits {

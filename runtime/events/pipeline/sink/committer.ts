@@ -80,9 +80,9 @@ export class Committer implements Commits {
   readonly #tails = new Map<unknown, Promise<void>>();
   /** How many times each commit was rejected and tried again. */
   readonly #refusals = new WeakMap<Commit, number>();
-  /** What the present transaction publishes. */
+  /** What the current transaction publishes. */
   #publishes: readonly TopicEvents[] = [];
-  /** Elapsed times at which the present transaction began, and since which no commit of offsets has finished. */
+  /** Elapsed times at which the current transaction began, and since which no commit of offsets has finished. */
   #busySinceMs: number | null = null;
   #settlingSinceMs: number | null = null;
 
@@ -102,7 +102,7 @@ export class Committer implements Commits {
     return this.#busySinceMs ?? this.#settlingSinceMs;
   }
 
-  /** Why a topic holds up the present transaction; null: none does. */
+  /** Why a topic holds up the current transaction; null: none does. */
   get problem(): string | null {
     if (this.#busySinceMs === null) return null;
     const { topics, intake } = this.#options;

@@ -1,18 +1,20 @@
 /**
  * Keeps the records that find an event which ends the process (core/events/scheduling/crash-loop.ts), and lets its suspects run alone.
  *
- * The records of all partitions are in one znode. A start without leftover work neither reads nor writes it. They are deleted by a
- * clean stop, and once the process has outlived two timeouts, so only ends that follow each other count.
+ * The records of all partitions are in one znode. A start without leftover work neither reads nor writes it. A clean stop
+ * clears them, and so does a minute or two timeouts without a suspect, so only ends that follow each other count.
  */
 
 import type { Failure } from '../../../../core/events/results/failure.ts';
 import {
+  type Crashes,
   crashesOf,
   hasSuspects,
   idOf,
-  isGuilty,
+  isCause,
   recordStart,
   type StartRecord,
+  withoutStarts,
 } from '../../../../core/events/scheduling/crash-loop.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
@@ -45,16 +47,16 @@ interface CrashGuardOptions extends CrashGuardPlace {
   readonly onChange: () => void;
 }
 
-/** A partition whose leftover events run alone. */
-interface Suspects {
-  record: StartRecord;
+/** A partition that had work left over. */
+interface Leftovers {
+  readonly record: StartRecord;
   /** When it was loaded, and where it ended then. What came later is no suspect. */
   readonly atMs: number;
   readonly end: number;
 }
 
 /** The suspect whose turn it is. */
-interface Trial {
+interface SoloRun {
   readonly event: PendingEvent;
   status: 'recording' | 'recorded' | 'started';
   readonly endTurn: () => void;
@@ -64,14 +66,17 @@ type Records = Record<string, StartRecord | undefined>;
 
 export class CrashGuard {
   readonly #options: CrashGuardOptions;
-  readonly #suspects = new Map<number, Suspects>();
-  /** The partitions for which this process has written a record. */
+  /** The partitions whose leftover events run alone. */
+  readonly #suspects = new Map<number, Leftovers>();
+  /** By partition: the event that ends the process, until it is finished or released. `event` is null until it has come up. */
+  readonly #causes = new Map<number, { readonly crashes: Crashes; event: PendingEvent | null; isRecorded: boolean }>();
+  /** The partitions for which this process has recorded its start. */
   readonly #recorded = new Set<number>();
   /** Events whose crashes have been added to their attempts. */
   readonly #charged = new WeakSet<PendingEvent>();
   /** How many more suspects there can be: no more events than this were in flight. */
   #left = 0;
-  #trial: Trial | null = null;
+  #solo: SoloRun | null = null;
   /** The end of the last write. Never rejects. */
   #writing: Promise<unknown> = Promise.resolve();
   #stopTimer = (): void => {};
@@ -83,126 +88,168 @@ export class CrashGuard {
 
   /** Whether events have to pass `check`. */
   get isActive(): boolean {
-    return this.#suspects.size > 0 || this.#trial !== null;
+    return this.#suspects.size + this.#causes.size > 0 || this.#solo !== null;
   }
 
   /** Whether a suspect runs, or is about to. */
-  get hasTrial(): boolean {
-    return this.#trial !== null;
+  get hasSoloRun(): boolean {
+    return this.#solo !== null;
   }
 
-  /** Call it before anything of these partitions starts. Never rejects. @returns those that have suspects, for `watch` */
+  /** Call it before anything of these partitions starts. Never rejects. @returns those that have work left over, for `watch` */
   async recordStart(
     partitions: readonly number[],
     found: ReadonlyMap<number, LoadedPartition>,
     { inFlightMax, timeoutMs }: { readonly inFlightMax: number; readonly timeoutMs: number },
-  ): Promise<ReadonlyMap<number, Suspects>> {
+  ): Promise<ReadonlyMap<number, Leftovers>> {
     const { seams, signal } = this.#options;
     const offsets = await this.#offsetsOf(partitions);
     const atMs = seams.clock.now();
-    const leftovers = partitions
+    const oldestIds = partitions
       .map((partition) => [partition, oldestOf(offsets.get(partition), found.get(partition), atMs)] as const)
       .filter(([, oldest]) => oldest.length > 0);
-    const suspects = new Map<number, Suspects>();
-    if (leftovers.length === 0) return suspects;
+    const leftovers = new Map<number, Leftovers>();
+    if (oldestIds.length === 0) return leftovers;
     await this.#update((records) => {
-      suspects.clear();
-      for (const [partition, oldest] of leftovers) {
-        const record = recordStart(records[partition], oldest);
+      for (const [partition, oldest] of oldestIds) {
+        // This process may load a partition twice, and has not ended in between.
+        const before = this.#recorded.has(partition) ? withoutStarts(records[partition]) : records[partition];
+        const record = recordStart(before, oldest);
         records[partition] = record;
-        this.#recorded.add(partition);
-        if (hasSuspects(record))
-          suspects.set(partition, { record, atMs, end: offsets.get(partition)?.end ?? Infinity });
+        leftovers.set(partition, { record, atMs, end: offsets.get(partition)?.end ?? Infinity });
       }
     });
-    this.#stopTimer();
-    if (signal.aborted) return suspects;
-    this.#stopTimer = (seams.startTimer ?? systemTimer)(Math.max(SURVIVED_MIN_MS, 2 * timeoutMs), () => {
-      void this.#forget([...this.#recorded].filter((partition) => !this.#suspects.has(partition)));
-    });
-    if (suspects.size === 0) return suspects;
-    this.#left = inFlightMax;
-    seams.log.warn(
-      'the process has ended repeatedly before it finished the same events. They now run one at a time, to find out whether one of them is the cause',
-    );
-    return suspects;
+    for (const partition of leftovers.keys()) this.#recorded.add(partition);
+    if ([...leftovers.values()].some(({ record }) => hasSuspects(record))) {
+      this.#left = inFlightMax;
+      seams.log.warn(
+        'the process has ended repeatedly before it finished the same events. They now run one at a time, to find out whether one of them is the cause',
+      );
+    }
+    if (!signal.aborted) this.#forgetAfter(Math.max(SURVIVED_MIN_MS, 2 * timeoutMs));
+    return leftovers;
   }
 
-  watch(partition: number, suspects: Suspects | undefined): void {
-    if (suspects !== undefined) this.#suspects.set(partition, suspects);
+  watch(partition: number, leftovers: Leftovers | undefined): void {
+    if (leftovers === undefined) return;
+    const { parked } = leftovers.record;
+    if (hasSuspects(leftovers.record)) this.#suspects.set(partition, leftovers);
+    if (parked !== undefined) this.#causes.set(partition, { crashes: parked, event: null, isRecorded: true });
   }
 
   dropPartition(partition: number): void {
-    this.#suspects.delete(partition);
-    this.#recorded.delete(partition);
+    this.#causes.delete(partition);
+    void this.#forget(this.#recorded.has(partition) ? [partition] : []);
   }
 
   /** Whether the next event may start now. After `wait`, `onChange` follows. A failure means that the event is the cause. */
   check(event: PendingEvent, { attempts }: { readonly attempts: number }): 'start' | 'wait' | Failure {
-    const trial = this.#trial;
-    if (trial?.event === event && trial.status !== 'recording') return 'start';
-    if (trial !== null && (trial.status === 'recording' || trial.event.isOut)) return 'wait';
-    this.#endTrial();
+    const solo = this.#solo;
+    if (solo?.event === event && solo.status !== 'recording') return 'start';
+    if (solo !== null && (solo.status === 'recording' || solo.event.isInProgress)) return 'wait';
+    this.#endSoloRun();
+    const cause = this.#causes.get(event.partition);
+    if (cause?.crashes.id === idOf(event)) {
+      cause.event = event;
+      return failureOf(cause.crashes);
+    }
     const suspects = this.#suspects.get(event.partition);
     if (suspects === undefined || !isLeftover(event, suspects)) return 'start';
     event.isAlone = true;
     if (this.#options.scheduler.out > 0) return 'wait';
-    const crashes = crashesOf(suspects.record, event);
-    if (!this.#charged.has(event)) event.attempt += crashes;
+    const count = crashesOf(suspects.record, event);
+    if (!this.#charged.has(event)) event.attempt += count;
     this.#charged.add(event);
-    if (isGuilty(crashes, event.attempt, attempts)) {
-      event.attempt -= 1;
-      this.#suspects.clear();
-      return { message: `the process ended ${crashes} times while this event ran alone`, retryable: false };
+    if (!isCause(count, event.attempt, attempts)) {
+      void this.#beginSoloRun(event, suspects);
+      return 'wait';
     }
-    void this.#beginTrial(event, suspects);
-    return 'wait';
+    const crashes = { id: idOf(event), count };
+    event.attempt -= 1;
+    this.#suspects.clear();
+    this.#causes.set(event.partition, { crashes, event, isRecorded: false });
+    return failureOf(crashes);
   }
 
-  /** The sink calls this after every change, so that a suspect's record goes as soon as it is back. */
+  /** The sink calls this after every change, so that the records follow what becomes of a suspect. */
   step(): void {
-    const trial = this.#trial;
-    if (trial === null || trial.status === 'recording') return;
-    if (trial.event.isOut) trial.status = 'started';
-    else if (trial.status === 'started' || trial.event.status !== 'queued') this.#endTrial();
+    if (!this.isActive) return;
+    const solo = this.#solo;
+    if (solo !== null && solo.status !== 'recording') {
+      if (solo.event.isInProgress) solo.status = 'started';
+      else if (solo.status === 'started' || solo.event.status !== 'queued') this.#endSoloRun();
+    }
+    for (const [partition, cause] of this.#causes) {
+      if (cause.event?.status === 'done') this.#endCause(partition);
+      if (cause.event?.status !== 'parked' || cause.isRecorded) continue;
+      cause.isRecorded = true;
+      void this.#update((records) => (records[partition] = { oldest: [], starts: 0, parked: cause.crashes }));
+    }
+  }
+
+  /** Someone has released parked events, so the one that has ended the process may run again. */
+  onReleased(): void {
+    for (const [partition, { event }] of this.#causes) if (event?.status === 'queued') this.#endCause(partition);
   }
 
   /** The process is stopping in order. Never rejects. */
   async onCleanStop(): Promise<void> {
     await this.#forget([...this.#recorded]);
+    await this.#writing;
   }
 
-  async #beginTrial(event: PendingEvent, suspects: Suspects): Promise<void> {
+  #endCause(partition: number): void {
+    if (this.#causes.get(partition)?.isRecorded === true) void this.#update((records) => delete records[partition]);
+    this.#causes.delete(partition);
+  }
+
+  async #beginSoloRun(event: PendingEvent, { record }: Leftovers): Promise<void> {
     const { turns, seams, onChange } = this.#options;
     const before = turns.last;
     let endTurn = (): void => {};
     turns.last = new Promise((resolve) => (endTurn = resolve));
-    const trial: Trial = { event, status: 'recording', endTurn };
-    this.#trial = trial;
+    const solo: SoloRun = { event, status: 'recording', endTurn };
+    const running = idOf(event);
+    this.#solo = solo;
     await within(TURN_MS, before, seams);
-    const record = { ...suspects.record, running: idOf(event) };
-    await this.#update((records) => Object.assign(records, { [event.partition]: record }));
+    await this.#update((records) => (records[event.partition] = { ...record, ...records[event.partition], running }));
     this.#left -= 1;
-    trial.status = 'recorded';
+    solo.status = 'recorded';
     onChange();
   }
 
-  #endTrial(): void {
-    const trial = this.#trial;
-    if (trial === null) return;
-    this.#trial = null;
-    const { partition } = trial.event;
-    const record = this.#suspects.get(partition)?.record;
+  #endSoloRun(): void {
+    const solo = this.#solo;
+    if (solo === null) return;
+    this.#solo = null;
     if (this.#left <= 0) this.#suspects.clear();
-    if (record === undefined) trial.endTurn();
-    else void this.#update((records) => Object.assign(records, { [partition]: record })).then(trial.endTurn);
+    const { partition } = solo.event;
+    const cleared = this.#update((records) => {
+      const record = records[partition];
+      if (record !== undefined) records[partition] = { ...record, running: undefined };
+    });
+    void cleared.then(solo.endTurn);
+  }
+
+  /** Forgets the starts once no suspect has run for so long. */
+  #forgetAfter(ms: number): void {
+    const { startTimer = systemTimer } = this.#options.seams;
+    const left = this.#left;
+    this.#stopTimer();
+    this.#stopTimer = startTimer(ms, () => {
+      if (this.#solo !== null || this.#left !== left) this.#forgetAfter(ms);
+      else void this.#forget([...this.#recorded]);
+    });
   }
 
   async #forget(partitions: readonly number[]): Promise<void> {
-    for (const partition of partitions) this.#recorded.delete(partition);
     if (partitions.length === 0) return;
+    for (const partition of partitions) {
+      this.#recorded.delete(partition);
+      this.#suspects.delete(partition);
+    }
     await this.#update((records) => {
-      for (const partition of partitions) records[partition] = undefined;
+      for (const partition of partitions) records[partition] = withoutStarts(records[partition]);
     });
   }
 
@@ -235,11 +282,15 @@ export class CrashGuard {
 
   #end(): void {
     this.#stopTimer();
-    this.#trial?.endTurn();
+    this.#solo?.endTurn();
   }
 }
 
-function isLeftover({ isTimer, stored, delivery }: PendingEvent, { atMs, end }: Suspects): boolean {
+function failureOf({ count }: Crashes): Failure {
+  return { message: `the process ended ${count} times while this event ran alone`, retryable: false };
+}
+
+function isLeftover({ isTimer, stored, delivery }: PendingEvent, { atMs, end }: Leftovers): boolean {
   const dueMs = isTimer ? timerIn(delivery.event)?.atMs : stored?.dueMs;
   return delivery.offset < end && (dueMs ?? 0) <= atMs;
 }

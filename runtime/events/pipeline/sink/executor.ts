@@ -5,10 +5,12 @@
  *     scheduler ──▶ start ──▶ runner ──▶ outcome ─┬─ success ──▶ commit ─┬─ committed ──▶ finished
  *         ▲                                       │                      └─ refused ──┐
  *         ├──────────── retry, park ◀─────────────┴─ failure ◀────────────────────────┘
- *         │                                             └──▶ give up: a dead letter, or skipped ──▶ commit
+ *         │                                             └──▶ dead letter, or skip ──▶ commit
  *
  * The scheduler says which event may start, the runner calls the handler and checks its result (results/handler-result.ts), and the
- * committer writes. Every event that starts comes back to the scheduler once. Nothing here outlives a reload.
+ * committer writes. scheduling/poison.ts chooses between a retry and the poison policy. An event that waits for long moves to the
+ * pipeline's index of waiting events, on disk. A key that is held starts nothing until its hold is released.
+ * Every event that starts comes back to the scheduler once. Nothing here outlives a reload.
  */
 
 import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts';
@@ -47,6 +49,12 @@ export const RELEASE_MODES = ['retry', 'skip', 'dead-letter'] as const;
 /** Calls a hook of plugins; null while the hook has no taps. */
 type Observer = () => ((events: readonly CloudEvent[]) => void) | null;
 
+interface DeadLetterOptions {
+  readonly reason?: RefusalReason;
+  readonly message?: string;
+  readonly onSettled?: () => void;
+}
+
 interface ExecutorOptions {
   readonly pipeline: string;
   /** The step to blame for failures that name no plugin. */
@@ -78,7 +86,7 @@ export class Executor implements RunSource, CommitListener {
   readonly #options: ExecutorOptions;
   readonly #scheduler: Scheduler;
   readonly #causes: CauseLog;
-  /** Events whose present attempt the hook `handling` has seen. */
+  /** Events whose current attempt the hook `handling` has seen. */
   readonly #announced = new WeakSet<PendingEvent>();
   /** Events that the hook has yet to see; null if it has no taps. */
   #starting: CloudEvent[] | null = null;
@@ -171,17 +179,14 @@ export class Executor implements RunSource, CommitListener {
       if (delivery.schemaFault !== undefined) {
         // No plugin has seen it, so none is blamed.
         const cause = { plugin: 'schemas', hook: 'schema', message: delivery.schemaFault };
-        this.#giveUp(event, { ...this.#letterOf(event, cause), cause, attempts: 0 }, cause.message);
+        this.#deadLetter(event, { ...this.#letterOf(event, cause), cause, attempts: 0 });
         continue;
       }
       this.counts.expired += 1;
       const message = `it expired at ${delivery.event.expiresat}, before ${new Date(seams.clock.now()).toISOString()}`;
       if (policy.onExpired === 'drop')
         this.#commit({ events: [event], fate: 'expired', result: refusal(delivery, 'expired', message) });
-      else {
-        const letter = this.#letterOf(event, { message });
-        this.#giveUp(event, letter, letter.cause.message, { reason: 'expired' });
-      }
+      else this.#deadLetter(event, this.#letterOf(event, { message }), { reason: 'expired' });
     }
   }
 
@@ -226,15 +231,15 @@ export class Executor implements RunSource, CommitListener {
     this.#countHandled(settled);
   }
 
-  /** @param onOver  for the result of an operator's tick, which has no events */
+  /** @param onSettled  for the result of an operator's tick, which has no events */
   commitResult(
     { events, result, record, staged, letters, skipped, unhandled }: DoneOutcome,
-    onOver?: Commit['onOver'],
+    onSettled?: Commit['onSettled'],
   ): void {
     const { unit, order } = this.#options.runner;
     // A batch is committed before its keys continue.
-    const release = unit === 'batch' && order === 'key' ? this.#hold(events) : onOver;
-    this.#commit({ events, fate: 'handled', result, record, staged, letters, skipped, unhandled, onOver: release });
+    const release = unit === 'batch' && order === 'key' ? this.#hold(events) : onSettled;
+    this.#commit({ events, fate: 'handled', result, record, staged, letters, skipped, unhandled, onSettled: release });
   }
 
   /** The key's next event starts now, on the state that this one leaves. */
@@ -256,7 +261,7 @@ export class Executor implements RunSource, CommitListener {
       }
     }
     this.#countHandled(handled);
-    for (const { onOver } of commits) onOver?.(true);
+    for (const { onSettled } of commits) onSettled?.(true);
   }
 
   #countHandled(deliveries: readonly Delivery[]): void {
@@ -272,7 +277,7 @@ export class Executor implements RunSource, CommitListener {
     if (isFenced) this.#onFenced(commit.events);
     else if (commit.events.length > 0) this.#fail(commit.events, failure);
     else this.#options.seams.log.warn(`the result of a timed action was refused: ${failure.message}`, failure.stack);
-    commit.onOver?.(false);
+    commit.onSettled?.(false);
   }
 
   /** The result builds on one that was refused, or its partition has moved. Its events run again, here or there. */
@@ -281,7 +286,7 @@ export class Executor implements RunSource, CommitListener {
     this.#undo(commit, revoked > 0 ? 'fenced' : 'refused');
     if (commit.fate === 'handled') this.counts.fenced += revoked;
     this.#putBack(commit.events);
-    commit.onOver?.(false);
+    commit.onSettled?.(false);
   }
 
   /** Discards what the commit has staged, and everything that builds on it (E83). */
@@ -291,22 +296,7 @@ export class Executor implements RunSource, CommitListener {
     this.#scheduler.invalidateAfter(events);
   }
 
-  /** Another member now owns one of these events. It is unknown which, so each runs again by itself. */
-  #onFenced(events: readonly PendingEvent[]): void {
-    const [only] = events;
-    // The index and the timers deliver nothing again, so theirs stay until the partition is dropped.
-    if (only !== undefined && events.length === 1 && (only.hasCredit || only.status === 'revoked')) {
-      this.counts.fenced += 1;
-      return this.#scheduler.finish(only);
-    }
-    const now = momentOf(this.#options.seams.clock);
-    for (const event of events) {
-      const atMs = now.elapsedMs + (event.hasCredit ? 0 : LONG_WAIT_MS);
-      this.#scheduler.retry(event, { atMs, attempt: event.attempt, isAlone: events.length > 1, outage: null }, now);
-    }
-  }
-
-  // 4. Failure: retry, park, or give up
+  // 4. Failure: retry, park, dead-letter or skip
 
   #fail(events: readonly PendingEvent[], failure: Failure, by = this.#options.step): void {
     const { policy, seams } = this.#options;
@@ -325,9 +315,9 @@ export class Executor implements RunSource, CommitListener {
       const decision = decideAfterFailure({ ...failed, chance: seams.random(), nowMs: now.elapsedMs }, policy);
       this.#announced.delete(event);
       if (decision.type === 'retry') this.#retry(event, decision, failure, now);
-      else if (decision.type === 'skip') this.#giveUp(event, null, failure.message);
+      else if (decision.type === 'skip') this.#skip(event, failure.message);
       else if (decision.type === 'dead-letter')
-        this.#giveUp(event, this.#letterOf(event, failure, by), failure.message);
+        this.#deadLetter(event, this.#letterOf(event, failure, by), { message: failure.message });
       else this.#park(event, decision.type, this.#letterOf(event, failure, by));
     }
   }
@@ -342,6 +332,21 @@ export class Executor implements RunSource, CommitListener {
     if (isPartial && atMs - outage.sinceMs > LONG_WAIT_MS) this.#scheduler.index.want(queueOf(event));
   }
 
+  /** Another member now owns one of these events. It is unknown which, so each runs again by itself. */
+  #onFenced(events: readonly PendingEvent[]): void {
+    const [only] = events;
+    // The index and the timers deliver nothing again, so theirs stay until the partition is dropped.
+    if (only !== undefined && events.length === 1 && (only.hasCredit || only.status === 'revoked')) {
+      this.counts.fenced += 1;
+      return this.#scheduler.finish(only);
+    }
+    const now = momentOf(this.#options.seams.clock);
+    for (const event of events) {
+      const atMs = now.elapsedMs + (event.hasCredit ? 0 : LONG_WAIT_MS);
+      this.#scheduler.retry(event, { atMs, attempt: event.attempt, isAlone: events.length > 1, outage: null }, now);
+    }
+  }
+
   #park(event: PendingEvent, how: 'park' | 'stop', letter: DeadLetter): void {
     const { key, partition, offset } = event.delivery;
     this.#scheduler.park(event, { scope: how === 'park' ? 'key' : 'partition', letter });
@@ -350,48 +355,49 @@ export class Executor implements RunSource, CommitListener {
     this.#causes.warn(`${what} behind event ${which}, until it is released`, letter.cause);
   }
 
+  /** The dead letter is committed with the event's offset. The options are for the caller of a request, and for `release`. */
+  #deadLetter(
+    event: PendingEvent,
+    letter: DeadLetter,
+    { reason = 'dead-letter', message = letter.cause.message, onSettled }: DeadLetterOptions = {},
+  ): void {
+    const result = refusal(event.delivery, reason, message);
+    this.#giveUp(event, { fate: 'dead-letter', result, letters: [letter], onSettled });
+  }
+
+  #skip(event: PendingEvent, message: string, onSettled?: () => void): void {
+    this.#giveUp(event, { fate: 'skipped', result: refusal(event.delivery, 'skipped', message), onSettled });
+  }
+
+  /** The key waits until this is committed, because the event would be lost without its dead letter. */
+  #giveUp(event: PendingEvent, commit: Omit<Commit, 'events' | 'record'>): void {
+    const release = this.#hold([event]);
+    const record = event.isTimer ? this.#withoutTimer(event, commit.fate === 'skipped' ? 'gone' : 'dead') : undefined;
+    const onSettled = (isCommitted: boolean): void => {
+      release();
+      commit.onSettled?.(isCommitted);
+    };
+    this.#commit({ ...commit, events: [event], record, onSettled });
+  }
+
   /**
    * Releases parked events, so that the events behind them continue.
    * @param mode  `retry` resets their attempts. The other modes act like the poison policy of the same name.
-   * @param onOver  called for each event that is given up, once that is committed
+   * @param onSettled  called for each event that is given up, once that is committed
    * @returns how many matched
    */
-  release(selection: ParkedSelection, mode: ReleaseMode, onOver: () => void): number {
+  release(selection: ParkedSelection, mode: ReleaseMode, onSettled: () => void): number {
     if (mode === 'retry') return this.#scheduler.unpark(selection);
     const taken = this.#scheduler.takeParked(selection);
-    for (const { event, letter } of taken)
-      this.#giveUp(event, mode === 'skip' ? null : letter, letter.cause.message, { onOver });
+    for (const { event, letter } of taken) {
+      if (mode === 'skip') this.#skip(event, letter.cause.message, onSettled);
+      else this.#deadLetter(event, letter, { onSettled });
+    }
     return taken.length;
   }
 
-  /**
-   * Gives up on an event for good. Its key waits until that is committed, because the event would be lost without its dead letter.
-   * @param letter  null: it is only counted
-   * @param message  for the caller of a request
-   */
-  #giveUp(
-    event: PendingEvent,
-    letter: DeadLetter | null,
-    message: string,
-    { reason, onOver }: { readonly reason?: RefusalReason; readonly onOver?: () => void } = {},
-  ): void {
-    const fate = letter === null ? 'skipped' : 'dead-letter';
-    const release = this.#hold([event]);
-    this.#commit({
-      events: [event],
-      fate,
-      result: refusal(event.delivery, reason ?? fate, message),
-      record: event.isTimer ? this.#withoutTimer(event, letter === null ? 'over' : 'dead') : undefined,
-      letters: letter === null ? undefined : [letter],
-      onOver: () => {
-        release();
-        onOver?.();
-      },
-    });
-  }
-
   /** The key's record once the timer that is given up is gone. */
-  #withoutTimer(firing: PendingEvent, how: 'over' | 'dead'): string | null | undefined {
+  #withoutTimer(firing: PendingEvent, how: 'gone' | 'dead'): string | null | undefined {
     const { keys } = this.#options;
     const timer = timerIn(firing.delivery.event);
     if (timer === null || keys === null) return undefined;

@@ -269,14 +269,14 @@ export class Intake {
     const wanted = new Map([...(assigned ?? [])].filter(([partition]) => !this.#loaded.has(partition)));
     const found = await store.read(({ partition }) => assigned === undefined || wanted.has(partition), signal);
     const partitions = [...(assigned === undefined ? found.keys() : wanted.keys())];
-    const suspects = await guard?.recordStart(partitions, found, this.settings);
+    const leftovers = await guard?.recordStart(partitions, found, this.settings);
     signal.throwIfAborted();
     this.#wasLoaded = true;
     for (const partition of partitions) {
       const assignment = wanted.get(partition);
       if (subscription.assignments?.().get(partition) !== assignment) continue;
       if (assignment !== undefined) this.#loaded.set(partition, assignment);
-      guard?.watch(partition, suspects?.get(partition));
+      guard?.watch(partition, leftovers?.get(partition));
       const loaded = found.get(partition);
       if (loaded !== undefined) this.#install(partition, loaded);
     }
@@ -338,7 +338,7 @@ export class Intake {
   async #takeDeliveries(): Promise<boolean> {
     const deliveries = await this.#pullOnce();
     if (deliveries === null) return false;
-    // Nothing may come between the last look and the offer.
+    // Nothing may come between the last check and the offer.
     for (let load = this.#load(); load !== null; load = this.#load()) await load;
     this.#arriving = [];
     if (this.#closing.signal.aborted) return false;

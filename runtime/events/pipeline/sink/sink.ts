@@ -31,7 +31,7 @@ import { Executor, type ReleaseMode } from './executor.ts';
 import { FlowMonitor } from './flow-monitor.ts';
 import type { Intake, IntakeReader } from './intake.ts';
 
-/** An alarm set for later than this rings early and checks again: delayed events wait for wall time, and the clock may be set. */
+/** An alarm set for later than this fires early and checks again: delayed events wait for wall time, and the clock may be set. */
 const ALARM_MAX_MS = 60_000;
 /** How often operators can act because time has passed. */
 export const TICK_MS = 1000;
@@ -207,8 +207,8 @@ export class Sink implements IntakeReader {
       loadProblem: intake.store.topic.problem,
       committingMs: nowMs - (waitingSinceMs ?? nowMs),
       commitProblem,
-      away: inner?.away ?? (counts.retrying + counts.running + ready > 0 ? this.#executor.outage : null),
-      hasSuspect: intake.guard?.hasTrial === true,
+      outage: inner?.outage ?? (counts.retrying + counts.running + ready > 0 ? this.#executor.outage : null),
+      hasSuspect: intake.guard?.hasSoloRun === true,
       quietMs: nowMs - this.#executor.activeMs,
       unmovedMs: nowMs - index.movedMs,
       slots,
@@ -270,6 +270,7 @@ export class Sink implements IntakeReader {
     this.intake.dropReassigned();
     let over = 0;
     const count = this.#executor.release(selection, mode, () => (over += 1));
+    this.intake.guard?.onReleased();
     this.onChange();
     await this.#until(() => mode === 'retry' || over === count);
     return count;
@@ -295,7 +296,7 @@ export class Sink implements IntakeReader {
       // A durable propagator may have events that it has not fetched or handed out yet. Its lag includes them.
       const lag = isAtRest ? ((await this.lag()) ?? 0) : Infinity;
       if (lag <= this.#scheduler.creditsAside + this.#scheduler.storedDue && !isBusy()) return;
-      if (isBusy()) await this.#change();
+      if (isBusy() || (this.isPaused && !isAtRest)) await this.#change();
       else if (isAtRest) await seams.clock.wait(LAG_MS, signal).catch(() => {}); // closed
     }
   }
@@ -340,10 +341,10 @@ export class Sink implements IntakeReader {
     // Also while it is paused, so that timers keep their place among the events.
     this.#scheduler.wake(now);
     intake.markTimers();
-    intake.guard?.step();
     if (!this.isPaused && this.#tick === 'waiting') this.#executor.start(now);
     if (!this.isPaused && this.#tick === 'due') this.#tickWhenQuiet();
     this.#executor.settleExpired();
+    intake.guard?.step();
     const isBlocked = !this.isPaused && this.#isBlocked;
     if (isBlocked) {
       const facts = { meanMs: runner.load.meanMs ?? 0, isOutage: this.#executor.outage !== null };
@@ -378,7 +379,7 @@ export class Sink implements IntakeReader {
     return waitMs === Infinity ? null : waitMs;
   }
 
-  /** One timer, for whatever comes next. One that rings too early does no harm. */
+  /** One timer, for whatever comes next. One that fires too early does no harm. */
   #setAlarm(waitMs: number | null, { elapsedMs }: Moment): void {
     if (waitMs !== null && this.#alarm !== null && this.#alarm.atMs <= elapsedMs + waitMs + 0.5) return;
     this.#alarm?.abort.abort(null);

@@ -10,6 +10,7 @@ import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { ToStore } from '../../../../core/events/scheduling/index-plan.ts';
 import type { KeyAddress } from '../../../../core/events/scheduling/timers.ts';
+import { isFiring } from '../../../../core/events/state/key-record.ts';
 import { KeyTable } from '../../../../core/events/state/key-table.ts';
 import {
   AS_DELAYED,
@@ -27,6 +28,8 @@ import type { StateTopic } from './state-topic.ts';
 
 /** What a waiting event costs in memory beside its text. */
 const EVENT_BYTES = 200;
+/** The `seek` of a redriven event. No seek clears it, because its topic would not deliver it again. */
+const ANY_SEEK = -1;
 
 /**
  * - `durable`: the propagator has transactions, `scan` and `progress`.
@@ -107,7 +110,8 @@ export class PipelineStore {
       const text = waiting.get(id) ?? '';
       const { as, dueMs, seek: itsSeek } = headOf(text);
       this.#nextId = Math.max(this.#nextId, id + 1);
-      if (seek !== 0 && itsSeek !== seek && id >= 0) this.cleared.push({ type: 'waiting', partition, id, text: null });
+      if (seek !== 0 && itsSeek !== seek && itsSeek !== ANY_SEEK)
+        this.cleared.push({ type: 'waiting', partition, id, text: null });
       else events.push({ partition, stored: { id, as, dueMs, text, bytes: EVENT_BYTES + text.length } });
     }
     const cleared = waiting.size - events.length;
@@ -125,7 +129,8 @@ export class PipelineStore {
   /** @returns why the event cannot be stored, as a string */
   encode({ event: { partition, stored, delivery }, as, dueMs }: ToStore, seek: number): Encoded | string {
     const keepsId = stored !== null && stored.as !== AS_DELAYED;
-    const encoded = this.#encode(keepsId ? stored.id : this.#nextId++, { as, dueMs, seek }, delivery);
+    const head = { as, dueMs, seek: delivery.offset < 0 && !isFiring(delivery) ? ANY_SEEK : seek };
+    const encoded = this.#encode(keepsId ? stored.id : this.#nextId++, head, delivery);
     if (typeof encoded === 'string' || stored === null || keepsId || this.kind !== 'durable') return encoded;
     return { ...encoded, events: [...encoded.events, this.removalOf(partition, stored)] };
   }
@@ -140,7 +145,7 @@ export class PipelineStore {
     const dueMs = Math.floor(clock.now());
     const fromTime = Number.MIN_SAFE_INTEGER + Math.floor((dueMs + random()) * 1024);
     this.#lastRedrivenId = Math.max(this.#lastRedrivenId + 1, fromTime);
-    return this.#encode(this.#lastRedrivenId, { as: AS_DELAYED, dueMs, seek: 0 }, delivery);
+    return this.#encode(this.#lastRedrivenId, { as: AS_DELAYED, dueMs, seek: ANY_SEEK }, delivery);
   }
 
   removalOf(partition: number, { id }: StoredEvent): CloudEvent {

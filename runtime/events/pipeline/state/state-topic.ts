@@ -72,7 +72,7 @@ export class StateTopic {
     };
     const onFailure = (error: unknown): void => {
       if (this.problem === null && !signal.aborted)
-        this.#seams.log.warn(`cannot read topic ${this.name} yet, and tries again: ${String(error)}`);
+        this.#seams.log.warn(`cannot read topic ${this.name} yet; retrying: ${String(error)}`);
       this.problem = String(error);
     };
     try {

@@ -153,6 +153,16 @@ t('a pause survives a restart and a reload until a resume or a drain, and the st
   assert.equal([seen, rig.status.state], [['1'], 'running']);
 });
 
+t('a pause holds a drain up, and keeps no processor busy meanwhile', async () => {
+  const rig = await PathRig.start(orders([], { pipeline: { inFlightMax: 1 } }));
+  await rig.publish(backlog(3));
+  const drained = rig.pipelines.drain('p', { withinMs: 600_000 });
+  await rig.pipelines.pause('p');
+  await rig.clock.advance(1000);
+  await rig.pipelines.resume('p');
+  assert.equal([await rig.during(drained), rig.status.handled], [true, 3]);
+});
+
 /** `huge` ends the process. */
 async function withKiller(isTimer: boolean, settings: Record<string, unknown>) {
   const calls: string[] = [];
@@ -207,6 +217,64 @@ t('kills cost a slow event no last attempt, and orderly stops make no suspects',
   assert.is(linesWith(rig, /one at a time/), 0);
 });
 
+t('a parked event that ends the process stays parked through restarts and reloads, until it is released', async () => {
+  const { rig, calls } = await withKiller(false, { onPoison: 'park' });
+  await rig.publish(['huge:k']);
+  for (let starts = 0; rig.isDead && starts < 10; starts += 1) await rig.restart(10);
+  calls.length = 0;
+  await rig.during(rig.pipelines.stop());
+  await rig.restart();
+  await rig.reload();
+  assert.equal([calls, rig.status.parkedKeys], [[], 1]);
+  await rig.during(rig.pipelines.release({ pipeline: 'p' }));
+  assert.equal(calls, ['huge 1']);
+});
+
+t('neither kills that are far apart nor partitions that are assigned again make suspects', async () => {
+  const rig = await PathRig.start(failing([], { settings: { onPoison: 'park' } }));
+  await rig.publish(['bad:a']);
+  for (const _ of [1, 2, 3]) await rig.restart();
+  await rig.clock.advance(300_000);
+  rig.lines.length = 0;
+  await rig.restart();
+  for (const _ of [1, 2, 3]) await rig.reassign();
+  assert.equal([linesWith(rig, /one at a time/), rig.status.parkedKeys], [0, 1]);
+});
+
+t('an event whose result is refused stays parked, although a later result of its key is discarded', async () => {
+  const calls: string[] = [];
+  const handler = (): Handler => ({
+    handle({ id }) {
+      assert.ok(calls.push(id) < 100);
+      return { events: [{ topic: id === 'bad' ? 'nowhere' : 'out', event: { type: 'seen' } }] };
+    },
+  });
+  const rig = await PathRig.start({ handler, settings: { onPoison: 'park' }, config: { topics: { in: {}, out: {} } } });
+  await rig.publish(['bad:a', 'next:a']);
+  await rig.clock.advance(10_000);
+  assert.equal([calls.filter((id) => id === 'bad').length, rig.status.parked], [3, 2]);
+});
+
+t('a timer that was stored behind an event, and is parked, is gone once it is skipped', async () => {
+  const handler = (): Handler => ({
+    handle({ id }, { attempt }) {
+      if (id === 'arm') return { timers: { t: { afterMs: 100 } } };
+      if (attempt < 3) throw new Error('later');
+      return {};
+    },
+    onTimer() {
+      throw new NonRetryableError('no');
+    },
+  });
+  const settings = { onPoison: 'park', retry: { attempts: 3, delayMs: 2000, maxDelayMs: 2000, jitter: 0 } };
+  const rig = await PathRig.start({ handler, hasState: true, settings });
+  await rig.publish(['arm:a', 'flaky:a']);
+  await rig.clock.advance(10_000);
+  assert.is(await rig.during(rig.pipelines.release({ pipeline: 'p', by: 'skip' })), 1);
+  await rig.clock.advance(1000);
+  assert.equal([rig.status.parked, rig.status.keys], [0, 0]);
+});
+
 t('without leftover work, neither a start nor an event writes anything about crashes', async () => {
   const rig = await PathRig.start(orders([]));
   await rig.publish(['1']);
@@ -255,6 +323,18 @@ for (const propagator of ['log', 'memory']) {
     assert.equal([rig.status.keys, rig.status.storeBytes], [0, 0]);
   });
 }
+
+t('a handler that no longer has state gets neither a redriven timer nor a discarded one', async () => {
+  const seen: string[] = [];
+  const rig = await PathRig.start(failing(seen));
+  await rig.publish(['arm:a']);
+  await rig.clock.advance(100);
+  rig.options = failing(seen, { hasState: false });
+  await rig.reload();
+  assert.is((await rig.during(rig.pipelines.redrive({ pipeline: 'p' }))).unfit, 1);
+  await rig.during(rig.pipelines.redrive({ pipeline: 'p', discards: true }));
+  assert.equal([seen, rig.pipelines.deadLetters()], [['arm'], []]);
+});
 
 t('an edited dead letter is checked against the schema, and reaches only its pipeline', async () => {
   const seen: string[] = [];
