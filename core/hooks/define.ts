@@ -229,8 +229,3 @@ function recipeOf<Options, Step>(
     create: (options, context) => create(options as Options, context),
   };
 }
-
-export function isPlugin(value: unknown): value is Plugin {
-  const isNamed = typeof value === 'object' && value !== null && 'name' in value && typeof value.name === 'string';
-  return isNamed && 'apply' in value && typeof value.apply === 'function';
-}

@@ -76,6 +76,17 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   },
   ...EVENT_FOLDERS.map((folder, index) => events(folder, EVENT_FOLDERS.slice(0, index))),
   // Pipelines run over any propagator, so they know nothing of the log.
+  ...(
+    [
+      ['state', 'sink'],
+      ['plugins', 'config'],
+      ['schemas', 'config'],
+    ] as const
+  ).map(([part, above]) => ({
+    ...events('pipeline', ['shared', 'registry']),
+    from: `runtime/events/pipeline/${part}/`,
+    except: [`runtime/events/pipeline/${above}/`],
+  })),
   events('pipeline', ['shared', 'registry']),
   events('registry', ['shared']),
   ...ROOMS.filter((room) => room !== 'events').map(runtime),

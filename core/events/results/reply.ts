@@ -12,6 +12,7 @@
 import { losslessJson } from '../../kit/lossless-json.ts';
 import type { Delivery, HandlerResult } from '../contracts.ts';
 import { type CloudEvent, type EventInit, isRecord } from '../envelope/envelope.ts';
+import { replyTopicOf } from '../topics/names.ts';
 
 /** The maximum length of a reply's JSON, in characters. */
 export const REPLY_MAX = 256 * 1024;
@@ -20,7 +21,6 @@ export const REQUEST_TIMEOUT_MS = 30_000;
 export const TIMEOUT_MAX_MS = 2 ** 31 - 1;
 const MESSAGE_MAX = 2000;
 const ID_MAX = 200;
-const SUFFIX = '.replies';
 const REPLY_EVENT = 'threadkeeper.reply';
 
 const REFUSALS = ['dead-letter', 'skipped', 'expired', 'filtered', 'duplicate'] as const;
@@ -68,10 +68,6 @@ export function checkTimeout(timeoutMs: number): void {
     throw new RangeError(`expected a timeoutMs above 0 and up to ${TIMEOUT_MAX_MS}, found ${timeoutMs}`);
 }
 
-export function replyTopicOf(pipeline: string): string {
-  return `${pipeline}${SUFFIX}`;
-}
-
 export function asRequest<Event extends EventInit>(event: Event, replytopic: string, replyid: string): Event {
   return { ...event, replytopic, replyid };
 }
@@ -81,7 +77,7 @@ export function takeRequest(delivery: Delivery, replyTopic: string): Delivery {
   if (delivery.event.replytopic === undefined) return delivery;
   const { replytopic, replyid, ...event } = delivery.event;
   const isId = typeof replyid === 'string' && replyid.length <= ID_MAX;
-  if (!isId || !String(replytopic).endsWith(SUFFIX)) return delivery;
+  if (!isId || !String(replytopic).endsWith(replyTopicOf(''))) return delivery;
   return replytopic === replyTopic ? { ...delivery, event, replyId: replyid } : { ...delivery, event };
 }
 

@@ -82,3 +82,8 @@ export function offsetPath(group: string, topic: string, partition: number): str
 export function transactionPath(producerId: number): string {
   return `${TRANSACTIONS_PATH}/${producerId}`;
 }
+
+/** The topic of a pipeline's replies, which is also the name by which requests address it. */
+export function replyTopicOf(pipeline: string): string {
+  return `${pipeline}.replies`;
+}

@@ -12,9 +12,8 @@ import {
 } from '../../../core/events/plan/catalog.ts';
 import { COUNTED_MAX, NOTHING_LEFT, StoreTally } from '../../../core/events/plan/mismatches.ts';
 import { deadLetterIn, deadLetterTopicOf } from '../../../core/events/results/dead-letter.ts';
-import { replyTopicOf } from '../../../core/events/results/reply.ts';
 import { stateTopicOf } from '../../../core/events/state/state-log.ts';
-import { OWN_TOPICS_PATH } from '../../../core/events/topics/names.ts';
+import { OWN_TOPICS_PATH, replyTopicOf } from '../../../core/events/topics/names.ts';
 import type { EventZnodes } from '../../events/shared/event-znodes.ts';
 import type { StoredTopic, StoredTopics } from './stored-topics.ts';
 

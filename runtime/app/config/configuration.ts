@@ -4,7 +4,6 @@
  */
 
 import type { ConfiguredPlugin, Plugin } from '../../../core/hooks/define.ts';
-import { isPlugin } from '../../../core/hooks/define.ts';
 import {
   derived,
   type Field,
@@ -30,6 +29,7 @@ import {
   STEP_SETTINGS,
   TOPIC_SETTINGS,
 } from '../../events/pipeline/config/pipeline-config.ts';
+import { isPlugin } from '../../events/pipeline/plugins/is-plugin.ts';
 import { TOPIC_SCHEMA_SETTINGS, type TopicSchemaConfig } from '../../events/pipeline/schemas/schema-settings.ts';
 
 /** A path, a package, or the result of `definePlugin` and similar functions. */

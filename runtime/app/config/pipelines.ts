@@ -7,10 +7,10 @@
 
 import { handlerPipelineOf, topicsOf } from '../../../core/events/plan/config-shape.ts';
 import { isPlain } from '../../../core/events/plan/differences.ts';
-import { replyTopicOf } from '../../../core/events/results/reply.ts';
 import { type HandlingLimits, type Limits, NO_LIMITS } from '../../../core/events/scheduling/handling-limits.ts';
 import { EVENT_RETRY_SETTINGS } from '../../../core/events/scheduling/poison.ts';
 import { stateTopicOf } from '../../../core/events/state/state-log.ts';
+import { replyTopicOf } from '../../../core/events/topics/names.ts';
 import type { ConfigProblem } from '../../../core/kit/errors.ts';
 import { complete, type Written } from '../../../core/kit/fields.ts';
 import { stepOf } from '../../events/pipeline/config/inline-plugin.ts';

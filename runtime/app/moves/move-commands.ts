@@ -17,9 +17,8 @@ import {
   type TopicMoves,
   topicsWhere,
 } from '../../../core/events/move/topic-moves.ts';
-import { replyTopicOf } from '../../../core/events/results/reply.ts';
 import { stateTopicOf } from '../../../core/events/state/state-log.ts';
-import { OWN_TOPICS_PATH } from '../../../core/events/topics/names.ts';
+import { OWN_TOPICS_PATH, replyTopicOf } from '../../../core/events/topics/names.ts';
 import { type KafkaAddress, parseKafkaAddress } from '../../events/move/kafka-address.ts';
 import {
   type FinishedMove,

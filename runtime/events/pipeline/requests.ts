@@ -15,9 +15,9 @@ import {
   RequestError,
   type RequestOptions,
   readReply,
-  replyTopicOf,
 } from '../../../core/events/results/reply.ts';
 import type { UnfinishedEvent } from '../../../core/events/scheduling/unfinished.ts';
+import { replyTopicOf } from '../../../core/events/topics/names.ts';
 import type { TopicCursor } from '../../../core/hooks/steps.ts';
 import { CountedIds } from '../../../core/kit/counted-ids.ts';
 import { type Seams, systemTimer } from '../shared/seams.ts';

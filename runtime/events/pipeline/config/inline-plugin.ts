@@ -3,9 +3,10 @@
  * object that one of the `define…` functions made or, for a handler, the function that handles an event.
  */
 
-import { isPlugin, type Plugin } from '../../../../core/hooks/define.ts';
+import type { Plugin } from '../../../../core/hooks/define.ts';
 import type { Handler } from '../../../../core/hooks/steps.ts';
 import { type Field, type Fields, textLike, type Written, written } from '../../../../core/kit/fields.ts';
+import { isPlugin } from '../plugins/is-plugin.ts';
 
 export interface StepConfig {
   readonly use: string;

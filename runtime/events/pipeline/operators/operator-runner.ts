@@ -15,11 +15,12 @@
 import type { Delivery, EmittedEvent } from '../../../../core/events/contracts.ts';
 import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
-import { asRequest, type Reply, replyTopicOf } from '../../../../core/events/results/reply.ts';
+import { asRequest, type Reply } from '../../../../core/events/results/reply.ts';
 import { NO_LIMITS } from '../../../../core/events/scheduling/handling-limits.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { PartitionState } from '../../../../core/events/state/partition-state.ts';
 import { stateTopicOf } from '../../../../core/events/state/state-log.ts';
+import { replyTopicOf } from '../../../../core/events/topics/names.ts';
 import {
   type ChainDiscard,
   type ChainLink,

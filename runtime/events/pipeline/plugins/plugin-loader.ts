@@ -15,7 +15,6 @@ import { createRequire } from 'node:module';
 import { isAbsolute, join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { ConfiguredPlugin, Plugin } from '../../../../core/hooks/define.ts';
-import { isPlugin } from '../../../../core/hooks/define.ts';
 import { type Deadline, HookTable, type StepKind, type StepTable } from '../../../../core/hooks/plugin-hooks.ts';
 import type { Clock, PluginLog } from '../../../../core/hooks/steps.ts';
 import { ConfigError, PluginError } from '../../../../core/kit/errors.ts';
@@ -25,6 +24,7 @@ import { logPluginErrors } from '../../shared/pipeline-log.ts';
 import type { Seams } from '../../shared/seams.ts';
 import { builtInUrl } from './built-in.ts';
 import { checkOptions, type OptionsLocation } from './check-options.ts';
+import { isPlugin } from './is-plugin.ts';
 import { holdCode, importCode, type PluginCode, readCode } from './plugin-code.ts';
 
 /** Where a plugin came from: everything needed to load it again on another thread. */

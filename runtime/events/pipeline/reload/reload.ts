@@ -12,8 +12,8 @@
 
 import { type Plan, type PlanStep, plan } from '../../../../core/events/plan/plan.ts';
 import { deadLetterTopicOf } from '../../../../core/events/results/dead-letter.ts';
-import { replyTopicOf } from '../../../../core/events/results/reply.ts';
 import { stateTopicOf } from '../../../../core/events/state/state-log.ts';
+import { replyTopicOf } from '../../../../core/events/topics/names.ts';
 import { ConfigError, type ConfigProblem } from '../../../../core/kit/errors.ts';
 import { sharedSignal } from '../../../kit/shared-abort.ts';
 import { admitted, type CatalogAccess } from '../catalog-access.ts';
