@@ -25,6 +25,7 @@ import { redrivesPath } from './dead-letters/resend.ts';
 import { TransactionWriter } from './effects/transaction-writer.ts';
 import type { HandlerRunner } from './handler/handler-runner.ts';
 import type { StepName } from './handler/outcome.ts';
+import { HandlerWatches } from './handler/watches.ts';
 import { makeOperatorRunner } from './operators/operator-runner.ts';
 import { OwnTopic } from './own-topic.ts';
 import type { Pauses } from './pauses.ts';
@@ -142,8 +143,10 @@ export function joinGroup(checked: CheckedPipeline, topic: Topic, shared: Pipeli
   const { znodes, seams, watch, sharing, suspectTurns: turns } = services;
   const subscription = topic.propagator.subscribe(pipeline);
   const onRedrives = (listener: () => void): (() => void) => {
-    const watching = watch?.(redrivesPath(pipeline)).subscribe((value) => value !== null && listener());
-    return () => watching?.unsubscribe();
+    if (watch === null) return () => {};
+    const watches = new HandlerWatches(watch, seams);
+    watches.watch(redrivesPath(pipeline)).subscribe(({ type }) => type === 'present' && listener());
+    return () => watches.close();
   };
   return new Intake({
     pipeline,

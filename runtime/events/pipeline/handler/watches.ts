@@ -40,7 +40,7 @@ export class HandlerWatches {
       this.#onRefused = reject;
     });
     const loading = async (): Promise<Made> => {
-      const made = await create((path) => this.#watch(path));
+      const made = await create((path) => this.watch(path));
       while (this.#waiting.size > 0) await new Promise<void>((resolve) => (this.#onKnown = resolve));
       return made;
     };
@@ -55,7 +55,8 @@ export class HandlerWatches {
     for (const subscriber of this.#open) subscriber.complete();
   }
 
-  #watch(path: string): Observable<WatchedZnode> {
+  /** Never errors. */
+  watch(path: string): Observable<WatchedZnode> {
     const source = this.#source;
     const problem = typeof path === 'string' ? validatePath(path) : 'expected a string';
     if (problem !== null) throw new RangeError(`cannot watch ${JSON.stringify(path)}: ${problem}`);

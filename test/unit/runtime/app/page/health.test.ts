@@ -17,6 +17,7 @@ const WELL = {
     parkedKeys: 0,
     stoppedPartitions: [],
     retrying: 0,
+    lateTimers: null,
     letters: 0,
     lastCause: null,
     recent: { handled: [], waiting: [] },
@@ -35,6 +36,7 @@ function minute(rate: number, waitingAt: (sample: number) => number): PipelineFa
 
 health('whatever holds events up is a finding, the worst first', () => {
   assert.is(labels({}), '');
+  assert.is(labels({ lateTimers: { keys: 1, lateMs: 9000, cause: 'busy', detail: 'late' } }), 'warn Timers late');
   assert.is(
     labels({
       state: 'paused',
