@@ -217,6 +217,7 @@ t(
       ensemble,
       schemas: { orders: { schema: { required: ['new'] }, compatibility: 'none' } },
     });
+    await second.runtime.pipelines.resume('orders');
     await second.produce('{"old":2}');
     await eventually(() => second.causes().length === 1 && first.handled.length + second.handled.length > 0);
     assert.equal(second.handled, [{ old: 1 }]);

@@ -111,18 +111,18 @@ export class PathRig<State = unknown> {
   }
 
   /** Lets time pass until the work is over. */
-  async during<Result>(work: Promise<Result>): Promise<Result> {
+  async during<Result>(work: Promise<Result>, needsTime = (): boolean => true): Promise<Result> {
     let isOver = false;
     void Promise.allSettled([work]).then(() => (isOver = true));
-    while (!isOver) await this.clock.advance(10, () => isOver);
+    while (!isOver) await this.clock.advance(needsTime() ? 10 : 0, () => isOver);
     await this.clock.advance(0);
     return await work;
   }
 
-  /** Replaces the handler with a new one from `options`. */
+  /** Replaces the handler with a new one from `options`. Loading it takes real time, so the clock moves only for running calls. */
   async reload(): Promise<void> {
     this.#lives += 1;
-    await this.during(this.pipelines.reload({ wanted: (await this.#config()).config }));
+    await this.during(this.pipelines.reload({ wanted: (await this.#config()).config }), () => this.status.running > 0);
   }
 
   async close(): Promise<void> {
