@@ -350,6 +350,34 @@ t('a renamed pipeline takes its state and backlog along, also if it is renamed i
   assert.equal(calls, ['ada', 'ada', 'kafka', 'ada', 'log']);
 });
 
+for (const [first, second] of [
+  ['kafka', 'log'],
+  ['log', 'kafka'],
+] as const) {
+  t(`a pipeline that was forgotten on ${first} begins anew after a move to ${second}`, async () => {
+    flow = { ...flow, strict: false };
+    await restart('log');
+    await count('ada', 1);
+    for (const side of first === 'kafka' ? [first] : [second, first]) {
+      await moveAll(side);
+      await restart(side);
+    }
+    // With a topic on Kafka, `forget` can reach the old copies there.
+    const audit = { propagator: { use: 'kafka', options: { brokers: broker } } };
+    flow = { topics: { orders: { partitions: 2 }, ...(first === 'log' ? { audit } : {}) }, strict: false };
+    await restart(first);
+    assert.match(await events('forget', 'counter', '--yes'), /^0 /);
+    await moveAll(second);
+    flow = { ...flow, strict: true, pipelines: [COUNTER] };
+    await restart(second);
+    assert.is(app.pipelines.heldFor, null);
+    await app.publish('orders', event('ada', 'last'));
+    await eventually(() => calls.includes('last'));
+    await app.pipelines.drain('counter');
+    assert.equal([calls, await app.stateOf('counter', 'ada')], [['ada', 'ada', 'last'], 2]);
+  });
+}
+
 t('the command names each place that has the old propagator, and no other', async () => {
   const handler = { ...COUNTER.handler, order: 'key' } as const;
   flow = {

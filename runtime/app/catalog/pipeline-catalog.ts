@@ -24,6 +24,7 @@ import {
   textOfMismatch,
 } from '../../../core/events/plan/mismatches.ts';
 import { ConfigError, messageOf } from '../../../core/kit/errors.ts';
+import { changeMoves } from '../../events/move/stored-moves.ts';
 import { ADMITTED, type Admission, type CatalogAccess } from '../../events/pipeline/catalog-access.ts';
 import { type Config, withStoredNames } from '../../events/pipeline/config/pipeline-config.ts';
 import { Pauses } from '../../events/pipeline/pauses.ts';
@@ -145,7 +146,7 @@ export class PipelineCatalog implements CatalogAccess {
     const chosen = toForget(name, changes);
     await this.#checkNotShared(chosen);
     const topics = await this.#topics(this.#config, this.#options.signal);
-    const { deleteLeftovers } = await import('./leftovers.ts');
+    const { deleteLeftovers, ownTopicsOf } = await import('./leftovers.ts');
     const forgotten: Forgotten[] = [];
     for (const { after, wanted: pipeline } of chosen) {
       const earlier: EarlierPlace[] = [];
@@ -178,7 +179,8 @@ export class PipelineCatalog implements CatalogAccess {
     for (const { after, wanted: pipeline } of chosen) {
       for (const place of after.earlier)
         if (topics.canReach(place)) await deleteLeftovers(topics, after, { place, kept });
-      await (pipeline === null ? this.#removeEntry(after) : this.#dropPlaces(after));
+      const deleted = ownTopicsOf(after).filter((topic) => !kept.has(topic));
+      await (pipeline === null ? this.#removeEntry(after, deleted) : this.#dropPlaces(after));
     }
     this.leftBehind = this.leftBehind.filter(({ pipeline }) => !chosen.some(({ after }) => after.name === pipeline));
     return forgotten;
@@ -237,8 +239,11 @@ export class PipelineCatalog implements CatalogAccess {
   }
 
   /** The entry goes last, so that an interrupted call can be repeated. */
-  async #removeEntry({ storedName }: CatalogEntry): Promise<void> {
+  async #removeEntry({ storedName }: CatalogEntry, deleted: readonly string[]): Promise<void> {
     const znodes = this.#znodes;
+    // Otherwise a new pipeline of this name would be held for topics that no longer exist.
+    const moves = await changeMoves(znodes, (all) => new Map([...all].filter(([topic]) => !deleted.includes(topic))));
+    await (await this.#options.eventLog?.())?.followMoves(moves);
     await znodes.removeTree(`/threadkeeper/pipelines/${storedName}`);
     const pauses = new Pauses({ ...this.#options, time: this.#options.seams });
     await pauses.load();
