@@ -108,6 +108,8 @@ export interface DeadLetter {
   readonly partition: number | null;
   /** Also null for a timer, and for a redriven event that has failed again. */
   readonly offset: number | null;
+  /** Set if its producer chose another partition than its key's, as some Kafka clients do. A redrive then returns it there. */
+  readonly keepsPartition?: true;
   /** The event, or the invalid value that the generator yielded. */
   readonly event: unknown;
   /** In a dead-letter topic: the event's original record, if another program wrote it. */

@@ -7,7 +7,8 @@
  */
 
 import type { DeadLetter, Delivery, FailureCause } from '../../../../core/events/contracts.ts';
-import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
+import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
 import { isAsItCame } from '../../../../core/events/envelope/passed-record.ts';
 import { type RecordJson, recordJsonOf } from '../../../../core/events/envelope/record-json.ts';
 import { deadLetterEvent } from '../../../../core/events/results/dead-letter.ts';
@@ -176,15 +177,23 @@ interface LetterFacts {
   readonly attempts: number;
   readonly failure: Pick<Failure, 'message' | 'stack'>;
   readonly by: StepName;
+  /** How many the topic has, if that is known. */
+  readonly partitions: number | undefined;
   readonly nowMs: number;
 }
 
 /** The dead letter of a delivery. Timers, redriven events, and what operators emit on time have no offset. */
 export function letterOf({ topic, partition, offset, event }: Delivery, facts: LetterFacts): DeadLetter {
-  const { pipeline, attempts, failure, by, nowMs } = facts;
+  const { pipeline, attempts, failure, by, partitions, nowMs } = facts;
   const { message } = new PluginError(by.plugin, by.hook, failure.message);
   const cause = { ...by, message, ...(failure.stack === undefined ? {} : { stack: failure.stack }) };
-  const place = { partition, offset: offset < 0 ? null : offset };
+  const key = keyOf(event);
+  const isChosen = key !== null && partitions !== undefined && partitionOfKey(key, partitions) !== partition;
+  const place = {
+    partition,
+    offset: offset < 0 ? null : offset,
+    ...(isChosen ? { keepsPartition: true as const } : {}),
+  };
   return { pipeline, topic, ...place, event, attempts, time: new Date(nowMs).toISOString(), cause };
 }
 

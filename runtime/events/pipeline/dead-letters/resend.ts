@@ -153,10 +153,13 @@ export class Resender {
       );
     }
     const key = keyOf(event);
-    const count = Math.max(1, topic.propagator.partitionCount?.() ?? (letter.partition ?? 0) + 1);
-    const known = letter.topic === topic.name && letter.partition !== null && letter.partition < count;
-    const partition = known ? (letter.partition ?? 0) : key === null ? 0 : partitionOfKey(key, count);
-    const plain: Delivery = { topic: topic.name, partition, offset: -1, key, event };
+    const plain: Delivery = {
+      topic: topic.name,
+      partition: partitionFor(event, letter, topic),
+      offset: -1,
+      key,
+      event,
+    };
     // What the schema has refused was never decoded, and the schema may have been corrected since.
     const [delivery = plain] = letter.cause.hook === 'schema' && this.#edited === null ? await topic.read([plain]) : [];
     const opened = store.kind === 'durable' ? await store.topic.own.create().catch(String) : null;
@@ -169,6 +172,17 @@ export class Resender {
     this.#hasWarned = true;
     return null;
   }
+}
+
+/** Where the key's next events and its state are. That is not where it failed if the topic has grown, or the key was edited. */
+function partitionFor(event: CloudEvent, letter: DeadLetter, topic: Topic): number {
+  const key = keyOf(event);
+  const known = topic.propagator.partitionCount?.() ?? null;
+  const count = Math.max(1, known ?? (letter.partition ?? 0) + 1);
+  const ofKey = key === null ? 0 : partitionOfKey(key, count);
+  if (letter.topic !== topic.name || letter.partition === null || letter.partition >= count) return ofKey;
+  const isChosen = letter.keepsPartition === true && key === keyOf(redrivenEvent(letter) ?? event);
+  return isChosen || key === null || known === null || timerIn(event) !== null ? letter.partition : ofKey;
 }
 
 /** False for what a generator yielded, and for an emitted event that its topic did not accept. */

@@ -61,6 +61,8 @@ interface ExecutorOptions {
   readonly step: StepName;
   readonly policy: Pick<HandlingConfig, 'retry' | 'onPoison' | 'onExpired'>;
   readonly scheduler: Scheduler;
+  /** How many partitions the topic has now. Absent if a redrive need not return to the partition of a key. */
+  readonly partitions?: () => number | undefined;
   readonly runner: HandlerRunner;
   readonly commits: Commits;
   /** The state and timers of keys. Null if the handler has none. */
@@ -409,8 +411,15 @@ export class Executor implements RunSource, CommitListener {
     failure: Pick<Failure, 'message' | 'stack'>,
     by = this.#options.step,
   ): DeadLetter {
-    const { pipeline, seams } = this.#options;
-    return letterOf(delivery, { pipeline, attempts, failure, by, nowMs: seams.clock.now() });
+    const { pipeline, partitions, seams } = this.#options;
+    return letterOf(delivery, {
+      pipeline,
+      attempts,
+      failure,
+      by,
+      partitions: partitions?.(),
+      nowMs: seams.clock.now(),
+    });
   }
 
   #putBack(events: readonly PendingEvent[]): void {

@@ -94,6 +94,7 @@ export class Sink implements IntakeReader {
       pipeline,
       step,
       policy: handler,
+      partitions: () => intake.topic.propagator.partitionCount?.() ?? undefined,
       scheduler,
       runner,
       commits: this.#committer,
