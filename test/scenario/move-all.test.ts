@@ -242,7 +242,9 @@ async function startSlowEvent(): Promise<{ finish(): void }> {
       },
     }),
   });
-  flow = { pipelines: [{ name: 'slow', topic: 'orders', handler: { use: slow, threads: 0 } }] };
+  // A stop that gave up on the event would make it run again.
+  const handler = { use: slow, threads: 0, timeoutMs: 120_000, stopTimeoutMs: 120_000 };
+  flow = { pipelines: [{ name: 'slow', topic: 'orders', handler }] };
   await restart('log');
   await app.publish('orders', event('ada'));
   await eventually(() => calls.length === 1);
