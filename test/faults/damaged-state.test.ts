@@ -139,6 +139,13 @@ t('a backup of data format 4, whose manifest has no end offsets, verifies, is pr
   await backUp();
 });
 
+t('a backup is not replaced after all topics have vanished, and another folder accepts the loss', async () => {
+  shop.remove('data/events');
+  await shop.start();
+  await backupFails(/every partition ends before it did in the backup.*\n.*another folder/);
+  assert.is((await shop.ask('backup', shop.at('another'))).exitCode, 0);
+});
+
 t('a missing state folder makes /readyz 503 until it is given up', async () => {
   shop.remove(STATE);
   await shop.start({ adminPort: 0 });

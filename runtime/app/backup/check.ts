@@ -12,7 +12,7 @@ import { type FileSystem, nodeFileSystem } from '../../ensemble/storage/file-sys
 import { VERSION_DIRECTORY } from '../../ensemble/storage/replica-place.ts';
 import { type Finding, SPARE_FILE, verifyReplica } from '../../ensemble/storage/verify-replica.ts';
 import { verifyPartition } from '../../events/storage/partition/verify-partition.ts';
-import { BackupError } from './folder.ts';
+import { BackupError, type Manifest } from './folder.ts';
 import type { BackupPoint } from './moment.ts';
 
 export interface CheckedFile {
@@ -61,6 +61,18 @@ export async function checkMoment(
     }
   }
   if (damage.length > 0) throw damageError(damage);
+}
+
+/**
+ * If the whole folder `events` is lost, every partition looks new, and only the earlier backup shows that it had records.
+ * @throws BackupError
+ */
+export function checkContinues({ endOffsets, topicIds, time }: Manifest, { ends, dataDir }: BackupPoint): void {
+  const known = ends.filter(({ folder, topicId }) => topicIds[folder] === topicId && (endOffsets[folder] ?? 0) > 0);
+  if (known.length === 0 || known.some(({ folder, endOffset }) => endOffset >= (endOffsets[folder] ?? 0))) return;
+  const problem = `every partition ends before it did in the backup from ${time}`;
+  const advice = 'restore that backup. To accept the loss, back up into another folder, or remove this backup';
+  throw damageError([{ path: join(dataDir, 'events'), problem, advice }]);
 }
 
 export function damageError(damage: readonly Omit<Finding, 'level'>[]): BackupError {

@@ -16,7 +16,7 @@ import { isStorageError } from '../../ensemble/storage/errors.ts';
 import { nodeFileSystem } from '../../ensemble/storage/file-system.ts';
 import { readLog } from '../../ensemble/storage/log-reader.ts';
 import { wallMs } from '../../kit/clock.ts';
-import { type CheckedFile, checkMoment, damageError, historyAdvice } from './check.ts';
+import { type CheckedFile, checkContinues, checkMoment, damageError, historyAdvice } from './check.ts';
 import {
   BackupError,
   type BackupFile,
@@ -85,6 +85,7 @@ export class BackupRun {
       const advice = 'choose another folder, or remove this one if you no longer need it';
       throw new BackupError(`${folder} holds the backup of another data directory, from ${before.time}: ${advice}`);
     }
+    if (before !== null) checkContinues(before, moment);
     const known = new Map(before?.files.map((file) => [file.path, file]));
     const sources = sourcesOf(moment).map((source) => ({
       ...source,
@@ -96,7 +97,9 @@ export class BackupRun {
     const files = await this.#copyAll(sources, known);
     const { origin, timeMs, zxid, ends } = moment;
     const endOffsets = Object.fromEntries(ends.map((end) => [end.folder, end.endOffset]));
-    commitRun(folder, { origin, time: new Date(timeMs).toISOString(), zxid: formatZxid(zxid), files, endOffsets });
+    const topicIds = Object.fromEntries(ends.map((end) => [end.folder, end.topicId]));
+    const time = new Date(timeMs).toISOString();
+    commitRun(folder, { origin, time, zxid: formatZxid(zxid), files, endOffsets, topicIds });
     await this.#finish();
   }
 

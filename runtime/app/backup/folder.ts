@@ -50,6 +50,8 @@ export interface Manifest {
   readonly files: readonly BackupFile[];
   /** By the folder of each partition, the offset after its last batch. Empty if an earlier release wrote it. */
   readonly endOffsets: Readonly<Record<string, number>>;
+  /** By the same folders. */
+  readonly topicIds: Readonly<Record<string, unknown>>;
 }
 
 /** Null: the folder has no complete backup. @throws DataDirectoryError */
@@ -226,10 +228,12 @@ function readManifestAt(folder: string, name: string): Manifest | null {
 
 function parseManifest(text: string): Manifest | null {
   try {
-    const { version, origin, time, zxid, files, endOffsets = {} } = JSON.parse(text);
+    const { version, origin, time, zxid, files, endOffsets = {}, topicIds } = JSON.parse(text);
     const isValid = [origin, time, zxid].every((value) => typeof value === 'string') && files.every(isBackupFile);
     const hasEnds = Object.values(endOffsets).every(Number.isSafeInteger);
-    return version === VERSION && isValid && hasEnds ? { origin, time, zxid, files, endOffsets } : null;
+    return version === VERSION && isValid && hasEnds
+      ? { origin, time, zxid, files, endOffsets, topicIds: { ...topicIds } }
+      : null;
   } catch {
     return null;
   }
