@@ -5,17 +5,17 @@
  * Unlike structured clone it never throws, and keeps functions and instances of classes as they are: a `memory` topic can carry them.
  */
 
-import type { Delivery } from '../contracts.ts';
+import type { CloudEvent } from './envelope.ts';
 
 /** Deeper data may be a cycle. From there on, each object is remembered. */
 const TREE_DEPTH_MAX = 16;
 const DEPTH_MAX = 1000;
 
-export function copyForHandler(delivery: Delivery): Delivery {
-  const { data } = delivery.event;
-  const event = { ...delivery.event };
-  if (typeof data === 'object' && data !== null) event.data = copyOfData(data);
-  return { ...delivery, event };
+export function copyForHandler(event: CloudEvent): CloudEvent {
+  const { data } = event;
+  const copy = { ...event };
+  if (typeof data === 'object' && data !== null) copy.data = copyOfData(data);
+  return copy;
 }
 
 function copyOfData(data: object): unknown {

@@ -88,10 +88,25 @@ const TRANSITIONS: Readonly<Record<Status, Readonly<Partial<Record<Input, Status
   done: {},
 };
 
+/** A row of the table, linked to the next ones. Looking statuses up by their names would take longer than the rest of the scheduler. */
+interface Row {
+  readonly status: Status;
+  readonly index: number;
+  readonly next: Map<string, Row>;
+}
+
+const STATUSES = Object.keys(TRANSITIONS) as readonly Status[];
+const ROWS = Object.fromEntries(
+  STATUSES.map((status, index) => [status, { status, index, next: new Map() }]),
+) as Readonly<Record<Status, Row>>;
+for (const status of STATUSES) {
+  for (const [input, to] of Object.entries(TRANSITIONS[status])) ROWS[status].next.set(input, ROWS[to]);
+}
+
 export class PendingEvent implements DueItem {
   readonly partition: number;
   /** Only `StatusCounts.move` changes it. */
-  status: Status = 'new';
+  row = ROWS.new;
   /** The number of its current or next attempt, starting at 1. */
   attempt = 1;
   /** Its last failure. Null if it has not failed in this process. */
@@ -121,6 +136,10 @@ export class PendingEvent implements DueItem {
   constructor(partition: number, delivery: Delivery | null) {
     this.partition = partition;
     this.#delivery = delivery;
+  }
+
+  get status(): Status {
+    return this.row.status;
   }
 
   get delivery(): Delivery {
@@ -166,33 +185,50 @@ export class PendingEvent implements DueItem {
   }
 }
 
-/** Changes statuses, and counts the events in each. */
+/** A number for each status, which you read by its name. */
+class Tally {
+  readonly byIndex = new Float64Array(STATUSES.length);
+
+  add({ index }: Row, more: number): void {
+    this.byIndex[index] = (this.byIndex[index] ?? 0) + more;
+  }
+}
+for (const { status, index } of Object.values(ROWS)) {
+  Object.defineProperty(Tally.prototype, status, {
+    get(this: Tally) {
+      return this.byIndex[index];
+    },
+  });
+}
+type ByStatus = Tally & Readonly<Record<Status, number>>;
+
+/** Changes statuses, and counts the events in each. `new` is the negative of all that have ever arrived. */
 export class StatusCounts {
-  readonly events = noEvents();
+  readonly events = new Tally() as ByStatus;
   /** Of those, the ones that hold a credit. */
-  readonly withCredit = noEvents();
+  readonly withCredit = new Tally() as ByStatus;
   stored = 0;
   storedBytes = 0;
 
   /** @throws InvariantViolation if the table has no such transition */
   move(event: PendingEvent, input: Input): void {
-    const from = event.status;
-    const to = TRANSITIONS[from][input];
-    if (to === undefined) throw new InvariantViolation('E1: an event follows the table of statuses', { from, input });
-    event.status = to;
-    this.events[from] -= 1;
-    this.events[to] += 1;
+    const from = event.row;
+    const to = from.next.get(input);
+    if (to === undefined)
+      throw new InvariantViolation('E1: an event follows the table of statuses', { from: from.status, input });
+    event.row = to;
+    this.events.add(from, -1);
+    this.events.add(to, 1);
     if (event.hasCredit) {
-      this.withCredit[from] -= 1;
-      this.withCredit[to] += 1;
-    } else if (to === 'done') this.#countStored(event, -1);
+      this.withCredit.add(from, -1);
+      this.withCredit.add(to, 1);
+    } else if (to === ROWS.done) this.#countStored(event, -1);
   }
 
   store(event: PendingEvent, stored: StoredEvent): void {
     if (event.hasCredit) {
-      this.withCredit[event.status] -= 1;
-      // `new` is the negative of all that have ever arrived.
-      this.withCredit.new += 1;
+      this.withCredit.add(event.row, -1);
+      this.withCredit.add(ROWS.new, 1);
     }
     this.#countStored(event, -1);
     event.stored = stored;
@@ -204,7 +240,7 @@ export class StatusCounts {
     return 0 - this.withCredit.new - this.withCredit.done;
   }
 
-  /** Events and timers that are due or delayed, and not finished. */
+  /** Events, and timers in the queues of their keys, that are not finished. */
   get held(): number {
     const { events } = this;
     return 0 - events.new - events.done - events.armed - events.overdue;
@@ -215,8 +251,4 @@ export class StatusCounts {
     this.stored += sign;
     this.storedBytes += sign * stored.bytes;
   }
-}
-
-function noEvents(): Record<Status, number> {
-  return Object.fromEntries(Object.keys(TRANSITIONS).map((status) => [status, 0])) as Record<Status, number>;
 }

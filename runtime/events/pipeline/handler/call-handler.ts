@@ -64,13 +64,13 @@ class EventHandling implements Handling {
   readonly #call: CallSignal;
   #record: DeliveredRecord | null = null;
 
-  constructor(delivery: Delivery, attempt: number, call: CallSignal) {
+  constructor(delivery: Delivery, event: CloudEvent, attempt: number, call: CallSignal) {
     this.attempt = attempt;
     this.topic = delivery.topic;
     this.partition = delivery.partition;
     this.offset = delivery.offset;
     this.key = delivery.key;
-    this.event = delivery.event;
+    this.event = event;
     this.#call = call;
     let copied = 5;
     let fields = 0;
@@ -82,7 +82,7 @@ class EventHandling implements Handling {
       else continue;
       copied += 1;
     }
-    if (fields > copied) Object.assign(this, delivery);
+    if (fields > copied) Object.assign(this, delivery, { event });
   }
 
   get signal(): AbortSignal {
@@ -95,8 +95,13 @@ class EventHandling implements Handling {
   }
 }
 
-export function handlingOf(delivery: Delivery, attempt: number, call: CallSignal): Handling {
-  return new EventHandling(delivery, attempt, call);
+export function handlingOf(
+  delivery: Delivery,
+  attempt: number,
+  call: CallSignal,
+  copy?: (event: CloudEvent) => CloudEvent,
+): Handling {
+  return new EventHandling(delivery, copy?.(delivery.event) ?? delivery.event, attempt, call);
 }
 
 /** @throws TypeError if the handler cannot work as its plugin declares it */

@@ -36,7 +36,7 @@ export class InlineHost implements HandlerHost {
 
   /** @throws TypeError as `unitOf` */
   start(table: SharedTable, { onLoaded, onReport }: ThreadEvents): HandlerThread {
-    this.#slots = new Slots({ ...this.#options, table, report: onReport });
+    this.#slots = new Slots({ ...this.#options, table, report: onReport, copy: copyForHandler });
     onLoaded(this.#slots.unit);
     return { post: (message) => this.#post(message), close: () => this.#closeHandler(), end: () => {} };
   }
@@ -52,8 +52,7 @@ export class InlineHost implements HandlerHost {
   }
 
   #post(message: SlotMessage): void {
-    const own = message.type === 'runs' ? { ...message, deliveries: message.deliveries.map(copyForHandler) } : message;
-    if (this.#inbox.push(own) > 1) return;
+    if (this.#inbox.push(message) > 1) return;
     this.#posts += 1;
     if (this.#posts % MESSAGES_PER_TURN === 0) setImmediate(this.#deliver);
     else void Promise.resolve().then(this.#deliver);

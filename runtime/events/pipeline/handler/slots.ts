@@ -8,6 +8,7 @@
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { failureOf } from '../../../../core/events/results/failure.ts';
 import type { CheckedResult, WarnOnce } from '../../../../core/events/results/handler-result.ts';
 import { Fifo } from '../../../../core/kit/fifo.ts';
@@ -34,6 +35,8 @@ export interface SlotsOptions {
   readonly concurrency: number;
   readonly timeoutMs: number;
   readonly startTimer: StartTimer;
+  /** Gives each call its own event, unless the way to this thread has copied it. */
+  readonly copy?: (event: CloudEvent) => CloudEvent;
   readonly report: (report: SlotReport) => void;
   /** A call has outlasted its second timeout. Default: its slot is freed, and the call continues unobserved. */
   readonly onOverdue?: () => void;
@@ -200,13 +203,13 @@ export class Slots {
   }
 
   #invoke({ deliveries, at, attempt, record }: SlotRun, signal: CallSignal): CheckedResult | Promise<CheckedResult> {
-    const { loaded } = this.#options;
+    const { loaded, copy } = this.#options;
     const delivery = deliveries[at];
     if (this.unit === 'event' && delivery !== undefined)
-      return callEvent(loaded, handlingOf(delivery, attempt, signal), record, this.#warn);
+      return callEvent(loaded, handlingOf(delivery, attempt, signal, copy), record, this.#warn);
     return callBatch(
       loaded,
-      deliveries.map((one) => handlingOf(one, attempt, signal)),
+      deliveries.map((one) => handlingOf(one, attempt, signal, copy)),
       this.#warn,
     );
   }

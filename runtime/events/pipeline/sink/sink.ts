@@ -216,7 +216,7 @@ export class Sink implements IntakeReader {
       running,
       ready,
       hasRoom: intake.hasRoom,
-      counts: { ...counts, parked: counts.parked + counts.blocked },
+      counts: { retrying: counts.retrying, delayed: counts.delayed, parked: counts.parked + counts.blocked },
       indexProblem: index.problem,
     });
   }

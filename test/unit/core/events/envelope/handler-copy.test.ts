@@ -5,7 +5,7 @@ const t = suite('core/events/envelope/handler-copy');
 
 function copyOf<Data>(data: Data): Data {
   const event = { specversion: '1.0', id: '1', source: '/t', type: 't', data } as const;
-  return copyForHandler({ topic: 't', partition: 0, offset: 0, key: null, event }).event.data as Data;
+  return copyForHandler(event).data as Data;
 }
 
 t('changes of the copy do not reach the event, however deep they are', () => {
