@@ -177,7 +177,7 @@ export class Timers {
     return this.#of(partition).clockMs;
   }
 
-  /** Takes a timer that may join its queue; null if there is none. */
+  /** Removes and returns the next timer that is ready to be queued, or null. */
   takeReleased(): PendingTimer | null {
     const [timers] = this.#released;
     const timer = timers?.overdue.first;

@@ -36,7 +36,7 @@ export interface StoredTopicsOptions {
   readonly znodes: ZnodesWithChildren;
   /** Null with an external ensemble. */
   readonly eventLog: (() => Promise<EventLog>) | null;
-  /** A `kafka` propagator of the configuration, for this topic if it has one. Null if there is none. */
+  /** Returns the topic's `kafka` propagator, falling back to any other configured one, or null. */
   readonly kafkaFor: (topic: string) => StepConfig | null;
   readonly directory: string;
   readonly seams: Seams;

@@ -157,7 +157,7 @@ export interface Config {
   readonly ensemble: EnsembleConfig;
   readonly znodes: Readonly<Record<string, string>>;
   readonly plugins: readonly PluginConfig[];
-  /** The top-level one, which `topics` and `pipelines` already have where it applies. Null if there is none. */
+  /** The top-level propagator, if set. It is already applied to `topics` and `pipelines`. */
   readonly propagator: StepConfig | null;
   /** The topics that are declared, or that have the top-level propagator. Pipelines may name more. */
   readonly topics: Readonly<Record<string, TopicConfig>>;

@@ -3,7 +3,7 @@
  *
  * Each run that a thread has been given has a row in the table. The main thread can take a run back through its row without
  * asking, even from a thread that is blocked. And when a thread dies, the rows say which events were running, and which had
- * finished without an effect. The row's gate decides who has a run, by compare-and-exchange:
+ * finished without an effect. The row's gate decides which thread owns a run, using compare-and-exchange:
  *
  *     runId ───the thread starts it──▶ -runId ──recalled──▶ 0: the thread returns the rest
  *        └──recalled──▶ 0: the thread skips it

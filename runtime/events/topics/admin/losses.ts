@@ -14,7 +14,7 @@ import type { TopicLog } from '../topic-log.ts';
 
 export interface FoundLoss extends Loss {
   readonly partition: number;
-  /** The times of the readable events around it; null if there is none on that side, or it has no time. */
+  /** Timestamps of the nearest readable events on each side of the loss; null if the event or its timestamp is missing. */
   readonly after: string | null;
   readonly before: string | null;
 }
