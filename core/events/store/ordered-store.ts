@@ -1,0 +1,139 @@
+/** The ordered key-value store under the store of keys: its interface, and the version that lives in memory. */
+
+/** Keys are ordered by JavaScript's `<` on strings. */
+export interface KeyRange {
+  /** Inclusive. */
+  readonly from: string;
+  /** Exclusive. */
+  readonly before: string;
+  readonly limit: number;
+  readonly reverse?: boolean;
+}
+
+/** Keys and values are any strings. Reads see unsaved changes. */
+export interface OrderedStore {
+  /** What the last `save` that reached the disk was given; null for a new store. */
+  readonly mark: string | null;
+  /** The memory that unsaved changes take, including those that are being written. */
+  readonly unsavedBytes: number;
+  get(key: string): string | null;
+  keys(range: KeyRange): string[];
+  /** Null deletes the key. The empty string is a value, and the cheapest. */
+  set(key: string, value: string | null): void;
+  /**
+   * Takes all changes so far, and writes them atomically with the mark. It does not sync: after a power cut, the store is an earlier
+   * save, or is found damaged. Reads and sets continue meanwhile, and calls queue. If it rejects, a later save writes its changes too.
+   */
+  save(mark: string): Promise<void>;
+  /** Removes from the store's files every byte that was deleted or overwritten before the last call of `save`. It rewrites the store. */
+  purge(): Promise<void>;
+  /** Empties the store at once, and then deletes its files. It also works on a damaged store. */
+  clear(): Promise<void>;
+  /** Waits for the saves in progress, and discards later changes. */
+  close(): Promise<void>;
+}
+
+/** Thrown instead of any wrong result. The store must be cleared and rebuilt. */
+export class StoreDamageError extends Error {
+  override readonly name = 'StoreDamageError';
+}
+
+/** The first index from `start` on whose key is not less than `key`, or the length if there is no such key. */
+export function lowerBound(keys: readonly string[], key: string, start = 0): number {
+  let low = start;
+  let high = keys.length;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if ((keys[middle] as string) < key) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+/** Which of several ordered parts a key belongs to, given the lowest key of each. The first part has no lower bound. */
+export function partOf(lowestKeys: readonly string[], key: string): number {
+  const index = lowerBound(lowestKeys, key, 1);
+  return lowestKeys[index] === key ? index : index - 1;
+}
+
+/** Visits the indexes from `start` to before `end` in the range's direction, until `found` has reached its limit. */
+function scan(range: KeyRange, found: string[], start: number, end: number, visit: (index: number) => void): void {
+  for (let step = 0; step < end - start && found.length < range.limit; step++) {
+    visit(range.reverse === true ? end - 1 - step : start + step);
+  }
+}
+
+/** Adds the sorted keys that are in the range to `found`. */
+export function scanKeys(keys: readonly string[], range: KeyRange, found: string[]): void {
+  const add = (index: number): number => found.push(keys[index] as string);
+  scan(range, found, lowerBound(keys, range.from), lowerBound(keys, range.before), add);
+}
+
+/** Visits the parts that may have keys in the range. */
+export function scanParts(
+  lowestKeys: readonly string[],
+  range: KeyRange,
+  found: string[],
+  visit: (index: number) => void,
+): void {
+  scan(range, found, partOf(lowestKeys, range.from), lowerBound(lowestKeys, range.before, 1), visit);
+}
+
+const CHUNK_KEYS = 512;
+
+class MemoryStore implements OrderedStore {
+  mark: string | null = null;
+  readonly unsavedBytes = 0;
+  readonly #values = new Map<string, string>();
+  /** The keys in order, in chunks so that an insert moves few of them. */
+  #chunks: string[][] = [[]];
+  #lowestKeys = [''];
+
+  get(key: string): string | null {
+    return this.#values.get(key) ?? null;
+  }
+
+  keys(range: KeyRange): string[] {
+    const found: string[] = [];
+    scanParts(this.#lowestKeys, range, found, (index) => scanKeys(this.#chunks[index] as string[], range, found));
+    return found;
+  }
+
+  set(key: string, value: string | null): void {
+    const { size } = this.#values;
+    if (value === null) this.#values.delete(key);
+    else this.#values.set(key, value);
+    if (this.#values.size === size) return;
+    const index = partOf(this.#lowestKeys, key);
+    const chunk = this.#chunks[index] as string[];
+    if (value === null) chunk.splice(lowerBound(chunk, key), 1);
+    else chunk.splice(lowerBound(chunk, key), 0, key);
+    if (chunk.length > CHUNK_KEYS) {
+      const upper = chunk.splice(CHUNK_KEYS / 2);
+      this.#chunks.splice(index + 1, 0, upper);
+      this.#lowestKeys.splice(index + 1, 0, upper[0] as string);
+    } else if (chunk.length === 0 && this.#chunks.length > 1) {
+      this.#chunks.splice(index, 1);
+      this.#lowestKeys.splice(index, 1);
+    }
+  }
+
+  async save(mark: string): Promise<void> {
+    this.mark = mark;
+  }
+
+  async purge(): Promise<void> {}
+
+  async clear(): Promise<void> {
+    this.mark = null;
+    this.#values.clear();
+    this.#chunks = [[]];
+    this.#lowestKeys = [''];
+  }
+
+  async close(): Promise<void> {}
+}
+
+export function memoryStore(): OrderedStore {
+  return new MemoryStore();
+}
