@@ -4,6 +4,7 @@ import { clientBench } from './client-bench.ts';
 import { eventsBench } from './events-bench.ts';
 import { handlersBench } from './handlers-bench.ts';
 import { kafkaBench } from './kafka-bench.ts';
+import { keysBench } from './keys-bench.ts';
 import { localReadsBench } from './local-reads.ts';
 import { longRequestsBench } from './long-requests.ts';
 import { HELP, parseOptions, UsageError } from './options.ts';
@@ -20,6 +21,7 @@ const BENCHES = {
   start: startBench,
   profile: profileBench,
   handlers: handlersBench,
+  keys: keysBench,
   events: eventsBench,
   kafka: kafkaBench,
   topics: topicsBench,

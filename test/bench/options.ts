@@ -21,11 +21,15 @@ export interface BenchOptions {
   readonly outstanding: number;
   /** Among which local reads choose. */
   readonly znodes: number;
+  /** Stored before the restarts of `keys`. */
+  readonly keys: number;
+  /** Another built checkout, which `keys` runs as a side. */
+  readonly baseline: string | undefined;
 }
 
 export class UsageError extends Error {}
 
-const REPEATS: Readonly<Record<string, number>> = { start: 15, testing: 100, kafka: 2, 'long-requests': 9 };
+const REPEATS: Readonly<Record<string, number>> = { start: 15, testing: 100, kafka: 2, keys: 2, 'long-requests': 9 };
 const REPEATS_OF_OTHERS = 3;
 const TMPFS_MAGIC = 0x01021994;
 
@@ -37,6 +41,9 @@ export const HELP = `npm run bench -- <name> [options]
               writes per second, watch latency
   start       from the start of our process to its line "ready" and to the first acknowledged write
   handlers    handlers that return at once or wait, beside BullMQ (needs Debian's redis-server); behind delayed events; with state
+  keys        requests to keys with state, timers, start and restart, beside Restate, which is installed into --dir on demand.
+              Restate runs only in a network namespace with nothing but loopback (needs Linux, unshare and ip).
+              The first run takes several minutes longer, because it fills Restate with keys
   events      a pipeline from publish to handled: events per second and latency, by propagator, partitions, handler and size; operators;
               Redis Streams beside them, if Debian's redis-server is installed
   kafka       Kafka's own performance tools against three replicas of ours and against Apache Kafka: records per second, latency, memory
@@ -49,11 +56,13 @@ export const HELP = `npm run bench -- <name> [options]
   profile     our server under one load with --cpu-prof: the functions with most self time, thread by thread
 
   --quick              one start, one second for each row; for a first look, never for a claim
-  --repeats N          starts of each side (3; start: 15; testing: 100; kafka: 2; long-requests: 9 rounds)
+  --repeats N          starts of each side (3; start: 15; testing: 100; kafka, keys: 2; long-requests: 9 rounds)
   --seconds S          measured seconds of a row (5)
   --warmup S           seconds before them (2)
-  --only TEXT          only rows whose name contains TEXT (handlers, events: one of several, separated by |)
+  --only TEXT          only rows whose name contains TEXT (handlers, keys, events: one of several, separated by |)
   --sides WHICH        both, ours or theirs (both)
+  --baseline DIR       keys: another built checkout, as one more side
+  --keys N             keys: how many are stored before the restarts (200000); a tenth as many timers
   --no-life            without the leader's death and the memory of many znodes
   --record             write the tables into test/bench/RESULTS.md as well
   --dir DIR            where data directories go (/var/tmp); must be a disk
@@ -87,6 +96,8 @@ export function parseOptions(args: readonly string[]): BenchOptions {
     connections: positive('connections', values.connections, 10),
     outstanding: positive('outstanding', values.outstanding, 100),
     znodes: positive('znodes', values.znodes, isQuick ? 10_000 : 100_000),
+    keys: positive('keys', values.keys, isQuick ? 5000 : 200_000),
+    baseline: values.baseline,
   };
 }
 
@@ -109,6 +120,8 @@ function parse(args: readonly string[]) {
         connections: { type: 'string' },
         outstanding: { type: 'string' },
         znodes: { type: 'string' },
+        keys: { type: 'string' },
+        baseline: { type: 'string' },
       },
     });
   } catch (error) {

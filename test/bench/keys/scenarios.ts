@@ -1,0 +1,156 @@
+/** What the `keys` benchmark does with one side. Each scenario starts its own servers, and returns figures by name. */
+
+import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import type { BenchOptions } from '../options.ts';
+import { cpuSeconds, memoryMib } from '../process-cost.ts';
+import { runCallers } from './callers.ts';
+import type { KeysServer, KeysSide } from './sides.ts';
+import type { Command, Progress } from './work.ts';
+
+export type Figures = Readonly<Record<string, number>>;
+
+export interface Scenario {
+  /** By the name of its figure, the title of each row. */
+  readonly rows: Readonly<Record<string, string>>;
+  /** It takes too long to repeat, or repeats its own last step. */
+  readonly runsOnce?: boolean;
+  run(side: KeysSide, options: BenchOptions, wanted: ReadonlySet<string>): Promise<readonly Figures[]>;
+}
+
+const FORWARDED_AT_ONCE = 500;
+const BACKLOG_MAX = 4000;
+const FIRST: Command = { key: 'first', add: 1 };
+
+export function scenariosFor({ keys }: BenchOptions): readonly Scenario[] {
+  const count = (number: number): string => number.toLocaleString('en-US');
+  return [
+    {
+      rows: {
+        start: 'start on an empty directory, to the first reply, ms',
+        many: '64 callers, 10,000 keys, per second',
+        manyCpu: '64 callers, 10,000 keys, CPU ms per request',
+        hot: '64 callers, one key, per second',
+        lone: 'one caller, p50 ms',
+        loneCpu: 'one caller, CPU ms per request',
+        inside: 'one caller by `runtime.request`, p50 ms',
+        insideCpu: 'one caller by `runtime.request`, CPU ms per request',
+      },
+      run: (side, options, wanted) =>
+        onEmptyDirectory(side, options, (...started) => requests(...started, options, wanted)),
+    },
+    {
+      rows: { idle: 'idle, % of a core' },
+      runsOnce: true,
+      run: (side, options) => onEmptyDirectory(side, options, (server) => idle(server, options)),
+    },
+    {
+      rows: { late: `${count(timersFor(keys))} timers due in one second, p99 late, ms` },
+      runsOnce: true,
+      run: (side, options) => onEmptyDirectory(side, options, (server) => timers(server, timersFor(keys))),
+    },
+    {
+      rows: { restart: `restart with ${count(keys)} keys of 1 KB, ms`, memory: 'memory after that restart, MiB (PSS)' },
+      runsOnce: true,
+      run: restarts,
+    },
+  ];
+}
+
+const timersFor = (keys: number): number => Math.ceil(keys / 10);
+
+async function onEmptyDirectory(
+  side: KeysSide,
+  { directory }: BenchOptions,
+  measure: (server: KeysServer, startMs: number) => Promise<Figures>,
+): Promise<readonly Figures[]> {
+  const dataDir = mkdtempSync(join(directory, 'tk-bench-keys-'));
+  const beganMs = performance.now();
+  const [server] = await side.start(dataDir, FIRST);
+  try {
+    return [await measure(server, performance.now() - beganMs)];
+  } finally {
+    await server.stop();
+    rmSync(dataDir, { recursive: true, force: true });
+  }
+}
+
+/** The heavy loads come first, so that the code of a lone request is compiled by the time it is measured. */
+async function requests(
+  server: KeysServer,
+  start: number,
+  { warmup, seconds }: BenchOptions,
+  wanted: ReadonlySet<string>,
+): Promise<Figures> {
+  const figures: Record<string, number> = { start };
+  const loads = { many: [64, 10_000], hot: [64, 1], lone: [1, 10_000], inside: [1, 10_000] } as const;
+  for (const [prefix, [callers, keys]] of Object.entries(loads)) {
+    if (!wanted.has(prefix) && !wanted.has(`${prefix}Cpu`)) continue;
+    const load = { prefix, callers, keys, seconds, warmup: Object.keys(figures).length === 1 ? warmup : warmup / 4 };
+    const sample = await (prefix === 'inside' ? server.callInside?.(load) : runCallers(load, server.pids, server.call));
+    if (sample === undefined) continue;
+    figures[prefix] = callers === 1 ? sample.p50Ms : sample.perSecond;
+    figures[`${prefix}Cpu`] = sample.cpuMs;
+  }
+  return figures;
+}
+
+async function idle({ pids }: KeysServer, { warmup, seconds }: BenchOptions): Promise<Figures> {
+  await delay(warmup * 1000);
+  const before = cpuSeconds(pids);
+  await delay(2 * seconds * 1000);
+  return { idle: ((cpuSeconds(pids) - before) / (2 * seconds)) * 100 };
+}
+
+/** The timers are due once the side has had time to set them all. A trial with plain commands shows how long that takes. */
+async function timers(server: KeysServer, count: number): Promise<Figures> {
+  const trialMs = performance.now();
+  await forward(server, count / 5, (at) => ({ key: `trial${at}`, add: 1 }));
+  const firstDueMs = Date.now() + Math.ceil((performance.now() - trialMs) * 7) + 2000;
+  await forward(server, count, (at) => ({ key: `k${at}`, dueMs: firstDueMs + Math.floor((at * 1000) / count) }));
+  if (Date.now() > firstDueMs) throw new Error('the first timers were due before the last were set');
+  await delay(firstDueMs + 1500 - Date.now());
+  return { late: (await progressUntil(server, ({ fired }) => fired >= count)).lateP99Ms };
+}
+
+async function restarts(side: KeysSide, { directory, keys, repeats }: BenchOptions): Promise<readonly Figures[]> {
+  const dataDir = side.keptIn ? join(side.keptIn, `keys-${keys}`) : mkdtempSync(join(directory, 'tk-bench-keys-'));
+  const filled = `${dataDir}.filled`;
+  if (!existsSync(filled)) {
+    rmSync(dataDir, { recursive: true, force: true });
+    mkdirSync(dataDir);
+    const [server] = await side.start(dataDir, FIRST);
+    await forward(server, keys, (at) => ({ key: `k${at}`, add: 1, padding: 1000 }));
+    await server.stop();
+    if (side.keptIn) writeFileSync(filled, '');
+  }
+  const samples: Figures[] = [];
+  for (let run = 0; run < repeats; run += 1) {
+    const beganMs = performance.now();
+    const [server, sum] = await side.start(dataDir, { key: `k${run}`, add: 0 });
+    samples.push({ restart: performance.now() - beganMs, memory: memoryMib(server.pids) });
+    await server.stop();
+    if (sum !== 1) throw new Error(`after a restart of ${side.name}, a key has the sum ${sum} instead of 1`);
+  }
+  if (!side.keptIn) rmSync(dataDir, { recursive: true, force: true });
+  return samples;
+}
+
+/** Resolves once the handler has run all commands. */
+async function forward(server: KeysServer, count: number, commandAt: (at: number) => Command): Promise<void> {
+  const before = (await progressUntil(server, () => true)).added;
+  for (let sent = 0; sent < count; sent += FORWARDED_AT_ONCE) {
+    const length = Math.min(FORWARDED_AT_ONCE, Math.ceil(count - sent));
+    await server.call({ key: 'forward', forward: Array.from({ length }, (_, at) => commandAt(sent + at)) });
+    await progressUntil(server, ({ added }) => added - before >= sent - BACKLOG_MAX);
+  }
+  await progressUntil(server, ({ added }) => added - before >= count);
+}
+
+async function progressUntil(server: KeysServer, isReached: (progress: Progress) => boolean): Promise<Progress> {
+  for (; ; await delay(100)) {
+    const progress = (await server.call({ key: 'report', report: true })) as Progress;
+    if (isReached(progress)) return progress;
+  }
+}

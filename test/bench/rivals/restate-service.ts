@@ -1,0 +1,44 @@
+/** Restate's handlers in the `keys` benchmark, as a process: `restate-service.js INSTALL_DIR PORT`. */
+
+import { createServer } from 'node:http2';
+import { createRequire } from 'node:module';
+import { add, type Command, type Counter, onFired, progress } from '../keys/work.ts';
+
+/** The SDK is installed on demand, so its own types are not available. */
+interface Context {
+  get(name: string): Promise<Counter | null>;
+  set(name: string, value: Counter): void;
+  objectSendClient(object: { name: string }, key: string): Record<'run' | 'fire', (...args: unknown[]) => void>;
+}
+
+// The SDK needs it, and Node.js 20 lacks it.
+if (!('withResolvers' in Promise)) Object.assign(Promise, { withResolvers });
+
+function withResolvers(): object {
+  const settlers = {};
+  const promise = new Promise((resolve, reject) => Object.assign(settlers, { resolve, reject }));
+  return { promise, ...settlers };
+}
+
+const [installDir = '', port = ''] = process.argv.slice(2);
+const restate = createRequire(`${installDir}/`)('@restatedev/restate-sdk');
+const COUNTER = { name: 'counter' };
+
+async function run(context: Context, command: Command): Promise<unknown> {
+  if (command.report) return progress();
+  if (command.forward) {
+    for (const next of command.forward) context.objectSendClient(COUNTER, next.key).run(next);
+    return null;
+  }
+  const next = add(await context.get('counter'), command);
+  context.set('counter', next);
+  if (command.dueMs !== undefined) {
+    const delay = Math.max(0, command.dueMs - Date.now());
+    context.objectSendClient(COUNTER, command.key).fire(command.dueMs, restate.rpc.sendOpts({ delay }));
+  }
+  return next.sum;
+}
+
+const fire = async (_: Context, dueMs: number): Promise<void> => onFired(dueMs);
+const services = [restate.object({ ...COUNTER, handlers: { run, fire } })];
+createServer(restate.createEndpointHandler({ services })).listen(Number(port), '127.0.0.1');
