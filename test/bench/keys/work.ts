@@ -44,7 +44,7 @@ export function progress(): Progress {
 }
 
 export function percentile(values: readonly number[], share: number): number {
-  return values.toSorted((a, b) => a - b)[Math.floor(share * values.length)] ?? Number.NaN;
+  return values.toSorted((a, b) => a - b)[Math.floor(share * values.length)] ?? 0;
 }
 
 /** Random, so that a side that compresses gains little. */
