@@ -87,10 +87,25 @@ export type TimerSetting =
   | { readonly afterMs: number; readonly data?: unknown }
   | { readonly at: { getTime(): number } | string | number; readonly data?: unknown };
 
+/** The reply to an earlier request, whose handler called `replyLater`. */
+export interface LaterReply<Reply = unknown> {
+  /** What `replyLater` returned. Null and undefined are skipped, so you need not check whether the event was a request. */
+  readonly to: string | null | undefined;
+  /** The value that the request resolves with, as JSON. */
+  readonly reply?: Reply | undefined;
+  /**
+   * An error or a message. The request rejects with a `RequestError` that has this message and the reason `failed`. Pass a
+   * `RequestError` to choose the reason `cancelled` instead.
+   */
+  readonly error?: unknown;
+}
+
 /** The result of a handler whose plugin declares `state`. State and timers are committed with everything else. */
 export interface StatefulResult<State = unknown> extends HandlerResult {
   /** The response to `runtime.request`, as JSON. It needs no `state`, and is ignored if the event is not a request. */
   readonly reply?: unknown;
+  /** Replies to earlier requests of this pipeline. They need no `state` either. */
+  readonly replies?: readonly LaterReply[] | undefined;
   /** The key's new state, as JSON. Omit it to keep the state, or return `null` to delete it. */
   readonly state?: State | null | undefined;
   /**

@@ -10,6 +10,7 @@ import type { StandardSchema } from '../kit/standard-schema.ts';
 import type { Operator } from './operator.ts';
 import type { PluginHooks } from './plugin-hooks.ts';
 import type {
+  FailureVerdict,
   Generator,
   GeneratorInstances,
   Handler,
@@ -118,8 +119,9 @@ export interface HandlerDefinition<
   State = unknown,
   Topic = string,
   OfEvent = TypedResult<State, Topic>,
-  OfTimer = TypedResult<State>,
+  OfTimer = TypedResult<State, Topic>,
   OfBatch = TypedBatchResult,
+  OfFailure = TypedResult<State, Topic> & FailureVerdict,
 > extends StepDefinition<Options> {
   /**
    * A topic from `defineTopic`. `event.data` is its schema's output, and invalid data fails without a retry. Default:
@@ -135,12 +137,14 @@ export interface HandlerDefinition<
    * state.
    */
   readonly state?: StandardSchema<unknown, State> | true;
+  /** Enables the handler's `onFailure`. Default false. */
+  readonly failures?: boolean;
   create(
     options: Options,
     context: HandlerContext,
   ):
-    | TypedHandler<NoInfer<Topic>, State, OfEvent, OfTimer, OfBatch>
-    | Promise<TypedHandler<NoInfer<Topic>, State, OfEvent, OfTimer, OfBatch>>;
+    | TypedHandler<NoInfer<Topic>, State, OfEvent, OfTimer, OfBatch, OfFailure>
+    | Promise<TypedHandler<NoInfer<Topic>, State, OfEvent, OfTimer, OfBatch, OfFailure>>;
 }
 
 export interface OperatorDefinition<Options> extends StepDefinition<Options> {
@@ -182,13 +186,14 @@ export function defineHandler<
   State = unknown,
   Topic extends TopicRef = string,
   const OfEvent extends TypedResult<State, Topic> = TypedResult<State, Topic>,
-  const OfTimer extends TypedResult<State> = TypedResult<State>,
+  const OfTimer extends TypedResult<State, Topic> = TypedResult<State, Topic>,
   const OfBatch extends TypedBatchResult = TypedBatchResult,
+  const OfFailure extends TypedResult<State, Topic> & FailureVerdict = TypedResult<State, Topic> & FailureVerdict,
 >(
-  definition: HandlerDefinition<Options, State, Topic, OfEvent, OfTimer, OfBatch> &
-    NoInfer<EmitsMatch<OfEvent | OfTimer | OfBatch>>,
+  definition: HandlerDefinition<Options, State, Topic, OfEvent, OfTimer, OfBatch, OfFailure> &
+    NoInfer<EmitsMatch<OfEvent | OfTimer | OfBatch | OfFailure>>,
 ): Plugin {
-  const { name, concurrency, state, topic } = definition;
+  const { name, concurrency, state, failures, topic } = definition;
   if (topic !== undefined && typeof topic !== 'string' && !isTopicDefinition(topic))
     throw new TypeError(`handler ${name}: expected a topic from defineTopic`);
   if (concurrency !== undefined && !(Number.isInteger(concurrency) && concurrency >= 1 && concurrency <= 10_000))
@@ -201,6 +206,7 @@ export function defineHandler<
     }),
     concurrency,
     state,
+    failures,
   };
   return { name: definition.name, apply: (host) => host.hooks.handler.for(definition.name).tap(() => recipe) };
 }

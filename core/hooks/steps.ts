@@ -523,6 +523,26 @@ export interface Handling<State = unknown> extends Delivery {
   readonly record: DeliveredRecord;
   /** The key's current state, if the plugin declares `state`. Undefined if the key has no state. */
   readonly state?: State | undefined;
+  /**
+   * Keeps the caller of this request waiting after the handler has returned. Store the returned string, and name it as `to` in
+   * the `replies` of a later result. Returns null if the event is not a request.
+   */
+  readonly replyLater: () => string | null;
+}
+
+/** The first argument of `onFailure`: the event or the timer that has failed its last attempt. */
+export type FailedCall = (
+  | { readonly event: CloudEvent; readonly timer?: undefined }
+  | { readonly event?: undefined; readonly timer: Timer }
+) & {
+  /** Has the message and the stack of the last failure, but not its class or other fields. */
+  readonly error: Error;
+};
+
+/** What `onFailure` adds to a handler's result. */
+export interface FailureVerdict {
+  /** True if the failure is dealt with: the event counts as handled, and there is no dead letter. Default false. */
+  readonly handled?: boolean | undefined;
 }
 
 /** A timer that is due. */
@@ -549,6 +569,11 @@ export interface Handler<State = unknown> {
   handleBatch?(events: readonly CloudEvent[], handlings: readonly Handling[]): Returned<HandlerResult>;
   /** Handles a key's timer. It never overlaps with that key's events, and is retried like them. */
   onTimer?(timer: Timer, handling: Handling<State>): Returned<StatefulResult<State>>;
+  /**
+   * Called once when an event or a timer is given up, if the plugin declares `failures`. Its result is committed with the dead
+   * letter. If it throws or times out, the dead letter is committed alone.
+   */
+  onFailure?(failed: FailedCall, handling: Handling<State>): Returned<StatefulResult<State> & FailureVerdict>;
   close?(): void | Promise<void>;
 }
 
@@ -564,6 +589,8 @@ export interface StepRecipe<Step> {
   readonly concurrency?: number | undefined;
   /** For handlers: enables state and timers for each key. A schema also validates the state. Default: no state. */
   readonly state?: StandardSchema | true | undefined;
+  /** For handlers: enables `onFailure`. Default false. */
+  readonly failures?: boolean | undefined;
   /** For generators. Default `one`. */
   readonly instances?: GeneratorInstances;
   create(options: unknown, context: StepContext): Step | Promise<Step>;

@@ -5,10 +5,11 @@
  * `Mismatch` compares every event in it with its topic.
  */
 
-import type { EmittedEvent, HandlerResult, StatefulResult } from '../events/contracts.ts';
+import type { EmittedEvent, HandlerResult, LaterReply, StatefulResult } from '../events/contracts.ts';
 import { type CloudEvent, type EventInit, isRecord } from '../events/envelope/envelope.ts';
 import { NonRetryableError } from '../events/results/failure.ts';
-import type { Handler, Handling, Timer } from './steps.ts';
+import { isLaterReply } from '../events/results/reply.ts';
+import type { FailedCall, FailureVerdict, Handler, Handling, Timer } from './steps.ts';
 import {
   andThen,
   EventDataError,
@@ -32,13 +33,18 @@ interface Emitting {
 
 /** What `handle` and `onTimer` may return. */
 export interface TypedResult<State = unknown, Topic = string>
-  extends Omit<StatefulResult<State | Frozen<State>>, 'events' | 'reply'>,
+  extends Omit<StatefulResult<State | Frozen<State>>, 'events' | 'reply' | 'replies'>,
     Emitting {
   /** The value that a request for this event resolves with. */
   readonly reply?: ReplyInitOf<Topic> | undefined;
+  /** Replies to earlier requests, whose handler called `replyLater`. */
+  readonly replies?: readonly LaterReply<ReplyInitOf<Topic>>[] | undefined;
 }
 
-export interface TypedBatchResult extends Omit<HandlerResult, 'events' | 'reply'>, Emitting {}
+export interface TypedBatchResult
+  extends Omit<HandlerResult, 'events' | 'reply'>,
+    Emitting,
+    Pick<StatefulResult, 'replies'> {}
 
 // biome-ignore lint/suspicious/noConfusingVoidType: a function without a return statement returns void, not undefined
 type Returned<Result> = Result | undefined | void | Promise<Result | undefined | void>;
@@ -46,13 +52,14 @@ type Returned<Result> = Result | undefined | void | Promise<Result | undefined |
 /** A `Handling` whose event is typed by a topic. */
 export type HandlingOf<Topic, State = unknown> = Handling<State> & { readonly event: EventOf<Topic> };
 
-/** A `Handler` whose events are typed by a topic. The last three type parameters are its methods' return types. */
+/** A `Handler` whose events are typed by a topic. The last four type parameters are its methods' return types. */
 export interface TypedHandler<
   Topic = string,
   State = unknown,
   OfEvent = TypedResult<State, Topic>,
-  OfTimer = TypedResult<State>,
+  OfTimer = TypedResult<State, Topic>,
   OfBatch = TypedBatchResult,
+  OfFailure = TypedResult<State, Topic> & FailureVerdict,
 > extends Pick<Handler, 'close'> {
   /** Handles one event. Events with the same key run one at a time, in order. Throwing fails only this event. */
   handle?(event: EventOf<Topic>, handling: HandlingOf<Topic, State>): Returned<OfEvent>;
@@ -63,6 +70,11 @@ export interface TypedHandler<
   handleBatch?(events: readonly EventOf<Topic>[], handlings: readonly HandlingOf<Topic>[]): Returned<OfBatch>;
   /** Handles a key's timer. It never overlaps with that key's events, and is retried like them. */
   onTimer?(timer: Timer, handling: Handling<State>): Returned<OfTimer>;
+  /**
+   * Called once when an event or a timer is given up, if the definition has `failures: true`. Its result is committed with the
+   * dead letter. The event is untyped, because the topic's schema may be what rejected it.
+   */
+  onFailure?(failed: FailedCall, handling: Handling<State>): Returned<OfFailure>;
 }
 
 type Emitted<Result> = Result extends { readonly events?: infer Events } ? ItemOf<Events> : never;
@@ -86,25 +98,34 @@ export function withTopic(handler: Handler, topic: TopicDefinition): Handler {
       if (typed instanceof EventDataError) throw new NonRetryableError(`the event ${typed.message}`);
       return typed;
     });
-  const { handle, handleBatch, onTimer, close } = handler;
+  const checked = <Result>(returned: Maybe<Result>): Maybe<Result> =>
+    topic.reply === undefined ? returned : andThen(returned, (result) => withCheckedReplies(result, topic));
+  const { handle, handleBatch, onTimer, onFailure, close } = handler;
   const typed: Handler = {};
   if (handle !== undefined) {
     typed.handle = (stored, handling) =>
-      andThen(read(stored), (event) => {
-        const returned = handle.call(handler, event, Object.assign(handling, { event }));
-        return topic.reply === undefined ? returned : andThen(returned, (result) => withCheckedReply(result, topic));
-      });
+      andThen(read(stored), (event) => checked(handle.call(handler, event, Object.assign(handling, { event }))));
   }
   if (handleBatch !== undefined) {
     typed.handleBatch = (stored, handlings) =>
       andThen(mapInTurn(stored, read), (events) => {
         const own = handlings.map((handling, at) => Object.assign(handling, { event: events[at] }));
-        return handleBatch.call(handler, events, own);
+        return checked(handleBatch.call(handler, events, own));
       });
   }
-  if (onTimer !== undefined) typed.onTimer = onTimer.bind(handler);
+  if (onTimer !== undefined) typed.onTimer = (timer, handling) => checked(onTimer.call(handler, timer, handling));
+  if (onFailure !== undefined)
+    typed.onFailure = (failed, handling) => checked(onFailure.call(handler, failed, handling));
   if (close !== undefined) typed.close = close.bind(handler);
   return typed;
+}
+
+function withCheckedReplies<Result>(returned: Result, topic: TopicDefinition): Maybe<Result> {
+  return andThen(withCheckedReply(returned, topic), (result) => {
+    if (!isRecord(result) || !Array.isArray(result.replies)) return result;
+    const check = (one: unknown): Maybe<unknown> => (isLaterReply(one) ? withCheckedReply(one, topic) : one);
+    return andThen(mapInTurn(result.replies, check), (replies) => ({ ...result, replies }));
+  });
 }
 
 function withCheckedReply<Result>(result: Result, topic: TopicDefinition): Maybe<Result> {

@@ -8,7 +8,8 @@ import { VirtualClock } from '../../runtime/app/testing/virtual-clock.ts';
 import type { PipelineStatus } from '../../runtime/events/pipeline/pipeline-status.ts';
 import { assert } from './suite.ts';
 
-export interface RigOptions<State> extends Pick<HandlerDefinition<undefined, State>, 'state' | 'concurrency'> {
+export interface RigOptions<State>
+  extends Pick<HandlerDefinition<undefined, State>, 'state' | 'concurrency' | 'failures'> {
   readonly handler: (clock: Clock) => Handler<State>;
   /** Settings of the handler, and of the pipeline. */
   readonly settings?: Readonly<Record<string, unknown>>;

@@ -7,13 +7,13 @@
 
 import { clone } from '../../kit/clone.ts';
 import { validatePath } from '../../kit/path.ts';
-import type { Combination, Delivery, EmittedEvent, HandlerResult, ZnodeEffect } from '../contracts.ts';
+import type { Combination, EmittedEvent, HandlerResult, ZnodeEffect } from '../contracts.ts';
 import { packRecords, unpackRecords } from '../envelope/carried-record.ts';
 import { type CloudEvent, EventFormatError, type EventInit, isRecord } from '../envelope/envelope.ts';
 import { withTraceOf } from '../envelope/trace-context.ts';
 import { type KeyRecord, keyRecordText, withChange } from '../state/key-record.ts';
 import { NonRetryableError } from './failure.ts';
-import { type RepliedResult, withEmptyReplies, withReply } from './reply.ts';
+import { type CalledDelivery, type RepliedResult, withBatchReplies, withReplies } from './reply.ts';
 
 const NOTHING: HandlerResult = Object.freeze({});
 /** The runtime's own znodes: offsets, marks, checkpoints. A handler that wrote there would break their guarantees. */
@@ -23,6 +23,8 @@ export interface CheckedResult {
   readonly result: RepliedResult;
   /** The key's state and timers afterwards (see key-record.ts). Undefined: unchanged. */
   readonly record?: string | null | undefined;
+  /** Only in a result of `onFailure`: whether it has dealt with the failure. */
+  readonly isHandled?: boolean | undefined;
 }
 
 /** Reports a part of a result that is ignored. The caller logs only the first of each kind. */
@@ -41,12 +43,12 @@ export interface CalledKey {
 /** @throws TypeError or RangeError that names the location and what was expected */
 export function checkResult(
   returned: unknown,
-  delivery: Delivery,
+  delivery: CalledDelivery,
   key: CalledKey | null,
   warn: WarnOnce,
 ): CheckedResult {
   const given = fieldsOf(returned, key !== null, warn);
-  const result = withReply(effectsIn(given, delivery.event), delivery, given);
+  const result = withReplies(effectsIn(given, delivery.event), delivery, given);
   if (key === null) return { result };
   const after = withChange(key.record, given, key.nowMs);
   if (after.timers.length > 0 && !key.hasOnTimer)
@@ -58,8 +60,13 @@ export function checkResult(
 }
 
 /** Like `checkResult`. A batch has no key, no reply, and no single trace to join. */
-export function checkBatchResult(returned: unknown, deliveries: readonly Delivery[], warn: WarnOnce): CheckedResult {
-  return { result: withEmptyReplies(effectsIn(fieldsOf(returned, false, warn), null), deliveries) };
+export function checkBatchResult(
+  returned: unknown,
+  deliveries: readonly CalledDelivery[],
+  warn: WarnOnce,
+): CheckedResult {
+  const given = fieldsOf(returned, false, warn);
+  return { result: withBatchReplies(effectsIn(given, null), deliveries, given) };
 }
 
 function fieldsOf(returned: unknown, hasState: boolean, warn: WarnOnce): Readonly<Record<string, unknown>> {

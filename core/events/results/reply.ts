@@ -9,6 +9,7 @@
  *     { "reply": … }     { }: the handler returned none     { "error": { "reason", "message" } }
  */
 
+import { messageOf } from '../../kit/errors.ts';
 import { losslessJson } from '../../kit/lossless-json.ts';
 import type { Delivery, HandlerResult } from '../contracts.ts';
 import { type CloudEvent, type EventInit, isRecord } from '../envelope/envelope.ts';
@@ -22,9 +23,11 @@ export const TIMEOUT_MAX_MS = 2 ** 31 - 1;
 const MESSAGE_MAX = 2000;
 const ID_MAX = 200;
 const REPLY_EVENT = 'threadkeeper.reply';
+/** Tells the addresses from `replyLater` from a `to` that an older handler returns by chance. */
+const ADDRESS = 'threadkeeper-reply:';
 
-const REFUSALS = ['dead-letter', 'skipped', 'expired', 'filtered', 'duplicate'] as const;
-/** Why an event was not handled, and never will be. */
+const REFUSALS = ['dead-letter', 'skipped', 'expired', 'filtered', 'duplicate', 'failed', 'cancelled'] as const;
+/** Why a request will never get a value. */
 export type RefusalReason = (typeof REFUSALS)[number];
 
 export interface Reply {
@@ -32,11 +35,19 @@ export interface Reply {
   /** The value as JSON, so that it is the same over every propagator. Absent if no value was given. */
   readonly json?: string | undefined;
   readonly error?: { readonly reason: RefusalReason; readonly message: string };
+  /** The handler has called `replyLater`. This is only a notice: the caller keeps waiting, and the reply topic does not get it. */
+  readonly isLater?: true;
 }
 
 /** A checked result, with the replies to its requests. */
 export interface RepliedResult extends HandlerResult {
   readonly replies?: readonly Reply[];
+}
+
+/** A delivery after its handler has returned. */
+export interface CalledDelivery extends Delivery {
+  /** The handler has called `replyLater`. */
+  readonly repliesLater?: true;
 }
 
 export interface RequestOptions {
@@ -49,8 +60,8 @@ export interface RequestOptions {
 }
 
 /**
- * A request got no reply. After `timeout` or `closed`, the event may still be handled. Any other reason means that it
- * was not.
+ * A request got no reply. After `timeout` or `closed`, the event may still be handled. With `failed`, its handler replied
+ * with an error. Any other reason means that the event was not handled.
  */
 export class RequestError extends Error {
   readonly reason: RefusalReason | 'timeout' | 'closed';
@@ -81,29 +92,70 @@ export function takeRequest(delivery: Delivery, replyTopic: string): Delivery {
   return replytopic === replyTopic ? { ...delivery, event, replyId: replyid } : { ...delivery, event };
 }
 
+/** What `replyLater` returns. */
+export function replyAddress(replyId: string): string {
+  return ADDRESS + replyId;
+}
+
+export function isLaterReply(value: unknown): value is Readonly<Record<string, unknown>> & { readonly to: string } {
+  return isRecord(value) && typeof value.to === 'string' && value.to.startsWith(ADDRESS);
+}
+
 /**
- * Adds the reply, if the event is a request.
+ * Adds the replies to earlier requests, and the reply to this event if it is a request.
  * @param returned  what the handler returned
- * @throws RangeError if the reply is too large; TypeError if JSON cannot express it
+ * @throws RangeError if a reply is too large; TypeError if JSON cannot express it
  */
-export function withReply(result: HandlerResult, { replyId: id }: Delivery, returned: unknown): RepliedResult {
-  if (id === undefined) return result;
-  const reply = isRecord(returned) ? returned.reply : undefined;
-  const json = reply === undefined ? undefined : losslessJson(reply, 'replies');
-  if (json !== undefined && json.length > REPLY_MAX)
-    throw new RangeError(`the reply takes ${json.length} characters, more than ${REPLY_MAX}`);
-  return { ...result, replies: [{ id, json }] };
+export function withReplies(
+  result: HandlerResult,
+  { replyId: id, repliesLater }: CalledDelivery,
+  { reply, replies }: Readonly<Record<string, unknown>>,
+): RepliedResult {
+  if (id === undefined && replies === undefined) return result;
+  const all = laterReplies(replies);
+  if (id !== undefined) all.push(repliesLater && reply === undefined ? { id, isLater: true } : replyOf(id, reply));
+  return all.length === 0 ? result : { ...result, replies: all };
 }
 
 /** A batch has no reply for each event, so its requests get one without a value. */
-export function withEmptyReplies(result: HandlerResult, deliveries: readonly Delivery[]): RepliedResult {
-  if (deliveries.every(({ replyId }) => replyId === undefined)) return result;
-  return { ...result, replies: deliveries.flatMap(({ replyId: id }) => (id === undefined ? [] : { id })) };
+export function withBatchReplies(
+  result: HandlerResult,
+  deliveries: readonly CalledDelivery[],
+  { replies }: Readonly<Record<string, unknown>>,
+): RepliedResult {
+  const all = laterReplies(replies);
+  for (const { replyId: id, repliesLater } of deliveries)
+    if (id !== undefined) all.push(repliesLater ? { id, isLater: true } : { id });
+  return all.length === 0 ? result : { ...result, replies: all };
 }
 
-/** The result for an event that is not handled: empty, unless it is a request. */
-export function refusal({ replyId: id }: Delivery, reason: RefusalReason, message: string): RepliedResult {
-  return id === undefined ? {} : { replies: [{ id, error: { reason, message: message.slice(0, MESSAGE_MAX) } }] };
+function laterReplies(replies: unknown): Reply[] {
+  return (Array.isArray(replies) ? replies.filter(isLaterReply) : []).map(({ to, reply, error }) => {
+    const id = to.slice(ADDRESS.length, ADDRESS.length + ID_MAX);
+    if (error === undefined || error === null) return replyOf(id, reply);
+    const reason = isRecord(error) && error.reason === 'cancelled' ? 'cancelled' : 'failed';
+    const message = isRecord(error) && typeof error.message === 'string' ? error.message : messageOf(error);
+    return { id, error: { reason, message: message.slice(0, MESSAGE_MAX) } };
+  });
+}
+
+function replyOf(id: string, value: unknown): Reply {
+  const json = value === undefined ? undefined : losslessJson(value, 'replies');
+  if (json !== undefined && json.length > REPLY_MAX)
+    throw new RangeError(`the reply takes ${json.length} characters, more than ${REPLY_MAX}`);
+  return { id, json };
+}
+
+/** The result for an event that is not handled. A request is refused, whatever `effects` replies to it. */
+export function refusal(
+  { replyId: id }: Delivery,
+  reason: RefusalReason,
+  message: string,
+  effects: RepliedResult = {},
+): RepliedResult {
+  if (id === undefined) return effects;
+  const others = effects.replies?.filter((reply) => reply.id !== id) ?? [];
+  return { ...effects, replies: [...others, { id, error: { reason, message: message.slice(0, MESSAGE_MAX) } }] };
 }
 
 export function replyEvent({ id, json, error }: Reply): EventInit {

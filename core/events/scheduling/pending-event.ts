@@ -15,7 +15,7 @@ import { InvariantViolation, invariant } from '../../kit/assert.ts';
 import type { Delivery } from '../contracts.ts';
 import { deliveryIn, type StoredEvent } from '../state/store-records.ts';
 import type { DueItem } from './due-queue.ts';
-import type { Outage } from './poison.ts';
+import type { GivenUp, Outage } from './poison.ts';
 
 export type Status =
   | 'new'
@@ -111,6 +111,8 @@ export class PendingEvent implements DueItem {
   attempt = 1;
   /** Its last failure. Null if it has not failed in this process. */
   failure: { readonly message: string; readonly outage: Outage | null } | null = null;
+  /** Set from its last attempt until `onFailure` has returned: its next call goes there. */
+  givenUp: GivenUp | null = null;
   /** It shared a failure with others, so it runs by itself. */
   isAlone = false;
   /** Its record in the index of waiting events; null while it is in its topic. Only `StatusCounts.store` changes it. */
@@ -161,7 +163,7 @@ export class PendingEvent implements DueItem {
 
   /** Whether it starts without the events behind it. */
   get isSolitary(): boolean {
-    return this.isAlone || this.attempt > 1 || this.isTimer;
+    return this.isAlone || this.attempt > 1 || this.isTimer || this.givenUp !== null;
   }
 
   /** Whether its offset is not committed yet. Only such events count towards `inFlightMax`. */

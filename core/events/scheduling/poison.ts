@@ -10,6 +10,7 @@
 
 import { number } from '../../kit/fields.ts';
 import { nextDelayMs, RETRY_SETTINGS, type RetryPolicy } from '../../kit/retry.ts';
+import type { DeadLetter } from '../contracts.ts';
 import type { Failure } from '../results/failure.ts';
 
 /**
@@ -50,6 +51,15 @@ export interface Retry {
   readonly isCounted: boolean;
   readonly isAlone: boolean;
   readonly outage: Outage | null;
+}
+
+/** The event does not run again. */
+export interface GivenUp {
+  readonly fate: 'dead-letter' | 'skipped';
+  /** Has the cause, also if the event is skipped. */
+  readonly letter: DeadLetter;
+  /** The cause, for the caller of a request. */
+  readonly message: string;
 }
 
 /** An event's handler reports that its target is unavailable. */

@@ -16,7 +16,9 @@ const STATUS: Readonly<Record<RequestError['reason'], number>> = {
   skipped: 422,
   expired: 422,
   filtered: 422,
+  failed: 422,
   duplicate: 409,
+  cancelled: 409,
   timeout: 504,
   closed: 504,
 };

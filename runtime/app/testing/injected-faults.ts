@@ -88,7 +88,7 @@ export class InjectedFaults {
 
   /** Wraps the pipeline's handler, so that its faults occur before each call. */
   handlerOf(pipeline: string, inner: Handler, calls: RunningCalls): Handler {
-    const { handle, handleBatch, onTimer, close } = inner;
+    const { handle, handleBatch, onTimer, onFailure, close } = inner;
     const failIfDue = (events: readonly CloudEvent[], signal?: AbortSignal): Promise<void> =>
       this.#failHandler(pipeline, events, signal);
     return {
@@ -109,6 +109,9 @@ export class InjectedFaults {
           await failIfDue([handling.event], handling.signal);
           return await calls.track(pipeline, () => onTimer.call(inner, timer, handling));
         },
+      }),
+      ...(onFailure && {
+        onFailure: (failed, handling) => calls.track(pipeline, () => onFailure.call(inner, failed, handling)),
       }),
       ...(close && { close: () => close.call(inner) }),
     };

@@ -34,6 +34,8 @@ const REFUSED = {
   expired: 'was not handled in time',
   filtered: 'did not reach the handler',
   duplicate: 'is a duplicate',
+  failed: 'failed',
+  cancelled: 'was cancelled',
 } as const;
 
 export interface RunningEvents {
@@ -70,6 +72,8 @@ interface TimeoutOptions {
 
 interface PendingReply {
   readonly pipeline: string;
+  /** Its event is handled, and the reply may take days, so a stop does not wait for it. */
+  isLater: boolean;
   resolve(value: unknown): void;
   reject(error: unknown): void;
 }
@@ -122,7 +126,9 @@ export class Requests {
     const replier = this.replierOf(topic, wanted);
     const pipeline = replier.config.name;
     const id = this.#ids.next();
-    const reply = new Promise<unknown>((resolve, reject) => this.#pending.set(id, { pipeline, resolve, reject }));
+    const reply = new Promise<unknown>((resolve, reject) =>
+      this.#pending.set(id, { pipeline, isLater: false, resolve, reject }),
+    );
     const fail = (error: unknown): void => this.#pending.get(id)?.reject(error);
     const onAbort = (): void => fail(signal?.reason);
     const stopTimer = this.#startTimeout(replier, { timeoutMs, sent, fail });
@@ -135,8 +141,8 @@ export class Requests {
     } finally {
       stopTimer();
       signal?.removeEventListener('abort', onAbort);
+      if (this.#pending.get(id)?.isLater === false) this.#count(pipeline, -1);
       this.#pending.delete(id);
-      this.#count(pipeline, -1);
     }
   }
 
@@ -150,9 +156,14 @@ export class Requests {
   }
 
   /** Takes a committed reply. Ignores those that nobody here waits for. */
-  deliver({ id, json, error }: Reply): void {
+  deliver({ id, json, error, isLater }: Reply): void {
     const pending = this.#pending.get(id);
     if (pending === undefined) return;
+    if (isLater) {
+      if (!pending.isLater) this.#count(pending.pipeline, -1);
+      pending.isLater = true;
+      return;
+    }
     if (error === undefined) return pending.resolve(json === undefined ? undefined : JSON.parse(json));
     const { reason, message } = error;
     pending.reject(new RequestError(reason, `the request to ${pending.pipeline} ${REFUSED[reason]}: ${message}`));

@@ -238,7 +238,7 @@ async function checkHandler(
     const enter = await loadCallContexts(contextModules, log);
     return new InlineHost({ loaded: { handler, state, clock }, enter, concurrency, timeoutMs, startTimer, watches });
   };
-  const facts = { concurrency, hasState: state !== null };
+  const facts = { concurrency, hasState: state !== null, hasOnFailure: recipe.failures === true };
   const open = async (context: StepContext): Promise<HandlerRunner> => {
     const contexts = loader.hooks.callContexts();
     const contextsOf =

@@ -15,15 +15,19 @@ import {
   type WarnOnce,
 } from '../../../../core/events/results/handler-result.ts';
 import { isDiscard } from '../../../../core/events/results/redrive.ts';
+import { replyAddress } from '../../../../core/events/results/reply.ts';
+import type { GivenUp } from '../../../../core/events/scheduling/poison.ts';
 import {
   isFiring,
+  type KeyRecord,
+  type KeyTimer,
   keyRecordText,
   parseKeyRecord,
   timerIn,
   withoutDead,
   withoutTimer,
 } from '../../../../core/events/state/key-record.ts';
-import type { Clock, Handler, Handling } from '../../../../core/hooks/steps.ts';
+import type { Clock, Handler, Handling, Timer } from '../../../../core/hooks/steps.ts';
 import { andThen, type Maybe } from '../../../../core/hooks/topic-definition.ts';
 import { withTopicNames } from '../../../../core/hooks/typed-handler.ts';
 import type { StandardResult, StandardSchema } from '../../../../core/kit/standard-schema.ts';
@@ -33,6 +37,19 @@ export interface LoadedHandler {
   /** As its plugin declares it; null: it has neither state nor timers. */
   readonly state: StandardSchema | true | null;
   readonly clock: Clock;
+}
+
+/** What `onFailure` needs to know of a failure. */
+interface LastFailure extends Pick<GivenUp, 'fate' | 'message'> {
+  readonly stack: string | undefined;
+}
+
+type Call = Handling & { readonly lastFailure?: LastFailure };
+
+/** The delivery that calls `onFailure`. */
+export function failedDelivery(delivery: Delivery, { fate, message, letter }: GivenUp): Delivery {
+  const lastFailure: LastFailure = { fate, message, stack: letter.cause.stack };
+  return Object.assign({ lastFailure }, delivery);
 }
 
 /** The signal of one call. An AbortController costs more than an instant handler, so it is created when someone asks. */
@@ -61,6 +78,8 @@ class EventHandling implements Handling {
   declare readonly timeMs?: number | undefined;
   declare readonly assignment?: number | undefined;
   declare readonly topicId?: string | undefined;
+  declare readonly replyId?: string | undefined;
+  declare repliesLater?: true;
   readonly #call: CallSignal;
   #record: DeliveredRecord | null = null;
 
@@ -93,6 +112,14 @@ class EventHandling implements Handling {
     this.#record ??= recordOf(this.event, this.timeMs);
     return this.#record;
   }
+
+  get replyLater(): () => string | null {
+    return () => {
+      if (this.replyId === undefined) return null;
+      this.repliesLater = true;
+      return replyAddress(this.replyId);
+    };
+  }
 }
 
 export function handlingOf(
@@ -112,38 +139,63 @@ export function unitOf({ handler, state }: LoadedHandler): 'event' | 'batch' {
 }
 
 /** Throws or rejects with what the handler does. */
-export function callBatch(
-  { handler }: LoadedHandler,
-  handlings: readonly Handling[],
-  warn: WarnOnce,
-): Maybe<CheckedResult> {
+export function callBatch(loaded: LoadedHandler, handlings: readonly Call[], warn: WarnOnce): Maybe<CheckedResult> {
+  const [first] = handlings;
+  if (first?.lastFailure !== undefined) return callEvent(loaded, first, null, warn);
   const events = handlings.map(({ event }) => event);
-  return whenReturned(handler.handleBatch?.(events, handlings), (value) => checkBatchResult(value, handlings, warn));
+  return whenReturned(loaded.handler.handleBatch?.(events, handlings), (value) =>
+    checkBatchResult(value, handlings, warn),
+  );
 }
 
 /** Throws or rejects with what the handler does. */
 export function callEvent(
   loaded: LoadedHandler,
-  handling: Handling,
+  handling: Call,
   record: string | null,
   warn: WarnOnce,
 ): Maybe<CheckedResult> {
   if (loaded.state !== null) return callWithState(loaded, handling, record, warn);
-  const value = handle(loaded.handler, handling);
-  if (value === undefined && handling.replyId === undefined) return NO_EFFECT;
-  return whenReturned(value, (returned) => checkResult(returned, handling, null, warn));
+  const value = callMethod(loaded.handler, handling, null);
+  if (value === undefined && handling.replyId === undefined && handling.lastFailure === undefined) return NO_EFFECT;
+  return whenReturned(value, (returned) =>
+    withVerdict(checkResult(returned, handling, null, warn), handling, returned),
+  );
 }
 
 const NO_EFFECT: CheckedResult = Object.freeze({ result: Object.freeze({}) });
 
-function handle(handler: Handler, handling: Handling): unknown {
-  if (handler.handle === undefined) throw new NonRetryableError('the handler has neither handle nor handleBatch');
-  return handler.handle(handling.event, handling);
+/** Calls `onFailure`, `onTimer` or `handle`. */
+function callMethod(handler: Handler, handling: Call, timer: Timer | null): unknown {
+  const { event, lastFailure } = handling;
+  if (lastFailure !== undefined) {
+    const { message, stack = message } = lastFailure;
+    const error = Object.assign(new Error(message), { stack });
+    return handler.onFailure?.(timer === null ? { event, error } : { timer, error }, handling);
+  }
+  if (timer === null) {
+    if (handler.handle === undefined) throw new NonRetryableError('the handler has neither handle nor handleBatch');
+    return handler.handle(event, handling);
+  }
+  if (handler.onTimer === undefined)
+    throw new NonRetryableError(`timer ${timer.name} is due, and the handler has no onTimer`);
+  return handler.onTimer(timer, handling);
+}
+
+function withVerdict(checked: CheckedResult, { lastFailure }: Call, returned: unknown): CheckedResult {
+  return lastFailure === undefined ? checked : { ...checked, isHandled: Object(returned).handled === true };
+}
+
+/** A timer that becomes a dead letter stays in its key's record, for a redrive. */
+function recordAfter(before: KeyRecord, timer: KeyTimer | null, { lastFailure }: Call, returned: unknown): KeyRecord {
+  if (timer === null) return before;
+  const isDead = lastFailure?.fate === 'dead-letter' && Object(returned).handled !== true;
+  return withoutTimer(before, timer, isDead ? 'dead' : 'gone');
 }
 
 function callWithState(
   { handler, state: schema, clock }: LoadedHandler,
-  handling: Handling,
+  handling: Call,
   text: string | null,
   warn: WarnOnce,
 ): Maybe<CheckedResult> {
@@ -156,16 +208,14 @@ function callWithState(
     return after === text ? NO_EFFECT : { result: {}, record: after };
   }
   const hasOnTimer = handler.onTimer !== undefined;
-  const record = timer === null ? before : withoutTimer(before, timer, 'gone');
   // Parsed twice: what the handler does to its copy must not reach the record.
   const { state: stored } = before.state === undefined ? before : parseKeyRecord(text);
   return andThen(checkState(schema, stored, `the stored state of key ${JSON.stringify(key)}`), (state) => {
     const own = Object.assign(handling, { state });
-    if (timer !== null && !hasOnTimer)
-      throw new NonRetryableError(`timer ${timer.name} is due, and the handler has no onTimer`);
-    const value = timer === null ? handle(handler, own) : handler.onTimer?.({ ...timer, key, data: timer.data }, own);
+    const value = callMethod(handler, own, timer === null ? null : { ...timer, key, data: timer.data });
     return whenReturned(value, (returned) => {
-      const checked = checkResult(returned, handling, { text, record, hasOnTimer, nowMs: clock.now() }, warn);
+      const called = { text, record: recordAfter(before, timer, handling, returned), hasOnTimer, nowMs: clock.now() };
+      const checked = withVerdict(checkResult(returned, handling, called, warn), handling, returned);
       if (schema === true || checked.record === undefined || Object(returned).state === undefined) return checked;
       // As the next event will find it.
       return andThen(checkState(schema, parseKeyRecord(checked.record).state, 'the returned state'), () => checked);

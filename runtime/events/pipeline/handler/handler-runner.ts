@@ -14,6 +14,8 @@ export interface HandlerRunner {
   readonly unit: 'event' | 'batch';
   /** With `partition`, each batch builds on the previous one, so a partition is one queue regardless of keys. */
   readonly order: 'key' | 'partition';
+  /** Whether it takes events that are given up, for the handler's `onFailure`. */
+  readonly hasOnFailure?: boolean;
   /** The limits that its scheduler has to apply. */
   readonly limits: HandlingLimits;
   readonly load: RunnerLoad;

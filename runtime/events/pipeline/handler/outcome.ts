@@ -20,6 +20,8 @@ export interface DoneOutcome {
   readonly result: RepliedResult;
   /** The key's state and timers after the event (see key-record.ts), or undefined if unchanged. */
   readonly record?: string | null | undefined;
+  /** Only for a result of `onFailure`: whether it has dealt with the failure. */
+  readonly isHandled?: boolean | undefined;
   /** Operator state that is committed or rolled back with the result. */
   readonly staged?: StagedState;
   /** Dead letters of events that operators derived from these; written in the same transaction. */

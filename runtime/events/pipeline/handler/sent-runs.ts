@@ -3,6 +3,7 @@
  */
 
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
+import { failedDelivery } from './call-handler.ts';
 import type { Run } from './handler-runner.ts';
 import type { Outcome } from './outcome.ts';
 import { type RunsMessage, SharedTable, type SlotEntry } from './shared-table.ts';
@@ -69,7 +70,8 @@ export class SentRuns {
       const run = this.#runs[row];
       if (run === null || run === undefined) continue;
       message.runs.push(row, run.runId, run.events.length, run.events[0]?.attempt ?? 1);
-      for (const { delivery } of run.events) message.deliveries.push(delivery);
+      for (const { delivery, givenUp } of run.events)
+        message.deliveries.push(givenUp === null ? delivery : failedDelivery(delivery, givenUp));
       if (has.state) message.records.push(run.record);
     }
     return message;
@@ -149,8 +151,8 @@ export class SentRuns {
   ): void {
     const { row } = entry;
     if (entry.type === 'done') {
-      const events = this.#take(row, run, count);
-      return void outcomes.push({ status: 'done', events, result: entry.result, record: entry.record });
+      const { result, record, isHandled } = entry;
+      return void outcomes.push({ status: 'done', events: this.#take(row, run, count), result, record, isHandled });
     }
     if (entry.type === 'released') {
       run.release?.();

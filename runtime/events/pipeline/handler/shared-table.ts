@@ -42,6 +42,7 @@ export type SlotEntry =
       readonly row: number;
       readonly result: HandlerResult;
       readonly record?: string | null | undefined;
+      readonly isHandled?: boolean;
     }
   /** The rest of the run is returned. @param lingers  the call still runs, and keeps its row until it is `released` */
   | { readonly type: 'failed'; readonly row: number; readonly failure: Failure; readonly lingers: boolean }

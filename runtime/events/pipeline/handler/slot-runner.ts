@@ -59,6 +59,7 @@ export interface SlotRunnerOptions {
   readonly concurrency: number;
   readonly batchMax: number;
   readonly hasState: boolean;
+  readonly hasOnFailure?: boolean;
   readonly limits: HandlingLimits;
   readonly startTimer: StartTimer;
   readonly log: PluginLog;
@@ -97,6 +98,10 @@ export class SlotRunner implements HandlerRunner {
 
   get limits(): HandlingLimits {
     return this.#options.limits;
+  }
+
+  get hasOnFailure(): boolean {
+    return this.#options.hasOnFailure === true;
   }
 
   get load(): RunnerLoad {

@@ -257,11 +257,12 @@ export class Slots {
     this.#fill();
   }
 
-  #succeed(run: SlotRun, { result, record }: CheckedResult, nowMs: number): number {
+  #succeed(run: SlotRun, { result, record, isHandled }: CheckedResult, nowMs: number): number {
     const { row } = run;
     const effects = (result.znodes?.length ?? 0) + (result.events?.length ?? 0);
-    const isPlain = record === undefined && effects === 0 && result.replies === undefined;
-    this.#add(isPlain ? row : { type: 'done', row, result, record }, nowMs);
+    const isPlain = record === undefined && effects === 0 && result.replies === undefined && isHandled === undefined;
+    if (isHandled !== undefined) this.#add({ type: 'done', row, result, record, isHandled }, nowMs);
+    else this.#add(isPlain ? row : { type: 'done', row, result, record }, nowMs);
     if (record !== undefined) run.record = record;
     if (!isPlain) run.dueIn = this.#reports;
     const finished = run.at + 1;

@@ -3,6 +3,7 @@
 import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts';
 import type { RepliedResult } from '../../../../core/events/results/reply.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
+import type { GivenUp } from '../../../../core/events/scheduling/poison.ts';
 import type { KeyAddress } from '../../../../core/events/scheduling/timers.ts';
 import type { DoneOutcome } from '../handler/outcome.ts';
 
@@ -18,6 +19,8 @@ export interface Commit {
   readonly letters?: readonly DeadLetter[] | undefined;
   readonly skipped?: number | undefined;
   readonly unhandled?: number | undefined;
+  /** Set if the result comes from `onFailure`. If it is refused, the event is given up without it. */
+  readonly givenUp?: GivenUp | undefined;
   /** Called once, however the commit ends. */
   readonly onSettled?: ((isCommitted: boolean) => void) | undefined;
 }

@@ -220,7 +220,8 @@ export class Committer implements Commits {
   /** An event that is given up has no attempt left to fail, so its commit is tried for as long as the pipeline lives. */
   #refuse(commit: Commit, error: unknown): void {
     const { seams, signal, letters, step, listener } = this.#options;
-    if (commit.fate === 'handled' || error instanceof FencedError) return listener().onRefused(commit, error);
+    if (commit.fate === 'handled' || commit.givenUp !== undefined || error instanceof FencedError)
+      return listener().onRefused(commit, error);
     const refusals = (this.#refusals.get(commit) ?? 0) + 1;
     this.#refusals.set(commit, refusals);
     const what =
@@ -286,7 +287,7 @@ export class Committer implements Commits {
     const { replies, topics, pipeline } = this.#options;
     const topic = await replies.open();
     if (topic === null) return [];
-    const events = group.flatMap(({ result }) => result.replies ?? []).map(replyEvent);
+    const events = group.flatMap(({ result }) => result.replies?.filter(isFinal) ?? []).map(replyEvent);
     return [{ topic, events: topics.completeAll(events, `/pipelines/${pipeline}`) }];
   }
 
@@ -381,7 +382,11 @@ export class Committer implements Commits {
 }
 
 function hasReplies({ result }: Commit): boolean {
-  return result.replies !== undefined && result.replies.length > 0;
+  return result.replies?.some(isFinal) === true;
+}
+
+function isFinal({ isLater }: Reply): boolean {
+  return isLater !== true;
 }
 
 function isDiscarded({ events }: Commit): boolean {

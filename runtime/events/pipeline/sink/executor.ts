@@ -5,7 +5,7 @@
  *     scheduler ──▶ start ──▶ runner ──▶ outcome ─┬─ success ──▶ commit ─┬─ committed ──▶ finished
  *         ▲                                       │                      └─ refused ──┐
  *         ├──────────── retry, park ◀─────────────┴─ failure ◀────────────────────────┘
- *         │                                             └──▶ dead letter, or skip ──▶ commit
+ *         │                                             └──▶ onFailure ──▶ dead letter, or skip ──▶ commit
  *
  * The scheduler says which event may start, the runner calls the handler and checks its result (results/handler-result.ts), and the
  * committer writes. scheduling/poison.ts chooses between a retry and the poison policy. An event that waits for long moves to the
@@ -21,7 +21,7 @@ import { type RefusalReason, refusal } from '../../../../core/events/results/rep
 import { LONG_WAIT_MS } from '../../../../core/events/scheduling/index-plan.ts';
 import { queueOf } from '../../../../core/events/scheduling/key-queue.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
-import { decideAfterFailure, type Retry } from '../../../../core/events/scheduling/poison.ts';
+import { decideAfterFailure, type GivenUp, type Retry } from '../../../../core/events/scheduling/poison.ts';
 import type { ParkedSelection, Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
 import {
   keyRecordText,
@@ -49,10 +49,16 @@ export const RELEASE_MODES = ['retry', 'skip', 'dead-letter'] as const;
 /** Calls a hook of plugins; null while the hook has no taps. */
 type Observer = () => ((events: readonly CloudEvent[]) => void) | null;
 
-interface DeadLetterOptions {
+interface GiveUpOptions {
+  /** For the caller of a request. Default: the event's fate. */
   readonly reason?: RefusalReason;
-  readonly message?: string;
   readonly onSettled?: () => void;
+}
+
+interface FailOptions {
+  readonly by?: StepName | undefined;
+  /** The event ends the process. `onFailure` is not called, because it may be the cause. */
+  readonly isCrash?: boolean;
 }
 
 interface ExecutorOptions {
@@ -124,9 +130,11 @@ export class Executor implements RunSource, CommitListener {
         this.#commit({ events: this.#scheduler.takeRun(1, this.#now), fate: 'cancelled', result: NOTHING });
         continue;
       }
+      // A reload may have removed `onFailure`.
+      if (next.givenUp !== null && this.#options.runner.hasOnFailure !== true) next.givenUp = null;
       const verdict = guard === null || !guard.isActive ? 'start' : guard.check(next, this.#options.policy.retry);
       if (verdict === 'start' || verdict === 'wait') return verdict === 'start' ? next : null;
-      this.#fail(this.#scheduler.takeRun(1, this.#now), verdict);
+      this.#fail(this.#scheduler.takeRun(1, this.#now), verdict, { isCrash: true });
     }
   }
 
@@ -169,6 +177,7 @@ export class Executor implements RunSource, CommitListener {
   #findTimer(firing: PendingEvent): boolean {
     const { keys, pipeline } = this.#options;
     const delivery = timerDelivery(firing.delivery, pipeline, keys?.latest(addressOf([firing])) ?? null);
+    if (delivery?.event.id !== firing.delivery.event.id) firing.givenUp = null;
     if (delivery !== null) firing.delivery = delivery;
     return delivery !== null;
   }
@@ -181,14 +190,18 @@ export class Executor implements RunSource, CommitListener {
       if (delivery.schemaFault !== undefined) {
         // No plugin has seen it, so none is blamed.
         const cause = { plugin: 'schemas', hook: 'schema', message: delivery.schemaFault };
-        this.#deadLetter(event, { ...this.#letterOf(event, cause), cause, attempts: 0 });
+        const letter = { ...this.#letterOf(event, cause), cause, attempts: 0 };
+        this.#giveUp(event, { fate: 'dead-letter', letter, message: cause.message });
         continue;
       }
       this.counts.expired += 1;
       const message = `it expired at ${delivery.event.expiresat}, before ${new Date(seams.clock.now()).toISOString()}`;
       if (policy.onExpired === 'drop')
         this.#commit({ events: [event], fate: 'expired', result: refusal(delivery, 'expired', message) });
-      else this.#deadLetter(event, this.#letterOf(event, { message }), { reason: 'expired' });
+      else {
+        const letter = this.#letterOf(event, { message });
+        this.#giveUp(event, { fate: 'dead-letter', letter, message }, { reason: 'expired' });
+      }
     }
   }
 
@@ -200,6 +213,7 @@ export class Executor implements RunSource, CommitListener {
     for (const outcome of outcomes) {
       if (outcome.status === 'returned') this.#putBack(outcome.events);
       else if (outcome.status === 'failed') this.#onFailed(outcome);
+      else if (outcome.status === 'done' && outcome.isHandled !== undefined) this.#commitOnFailure(outcome);
       else {
         this.outage = null;
         this.#succeededMs = nowMs;
@@ -214,7 +228,7 @@ export class Executor implements RunSource, CommitListener {
     if (lingering !== undefined) void lingering.then(this.#hold(events)).then(this.#options.onChange);
     if (this.isAborting) return this.#putBack(events);
     this.outage = failure.isUnavailable === true ? failure.message : null;
-    this.#fail(events, failure, by);
+    this.#fail(events, failure, { by });
   }
 
   // 3. Success: commit
@@ -248,7 +262,10 @@ export class Executor implements RunSource, CommitListener {
   #commit(commit: Commit): void {
     const { events, record } = commit;
     if (record !== undefined && events[0]?.isDiscarded === false) this.#options.keys?.stage(addressOf(events), record);
-    for (const event of events) this.#scheduler.end(event);
+    for (const event of events) {
+      event.givenUp = null;
+      this.#scheduler.end(event);
+    }
     this.#options.commits.add(commit);
   }
 
@@ -277,6 +294,7 @@ export class Executor implements RunSource, CommitListener {
     this.#undo(commit, isFenced ? 'fenced' : 'refused');
     const failure = failureOf(error);
     if (isFenced) this.#onFenced(commit.events);
+    else if (commit.givenUp !== undefined) this.#onFailureFailed(commit.events, commit.givenUp, failure);
     else if (commit.events.length > 0) this.#fail(commit.events, failure);
     else this.#options.seams.log.warn(`the result of a timed action was refused: ${failure.message}`, failure.stack);
     commit.onSettled?.(false);
@@ -300,12 +318,18 @@ export class Executor implements RunSource, CommitListener {
 
   // 4. Failure: retry, park, dead-letter or skip
 
-  #fail(events: readonly PendingEvent[], failure: Failure, by = this.#options.step): void {
+  #fail(events: readonly PendingEvent[], failure: Failure, { by, isCrash }: FailOptions = {}): void {
     const { policy, seams } = this.#options;
     const now = momentOf(seams.clock);
     for (const event of events) {
       if (event.isDiscarded) {
         this.#scheduler.putBack(event);
+        continue;
+      }
+      if (event.givenUp !== null) {
+        // If a thread died with several events, each runs again by itself.
+        if (events.length > 1 && event.isAlone) this.#scheduler.putBack(event);
+        else this.#onFailureFailed([event], event.givenUp, failure);
         continue;
       }
       const failed = {
@@ -317,10 +341,12 @@ export class Executor implements RunSource, CommitListener {
       const decision = decideAfterFailure({ ...failed, chance: seams.random(), nowMs: now.elapsedMs }, policy);
       this.#announced.delete(event);
       if (decision.type === 'retry') this.#retry(event, decision, failure, now);
-      else if (decision.type === 'skip') this.#skip(event, failure.message);
-      else if (decision.type === 'dead-letter')
-        this.#deadLetter(event, this.#letterOf(event, failure, by), { message: failure.message });
-      else this.#park(event, decision.type, this.#letterOf(event, failure, by));
+      else if (decision.type === 'park' || decision.type === 'stop')
+        this.#park(event, decision.type, this.#letterOf(event, failure, by));
+      else {
+        const givenUp = givenUpBy(decision.type, this.#letterOf(event, failure, by), failure.message);
+        if (isCrash || !this.#askOnFailure(event, givenUp)) this.#giveUp(event, givenUp);
+      }
     }
   }
 
@@ -357,43 +383,76 @@ export class Executor implements RunSource, CommitListener {
     this.#causes.warn(`${what} behind event ${which}, until it is released`, letter.cause);
   }
 
-  /** The dead letter is committed with the event's offset. The options are for the caller of a request, and for `release`. */
-  #deadLetter(
+  // 5. Giving up: `onFailure`, then the dead letter
+
+  /** The event starts once more, and its call goes to `onFailure`. @returns false if the handler has none */
+  #askOnFailure(event: PendingEvent, givenUp: GivenUp): boolean {
+    if (this.#options.runner.hasOnFailure !== true) return false;
+    event.givenUp = givenUp;
+    this.#announced.add(event);
+    this.#scheduler.putBack(event);
+    return true;
+  }
+
+  #commitOnFailure({ events, result, record, isHandled }: DoneOutcome): void {
+    const [event] = events;
+    if (event?.givenUp == null) return this.#putBack(events);
+    const { givenUp } = event;
+    if (isHandled) this.#commit({ events, fate: 'handled', result, record, givenUp });
+    else this.#giveUp(event, givenUp, {}, { result, record, givenUp });
+  }
+
+  /** It threw, timed out, or returned what cannot be committed. It is not tried again. */
+  #onFailureFailed(events: readonly PendingEvent[], givenUp: GivenUp, failure: Failure): void {
+    const { letter, message } = givenUp;
+    const more = failure.message === message ? '' : `; then onFailure failed: ${failure.message}`;
+    const cause = { ...letter.cause, message: letter.cause.message + more };
+    for (const event of events) {
+      this.#causes.warn('onFailure failed, and is not called again', this.#letterOf(event, failure).cause);
+      if (event.isDiscarded) this.#scheduler.putBack(event);
+      else this.#giveUp(event, { ...givenUp, letter: { ...letter, cause } });
+    }
+  }
+
+  /**
+   * The dead letter is committed with the event's offset. The key waits for that, because the event would be lost without it.
+   * @param ofOnFailure  what `onFailure` has returned
+   */
+  #giveUp(
     event: PendingEvent,
-    letter: DeadLetter,
-    { reason = 'dead-letter', message = letter.cause.message, onSettled }: DeadLetterOptions = {},
+    { fate, letter, message }: GivenUp,
+    { reason = fate, onSettled }: GiveUpOptions = {},
+    ofOnFailure?: Pick<Commit, 'result' | 'record' | 'givenUp'>,
   ): void {
-    const result = refusal(event.delivery, reason, message);
-    this.#giveUp(event, { fate: 'dead-letter', result, letters: [letter], onSettled });
-  }
-
-  #skip(event: PendingEvent, message: string, onSettled?: () => void): void {
-    this.#giveUp(event, { fate: 'skipped', result: refusal(event.delivery, 'skipped', message), onSettled });
-  }
-
-  /** The key waits until this is committed, because the event would be lost without its dead letter. */
-  #giveUp(event: PendingEvent, commit: Omit<Commit, 'events' | 'record'>): void {
     const release = this.#hold([event]);
-    const record = event.isTimer ? this.#withoutTimer(event, commit.fate === 'skipped' ? 'gone' : 'dead') : undefined;
-    const onSettled = (isCommitted: boolean): void => {
-      release();
-      commit.onSettled?.(isCommitted);
-    };
-    this.#commit({ ...commit, events: [event], record, onSettled });
+    const hasTimer = event.isTimer && ofOnFailure === undefined;
+    this.#commit({
+      record: hasTimer ? this.#withoutTimer(event, fate === 'skipped' ? 'gone' : 'dead') : undefined,
+      ...ofOnFailure,
+      events: [event],
+      fate,
+      result: refusal(event.delivery, reason, message, ofOnFailure?.result),
+      letters: fate === 'skipped' ? undefined : [letter],
+      onSettled: () => {
+        release();
+        onSettled?.();
+      },
+    });
   }
 
   /**
    * Releases parked events, so that the events behind them continue.
    * @param mode  `retry` resets their attempts. The other modes act like the poison policy of the same name.
-   * @param onSettled  called for each event that is given up, once that is committed
+   * @param onSettled  called for each event that is given up, once that is committed or waits for `onFailure`
    * @returns how many matched
    */
   release(selection: ParkedSelection, mode: ReleaseMode, onSettled: () => void): number {
     if (mode === 'retry') return this.#scheduler.unpark(selection);
     const taken = this.#scheduler.takeParked(selection);
     for (const { event, letter } of taken) {
-      if (mode === 'skip') this.#skip(event, letter.cause.message, onSettled);
-      else this.#deadLetter(event, letter, { onSettled });
+      const givenUp = givenUpBy(mode, letter, letter.cause.message);
+      if (this.#askOnFailure(event, givenUp)) onSettled();
+      else this.#giveUp(event, givenUp, { onSettled });
     }
     return taken.length;
   }
@@ -435,4 +494,8 @@ export class Executor implements RunSource, CommitListener {
       for (const release of releases) release();
     };
   }
+}
+
+function givenUpBy(policy: 'dead-letter' | 'skip', letter: DeadLetter, message: string): GivenUp {
+  return { fate: policy === 'skip' ? 'skipped' : policy, letter, message };
 }

@@ -30,6 +30,7 @@ async function write(hook: Handler, ...data: readonly unknown[]): Promise<void> 
     attempt: 1,
     record: recordOf(event),
     signal,
+    replyLater: () => null,
   }));
   await hook.handleBatch?.(events, deliveries);
 }

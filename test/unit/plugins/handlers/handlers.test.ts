@@ -28,6 +28,7 @@ function deliver(events: readonly CloudEvent[]): readonly Handling[] {
     event,
     attempt: 1,
     signal,
+    replyLater: () => null,
     record: recordOf(event),
   }));
 }

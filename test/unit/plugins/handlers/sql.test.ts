@@ -60,6 +60,7 @@ async function take(hook: Handler, offsets: readonly number[], partition = 0, mo
       attempt: 1,
       record: recordOf(event),
       signal: new AbortController().signal,
+      replyLater: () => null,
       ...more,
       event,
     };

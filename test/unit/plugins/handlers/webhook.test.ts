@@ -51,6 +51,7 @@ async function send(hook: Handler, event = EVENT, { signal } = new AbortControll
     attempt: 1,
     record: recordOf(event),
     signal,
+    replyLater: () => null,
   });
 }
 
