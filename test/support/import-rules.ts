@@ -83,12 +83,13 @@ export const IMPORT_RULES: readonly ImportRule[] = [
       ['schemas', 'config'],
     ] as const
   ).map(([part, above]) => ({
-    ...events('pipeline', ['shared', 'registry']),
+    ...events('pipeline', ['shared', 'registry', 'store']),
     from: `runtime/events/pipeline/${part}/`,
     except: [`runtime/events/pipeline/${above}/`],
   })),
-  events('pipeline', ['shared', 'registry']),
+  events('pipeline', ['shared', 'registry', 'store']),
   events('registry', ['shared']),
+  events('store', []),
   ...ROOMS.filter((room) => room !== 'events').map(runtime),
   { from: 'plugins/', areas: ['core/hooks/index.ts'], packages: 'dependencies', node: true },
   { from: 'examples/shop/', areas: ['examples/shop/'], packages: 'dependencies', node: true },

@@ -1,0 +1,347 @@
+/**
+ * A B+ tree over an engine that may lie. Each page has the checksums of its children, each leaf those of its values, and the head that
+ * of the root. So every record that is read is either the one that was saved with the head's mark, or is reported as damage, and a key
+ * that is absent from its leaf is truly absent. The engine sees only numbered records, so keys never get into its indexes and logs.
+ */
+
+import { type KeyRange, lowerBound, partOf, StoreDamageError, scanKeys, scanParts } from './ordered-store.ts';
+import { type CacheShare, StoreCache } from './store-cache.ts';
+
+/** Records to write atomically, by name. Null deletes a record. */
+export type RecordChanges = Map<string, string | null>;
+export type ReadRecord = (name: string) => string | undefined;
+
+export const HEAD = 'head';
+
+/** What a save records besides pages and values. */
+export interface Head {
+  readonly mark: string | null;
+  /** The id and checksum of the root page. Null if nothing was saved yet. */
+  readonly root: readonly [id: number, sum: number] | null;
+  readonly nextId: number;
+}
+
+export const EMPTY_HEAD: Head = { mark: null, root: null, nextId: 1 };
+
+interface Page {
+  readonly isLeaf: boolean;
+  /** A branch has the lowest key of each child, as of the last save. Deleted keys therefore leave no trace in it. */
+  readonly keys: string[];
+  /** The id of a child or of a value's record, or a short value itself. */
+  readonly refs: (number | string)[];
+  /** The checksums of those records. Null where the child or value has changed since the last save. */
+  readonly sums: (number | null)[];
+  /** Its memory when it was last read or saved. */
+  bytes: number;
+}
+
+const FORMAT = 6;
+const LEAF_ENTRIES = 32;
+const BRANCH_ENTRIES = 64;
+/** A page with long keys splits earlier. */
+const PAGE_KEY_CHARS = 8192;
+const INLINE_CHARS = 24;
+/** Estimates of V8's overhead. */
+const ENTRY_BYTES = 64;
+const PAGE_BYTES = 256;
+/** Starts a value that is stored as JSON, because UTF-8 cannot hold lone surrogates. */
+const ESCAPE = '\u0001';
+
+/** Names sort by id, so that new records go to the end of the engine's files. */
+const pageName = (id: number): string => `p${id.toString(36).padStart(9, '0')}`;
+const valueName = (id: number): string => `v${id.toString(36).padStart(9, '0')}`;
+const entryBytes = (key: string, value: string): number => ENTRY_BYTES + 2 * (key.length + value.length);
+const pageBytes = (page: Page, text: string): number => PAGE_BYTES + text.length + (ENTRY_BYTES / 2) * page.keys.length;
+
+/** The rounds of MurmurHash3, over pairs of UTF-16 units. A CRC would need the string as bytes first. */
+function checksum(text: string): number {
+  const { length } = text;
+  let sum = length;
+  for (let at = 0; at < length; at += 2) {
+    const pair = text.charCodeAt(at) | (at + 1 < length ? text.charCodeAt(at + 1) << 16 : 0);
+    const spread = Math.imul(pair, 0xcc9e2d51);
+    sum ^= Math.imul((spread << 15) | (spread >>> 17), 0x1b873593);
+    sum = (Math.imul((sum << 13) | (sum >>> 19), 5) + 0xe6546b64) | 0;
+  }
+  return sum;
+}
+
+export function parseHead(text: string): Head {
+  const body = text.slice(text.indexOf(' ') + 1);
+  if (text !== `${checksum(body)} ${body}`) throw new StoreDamageError('the head record fails its checksum');
+  const { format, ...head } = JSON.parse(body);
+  if (format !== FORMAT) throw new StoreDamageError(`the store has format ${format}, and this release reads ${FORMAT}`);
+  return head;
+}
+
+function formatHead(head: Head): string {
+  const body = JSON.stringify({ format: FORMAT, ...head });
+  return `${checksum(body)} ${body}`;
+}
+
+function isOverfull({ isLeaf, keys }: Page): boolean {
+  if (keys.length > (isLeaf ? LEAF_ENTRIES : BRANCH_ENTRIES)) return true;
+  let chars = 0;
+  for (const key of keys) chars += key.length;
+  return keys.length >= 4 && chars > PAGE_KEY_CHARS;
+}
+
+function insertEntry(page: Page, index: number, key: string, ref: number | string): void {
+  page.keys.splice(index, 0, key);
+  page.refs.splice(index, 0, ref);
+  page.sums.splice(index, 0, null);
+}
+
+function removeEntry(page: Page, index: number): void {
+  page.keys.splice(index, 1);
+  page.refs.splice(index, 1);
+  page.sums.splice(index, 1);
+}
+
+/** A page on the way from the root to a key, and the entry that leads on. */
+interface Step {
+  readonly id: number;
+  readonly page: Page;
+  readonly index: number;
+}
+
+export class CheckedTree {
+  /** The memory of the changes since `takeChanges`. */
+  changedBytes = 0;
+  readonly #read: ReadRecord;
+  readonly #pages: StoreCache<number, Page>;
+  readonly #values: StoreCache<string, string>;
+  readonly #changedPages = new Map<number, Page>();
+  /** Their keys are in changed leaves already, so another `set` only replaces the value here. */
+  #changedValues = new Map<string, string>();
+  #records: RecordChanges = new Map();
+  #nextId: number;
+  #rootId: number;
+  #rootSum: number | null;
+
+  constructor(head: Head, read: ReadRecord, cache: CacheShare) {
+    this.#read = read;
+    this.#pages = new StoreCache(cache, (_id, page) => page.bytes);
+    this.#values = new StoreCache(cache, entryBytes);
+    this.#nextId = head.nextId;
+    this.#rootId = head.root?.[0] ?? this.#addPage(true, [], [], []);
+    this.#rootSum = head.root?.[1] ?? null;
+    this.changedBytes = 0;
+  }
+
+  get(key: string): string | null {
+    const known = this.#changedValues.get(key) ?? this.#values.get(key);
+    if (known !== undefined) return known;
+    let page = this.#page(this.#rootId, this.#rootSum);
+    while (!page.isLeaf) page = this.#child(page, partOf(page.keys, key));
+    const index = lowerBound(page.keys, key);
+    if (page.keys[index] !== key) return null;
+    const value = this.#value(page, index);
+    this.#cacheValue(key, value);
+    return value;
+  }
+
+  keys(range: KeyRange): string[] {
+    const found: string[] = [];
+    const visit = (page: Page): void => {
+      if (page.isLeaf) scanKeys(page.keys, range, found);
+      else scanParts(page.keys, range, found, (index) => visit(this.#child(page, index)));
+    };
+    visit(this.#page(this.#rootId, this.#rootSum));
+    return found;
+  }
+
+  set(key: string, value: string | null): void {
+    const earlier = this.#changedValues.get(key);
+    if (value === null) this.#remove(key);
+    else {
+      if (earlier === undefined) this.#insert(key);
+      this.#changedValues.set(key, value);
+      this.changedBytes += entryBytes(key, value);
+    }
+    if (earlier !== undefined) this.changedBytes -= entryBytes(key, earlier);
+  }
+
+  /** From now on, `read` must return these records. */
+  takeChanges(mark: string): RecordChanges {
+    this.#rootSum ??= this.#savePage(this.#rootId);
+    const records = this.#records;
+    records.set(HEAD, formatHead({ mark, root: [this.#rootId, this.#rootSum], nextId: this.#nextId }));
+    this.#records = new Map();
+    this.#changedValues = new Map();
+    this.#changedPages.clear();
+    this.changedBytes = 0;
+    return records;
+  }
+
+  /** Reads every saved page and value. Yields the number of keys of each sound leaf, and each damage. */
+  *check(id = this.#rootId, sum = this.#rootSum): Generator<number | StoreDamageError> {
+    try {
+      const page = this.#page(id, sum);
+      for (const [index, ref] of page.refs.entries()) {
+        if (page.isLeaf) this.#value(page, index);
+        else yield* this.check(ref as number, page.sums[index]);
+      }
+      if (page.isLeaf) yield page.keys.length;
+    } catch (error) {
+      if (!(error instanceof StoreDamageError)) throw error;
+      yield error;
+    }
+  }
+
+  close(): void {
+    this.#pages.close();
+    this.#values.close();
+  }
+
+  #checked(name: string, sum: number | null | undefined): string {
+    const text = this.#read(name);
+    if (text === undefined) throw new StoreDamageError(`record ${name} is missing`);
+    if (checksum(text) !== sum) throw new StoreDamageError(`record ${name} fails its checksum`);
+    return text;
+  }
+
+  #page(id: number, sum: number | null | undefined): Page {
+    const known = sum === null ? this.#changedPages.get(id) : this.#pages.get(id);
+    if (known !== undefined) return known;
+    const text = this.#checked(pageName(id), sum);
+    const [isLeaf, keys, refs, sums] = JSON.parse(text);
+    const page: Page = { isLeaf, keys, refs, sums, bytes: 0 };
+    page.bytes = pageBytes(page, text);
+    this.#pages.set(id, page);
+    return page;
+  }
+
+  #child(branch: Page, index: number): Page {
+    return this.#page(branch.refs[index] as number, branch.sums[index]);
+  }
+
+  #value(leaf: Page, index: number): string {
+    const ref = leaf.refs[index] as number | string;
+    if (typeof ref === 'string') return ref;
+    const text = this.#checked(valueName(ref), leaf.sums[index]);
+    return text.startsWith(ESCAPE) ? JSON.parse(text.slice(1)) : text;
+  }
+
+  /** Index entries are read by range, so they would only crowd the cache. */
+  #cacheValue(key: string, value: string): void {
+    if (value === '') this.#values.delete(key);
+    else this.#values.set(key, value);
+  }
+
+  /** From the leaf up to the root. It changes nothing, so damage on the way leaves the tree as it was. */
+  #pathTo(key: string): [Step, ...Step[]] {
+    const branches: Step[] = [];
+    let id = this.#rootId;
+    let page = this.#page(id, this.#rootSum);
+    while (!page.isLeaf) {
+      const index = partOf(page.keys, key);
+      branches.push({ id, page, index });
+      id = page.refs[index] as number;
+      page = this.#child(page, index);
+    }
+    return [{ id, page, index: lowerBound(page.keys, key) }, ...branches.reverse()];
+  }
+
+  #markChanged(path: readonly Step[]): void {
+    this.#rootSum = null;
+    for (const { id, page, index } of path) {
+      if (!page.isLeaf) page.sums[index] = null;
+      if (this.#changedPages.has(id)) continue;
+      this.#changedPages.set(id, page);
+      this.#pages.delete(id);
+      this.changedBytes += page.bytes;
+    }
+  }
+
+  #addPage(isLeaf: boolean, keys: Page['keys'], refs: Page['refs'], sums: Page['sums']): number {
+    this.#changedPages.set(this.#nextId, { isLeaf, keys, refs, sums, bytes: 0 });
+    this.changedBytes += PAGE_BYTES;
+    return this.#nextId++;
+  }
+
+  #dropPage(id: number): void {
+    this.#changedPages.delete(id);
+    this.#records.set(pageName(id), null);
+  }
+
+  #insert(key: string): void {
+    const path = this.#pathTo(key);
+    const [{ page: leaf, index }] = path;
+    this.#markChanged(path);
+    if (leaf.keys[index] === key) {
+      leaf.sums[index] = null;
+      return;
+    }
+    insertEntry(leaf, index, key, '');
+    for (const [level, { id, page }] of path.entries()) {
+      if (!isOverfull(page)) return;
+      const half = page.keys.length >> 1;
+      const lowest = page.keys[half] as string;
+      const upper = this.#addPage(page.isLeaf, page.keys.splice(half), page.refs.splice(half), page.sums.splice(half));
+      const parent = path[level + 1];
+      if (parent === undefined) this.#rootId = this.#addPage(false, ['', lowest], [id, upper], [null, null]);
+      else insertEntry(parent.page, parent.index + 1, lowest, upper);
+    }
+  }
+
+  /** Pages are never merged, only dropped when they are empty. */
+  #remove(key: string): void {
+    const path = this.#pathTo(key);
+    const [{ page: leaf, index }] = path;
+    if (leaf.keys[index] !== key) return;
+    this.#markChanged(path);
+    this.#dropValue(leaf, index);
+    this.#changedValues.delete(key);
+    this.#values.delete(key);
+    for (const step of path) {
+      removeEntry(step.page, step.index);
+      if (step.page.keys.length > 0) return;
+      this.#dropPage(step.id);
+    }
+    this.#rootId = this.#addPage(true, [], [], []);
+  }
+
+  #dropValue(leaf: Page, index: number): void {
+    const ref = leaf.refs[index];
+    if (typeof ref !== 'number') return;
+    this.#records.set(valueName(ref), null);
+    this.changedBytes += ENTRY_BYTES;
+  }
+
+  /** Returns the page's checksum. */
+  #savePage(id: number): number {
+    const page = this.#changedPages.get(id) as Page;
+    const { isLeaf, keys, refs, sums } = page;
+    for (let index = sums.indexOf(null); index >= 0; index = sums.indexOf(null, index + 1)) {
+      if (isLeaf) sums[index] = this.#saveValue(page, index);
+      else {
+        const child = this.#child(page, index);
+        sums[index] = this.#savePage(refs[index] as number);
+        keys[index] = child.keys[0] as string;
+      }
+    }
+    const text = JSON.stringify([isLeaf, keys, refs, sums]);
+    this.#records.set(pageName(id), text);
+    page.bytes = pageBytes(page, text);
+    this.#pages.set(id, page);
+    return checksum(text);
+  }
+
+  #saveValue(leaf: Page, index: number): number {
+    const key = leaf.keys[index] as string;
+    const value = this.#changedValues.get(key) as string;
+    this.#cacheValue(key, value);
+    if (value.length <= INLINE_CHARS) {
+      this.#dropValue(leaf, index);
+      leaf.refs[index] = value;
+      return 0;
+    }
+    const ref = leaf.refs[index];
+    const id = typeof ref === 'number' ? ref : this.#nextId++;
+    const text = value.isWellFormed() && !value.startsWith(ESCAPE) ? value : ESCAPE + JSON.stringify(value);
+    leaf.refs[index] = id;
+    this.#records.set(valueName(id), text);
+    return checksum(text);
+  }
+}

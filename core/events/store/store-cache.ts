@@ -1,0 +1,96 @@
+/**
+ * Caches that share one budget. Each has a young and an old generation. When the young generations together fill half of the budget,
+ * every cache drops its old generation. So a hit costs one lookup, and an idle store gives all its memory to the busy stores.
+ */
+
+interface Member {
+  readonly limitBytes: number;
+  youngBytes: number;
+  age(): void;
+}
+
+/** The budget is the largest limit among its caches. */
+export class CacheBudget {
+  readonly #members = new Set<Member>();
+  #limitBytes = 0;
+  #youngBytes = 0;
+
+  join(member: Member): void {
+    this.#members.add(member);
+    this.#limitBytes = Math.max(this.#limitBytes, member.limitBytes);
+  }
+
+  leave(member: Member): void {
+    this.charge(member, -member.youngBytes);
+    this.#members.delete(member);
+    this.#limitBytes = Math.max(0, ...[...this.#members].map(({ limitBytes }) => limitBytes));
+  }
+
+  charge(member: Member, bytes: number): void {
+    member.youngBytes += bytes;
+    this.#youngBytes += bytes;
+    if (this.#youngBytes <= this.#limitBytes / 2) return;
+    for (const each of this.#members) each.age();
+    this.#youngBytes = 0;
+  }
+}
+
+export interface CacheShare {
+  readonly budget: CacheBudget;
+  readonly limitBytes: number;
+}
+
+export class StoreCache<Key, Value> implements Member {
+  readonly limitBytes: number;
+  youngBytes = 0;
+  readonly #budget: CacheBudget;
+  readonly #bytesOf: (key: Key, value: Value) => number;
+  #young = new Map<Key, Value>();
+  #old = new Map<Key, Value>();
+
+  constructor({ budget, limitBytes }: CacheShare, bytesOf: (key: Key, value: Value) => number) {
+    this.limitBytes = limitBytes;
+    this.#budget = budget;
+    this.#bytesOf = bytesOf;
+    budget.join(this);
+  }
+
+  get(key: Key): Value | undefined {
+    const young = this.#young.get(key);
+    if (young !== undefined) return young;
+    const old = this.#old.get(key);
+    if (old !== undefined) this.set(key, old);
+    return old;
+  }
+
+  set(key: Key, value: Value): void {
+    const freed = this.#forget(key);
+    this.#young.set(key, value);
+    this.#budget.charge(this, this.#bytesOf(key, value) - freed);
+  }
+
+  delete(key: Key): void {
+    this.#budget.charge(this, -this.#forget(key));
+    this.#young.delete(key);
+  }
+
+  age(): void {
+    this.#old = this.#young;
+    this.#young = new Map();
+    this.youngBytes = 0;
+  }
+
+  close(): void {
+    this.#budget.leave(this);
+    this.#young.clear();
+    this.#old.clear();
+  }
+
+  /** Drops the key from the old generation, and returns what it takes in the young generation. */
+  #forget(key: Key): number {
+    const young = this.#young.get(key);
+    if (young !== undefined) return this.#bytesOf(key, young);
+    this.#old.delete(key);
+    return 0;
+  }
+}

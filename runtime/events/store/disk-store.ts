@@ -1,0 +1,127 @@
+/** The ordered store on an engine: a checked tree, and the queue of its saves. */
+
+import { CheckedTree, EMPTY_HEAD, type Head, type RecordChanges } from '../../../core/events/store/checked-tree.ts';
+import type { KeyRange, OrderedStore } from '../../../core/events/store/ordered-store.ts';
+import type { CacheShare } from '../../../core/events/store/store-cache.ts';
+
+/** Keeps named records. The store makes one asynchronous call at a time, and may read during any of them except `clear` and `close`. */
+export interface Engine {
+  read(name: string): string | undefined;
+  write(records: RecordChanges): Promise<void>;
+  purge(): Promise<void>;
+  clear(): Promise<void>;
+  close(): Promise<void>;
+}
+
+interface Save {
+  readonly records: RecordChanges;
+  readonly mark: string;
+  bytes: number;
+}
+
+const RECORD_BYTES = 64;
+
+function bytesOf(records: RecordChanges): number {
+  let bytes = 0;
+  for (const text of records.values()) bytes += RECORD_BYTES + (text?.length ?? 0);
+  return bytes;
+}
+
+export class DiskStore implements OrderedStore {
+  mark: string | null;
+  readonly #engine: Engine;
+  readonly #cache: CacheShare;
+  /** Null after `close`. */
+  #openTree: CheckedTree | null;
+  /** Saves that wait, run or have failed, oldest first. Their records hide the engine's. */
+  #unwritten: Save[] = [];
+  #queue: Promise<unknown> = Promise.resolve();
+
+  constructor(engine: Engine, head: Head, cache: CacheShare) {
+    this.mark = head.mark;
+    this.#engine = engine;
+    this.#cache = cache;
+    this.#openTree = new CheckedTree(head, (name) => this.#read(name), cache);
+  }
+
+  get unsavedBytes(): number {
+    return this.#unwritten.reduce((sum, { bytes }) => sum + bytes, this.#openTree?.changedBytes ?? 0);
+  }
+
+  get(key: string): string | null {
+    return this.#tree.get(key);
+  }
+
+  keys(range: KeyRange): string[] {
+    return this.#tree.keys(range);
+  }
+
+  set(key: string, value: string | null): void {
+    this.#tree.set(key, value);
+  }
+
+  async save(mark: string): Promise<void> {
+    const records = this.#tree.takeChanges(mark);
+    const save = { records, mark, bytes: bytesOf(records) };
+    this.#unwritten.push(save);
+    await this.#enqueue(() => this.#writeUpTo(save));
+  }
+
+  async purge(): Promise<void> {
+    this.#checkOpen();
+    const last = this.#unwritten.at(-1);
+    await this.#enqueue(async () => {
+      if (last !== undefined) await this.#writeUpTo(last);
+      await this.#engine.purge();
+    });
+  }
+
+  async clear(): Promise<void> {
+    this.#tree.close();
+    this.#openTree = new CheckedTree(EMPTY_HEAD, (name) => this.#read(name), this.#cache);
+    this.#unwritten = [];
+    this.mark = null;
+    await this.#enqueue(() => this.#engine.clear());
+  }
+
+  close(): Promise<void> {
+    this.#openTree?.close();
+    this.#openTree = null;
+    return this.#enqueue(() => this.#engine.close());
+  }
+
+  get #tree(): CheckedTree {
+    this.#checkOpen();
+    return this.#openTree as CheckedTree;
+  }
+
+  #checkOpen(): void {
+    if (this.#openTree === null) throw new Error('the store of keys is closed');
+  }
+
+  #read(name: string): string | undefined {
+    const save = this.#unwritten.findLast(({ records }) => records.has(name));
+    return save === undefined ? this.#engine.read(name) : (save.records.get(name) ?? undefined);
+  }
+
+  #enqueue(task: () => Promise<void>): Promise<void> {
+    const done = this.#queue.then(task);
+    this.#queue = done.catch(() => {});
+    return done;
+  }
+
+  /** Earlier saves that are still here have failed, and are written with this save. */
+  async #writeUpTo(save: Save): Promise<void> {
+    const unwritten = this.#unwritten;
+    const count = unwritten.indexOf(save) + 1;
+    // The save was written already, or the store was cleared.
+    if (count === 0) return;
+    for (const failed of unwritten.splice(0, count - 1).reverse()) {
+      for (const [name, text] of failed.records) if (!save.records.has(name)) save.records.set(name, text);
+    }
+    if (count > 1) save.bytes = bytesOf(save.records);
+    await this.#engine.write(save.records);
+    unwritten.shift();
+    if (unwritten === this.#unwritten) this.mark = save.mark;
+  }
+}
