@@ -373,7 +373,12 @@ function repliesOf(
       return null;
     }
   };
-  return { topic: name, open, deliver: (reply) => requests.deliver(reply) };
+  return {
+    topic: name,
+    needsTopic: (reply) => requests.needsTopic(reply),
+    open,
+    deliver: (reply) => requests.deliver(reply),
+  };
 }
 
 /** Lets programs read the keys of the new sink. */

@@ -1,8 +1,8 @@
 /**
  * The requests of this process that wait for their replies.
  *
- * A reply is written to the pipeline's reply topic by the transaction of its event. The process that committed it also hands it
- * over directly, after the state is visible. So the topic is read only where several processes share the pipeline.
+ * The process that commits a reply hands it over directly, after the state is visible. If the caller may be in another process, the
+ * transaction also writes the reply to the pipeline's reply topic. We read that topic only where several processes share the pipeline.
  */
 
 import { type CloudEvent, type EventInit, keyOf } from '../../../core/events/envelope/envelope.ts';
@@ -80,6 +80,7 @@ interface PendingReply {
 
 export class Requests {
   readonly #options: RequestsOptions;
+  readonly #idPrefix: string;
   readonly #ids: CountedIds;
   readonly #pending = new Map<string, PendingReply>();
   /** The number of pending replies, by pipeline. */
@@ -92,7 +93,8 @@ export class Requests {
 
   constructor(options: RequestsOptions) {
     this.#options = options;
-    this.#ids = new CountedIds(`${options.run}-${options.seams.clock.now().toString(36)}-`);
+    this.#idPrefix = `${options.run}-${options.seams.clock.now().toString(36)}-`;
+    this.#ids = new CountedIds(this.#idPrefix);
     options.signal.addEventListener('abort', () => this.#onClose(), { once: true });
   }
 
@@ -153,6 +155,11 @@ export class Requests {
       .filter(({ config }) => config.name === pipeline || this.#handlerNameOf(config) === pipeline)
       .map(({ config }) => this.#counts.get(config.name) ?? 0);
     return counts.reduce((sum, count) => sum + count, 0);
+  }
+
+  /** Whether a caller may read this reply from the topic. Writing it there costs two syncs. */
+  needsTopic({ id }: Reply): boolean {
+    return this.#options.isShared || !id.startsWith(this.#idPrefix);
   }
 
   /** Takes a committed reply. Ignores those that nobody here waits for. */

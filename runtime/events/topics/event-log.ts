@@ -62,6 +62,9 @@ import { ProducerIds } from './transactions/producer-ids.ts';
 import { TransactionCoordinator, type TransactionEnd } from './transactions/transaction-coordinator.ts';
 import { Transactions } from './transactions/transactions.ts';
 
+/** A pipeline does not read its own state back, so markers in a state topic wait this long to share the sync of the next batch. */
+const STATE_MARKER_WAIT_MS = 25;
+
 /** Bytes of events that may be on their way to the owners, for all topics together. */
 export const PRODUCE_BYTES_MAX = 32 << 20;
 export const PREFETCH_BYTES = 1 << 20;
@@ -616,6 +619,9 @@ export class EventLog implements EventLogAccess {
   ): Promise<Partition[]> {
     const paths = Array.from({ length: partitions - first }, (_, at) => partitionPath(name, first + at));
     const found = await this.#znodes.readMany(paths);
+    // A close ends the pause early.
+    const markerPause = () =>
+      this.#options.seams.clock.wait(STATE_MARKER_WAIT_MS, this.#closing.signal).catch(() => {});
     return await Promise.all(
       paths.map(async (path, at) => {
         const { data, version } = found[at] ?? (await this.#znodes.ensure(path, encodeOwner(UNOWNED)));
@@ -630,6 +636,7 @@ export class EventLog implements EventLogAccess {
           version,
           nowMs: () => this.#options.seams.clock.now(),
           newProducerId: () => this.#producerIds.next(),
+          markerPause: name.endsWith(stateTopicOf('')) ? markerPause : null,
           onOpened: (opened, open) => this.#transactions.onOpened(opened, open),
           onBroken: (broken, error) => this.#placement.replace(broken, error.message),
         });

@@ -52,6 +52,8 @@ export interface PartitionOptions {
   readonly version: number;
   readonly nowMs: () => number;
   readonly newProducerId: () => number;
+  /** Resolves when markers have waited long enough for a batch. Null: markers never wait. */
+  readonly markerPause: (() => Promise<void>) | null;
   /** The opened log has no markers of these transactions. Resolves once those of decided ones are written. */
   readonly onOpened: (partition: Partition, open: readonly OpenTransaction[]) => Promise<void>;
   /** The owner can no longer be trusted with this partition, although its link is up. */
@@ -114,6 +116,9 @@ export class Partition {
   readonly #losses = new Losses();
   /** Markers on their way to the owner. */
   readonly #markers = new Set<Promise<unknown>>();
+  /** Each sends one of those markers, which waits to share the sync of the next batch. */
+  readonly #heldMarkers: (() => void)[] = [];
+  #markerPause: Promise<void> | null = null;
   #committedEnd = 0;
   /** Whether readers may see more than the owner has reported: markers were sent since, or its reports are spaced out. */
   #mayShowMore = false;
@@ -207,6 +212,7 @@ export class Partition {
 
   enqueue(item: ProduceItem): void {
     if (this.#closedFor !== null) return item.reject(this.#closedFor);
+    this.#sendHeldMarkers();
     this.#queue.add(item);
     this.#pumpSoon();
   }
@@ -236,6 +242,7 @@ export class Partition {
 
   /** Lets the current owner finish its pending batches and close its files. */
   async release(): Promise<void> {
+    this.#sendHeldMarkers();
     const opening = this.#opening ?? this.#leaving;
     this.#leaving = opening;
     this.#queue.paused();
@@ -329,13 +336,14 @@ export class Partition {
     const { highWater } = this;
     if (this.#isComplete && !this.#mayShowMore) return highWater;
     await this.until(() => this.#isComplete);
-    await Promise.allSettled(this.#markers);
+    await this.#markersWritten();
     if (this.#mayShowMore) await this.#askEnd();
     return this.#closedFor === null ? this.highWater : null;
   }
 
   /** Like `visibleEnd`, but always asks the owner. Null once closed. */
   async latestEnd(): Promise<number | null> {
+    if (this.#heldMarkers.length > 0) await this.#markersWritten();
     await this.#askEnd();
     return this.#closedFor === null ? this.highWater : null;
   }
@@ -356,7 +364,9 @@ export class Partition {
 
   /** Ends a producer's transaction here. Resolves once the marker is durable, even if the owner changes, or the partition is closed. */
   async writeMarker(marker: Marker): Promise<void> {
-    const writing = this.#sendMarker(marker);
+    const { markerPause } = this.#options;
+    const writing =
+      markerPause !== null && this.#isComplete ? this.#holdMarker(marker, markerPause) : this.#sendMarker(marker);
     this.#markers.add(writing);
     this.#mayShowMore = true;
     try {
@@ -364,6 +374,23 @@ export class Partition {
     } finally {
       this.#markers.delete(writing);
     }
+  }
+
+  #holdMarker(marker: Marker, pause: () => Promise<void>): Promise<void> {
+    this.#markerPause ??= pause().then(() => {
+      this.#markerPause = null;
+      this.#sendHeldMarkers();
+    });
+    return new Promise((resolve) => this.#heldMarkers.push(() => resolve(this.#sendMarker(marker))));
+  }
+
+  #sendHeldMarkers(): void {
+    if (this.#heldMarkers.length > 0) for (const send of this.#heldMarkers.splice(0)) send();
+  }
+
+  #markersWritten(): Promise<unknown> {
+    this.#sendHeldMarkers();
+    return Promise.allSettled(this.#markers);
   }
 
   async #sendMarker(marker: Marker): Promise<void> {
@@ -410,6 +437,7 @@ export class Partition {
   /** Producers that wait are rejected; reads resolve with null. The owner closes its files. Idempotent. */
   async close(reason: Error): Promise<void> {
     if (this.#closedFor !== null) return;
+    this.#sendHeldMarkers();
     this.#closedFor = reason;
     const items = this.#queue.drain();
     await this.release();
@@ -535,8 +563,10 @@ export class Partition {
    * @throws any other error of `ask`
    */
   async #atOwner<Result>(ask: (opening: OwnerHandle) => Promise<Result>): Promise<Result | null> {
-    for (;;) {
-      await this.until(() => this.#opening !== null && this.#leaving === null);
+    const hasOwner = (): boolean => this.#opening !== null && this.#leaving === null;
+    for (let isFirst = true; ; isFirst = false) {
+      // Without a pause, a held marker leaves in the same message as the batch that has released it.
+      if (!isFirst || !hasOwner()) await this.until(hasOwner);
       const opening = this.#opening;
       if (this.#closedFor !== null) return null;
       if (opening === null) continue;

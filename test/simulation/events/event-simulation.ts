@@ -75,6 +75,8 @@ class EventWorld {
   readonly #files = memoryFileSystem();
   readonly #marks = new Map<string, number>();
   readonly #transcript: string[] = [];
+  /** In a state topic, markers wait for the next batch. */
+  readonly #out: string;
   #life: Life;
   #lives = 0;
   #answered = 0;
@@ -83,6 +85,7 @@ class EventWorld {
   #broken: Error | null = null;
 
   constructor(seed: number) {
+    this.#out = seed % 2 === 0 ? 'out' : 'out.state';
     this.#prng = new Prng(seed);
     this.#tree = new SimTree(this.#scheduler, this.#prng.fork());
     this.#life = this.#begin();
@@ -101,7 +104,7 @@ class EventWorld {
     this.#tree.faults.loss = 0;
     const endUs = this.#scheduler.nowUs + PATIENCE_US;
     await this.#until(() => this.#answered === EVENTS, endUs, 'not everything was published');
-    for (const topic of ['in', 'out']) this.#check(topic, await this.#readAll(topic, endUs));
+    for (const topic of ['in', this.#out]) this.#check(topic, await this.#readAll(topic, endUs));
     this.#life.die();
   }
 
@@ -227,7 +230,7 @@ class EventWorld {
       },
     };
     this.#run(life, async () => {
-      const topics = await Promise.all([log.openTopic('in', SETTINGS), log.openTopic('out', SETTINGS)]);
+      const topics = await Promise.all([log.openTopic('in', SETTINGS), log.openTopic(this.#out, SETTINGS)]);
       this.#startRelay(life);
       await this.#publishAll(life, topics[0]);
     });
@@ -281,7 +284,7 @@ class EventWorld {
   #startRelay(life: Life): void {
     this.#run(life, async () => {
       const member = await life.log.join('in', 'relays');
-      const out = await life.log.openTopic('out');
+      const out = await life.log.openTopic(this.#out);
       life.relays.push(member);
       for (let pulled = await member.pull(8); pulled !== null; pulled = await member.pull(8)) {
         for (const batch of this.#splitByKeys(pulled)) await this.#relay(life, member, out, batch);

@@ -40,6 +40,8 @@ const GROUP_COMMITS_MAX = 4096;
 export interface Replies {
   /** The name by which requests address this pipeline. */
   readonly topic: string;
+  /** Whether a reply has to go through the topic: its caller may be outside this process. */
+  needsTopic(reply: Reply): boolean;
   /** Returns null if replies stay in this process. Never rejects. */
   open(): Promise<Topic | null>;
   /** Hands a committed reply to its caller, if that is in this process. */
@@ -240,7 +242,8 @@ export class Committer implements Commits {
     const { writer, intake } = this.#options;
     const { znodes, publishes, later } = await this.#compose(group);
     // If there is nothing else to commit, the propagator may commit offsets in its own, cheaper way.
-    const hasOffsets = (znodes.length > 0 || publishes.length > 0) && intake.subscription.progress !== undefined;
+    const hasEffects = znodes.length > 0 || publishes.length > 0 || group.some(hasReplies);
+    const hasOffsets = hasEffects && intake.subscription.progress !== undefined;
     const [settles, guards] = [[] as Delivery[], new Set<number>()];
     for (const { events, staged } of hasOffsets ? group : []) {
       for (const partition of staged?.partitions ?? []) guards.add(partition);
@@ -285,9 +288,11 @@ export class Committer implements Commits {
 
   async #repliesOf(group: readonly Commit[]): Promise<readonly TopicEvents[]> {
     const { replies, topics, pipeline } = this.#options;
-    const topic = await replies.open();
+    const events = group
+      .flatMap(({ result }) => result.replies?.filter((reply) => isFinal(reply) && replies.needsTopic(reply)) ?? [])
+      .map(replyEvent);
+    const topic = events.length === 0 ? null : await replies.open();
     if (topic === null) return [];
-    const events = group.flatMap(({ result }) => result.replies?.filter(isFinal) ?? []).map(replyEvent);
     return [{ topic, events: topics.completeAll(events, `/pipelines/${pipeline}`) }];
   }
 

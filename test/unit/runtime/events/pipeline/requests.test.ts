@@ -64,7 +64,23 @@ t('the reply comes once, after the commit, even if the answer to the commit is l
   });
   const fault = topology.fail('p', { at: 'commit', lost: 'reply' });
   assert.is(await topology.request('in', { type: 'job', partitionkey: 'a' }), 1);
-  assert.equal([fault.hits, await topology.stateOf('p', 'a'), topology.events('p.replies').length], [1, 1, 1]);
+  assert.equal([fault.hits, await topology.stateOf('p', 'a')], [1, 1]);
+});
+
+t('the reply topic gets the replies to outside callers, but not those to this process', async () => {
+  const { topology } = await HandlerRig.start(ECHO);
+  await topology.publish('in', { type: 'job', data: 'outside', replytopic: 'p.replies', replyid: '1' });
+  await topology.request('in', { type: 'job', data: 'inside' });
+  assert.equal(
+    topology.events('p.replies').map(({ event }) => event.data),
+    [{ reply: 'outside' }],
+  );
+});
+
+t('the reply of a handler without other effects still waits for the commit of its offset', async () => {
+  const { topology } = await HandlerRig.start({ handler: () => ({ handle: () => ({ reply: 'done' }) }) });
+  const fault = topology.fail('p', { at: 'commit', lost: 'reply' });
+  assert.equal([await topology.request('in', { type: 'job' }), fault.hits], ['done', 1]);
 });
 
 t('a reply to an event that is no request is ignored, and a batch replies with undefined', async () => {
