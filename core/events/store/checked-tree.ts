@@ -1,17 +1,18 @@
 /**
  * A B+ tree over an engine that may lie. Each page has the checksums of its children, each leaf those of its values, and the head that
  * of the root. So every record that is read is either the one that was saved with the head's mark, or is reported as damage, and a key
- * that is absent from its leaf is truly absent. The engine sees only numbered records, so keys never get into its indexes and logs.
+ * that is absent from its leaf is truly absent. The engine sees only numbered records.
  */
 
 import { type KeyRange, lowerBound, partOf, StoreDamageError, scanKeys, scanParts } from './ordered-store.ts';
 import { type CacheShare, StoreCache } from './store-cache.ts';
 
-/** Records to write atomically, by name. Null deletes a record. */
-export type RecordChanges = Map<string, string | null>;
-export type ReadRecord = (name: string) => string | undefined;
+/** Records to write atomically, by id. Null deletes a record. */
+export type RecordChanges = Map<number, string | null>;
+export type ReadRecord = (id: number) => string | undefined;
 
-export const HEAD = 'head';
+/** The id of the head's record. */
+export const HEAD = 0;
 
 /** What a save records besides pages and values. */
 export interface Head {
@@ -41,16 +42,13 @@ const BRANCH_ENTRIES = 64;
 /** A page with long keys splits earlier. */
 const PAGE_KEY_CHARS = 8192;
 const INLINE_CHARS = 24;
-/** Estimates of V8's overhead. */
+/** Estimates of the overhead in V8. A character counts as one byte, so text outside Latin-1 takes up to twice its share. */
 const ENTRY_BYTES = 64;
 const PAGE_BYTES = 256;
 /** Starts a value that is stored as JSON, because UTF-8 cannot hold lone surrogates. */
 const ESCAPE = '\u0001';
 
-/** Names sort by id, so that new records go to the end of the engine's files. */
-const pageName = (id: number): string => `p${id.toString(36).padStart(9, '0')}`;
-const valueName = (id: number): string => `v${id.toString(36).padStart(9, '0')}`;
-const entryBytes = (key: string, value: string): number => ENTRY_BYTES + 2 * (key.length + value.length);
+const entryBytes = (key: string, value: string): number => ENTRY_BYTES + key.length + value.length;
 const pageBytes = (page: Page, text: string): number => PAGE_BYTES + text.length + (ENTRY_BYTES / 2) * page.keys.length;
 
 /** The rounds of MurmurHash3, over pairs of UTF-16 units. A CRC would need the string as bytes first. */
@@ -194,17 +192,17 @@ export class CheckedTree {
     this.#values.close();
   }
 
-  #checked(name: string, sum: number | null | undefined): string {
-    const text = this.#read(name);
-    if (text === undefined) throw new StoreDamageError(`record ${name} is missing`);
-    if (checksum(text) !== sum) throw new StoreDamageError(`record ${name} fails its checksum`);
+  #checked(id: number, sum: number | null | undefined): string {
+    const text = this.#read(id);
+    if (text === undefined) throw new StoreDamageError(`record ${id} is missing`);
+    if (checksum(text) !== sum) throw new StoreDamageError(`record ${id} fails its checksum`);
     return text;
   }
 
   #page(id: number, sum: number | null | undefined): Page {
     const known = sum === null ? this.#changedPages.get(id) : this.#pages.get(id);
     if (known !== undefined) return known;
-    const text = this.#checked(pageName(id), sum);
+    const text = this.#checked(id, sum);
     const [isLeaf, keys, refs, sums] = JSON.parse(text);
     const page: Page = { isLeaf, keys, refs, sums, bytes: 0 };
     page.bytes = pageBytes(page, text);
@@ -219,7 +217,7 @@ export class CheckedTree {
   #value(leaf: Page, index: number): string {
     const ref = leaf.refs[index] as number | string;
     if (typeof ref === 'string') return ref;
-    const text = this.#checked(valueName(ref), leaf.sums[index]);
+    const text = this.#checked(ref, leaf.sums[index]);
     return text.startsWith(ESCAPE) ? JSON.parse(text.slice(1)) : text;
   }
 
@@ -262,7 +260,7 @@ export class CheckedTree {
 
   #dropPage(id: number): void {
     this.#changedPages.delete(id);
-    this.#records.set(pageName(id), null);
+    this.#records.set(id, null);
   }
 
   #insert(key: string): void {
@@ -305,7 +303,7 @@ export class CheckedTree {
   #dropValue(leaf: Page, index: number): void {
     const ref = leaf.refs[index];
     if (typeof ref !== 'number') return;
-    this.#records.set(valueName(ref), null);
+    this.#records.set(ref, null);
     this.changedBytes += ENTRY_BYTES;
   }
 
@@ -322,7 +320,7 @@ export class CheckedTree {
       }
     }
     const text = JSON.stringify([isLeaf, keys, refs, sums]);
-    this.#records.set(pageName(id), text);
+    this.#records.set(id, text);
     page.bytes = pageBytes(page, text);
     this.#pages.set(id, page);
     return checksum(text);
@@ -341,7 +339,7 @@ export class CheckedTree {
     const id = typeof ref === 'number' ? ref : this.#nextId++;
     const text = value.isWellFormed() && !value.startsWith(ESCAPE) ? value : ESCAPE + JSON.stringify(value);
     leaf.refs[index] = id;
-    this.#records.set(valueName(id), text);
+    this.#records.set(id, text);
     return checksum(text);
   }
 }

@@ -4,13 +4,13 @@ import { CheckedTree, EMPTY_HEAD, type Head, type RecordChanges } from '../../..
 import type { KeyRange, OrderedStore } from '../../../core/events/store/ordered-store.ts';
 import type { CacheShare } from '../../../core/events/store/store-cache.ts';
 
-/** Keeps named records. The store makes one asynchronous call at a time, and may read during any of them except `clear` and `close`. */
+/** Keeps numbered records. The store makes one asynchronous call at a time, and may read during any of them. */
 export interface Engine {
-  read(name: string): string | undefined;
+  read(id: number): string | undefined;
   write(records: RecordChanges): Promise<void>;
   purge(): Promise<void>;
   clear(): Promise<void>;
-  close(): Promise<void>;
+  close(): void;
 }
 
 interface Save {
@@ -41,7 +41,7 @@ export class DiskStore implements OrderedStore {
     this.mark = head.mark;
     this.#engine = engine;
     this.#cache = cache;
-    this.#openTree = new CheckedTree(head, (name) => this.#read(name), cache);
+    this.#openTree = new CheckedTree(head, (id) => this.#read(id), cache);
   }
 
   get unsavedBytes(): number {
@@ -78,7 +78,7 @@ export class DiskStore implements OrderedStore {
 
   async clear(): Promise<void> {
     this.#tree.close();
-    this.#openTree = new CheckedTree(EMPTY_HEAD, (name) => this.#read(name), this.#cache);
+    this.#openTree = new CheckedTree(EMPTY_HEAD, (id) => this.#read(id), this.#cache);
     this.#unwritten = [];
     this.mark = null;
     await this.#enqueue(() => this.#engine.clear());
@@ -87,7 +87,7 @@ export class DiskStore implements OrderedStore {
   close(): Promise<void> {
     this.#openTree?.close();
     this.#openTree = null;
-    return this.#enqueue(() => this.#engine.close());
+    return this.#enqueue(async () => this.#engine.close());
   }
 
   get #tree(): CheckedTree {
@@ -99,9 +99,9 @@ export class DiskStore implements OrderedStore {
     if (this.#openTree === null) throw new Error('the store of keys is closed');
   }
 
-  #read(name: string): string | undefined {
-    const save = this.#unwritten.findLast(({ records }) => records.has(name));
-    return save === undefined ? this.#engine.read(name) : (save.records.get(name) ?? undefined);
+  #read(id: number): string | undefined {
+    const save = this.#unwritten.findLast(({ records }) => records.has(id));
+    return save === undefined ? this.#engine.read(id) : (save.records.get(id) ?? undefined);
   }
 
   #enqueue(task: () => Promise<void>): Promise<void> {
@@ -117,7 +117,7 @@ export class DiskStore implements OrderedStore {
     // The save was written already, or the store was cleared.
     if (count === 0) return;
     for (const failed of unwritten.splice(0, count - 1).reverse()) {
-      for (const [name, text] of failed.records) if (!save.records.has(name)) save.records.set(name, text);
+      for (const [id, text] of failed.records) if (!save.records.has(id)) save.records.set(id, text);
     }
     if (count > 1) save.bytes = bytesOf(save.records);
     await this.#engine.write(save.records);

@@ -1,13 +1,16 @@
 /** Opens, verifies and removes the ordered store in a directory. */
 
+import { existsSync } from 'node:fs';
+import { rm } from 'node:fs/promises';
+import { join } from 'node:path';
 import { getHeapStatistics } from 'node:v8';
 import { CheckedTree, EMPTY_HEAD, HEAD, type Head, parseHead } from '../../../core/events/store/checked-tree.ts';
 import { type OrderedStore, StoreDamageError } from '../../../core/events/store/ordered-store.ts';
 import { CacheBudget } from '../../../core/events/store/store-cache.ts';
 import { DiskStore } from './disk-store.ts';
-import { LevelEngine, validGeneration } from './level-engine.ts';
+import { SqliteEngine, STORE_FILE } from './sqlite-engine.ts';
 
-export { removeStore, StoreEngineError, StoreLockedError } from './level-engine.ts';
+export { StoreEngineError, StoreLockedError } from './sqlite-engine.ts';
 
 const MIB = 1024 * 1024;
 const MAX_PROBLEMS = 10;
@@ -25,14 +28,14 @@ export interface StoreOptions {
   readonly cacheBytes: number;
 }
 
-async function openEngine(directory: string): Promise<{ engine: LevelEngine; head: Head }> {
-  const engine = await LevelEngine.open(directory);
+function openEngine(directory: string, mode: 'read' | 'write'): { engine: SqliteEngine; head: Head } {
+  const engine = new SqliteEngine(directory, mode);
   try {
     const text = engine.read(HEAD);
-    if (text === undefined && !(await engine.isEmpty())) throw new StoreDamageError('the head record is missing');
+    if (text === undefined && !engine.isEmpty()) throw new StoreDamageError('the head record is missing');
     return { engine, head: text === undefined ? EMPTY_HEAD : parseHead(text) };
   } catch (error) {
-    await engine.close();
+    engine.close();
     throw error;
   }
 }
@@ -42,8 +45,12 @@ async function openEngine(directory: string): Promise<{ engine: LevelEngine; hea
  * `StoreLockedError`, or the error of the disk.
  */
 export async function openStore({ directory, cacheBytes }: StoreOptions): Promise<OrderedStore> {
-  const { engine, head } = await openEngine(directory);
+  const { engine, head } = openEngine(directory, 'write');
   return new DiskStore(engine, head, { budget, limitBytes: cacheBytes });
+}
+
+export function removeStore(directory: string): Promise<void> {
+  return rm(directory, { recursive: true, force: true, maxRetries: 3 });
 }
 
 export interface StoreReport {
@@ -54,21 +61,21 @@ export interface StoreReport {
   readonly problems: string[];
 }
 
-/** Reads and checks everything in a closed store. A missing store is empty. */
-export async function verifyStore(directory: string): Promise<StoreReport> {
+/** Reads and checks everything in a closed store, and changes nothing. A missing store is empty. */
+export function verifyStore(directory: string): StoreReport {
   const report: StoreReport = { mark: null, keys: 0, problems: [] };
   try {
-    if (validGeneration(directory) === null) return report;
-    const { engine, head } = await openEngine(directory);
+    if (!existsSync(join(directory, STORE_FILE))) return report;
+    const { engine, head } = openEngine(directory, 'read');
     try {
       report.mark = head.mark;
-      const tree = new CheckedTree(head, (name) => engine.read(name), { budget: new CacheBudget(), limitBytes: 0 });
+      const tree = new CheckedTree(head, (id) => engine.read(id), { budget: new CacheBudget(), limitBytes: 0 });
       for (const found of tree.check()) {
         if (typeof found === 'number') report.keys += found;
         else if (report.problems.push(found.message) === MAX_PROBLEMS) break;
       }
     } finally {
-      await engine.close();
+      engine.close();
     }
   } catch (error) {
     if (!(error instanceof StoreDamageError)) throw error;

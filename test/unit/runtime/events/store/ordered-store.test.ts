@@ -90,23 +90,23 @@ async function play(seed: number, first: OrderedStore, reopen: (store: OrderedSt
 }
 
 class MapEngine implements Engine {
-  records = new Map<string, string>();
+  records = new Map<number, string>();
   isFull = false;
 
-  read(name: string): string | undefined {
-    return this.records.get(name);
+  read(id: number): string | undefined {
+    return this.records.get(id);
   }
 
   async write(changes: RecordChanges): Promise<void> {
     if (this.isFull) throw new Error('no space');
-    for (const [name, text] of changes) {
-      if (text === null) this.records.delete(name);
-      else this.records.set(name, text);
+    for (const [id, text] of changes) {
+      if (text === null) this.records.delete(id);
+      else this.records.set(id, text);
     }
   }
 
   async purge(): Promise<void> {}
-  async close(): Promise<void> {}
+  close(): void {}
   async clear(): Promise<void> {
     this.records.clear();
   }
@@ -136,7 +136,7 @@ for (const seed of seedsToPlay(2)) {
       await store.close();
       return openStore(options);
     });
-    assert.equal((await verifyStore(options.directory)).problems, []);
+    assert.equal(verifyStore(options.directory).problems, []);
   });
 }
 
@@ -163,7 +163,6 @@ stores('a store that is open cannot be opened again', async () => {
 stores('after a purge, no file has a deleted key or value, or an overwritten value', async () => {
   const directory = join(root.path, 'purged');
   const prng = new Prng(1);
-  // Compression would hide a repeated string, so each secret is random.
   const secret = (): string => String.fromCharCode(...Array.from({ length: 40 }, () => prng.between(97, 122)));
   const secrets = Array.from({ length: 3000 }, secret);
   const found = (): number => {
@@ -224,13 +223,13 @@ stores('the changes of failed saves stay readable and unsaved, and the next save
   assertHolds(engine.open(), model);
 });
 
-type Records = ReadonlyMap<string, string>;
-const LIES: Record<string, (name: string, now: Records, earlier: Records) => string | undefined> = {
+type Records = ReadonlyMap<number, string>;
+const LIES: Record<string, (id: number, now: Records, earlier: Records) => string | undefined> = {
   'loses a record': () => undefined,
-  'returns an older version': (name, _now, earlier) => earlier.get(name),
-  'returns another record': (name, now) => [...now].find(([other]) => other !== name && other[0] === name[0])?.[1],
-  'cuts a record short': (name, now) => now.get(name)?.slice(0, -1),
-  'flips a bit': (name, now) => now.get(name)?.replace(/\d(?=\D*$)/, (digit) => String(Number(digit) ^ 1)),
+  'returns an older version': (id, _now, earlier) => earlier.get(id),
+  'returns another record': (id, now) => [...now].find(([other]) => other !== id && other !== HEAD)?.[1],
+  'cuts a record short': (id, now) => now.get(id)?.slice(0, -1),
+  'flips a bit': (id, now) => now.get(id)?.replace(/\d(?=\D*$)/, (digit) => String(Number(digit) ^ 1)),
 };
 
 for (const [lie, tell] of Object.entries(LIES)) {
@@ -245,14 +244,14 @@ for (const [lie, tell] of Object.entries(LIES)) {
     for (const key of [...model.keys()]) change(store, model, key, prng.chance(0.3) ? null : `${model.get(key)}7`);
     await store.save('2');
     const now = engine.records;
-    const names = [...now.keys()].filter((name) => name !== HEAD && tell(name, now, earlier) !== now.get(name));
-    assert.ok(names.length > 30 && names.some((name) => name.startsWith('p')));
-    for (const name of names) {
-      engine.read = (asked) => (asked === name ? tell(name, now, earlier) : now.get(asked));
+    const ids = [...now.keys()].filter((id) => id !== HEAD && tell(id, now, earlier) !== now.get(id));
+    assert.ok(ids.length > 30 && ids.some((id) => now.get(id)?.startsWith('[')));
+    for (const id of ids) {
+      engine.read = (asked) => (asked === id ? tell(id, now, earlier) : now.get(asked));
       assert.throws(() => assertHolds(engine.open(1e6), model), StoreDamageError);
     }
     // Deleted records come back, which changes nothing.
-    engine.read = (name) => now.get(name) ?? earlier.get(name);
+    engine.read = (id) => now.get(id) ?? earlier.get(id);
     assertHolds(engine.open(), model);
     // The pages are newer than an old head.
     engine.records = new Map([[HEAD, earlier.get(HEAD) as string]]);

@@ -1,0 +1,219 @@
+/**
+ * SQLite as the store's engine: one table of numbered records. The library closes a connection only when its statements are garbage
+ * collected, so the file is attached to a connection in memory, and detached to close it.
+ */
+
+import { mkdirSync, renameSync, rmSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { resolve } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
+import type Libsql from 'libsql';
+import type { RecordChanges } from '../../../core/events/store/checked-tree.ts';
+import { StoreDamageError } from '../../../core/events/store/ordered-store.ts';
+import { messageOf } from '../../../core/kit/errors.ts';
+import { preciseMs } from '../../kit/clock.ts';
+import type { Engine } from './disk-store.ts';
+
+/** No engine loads on this platform. */
+export class StoreEngineError extends Error {
+  override readonly name = 'StoreEngineError';
+}
+
+/** The store is open already, in this process or in another. */
+export class StoreLockedError extends Error {
+  override readonly name = 'StoreLockedError';
+}
+
+export const STORE_FILE = 'store.sqlite';
+/** The copy that a purge writes. */
+const NEXT_FILE = 'next.sqlite';
+/** How long a write may hold the event loop, and how many records a purge copies in about that time. */
+const TURN_MS = 4;
+const COPIES_PER_TURN = 2000;
+const CACHE_KIB = 1024;
+const WAL_LIMIT_BYTES = 16 * 1024 * 1024;
+const NO_LOCKS = process.platform === 'win32' ? 'win32-none' : 'unix-none';
+const TABLE = 'records (id INTEGER PRIMARY KEY, text)';
+
+/** SQLite's primary result codes. */
+const BUSY = 5;
+const MACHINE_FAULTS = new Set(Object.values({ PERM: 3, NOMEM: 7, IOERR: 10, FULL: 13, CANTOPEN: 14 }));
+
+function connect(): Libsql.Database {
+  try {
+    const Database: typeof Libsql = createRequire(import.meta.url)('libsql');
+    return new Database(':memory:');
+  } catch (cause) {
+    const [reason] = messageOf(cause).trim().split('\n');
+    throw new StoreEngineError(`the package libsql does not load on this platform: ${reason}`, { cause });
+  }
+}
+
+/** A damaged header or schema causes all sorts of errors, so every error of SQLite is damage unless it is the machine's fault. */
+function translate(cause: unknown): unknown {
+  const { rawCode } = cause as { rawCode?: number };
+  if (rawCode === undefined) return cause;
+  if ((rawCode & 0xff) === BUSY) return new StoreLockedError('the store is open in another runtime', { cause });
+  return MACHINE_FAULTS.has(rawCode & 0xff) ? cause : new StoreDamageError(messageOf(cause), { cause });
+}
+
+function removeFile(path: string): void {
+  for (const suffix of ['-wal', '-journal', '']) rmSync(path + suffix, { force: true });
+}
+
+type Statements = Readonly<Record<'read' | 'put' | 'remove', Libsql.Statement>>;
+
+export class SqliteEngine implements Engine {
+  readonly #path: string;
+  readonly #nextPath: string;
+  readonly #database = connect();
+  /** Null while the file is not attached. */
+  #statements: Statements | null = null;
+  /** A `clear` has not deleted the file yet. */
+  #isObsolete = false;
+  /** Why a read has ended the transaction of the running write. */
+  #writeFailure: unknown = null;
+
+  /** A store that is opened only to read takes no lock, and its files stay as they are. */
+  constructor(directory: string, mode: 'read' | 'write') {
+    this.#path = resolve(directory, STORE_FILE);
+    this.#nextPath = resolve(directory, NEXT_FILE);
+    // The lock lasts as long as the file is attached, and the write-ahead log needs no shared memory.
+    this.#database.exec('PRAGMA locking_mode = EXCLUSIVE');
+    if (mode === 'write') this.#open();
+    else this.#attach(`${pathToFileURL(this.#path).href}?mode=ro&vfs=${NO_LOCKS}`, '');
+  }
+
+  read(id: number): string | undefined {
+    const isWriting = this.#database.inTransaction;
+    try {
+      const row = this.#open().read.get([id]) as [Buffer | null] | undefined;
+      return row?.[0]?.toString();
+    } catch (cause) {
+      if (!isWriting) throw new StoreDamageError(`record ${id} cannot be read: ${messageOf(cause)}`, { cause });
+      // To make room in its cache, SQLite writes pages of the open transaction. On a full disk that must fail the write, not the read.
+      this.#writeFailure = cause;
+      this.#rollBack();
+      return this.read(id);
+    }
+  }
+
+  isEmpty(): boolean {
+    try {
+      return this.#database.prepare('SELECT 1 FROM store.records LIMIT 1').get([]) === undefined;
+    } catch (error) {
+      throw translate(error);
+    }
+  }
+
+  async write(records: RecordChanges): Promise<void> {
+    try {
+      const { put, remove } = this.#open();
+      this.#writeFailure = null;
+      this.#database.exec('BEGIN');
+      let turnEndMs = 0;
+      // In order, so that each page of the file is written once.
+      for (const id of Float64Array.from(records.keys()).sort()) {
+        if (preciseMs() >= turnEndMs) {
+          await nextTurn();
+          turnEndMs = preciseMs() + TURN_MS;
+        }
+        if (this.#writeFailure !== null) throw this.#writeFailure;
+        const text = records.get(id);
+        if (text === null) remove.run([id]);
+        else put.run([id, text]);
+      }
+      this.#database.exec('COMMIT');
+    } catch (error) {
+      this.#rollBack();
+      throw translate(error);
+    }
+  }
+
+  /** Copies the records to a new file. `secure_delete` misses copies that SQLite leaves when it moves rows, and `VACUUM` blocks. */
+  async purge(): Promise<void> {
+    try {
+      this.#open();
+      await this.#copyRecords();
+      // Otherwise a crash could leave the old log beside the new file.
+      this.#database.exec('PRAGMA store.wal_checkpoint(TRUNCATE)');
+      this.#detach();
+      renameSync(this.#nextPath, this.#path);
+      this.#open();
+    } catch (error) {
+      removeFile(this.#nextPath);
+      throw translate(error);
+    }
+  }
+
+  async clear(): Promise<void> {
+    this.#isObsolete = true;
+    this.#detach();
+    this.#open();
+  }
+
+  close(): void {
+    if (!this.#database.open) return;
+    this.#detach();
+    this.#database.close();
+  }
+
+  #open(): Statements {
+    if (this.#statements !== null) return this.#statements;
+    if (this.#isObsolete) removeFile(this.#path);
+    this.#isObsolete = false;
+    mkdirSync(resolve(this.#path, '..'), { recursive: true });
+    const statements = this.#attach(
+      this.#path,
+      `PRAGMA store.synchronous = OFF; PRAGMA store.journal_mode = WAL; PRAGMA store.journal_size_limit = ${WAL_LIMIT_BYTES};
+       CREATE TABLE IF NOT EXISTS store.${TABLE};`,
+    );
+    removeFile(this.#nextPath);
+    return statements;
+  }
+
+  #attach(file: string, setUp: string): Statements {
+    const database = this.#database;
+    let isAttached = false;
+    try {
+      database.prepare('ATTACH ? AS store').run([file]);
+      isAttached = true;
+      database.exec(`${setUp} PRAGMA store.cache_size = -${CACHE_KIB}`);
+      this.#statements = {
+        // As bytes: the library cuts a string at NUL, and aborts the process if damage has made it invalid UTF-8.
+        read: database.prepare('SELECT CAST(text AS BLOB) FROM store.records WHERE id = ?').raw(),
+        put: database.prepare('INSERT OR REPLACE INTO store.records VALUES (?, ?)'),
+        remove: database.prepare('DELETE FROM store.records WHERE id = ?'),
+      };
+      return this.#statements;
+    } catch (error) {
+      if (isAttached) database.exec('DETACH store');
+      throw translate(error);
+    }
+  }
+
+  #detach(): void {
+    if (this.#statements !== null) this.#database.exec('DETACH store');
+    this.#statements = null;
+  }
+
+  #rollBack(): void {
+    if (this.#database.inTransaction) this.#database.exec('ROLLBACK');
+  }
+
+  async #copyRecords(): Promise<void> {
+    const database = this.#database;
+    database.prepare('ATTACH ? AS next').run([this.#nextPath]);
+    try {
+      database.exec(`PRAGMA next.synchronous = OFF; PRAGMA next.journal_mode = MEMORY; CREATE TABLE next.${TABLE}`);
+      const copy = database.prepare(
+        `INSERT INTO next.records SELECT * FROM store.records
+         WHERE id > (SELECT coalesce(max(id), -1) FROM next.records) ORDER BY id LIMIT ${COPIES_PER_TURN}`,
+      );
+      while (copy.run([]).changes > 0) await nextTurn();
+    } finally {
+      database.exec('DETACH next');
+    }
+  }
+}
