@@ -34,9 +34,9 @@ interface PackageJson {
 }
 const packageJson: PackageJson = JSON.parse(read('package.json'));
 
-/** A project of its own, which test/install/shop.test.ts installs and tests. */
-const SHOP = 'examples/shop/';
-const shopDependencies = Object.keys(JSON.parse(read(`${SHOP}package.json`)).dependencies);
+/** Projects of their own, which the tests in test/install install and test. */
+const PROJECTS = ['examples/shop/', 'examples/order-workflow/'];
+const projectOf = (path: string) => PROJECTS.find((project) => path.startsWith(project));
 
 /** What package.json promises beside the compiled sources of the doors. */
 const doors = [
@@ -119,7 +119,8 @@ repository('imports run one way: core <- runtime <- cli; plugins and examples co
   const runtimeDependencies = Object.keys({ ...packageJson.dependencies, ...packageJson.peerDependencies });
   assertNone(
     [...sources.values()].flatMap(({ path, imports }) => {
-      const own = path.startsWith(SHOP) ? shopDependencies : runtimeDependencies;
+      const project = projectOf(path);
+      const own = project === undefined ? runtimeDependencies : Object.keys(JSON.parse(read(`${project}package.json`)).dependencies);
       const available = path.startsWith('test/') ? dependencies : own;
       return imports.flatMap((statement) => importProblem(path, statement, available) ?? []);
     }),
@@ -214,7 +215,7 @@ repository('every test file is run, by npm test, by a stage of .ci/run or by a s
   const template = 'examples/threadkeeper-plugin-template/test/';
   assert.match(read('test/programs/plugin-template.test.ts'), /'npm', \['test', .*\], \{ cwd: copy/);
   const shown = looksLikeTest.filter(
-    (path) => ofRunners.includes(path) || path.startsWith(template) || path.startsWith(SHOP),
+    (path) => ofRunners.includes(path) || path.startsWith(template) || projectOf(path) !== undefined,
   );
   assert.equal([...new Set(run)].sort(), looksLikeTest.filter((path) => !shown.includes(path)).sort());
   assertNone(run.filter((path) => !fileExists(root, `dist/${path.replace(/\.ts$/, '.js')}`)));

@@ -18,7 +18,7 @@ export interface ImportRule {
 /** From the ground up: a room uses itself and the rooms before it, never those after it. core and runtime have the same. */
 const ROOMS = ['kit', 'ensemble', 'client', 'events', 'app'] as const;
 type Room = (typeof ROOMS)[number];
-const DOORS = ['threadkeeper', 'threadkeeper/client', 'threadkeeper/plugin', 'threadkeeper/testing'];
+const DOORS = ['threadkeeper', 'threadkeeper/client', 'threadkeeper/plugin', 'threadkeeper/testing', 'threadkeeper/workflow'];
 
 function upTo(room: Room, layer: 'core' | 'runtime'): string[] {
   return ROOMS.slice(0, ROOMS.indexOf(room) + 1).map((name) => `${layer}/${name}/`);
@@ -91,8 +91,10 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   events('registry', ['shared']),
   events('store', []),
   ...ROOMS.filter((room) => room !== 'events').map(runtime),
+  { from: 'plugins/workflow/', areas: ['core/hooks/index.ts', 'plugins/workflow/'], packages: [], node: true },
   { from: 'plugins/', areas: ['core/hooks/index.ts'], packages: 'dependencies', node: true },
   { from: 'examples/shop/', areas: ['examples/shop/'], packages: 'dependencies', node: true },
+  { from: 'examples/order-workflow/', areas: ['examples/order-workflow/'], packages: 'dependencies', node: true },
   { from: 'examples/', areas: [], packages: 'dependencies', node: true },
   { from: 'test/support/', areas: ['core/', 'runtime/', 'test/support/'], packages: ['uvu', 'uvu/assert'], node: true },
   { from: 'test/', areas: ['core/', 'runtime/', 'plugins/', 'test/'], packages: 'dependencies', node: true },

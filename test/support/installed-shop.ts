@@ -1,4 +1,4 @@
-/** examples/shop as a new user has it: copied out of the checkout, and installed with this build. */
+/** examples/shop, or another example project, as a new user has it: copied out of the checkout, and installed with this build. */
 
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -11,9 +11,9 @@ import { makeTemporaryDirectory } from './temporary-directory.ts';
 
 const ROOT = resolve(import.meta.dirname, '../../..');
 
-export function makeShop() {
+export function makeShop(example = 'shop') {
   const place = makeTemporaryDirectory('shop');
-  const project = join(place.path, 'shop');
+  const project = join(place.path, example);
   /** Nothing of the npm that runs the tests may reach the npm of the new user. */
   const env = Object.fromEntries(
     Object.entries(process.env).filter(([name]) => !/^npm_(?!config_registry)/i.test(name)),
@@ -31,7 +31,7 @@ export function makeShop() {
     run('npm', 'install', '--no-audit', '--no-fund', '--prefer-offline', '--fetch-timeout=60000', name);
 
   async function install(): Promise<void> {
-    cpSync(join(ROOT, 'examples/shop'), project, { recursive: true });
+    cpSync(join(ROOT, 'examples', example), project, { recursive: true });
     // `npm pack` would rebuild while the other tests run.
     for (const part of ['package.json', 'dist/core', 'dist/runtime', 'dist/plugins']) {
       cpSync(join(ROOT, part), join(place.path, 'package', part), { recursive: true, preserveTimestamps: true });

@@ -1,0 +1,14 @@
+/** The configuration, which the program and its test share. */
+
+import { defineConfig } from 'threadkeeper';
+import { orders } from './topics.ts';
+
+export function orderConfig(options: { readonly graceMs: number }) {
+  const handler = { use: new URL('./order.ts', import.meta.url).href, options };
+  return defineConfig({
+    strict: true,
+    ensemble: { replicas: 1, clientPort: 0, dataDir: './data' },
+    propagator: 'log',
+    pipelines: [{ name: 'orders', topic: orders.name, handler }],
+  });
+}

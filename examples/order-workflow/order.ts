@@ -1,0 +1,25 @@
+/** An order from top to bottom. If it fails or is cancelled, its steps are undone in reverse order. */
+
+import { NonRetryableError } from 'threadkeeper/plugin';
+import { defineWorkflow } from 'threadkeeper/workflow';
+import { z } from 'zod';
+import { bank, warehouse } from './services.ts';
+import { orders } from './topics.ts';
+
+const DAY = 86_400_000;
+
+export default defineWorkflow({
+  name: 'order',
+  topic: orders,
+  startOn: 'placed',
+  cancelOn: 'cancelled',
+  options: z.object({ graceMs: z.number() }),
+  async run({ data }, { key, options, step, sleep, waitFor }) {
+    await step('reserve', () => warehouse.reserve(key, data), { undo: () => warehouse.release(key) });
+    await step('charge', ({ id }) => bank.charge(id, data), { undo: (_receipt, { stepId }) => bank.refund(stepId) });
+    const approval = await waitFor('approved', { timeoutMs: 3 * DAY });
+    if (approval === undefined) throw new NonRetryableError('not approved in time');
+    await sleep('grace', options.graceMs);
+    return await step('ship', ({ signal }) => warehouse.ship(key, signal), { attempts: 10 });
+  },
+});

@@ -1,0 +1,325 @@
+/**
+ * One call of the handler for a run: it replays `run`, and takes it as far as one commit allows.
+ *
+ * A step is first stored as pending, and runs from the timer that this commit sets. So each result is committed before a later step
+ * starts, and a step that may have run is always on record. Time moves only with timers, which the runtime orders with the key's events:
+ * an approval that waits in a backlog still beats its timeout.
+ */
+
+import {
+  type Clock,
+  type CloudEvent,
+  type EventInit,
+  NonRetryableError,
+  type StandardSchema,
+  type TopicRef,
+} from '../../core/hooks/index.ts';
+import { attempt, type Firing, failureText } from './attempts.ts';
+import { StepError, type StepRetry } from './context.ts';
+import { idOf, Mistake, type Outcome, type Replay, type Request, type StepRequest } from './replay.ts';
+import {
+  asStored,
+  endStep,
+  GROWTH,
+  labelOf,
+  messageOf,
+  Room,
+  type StepRecord,
+  stepsToUndo,
+  TOO_LARGE,
+  type WorkflowRun,
+} from './run-state.ts';
+
+export interface TurnServices {
+  readonly clock: Clock;
+  readonly retry: StepRetry;
+  /** @param kind  repeated warnings of one kind are logged only now and then */
+  warn(kind: string, text: string, error?: unknown): void;
+}
+
+/** How many steps without a result a replay may skip on its way to an undo. */
+const SKIPS_MAX = 1000;
+
+/** @returns the schema's output, or a NonRetryableError */
+export async function check(schema: StandardSchema | undefined, value: unknown, what: string): Promise<Outcome> {
+  const checked = schema === undefined ? { value } : await schema['~standard'].validate(value);
+  if (checked.issues === undefined) return { value: checked.value };
+  const issues = checked.issues.slice(0, 10).map(({ path = [], message }) => {
+    const names = path.map((part) => String(typeof part === 'object' ? part.key : part));
+    return names.length === 0 ? message : `${names.join('.')}: ${message}`;
+  });
+  return { error: new NonRetryableError(`${what} does not match its schema: ${issues.join('; ')}`) };
+}
+
+export class Turn {
+  readonly events: { readonly topic: TopicRef; readonly event: EventInit }[] = [];
+  readonly room: Room;
+  /** Whether a step or an undo was attempted, or was blamed for the runtime's failure. */
+  hasAttempted = false;
+  readonly #run: WorkflowRun;
+  readonly #replay: Replay;
+  readonly #services: TurnServices;
+  /** By id. `order` ranks those that have ended. */
+  readonly #records = new Map<string, { readonly record: StepRecord; order: number }>();
+  #order = 0;
+  /** How many of the replay's requests were looked through for emits. */
+  #seen = 0;
+
+  constructor(run: WorkflowRun, replay: Replay, services: TurnServices) {
+    this.#run = run;
+    this.#replay = replay;
+    this.#services = services;
+    this.room = new Room(run);
+    for (const record of run.steps) this.#records.set(idOf(record), { record, order: this.#order++ });
+  }
+
+  /**
+   * @param cause  the timer, or the event that has just joined the early ones
+   * @returns how `run` has ended, or when it continues: Infinity if only an event can continue it
+   */
+  async advance(cause: Firing | { readonly event: CloudEvent }): Promise<Outcome | { readonly wakeAtMs: number }> {
+    const replay = this.#replay;
+    for (;;) {
+      await replay.rest();
+      const failedEmit = this.#seen < replay.requests.length ? await this.#emit() : null;
+      const outcome = failedEmit ?? replay.outcome;
+      if (outcome !== null) return outcome;
+      if (await this.#settleEarliest()) continue;
+      if (await this.#takeEarlyEvent('event' in cause ? cause.event : null)) continue;
+      if ('event' in cause || !(this.#endWait(cause) || (await this.#runSteps(cause)))) return this.#suspend();
+    }
+  }
+
+  /** Attempts the undo that is next. */
+  async undo(firing: Firing): Promise<void> {
+    const record = stepsToUndo(this.#run).at(-1);
+    const undo = record?.undo;
+    if (record === undefined || undo === undefined) return;
+    const { clock, retry, warn } = this.#services;
+    const options = (await this.#findStep(idOf(record)))?.options;
+    this.hasAttempted = true;
+    if (options?.undo === undefined) {
+      const error = 'run no longer reaches this step with an undo: deploy it again';
+      return void Object.assign(undo, { status: 'failed', error });
+    }
+    const stepId = `${this.#run.id}:${idOf(record)}`;
+    const id = `${this.#run.id}:undo:${record.nth ?? 1}:${record.name}`;
+    this.#replay.running = `the undo of ${labelOf(record)}`;
+    const attempted = await attempt(
+      {
+        id,
+        record: undo,
+        retry: { ...retry, ...options },
+        action: (call) => options.undo?.(asStored(record.result), Object.assign(call, { stepId })),
+      },
+      firing,
+      clock,
+    );
+    if (attempted.type === 'done') record.undo = { status: 'done', attempts: undo.attempts, endedAtMs: clock.now() };
+    else {
+      undo.error = messageOf(attempted.error);
+      if (attempted.type === 'failed') undo.status = 'failed';
+      else warn(`undo ${record.name}`, failureText(this.#replay.running, attempted), attempted.error);
+    }
+  }
+
+  /** Replays without changing the run. Steps that a deploy has put in the way resolve with `undefined`, and don't run. */
+  async #findStep(id: string): Promise<StepRequest | undefined> {
+    const replay = this.#replay;
+    for (let skips = 0; skips < SKIPS_MAX; ) {
+      await replay.rest();
+      const found = replay.requests.slice(this.#seen).find((request) => request.id === id);
+      this.#seen = replay.requests.length;
+      if (found !== undefined && found.kind === undefined) return found;
+      if (await this.#settleEarliest()) continue;
+      const open = [...replay.open.values()];
+      const skipped = open.find((request) => !this.#records.has(request.id)) ?? open[0];
+      if (skipped === undefined) break;
+      replay.settle(skipped, { value: undefined });
+      skips += 1;
+    }
+    return undefined;
+  }
+
+  /** Of the requests that have a result, settles the one that ended first. */
+  async #settleEarliest(): Promise<boolean> {
+    let earliest: { request: Request; record: StepRecord; order: number } | undefined;
+    for (const request of this.#replay.open.values()) {
+      const found = this.#records.get(request.id);
+      if (found?.record.status !== 'done' && found?.record.status !== 'failed') continue;
+      if (earliest === undefined || found.order < earliest.order) earliest = { request, ...found };
+    }
+    if (earliest === undefined) return false;
+    const { request, record } = earliest;
+    if (request.kind === undefined && request.options.undo !== undefined && !record.hasUndo && !this.#run.undoing) {
+      if (this.room.take(undefined, GROWTH.undo)) record.hasUndo = true;
+    }
+    this.#replay.settle(request, await outcomeOf(request, record));
+    return true;
+  }
+
+  /** Gives the oldest early event that `run` waits for to its `waitFor`. @throws if the current event does not match the schema */
+  async #takeEarlyEvent(current: CloudEvent | null): Promise<boolean> {
+    const run = this.#run;
+    for (const early of run.early) {
+      const { event } = early;
+      const request = this.#replay.open.get(idOf({ kind: 'waitFor', name: event.type }));
+      if (request?.kind !== 'waitFor') continue;
+      run.early = run.early.filter((other) => other !== early);
+      const checked = await check(request.options.schema, event.data, `event ${JSON.stringify(event.id)}`);
+      if ('error' in checked) {
+        if (event === current) throw checked.error;
+        this.#services.warn('schema', `${labelOf(request)} drops an early event: ${messageOf(checked.error)}`);
+        continue;
+      }
+      const record = this.#recordOf(request);
+      if (record !== null) this.#end(Object.assign(record, { result: event }), 'done');
+      return true;
+    }
+    return false;
+  }
+
+  /** Ends the earliest sleep or wait whose time has come. */
+  #endWait(firing: Firing): boolean {
+    const [due] = this.#due(firing).filter(({ request }) => request.kind !== undefined);
+    if (due !== undefined) this.#end(due.record, 'done');
+    return due !== undefined;
+  }
+
+  /** Runs the steps that are due, side by side, once in a turn. */
+  async #runSteps(firing: Firing): Promise<boolean> {
+    if (this.hasAttempted) return false;
+    const due = this.#due(firing).flatMap(({ request, record }) =>
+      request.kind === undefined ? { request, record } : [],
+    );
+    const [first] = due;
+    if (first === undefined) return false;
+    this.hasAttempted = true;
+    this.#replay.running = `${labelOf(first.record)}${due.length > 1 ? ' or a step beside it' : ''}`;
+    await Promise.all(due.map(({ request, record }) => this.#runStep(request, record, firing)));
+    this.#replay.running = null;
+    return true;
+  }
+
+  async #runStep({ id, action, options }: StepRequest, record: StepRecord, firing: Firing): Promise<void> {
+    const { clock, retry, warn } = this.#services;
+    if (options.undo !== undefined) record.hasUndo = true;
+    const attempted = await attempt(
+      {
+        id: `${this.#run.id}:${id}`,
+        record,
+        retry: { ...retry, ...options },
+        action: async (call) => this.storable(await action(call), 'its result'),
+      },
+      firing,
+      clock,
+    );
+    if (attempted.type === 'done') return this.#end(Object.assign(record, { result: attempted.value }), 'done');
+    if (attempted.isUncertain) record.isUncertain = true;
+    const { code } = Object(attempted.error);
+    const failure = { error: messageOf(attempted.error), code: typeof code === 'string' ? code : undefined };
+    Object.assign(record, this.room.take(failure) ? failure : { error: '…' });
+    warn(`step ${record.name}`, failureText(labelOf(record), attempted), attempted.error);
+    if (attempted.type === 'failed') this.#end(record, 'failed');
+  }
+
+  /** Takes room for the value. @returns it as a replay will find it @throws Mistake */
+  storable(value: unknown, what: string): unknown {
+    let stored: unknown;
+    try {
+      stored = asStored(value);
+    } catch (error) {
+      throw new Mistake(`${what} is not JSON (${Object(error).message}): return plain data, or nothing`);
+    }
+    if (this.room.take(stored)) return stored;
+    throw new Mistake(`${what} is too large, because ${TOO_LARGE}: store it elsewhere, and return its address`);
+  }
+
+  #due({ atMs }: Firing): { readonly request: Request; readonly record: StepRecord }[] {
+    const due = [...this.#replay.open.values()].flatMap((request) => {
+      const record = this.#records.get(request.id)?.record;
+      return record?.dueAtMs !== undefined && record.dueAtMs <= atMs ? { request, record, atMs: record.dueAtMs } : [];
+    });
+    return due.sort((a, b) => a.atMs - b.atMs);
+  }
+
+  /** Collects the events that no earlier turn has emitted. @returns the run's failure, if an event is invalid */
+  async #emit(): Promise<Outcome | null> {
+    const requests = this.#replay.requests.slice(this.#seen);
+    this.#seen += requests.length;
+    for (const request of requests) {
+      if (request.kind !== 'emit' || this.#records.has(request.id)) continue;
+      const { topic, event } = request;
+      if (typeof topic !== 'string') {
+        const data = JSON.parse(JSON.stringify({ data: event.data })).data;
+        const checked = await check(topic.schema, data, `the event of ${labelOf(request)}`);
+        if ('error' in checked) return checked;
+      }
+      const record = this.#recordOf(request);
+      if (record === null) return tooManySteps(request);
+      this.#end(record, 'done');
+      this.events.push({ topic, event });
+    }
+    return null;
+  }
+
+  /** Stores what `run` waits for. */
+  #suspend(): Outcome | { readonly wakeAtMs: number } {
+    const open = [...this.#replay.open.values()];
+    if (open.length === 0) {
+      const fix = 'move it into a step, because run is called again from the top';
+      return { error: new Mistake(`run awaits something other than step, sleep or waitFor: ${fix}`) };
+    }
+    const { steps } = this.#run;
+    const count = steps.length;
+    let wakeAtMs = Number.POSITIVE_INFINITY;
+    for (const request of open) {
+      const record = this.#recordOf(request);
+      if (record === null) {
+        // The new ones were never committed, so they need no undo.
+        steps.length = count;
+        return tooManySteps(request);
+      }
+      wakeAtMs = Math.min(wakeAtMs, record.dueAtMs ?? wakeAtMs);
+    }
+    return { wakeAtMs };
+  }
+
+  /** Creates the record if it is new. @returns null, and ends the replay, if there is no room */
+  #recordOf(request: Request): StepRecord | null {
+    const known = this.#records.get(request.id)?.record;
+    if (known !== undefined) return known;
+    const { kind, name, nth } = request;
+    const startedAtMs = this.#services.clock.now();
+    const record: StepRecord = { kind, name, nth, status: 'pending', startedAtMs };
+    const afterMs = request.kind === 'sleep' ? request.ms : request.kind === 'waitFor' ? request.options.timeoutMs : 0;
+    if (afterMs !== undefined) record.dueAtMs = Math.ceil(startedAtMs + Math.max(0, afterMs));
+    if (request.kind === undefined && request.options.undo !== undefined) record.hasUndo = true;
+    if (!this.room.take(record, GROWTH.pending + (record.hasUndo ? GROWTH.undo : 0))) {
+      this.#replay.end(tooManySteps(request));
+      return null;
+    }
+    this.#run.steps.push(record);
+    this.#records.set(request.id, { record, order: Number.POSITIVE_INFINITY });
+    return record;
+  }
+
+  #end(record: StepRecord, status: 'done' | 'failed'): void {
+    endStep(this.#run, record, status, this.#services.clock.now());
+    this.#records.set(idOf(record), { record, order: this.#order++ });
+  }
+}
+
+function tooManySteps(request: Request): Outcome {
+  return { error: new Mistake(`${labelOf(request)} does not fit, because ${TOO_LARGE}: continue in a run with another key`) };
+}
+
+/** `run` gets a copy, so that what it changes is not stored. */
+async function outcomeOf(request: Request, { status, name, error, code, result }: StepRecord): Promise<Outcome> {
+  if (status === 'failed') return { error: new StepError(`${labelOf(request)} failed: ${error}`, { step: name, code }) };
+  const value = typeof result === 'object' ? JSON.parse(JSON.stringify(result)) : result;
+  if (request.kind !== 'waitFor' || value === undefined || request.options.schema === undefined) return { value };
+  const checked = await check(request.options.schema, value.data, `the stored event of ${labelOf(request)}`);
+  if ('error' in checked) throw checked.error;
+  return { value: { ...value, data: checked.value } };
+}
