@@ -120,7 +120,10 @@ repository('imports run one way: core <- runtime <- cli; plugins and examples co
   assertNone(
     [...sources.values()].flatMap(({ path, imports }) => {
       const project = projectOf(path);
-      const own = project === undefined ? runtimeDependencies : Object.keys(JSON.parse(read(`${project}package.json`)).dependencies);
+      const own =
+        project === undefined
+          ? runtimeDependencies
+          : Object.keys(JSON.parse(read(`${project}package.json`)).dependencies);
       const available = path.startsWith('test/') ? dependencies : own;
       return imports.flatMap((statement) => importProblem(path, statement, available) ?? []);
     }),

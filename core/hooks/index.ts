@@ -173,6 +173,7 @@ export {
   EventDataError,
   type EventInitOf,
   type EventOf,
+  type ReplyInitOf,
   type ReplyOf,
   type TopicDefinition,
   type TopicRef,

@@ -14,6 +14,7 @@ export const warehouse = {
 };
 
 export const bank = {
-  charge: async (idempotencyKey: string, { cents }: Order) => console.log(`charged ${cents} cents as ${idempotencyKey}`),
+  charge: async (idempotencyKey: string, { cents }: Order) =>
+    console.log(`charged ${cents} cents as ${idempotencyKey}`),
   refund: async (idempotencyKey: string) => console.log(`refunded ${idempotencyKey}`),
 };

@@ -140,7 +140,8 @@ export class WorkflowHandler<Options> implements TypedHandler {
     const early = { atMs: this.#context.clock.now(), event };
     if (!new Room(run).take(early)) throw new NonRetryableError(`the event does not fit, because ${TOO_LARGE}`);
     run.early.push(early);
-    const result = run.status === 'running' ? (await this.#advance(call, { event })).result : this.#keepEarlyEvents(run);
+    const result =
+      run.status === 'running' ? (await this.#advance(call, { event })).result : this.#keepEarlyEvents(run);
     const isTooMuch = run.early.length > EARLY.events || JSON.stringify(run.early).length > EARLY.characters;
     if (!isTooMuch || !run.early.includes(early)) return result;
     throw new NonRetryableError(
@@ -202,7 +203,11 @@ export class WorkflowHandler<Options> implements TypedHandler {
   }
 
   #cancel({ run }: Call): Result {
-    return this.#startUndo(run, 'cancelled', `the run was cancelled by event ${JSON.stringify(this.#workflow.cancelOn)}`);
+    return this.#startUndo(
+      run,
+      'cancelled',
+      `the run was cancelled by event ${JSON.stringify(this.#workflow.cancelOn)}`,
+    );
   }
 
   #startUndo(run: WorkflowRun, undoing: 'failed' | 'cancelled', error: string): Result {

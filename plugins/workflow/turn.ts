@@ -311,12 +311,15 @@ export class Turn {
 }
 
 function tooManySteps(request: Request): Outcome {
-  return { error: new Mistake(`${labelOf(request)} does not fit, because ${TOO_LARGE}: continue in a run with another key`) };
+  return {
+    error: new Mistake(`${labelOf(request)} does not fit, because ${TOO_LARGE}: continue in a run with another key`),
+  };
 }
 
 /** `run` gets a copy, so that what it changes is not stored. */
 async function outcomeOf(request: Request, { status, name, error, code, result }: StepRecord): Promise<Outcome> {
-  if (status === 'failed') return { error: new StepError(`${labelOf(request)} failed: ${error}`, { step: name, code }) };
+  if (status === 'failed')
+    return { error: new StepError(`${labelOf(request)} failed: ${error}`, { step: name, code }) };
   const value = typeof result === 'object' ? JSON.parse(JSON.stringify(result)) : result;
   if (request.kind !== 'waitFor' || value === undefined || request.options.schema === undefined) return { value };
   const checked = await check(request.options.schema, value.data, `the stored event of ${labelOf(request)}`);

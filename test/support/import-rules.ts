@@ -18,7 +18,13 @@ export interface ImportRule {
 /** From the ground up: a room uses itself and the rooms before it, never those after it. core and runtime have the same. */
 const ROOMS = ['kit', 'ensemble', 'client', 'events', 'app'] as const;
 type Room = (typeof ROOMS)[number];
-const DOORS = ['threadkeeper', 'threadkeeper/client', 'threadkeeper/plugin', 'threadkeeper/testing', 'threadkeeper/workflow'];
+const DOORS = [
+  'threadkeeper',
+  'threadkeeper/client',
+  'threadkeeper/plugin',
+  'threadkeeper/testing',
+  'threadkeeper/workflow',
+];
 
 function upTo(room: Room, layer: 'core' | 'runtime'): string[] {
   return ROOMS.slice(0, ROOMS.indexOf(room) + 1).map((name) => `${layer}/${name}/`);

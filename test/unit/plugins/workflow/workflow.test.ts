@@ -1,0 +1,346 @@
+/** Workflows in whole pipelines, on virtual time. */
+
+import {
+  defineTopic,
+  NonRetryableError,
+  RetryLaterError,
+  type StandardSchema,
+  UnavailableError,
+} from '../../../../core/hooks/index.ts';
+import {
+  defineWorkflow,
+  StepError,
+  type WorkflowContext,
+  type WorkflowDefinition,
+  type WorkflowRun,
+} from '../../../../plugins/workflow/index.ts';
+import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
+import { assert, suite } from '../../../support/suite.ts';
+
+const t = suite('plugins/workflow');
+const [HOUR, DAY] = [3_600_000, 86_400_000];
+type Run = (context: WorkflowContext) => Promise<unknown>;
+
+let topology: TestTopology;
+let calls: string[];
+/** Assigning it is a deploy. */
+let code: Run;
+t.after.each(() => topology?.close());
+
+async function open(run: Run, more: Partial<WorkflowDefinition> = {}, handler: object = {}): Promise<void> {
+  [calls, code] = [[], run];
+  const base = { name: 'flow', startOn: 'start', cancelOn: 'cancel' };
+  await openWith({ use: defineWorkflow({ ...base, run: (_event, context) => code(context), ...more }), ...handler });
+}
+
+async function openWith(handler: object): Promise<void> {
+  const pipelines = [{ name: 'flow', topic: 'in', handler }];
+  topology = await testTopology({ propagator: 'log', topics: { out: {} }, pipelines });
+}
+
+const send = (type: string, data?: unknown) => topology.publish('in', { type, partitionkey: 'k', data });
+const state = async (): Promise<WorkflowRun> => Object(await topology.stateOf('flow', 'k'));
+const result = (data?: unknown): Promise<unknown> =>
+  topology
+    .request('in', { type: 'start', partitionkey: 'k', data }, { timeoutMs: DAY })
+    .catch((error) => `${error.reason}: ${error.message}`);
+const failure = async (): Promise<string> => String(await result());
+const letters = () => topology.deadLetters('flow').map(({ cause }) => cause.message);
+const note = (text: string) => () => void calls.push(text);
+const undoable = ({ step }: WorkflowContext, name: string) =>
+  step(name, () => calls.push(name), { undo: (count) => calls.push(`undo ${name} ${count}`) });
+const never = () => new Promise<never>(() => {});
+
+function schemaOf<Output>(read: (value: unknown) => Output | undefined): StandardSchema<unknown, Output> {
+  const validate = async (given: unknown) => {
+    const value = read(given);
+    return value === undefined ? { issues: [{ message: 'is wrong' }] } : { value };
+  };
+  return { '~standard': { version: 1, vendor: 'test', validate } };
+}
+const NUMBER = schemaOf((value) => (typeof value === 'number' ? value : undefined));
+
+t('a step runs once, after the earlier results are committed, and a repeated name is counted', async () => {
+  await open(async ({ step }) => {
+    const seen = [];
+    for (let n = 0; n < 3; n += 1)
+      seen.push(await step('look', async () => (await state()).steps.map(({ status }) => status).join()));
+    return seen;
+  });
+  assert.equal(await result(), ['pending', 'done,pending', 'done,done,pending']);
+  assert.equal(
+    (await state()).steps.map(({ nth }) => nth),
+    [undefined, 2, 3],
+  );
+});
+
+t('a result is JSON from the start, and what run does to it is not stored', async () => {
+  await open(async ({ step, sleep }) => {
+    const made = await step('make', () => ({ at: new Date(0), list: [1] }));
+    made.list.push(2);
+    await sleep('pause', 1);
+    return [typeof made.at, made.list];
+  });
+  assert.equal(await result(), ['string', [1, 2]]);
+});
+
+t('retries back off with one id, and the last failure is thrown into run', async () => {
+  const seen: [string, number, number][] = [];
+  await open(async ({ step }) => {
+    const flaky = step(
+      'flaky',
+      ({ id, attempt }) => {
+        seen.push([id, attempt, topology.clock.elapsedMs()]);
+        throw attempt === 2 ? new RetryLaterError('busy', HOUR) : Object.assign(new Error('no'), { code: 'E_NO' });
+      },
+      { attempts: 3, undo: note('undo') },
+    );
+    await flaky.catch((error) => calls.push(`${error instanceof StepError} ${error.step} ${error.code}`));
+    throw new Error('gave up');
+  });
+  assert.match(await failure(), /^failed: .*gave up/);
+  const [[id, , firstMs = 0] = [], [, , secondMs = 0] = [], third] = seen;
+  assert.ok(secondMs - firstMs >= 750 && secondMs - firstMs <= 1000);
+  assert.equal(third, [id, 3, secondMs + HOUR]);
+  assert.equal(calls, ['true flaky E_NO'], 'a step that is known to have failed is not undone');
+  assert.match(topology.lines.join('\n'), /run "k": step "flaky" failed, and is retried: no/);
+});
+
+t('an outage uses no attempt until unavailableMs is over', async () => {
+  const down = () => Promise.reject(new UnavailableError('down'));
+  await open(({ step }) => step('call', down), { retry: { attempts: 1, unavailableMs: 2 * HOUR } });
+  await send('start');
+  await topology.advance(2 * HOUR - 1);
+  assert.is((await state()).steps[0]?.attempts, 0);
+  await topology.advance(60_001);
+  assert.is((await state()).status, 'failed');
+});
+
+for (const [title, options, handler, count] of [
+  ["the handler's timeout", {}, {}, 5],
+  ["the handler's timeout, with fewer attempts than the handler", { attempts: 2 }, {}, 2],
+  ["the handler's timeout, with more attempts than the handler", { attempts: 3 }, { retry: { attempts: 1 } }, 3],
+  ['its own timeout', { attempts: 2, timeoutMs: 100 }, {}, 2],
+] as const) {
+  t(`a step that hangs is aborted, counted and undone after ${title}`, async () => {
+    const signals: AbortSignal[] = [];
+    const hang = ({ signal }: { signal: AbortSignal }) => (signals.push(signal) ? never() : null);
+    await open(({ step }) => step('hang', hang, { ...options, undo: (r) => calls.push(`undo ${r}`) }), {}, handler);
+    assert.match(await failure(), /step "hang" failed: .*(took longer|timeoutMs|timed out)/);
+    assert.equal(
+      signals.map(({ aborted }) => aborted),
+      Array(count).fill(true),
+    );
+    assert.equal([calls, letters()], [['undo undefined'], []]);
+  });
+}
+
+t('a cancel during a backoff undoes the waiting step with undefined, then the others in reverse', async () => {
+  await open(async (context) => {
+    await Promise.all([undoable(context, 'a'), undoable(context, 'b')]);
+    await context.step('c', () => Promise.reject(new Error('no')), { undo: (r) => calls.push(`undo c ${r}`) });
+  });
+  await send('start');
+  await send('cancel');
+  assert.match(await failure(), /^cancelled: /);
+  assert.equal(calls, ['a', 'b', 'undo c undefined', 'undo b 2', 'undo a 1']);
+});
+
+t('a cancel that comes before the start runs no step', async () => {
+  await open((context) => undoable(context, 'a'));
+  await send('cancel');
+  assert.match(await failure(), /^cancelled: /);
+  assert.equal(calls, []);
+});
+
+t('an approval in a backlog beats a timeout that came due after it was stored', async () => {
+  await open(async ({ waitFor }) => (await waitFor('go', { timeoutMs: HOUR }))?.data ?? 'timeout');
+  await send('start');
+  topology.fail('flow', { at: 'handler', with: 'hang', times: 1 });
+  await topology.advance(HOUR - 1000);
+  await send('go', 'in time');
+  await topology.advance(HOUR);
+  assert.is(await result(), 'in time');
+});
+
+t('early events are taken in order, within a bound and keepMs; an ended run is forgotten', async () => {
+  await open(async ({ waitFor, step }) => [(await waitFor('n')).data, await step('id', ({ id }) => id)], {
+    keepMs: DAY,
+  });
+  await send('n', 'too old');
+  await topology.advance(DAY);
+  assert.is(await topology.stateOf('flow', 'k'), undefined);
+  assert.match(topology.lines.join('\n'), /early event "n" is dropped/);
+  for (let n = 0; n <= 100; n += 1) await send('n', n);
+  assert.match(letters().join(), /^NonRetryableError: no waitFor has asked for event "n", .* at most 100 early[^,]*$/);
+  const [first, id] = Object(await result());
+  assert.is(first, 0);
+  await topology.advance(DAY);
+  assert.is(await topology.stateOf('flow', 'k'), undefined);
+  await send('n', 'again');
+  const [second, nextId] = Object(await result());
+  assert.equal([second, nextId === id], ['again', false]);
+});
+
+t('an event that does not match the schema of waitFor is refused, and the wait continues', async () => {
+  await open(async ({ waitFor }) => (await waitFor('n', { schema: NUMBER })).data);
+  await send('n', 'early');
+  await send('start');
+  await send('n', 'late');
+  await send('n', 7);
+  assert.is(await result(), 7);
+  assert.is(letters().length, 1);
+  assert.match(topology.lines.join('\n'), /waitFor "n" drops an early event/);
+});
+
+t("every replay gets the schema's output, and a wrong input or result is refused", async () => {
+  const date = schemaOf((value) => (typeof value === 'number' ? new Date(value) : undefined));
+  const topic = defineTopic('in', date, { reply: NUMBER });
+  const use = defineWorkflow({
+    name: 'flow',
+    topic,
+    startOn: 'start',
+    keepMs: 1,
+    async run({ data }, { sleep }) {
+      await sleep('pause', 1);
+      return data.getTime() || JSON.parse('"zero"');
+    },
+  });
+  await openWith({ use });
+  assert.match(String(await result('soon')), /^dead-letter: .*starts the run does not match its schema/);
+  assert.is(await result(5), 5);
+  await topology.advance(1);
+  assert.match(String(await result(0)), /^failed: .*the result of run does not match its schema/);
+});
+
+t('emit publishes once, through replays and a lost commit', async () => {
+  await open(async ({ emit, sleep }) => {
+    for (const data of [1, 2]) {
+      emit('tell', 'out', { type: 'told', data });
+      await sleep('pause', 10);
+    }
+  });
+  topology.fail('flow', { at: 'commit', lost: 'reply', times: 2 });
+  await result();
+  assert.equal(
+    topology.events('out').map(({ event }) => event.data),
+    [1, 2],
+  );
+});
+
+t('an emit to an unknown topic is a dead letter that names the topic', async () => {
+  await open(async ({ emit, sleep }) => {
+    await sleep('pause', 1);
+    emit('tell', 'nowhere', { type: 'told' });
+  });
+  await send('start');
+  await topology.advance(HOUR);
+  assert.match(letters().join(), /nowhere/);
+});
+
+const MISTAKES: readonly (readonly [RegExp, Run])[] = [
+  [
+    /step "x" failed: its result is not JSON \("m" is of type Map\): return plain/,
+    (c) => c.step('x', () => ({ m: new Map() })),
+  ],
+  [/step "x" failed: .*it is of type Response/, (c) => c.step('x', () => new Response(''))],
+  [/step "x" failed: its result is too large/, (c) => c.step('x', () => 'x'.repeat(300_000))],
+  [/the result of run is not JSON \(it is NaN\)/, async () => Number.NaN],
+  [/step "y" is called inside step "x": call it from run/, (c) => c.step('x', () => c.step('y', note('y')))],
+  [/step "x" is not awaited: put await/, async (c) => void c.step('x', note('x'))],
+  [/sleep "x" is not awaited/, async (c) => [void c.sleep('x', HOUR), await c.step('y', () => {})]],
+  [/step "x" is not awaited/, async (c) => ['x'].forEach(async (name) => void (await c.step(name, note('x'))))],
+  [
+    /step "x" is called while another .*: give each/,
+    (c) => Promise.all([1, 2].map(() => c.step('x', note('x')))).catch(() => {}),
+  ],
+  [/run awaits something other than step, sleep or waitFor: move it/, never],
+  [/sleep "x" needs a finite number for ms, found NaN/, (c) => c.sleep('x', Number.NaN)],
+  [
+    /the event of emit "x" does not match/,
+    async (c) => c.emit('x', defineTopic('out', NUMBER), JSON.parse('{"type":"t"}')),
+  ],
+];
+
+for (const [message, run] of MISTAKES) {
+  t(`a mistake is named, and the run is undone: ${message.source}`, async () => {
+    await open(async (context) => [await undoable(context, 'a'), await run(context)]);
+    assert.match(await failure(), message);
+    assert.equal([calls, letters()], [['a', 'undo a 1'], []]);
+  });
+}
+
+t('a run that outgrows its state fails with the reason, and is wholly undone', async () => {
+  let balance = 0;
+  await open(async ({ step }) => {
+    const options = { undo: () => (balance -= 1) };
+    for (let round = 0; ; round += 1) {
+      const names = Array.from({ length: 20 }, (_, n) => `${round}/${n}`.padEnd(200));
+      await Promise.all(names.map((name) => step(name, () => (balance += 1), options)));
+    }
+  });
+  assert.match(await failure(), /a run holds at most 262144 characters/);
+  assert.ok((await state()).steps.length > 500);
+  assert.equal([balance, letters()], [0, []]);
+});
+
+const inTurn =
+  (...names: string[]): Run =>
+  async (context) => {
+    for (const name of names) await (name === 'wait' ? context.waitFor('go') : undoable(context, name));
+  };
+
+t('a waiting run continues after a deploy that adds, drops and reorders steps', async () => {
+  await open(inTurn('a', 'b', 'c', 'wait', 'd'));
+  await send('start');
+  code = inTurn('c', 'new', 'a', 'wait', 'd');
+  await send('go');
+  assert.equal([(await state()).status, calls], ['done', ['a', 'b', 'c', 'new', 'd']]);
+});
+
+t('a cancel finds the undos behind a step that a deploy has added, and does not run that step', async () => {
+  await open(inTurn('a', 'b', 'wait'));
+  await send('start');
+  code = inTurn('a', 'new', 'b', 'wait');
+  await send('cancel');
+  assert.equal([(await state()).status, calls], ['cancelled', ['a', 'b', 'undo b 2', 'undo a 1']]);
+});
+
+const refusing: Run = async (context) => {
+  await undoable(context, 'a');
+  await context.step('b', () => 2, { undo: () => Promise.reject(new NonRetryableError('refused')) });
+};
+const hanging: Run = async (context) => [
+  await undoable(context, 'a'),
+  await context.step('b', () => 2, { undo: never }),
+];
+
+for (const [title, broken, cause] of [
+  ['a deploy has removed', inTurn('a', 'wait'), 'run no longer reaches this step'],
+  ['fails for good', refusing, 'refused'],
+  ['hangs', hanging, '.*took longer'],
+] as const) {
+  t(`an undo that ${title} is a dead letter that names the step, and a redrive continues`, async () => {
+    await open(inTurn('a', 'b', 'c', 'wait'));
+    await send('start');
+    code = async (context) => Promise.all([undoable(context, 'c'), broken(context)]);
+    await send('cancel');
+    const message = new RegExp(`the undo of step "b" failed: ${cause}`);
+    assert.match(await failure(), message);
+    await send('go');
+    await topology.advance(30 * DAY);
+    assert.match(await failure(), message);
+    assert.equal([letters().length, calls.slice(3)], [1, ['undo c 3']]);
+    assert.match(letters().join(), message);
+    code = inTurn('a', 'b', 'c', 'wait');
+    await topology.redrive('flow');
+    assert.match(await failure(), /^cancelled: /);
+    assert.equal(calls.slice(3), ['undo c 3', 'undo b 2', 'undo a 1']);
+  });
+}
+
+t('a definition without startOn is refused', () => {
+  assert.throws(() => defineWorkflow({ name: 'flow', startOn: '', run: async () => {} }), /flow needs startOn/);
+});
+
+t.run();
