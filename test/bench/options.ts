@@ -41,7 +41,7 @@ export const HELP = `npm run bench -- <name> [options]
               writes per second, watch latency
   start       from the start of our process to its line "ready" and to the first acknowledged write
   handlers    handlers that return at once or wait, beside BullMQ (needs Debian's redis-server); behind delayed events; with state
-  keys        requests to keys with state, timers, start and restart, beside Restate, which is installed into --dir on demand.
+  keys        requests to keys with state, timers, workflows, start and restart, beside Restate, which is installed into --dir on demand.
               Restate runs only in a network namespace with nothing but loopback (needs Linux, unshare and ip).
               The first run takes several minutes longer, because it fills Restate with keys
   events      a pipeline from publish to handled: events per second and latency, by propagator, partitions, handler and size; operators;
@@ -62,7 +62,7 @@ export const HELP = `npm run bench -- <name> [options]
   --only TEXT          only rows whose name contains TEXT (handlers, keys, events: one of several, separated by |)
   --sides WHICH        both, ours or theirs (both)
   --baseline DIR       keys: another built checkout, as one more side
-  --keys N             keys: how many are stored before the restarts (200000); a tenth as many timers
+  --keys N             keys: how many are stored before the restarts (200000); a tenth as many timers, half as many workflows
   --no-life            without the leader's death and the memory of many znodes
   --record             write the tables into test/bench/RESULTS.md as well
   --dir DIR            where data directories go (/var/tmp); must be a disk

@@ -17,6 +17,7 @@ import { HELP, parseOptions, type SoakOptions, UsageError } from './options.ts';
 import { pressureSoak } from './pressure-soak.ts';
 import { scaleSoak } from './scale-soak.ts';
 import { sharedPartitionsSoak } from './shared-partitions-soak.ts';
+import { workflowsSoak } from './workflows-soak.ts';
 
 /** Each resolves to what went wrong, or null. */
 const SOAKS: Readonly<Record<string, (options: SoakOptions) => Promise<string | null>>> = {
@@ -36,6 +37,8 @@ const SOAKS: Readonly<Record<string, (options: SoakOptions) => Promise<string | 
   'keyed-state': (options) => keyedStateSoak('log', options),
   'keyed-state-kafka': (options) => keyedStateSoak('kafka', options),
   'shared-partitions': sharedPartitionsSoak,
+  workflows: (options) => workflowsSoak('log', options),
+  'workflows-kafka': (options) => workflowsSoak('kafka', options),
   cluster: clusterSoak,
 };
 

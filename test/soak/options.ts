@@ -17,6 +17,7 @@ export interface SoakOptions {
   readonly seconds: number;
   readonly commits: number;
   readonly events: number;
+  readonly runs: number;
   readonly clockJumps: boolean;
   readonly fewDescriptors: boolean;
   readonly kafkaClient: boolean;
@@ -89,6 +90,11 @@ export const HELP = `npm run soak -- <name> [options]
                  the same over Apache Kafka, with three processes that are killed or stopped, so that partitions move
     --events N         how many (1000000)
 
+  workflows, workflows-kafka
+                 workflows through kills, deploys that change their steps, and cancels, over the event log or Apache Kafka: each run
+                 must be done, wholly undone, or a dead letter for a removed undo, and no committed step may run again
+    --runs N           how many (10000)
+
   shared-partitions
                  events that three processes count into znodes from one topic of Apache Kafka, while one after the other is killed and
                  started again: every count must be exact, and the longest pause of a partition is printed
@@ -121,6 +127,7 @@ export function parseOptions(args: readonly string[]): SoakOptions {
     seconds: count('seconds', values.seconds, name === 'busy' || name === 'backup' ? 300 : 60),
     commits: count('commits', values.commits, 100_000),
     events: count('events', values.events, 1_000_000),
+    runs: count('runs', values.runs, 10_000),
     clockJumps: values['clock-jumps'] ?? false,
     fewDescriptors: values['few-descriptors'] ?? false,
     kafkaClient: values['kafka-client'] ?? false,
@@ -145,6 +152,7 @@ function parse(args: readonly string[]) {
         seconds: { type: 'string' },
         commits: { type: 'string' },
         events: { type: 'string' },
+        runs: { type: 'string' },
         'clock-jumps': { type: 'boolean' },
         'few-descriptors': { type: 'boolean' },
         'kafka-client': { type: 'boolean' },

@@ -340,12 +340,33 @@ export class TestTopology {
     options: RequestOptions = {},
   ): Promise<ReplyOf<Topic>> {
     const reply = this.#parts.pipelines.request(topicName(topic), await writeEvent(topic, event), options);
+    return await readReply(topic, await this.#advanceUntilSettled(reply));
+  }
+
+  /**
+   * Sends a pipeline's dead letters to it again, as `threadkeeper events dlq redrive` does.
+   * @returns how many were sent
+   *
+   * @example
+   * topology.fail('ship', { at: 'handler', times: 3 });
+   * await topology.publish('orders', [{ type: 'order' }]);
+   * await topology.advance(1000);
+   * await topology.redrive('ship'); // → 1
+   * topology.events('shipped').length; // → 1
+   */
+  async redrive(pipeline: string): Promise<number> {
+    const { redriven } = await this.#advanceUntilSettled(this.#parts.pipelines.redrive({ pipeline }));
+    await this.clock.advance(0);
+    return redriven;
+  }
+
+  async #advanceUntilSettled<Value>(promise: Promise<Value>): Promise<Value> {
     let isOver = false;
-    void Promise.allSettled([reply]).then(() => {
+    void Promise.allSettled([promise]).then(() => {
       isOver = true;
     });
     await this.#parts.calls.advanceUntil(() => isOver);
-    return await readReply(topic, await reply);
+    return await promise;
   }
 
   /**

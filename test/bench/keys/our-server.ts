@@ -1,5 +1,5 @@
 /**
- * Our side of the `keys` benchmark, as a process: `our-server.js CHECKOUT DATA_DIR PORT`. It has the defaults and an HTTP port.
+ * Our side of the `keys` benchmark, as a process: `our-server.js CHECKOUT DATA_DIR PORT HANDLER`. It has the defaults and an HTTP port.
  * On a message from its parent, it calls `runtime.request` in a loop, and responds with what it measured.
  */
 
@@ -7,16 +7,19 @@ import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { type Load, runCallers } from './callers.ts';
 
-const [checkout = '', dataDir = '', port = ''] = process.argv.slice(2);
+const [checkout = '', dataDir = '', port = '', handler = ''] = process.argv.slice(2);
 const entry = pathToFileURL(join(checkout, 'dist/runtime/app/index.js')).href;
 const { start }: typeof import('../../../runtime/app/index.ts') = await import(entry);
 
 const pipeline = {
   name: 'counters',
   topic: 'commands',
-  generator: { use: 'http', options: { port: Number(port), key: 'data.key', reply: true } },
+  generator: {
+    use: 'http',
+    options: { port: Number(port), type: 'command', key: 'data.key', reply: true, replyTimeoutMs: 100_000 },
+  },
   propagator: { use: 'log' },
-  handler: { use: fileURLToPath(new URL('./counter.js', import.meta.url)) },
+  handler: { use: fileURLToPath(new URL(`./${handler}.js`, import.meta.url)) },
 };
 const config = { ensemble: { clientPort: 0, dataDir }, pipelines: [pipeline] };
 const runtime = await start({ config, log: () => undefined });

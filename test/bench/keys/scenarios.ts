@@ -21,6 +21,7 @@ export interface Scenario {
 
 const FORWARDED_AT_ONCE = 500;
 const BACKLOG_MAX = 4000;
+const LENGTHS = [10, 100, 1000];
 const FIRST: Command = { key: 'first', add: 1 };
 
 export function scenariosFor({ keys }: BenchOptions): readonly Scenario[] {
@@ -55,10 +56,30 @@ export function scenariosFor({ keys }: BenchOptions): readonly Scenario[] {
       runsOnce: true,
       run: restarts,
     },
+    {
+      rows: {
+        three: 'workflow of three steps, 64 callers, per second',
+        threeCpu: 'workflow of three steps, 64 callers, CPU ms per run',
+        ...Object.fromEntries(LENGTHS.map((steps) => [`steps${steps}`, `one workflow of ${count(steps)} steps, ms`])),
+      },
+      run: (side, options, wanted) => withWorkflows(side, options, (start) => workflows(start, options, wanted)),
+    },
+    {
+      rows: {
+        noRunsRestart: 'restart without waiting workflows, ms',
+        runsRestart: `restart with ${count(runsFor(keys))} waiting workflows, ms`,
+        noRunsMemory: 'memory without waiting workflows, MiB (PSS)',
+        runsMemory: `memory with ${count(runsFor(keys))} waiting workflows, MiB (PSS)`,
+      },
+      runsOnce: true,
+      run: async (side, options) =>
+        side.name === 'ours' ? await withWorkflows(side, options, (start) => waitingRuns(start, options)) : [],
+    },
   ];
 }
 
 const timersFor = (keys: number): number => Math.ceil(keys / 10);
+const runsFor = (keys: number): number => Math.ceil(keys / 2);
 
 async function onEmptyDirectory(
   side: KeysSide,
@@ -134,6 +155,63 @@ async function restarts(side: KeysSide, { directory, keys, repeats }: BenchOptio
     if (sum !== 1) throw new Error(`after a restart of ${side.name}, a key has the sum ${sum} instead of 1`);
   }
   if (!side.keptIn) rmSync(dataDir, { recursive: true, force: true });
+  return samples;
+}
+
+/** Each run needs a key of its own, so the servers that `start` returns ignore the keys of commands. */
+async function withWorkflows(
+  side: KeysSide,
+  { directory }: BenchOptions,
+  measure: (start: () => Promise<KeysServer>) => Promise<readonly Figures[]>,
+): Promise<readonly Figures[]> {
+  // It may be older than workflows.
+  if (side.name === 'baseline') return [];
+  const dataDir = mkdtempSync(join(directory, 'tk-bench-keys-'));
+  let runs = 0;
+  const start = async (): Promise<KeysServer> => {
+    const [server] = await side.start(dataDir, { key: `run${runs++}`, steps: 1 }, 'flow');
+    return { ...server, call: (command) => server.call({ ...command, key: `run${runs++}` }) };
+  };
+  try {
+    return await measure(start);
+  } finally {
+    rmSync(dataDir, { recursive: true, force: true });
+  }
+}
+
+async function workflows(
+  start: () => Promise<KeysServer>,
+  { warmup, seconds }: BenchOptions,
+  wanted: ReadonlySet<string>,
+): Promise<readonly Figures[]> {
+  const server = await start();
+  const run = async (steps: number): Promise<number> => Number(await server.call({ key: '', add: 1, steps })) / steps;
+  const load = { prefix: '', callers: 64, keys: Number.POSITIVE_INFINITY, warmup, seconds };
+  const { perSecond, cpuMs } = await runCallers(load, server.pids, () => run(3));
+  const figures: Record<string, number> = { three: perSecond, threeCpu: cpuMs };
+  for (const steps of LENGTHS.filter((length) => wanted.has(`steps${length}`))) {
+    const beganMs = performance.now();
+    if ((await run(steps)) !== 1) throw new Error(`a workflow of ${steps} steps has the wrong result`);
+    figures[`steps${steps}`] = performance.now() - beganMs;
+  }
+  await server.stop();
+  return [figures];
+}
+
+/** Each run has done a step, and waits for an event with a timeout. */
+async function waitingRuns(start: () => Promise<KeysServer>, { keys, repeats }: BenchOptions): Promise<Figures[]> {
+  const samples: Figures[] = [];
+  for (const [name, count] of Object.entries({ noRuns: 0, runs: runsFor(keys) })) {
+    const filling = await start();
+    await forward(filling, count, (at) => ({ key: `k${at}`, steps: 1, waits: true }));
+    await filling.stop();
+    for (let run = 0; run < repeats; run += 1) {
+      const beganMs = performance.now();
+      const server = await start();
+      samples.push({ [`${name}Restart`]: performance.now() - beganMs, [`${name}Memory`]: memoryMib(server.pids) });
+      await server.stop();
+    }
+  }
   return samples;
 }
 

@@ -21,7 +21,7 @@ export interface KeysSide {
   /** Where its many keys stay between runs, if storing them takes minutes. */
   readonly keptIn?: string;
   /** Resolves once the server has replied to `first`, with that reply. */
-  start(dataDir: string, first: Command): Promise<readonly [KeysServer, unknown]>;
+  start(dataDir: string, first: Command, handler?: 'counter' | 'flow'): Promise<readonly [KeysServer, unknown]>;
 }
 
 const START_TIMEOUT_MS = 120_000;
@@ -36,11 +36,11 @@ process.once('SIGTERM', () => process.exit(1));
 export function checkoutSide(name: string, checkout: string): KeysSide {
   return {
     name,
-    async start(dataDir, first) {
+    async start(dataDir, first, handler = 'counter') {
       const [port = 0] = await findFreePorts(1);
       const stdio: StdioOptions = ['ignore', 'ignore', 2, 'ipc'];
       const child = own(
-        fork(new URL('./our-server.js', import.meta.url), [checkout, dataDir, String(port)], { stdio }),
+        fork(new URL('./our-server.js', import.meta.url), [checkout, dataDir, String(port), handler], { stdio }),
       );
       const server: KeysServer = {
         pids: [child.pid ?? 0],

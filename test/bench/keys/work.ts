@@ -10,6 +10,10 @@ export interface Command {
   readonly dueMs?: number;
   /** Passes these commands on to their keys, without waiting for them. */
   readonly forward?: readonly Command[];
+  /** For a workflow: how many steps it runs. Its result is the sum of `add` over them. */
+  readonly steps?: number;
+  /** For a workflow: after its steps, it waits for an event. */
+  readonly waits?: true;
   /** The reply is the handler's `Progress`. */
   readonly report?: true;
 }

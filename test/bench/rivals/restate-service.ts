@@ -8,6 +8,7 @@ import { add, type Command, type Counter, onFired, progress } from '../keys/work
 interface Context {
   get(name: string): Promise<Counter | null>;
   set(name: string, value: Counter): void;
+  run<Result>(name: string, action: () => Result): Promise<Result>;
   objectSendClient(object: { name: string }, key: string): Record<'run' | 'fire', (...args: unknown[]) => void>;
 }
 
@@ -39,6 +40,15 @@ async function run(context: Context, command: Command): Promise<unknown> {
   return next.sum;
 }
 
+async function flow(context: Context, command: Command): Promise<number> {
+  let sum = 0;
+  for (let n = 0; n < (command.steps ?? 0); n += 1) sum += await context.run(`step ${n}`, () => add(null, command).sum);
+  return sum;
+}
+
 const fire = async (_: Context, dueMs: number): Promise<void> => onFired(dueMs);
-const services = [restate.object({ ...COUNTER, handlers: { run, fire } })];
+const services = [
+  restate.object({ ...COUNTER, handlers: { run, fire } }),
+  restate.workflow({ name: 'flow', handlers: { run: flow } }),
+];
 createServer(restate.createEndpointHandler({ services })).listen(Number(port), '127.0.0.1');

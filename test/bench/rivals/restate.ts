@@ -31,7 +31,7 @@ export function restateSide(parent: string): KeysSide {
   return {
     name: 'Restate',
     keptIn: installDir,
-    async start(dataDir, first) {
+    async start(dataDir, first, handler = 'counter') {
       if (!hasOnlyLoopback()) throw new Error('Restate may only run in a network namespace with nothing but loopback');
       const env = {
         RESTATE_BASE_DIR: dataDir,
@@ -49,7 +49,7 @@ export function restateSide(parent: string): KeysSide {
       ];
       const server: KeysServer = {
         pids: children.map(({ pid }) => pid ?? 0),
-        call: (command) => post(INGRESS_PORT, `/counter/${command.key}/run`, command),
+        call: (command) => post(INGRESS_PORT, `/${handler}/${command.key}/run`, command),
         async stop() {
           for (const child of children) await end(child);
         },

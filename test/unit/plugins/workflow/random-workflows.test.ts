@@ -64,7 +64,7 @@ async function interpret(root: Node, context: WorkflowContext, effects: string[]
     seen.push(`${node !== undefined && 'name' in node ? node.name : node?.type}=${value}`);
     return value;
   };
-  const leaf = async ({ type, name, ms }: Node & { name: string }): Promise<unknown> => {
+  const leaf = async ({ type, name, ms }: Extract<Node, { name: string }>): Promise<unknown> => {
     if (type === 'sleep') return await context.sleep(name, ms);
     if (type === 'wait') return (await context.waitFor(name, { timeoutMs: ms }))?.data;
     if (type === 'emit') return context.emit(name, 'out', { type: name, data: seen.length });

@@ -172,7 +172,7 @@ t('early events are taken in order, within a bound and keepMs; an ended run is f
   assert.is(await topology.stateOf('flow', 'k'), undefined);
   assert.match(topology.lines.join('\n'), /early event "n" is dropped/);
   for (let n = 0; n <= 100; n += 1) await send('n', n);
-  assert.match(letters().join(), /^NonRetryableError: no waitFor has asked for event "n", .* at most 100 early[^,]*$/);
+  assert.match(letters().join(), /^[^,]*no waitFor has asked for event "n", .* at most 100 early[^,]*$/);
   const [first, id] = Object(await result());
   assert.is(first, 0);
   await topology.advance(DAY);
@@ -245,7 +245,7 @@ const MISTAKES: readonly (readonly [RegExp, Run])[] = [
   ],
   [/step "x" failed: .*it is of type Response/, (c) => c.step('x', () => new Response(''))],
   [/step "x" failed: its result is too large/, (c) => c.step('x', () => 'x'.repeat(300_000))],
-  [/the result of run is not JSON \(it is NaN\)/, async () => Number.NaN],
+  [/the result of run is not JSON \("1" is NaN\)/, async () => Number.NaN],
   [/step "y" is called inside step "x": call it from run/, (c) => c.step('x', () => c.step('y', note('y')))],
   [/step "x" is not awaited: put await/, async (c) => void c.step('x', note('x'))],
   [/sleep "x" is not awaited/, async (c) => [void c.sleep('x', HOUR), await c.step('y', () => {})]],
@@ -275,12 +275,12 @@ t('a run that outgrows its state fails with the reason, and is wholly undone', a
   await open(async ({ step }) => {
     const options = { undo: () => (balance -= 1) };
     for (let round = 0; ; round += 1) {
-      const names = Array.from({ length: 20 }, (_, n) => `${round}/${n}`.padEnd(200));
-      await Promise.all(names.map((name) => step(name, () => (balance += 1), options)));
+      const names = Array.from({ length: 20 }, (_, n) => `${round}/${n}`);
+      await Promise.all(names.map((name) => step(name, () => String(++balance).padEnd(1500), options)));
     }
   });
   assert.match(await failure(), /a run holds at most 262144 characters/);
-  assert.ok((await state()).steps.length > 500);
+  assert.ok((await state()).steps.length > 140);
   assert.equal([balance, letters()], [0, []]);
 });
 

@@ -1,0 +1,21 @@
+/** Our workflow in the `keys` benchmark. */
+
+import { defineWorkflow } from 'threadkeeper/workflow';
+import { add, type Command, progress } from './work.ts';
+
+const MONTH_MS = 30 * 86_400_000;
+
+export default defineWorkflow({
+  name: 'flow',
+  startOn: 'command',
+  async run({ data }, { step, waitFor, emit }) {
+    const command = data as Command;
+    if (command.report) return progress();
+    for (const next of command.forward ?? [])
+      emit('next', 'commands', { type: 'command', partitionkey: next.key, data: next });
+    let sum = 0;
+    for (let n = 0; n < (command.steps ?? 0); n += 1) sum += await step(`step ${n}`, () => add(null, command).sum);
+    if (command.waits) await waitFor('approved', { timeoutMs: MONTH_MS });
+    return sum;
+  },
+});

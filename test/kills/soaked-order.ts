@@ -1,0 +1,78 @@
+/** The workflow of the `workflows` soak, in four versions, and a handler that notes a topic's events. Both append to a ledger. */
+
+import { randomUUID } from 'node:crypto';
+import { appendFileSync } from 'node:fs';
+import { setTimeout as delay } from 'node:timers/promises';
+import { defineHandler, fields, NonRetryableError, number, type Plugin } from '../../core/hooks/index.ts';
+import { defineWorkflow, type StepCall } from '../../plugins/workflow/index.ts';
+
+export interface LedgerLine {
+  readonly key: string;
+  /** A step's name, `undo` and that name, or a topic's name. */
+  readonly what: string;
+  readonly id: string;
+  /** Unique for each execution of a step. An undo has the one that it was given. */
+  readonly nonce?: string | undefined;
+  readonly text?: string;
+}
+
+export type Fate = 'done' | 'cancel' | 'timeout' | 'refused';
+
+/** Each inner list runs side by side. The versions add `audit`, reorder the steps, and drop `audit` again. */
+const VERSIONS = [
+  [['reserve'], ['charge', 'invoice']],
+  [['reserve'], ['audit'], ['charge', 'invoice']],
+  [['audit'], ['charge', 'invoice'], ['reserve']],
+  [['charge', 'invoice'], ['reserve']],
+];
+
+const note = (line: LedgerLine): void => appendFileSync('ledger', `${JSON.stringify(line)}\n`);
+
+const order = defineWorkflow({
+  name: 'soaked-order',
+  startOn: 'placed',
+  cancelOn: 'cancelled',
+  options: fields({ version: number({ min: 0, max: 1e6 }) }),
+  retry: { delayMs: 20, attempts: 20 },
+  async run({ data }, { key, options, step, sleep, waitFor, emit }) {
+    const nonces: Record<string, string> = {};
+    const work = async (what: string): Promise<void> => {
+      const action = async ({ id, attempt }: StepCall): Promise<string> => {
+        if (what === 'ship' && data === 'refused') throw new NonRetryableError('refused');
+        if (what === 'charge' && attempt === 1 && key.endsWith('3')) throw new Error('busy');
+        const nonce = randomUUID();
+        note({ key, what, id, nonce });
+        // A kill should often come between an effect and its commit.
+        await delay(20);
+        return nonce;
+      };
+      nonces[what] = await step(what, action, {
+        undo: (nonce, { id }) => note({ key, what: `undo ${what}`, id, nonce }),
+      });
+    };
+    for (const group of VERSIONS[options.version % VERSIONS.length] ?? []) await Promise.all(group.map(work));
+    const approval = await waitFor('approved', { timeoutMs: data === 'timeout' ? 300 : 86_400_000 });
+    if (approval === undefined) throw new NonRetryableError('not approved in time');
+    await sleep('grace', 200);
+    await work('ship');
+    emit('shipped', 'shipped', { type: 'shipped', partitionkey: key });
+    return nonces;
+  },
+});
+
+const noting = defineHandler({
+  name: 'noting',
+  create: () => ({
+    handle({ data }, { topic, key, partition, offset }) {
+      const { event, cause } = Object(data);
+      note({ key: event?.partitionkey ?? key, what: topic, id: `${partition}/${offset}`, text: cause?.message });
+    },
+  }),
+});
+
+export default {
+  name: 'soaked-order',
+  apply(host) {
+    for (const plugin of [order, noting]) plugin.apply(host);
+  },
+} satisfies Plugin;

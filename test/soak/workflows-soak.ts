@@ -1,0 +1,21 @@
+/** `npm run soak -- workflows` and `workflows-kafka`: the run of faults/workflows.test.ts with as many runs as asked for. */
+
+import { workflowsRun } from '../kills/workflows-run.ts';
+import { startApacheKafka } from '../support/apache-kafka.ts';
+import type { SoakOptions } from './options.ts';
+
+const RUNS_PER_KILL = 500;
+
+export async function workflowsSoak(over: 'log' | 'kafka', { runs, seed }: SoakOptions): Promise<string | null> {
+  const kafka = over === 'kafka' ? await startApacheKafka() : null;
+  const kills = Math.max(3, Math.ceil(runs / RUNS_PER_KILL));
+  try {
+    const { faults, counts } = await workflowsRun({ runs, kills, seed, brokers: kafka?.address });
+    process.stdout.write(
+      `${runs} runs through ${kills} kills and deploys: ${counts.done} done, ${counts.undone} undone, ${counts.stuck} with a dead letter for a removed undo; ${counts.repeatedSteps} uncommitted steps were repeated\n`,
+    );
+    return faults.length > 0 ? faults.join('\n') : null;
+  } finally {
+    await kafka?.stop();
+  }
+}
