@@ -112,6 +112,16 @@ groups:
             Find it with `npx threadkeeper events parked {{ $labels.pipeline }}`, mend the cause, and then
             `npx threadkeeper events release {{ $labels.pipeline }}`.
 
+      # Raise 120 if `ensemble.backup.everyMs` is more than a minute.
+      - alert: ThreadkeeperBackupOld
+        expr: threadkeeper_backup_age_seconds > 120
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: A lost disk would lose the last {{ $value }} seconds
+          description: The continuous backup is failing or too slow. `npx threadkeeper status` has the cause.
+
       # Raise 100 if your events come in larger bursts.
       - alert: ThreadkeeperLagGrows
         expr: deriv(threadkeeper_group_lag[15m]) > 0 and min_over_time(threadkeeper_group_lag[15m]) > 100

@@ -27,7 +27,7 @@ import { type PeerId, toPeerId } from '../../core/kit/ids.ts';
 import type { ClientOptions, ObservableClient, ZnodeState } from '../client/index.ts';
 import { lastingClient } from '../client/lasting-client.ts';
 import type { LocalClient } from '../client/local/local-client.ts';
-import type { DamagedPartition } from '../ensemble/admin/metrics/runtime-report.ts';
+import type { BackupStatus, DamagedPartition } from '../ensemble/admin/metrics/runtime-report.ts';
 import type { SupervisedReplica } from '../ensemble/replica/supervised-replica.ts';
 import type { ReplicaStatus } from '../ensemble/replica/thread-messages.ts';
 import type { KafkaController } from '../events/kafka-api/controller/kafka-controller.ts';
@@ -43,6 +43,7 @@ import type { Log } from '../kit/logger.ts';
 import { sharedAbort } from '../kit/shared-abort.ts';
 import type { Owners } from './access/exposure.ts';
 import { OwnZnodes } from './access/own-znodes.ts';
+import type { ContinuousBackup } from './backup/continuous/continuous-backup.ts';
 import type { MomentKeeper } from './backup/moment.ts';
 import type { Comparison } from './catalog/comparison.ts';
 import type { Forgotten, PipelineCatalog } from './catalog/pipeline-catalog.ts';
@@ -88,6 +89,8 @@ export interface RuntimeStatus {
   readonly damaged?: readonly DamagedPartition[];
   /** What removed or changed pipelines have left behind. Absent if nothing. */
   readonly leftBehind?: readonly Mismatch[];
+  /** The continuous backup. Absent without `ensemble.backup`. */
+  readonly backup?: BackupStatus;
   /** The health of plugins that report it. */
   readonly plugins: readonly PluginHealth[];
 }
@@ -106,6 +109,7 @@ interface RuntimeParts {
   readonly owners: Owners | null;
   /** The web page and the control socket, closed once the pipelines have stopped. */
   readonly page: { close(): Promise<void> };
+  readonly backup?: ContinuousBackup | undefined;
 }
 
 /** Ports that open after the ensemble is ready. */
@@ -159,6 +163,7 @@ export class Runtime {
   #beginning: Promise<boolean> = Promise.resolve(true);
   readonly #log: Log;
   readonly #page: RuntimeParts['page'];
+  readonly #backup: ContinuousBackup | undefined;
   readonly #keepsBacklog: boolean;
   readonly #observe: RuntimeParts['observe'];
   readonly #logObservers: LogObservers;
@@ -168,10 +173,11 @@ export class Runtime {
   readonly #endState: () => void;
 
   /** Use `start`. */
-  constructor({ ensemble, connect, connectString, observe, inMemory, log, page, owners }: RuntimeParts) {
+  constructor({ ensemble, connect, connectString, observe, inMemory, log, page, owners, backup }: RuntimeParts) {
     this.#ensemble = ensemble;
     this.#log = log;
     this.#page = page;
+    this.#backup = backup;
     this.#keepsBacklog = !inMemory;
     this.#observe = observe;
     this.#logObservers = new observe.LogObservers();
@@ -420,6 +426,7 @@ export class Runtime {
       ...(isHere(ensemble) ? {} : { processes: await this.processes() }),
       ...(damaged.length === 0 ? {} : { damaged }),
       ...(leftBehind.length === 0 ? {} : { leftBehind }),
+      ...(this.#backup === undefined ? {} : { backup: this.#backup.status }),
       plugins: (await this.#pipelines?.health()) ?? [],
     };
   }
@@ -442,7 +449,7 @@ export class Runtime {
     return (await this.#processes?.ask().catch(() => null)) ?? [];
   }
 
-  /** Used by `threadkeeper backup`. @throws RangeError with an external ensemble; BackupError with an in-memory one */
+  /** Used by backups. @throws RangeError with an external ensemble; BackupError with an in-memory one */
   async momentKeeper(): Promise<MomentKeeper> {
     const { config, supervisor } = this.#replicas;
     const [{ MomentKeeper }, eventLog] = await Promise.all([import('./backup/moment.ts'), this.eventLog()]);
@@ -504,6 +511,11 @@ export class Runtime {
     const isPlain = isHere(this.#ensemble) && configured.length + plugins.length + Object.keys(topics).length === 0;
     await (isPlain || begin.pipelines === false ? this.#own.claimExisting() : this.#own.claim());
     await seed(loaded.config.znodes);
+    if (this.#backup !== undefined) {
+      // A stop could no longer open it for the last moment.
+      await this.eventLog();
+      this.#backup.begin(() => this.momentKeeper());
+    }
     const znodes = clientZnodes(() => this.client());
     // Before `ready`: after it, clients may use up the file descriptors.
     const live = begin.pipelines === false ? null : await import('./live-config/live-config.ts');
@@ -637,6 +649,7 @@ export class Runtime {
         ...pipelines.status(),
         brokerLags: this.#brokerLags?.report() ?? [],
         ...(eventLog === undefined ? {} : { eventLog }),
+        ...(this.#backup === undefined ? {} : { backup: this.#backup.status }),
       };
     });
   }
@@ -738,6 +751,7 @@ export class Runtime {
     await this.#externalTopics.endGroups();
     await this.#pipelines?.close();
     await this.#logObservers.finish();
+    await this.#backup?.close();
     await eventLog?.close();
     await Promise.all([...this.#clients].map((client) => client.close()));
     await this.#ensemble.close();

@@ -12,6 +12,7 @@ import type { Config } from '../events/pipeline/config/pipeline-config.ts';
 import { monotonicMs } from '../kit/clock.ts';
 import { createLog, describeError, type Log, setLogFormat } from '../kit/logger.ts';
 import { exposuresOf, ownersOf } from './access/exposure.ts';
+import type { ContinuousBackup } from './backup/continuous/continuous-backup.ts';
 import type { Configuration } from './config/configuration.ts';
 import { withoutSettings } from './config/environment.ts';
 import { type LoadedConfig, loadUsable } from './config/load.ts';
@@ -36,6 +37,8 @@ export interface StartOptions {
   readonly pipelines?: boolean;
   /** Where log lines go. Default: stderr. */
   readonly log?: Log;
+  /** Ends a start that waits for its backup, or restores it: `start` then rejects with the signal's reason. */
+  readonly signal?: AbortSignal;
   /** Called once the ensemble is ready. Pipelines start after it resolves. */
   readonly onReady?: (ready: ReadyReport) => void | Promise<void>;
   /** Called once all pipelines are created and all ports are open, right before the first event. */
@@ -120,6 +123,10 @@ async function openHere({
   log,
   threads,
 }: RuntimeOpenOptions & { readonly threads: StandbyThreads }): Promise<OpenedRuntime> {
+  const backup = await openBackup({ loaded, start, log }).catch(async (error) => {
+    await threads.close();
+    throw error;
+  });
   const ensemble = await startEnsemble({ config: loaded.config.ensemble, log, threads });
   const { connectString, clientPorts, secureClientPorts, startMs } = ensemble;
   const address = { port: clientPorts[0] ?? 0, host: loaded.config.ensemble.servers[0]?.host ?? '' };
@@ -143,13 +150,21 @@ async function openHere({
     };
     const { inMemory } = loaded.config.ensemble;
     const owners = ownersOf(loaded.config.ensemble);
-    const runtime = new Runtime({ ensemble, connect, connectString, observe, inMemory, log, page, owners });
+    const runtime = new Runtime({ ensemble, connect, connectString, observe, inMemory, log, page, owners, backup });
     return page.serve({ runtime, begun: runtime.begin(loaded, start) });
   } catch (error) {
     await page.close();
     await ensemble.close();
     throw error;
   }
+}
+
+/** With `ensemble.backup`, an empty data directory is restored first. */
+async function openBackup({ loaded, start, log }: RuntimeOpenOptions): Promise<ContinuousBackup | undefined> {
+  const { ensemble: config } = loaded.config;
+  if (config.backup === null || config.inMemory) return undefined;
+  const { prepareBackup } = await import('./backup/continuous/prepare.ts');
+  return await prepareBackup({ config, settings: config.backup, env: start.env, log, signal: start.signal });
 }
 
 /** With an external ensemble. Returns immediately; the runtime starts its work once the ensemble can be reached. */

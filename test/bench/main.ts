@@ -1,5 +1,6 @@
 /** `npm run bench -- <name>`: finds the bench of that name and runs it. */
 
+import { backupBench } from './backup-bench.ts';
 import { clientBench } from './client-bench.ts';
 import { eventsBench } from './events-bench.ts';
 import { handlersBench } from './handlers-bench.ts';
@@ -26,6 +27,7 @@ const BENCHES = {
   kafka: kafkaBench,
   topics: topicsBench,
   segments: segmentsBench,
+  backup: backupBench,
   testing: testingBench,
   'local-reads': localReadsBench,
   'long-requests': longRequestsBench,

@@ -37,6 +37,11 @@ const ENSEMBLE: readonly Group[] = [
   { title: 'Individual servers', about: 'An entry of `servers`:', settings: ensemble.SERVER_SETTINGS },
   { title: 'An external ensemble', settings: ensemble.CONNECT_SETTINGS },
   { title: 'Files', settings: { ...ensemble.FILE_SETTINGS, ...STORAGE_SETTINGS } },
+  {
+    title: 'Continuous backup',
+    about: 'The settings of `backup`. See [backups](backups.md):',
+    settings: ensemble.BACKUP_SETTINGS,
+  },
   { title: 'Time', settings: ensemble.TIME_SETTINGS },
   { title: 'Sessions', settings: ensemble.SESSION_SETTINGS },
   { title: 'Limits', settings: ensemble.LIMIT_SETTINGS },

@@ -7,7 +7,11 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { defaultLoaders } from 'cosmiconfig';
 import type { Runtime } from '../../runtime/app/index.ts';
-import { connectedFamilies, eventLogFamilies } from '../../runtime/ensemble/admin/metrics/prometheus.ts';
+import {
+  backupFamilies,
+  connectedFamilies,
+  eventLogFamilies,
+} from '../../runtime/ensemble/admin/metrics/prometheus.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
 import { parsePrometheusText } from '../support/prometheus-text.ts';
@@ -89,6 +93,15 @@ function samplesOfTrouble(runtime: Runtime): readonly Sample[] {
   const counts = { transactions: 0, marks: 0, moveRounds: 0, movedPartitions: 0, movePauseMs: 0 };
   const families = [
     ...connectedFamilies({ pipelines, topics: [] }, true),
+    ...backupFamilies({
+      to: 'a folder',
+      safeAtMs: null,
+      ageMs: 0,
+      isLate: false,
+      problem: null,
+      requests: 0,
+      sentBytes: 0,
+    }),
     ...eventLogFamilies({ ...counts, damaged, topics: [], groups: [] }),
   ];
   return families

@@ -67,7 +67,10 @@ export async function checkMoment(
  * If the whole folder `events` is lost, every partition looks new, and only the earlier backup shows that it had records.
  * @throws BackupError
  */
-export function checkContinues({ endOffsets, topicIds, time }: Manifest, { ends, dataDir }: BackupPoint): void {
+export function checkContinues(
+  { endOffsets, topicIds, time }: Pick<Manifest, 'endOffsets' | 'topicIds' | 'time'>,
+  { ends, dataDir }: BackupPoint,
+): void {
   const known = ends.filter(({ folder, topicId }) => topicIds[folder] === topicId && (endOffsets[folder] ?? 0) > 0);
   if (known.length === 0 || known.some(({ folder, endOffset }) => endOffset >= (endOffsets[folder] ?? 0))) return;
   const problem = `every partition ends before it did in the backup from ${time}`;

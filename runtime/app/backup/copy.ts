@@ -225,7 +225,8 @@ function contentOf(file: Required<MomentFile>, moment: BackupPoint): Pick<FileTo
   return { link, bytes, stamp: `${ino}.${mtimeNs}` };
 }
 
-function endOfTxn({ link, source }: Required<MomentFile>, { zxid, dataDir }: BackupPoint): number {
+/** Where a txn log ends in a moment. @throws BackupError */
+export function endOfTxn({ link, source }: Required<MomentFile>, { zxid, dataDir }: BackupPoint): number {
   let problem = `it lacks txn ${formatZxid(zxid)}`;
   try {
     const { lastZxid, end } = readLog(nodeFileSystem, link, () => {}, { upTo: zxid });

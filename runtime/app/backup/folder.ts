@@ -239,9 +239,12 @@ function parseManifest(text: string): Manifest | null {
   }
 }
 
+export function isInside(path: unknown): boolean {
+  return typeof path === 'string' && path.split(/[/\\]/).every((name) => !['', '.', '..'].includes(name));
+}
+
 /** Its paths are removed and written, so none may lead out of the folder. */
 function isBackupFile({ path, bytes, stamp, keptBytes }: Readonly<Record<string, unknown>>): boolean {
-  const isInside = typeof path === 'string' && path.split(/[/\\]/).every((name) => !['', '.', '..'].includes(name));
   const isSize = (size: unknown): boolean => typeof size === 'number' && Number.isSafeInteger(size) && size >= 0;
-  return isInside && typeof stamp === 'string' && isSize(bytes) && (keptBytes === null || isSize(keptBytes));
+  return isInside(path) && typeof stamp === 'string' && isSize(bytes) && (keptBytes === null || isSize(keptBytes));
 }

@@ -128,6 +128,11 @@ export class MomentKeeper {
     throw new BackupError(`no backup within ${ATTEMPTS_FOR_MS / 1000} s: ${reason} (see threadkeeper status)`);
   }
 
+  /** The folders that hold the links. */
+  get folders(): readonly string[] {
+    return [...this.#folders];
+  }
+
   /** Removes the links. Idempotent. */
   async release(): Promise<void> {
     const folders = [...this.#folders];

@@ -59,6 +59,8 @@ export async function runProgram(argv: readonly string[], threads: StandbyThread
   return exitCode;
 }
 
+const MOMENT_HELP = 'a time (2024-05-01T10:00:00Z) or an age (15m, 2h, 1d) (default: the newest)';
+
 function declareBackup(program: Command, run: RunCommand): void {
   askingCommand(program, 'backup', 'take a point-in-time backup of a running threadkeeper')
     .argument('<DIR>', 'a new or empty directory, or an earlier backup to update incrementally')
@@ -73,6 +75,15 @@ Examples:
 `,
     )
     .action(run(async () => (await import('./backup.ts')).runBackup));
+
+  program
+    .command('restore')
+    .description('download a moment of a continuous backup (ensemble.backup) into a new data directory')
+    .argument('<DIR>', 'a new or empty directory')
+    .option('--at <TIME>', `the last moment at or before ${MOMENT_HELP}`)
+    .option('--from <LOCATION>', 's3://bucket/path or a folder (default: ensemble.backup.to)')
+    .option('--config <FILE>', 'the configuration file (default: search for it)')
+    .action(run(async () => (await import('./restore.ts')).runRestore));
 }
 
 /** Commands that work on data directories, without a running process. */
@@ -87,7 +98,9 @@ function declareDirectories(program: Command, run: RunCommand): void {
   program
     .command('verify')
     .description('check every file of a data directory, and report what is damaged and what to do')
-    .argument('<DIR>', 'a data directory that no process uses, or a backup; opened read-only')
+    .argument('<DIR>', 'a data directory that no process uses, or a backup, also s3://bucket/path; opened read-only')
+    .option('--at <TIME>', `for a continuous backup: the last moment at or before ${MOMENT_HELP}`)
+    .option('--config <FILE>', 'for a bucket: the configuration file with its endpoint (default: search for it)')
     .option('--log-dir <DIR>', 'directory of the transaction logs, if it is a separate one')
     .option('--json', 'as JSON', false)
     .action(run(async () => (await import('./verify.ts')).runVerify));

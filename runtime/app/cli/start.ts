@@ -24,6 +24,8 @@ export async function runStart(options: StartOptions, threads: StandbyThreads | 
   // The terminal or the reader of the output may close before the ensemble stops.
   for (const stream of [process.stdout, process.stderr]) stream.on('error', ignore);
   const stopped = stopSignal();
+  const waiting = new AbortController();
+  void stopped.then(() => waiting.abort());
   const hangUp = hangUpSignal();
   const { files, pipelines, watch: watches, uiPort, ...settings } = options;
   const flags = { ...settings, ...(uiPort === undefined ? {} : { ui: { port: uiPort } }) };
@@ -33,6 +35,7 @@ export async function runStart(options: StartOptions, threads: StandbyThreads | 
     file: files,
     flags,
     pipelines,
+    signal: waiting.signal,
     onReady: (ready) => {
       // Without pipelines everything is ready now. Loading the rest takes as long again.
       if (ready.isWhole && !process.stdout.isTTY) printReadyLine({ ...ready, kafkaPorts: [], ms: monotonicMs() });
@@ -63,6 +66,7 @@ export async function runStart(options: StartOptions, threads: StandbyThreads | 
     if (!hasBegun) process.exit(code);
     return code;
   } catch (error) {
+    if (waiting.signal.aborted && error === waiting.signal.reason) return ExitCode.ok;
     printFailure(error);
     return exitCodeOf(error);
   }

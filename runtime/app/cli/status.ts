@@ -50,6 +50,7 @@ export function formatStatus(status: RuntimeStatus): string {
     ...pipelines.topics.flatMap(({ name, dropped }) =>
       dropped === 0 ? [] : `topic ${name} has dropped ${dropped} duplicate events (dedupeMs)`,
     ),
+    ...formatBackup(status),
     ...formatDamage(damaged),
     ...(leftBehind.length === 0 ? [] : ['', ...leftBehind.map(textOfMismatch)]),
     ...(plugins.length === 0
@@ -83,6 +84,16 @@ function formatReplicas(replicas: RuntimeStatus['replicas']): string {
   });
   const heads = ['replica', 'role', 'port', ...portColumns.map(({ head }) => head), 'zxid', 'lag'];
   return formatTable([...heads, 'znodes', 'sessions', 'connections', 'watches'], rows);
+}
+
+function formatBackup({ backup }: RuntimeStatus): readonly string[] {
+  if (backup === undefined) return [];
+  const { to, safeAtMs, ageMs, problem } = backup;
+  const newest =
+    safeAtMs === null
+      ? 'no safe moment yet'
+      : `the newest safe moment is ${formatDuration(ageMs)} old (${new Date(safeAtMs).toISOString()})`;
+  return ['', `backup in ${to}: ${newest}`, ...(problem === null ? [] : [`the backup is failing: ${problem}`])];
 }
 
 function formatDamage(damaged: NonNullable<RuntimeStatus['damaged']>): readonly string[] {

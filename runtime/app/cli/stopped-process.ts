@@ -44,7 +44,7 @@ export function hasData({ servers, inMemory }: EnsembleConfig): boolean {
  */
 export async function openQuietly(loaded: LoadedConfig, ensemble = loaded.config.ensemble): Promise<Runtime> {
   const { openLoaded } = await import('../start-runtime.ts');
-  const closed = { ui: null, adminPort: null, metricsPort: null, kafkaPort: null, registryPort: null };
+  const closed = { ui: null, adminPort: null, metricsPort: null, kafkaPort: null, registryPort: null, backup: null };
   const servers = ensemble.servers.map(({ secureClientPort: _, ...server }) => ({ ...server, clientPort: 0 }));
   const secureClientPort = ensemble.secureClientPort === null ? null : 0;
   const quiet = { ...ensemble, ...closed, servers, clientPort: 0, secureClientPort };

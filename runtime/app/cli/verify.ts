@@ -1,26 +1,25 @@
-/** `threadkeeper verify DIR`: checks every file of a data directory. Exit code 0 without damage, 1 with damage, 2 if it cannot begin. */
+/** `threadkeeper verify DIR`: checks every file of a data directory or a backup. Exit code 0 without damage, 1 with damage, 2 if it cannot begin. */
 
-import { resolve } from 'node:path';
+import { existsSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join, relative, resolve } from 'node:path';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { DirectoryInUseError, isStorageError } from '../../ensemble/storage/errors.ts';
-import { preciseMs } from '../../kit/clock.ts';
+import { isBucket } from '../backup/continuous/location.ts';
 import { type Verdict, verifyDirectory } from '../verify-directory.ts';
 import { ExitCode } from './exit-code.ts';
+import { mebibytes, progressLine } from './progress.ts';
+import type { RestoreFlags } from './restore.ts';
 
-interface VerifyFlags {
+interface VerifyFlags extends RestoreFlags {
   readonly logDir?: string;
   readonly json: boolean;
 }
 
-const TERMINAL_EVERY_MS = 100;
-const LINE_EVERY_MS = 5000;
-const CLEAR_LINE = '\r\x1b[K';
-
-export function runVerify(directory: string, { logDir = directory, json }: VerifyFlags): ExitCode {
+export async function runVerify(target: string, flags: VerifyFlags): Promise<ExitCode> {
+  if (isBucket(target) || existsSync(join(target, 'head'))) return await verifyContinuous(target, flags);
   try {
-    const verdict = withProgress(resolve(directory), resolve(logDir));
-    console.log(json ? JSON.stringify(verdict, null, 2) : formatVerdict(verdict));
-    return verdict.findings.some(({ level }) => level === 'damage') ? ExitCode.failure : ExitCode.ok;
+    return report(withProgress(resolve(target), resolve(flags.logDir ?? target)), flags);
   } catch (error) {
     if (!isStorageError(error) && !(error instanceof Error && 'syscall' in error)) throw error;
     const hint = error instanceof DirectoryInUseError ? '\nTo check it while it runs, verify a backup of it.' : '';
@@ -29,20 +28,46 @@ export function runVerify(directory: string, { logDir = directory, json }: Verif
   }
 }
 
-/** Progress goes to standard error: one line that changes on a terminal, otherwise a new one every few seconds. */
-function withProgress(directory: string, logDirectory: string): Verdict {
-  const { isTTY } = process.stderr;
-  let dueMs = 0;
-  const onProgress = (bytes: number, totalBytes: number): void => {
-    if (preciseMs() < dueMs) return;
-    dueMs = preciseMs() + (isTTY ? TERMINAL_EVERY_MS : LINE_EVERY_MS);
-    const text = `checked ${mebibytes(bytes)} of ${mebibytes(totalBytes)} MiB`;
-    process.stderr.write(isTTY ? `${CLEAR_LINE}${text}` : `${text}\n`);
-  };
+/** Restores a moment into a temporary directory, and checks that. */
+async function verifyContinuous(from: string, flags: VerifyFlags): Promise<ExitCode> {
+  const [{ reportFailure, restoreInto }, { DamagedObjectError, timeOf }] = await Promise.all([
+    import('./restore.ts'),
+    import('../backup/continuous/moments.ts'),
+  ]);
+  const folder = mkdtempSync(join(tmpdir(), 'threadkeeper-verify-'));
   try {
-    return verifyDirectory({ directory, logDirectory, onProgress });
+    const { moment } = await restoreInto(folder, { ...flags, from });
+    const time = new Date(timeOf(moment)).toISOString();
+    if (!flags.json) console.log(`the moment of ${time}`);
+    const { findings, ...sizes } = withProgress(folder, folder);
+    return report({ ...sizes, findings: findings.map((one) => ({ ...one, path: relative(folder, one.path) })) }, flags);
+  } catch (error) {
+    if (error instanceof DamagedObjectError) {
+      const advice =
+        'if you have the data directory, set ensemble.backup.to to a new location; if not, restore an earlier moment with --at';
+      return report(
+        { files: 0, bytes: 0, findings: [{ level: 'damage', path: error.object, problem: error.message, advice }] },
+        flags,
+      );
+    }
+    reportFailure(error);
+    return ExitCode.usage;
   } finally {
-    if (isTTY) process.stderr.write(CLEAR_LINE);
+    rmSync(folder, { recursive: true, force: true });
+  }
+}
+
+function report(verdict: Verdict, { json }: VerifyFlags): ExitCode {
+  console.log(json ? JSON.stringify(verdict, null, 2) : formatVerdict(verdict));
+  return verdict.findings.some(({ level }) => level === 'damage') ? ExitCode.failure : ExitCode.ok;
+}
+
+function withProgress(directory: string, logDirectory: string): Verdict {
+  const progress = progressLine('checked');
+  try {
+    return verifyDirectory({ directory, logDirectory, onProgress: progress.show });
+  } finally {
+    progress.end();
   }
 }
 
@@ -54,8 +79,4 @@ function formatVerdict({ files, bytes, findings }: Verdict): string {
   return [...lines, `${files} files, ${mebibytes(bytes)} MiB: ${count === 0 ? 'no damage' : `${count} damaged`}`].join(
     '\n',
   );
-}
-
-function mebibytes(bytes: number): string {
-  return (bytes / (1 << 20)).toFixed(1);
 }

@@ -3,6 +3,7 @@
  * next to `connect`.
  */
 
+import { join, sep } from 'node:path';
 import { ConfigError, type ConfigProblem } from '../../../core/kit/errors.ts';
 import { parseConnectString } from '../../client/connection/connect-string.ts';
 import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
@@ -35,6 +36,19 @@ function* replicaConflicts(ensemble: EnsembleConfig): Iterable<Conflict> {
   yield* timeConflicts(ensemble);
   if (needsTlsKey(ensemble)) yield* tlsConflicts(ensemble);
   yield* authConflicts(ensemble);
+  yield* backupConflicts(ensemble);
+}
+
+function* backupConflicts({ backup, inMemory, dataDir, servers }: EnsembleConfig): Iterable<Conflict> {
+  if (backup === null || inMemory) return;
+  const folderOf = (id: number): string => (servers.length === 1 ? dataDir : join(dataDir, String(id)));
+  if (servers.some((server) => server.dataLogDir !== null || server.dataDir !== folderOf(server.id))) {
+    const expected = 'all data in one dataDir, so that a start can restore it';
+    yield { key: 'backup', expected, found: 'a dataLogDir, or a server with its own dataDir' };
+  }
+  if (`${backup.to}${sep}`.startsWith(`${dataDir}${sep}`)) {
+    yield { key: 'backup', expected: 'a folder outside the data directory', found: backup.to };
+  }
 }
 
 type Key = keyof EnsembleConfig;

@@ -48,7 +48,7 @@ export function completeEnsemble({ file, environment, flags, isZoo, directory, c
   const merged = { ...standard, ...counted, ...given };
   const absolute = (key: string, path: string): string => {
     const start = key in typed || isZoo ? cwd : directory;
-    const written = key in flags || !(key in environment) ? path : (env[variableOf(key)] ?? path);
+    const written = key in flags || !(key in environment) || key === 'backup' ? path : (env[variableOf(key)] ?? path);
     // A directory with exactly this name may already exist, even one called `~`.
     const literal = resolve(start, written);
     return existsSync(literal) || (isZoo && !(key in typed)) ? literal : resolve(start, withHome(path));
@@ -58,8 +58,12 @@ export function completeEnsemble({ file, environment, flags, isZoo, directory, c
     return isPath && typeof value === 'string' ? [[key, absolute(key, value)]] : [];
   });
   const placed = { ...merged, ...Object.fromEntries(paths), ui: completeUi([file.ui, environment.ui, flags.ui]) };
+  // An invalid one has been reported.
+  const backup = merged.backup?.to === undefined ? null : merged.backup;
   return {
     ...placed,
+    backup:
+      backup === null || backup.to.startsWith('s3://') ? backup : { ...backup, to: absolute('backup', backup.to) },
     servers: completeServers({ ...placed, typed, namesHost: given.host !== undefined, directory }, given.servers),
     minSessionTimeoutMs: given.minSessionTimeoutMs ?? SESSION_TICKS.min * merged.tickTimeMs,
     maxSessionTimeoutMs: given.maxSessionTimeoutMs ?? SESSION_TICKS.max * merged.tickTimeMs,

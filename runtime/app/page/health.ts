@@ -72,6 +72,13 @@ export function findingsOfProcess(status: RuntimeStatus): Finding[] {
     if (state === 'failing') findings.push(bad('Plugin failing', `${plugin}: ${detail}`));
     if (state === 'degraded') findings.push(warn('Plugin degraded', `${plugin}: ${detail}`));
   }
+  const { backup } = status;
+  if (backup !== undefined && (backup.problem !== null || backup.isLate)) {
+    const age = `a lost disk would lose ${backup.safeAtMs === null ? 'everything' : `the last ${count(Math.round(backup.ageMs / 1000), 'second')}`}`;
+    findings.push(
+      backup.problem === null ? warn('Backup late', age) : warn('Backup failing', `${age}: ${backup.problem}`),
+    );
+  }
   return [...findings, ...leftBehind.map(({ problem, fix }) => warn('Left behind', problem, `${fix}.`))];
 }
 

@@ -11,6 +11,7 @@ import {
   flag,
   list,
   number,
+  object,
   oneOf,
   optional,
   pathOf,
@@ -111,11 +112,30 @@ export const MEMBER_SETTINGS = {
   clientTcpKeepAlive: zoo('clientTcpKeepAlive', flag(false)),
 };
 
+export const BACKUP_SETTINGS = {
+  /** Where to keep it: `s3://bucket/path`, or a folder on another disk. Each data directory needs its own location. */
+  to: textLike({ expected: 's3://bucket/path, or a folder', pattern: /^(s3:\/\/[\w.-]+(\/.*)?|(?!\w+:\/\/).+)$/ }),
+  /** Interval between two moments. A lost disk loses about this much. */
+  everyMs: whole(100, 86_400_000, 1000),
+  /** How far back `threadkeeper restore --at` reaches. The newest moment is always kept. */
+  keepMs: whole(1000, Number.MAX_SAFE_INTEGER, 604_800_000),
+  /** How long another machine waits after this one has gone silent. The lease is renewed three times as often. */
+  leaseMs: whole(1000, 86_400_000, 30_000),
+  /** URL of an S3-compatible store. `null`: `AWS_ENDPOINT_URL_S3`, `AWS_ENDPOINT_URL`, or Amazon S3. */
+  endpoint: optional(textLike({ expected: 'a URL, as in https://s3.example.com', pattern: /^https?:\/\/./ })),
+  /** Region of the bucket. `null`: `AWS_REGION`, `AWS_DEFAULT_REGION`, or `us-east-1`. */
+  region: optional(textLike({ expected: 'a region, as in eu-west-1', pattern: /^[\w-]+$/ })),
+};
+
+export interface BackupSettings extends ValuesOf<typeof BACKUP_SETTINGS> {}
+
 export const FILE_SETTINGS = {
   /** Directory for transaction logs and snapshots. With several replicas, each has a subdirectory. */
   dataDir: zoo('dataDir', pathOf('directory', './data'), { isTogether: true }),
   /** Separate directory for transaction logs, for example on another disk. `null`: `dataDir`. */
   dataLogDir: zoo('dataLogDir', optional(pathOf('directory')), { isTogether: true }),
+  /** Keep copying the data to a bucket or a folder, and restore it when `dataDir` is empty. `null`: off. Ignored with `inMemory`. */
+  backup: optional(object(BACKUP_SETTINGS)),
   /** For tests: write nothing to disk. All data is lost when the process exits. */
   inMemory: flag(false),
   /** Transactions between two snapshots. With more than 10,000 znodes, it is at least three quarters of the number of znodes. */

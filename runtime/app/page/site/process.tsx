@@ -12,7 +12,7 @@ export function ReplicasView({ dashboard }: ViewProps): JSX.Element {
   const { answer, problem } = useAnswer<RuntimeStatus>('status', {}, { everyMs: 2000 });
   const { serving = 0, total = 0 } = dashboard?.replicas ?? {};
   const tone = serving === total ? 'good' : serving === 0 ? 'bad' : 'warn';
-  const { connection } = answer ?? {};
+  const { connection, backup } = answer ?? {};
   return (
     <>
       <Heading
@@ -30,6 +30,14 @@ export function ReplicasView({ dashboard }: ViewProps): JSX.Element {
         <p>
           This process uses the external ensemble at <code>{connection.connectString}</code>.{' '}
           {connection.server === null ? 'It is not connected.' : `It is connected to ${connection.server}.`}
+        </p>
+      )}
+      {backup !== undefined && (
+        <p>
+          Backup in <code>{backup.to}</code>:{' '}
+          {backup.safeAtMs === null
+            ? 'no safe moment yet.'
+            : `the newest safe moment is ${(backup.ageMs / 1000).toFixed(1)} s old.`}
         </p>
       )}
       {answer !== null && connection === undefined && <Replicas replicas={answer.replicas} />}

@@ -12,7 +12,7 @@ import type { Summary } from '../../../../core/ensemble/server/summary.ts';
 import { maxFileDescriptors, openFileDescriptors } from '../machine-facts.ts';
 import { type ReplicaView, serverState } from '../replica-view.ts';
 import { readVersion } from '../server-version.ts';
-import type { EventLogReport, PipelinesReport, RuntimeReport } from './runtime-report.ts';
+import type { BackupStatus, EventLogReport, PipelinesReport, RuntimeReport } from './runtime-report.ts';
 import { METRICS, type Metric } from './zookeeper-metrics.ts';
 
 export const PROMETHEUS_CONTENT_TYPE = 'text/plain; version=0.0.4; charset=utf-8';
@@ -101,6 +101,7 @@ function* ownFamilies(view: ReplicaView, runtime: RuntimeReport | null): Generat
   yield* threadFamilies(view);
   yield* processFamilies();
   if (runtime !== null) yield* runtimeFamilies(runtime);
+  if (runtime?.backup !== undefined) yield* backupFamilies(runtime.backup);
   if (runtime?.eventLog !== undefined) yield* eventLogFamilies(runtime.eventLog, runtime.brokerLags);
   else if (runtime?.brokerLags?.length) yield* lagFamilies(runtime.brokerLags);
 }
@@ -288,6 +289,13 @@ const DAMAGED: Table<EventLogReport['damaged'][number]> = [
   ],
 ];
 
+const BACKUP: Table<BackupStatus> = [
+  ['gauge', 'backup_age_seconds', 'Age of the newest moment in the backup', ({ ageMs }) => ageMs / MS_PER_SECOND],
+  ['gauge', 'backup_failing', '1 while the last attempt has failed', ({ problem }) => Number(problem !== null)],
+  ['counter', 'backup_requests_total', 'Requests to the location of the backup', ({ requests }) => requests],
+  ['counter', 'backup_sent_bytes_total', 'Bytes sent to the location of the backup', ({ sentBytes }) => sentBytes],
+];
+
 const GROUPS: Table<EventLogReport['groups'][number]> = [
   ['gauge', 'group_members', 'Members of the consumer group', ({ members }) => members],
   ['counter', 'group_rebalances_total', 'Rebalances', ({ rebalances }) => rebalances],
@@ -338,6 +346,10 @@ export function* eventLogFamilies(report: EventLogReport, brokerLags: Lags = [])
   yield* familiesOf(DAMAGED, report.damaged, ({ topic, partition }) => ({ topic, partition: String(partition) }));
   yield* familiesOf(GROUPS, report.groups, ({ group, topic }) => ({ group, topic }));
   yield* lagFamilies([...report.groups, ...brokerLags]);
+}
+
+export function backupFamilies(status: BackupStatus): Generator<Family, void, undefined> {
+  return familiesOf(BACKUP, [status], () => ({}));
 }
 
 type Lags = NonNullable<RuntimeReport['brokerLags']>;

@@ -59,10 +59,28 @@ export interface RuntimeReport {
   readonly brokerLags?: readonly { readonly group: string; readonly topic: string; readonly lag: number }[];
   /** Absent until something uses the event log. */
   readonly eventLog?: EventLogReport;
+  /** Absent without `ensemble.backup`. */
+  readonly backup?: BackupStatus;
+}
+
+/** The state of the continuous backup. */
+export interface BackupStatus {
+  readonly to: string;
+  /** The backup has everything that was acknowledged before this time. Null: it has nothing yet. */
+  readonly safeAtMs: number | null;
+  /** The time since then, or since the start: what a lost disk would lose. */
+  readonly ageMs: number;
+  /** Whether a moment has been overdue for 30 s. */
+  readonly isLate: boolean;
+  /** Why the last attempt failed; null if it succeeded. */
+  readonly problem: string | null;
+  /** Since the start of the process. */
+  readonly requests: number;
+  readonly sentBytes: number;
 }
 
 /** The pipelines' part of the report. Empty while no pipeline runs. */
-export type PipelinesReport = Pick<RuntimeReport, 'pipelines' | 'topics' | 'brokerLags' | 'eventLog'>;
+export type PipelinesReport = Pick<RuntimeReport, 'pipelines' | 'topics' | 'brokerLags' | 'eventLog' | 'backup'>;
 
 export const NO_PIPELINES: PipelinesReport = Object.freeze({ pipelines: [], topics: [] });
 

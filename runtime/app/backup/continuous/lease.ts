@@ -1,0 +1,215 @@
+/**
+ * Gives a backup one writer. The head holds both the lease and the name of the newest moment, so one conditional write commits a moment
+ * and proves that its writer still has the lease. Times only decide how soon another directory takes over.
+ *
+ * The lease belongs to a data directory, whose lock already admits one process. So the next process there takes it at once.
+ */
+
+import { randomUUID } from 'node:crypto';
+import { hostname } from 'node:os';
+import { monotonicMs, wallMs } from '../../../kit/clock.ts';
+import { BackupError } from '../folder.ts';
+import { type Claim, writeClaim } from './claim.ts';
+import { type Location, type StoredHead, UnreachableError } from './location.ts';
+import { FORMAT_VERSION, isMomentName, numberOf, timeOf } from './moments.ts';
+
+/** How long a released lease stays with its directory, so that a standby does not take over in the middle of a restart. */
+const RELEASED_MS = 5000;
+const RENEWALS_PER_LEASE = 3;
+
+export interface Committed {
+  readonly newest: string | null;
+  /** The directory that wrote the newest moment. */
+  readonly writer: string | null;
+  /** Full moments, ascending. Retention removes everything before one of them. */
+  readonly cuts: readonly string[];
+}
+
+export interface Head extends Committed {
+  readonly version: number;
+  /** The directory that has the lease, its machine, and its process. */
+  readonly holder: string;
+  readonly host: string;
+  readonly session: string;
+  /** Others may take the lease once the head has not changed for this long. */
+  readonly validMs: number;
+  /** Makes each version differ, because tags are hashes. */
+  readonly revision: number;
+}
+
+export interface FoundHead extends Omit<StoredHead, 'body'> {
+  readonly head: Head;
+}
+
+/** This directory must not write the backup, and its process must not continue. */
+export class SupersededError extends BackupError {}
+
+const NOTHING: Committed = { newest: null, writer: null, cuts: [] };
+
+/** Null: the location is empty. @throws BackupError */
+export async function readHead(location: Location): Promise<FoundHead | null> {
+  const stored = await location.readHead();
+  if (stored === null) {
+    for await (const name of location.list('moments')) {
+      // Its first writer may have begun since the first look.
+      if ((await location.readHead()) !== null) return await readHead(location);
+      throw new BackupError(
+        `${location.name} has ${name}, but its head is missing: put it back, or choose a new location`,
+      );
+    }
+    return null;
+  }
+  const head = parseHead(stored.body.toString());
+  if (head !== null) return { head, tag: stored.tag, ageMs: stored.ageMs };
+  throw new BackupError(`the head of ${location.name} is damaged, or was written by a newer release`);
+}
+
+/** @throws SupersededError unless the directory has everything that the backup has */
+export function checkCurrent({ newest, writer }: Committed, { id, number, restored }: Claim, to: string): void {
+  if (newest === null || newest === restored || (writer === id && numberOf(newest) <= number)) return;
+  const relation = number === 0 && restored === null ? 'is not the source of' : 'is older than';
+  const problem = `it ${relation} the backup in ${to}, whose newest moment is from ${new Date(timeOf(newest)).toISOString()}`;
+  const advice =
+    'To continue from that backup, move the directory away and start again. To keep this data instead, set ensemble.backup.to to a new location';
+  throw new SupersededError(`${problem}. ${advice}`);
+}
+
+/** Measures how long a lease has gone without renewal. It compares no clocks of different machines. */
+export class LeaseWatch {
+  #tag = '';
+  #sinceMs = 0;
+
+  /** 0: this directory may take the lease. */
+  waitMs({ head, tag, ageMs }: FoundHead, { id }: Claim): number {
+    if (head.holder === id) return 0;
+    if (tag !== this.#tag) [this.#tag, this.#sinceMs] = [tag, monotonicMs() - ageMs];
+    return Math.max(0, this.#sinceMs + head.validMs - monotonicMs());
+  }
+}
+
+export interface LeaseOptions {
+  readonly location: Location;
+  /** It must be locked. */
+  readonly dataDir: string;
+  readonly claim: Claim;
+  readonly leaseMs: number;
+}
+
+export class Lease {
+  readonly #options: LeaseOptions;
+  readonly #session = randomUUID();
+  #claim: Claim;
+  #held: Omit<FoundHead, 'ageMs'> | null = null;
+  #writtenAtMs = 0;
+  /** Writes take turns, because each needs the tag of the one before. */
+  #turn: Promise<unknown> = Promise.resolve();
+
+  constructor(options: LeaseOptions) {
+    this.#options = options;
+    this.#claim = options.claim;
+  }
+
+  get claim(): Claim {
+    return this.#claim;
+  }
+
+  /** Null until the lease is taken, and after the location was emptied. */
+  get head(): Head | null {
+    return this.#held?.head ?? null;
+  }
+
+  /** @param found  the head that may be replaced @returns false if it has changed meanwhile */
+  async take(found: FoundHead | null): Promise<boolean> {
+    // First, so that the directory recognizes its lease after a crash.
+    this.save({});
+    return await this.#inTurn(() => this.#replace(found, {}));
+  }
+
+  /** Call it often: it writes only if the lease is due. */
+  async renew(): Promise<void> {
+    const isDue = (): boolean => monotonicMs() - this.#writtenAtMs >= this.#options.leaseMs / RENEWALS_PER_LEASE;
+    await this.#inTurn(async () => {
+      if (this.#held === null || !isDue()) return;
+      await this.#change(() => ({}));
+      this.save({});
+    });
+  }
+
+  /** Makes a stored moment the newest. @param previous  the newest until now */
+  async commit(previous: string | null, { newest, cuts }: Omit<Committed, 'writer'>): Promise<void> {
+    // First, so that the directory never looks older than the backup.
+    this.save({ number: numberOf(newest) });
+    await this.#inTurn(() =>
+      this.#change((head) => {
+        if (head.newest !== previous) throw new UnreachableError('an earlier upload has arrived late');
+        return { newest, cuts, writer: this.#claim.id };
+      }),
+    );
+  }
+
+  async release(): Promise<void> {
+    if (this.#held === null) return;
+    await this.#inTurn(() => this.#change(() => ({ validMs: Math.min(RELEASED_MS, this.#options.leaseMs) })));
+    this.#held = null;
+    this.save({});
+  }
+
+  /** The next `save` stores it. */
+  noteSafe(safeAtMs: number): void {
+    this.#claim = { ...this.#claim, safeAtMs };
+  }
+
+  save(change: Partial<Claim>): void {
+    this.#claim = { ...this.#claim, ...change };
+    writeClaim(this.#options.dataDir, this.#claim);
+  }
+
+  /** @throws SupersededError */
+  async #change(changeOf: (head: Head) => Partial<Head>): Promise<void> {
+    const { location } = this.#options;
+    for (let attempt = 0; attempt < 2 && this.#held !== null; attempt += 1) {
+      if (await this.#replace(this.#held, changeOf(this.#held.head))) return;
+      // A write whose response was lost has changed the tag too.
+      const found = await readHead(location);
+      if (found !== null && found.head.session !== this.#session) throw takenError(location, found.head);
+      this.#held = found;
+    }
+    throw new UnreachableError(`the head of ${location.name} was removed, or refuses to change`);
+  }
+
+  async #replace(found: Omit<FoundHead, 'ageMs'> | null, change: Partial<Head>): Promise<boolean> {
+    const { location, leaseMs } = this.#options;
+    const lease = { holder: this.#claim.id, host: hostname(), session: this.#session, validMs: leaseMs };
+    const revision = (found?.head.revision ?? 0) + 1;
+    const head: Head = { version: FORMAT_VERSION, ...(found?.head ?? NOTHING), ...lease, revision, ...change };
+    const [startMs, heldUntilMs] = [monotonicMs(), wallMs() + head.validMs];
+    const tag = await location.replaceHead(Buffer.from(JSON.stringify(head)), found?.tag ?? null);
+    if (tag === null) return false;
+    this.#held = { head, tag };
+    this.#writtenAtMs = startMs;
+    this.#claim = { ...this.#claim, heldUntilMs };
+    return true;
+  }
+
+  #inTurn<Result>(write: () => Promise<Result>): Promise<Result> {
+    const result = this.#turn.then(write);
+    this.#turn = result.catch(() => undefined);
+    return result;
+  }
+}
+
+export function takenError({ name }: Location, { host }: Head): SupersededError {
+  return new SupersededError(
+    `a process on ${host} has taken over the backup in ${name}, which lacks what this one did since its last safe moment`,
+  );
+}
+
+function parseHead(text: string): Head | null {
+  try {
+    const head: Head = JSON.parse(text);
+    const hasNames = (head.newest === null || isMomentName(head.newest)) && head.cuts.every(isMomentName);
+    return head.version === FORMAT_VERSION && hasNames && head.validMs >= 0 && head.revision > 0 ? head : null;
+  } catch {
+    return null;
+  }
+}

@@ -1,0 +1,171 @@
+/**
+ * What a start does about its continuous backup, before it opens the data directory.
+ *
+ *     no data                     waits for the backup and its lease, and restores the newest moment
+ *     data, and the lease is its  nothing: a takeover or a restart makes no request
+ *     other data                  refuses a directory that is older than the backup. If the backup does not respond, it starts, and
+ *                                 the writer checks later
+ */
+
+import fs from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { messageOf } from '../../../../core/kit/errors.ts';
+import type { BackupSettings, EnsembleConfig } from '../../../ensemble/replica/ensemble-config.ts';
+import { checkDataDirectory } from '../../../ensemble/storage/data-directory.ts';
+import { lockDirectory } from '../../../ensemble/storage/directory-lock.ts';
+import { DataDirectoryError } from '../../../ensemble/storage/errors.ts';
+import { nodeFileSystem } from '../../../ensemble/storage/file-system.ts';
+import { VERSION_DIRECTORY } from '../../../ensemble/storage/replica-place.ts';
+import { monotonicMs, wallMs } from '../../../kit/clock.ts';
+import type { Log } from '../../../kit/logger.ts';
+import { placesOf } from '../../data-directories.ts';
+import { BackupError, PARTIAL_FOLDER, unfinishedStep } from '../folder.ts';
+import { CLAIM_FILE, type Claim, isHeld, readClaim } from './claim.ts';
+import { type BackupPlan, ContinuousBackup, maintainEveryMs } from './continuous-backup.ts';
+import { checkCurrent, type FoundHead, Lease, LeaseWatch, readHead, SupersededError } from './lease.ts';
+import { type Location, openLocation, UnreachableError } from './location.ts';
+import { DamagedObjectError, timeOf } from './moments.ts';
+import { download } from './restore.ts';
+
+/** How long a start that has its data waits for a response. */
+const CHECK_MS_MAX = 3000;
+const POLL_MS = 2000;
+const PROGRESS_EVERY_MS = 2000;
+
+export interface PrepareOptions {
+  readonly config: EnsembleConfig;
+  readonly settings: BackupSettings;
+  readonly env: BackupPlan['env'];
+  readonly log: Log;
+  /** Ends the waiting and the download. */
+  readonly signal: AbortSignal | undefined;
+}
+
+/** @throws DataDirectoryError with the cause, DirectoryInUseError, the signal's reason */
+export async function prepareBackup(options: PrepareOptions): Promise<ContinuousBackup> {
+  const { config, settings, log, signal } = options;
+  const { dataDir } = config;
+  const env = Object.fromEntries(Object.entries(options.env).filter(([name]) => name.startsWith('AWS_')));
+  try {
+    const location = await openLocation({ ...settings, env, signal });
+    if (!hasData(dataDir)) await fill(location, options);
+    else if (!isHeld(readClaim(dataDir, settings.to))) await check(options);
+    return new ContinuousBackup({ settings, dataDir, env }, log);
+  } catch (cause) {
+    signal?.throwIfAborted();
+    if (!(cause instanceof BackupError) && !(cause instanceof Error && 'syscall' in cause)) throw cause;
+    const advice =
+      cause instanceof DamagedObjectError ? ': restore an earlier moment with threadkeeper restore --at TIME' : '';
+    const problem =
+      cause instanceof SupersededError ? cause.message : `its backup cannot be used: ${cause.message}${advice}`;
+    throw new DataDirectoryError(dataDir, problem, { cause });
+  }
+}
+
+function hasData(dataDir: string): boolean {
+  if (fs.statSync(dataDir, { throwIfNoEntry: false })?.isDirectory() !== true) return false;
+  const folders = ['', ...nodeFileSystem.list(dataDir)];
+  return (
+    folders.some((name) => fs.existsSync(join(dataDir, name, VERSION_DIRECTORY))) || unfinishedStep(dataDir) !== null
+  );
+}
+
+async function check({ config, settings, env, log, signal }: PrepareOptions): Promise<void> {
+  const claim = readClaim(config.dataDir, settings.to);
+  const wait = leaseWaiter(settings.to, { log, signal });
+  for (;;) {
+    const timeout = AbortSignal.timeout(CHECK_MS_MAX);
+    const location = await openLocation({ ...settings, env, signal: timeout });
+    try {
+      const found = await readHead(location);
+      if (found === null) return await location.checkConditions();
+      checkCurrent(found.head, claim, settings.to);
+      if (await wait(found, claim)) return;
+    } catch (error) {
+      if (error instanceof SupersededError || signal?.aborted === true) throw error;
+      const isOutage = timeout.aborted || error instanceof UnreachableError;
+      // A backup that has never worked is a mistake in the configuration. One that has must not keep the application down.
+      if (!isOutage && claim.safeAtMs === null) throw error;
+      const cause = timeout.aborted ? `${settings.to} does not respond` : messageOf(error);
+      return log('warn', `starting without a check of the backup: ${cause}`);
+    }
+  }
+}
+
+/** @returns a function that tells whether the lease is free, and otherwise waits a little */
+function leaseWaiter(to: string, { log, signal }: Pick<PrepareOptions, 'log' | 'signal'>) {
+  const watch = new LeaseWatch();
+  let named = '';
+  return async (found: FoundHead, claim: Claim): Promise<boolean> => {
+    const waitMs = watch.waitMs(found, claim);
+    if (waitMs === 0) return true;
+    const { host, holder, validMs } = found.head;
+    if (named !== holder)
+      log(
+        'info',
+        `a process on ${host} has the lease of ${to}: waiting until it stops, or is silent for ${validMs / 1000} s`,
+      );
+    named = holder;
+    await pause(Math.min(waitMs, POLL_MS), undefined, { signal });
+    return false;
+  };
+}
+
+async function fill(location: Location, options: PrepareOptions): Promise<void> {
+  const { config, settings, log, signal } = options;
+  const { dataDir } = config;
+  const isInterrupted = fs.existsSync(join(dataDir, CLAIM_FILE));
+  if (!isInterrupted) for (const place of placesOf(config)) checkDataDirectory(place);
+  nodeFileSystem.makeDirectory(dataDir, 0o700);
+  const lock = lockDirectory(dataDir, { onLost: () => undefined, now: wallMs });
+  try {
+    // Before the lock, another process could fill it.
+    if (hasData(dataDir)) return;
+    fs.rmSync(join(dataDir, PARTIAL_FOLDER), { recursive: true, force: true });
+    for (const place of placesOf(config)) checkDataDirectory(place);
+    const wait = leaseWaiter(settings.to, options);
+    let told = '';
+    for (;;) {
+      try {
+        const found = await readHead(location);
+        const claim = readClaim(dataDir, settings.to);
+        if (found !== null && !(await wait(found, claim))) continue;
+        await location.checkConditions();
+        const lease = new Lease({ location, dataDir, claim, leaseMs: settings.leaseMs });
+        if (await lease.take(found)) return await restore(location, lease, options);
+      } catch (error) {
+        if (!(error instanceof UnreachableError)) throw error;
+        if (told !== error.message)
+          log('warn', `${dataDir} is empty, so the start waits for its backup: ${error.message}`);
+        told = error.message;
+        await pause(POLL_MS, undefined, { signal });
+      }
+    }
+  } finally {
+    lock.release();
+  }
+}
+
+async function restore(location: Location, lease: Lease, { config, settings, log }: PrepareOptions): Promise<void> {
+  const moment = lease.head?.newest ?? null;
+  if (moment === null) return log('info', `${location.name} has no moment yet, so this process starts with no data`);
+  log('info', `restoring the moment of ${new Date(timeOf(moment)).toISOString()} from ${location.name}`);
+  lease.save({ restored: moment, safeAtMs: timeOf(moment) });
+  let dueMs = monotonicMs() + PROGRESS_EVERY_MS;
+  const onProgress = (bytes: number, totalBytes: number): void => {
+    if (monotonicMs() < dueMs) return;
+    dueMs = monotonicMs() + PROGRESS_EVERY_MS;
+    log('info', `restored ${Math.floor(bytes / 2 ** 20)} of ${Math.ceil(totalBytes / 2 ** 20)} MiB`);
+  };
+  const timer = setInterval(() => lease.renew().catch(() => undefined), maintainEveryMs(settings));
+  try {
+    await download({ location, moment, folder: config.dataDir, onProgress });
+  } finally {
+    clearInterval(timer);
+    // Waits for a renewal that is under way. If the lease was lost meanwhile, the start must not serve.
+    await lease.renew().catch((error) => {
+      if (error instanceof SupersededError) throw error;
+    });
+  }
+}

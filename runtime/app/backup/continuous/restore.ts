@@ -1,0 +1,103 @@
+/**
+ * Reads a continuous backup: finds a moment, and downloads it into a folder. The result is a backup like those of `threadkeeper backup`
+ * (folder.ts), so a start refuses an interrupted download, and `verify` can check a complete one.
+ */
+
+import fs from 'node:fs/promises';
+import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { nodeFileSystem } from '../../../ensemble/storage/file-system.ts';
+import { BackupError, commitRun, finishRun, type Manifest, PARTIAL_FOLDER, piecePath } from '../folder.ts';
+import type { Committed } from './lease.ts';
+import { forEachAtOnce, type Location } from './location.ts';
+import {
+  type Contents,
+  DamagedObjectError,
+  isMomentName,
+  numberOf,
+  readMoments,
+  readObject,
+  sizeOfFile,
+  timeOf,
+} from './moments.ts';
+
+export interface Download {
+  readonly location: Location;
+  readonly moment: string;
+  /** It must be locked, and have no data. */
+  readonly folder: string;
+  readonly onProgress: (bytes: number, totalBytes: number) => void;
+}
+
+/** The last moment at or before a time. @throws BackupError if there is none */
+export async function findMoment(location: Location, { newest, cuts }: Committed, atMs: number): Promise<string> {
+  if (newest === null) throw new BackupError(`${location.name} has no moment yet`);
+  if (timeOf(newest) <= atMs) return newest;
+  // Retention may have removed the cut since the head was written.
+  const cut = cuts.findLast((name) => timeOf(name) <= atMs);
+  let found: string | null = null;
+  for await (const name of location.list('moments', cut?.slice(0, -1))) {
+    if (!isMomentName(name)) continue;
+    if (timeOf(name) <= atMs && numberOf(name) < numberOf(newest)) found = name;
+    else if (found !== null) break;
+    else {
+      const [first, last, wanted] = [timeOf(name), timeOf(newest), atMs].map((ms) => new Date(ms).toISOString());
+      throw new BackupError(`${location.name} has no moment at or before ${wanted}: it covers ${first} to ${last}`);
+    }
+  }
+  if (found === null) throw new DamagedObjectError(location, newest, 'missing');
+  return found;
+}
+
+/** @throws BackupError, a system error */
+export async function download({ location, moment: name, folder, onProgress }: Download): Promise<void> {
+  const moment = (await readMoments(location, name)).at(-1);
+  if (moment === undefined) return;
+  await fs.rm(join(folder, PARTIAL_FOLDER), { recursive: true, force: true });
+  nodeFileSystem.makeDirectory(join(folder, PARTIAL_FOLDER), 0o700);
+  const files = [...moment.files].map(([path, file]) => ({
+    ...file,
+    paths: [path, ...file.copies],
+    bytes: sizeOfFile(file),
+  }));
+  const totalBytes = files.reduce((sum, { bytes }) => sum + bytes, 0);
+  const parts = files.flatMap(({ paths, blocks, tail, bytes }) => {
+    let end = 0;
+    const row = blocks.map((block) => {
+      end += block.bytes;
+      return { paths, position: end - block.bytes, read: () => readObject(location, block.name) };
+    });
+    return [...row, { paths, position: bytes - tail.length, read: async () => tail }];
+  });
+  let doneBytes = 0;
+  await forEachAtOnce(parts, async ({ paths, position, read }) => {
+    const body = await read();
+    for (const path of paths) await writeAt(piecePath(folder, path, 0), body, position);
+    doneBytes += body.length;
+    onProgress(doneBytes, totalBytes);
+  });
+  commitRun(folder, {
+    ...{ origin: moment.origin, time: new Date(timeOf(name)).toISOString(), zxid: moment.zxid },
+    files: files.flatMap(({ paths, bytes }) => paths.map((path) => ({ path, bytes, stamp: '', keptBytes: 0 }))),
+    ...offsetsOf(moment),
+  });
+  for (const _ of finishRun(folder)) await nextTurn();
+}
+
+export function offsetsOf({ ends }: Contents): Pick<Manifest, 'endOffsets' | 'topicIds'> {
+  return {
+    endOffsets: Object.fromEntries([...ends].map(([folder, { endOffset }]) => [folder, endOffset])),
+    topicIds: Object.fromEntries([...ends].map(([folder, { topicId }]) => [folder, topicId])),
+  };
+}
+
+async function writeAt(path: string, body: Buffer, position: number): Promise<void> {
+  const file = await fs.open(path, fs.constants.O_WRONLY | fs.constants.O_CREAT, 0o600);
+  try {
+    for (let at = 0; at < body.length; )
+      at += (await file.write(body, at, body.length - at, position + at)).bytesWritten;
+    await file.datasync();
+  } finally {
+    await file.close();
+  }
+}

@@ -1,0 +1,28 @@
+/** Shows the progress of a long command on standard error: one line that changes on a terminal, otherwise a new one every few seconds. */
+
+import { preciseMs } from '../../kit/clock.ts';
+
+const TERMINAL_EVERY_MS = 100;
+const LINE_EVERY_MS = 5000;
+const CLEAR_LINE = '\r\x1b[K';
+
+/** @param verb  as in "checked 1.0 of 2.0 MiB" */
+export function progressLine(verb: string): { show(bytes: number, totalBytes: number): void; end(): void } {
+  const { isTTY } = process.stderr;
+  let dueMs = 0;
+  return {
+    show(bytes, totalBytes) {
+      if (preciseMs() < dueMs) return;
+      dueMs = preciseMs() + (isTTY ? TERMINAL_EVERY_MS : LINE_EVERY_MS);
+      const text = `${verb} ${mebibytes(bytes)} of ${mebibytes(totalBytes)} MiB`;
+      process.stderr.write(isTTY ? `${CLEAR_LINE}${text}` : `${text}\n`);
+    },
+    end() {
+      if (isTTY) process.stderr.write(CLEAR_LINE);
+    },
+  };
+}
+
+export function mebibytes(bytes: number): string {
+  return (bytes / (1 << 20)).toFixed(1);
+}

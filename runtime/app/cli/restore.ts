@@ -1,0 +1,105 @@
+/** `threadkeeper restore DIR`: downloads a moment of a continuous backup. It takes no lease, and changes nothing in the backup. */
+
+import fs from 'node:fs';
+import { resolve } from 'node:path';
+import { InvalidArgumentError } from 'commander';
+import { ConfigError, messageOf } from '../../../core/kit/errors.ts';
+import type { BackupSettings } from '../../ensemble/replica/ensemble-config.ts';
+import { lockDirectory } from '../../ensemble/storage/directory-lock.ts';
+import { isStorageError } from '../../ensemble/storage/errors.ts';
+import { nodeFileSystem } from '../../ensemble/storage/file-system.ts';
+import { wallMs } from '../../kit/clock.ts';
+import { readClaim, writeClaim } from '../backup/continuous/claim.ts';
+import { readHead } from '../backup/continuous/lease.ts';
+import { isBucket, type Location, openLocation } from '../backup/continuous/location.ts';
+import { timeOf } from '../backup/continuous/moments.ts';
+import { download, findMoment } from '../backup/continuous/restore.ts';
+import { BackupError, PARTIAL_FOLDER } from '../backup/folder.ts';
+import { loadConfig } from '../config/load.ts';
+import { parsePlace } from './events/arguments.ts';
+import { ExitCode } from './exit-code.ts';
+import { progressLine } from './progress.ts';
+
+export interface RestoreFlags {
+  readonly from?: string;
+  readonly at?: string;
+  readonly config?: string;
+}
+
+/** What an interrupted restore, or a new volume, may contain. */
+const HARMLESS_NAMES = /^(\..*|lost\+found|threadkeeper\.lock\..*)$/;
+
+export async function runRestore(given: string, flags: RestoreFlags): Promise<ExitCode> {
+  try {
+    const folder = resolve(given);
+    const others = nodeFileSystem.list(folder).filter((name) => !HARMLESS_NAMES.test(name) && name !== PARTIAL_FOLDER);
+    if (others.length > 0) {
+      throw new InvalidArgumentError(
+        `${folder} holds files (${others.slice(0, 3).join(', ')}): choose a new or empty directory`,
+      );
+    }
+    const { location, moment, isNewest } = await restoreInto(folder, flags);
+    writeClaim(folder, { ...readClaim(folder, location.name), restored: moment });
+    console.log(`${folder} holds the moment of ${new Date(timeOf(moment)).toISOString()} from ${location.name}`);
+    const condition = isNewest ? 'If the backup gets later moments,' : 'The backup has later moments, so';
+    console.log(`${condition} set ensemble.backup.to to a new location before you start on this directory.`);
+    return ExitCode.ok;
+  } catch (error) {
+    return reportFailure(error);
+  }
+}
+
+/** @throws BackupError, ConfigError, InvalidArgumentError, a storage or system error */
+export async function restoreInto(
+  folder: string,
+  flags: RestoreFlags,
+): Promise<{ readonly location: Location; readonly moment: string; readonly isNewest: boolean }> {
+  const atMs = flags.at === undefined ? Number.POSITIVE_INFINITY : timeIn(flags.at);
+  const location = await openLocation({ ...(await settingsOf(flags)), env: process.env });
+  const found = await readHead(location);
+  if (found === null) throw new BackupError(`${location.name} holds no continuous backup`);
+  const moment = await findMoment(location, found.head, atMs);
+  fs.mkdirSync(folder, { recursive: true, mode: 0o700 });
+  const lock = lockDirectory(folder, { onLost: () => undefined, now: wallMs });
+  const progress = progressLine('downloaded');
+  try {
+    await download({ location, moment, folder, onProgress: progress.show });
+  } finally {
+    progress.end();
+    lock.release();
+  }
+  return { location, moment, isNewest: moment === found.head.newest };
+}
+
+/** Prints an expected error, and rethrows any other. */
+export function reportFailure(error: unknown): ExitCode {
+  const isUsage = error instanceof ConfigError || error instanceof InvalidArgumentError || isStorageError(error);
+  if (!isUsage && !(error instanceof BackupError) && !(error instanceof Error && 'syscall' in error)) throw error;
+  console.error(`threadkeeper: ${messageOf(error)}`);
+  return isUsage ? ExitCode.usage : ExitCode.failure;
+}
+
+function timeIn(text: string): number {
+  try {
+    const place = parsePlace(text, wallMs());
+    if (typeof place === 'object' && 'timeMs' in place) return place.timeMs;
+  } catch {
+    // Its message offers offsets too.
+  }
+  throw new InvalidArgumentError(
+    `--at expects a time (2024-05-01T10:00:00Z) or an age (90s, 15m, 2h, 1d), found ${text}`,
+  );
+}
+
+/** The configuration's endpoint and region also apply to another location. */
+async function settingsOf({
+  from,
+  config: file,
+}: RestoreFlags): Promise<Pick<BackupSettings, 'to' | 'endpoint' | 'region'>> {
+  if (from !== undefined && !isBucket(from)) return { to: resolve(from), endpoint: null, region: null };
+  const { backup } = (await loadConfig({ file, env: process.env, cwd: process.cwd() })).config.ensemble;
+  const to = from ?? backup?.to;
+  if (to === undefined)
+    throw new InvalidArgumentError('the configuration has no ensemble.backup: name the backup with --from');
+  return { to, endpoint: backup?.endpoint ?? null, region: backup?.region ?? null };
+}
