@@ -85,6 +85,8 @@ const MEASURED_BY_WALL_TIME =
 /** Who reckons with wall time all the same, each with its reason. */
 const CALENDARS: Readonly<Record<string, string>> = {
   'runtime/ensemble/replica/replica-time.ts': 'the time of test ensembles, which is made of that of the machine',
+  'runtime/app/backup/continuous/claim.ts': 'times that an earlier process has stored',
+  'runtime/app/backup/continuous/writer.ts': 'the age of moments that other processes and machines have sent',
   'plugins/generators/cron.ts': 'waits for times of the calendar, and knows when the clock is set',
   'plugins/generators/interval.ts': 'the timestamp of a tick that is a little late',
   'plugins/handlers/file.ts': 'the age of a file that an earlier process has made',

@@ -164,10 +164,16 @@ t('a copy of the data directory that has fallen behind is refused, and so is an 
 });
 
 t('after keepMs, deleted data has left the backup, and the newest moment is whole', async () => {
+  await (
+    await start({
+      config: { ...configOf(), topics: { drafts: { partitions: 1 } } },
+      cwd: directory.path,
+      log: () => undefined,
+    })
+  ).stop();
   const runtime = await open({ keepMs: 1000 });
   await fill(runtime, 2);
   const log = await runtime.eventLog();
-  await log.topic('drafts', { partitions: 1 });
   await log.publish(
     'drafts',
     Array.from({ length: 3 }, () => ({ type: 'draft', data: 'confidential'.repeat(40_000) })),

@@ -22,6 +22,7 @@ const DEFAULT_TIMEOUT_MS = 600_000;
 export const LONGEST: readonly string[] = [
   'install/install',
   'interop/kafka-propagator',
+  'interop/continuous-backup',
   'interop/apache-ensemble',
   'interop/kafka/clients',
   'interop/events-move',

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join, relative, resolve } from 'node:path';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { DirectoryInUseError, isStorageError } from '../../ensemble/storage/errors.ts';
-import { isBucket } from '../backup/continuous/location.ts';
+import { isBucket } from '../backup/continuous/open-location.ts';
 import { type Verdict, verifyDirectory } from '../verify-directory.ts';
 import { ExitCode } from './exit-code.ts';
 import { mebibytes, progressLine } from './progress.ts';

@@ -42,6 +42,15 @@ export function writeClaim(dataDir: string, claim: Claim): void {
   replaceFile(nodeFileSystem, join(dataDir, CLAIM_FILE), Buffer.from(`${text}\n`));
 }
 
+export function heldFor(ms: number): Pick<Claim, 'heldUntilMs'> {
+  return { heldUntilMs: wallMs() + ms };
+}
+
+/** Of the last safe moment; 0 if there is none. */
+export function ageOf({ safeAtMs }: Claim): number {
+  return safeAtMs === null ? 0 : Math.max(0, wallMs() - safeAtMs);
+}
+
 export function isHeld({ heldUntilMs }: Claim): boolean {
   return wallMs() < heldUntilMs;
 }

@@ -10,11 +10,11 @@ import type { BackupStatus } from '../../../ensemble/admin/metrics/runtime-repor
 import type { BackupSettings } from '../../../ensemble/replica/ensemble-config.ts';
 import { type ControlLink, openControl } from '../../../kit/bus/control.ts';
 import { makeControlPorts } from '../../../kit/bus/control-ports.ts';
-import { monotonicMs, wallMs } from '../../../kit/clock.ts';
+import { monotonicMs } from '../../../kit/clock.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import type { MomentKeeper } from '../moment.ts';
-import { readClaim } from './claim.ts';
+import { ageOf, readClaim } from './claim.ts';
 import type { BackupWriter, WriterReport } from './writer.ts';
 
 /** The thread starts after this, so that it takes no processor from a takeover. */
@@ -44,13 +44,15 @@ export function maintainEveryMs({ leaseMs }: BackupSettings): number {
 export class ContinuousBackup {
   readonly #plan: BackupPlan;
   readonly #log: Log;
-  readonly #startedAtMs = wallMs();
+  readonly #startedAtMs = monotonicMs();
   /** No more moments but the last. */
   readonly #stopping = new AbortController();
   readonly #closed = new AbortController();
   readonly #problems: Record<'moment' | 'lease', string | null> = { moment: null, lease: null };
   #traffic = { requests: 0, sentBytes: 0 };
   #safeAtMs: number | null;
+  /** The same moment on the clock of elapsed time, or else the start. */
+  #safeSinceMs: number;
   #thread: WriterThread | null = null;
   #keeperOf: (() => Promise<MomentKeeper>) | null = null;
   #sending: Promise<unknown> = Promise.resolve();
@@ -59,13 +61,15 @@ export class ContinuousBackup {
   constructor(plan: BackupPlan, log: Log) {
     this.#plan = plan;
     this.#log = log;
-    this.#safeAtMs = readClaim(plan.dataDir, plan.settings.to).safeAtMs;
+    const claim = readClaim(plan.dataDir, plan.settings.to);
+    this.#safeAtMs = claim.safeAtMs;
+    this.#safeSinceMs = monotonicMs() - ageOf(claim);
   }
 
   get status(): BackupStatus {
     const { to, everyMs } = this.#plan.settings;
-    const ageMs = Math.max(0, wallMs() - (this.#safeAtMs ?? this.#startedAtMs));
-    const isLate = Math.min(ageMs, wallMs() - this.#startedAtMs) > everyMs + LATE_MS;
+    const ageMs = monotonicMs() - this.#safeSinceMs;
+    const isLate = Math.min(ageMs, monotonicMs() - this.#startedAtMs) > everyMs + LATE_MS;
     const problem = this.#problems.moment ?? this.#problems.lease;
     return { to, safeAtMs: this.#safeAtMs, ageMs, isLate, problem, ...this.#traffic };
   }
@@ -126,6 +130,7 @@ export class ContinuousBackup {
   /** @returns whether the backup has it */
   async #sendMoment(): Promise<boolean> {
     const { signal } = this.#closed;
+    const takenMs = monotonicMs();
     let keeper: MomentKeeper | undefined;
     try {
       keeper = await raceAbort(Promise.resolve(this.#keeperOf?.()), signal);
@@ -138,7 +143,7 @@ export class ContinuousBackup {
           continue;
         }
         const problem = await this.#call((writer) => writer.call('send', taken, keeper?.folders ?? []));
-        if (problem === null) this.#safeAtMs = taken.timeMs;
+        if (problem === null) [this.#safeAtMs, this.#safeSinceMs] = [taken.timeMs, takenMs];
         this.#note('moment', problem);
         return problem === null;
       }

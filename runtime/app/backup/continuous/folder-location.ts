@@ -76,10 +76,14 @@ export class FolderLocation implements Location {
   async checkConditions(): Promise<void> {}
 
   /** A share that is not mounted must not look like an empty backup. */
-  async #checkEmpty(): Promise<null> {
+  async #checkParent(): Promise<void> {
     await fs.stat(dirname(this.name)).catch((error) => {
       throw new BackupError(`the folder above ${this.name} must exist: mount or create it (${messageOf(error)})`);
     });
+  }
+
+  async #checkEmpty(): Promise<null> {
+    await this.#checkParent();
     const others = (await this.#namesIn('')).filter((name) => !OWN_NAMES.test(name));
     if (others.length === 0) return null;
     const found = `${this.name} holds other files (${others.slice(0, 3).join(', ')}) and no continuous backup`;
@@ -92,6 +96,7 @@ export class FolderLocation implements Location {
     const path = join(this.name, name);
     // It sorts next to its object, so that retention removes it if a crash leaves it.
     const temporary = `${path}.${randomUUID()}.tmp`;
+    await this.#checkParent();
     nodeFileSystem.makeDirectory(this.name, 0o700);
     nodeFileSystem.makeDirectory(dirname(path), 0o700);
     try {

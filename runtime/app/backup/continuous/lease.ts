@@ -7,9 +7,9 @@
 
 import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
-import { monotonicMs, wallMs } from '../../../kit/clock.ts';
+import { monotonicMs } from '../../../kit/clock.ts';
 import { BackupError } from '../folder.ts';
-import { type Claim, writeClaim } from './claim.ts';
+import { type Claim, heldFor, writeClaim } from './claim.ts';
 import { type Location, type StoredHead, UnreachableError } from './location.ts';
 import { FORMAT_VERSION, isMomentName, numberOf, timeOf } from './moments.ts';
 
@@ -182,12 +182,12 @@ export class Lease {
     const lease = { holder: this.#claim.id, host: hostname(), session: this.#session, validMs: leaseMs };
     const revision = (found?.head.revision ?? 0) + 1;
     const head: Head = { version: FORMAT_VERSION, ...(found?.head ?? NOTHING), ...lease, revision, ...change };
-    const [startMs, heldUntilMs] = [monotonicMs(), wallMs() + head.validMs];
+    const [startMs, held] = [monotonicMs(), heldFor(head.validMs)];
     const tag = await location.replaceHead(Buffer.from(JSON.stringify(head)), found?.tag ?? null);
     if (tag === null) return false;
     this.#held = { head, tag };
     this.#writtenAtMs = startMs;
-    this.#claim = { ...this.#claim, heldUntilMs };
+    this.#claim = { ...this.#claim, ...held };
     return true;
   }
 

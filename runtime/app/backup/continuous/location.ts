@@ -50,16 +50,6 @@ export class UnreachableError extends BackupError {}
 
 const REQUESTS_AT_ONCE = 4;
 
-export function isBucket(to: string): boolean {
-  return to.startsWith('s3://');
-}
-
-/** Makes no request. @throws BackupError */
-export async function openLocation(options: LocationOptions): Promise<Location> {
-  if (isBucket(options.to)) return new (await import('./bucket.ts')).Bucket(options);
-  return new (await import('./folder-location.ts')).FolderLocation(options.to);
-}
-
 /** Runs a few at a time. After a failure it starts no more, and rejects once the others have ended. */
 export async function forEachAtOnce<Item>(items: Iterable<Item>, use: (item: Item) => Promise<void>): Promise<void> {
   const waiting = [...items].values();

@@ -24,7 +24,8 @@ import { BackupError, PARTIAL_FOLDER, unfinishedStep } from '../folder.ts';
 import { CLAIM_FILE, type Claim, isHeld, readClaim } from './claim.ts';
 import { type BackupPlan, ContinuousBackup, maintainEveryMs } from './continuous-backup.ts';
 import { checkCurrent, type FoundHead, Lease, LeaseWatch, readHead, SupersededError } from './lease.ts';
-import { type Location, openLocation, UnreachableError } from './location.ts';
+import { type Location, UnreachableError } from './location.ts';
+import { openLocation } from './open-location.ts';
 import { DamagedObjectError, timeOf } from './moments.ts';
 import { download } from './restore.ts';
 

@@ -4,7 +4,7 @@ import { type MessagePort, workerData } from 'node:worker_threads';
 import { exposeControl } from '../../../kit/bus/control.ts';
 import { readClaim } from './claim.ts';
 import type { BackupPlan } from './continuous-backup.ts';
-import { openLocation } from './location.ts';
+import { openLocation } from './open-location.ts';
 import { BackupWriter } from './writer.ts';
 
 const { settings, dataDir, env, port }: BackupPlan & { readonly port: MessagePort } = workerData;

@@ -11,7 +11,7 @@ import fs from 'node:fs';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { formatZxid } from '../../../../core/kit/zxid.ts';
 import type { BackupSettings } from '../../../ensemble/replica/ensemble-config.ts';
-import { wallMs } from '../../../kit/clock.ts';
+import { monotonicMs, wallMs } from '../../../kit/clock.ts';
 import { checkContinues } from '../check.ts';
 import type { BackupPoint } from '../moment.ts';
 import { type ExaminedFile, examineMoment, readRange } from './changes.ts';
@@ -154,7 +154,8 @@ export class BackupWriter {
     };
     const { timeMs } = moment;
     const lastCut = head.cuts.at(-1);
-    const isCutDue = lastCut === undefined || timeMs - timeOf(lastCut) >= this.#keepMs / CUTS_PER_KEEP;
+    // A clock that was wrong must not put off the next one.
+    const isCutDue = lastCut === undefined || Math.abs(timeMs - timeOf(lastCut)) >= this.#keepMs / CUTS_PER_KEEP;
     // An idle backup ends with a full moment, so that retention can remove what came before.
     if (before === null || !isSame(contents, before) || (isCutDue && before.name !== lastCut)) {
       const step = before === null || isCutDue ? 0 : before.step + 1;
@@ -209,14 +210,14 @@ export class BackupWriter {
 
   #removeIfDue({ cuts }: Head): void {
     const cut = cuts.findLast((name) => timeOf(name) <= wallMs() - this.#keepMs);
-    if (cut === undefined || cut === this.#removedTo || wallMs() < this.#removeAtMs) return;
+    if (cut === undefined || cut === this.#removedTo || monotonicMs() < this.#removeAtMs) return;
     this.#removeAtMs = Number.POSITIVE_INFINITY;
     removeBefore(this.#location, cut).then(
       () => {
         [this.#removedTo, this.#removeAtMs, this.#removalProblem] = [cut, 0, null];
       },
       (error) => {
-        this.#removeAtMs = wallMs() + Math.min(REMOVE_AGAIN_AFTER_MS, this.#keepMs);
+        this.#removeAtMs = monotonicMs() + Math.min(REMOVE_AGAIN_AFTER_MS, this.#keepMs);
         this.#removalProblem = `old moments cannot be removed: ${messageOf(error)}`;
       },
     );
