@@ -7,10 +7,10 @@ import { Bucket } from '../../runtime/app/backup/continuous/bucket.ts';
 import { Bank } from '../kills/bank.ts';
 import { Prng } from '../simulation/prng.ts';
 import { type FaultyStore, type StoreFault, startFaultyStore } from '../support/faulty-store.ts';
-import { BUCKET, CREDENTIALS, type Seaweed, startSeaweed } from '../support/seaweedfs.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper } from '../support/threadkeeper-process.ts';
+import { BUCKET, CREDENTIALS, type Seaweed, startSeaweed } from './seaweedfs.ts';
 
 const t = suite('interop/continuous backup', { timeoutMs: 600_000 });
 

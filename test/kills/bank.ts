@@ -1,8 +1,8 @@
 /** Runs the bank (bank-program.ts) on one "machine", and knows what its backup has promised. */
 
 import { fileURLToPath } from 'node:url';
+import { CREDENTIALS } from '../interop/seaweedfs.ts';
 import { eventually } from '../support/eventually.ts';
-import { CREDENTIALS } from '../support/seaweedfs.ts';
 import { ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
 import type { BankLine } from './bank-program.ts';
 

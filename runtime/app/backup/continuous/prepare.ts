@@ -25,8 +25,8 @@ import { CLAIM_FILE, type Claim, isHeld, readClaim } from './claim.ts';
 import { type BackupPlan, ContinuousBackup, maintainEveryMs } from './continuous-backup.ts';
 import { checkCurrent, type FoundHead, Lease, LeaseWatch, readHead, SupersededError } from './lease.ts';
 import { type Location, UnreachableError } from './location.ts';
-import { openLocation } from './open-location.ts';
 import { DamagedObjectError, timeOf } from './moments.ts';
+import { openLocation } from './open-location.ts';
 import { download } from './restore.ts';
 
 /** How long a start that has its data waits for a response. */

@@ -5,9 +5,9 @@ import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { AwsClient } from 'aws4fetch';
-import { eventually } from './eventually.ts';
-import { findFreePortRun } from './free-ports.ts';
-import { makeTemporaryDirectory } from './temporary-directory.ts';
+import { eventually } from '../support/eventually.ts';
+import { findFreePortRun } from '../support/free-ports.ts';
+import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
 export const BUCKET = 'backups';
 /** Every variable that the client reads, so that it uses none of the machine's. */
