@@ -193,7 +193,7 @@ export class Runtime {
       ]);
       const znodes = clientZnodes(() => this.client());
       const moves = await openingMoves(znodes, this.#ending.signal);
-      const eventLog = openEventLog({ ensemble: replicas, inMemory, log, znodes });
+      const eventLog = await openEventLog({ ensemble: replicas, inMemory, log, znodes });
       await eventLog.followMoves(moves);
       return eventLog;
     };

@@ -142,7 +142,7 @@ async function openHere({
     const [{ Runtime }, observe, { ObservableClient }, { connectByBus }] = await Promise.all([
       import('./runtime.ts'),
       import('./observe-runtime.ts'),
-      import('../client/index.ts'),
+      import('../client/observable-client.ts'),
       import('../client/bus-client.ts'),
     ]);
     const connect: Connect = (clientOptions) => {

@@ -92,7 +92,7 @@ export class TestBrokers {
     };
     const { inMemory } = config;
     const memory = { files: this.#files, intercept: this.faults.intercept };
-    const eventLog = openEventLog({ ensemble, inMemory, log, memory, znodes: clientZnodes(connect) });
+    const eventLog = await openEventLog({ ensemble, inMemory, log, memory, znodes: clientZnodes(connect) });
     this.#eventLog = eventLog;
     const endpoints = ensemble.kafkaEndpoints.map((endpoint, index) => {
       return { ...endpoint, port: this.#ports[index] ?? endpoint.port };

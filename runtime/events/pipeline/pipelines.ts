@@ -595,12 +595,17 @@ export class Pipelines {
     const schemas = await schemasOf({ schemas: this.#config.schemas, directory, origin: this.#origin, services });
     await hooks.run('init', info);
     this.#checked = checked;
-    await services.pauses.load();
-    await openTopics(checked, this.#services, this.#options.onPublished);
-    for (const topic of this.#services.topics.all()) topic.setSchema(schemas.get(topic.name) ?? null);
-    for (const pipeline of checked.pipelines) {
-      const made = await makePipeline(pipeline, this.#services);
-      this.#pipelines.set(made.name, made);
+    try {
+      for (const { handler } of checked.pipelines) handler?.pool.start();
+      await services.pauses.load();
+      await openTopics(checked, this.#services, this.#options.onPublished);
+      for (const topic of this.#services.topics.all()) topic.setSchema(schemas.get(topic.name) ?? null);
+      for (const pipeline of checked.pipelines) {
+        const made = await makePipeline(pipeline, this.#services);
+        this.#pipelines.set(made.name, made);
+      }
+    } finally {
+      await Promise.all(checked.pipelines.map(({ handler }) => handler?.pool.discard()));
     }
     // If a handler could not be loaded, events would use up their attempts.
     await Promise.all([...this.#pipelines.values()].map((pipeline) => pipeline.stages.sink?.ready()));

@@ -6,7 +6,8 @@ import { chance } from '../../kit/random.ts';
 import type { ZnodesWithChildren } from '../shared/event-znodes.ts';
 import { systemClock } from '../shared/seams.ts';
 import { EventLog } from './event-log.ts';
-import { type MemoryParts, memoryHosts, type OwnerEnsemble, threadHosts } from './owners/owner-hosts.ts';
+import type { MemoryParts } from './owners/memory-hosts.ts';
+import { type OwnerEnsemble, threadHosts } from './owners/owner-hosts.ts';
 
 export interface OpenEventLogOptions {
   readonly ensemble: OwnerEnsemble;
@@ -17,8 +18,16 @@ export interface OpenEventLogOptions {
   readonly memory?: MemoryParts;
 }
 
-export function openEventLog({ ensemble, inMemory, znodes, log, memory }: OpenEventLogOptions): EventLog {
-  const hosts = inMemory ? memoryHosts(ensemble, log, memory) : threadHosts(ensemble);
+export async function openEventLog({
+  ensemble,
+  inMemory,
+  znodes,
+  log,
+  memory,
+}: OpenEventLogOptions): Promise<EventLog> {
+  const hosts = inMemory
+    ? (await import('./owners/memory-hosts.ts')).memoryHosts(ensemble, log, memory)
+    : threadHosts(ensemble);
   const seams = {
     clock: systemClock,
     random: chance,

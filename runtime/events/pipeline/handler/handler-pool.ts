@@ -9,12 +9,14 @@
  * With `atomics: 'disabled'` a thread sleeps in its event loop, so a handler's timers and sockets keep working.
  */
 
+import { createRequire } from 'node:module';
 import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import type { Piscina } from 'piscina';
 import { packRecords, unpackRecords } from '../../../../core/events/envelope/carried-record.ts';
 import type { Failure } from '../../../../core/events/results/failure.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import type { WatchZnode } from '../../../../core/hooks/tree-access.ts';
+import type { HandlerConfig } from '../config/pipeline-config.ts';
 import { flatten } from './flat-deliveries.ts';
 import {
   EXIT_OUT_OF_DESCRIPTORS,
@@ -35,7 +37,7 @@ const LOAD_TIMEOUT_MS = 20_000;
 const THREAD_MODULE = new URL('./handler-thread.js', import.meta.url).href;
 
 interface PoolParts {
-  readonly pool: Piscina<HandlerTask, never>;
+  readonly pool: ThreadPool;
   readonly origin: HandlerOrigin;
   readonly log: PluginLog;
   readonly watch: WatchZnode | undefined;
@@ -44,23 +46,57 @@ interface PoolParts {
   isClosed: boolean;
 }
 
-/** Opens a pool for one handler. Its threads start at once, and load the handler with their task. */
-export async function openHandlerPool(
-  origin: HandlerOrigin,
-  threads: number,
-  { log, watch }: Pick<PoolParts, 'log' | 'watch'>,
-): Promise<HandlerHost> {
-  const { Piscina } = await import('piscina');
-  const pool: Piscina<HandlerTask, never> = new Piscina({
+type ThreadPool = Piscina<HandlerTask, never>;
+
+/** A handler's threads. They need a fifth of a second to load our code, so a start lets them do that while it opens the topics. */
+export class EarlyPool {
+  readonly #config: HandlerConfig;
+  #started: ThreadPool | null = null;
+
+  constructor(config: HandlerConfig) {
+    this.#config = config;
+  }
+
+  start(): void {
+    if (this.#config.threads > 0) this.#started = startPool(this.#config);
+  }
+
+  /** The threads that `start` has started, or else new ones. */
+  take(): ThreadPool {
+    const started = this.#started;
+    this.#started = null;
+    return started ?? startPool(this.#config);
+  }
+
+  /** Ends the threads, unless they were taken. */
+  async discard(): Promise<void> {
+    if (this.#started !== null) await this.take().destroy();
+  }
+}
+
+/** The threads load our code at once, and the handler with their task. */
+function startPool({ threads, memoryMiB }: HandlerConfig): ThreadPool {
+  // `import` would first scan its files for their exports, which more than doubles the time.
+  const { Piscina }: typeof import('piscina') = createRequire(import.meta.url)('piscina');
+  const pool: ThreadPool = new Piscina({
     filename: THREAD_MODULE,
-    workerData: origin,
     minThreads: threads,
     maxThreads: threads,
     atomics: 'disabled',
     maxQueue: threads,
-    resourceLimits: { maxOldGenerationSizeMb: origin.memoryMiB },
+    resourceLimits: { maxOldGenerationSizeMb: memoryMiB },
     recordTiming: false,
   });
+  // If a thread ends before its task, the task starts another, and reports its failure.
+  return pool.on('error', () => undefined);
+}
+
+/** Runs a handler on a pool, and destroys the pool when it closes. */
+export function poolHost(
+  pool: ThreadPool,
+  origin: HandlerOrigin,
+  { log, watch }: Pick<PoolParts, 'log' | 'watch'>,
+): HandlerHost {
   const parts: PoolParts = { pool, origin, log, watch, shortages: 0, isClosed: false };
   pool.on('error', (error: unknown) => {
     if (!parts.isClosed) log.warn(`an idle handler thread ended: ${describe(error, origin)}`);
@@ -101,7 +137,7 @@ class PoolThread implements HandlerThread {
     } as const;
     this.#timer = setTimeout(() => this.end(late), LOAD_TIMEOUT_MS);
     parts.pool
-      .run({ port, memory: table.memory }, { transferList: [port], signal: this.#task.signal })
+      .run({ origin: parts.origin, port, memory: table.memory }, { transferList: [port], signal: this.#task.signal })
       .catch((error: unknown) => this.#onEnd(error));
   }
 

@@ -1,12 +1,12 @@
 /**
  * The handler's side of a pool thread: loads the plugin, then runs what comes through its port in its slots.
  *
- * In: the handler's origin (worker data) and one `HandlerTask` that never ends. Out: `ThreadMessage`s of plain data. It never
+ * In: one `HandlerTask` that never ends. Out: `ThreadMessage`s of plain data. It never
  * throws, because an error would lose its fields between threads, and Piscina would take an early one for a broken pool.
  */
 
 import { getHeapStatistics } from 'node:v8';
-import { type MessagePort, workerData } from 'node:worker_threads';
+import type { MessagePort } from 'node:worker_threads';
 import {
   largeBytesIn,
   type PackedRecords,
@@ -46,6 +46,7 @@ export interface HandlerOrigin {
 }
 
 export interface HandlerTask {
+  readonly origin: HandlerOrigin;
   readonly port: MessagePort;
   /** The memory of its `SharedTable`. */
   readonly memory: Int32Array;
@@ -91,7 +92,7 @@ export function isOutOfDescriptors(message: string): boolean {
   return /\bE[MN]FILE\b/.test(message);
 }
 
-export default async function run({ port, memory }: HandlerTask): Promise<never> {
+export default async function run({ origin, port, memory }: HandlerTask): Promise<never> {
   const outbox = new Outbox(port);
   // Ending the thread would interrupt every other event for one forgotten `await`.
   const strays = new CauseLog(outbox.log);
@@ -100,7 +101,6 @@ export default async function run({ port, memory }: HandlerTask): Promise<never>
     strays.warn('a promise was rejected, and nothing awaited it', { plugin: '', hook: '', message, stack });
   });
   try {
-    const origin = originIn(workerData);
     const watch = relayedWatch((own) =>
       port.postMessage({ type: 'watches', port: own } satisfies ThreadMessage, [own]),
     );
@@ -173,11 +173,6 @@ async function loadHandler(origin: HandlerOrigin, log: PluginLog, relayed: Watch
     recipe.create(checked, { ...context, watch }),
   );
   return { handler, state: recipe.state ?? null, clock: systemClock };
-}
-
-function originIn(data: unknown): HandlerOrigin {
-  if (typeof data === 'object' && data !== null && 'source' in data) return data as HandlerOrigin;
-  throw new Error('the thread was started without a handler');
 }
 
 /** Sends the handler's log lines ahead of the next message, or at the end of the turn. */

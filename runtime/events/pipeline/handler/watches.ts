@@ -8,11 +8,12 @@
 
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import type { Subscriber, Unsubscribable } from 'rxjs';
+// Every pool thread loads this file, so it leaves out the rest of kit/rxjs.ts.
+import { Observable } from 'rxjs/internal/Observable';
 import type { Clock, PluginLog } from '../../../../core/hooks/steps.ts';
 import type { WatchedZnode, WatchZnode } from '../../../../core/hooks/tree-access.ts';
 import { isOutcome, messageOf } from '../../../../core/kit/errors.ts';
 import { validatePath } from '../../../../core/kit/path.ts';
-import { Observable } from '../../../kit/rxjs.ts';
 
 const AGAIN_MS = 1000;
 
