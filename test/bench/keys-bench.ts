@@ -40,7 +40,10 @@ export async function keysBench(options: BenchOptions): Promise<void> {
   const head = ['work', ...names, ...names.slice(1).map((name) => `${names[0]} ÷ ${name}`)];
   const text = ['## Keys beside Restate', showConditions(taken), LOAD, markdownTable([head, ...table])].join('\n\n');
   process.stdout.write(`${text}\n`);
-  writeSamples('keys', { conditions: taken, results });
+  writeSamples('keys', {
+    conditions: taken,
+    results: results.map(({ side, samples }) => ({ side: side.name, samples })),
+  });
   if (options.record) recordSection('keys', text);
 }
 
