@@ -27,6 +27,8 @@ export interface Delivery {
   readonly schemaFault?: string | undefined;
   /** Set if the event is a request to this pipeline: its caller waits for the handler's `reply`. */
   readonly replyId?: string | undefined;
+  /** Set if the event is a request with `onDuplicate: 'reply'`, to any pipeline. Its duplicates have the same one. */
+  readonly fingerprint?: string | undefined;
   /**
    * The assignment number (`Subscription.assignments`) that the partition had at delivery. Absent if partitions never
    * move.

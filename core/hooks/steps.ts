@@ -353,6 +353,8 @@ export interface PartitionOffsets {
   readonly next: number;
   /** All events that were stored before the call are before this offset. */
   readonly end: number;
+  /** As in the partition's deliveries. Absent if they have none, or it never changes while the topic keeps its events. */
+  readonly topicId?: string | undefined;
 }
 
 type PartitionLags = readonly { readonly partition: number; readonly lag: number }[];
@@ -517,7 +519,7 @@ export interface ExternalMember {
 export interface Handling<State = unknown> extends Delivery {
   /** The attempt number, starting at 1. */
   readonly attempt: number;
-  /** Aborts when the event times out, the shutdown timeout expires, or the partition moves. Pass it to `fetch`. */
+  /** Aborts when the event times out or is cancelled, the shutdown timeout expires, or the partition moves. Pass it to `fetch`. */
   readonly signal: AbortSignal;
   /** The Kafka record of the event: key, value, headers and timestamp. It is decoded when you first use it. */
   readonly record: DeliveredRecord;

@@ -70,6 +70,10 @@ class MemoryTopic implements Propagator {
     return turn;
   }
 
+  partitionCount(): number {
+    return this.#nextOffsets.length;
+  }
+
   subscribe(group: string): Subscription {
     if (this.#groups.has(group))
       throw new Error(`topic ${this.#topic}: group ${group} already has a member, and can have only one`);

@@ -12,6 +12,7 @@ export { type CloudEvent, EventFormatError, type EventInit } from '../../core/ev
 export { NonRetryableError, RetryLaterError, UnavailableError } from '../../core/events/results/failure.ts';
 export type { RedriveFilter } from '../../core/events/results/redrive.ts';
 export { RequestError, type RequestOptions } from '../../core/events/results/reply.ts';
+export type { CancelSelection } from '../../core/events/scheduling/cancel-marks.ts';
 export {
   type DataOf,
   defineTopic,

@@ -11,6 +11,7 @@ import type { WantedPipeline } from '../../core/events/plan/catalog.ts';
 import { isReader } from '../../core/events/plan/config-shape.ts';
 import type { Mismatch } from '../../core/events/plan/mismatches.ts';
 import type { RequestOptions } from '../../core/events/results/reply.ts';
+import type { CancelSelection } from '../../core/events/scheduling/cancel-marks.ts';
 import type { PluginHealth } from '../../core/hooks/plugin-hooks.ts';
 import type { EventLogAccess } from '../../core/hooks/steps.ts';
 import {
@@ -313,6 +314,16 @@ export class Runtime {
     const writing = writeEvent(topic, event);
     const written = writing instanceof Promise ? await writing : writing;
     return await readReply(topic, await this.pipelines.request(topicName(topic), written, options));
+  }
+
+  /**
+   * Cancels a key's events that were stored before this call, or only those with an `id`. A running one has its signal
+   * aborted and its result discarded, and the others never start. Timers are not affected. Resolves once that is durable.
+   * @returns how many events the pipeline held. Those that it has not read yet are cancelled too, but not counted.
+   * @throws RangeError for an unknown pipeline
+   */
+  async cancel(pipeline: string, selection: CancelSelection): Promise<number> {
+    return await this.pipelines.cancel(pipeline, selection);
   }
 
   /**

@@ -108,18 +108,20 @@ pipelines('the graph connects a handler to the topic that it emits to, and count
   }),
 );
 
-pipelines('a pipeline lists its running, retrying and delayed events', async () => {
+pipelines('a pipeline lists its running, retrying and delayed events, and cancels one', async () => {
   await served.runtime.publish('jobs', [
     { id: 'j-1', type: 'slow', partitionkey: 'a' },
     { id: 'j-2', type: 'flaky', partitionkey: 'b' },
     { id: 'j-3', type: 'later', partitionkey: 'c', notbefore: new Date(Date.now() + 3 * HOUR_MS).toISOString() },
   ]);
   const check = async (page: Page): Promise<void> => {
-    await row(page, /^j-1 slow a .* ago 1$/);
+    await row(page, /^j-1 slow a .* ago 1 Cancel$/);
     await page.getByRole('link', { name: 'Delayed 1' }).click();
     await row(page, /^j-3 later c .* in 3 h/);
+    await page.getByRole('button', { name: 'Cancel' }).click();
+    await page.getByText('No event is delayed.').waitFor();
     await page.getByRole('link', { name: 'Retrying 1' }).click();
-    await row(page, /^j-2 flaky b .* 2 status 503$/);
+    await row(page, /^j-2 flaky b .* 2 status 503 Cancel$/);
     await assertAccessible(page);
     await page.getByRole('link', { name: 'j-2' }).click();
     await page.getByRole('region', { name: 'Events of jobs' }).getByRole('button', { name: 'j-2' }).waitFor();

@@ -1,4 +1,4 @@
-/** `threadkeeper events state` and `timers` beside a running process. */
+/** `threadkeeper events state`, `timers` and `cancel` beside a running process. */
 
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -43,6 +43,18 @@ t('state prints one key or all, and says when the limit hides some', async () =>
 
 t('timers prints when each is due', async () => {
   assert.match((await events('timers', 'visits', '--key', 'bob')).stdout, /^2999-01-01T00:00:00.000Z +bob +idle +-$/m);
+});
+
+t('cancel drops the events of a key that a paused pipeline has not read, and keeps its timer', async () => {
+  await events('pause', 'visits');
+  await events('produce', 'in', '--key', 'bob', '4', '5');
+  assert.match((await events('cancel', 'visits', '--key', 'bob')).stdout, /^cancelled \d running or waiting events/);
+  await events('produce', 'in', '--key', 'bob', '6');
+  await events('resume', 'visits');
+  await events('drain', 'visits');
+  assert.match((await events('state', 'visits')).stdout, /^bob +2$/m);
+  assert.match((await events('timers', 'visits', '--key', 'bob')).stdout, /idle/);
+  assert.match((await events('cancel', 'visits', '--key', '')).stderr, /needs its id/);
 });
 
 t('a pipeline without state is refused with the reason', async () => {

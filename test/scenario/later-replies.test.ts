@@ -1,7 +1,8 @@
-/** Later replies and `onFailure` on the pool, for a caller in another process. */
+/** Later replies, duplicates, `cancel` and `onFailure` on the pool, for a caller in another process. */
 
 import { type Runtime, start } from 'threadkeeper';
 import { connectRuntime, type RemoteRuntime, RequestError } from 'threadkeeper/client';
+import { eventually } from '../support/eventually.ts';
 import { findFreePortRun } from '../support/free-ports.ts';
 import { testPlugin } from '../support/pipelines.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -41,6 +42,34 @@ t('a timer replies, and so does onFailure after an error or the end of a thread'
   assert.equal([await ask('count'), await ask('throw')], ['1', 'it threw']);
   assert.match(await ask('exit'), /^[^:]*thread.*exit/);
   assert.equal(runtime.pipelines.deadLetters('p'), []);
+});
+
+t('a request that is repeated after a restart gets its first reply', async () => {
+  const once = () => remote.request('in', { type: 'count', id: 'a', partitionkey: 'bob' }, { onDuplicate: 'reply' });
+  assert.equal(await Promise.all([once(), once()]), [1, 1]);
+  await runtime.close();
+  await run();
+  assert.equal([await once(), await runtime.stateOf('p', 'bob')], [1, 1]);
+});
+
+t('a cancel aborts the call on its thread, and one of a paused pipeline lasts through a restart', async () => {
+  const hanging = ask('hang');
+  await eventually(() => runtime.pipelines.status().pipelines[0]?.running === 1);
+  assert.is(await remote.cancel('p', { key: 'ada' }), 1);
+  assert.match(await hanging, /^cancelled: /);
+  await runtime.pipelines.pause('p');
+  await runtime.stop();
+  await run();
+  await remote.publish('in', [{ type: 'count', partitionkey: 'ada' }]);
+  assert.is(await remote.cancel('p', { key: 'ada' }), 0);
+  await runtime.stop();
+  await run();
+  await runtime.pipelines.resume('p');
+  assert.equal([await ask('count'), runtime.pipelines.status().pipelines[0]?.cancelled], ['2', 1]);
+  await assert.rejects(
+    () => remote.cancel('none', { key: 'ada' }),
+    (error: unknown) => error instanceof RangeError,
+  );
 });
 
 t('an onFailure that throws, hangs, blocks or ends its thread loses no dead letter', async () => {

@@ -46,6 +46,17 @@ t('the sender over HTTP gets the reply, or why there is none', async () => {
   assert.match(await post([{ user: 'bob' }, { user: 'bob' }]), /^400 .*expected one event/);
 });
 
+t('a sender that repeats an Idempotency-Key gets the first response', async () => {
+  const post = async (key: string): Promise<string> => {
+    const headers = { 'content-type': 'application/json', 'Idempotency-Key': key };
+    const response = await fetch(url, { method: 'POST', headers, body: '{"user":"dee"}' });
+    return `${response.status} ${(await response.text()).trim()}`;
+  };
+  assert.equal(await Promise.all(['k1', 'k1', '"k1"'].map(post)), ['200 1', '200 1', '200 1']);
+  assert.equal([await post('k2'), await post('k1')], ['200 2', '200 1']);
+  assert.match(await post('k'.repeat(256)), /^400 .*up to 255/);
+});
+
 t('a request that waits ends with its signal, and when the runtime closes', async () => {
   await runtime.pipelines.pause('visits');
   const stop = new AbortController();

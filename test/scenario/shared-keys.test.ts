@@ -114,6 +114,37 @@ t('what one redrives is handled once by the owner of its partition, and does not
   );
 });
 
+t('a request that is repeated in the other process gets the first reply, also without a key', async () => {
+  const ask = (runtime: Runtime, key: string | undefined, at: number) =>
+    runtime
+      .request(
+        'in',
+        { type: 'visit', id: `once-${at}`, ...(key && { partitionkey: key }) },
+        { onDuplicate: 'reply', pipeline: 'visits', timeoutMs: 60_000 },
+      )
+      .catch(({ message }) => message);
+  const askAll = (runtime: Runtime) => Promise.all([...KEYS, undefined].map((key, at) => ask(runtime, key, at)));
+  const letters = (): number => first.pipelines.deadLetters().length + second.pipelines.deadLetters().length;
+  const before = letters();
+  const [replies, meanwhile] = await Promise.all([askAll(first), askAll(second)]);
+  assert.equal([meanwhile, await askAll(first), await askAll(second)], [replies, replies, replies]);
+  assert.match(String(replies.pop()), /each event needs a key/);
+  assert.equal([replies, letters()], [await statesOf(first), before + 1]);
+});
+
+t('either cancels the events of any key', async () => {
+  const notbefore = new Date(Date.now() + 3_600_000).toISOString();
+  const total = (count: 'delayed' | 'cancelled'): number =>
+    [first, second].reduce((sum, one) => sum + (one.pipelines.status().pipelines[0]?.[count] ?? 0), 0);
+  await first.publish(
+    'in',
+    KEYS.map((key) => ({ ...visit(key), notbefore })),
+  );
+  await eventually(() => total('delayed') === KEYS.length, PATIENCE);
+  for (const key of KEYS) await first.cancel('visits', { key });
+  await eventually(() => total('cancelled') === KEYS.length && total('delayed') === 0, PATIENCE);
+});
+
 t('a timer waits for the backlog of its partition, which has the event that cancels it', async () => {
   await first.pipelines.pause('visits');
   await eventually(() => second.pipelines.status().pipelines[0]?.state === 'paused', PATIENCE);

@@ -165,6 +165,7 @@ export class StoreTally {
 
   add(event: CloudEvent): void {
     const record = readStoreEvent(event);
+    if (record?.type === 'note') return;
     if (event.data === undefined) this.#live.delete(event.partitionkey);
     else if (record?.type !== 'key') this.#live.set(event.partitionkey, record === null ? 1 : -1);
     else {

@@ -22,6 +22,9 @@ export const REQUEST_TIMEOUT_MS = 30_000;
 export const TIMEOUT_MAX_MS = 2 ** 31 - 1;
 const MESSAGE_MAX = 2000;
 const ID_MAX = 200;
+/** Begins the `replyid` of a request with `onDuplicate`. Its fingerprint follows: see earlier-reply.ts. */
+const REPEATABLE = 'threadkeeper-once:';
+export const FINGERPRINT_LENGTH = 22;
 const REPLY_EVENT = 'threadkeeper.reply';
 /** Tells the addresses from `replyLater` from a `to` that an older handler returns by chance. */
 const ADDRESS = 'threadkeeper-reply:';
@@ -57,6 +60,11 @@ export interface RequestOptions {
   readonly timeoutMs?: number | undefined;
   /** Stops waiting and rejects with the signal's reason. Like a timeout, it does not cancel the event. */
   readonly signal?: AbortSignal | undefined;
+  /**
+   * With `reply`, a request that repeats the `source` and `id` of an earlier one with this option is not handled. It gets the
+   * first one's reply, until an hour after that reply. Default: it is handled again, unless the topic has `dedupeMs`.
+   */
+  readonly onDuplicate?: 'reply' | undefined;
 }
 
 /**
@@ -79,6 +87,16 @@ export function checkTimeout(timeoutMs: number): void {
     throw new RangeError(`expected a timeoutMs above 0 and up to ${TIMEOUT_MAX_MS}, found ${timeoutMs}`);
 }
 
+export function repeatableReplyId(fingerprint: string, pipeline: string): string {
+  return `${REPEATABLE}${fingerprint}:${pipeline}`.slice(0, ID_MAX);
+}
+
+/** Undefined for an ordinary request. */
+export function fingerprintIn(replyId: string): string | undefined {
+  if (!replyId.startsWith(REPEATABLE)) return undefined;
+  return replyId.slice(REPEATABLE.length, REPEATABLE.length + FINGERPRINT_LENGTH);
+}
+
 export function asRequest<Event extends EventInit>(event: Event, replytopic: string, replyid: string): Event {
   return { ...event, replytopic, replyid };
 }
@@ -89,7 +107,13 @@ export function takeRequest(delivery: Delivery, replyTopic: string): Delivery {
   const { replytopic, replyid, ...event } = delivery.event;
   const isId = typeof replyid === 'string' && replyid.length <= ID_MAX;
   if (!isId || !String(replytopic).endsWith(replyTopicOf(''))) return delivery;
-  return replytopic === replyTopic ? { ...delivery, event, replyId: replyid } : { ...delivery, event };
+  const fingerprint = fingerprintIn(replyid);
+  const taken = replytopic === replyTopic ? { ...delivery, event, replyId: replyid } : { ...delivery, event };
+  if (fingerprint === undefined) return taken;
+  if (event.partitionkey !== fingerprint) return Object.assign(taken, { fingerprint });
+  // The key has only brought the request and its duplicates to one partition.
+  const { partitionkey: _, ...keyless } = event;
+  return Object.assign(taken, { fingerprint, key: null, event: keyless });
 }
 
 /** What `replyLater` returns. */
@@ -158,9 +182,11 @@ export function refusal(
   return { ...effects, replies: [...others, { id, error: { reason, message: message.slice(0, MESSAGE_MAX) } }] };
 }
 
-export function replyEvent({ id, json, error }: Reply): EventInit {
+export function replyEvent({ id, json, error }: Reply, key: string | null): EventInit {
   const data = error !== undefined ? { error } : json === undefined ? {} : { reply: JSON.parse(json) };
-  return { type: REPLY_EVENT, replyid: id, data };
+  return key === null
+    ? { type: REPLY_EVENT, replyid: id, data }
+    : { type: REPLY_EVENT, replyid: id, partitionkey: key, data };
 }
 
 /** Null for any other event. */

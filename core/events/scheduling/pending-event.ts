@@ -113,6 +113,8 @@ export class PendingEvent implements DueItem {
   failure: { readonly message: string; readonly outage: Outage | null } | null = null;
   /** Set from its last attempt until `onFailure` has returned: its next call goes there. */
   givenUp: GivenUp | null = null;
+  /** It never starts again. */
+  isCancelled = false;
   /** It shared a failure with others, so it runs by itself. */
   isAlone = false;
   /** Its record in the index of waiting events; null while it is in its topic. Only `StatusCounts.store` changes it. */

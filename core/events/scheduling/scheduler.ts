@@ -16,6 +16,7 @@ import type { DeadLetter, Delivery } from '../contracts.ts';
 import { isExpired, type Moment, timesOf } from '../envelope/event-times.ts';
 import { firingOf, isFiring } from '../state/key-record.ts';
 import { AS_DELAYED, deliveryIn, type StoredEvent, type WaitingEvent } from '../state/store-records.ts';
+import { CancelMarks } from './cancel-marks.ts';
 import { DueQueue } from './due-queue.ts';
 import { AttemptLimiter, type HandlingLimits, NO_LIMITS } from './handling-limits.ts';
 import { IndexPlan, type IndexPolicy, LONG_WAIT_MS } from './index-plan.ts';
@@ -82,6 +83,10 @@ export interface ParkedSelection {
 export class Scheduler {
   readonly index = new IndexPlan();
   readonly timers: Timers;
+  /** Events that these cover are cancelled when they arrive. */
+  readonly marks = new CancelMarks();
+  /** Cancelled events that are not finished. */
+  readonly cancelled = new Set<PendingEvent>();
   readonly #counts = new StatusCounts();
   readonly #queues = new KeyQueues();
   /** Queues that may start, first come, first served. */
@@ -217,6 +222,7 @@ export class Scheduler {
       const event = new PendingEvent(delivery.partition, delivery);
       const times = timesOf(delivery.event);
       event.expiresAtMs = times.expiresAtMs;
+      if (this.#cancelIfMarked(event, now)) continue;
       if (delivery.schemaFault !== undefined || (hasTimes && isExpired(times, now.wallMs))) this.#expire(event, now);
       else if (hasTimes && (times.notBeforeMs ?? 0) > now.wallMs) this.#delay(event, times.notBeforeMs ?? 0, now);
       else this.#join(event, now);
@@ -230,6 +236,7 @@ export class Scheduler {
       const isDelayed = stored.as === AS_DELAYED;
       const event = isDelayed ? new PendingEvent(partition, delivery) : this.#revive(stored);
       this.#counts.store(event, stored);
+      if (this.#cancelIfMarked(event, now)) continue;
       if (isDelayed) {
         this.#delay(event, stored.dueMs, now);
         continue;
@@ -281,7 +288,7 @@ export class Scheduler {
     return taken;
   }
 
-  /** Events that expired before they started, or that the topic's schema refuses. Each is returned once, and has to be finished. */
+  /** Events that expired or were cancelled before they started, or that the topic's schema refuses. Each is returned once, and has to be finished. */
   takeExpired(): readonly PendingEvent[] {
     const expired = this.#expired;
     if (expired.length > 0) this.#expired = [];
@@ -306,6 +313,7 @@ export class Scheduler {
   finish(event: PendingEvent): void {
     const queue = this.#comeBack(event, 'finish');
     queue.remove(event);
+    if (event.isCancelled) this.cancelled.delete(event);
     if (event instanceof PendingTimer) this.timers.onFinished(event);
     this.#reschedule(queue);
   }
@@ -394,6 +402,36 @@ export class Scheduler {
     });
   }
 
+  /**
+   * Cancels the events that match. Those that wait go to `takeExpired` now, and the others if they come back.
+   * @param running  whether the results of running events are discarded
+   * @returns them, without those that have their result already
+   */
+  cancel(
+    matches: (event: PendingEvent) => boolean,
+    running: 'discard' | 'finish',
+    now: Moment,
+  ): readonly PendingEvent[] {
+    const delayed = this.#due.items.filter(({ status }) => status === 'delayed');
+    const held = [...this.#queues.all().flatMap((queue) => queue.events()), ...delayed];
+    const stopped: PendingEvent[] = [];
+    for (const event of held) {
+      const isMatch = !event.isTimer && !event.isCancelled && matches(event);
+      event.shrink();
+      if (!isMatch) continue;
+      event.isCancelled = true;
+      this.cancelled.add(event);
+      if (event.status === 'committing' || (event.status === 'running' && running === 'finish')) continue;
+      stopped.push(event);
+      if (!event.isInProgress) this.#withdraw(event, now);
+      else if (event.status === 'running') {
+        this.#discard(event, 'invalidate');
+        this.invalidateAfter([event]);
+      }
+    }
+    return stopped;
+  }
+
   /** The index has the event now, and its offset is committed. */
   markStored(event: PendingEvent, stored: StoredEvent): void {
     event.isStoring = false;
@@ -410,6 +448,7 @@ export class Scheduler {
   dropPartition(partition: number): void {
     const isWaiting = (event: PendingEvent): boolean => event.partition === partition && !event.isInProgress;
     this.timers.dropPartition(partition);
+    for (const event of this.cancelled) if (isWaiting(event)) this.cancelled.delete(event);
     for (const { event } of this.#selectParked({ partition })) this.#unpark(event);
     for (const event of this.#due.items.filter(isWaiting)) {
       this.#due.remove(event);
@@ -536,7 +575,32 @@ export class Scheduler {
     this.#expired.push(event);
   }
 
+  /** Ends the event's wait, whatever it waits for. */
+  #withdraw(event: PendingEvent, now: Moment): void {
+    if (event.status === 'delayed') {
+      this.#due.remove(event);
+      return this.#expire(event, now);
+    }
+    const queue = queueOf(event);
+    if (event.status === 'parked') this.#unpark(event);
+    if (event.status === 'retrying' || event.status === 'throttled') this.#resume(event);
+    if (event.status === 'blocked') this.#counts.move(event, 'unpark');
+    queue.remove(event);
+    this.#expire(event, now);
+    if (queue.isBlocked && queue.cursor === null) this.#unblock(queue);
+    this.#reschedule(queue);
+  }
+
+  #cancelIfMarked(event: PendingEvent, now: Moment): boolean {
+    if (this.marks.size === 0 || event.isTimer || !this.marks.cover(event.delivery)) return false;
+    event.isCancelled = true;
+    this.cancelled.add(event);
+    this.#expire(event, now);
+    return true;
+  }
+
   #isExpired(event: PendingEvent, { wallMs }: Moment): boolean {
+    if (event.isCancelled) return true;
     if (event.expiresAtMs === undefined) event.expiresAtMs = timesOf(event.delivery.event).expiresAtMs;
     return event.expiresAtMs !== null && event.expiresAtMs <= wallMs && this.#settings.hasTimes;
   }

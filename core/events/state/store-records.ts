@@ -5,6 +5,7 @@
  *     type                    key                      data, as text/plain
  *     threadkeeper.waiting    w/<partition>/<id>       [dueMs, attempt, seek, delivery, Kafka record?]; attempt 0: a delayed event
  *     threadkeeper.key        k/<partition>/<key>      the key's state and timers: see key-record.ts
+ *     threadkeeper.note       n/<partition>/<name>     <expiresMs>:<text>
  *
  * A waiting delivery with the offset -1 is a timer in its key's queue, or a redriven dead letter. The latter arrives with a negative id.
  *
@@ -17,6 +18,7 @@ import { recordJsonOf, withRecordJson } from '../envelope/record-json.ts';
 
 const WAITING = 'threadkeeper.waiting';
 const KEY = 'threadkeeper.key';
+const NOTE = 'threadkeeper.note';
 
 /** `as` of a delayed event. Those in the queue of their key are stored with the number of their attempt. */
 export const AS_DELAYED = 0;
@@ -47,7 +49,20 @@ export interface WaitingEvent {
   readonly delivery?: Delivery;
 }
 
+/** A small record of the runtime's own, committed with a result. Its name is unique in the pipeline, and begins with its kind. */
+export interface Note {
+  readonly partition: number;
+  readonly name: string;
+  readonly text: string;
+  /** In wall time. */
+  readonly expiresMs: number;
+}
+
+/** A null text removes the note. */
+export type NoteChange = Omit<Note, 'text'> & { readonly text: string | null };
+
 export type StoreRecord =
+  | (NoteChange & { readonly type: 'note' })
   | { readonly type: 'waiting'; readonly partition: number; readonly id: number; readonly text: string | null }
   | { readonly type: 'key'; readonly partition: number; readonly key: string; readonly text: string | null };
 
@@ -73,19 +88,34 @@ export function deliveryIn(text: string): Delivery {
 }
 
 export function storeEvent(record: StoreRecord): EventInit {
-  const { partition, text } = record;
-  const [type, partitionkey] =
-    record.type === 'waiting' ? [WAITING, `w/${partition}/${record.id}`] : [KEY, `k/${partition}/${record.key}`];
+  const [type, partitionkey] = typeAndKeyOf(record);
+  const text = record.type === 'note' && record.text !== null ? `${record.expiresMs}:${record.text}` : record.text;
   return text === null ? { type, partitionkey } : { type, partitionkey, datacontenttype: 'text/plain', data: text };
+}
+
+function typeAndKeyOf(record: StoreRecord): readonly [type: string, key: string] {
+  const { partition } = record;
+  if (record.type === 'note') return [NOTE, `n/${partition}/${record.name}`];
+  return record.type === 'waiting' ? [WAITING, `w/${partition}/${record.id}`] : [KEY, `k/${partition}/${record.key}`];
 }
 
 /** Null for any other event, such as a change of an operator's state. */
 export function readStoreEvent({ type, partitionkey, data }: CloudEvent): StoreRecord | null {
-  if ((type !== WAITING && type !== KEY) || partitionkey === undefined) return null;
+  if ((type !== WAITING && type !== KEY && type !== NOTE) || partitionkey === undefined) return null;
   const slash = partitionkey.indexOf('/', 2);
   const partition = Number(partitionkey.slice(2, slash));
   const name = partitionkey.slice(slash + 1);
   const text = typeof data === 'string' ? data : null;
+  if (type === NOTE) {
+    const colon = text?.indexOf(':') ?? 0;
+    return {
+      type: 'note',
+      partition,
+      name,
+      text: text?.slice(colon + 1) ?? null,
+      expiresMs: Number(text?.slice(0, colon) ?? 0),
+    };
+  }
   return type === KEY
     ? { type: 'key', partition, key: name, text }
     : { type: 'waiting', partition, id: Number(name), text };

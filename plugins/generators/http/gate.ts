@@ -66,7 +66,7 @@ export class Gate {
       const bytes = body.length + events.length * EVENT_BYTES;
       const replies = this.#replies;
       if (replies !== null) {
-        const asking = () => replies.ask(events, (request) => this.#publish(request));
+        const asking = () => replies.ask(events, request.headers, (request) => this.#publish(request));
         return replies.send(response, await this.#queue.within(bytes, asking));
       }
       await this.#queue.within(bytes, () => this.#publish(events));

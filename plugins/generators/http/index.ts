@@ -23,6 +23,7 @@
  * | 503 | requests exceed `waitingMax` or `bufferBytesMax`, the pipeline is paused, the disk is full, or the process is stopping. Retry after `retry-after` |
  *
  * With `reply`, a request contains one event, and its response is the handler's reply: see [Requests](requests.md#over-http).
+ * A request that repeats an `Idempotency-Key` then gets the first response.
  *
  * Apart from those whose requests are waiting for the topic, at most 4,096 connections stay open. A new connection beyond that closes the
  * one that has been idle longest.

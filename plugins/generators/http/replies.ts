@@ -1,6 +1,6 @@
 /** Answers a sender with the handler's reply to its event. */
 
-import type { ServerResponse } from 'node:http';
+import type { IncomingHttpHeaders, ServerResponse } from 'node:http';
 import { type EventInit, RequestError, type StepContext } from 'threadkeeper/plugin';
 import { Refusal } from './refusal.ts';
 
@@ -23,6 +23,16 @@ const STATUS: Readonly<Record<RequestError['reason'], number>> = {
   closed: 504,
 };
 
+const IDEMPOTENCY_KEY_MAX = 255;
+
+/** The IETF draft puts the key in quotes, and most clients do not. @throws Refusal */
+function idempotencyKeyIn(headers: IncomingHttpHeaders): string | null {
+  const key = String(headers['idempotency-key'] ?? '').replace(/^"(.*)"$/, '$1');
+  if (key.length > IDEMPOTENCY_KEY_MAX)
+    throw new Refusal(400, `expected an Idempotency-Key of up to ${IDEMPOTENCY_KEY_MAX} characters`);
+  return key === '' ? null : key;
+}
+
 export class Replies {
   readonly #rules: ReplyRules;
   readonly #request: NonNullable<StepContext['request']>;
@@ -36,18 +46,25 @@ export class Replies {
   }
 
   /** @param publish  resolves once the event is in the topic  @throws Refusal */
-  async ask(events: readonly EventInit[], publish: (events: readonly EventInit[]) => Promise<void>): Promise<unknown> {
+  async ask(
+    events: readonly EventInit[],
+    headers: IncomingHttpHeaders,
+    publish: (events: readonly EventInit[]) => Promise<void>,
+  ): Promise<unknown> {
     const [event] = events;
     if (event === undefined || events.length > 1)
       throw new Refusal(400, `expected one event to reply to, found ${events.length}`);
     const { replyFrom, replyTimeoutMs: timeoutMs } = this.#rules;
+    const key = idempotencyKeyIn(headers);
+    const asked = key === null ? event : { ...event, id: event.id ?? key };
+    const onDuplicate = key === null ? undefined : 'reply';
     let sending = Promise.resolve();
     const send = (request: EventInit): Promise<void> => {
       sending = publish([request]);
       return sending;
     };
     try {
-      return await this.#request(event, { pipeline: replyFrom ?? undefined, timeoutMs }, send);
+      return await this.#request(asked, { pipeline: replyFrom ?? undefined, timeoutMs, onDuplicate }, send);
     } catch (error) {
       // An event that still waits for room counts against the limits, and may yet be refused.
       await sending;

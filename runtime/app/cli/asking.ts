@@ -61,6 +61,7 @@ interface AdminResponses {
   'pipelines.pause': PipelineStatus;
   'pipelines.resume': PipelineStatus;
   'pipelines.drain': PipelineStatus & { readonly inTime: boolean };
+  'pipelines.cancel': { readonly cancelled: number };
   'pipelines.release': { readonly released: number };
   'letters.redrive': Omit<LettersReport, 'type' | 'since' | 'keptMax'>;
   'pipelines.forget': readonly Forgotten[];

@@ -181,6 +181,11 @@ function declareParked(events: Command, run: RunCommand): void {
         .default('retry'),
     )
     .action(run(async () => (await import('./events/pipelines.ts')).releaseParked));
+  askingCommand(events, 'cancel', "cancel a key's events that are running or waiting; its timers stay")
+    .argument('<PIPELINE>', 'name of a pipeline')
+    .requiredOption('--key <K>', "their key; '' for an event without a key, with --id")
+    .option('--id <ID>', 'only the event with this id')
+    .action(run(async () => (await import('./events/pipelines.ts')).cancelEvents));
 }
 
 function declareState(events: Command, run: RunCommand): void {

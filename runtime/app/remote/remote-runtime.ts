@@ -9,6 +9,7 @@ import {
   type RequestOptions,
   TIMEOUT_MAX_MS,
 } from '../../../core/events/results/reply.ts';
+import { type CancelSelection, checkSelection } from '../../../core/events/scheduling/cancel-marks.ts';
 import {
   type EventInitOf,
   type EventOf,
@@ -155,6 +156,18 @@ export class RemoteRuntime {
     void source.ended.then(() => this.#members.delete(source));
     await source.joined;
     return new EventConsumer({ source, topic, options, warn: this.#warn });
+  }
+
+  /**
+   * Like `Runtime.cancel`.
+   * @throws RuntimeConnectionError, whose `applied` says whether the events may have been cancelled
+   */
+  async cancel(pipeline: string, { key, id }: CancelSelection): Promise<number> {
+    checkSelection({ key, id });
+    await Promise.allSettled(this.#publishing);
+    return (
+      valueIn(await this.#link.call<Outcome<number>>('runtime.cancel', JSON.stringify({ pipeline, key, id }))) ?? 0
+    );
   }
 
   /** Like `Runtime.stateOf`. */

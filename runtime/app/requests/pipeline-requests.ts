@@ -14,7 +14,7 @@ import type { ParkedEvent, PipelineStatus } from '../../events/pipeline/pipeline
 import { RELEASE_MODES } from '../../events/pipeline/sink/executor.ts';
 import type { KeyState, TimerOfKey } from '../../events/pipeline/state/key-states.ts';
 import type { Runtime } from '../runtime.ts';
-import { eventInit, letterFilter, partition } from './request-fields.ts';
+import { cancelSelection, eventInit, letterFilter, partition } from './request-fields.ts';
 
 const WITHIN_MS_MAX = 24 * 3_600_000;
 const LIMIT_MAX = 1_000_000_000;
@@ -81,6 +81,9 @@ export const PIPELINE_REQUESTS: AdminRequestGroup<Runtime> = {
       }),
     }),
   ),
+  'pipelines.cancel': answered(cancelSelection, async ({ pipeline: name, ...selection }, { host }) => ({
+    cancelled: await host.cancel(name, selection),
+  })),
   'letters.list': streamed(
     { pipeline, filter: letterFilter, limit: number({ min: 1, max: LETTERS_SHOWN_MAX, whole: true }) },
     async function* ({ limit: shownMax, ...question }, { host, signal }): AsyncGenerator<LettersPiece> {

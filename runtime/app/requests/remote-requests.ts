@@ -3,7 +3,7 @@
 import { randomUUID } from 'node:crypto';
 import { type CloudEvent, EventFormatError } from '../../../core/events/envelope/envelope.ts';
 import type { FollowedPiece, FollowPosition } from '../../../core/hooks/followed-topic.ts';
-import { derived, json, list, number, optional, text } from '../../../core/kit/fields.ts';
+import { derived, json, list, number, oneOf, optional, text } from '../../../core/kit/fields.ts';
 import { largeBytesOf } from '../../../core/kit/large-bytes.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
 import {
@@ -28,7 +28,7 @@ import {
   type StreamPiece,
 } from '../remote/messages.ts';
 import type { Runtime } from '../runtime.ts';
-import { count, eventInit, events, place } from './request-fields.ts';
+import { cancelSelection, count, eventInit, events, place } from './request-fields.ts';
 
 /** How much an observable may have emitted that its reader has not taken. Beyond that the stream ends, and the client reports a gap. */
 const WAITING_MAX = 100_000;
@@ -56,9 +56,18 @@ const REQUESTS: AdminRequestGroup<Runtime> = {
       : STOPPING,
   ),
   'runtime.request': answered(
-    { topic, event: eventInit, pipeline: derived(text()), timeoutMs: derived(number({ min: 0 })) },
+    {
+      topic,
+      event: eventInit,
+      pipeline: derived(text()),
+      timeoutMs: derived(number({ min: 0 })),
+      onDuplicate: derived(oneOf(['reply'])),
+    },
     ({ topic: name, event, ...options }, { host, signal }) =>
       host.isStopping ? STOPPING : outcomeOf(() => host.request(name, event, { ...options, signal })),
+  ),
+  'runtime.cancel': answered(cancelSelection, ({ pipeline, ...selection }, { host }) =>
+    host.isStopping ? STOPPING : outcomeOf(() => host.cancel(pipeline, selection)),
   ),
   'runtime.events': streamed(
     { topic, topicId: optional(text()), offsets: list(count()) },

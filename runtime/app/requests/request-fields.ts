@@ -4,7 +4,7 @@
 
 import type { EventInit } from '../../../core/events/envelope/envelope.ts';
 import type { RedriveFilter } from '../../../core/events/results/redrive.ts';
-import { type Field, list, number, object, optional, text } from '../../../core/kit/fields.ts';
+import { derived, type Field, list, number, object, optional, text } from '../../../core/kit/fields.ts';
 import type { StartPosition } from '../../events/topics/groups/place.ts';
 
 export const COUNT_MAX = Number.MAX_SAFE_INTEGER;
@@ -82,3 +82,6 @@ function isEventInit(value: unknown): value is EventInit {
 function isWhole(value: unknown): value is number {
   return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0;
 }
+
+/** Without `key`: the events with this `id` that have no key. */
+export const cancelSelection = { pipeline: text(), key: optional(text()), id: derived(text()) };

@@ -129,6 +129,10 @@ export class ModelTopic implements Propagator {
     return this.#partitioner.partitions;
   }
 
+  partitionCount(): number {
+    return this.partitions;
+  }
+
   partitionOf(key: string): number {
     return this.#partitioner.partitionOf(key);
   }

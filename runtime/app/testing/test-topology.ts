@@ -12,6 +12,7 @@ import { isDeepStrictEqual } from 'node:util';
 import type { DeadLetter } from '../../../core/events/contracts.ts';
 import type { CloudEvent, EventInit } from '../../../core/events/envelope/envelope.ts';
 import type { RequestOptions } from '../../../core/events/results/reply.ts';
+import type { CancelSelection } from '../../../core/events/scheduling/cancel-marks.ts';
 import type { PluginLog } from '../../../core/hooks/steps.ts';
 import {
   type EventInitOf,
@@ -358,6 +359,22 @@ export class TestTopology {
     const { redriven } = await this.#advanceUntilSettled(this.#parts.pipelines.redrive({ pipeline }));
     await this.clock.advance(0);
     return redriven;
+  }
+
+  /**
+   * Like `runtime.cancel`. Resolves once the pipelines are idle.
+   *
+   * @example
+   * topology.fail('ship', { at: 'handler' });
+   * await topology.publish('orders', [{ type: 'order', partitionkey: 'ada' }]);
+   * await topology.cancel('ship', { key: 'ada' }); // → 1
+   * await topology.advance(1000);
+   * topology.events('shipped'); // → []
+   */
+  async cancel(pipeline: string, selection: CancelSelection): Promise<number> {
+    const count = await this.#advanceUntilSettled(this.#parts.pipelines.cancel(pipeline, selection));
+    await this.clock.advance(0);
+    return count;
   }
 
   async #advanceUntilSettled<Value>(promise: Promise<Value>): Promise<Value> {

@@ -48,7 +48,16 @@ export interface SinkStatus {
 
 export type SinkCounts = Pick<
   PipelineStatus,
-  'handled' | 'retried' | 'skipped' | 'expired' | 'fenced' | 'threadRestarts' | 'calls' | 'callsMs'
+  | 'handled'
+  | 'retried'
+  | 'skipped'
+  | 'expired'
+  | 'cancelled'
+  | 'duplicates'
+  | 'fenced'
+  | 'threadRestarts'
+  | 'calls'
+  | 'callsMs'
 >;
 
 export interface PipelineStatus extends SinkStatus {
@@ -76,6 +85,10 @@ export interface PipelineStatus extends SinkStatus {
   readonly skipped: number;
   /** Events that expired before they started. */
   readonly expired: number;
+  /** Events that `cancel` has dropped. */
+  readonly cancelled: number;
+  /** Requests with `onDuplicate: 'reply'` that reached the topic again, and were not handled. */
+  readonly duplicates: number;
   /** Events whose effects were discarded because their partition moved to another member while they were handled. */
   readonly fenced: number;
   /** The number of finished handler calls, and their total duration. */

@@ -54,6 +54,8 @@ const NO_COUNTS = {
   retried: 0,
   skipped: 0,
   expired: 0,
+  cancelled: 0,
+  duplicates: 0,
   fenced: 0,
   threadRestarts: 0,
   calls: 0,

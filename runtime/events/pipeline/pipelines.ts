@@ -21,9 +21,10 @@
 import type { Observable } from 'rxjs';
 import type { DeadLetter, Delivery } from '../../../core/events/contracts.ts';
 import { type CloudEvent, EventFormatError, type EventInit } from '../../../core/events/envelope/envelope.ts';
-import { handlerPipelineOf, inFlowOrder } from '../../../core/events/plan/config-shape.ts';
+import { handlerPipelineOf, inFlowOrder, isReader } from '../../../core/events/plan/config-shape.ts';
 import type { Plan } from '../../../core/events/plan/plan.ts';
 import { RequestError, type RequestOptions } from '../../../core/events/results/reply.ts';
+import { type CancelSelection, checkSelection } from '../../../core/events/scheduling/cancel-marks.ts';
 import type { ParkedSelection } from '../../../core/events/scheduling/scheduler.ts';
 import type { UnfinishedEvent, UnfinishedSelection } from '../../../core/events/scheduling/unfinished.ts';
 import type { PluginHealth } from '../../../core/hooks/plugin-hooks.ts';
@@ -202,6 +203,7 @@ export class Pipelines {
         openTopic: (of, name) => openOwnTopic({ of, name, purpose: 'replies' }, this.#services, options.onPublished),
         topics,
         runningSince: (pipeline, sinceMs) => this.#runningSince(pipeline, sinceMs),
+        sinkOf: (pipeline) => this.#pipelines.get(pipeline)?.stages.sink?.sink,
         isShared: sharing !== null,
         run,
         seams,
@@ -383,6 +385,31 @@ export class Pipelines {
   async release({ pipeline, by = 'retry', ...selection }: ReleaseOptions): Promise<number> {
     this.#checkNotHeld();
     return await this.#named(pipeline).release(selection, by);
+  }
+
+  /** See `Runtime.cancel`. */
+  async cancel(pipeline: string, selection: CancelSelection): Promise<number> {
+    checkSelection(selection);
+    this.#checkNotHeld();
+    const { storedName, to } = this.#configOf(pipeline);
+    // With `order: 'key'`, the handler is a pipeline of its own, after the operators.
+    const split =
+      to === handlerPipelineOf(storedName) ? this.#checked.pipelines.filter(({ config }) => config.topic === to) : [];
+    let count = 0;
+    for (const name of [pipeline, ...split.map(({ config }) => config.name)])
+      count += await this.#cancelIn(name, selection);
+    return count;
+  }
+
+  /** During a reload, it waits for the new sink. */
+  async #cancelIn(pipeline: string, selection: CancelSelection): Promise<number> {
+    if (!isReader(this.#configOf(pipeline)))
+      throw new RangeError(`pipeline ${pipeline} has neither a handler nor operators, so it has nothing to cancel`);
+    for (;;) {
+      const count = (await this.#named(pipeline).stages.sink?.sink.cancel(selection)) ?? null;
+      if (count !== null) return count;
+      await this.#services.seams.clock.wait(HOLD_LOOK_MS, this.#ended.signal);
+    }
   }
 
   /**

@@ -3,18 +3,25 @@
  *
  * The process that commits a reply hands it over directly, after the state is visible. If the caller may be in another process, the
  * transaction also writes the reply to the pipeline's reply topic. We read that topic only where several processes share the pipeline.
+ *
+ * With `onDuplicate: 'reply'`, a request and its duplicates wait for the same `replyid`. A duplicate whose first request this
+ * process has handled is answered here, and never published. sink/duplicates.ts finds the others.
  */
 
+import { createHash } from 'node:crypto';
 import { type CloudEvent, type EventInit, keyOf } from '../../../core/events/envelope/envelope.ts';
 import { handlerPipelineOf } from '../../../core/events/plan/config-shape.ts';
 import {
   asRequest,
   checkTimeout,
+  FINGERPRINT_LENGTH,
+  fingerprintIn,
   REQUEST_TIMEOUT_MS,
   type Reply,
   RequestError,
   type RequestOptions,
   readReply,
+  repeatableReplyId,
 } from '../../../core/events/results/reply.ts';
 import type { UnfinishedEvent } from '../../../core/events/scheduling/unfinished.ts';
 import { replyTopicOf } from '../../../core/events/topics/names.ts';
@@ -22,6 +29,7 @@ import type { TopicCursor } from '../../../core/hooks/steps.ts';
 import { CountedIds } from '../../../core/kit/counted-ids.ts';
 import { type Seams, systemTimer } from '../shared/seams.ts';
 import type { CheckedPipeline } from './config/check-pipelines.ts';
+import type { Sink } from './sink/sink.ts';
 import type { Topic } from './topic.ts';
 import type { Topics } from './topics.ts';
 
@@ -49,6 +57,7 @@ interface RequestsOptions {
   readonly topics: Topics;
   /** The events that have been running since an elapsed time. */
   readonly runningSince: (pipeline: string, sinceMs: number) => RunningEvents;
+  readonly sinkOf: (pipeline: string) => Sink | undefined;
   /** Whether other processes run the same pipelines. */
   readonly isShared: boolean;
   readonly run: string;
@@ -71,18 +80,18 @@ interface TimeoutOptions {
 }
 
 interface PendingReply {
-  readonly pipeline: string;
+  readonly replier: CheckedPipeline;
   /** Its event is handled, and the reply may take days, so a stop does not wait for it. */
   isLater: boolean;
-  resolve(value: unknown): void;
-  reject(error: unknown): void;
+  readonly resolve: (value: unknown) => void;
+  readonly reject: (error: unknown) => void;
 }
 
 export class Requests {
   readonly #options: RequestsOptions;
   readonly #idPrefix: string;
   readonly #ids: CountedIds;
-  readonly #pending = new Map<string, PendingReply>();
+  readonly #pending = new Map<string, PendingReply[]>();
   /** The number of pending replies, by pipeline. */
   readonly #counts = new Map<string, number>();
   /** The pipelines whose log has the hint about a handler that waits for itself. */
@@ -120,31 +129,39 @@ export class Requests {
 
   /** @throws RequestError; RangeError for invalid options; any error from `send` */
   async ask(event: EventInit, options: SendRequestOptions): Promise<unknown> {
-    const { topic, send, sent, pipeline: wanted, timeoutMs = REQUEST_TIMEOUT_MS, signal } = options;
+    const { topic, send, sent, pipeline: wanted, timeoutMs = REQUEST_TIMEOUT_MS, signal, onDuplicate } = options;
     checkTimeout(timeoutMs);
+    if (onDuplicate !== undefined && onDuplicate !== 'reply')
+      throw new RangeError(`expected 'reply' as onDuplicate, found ${JSON.stringify(onDuplicate)}`);
     if (Array.isArray(event)) throw new TypeError('a request is one event, not a list');
     if (this.#options.signal.aborted) throw new RequestError('closed', 'the pipelines are closed');
     signal?.throwIfAborted();
     const replier = this.replierOf(topic, wanted);
     const pipeline = replier.config.name;
-    const id = this.#ids.next();
-    const reply = new Promise<unknown>((resolve, reject) =>
-      this.#pending.set(id, { pipeline, isLater: false, resolve, reject }),
-    );
-    const fail = (error: unknown): void => this.#pending.get(id)?.reject(error);
+    const fingerprint = onDuplicate === undefined ? null : fingerprintOf(topic, event);
+    const id = fingerprint === null ? this.#ids.next() : repeatableReplyId(fingerprint, replier.config.storedName);
+    const pending: PendingReply = { replier, isLater: false, resolve: ignore, reject: ignore };
+    const reply = new Promise<unknown>((resolve, reject) => Object.assign(pending, { resolve, reject }));
+    const fail = pending.reject;
+    this.#pending.set(id, this.#pending.get(id)?.concat(pending) ?? [pending]);
+    // Only the owner of a partition has its notes, so duplicates must meet there.
+    const needsKey = fingerprint !== null && this.#options.isShared && event.partitionkey === undefined;
+    const request = needsKey ? { ...event, partitionkey: fingerprint } : event;
     const onAbort = (): void => fail(signal?.reason);
     const stopTimer = this.#startTimeout(replier, { timeoutMs, sent, fail });
     this.#count(pipeline, 1);
     signal?.addEventListener('abort', onAbort, { once: true });
     this.#options.topics.named(topic).onDuplicates = this.#onDuplicates;
-    this.#send(replier, () => send(asRequest(event, replyTopicOf(replier.config.storedName), id))).catch(fail);
+    this.#send(replier, id, () => send(asRequest(request, replyTopicOf(replier.config.storedName), id))).catch(fail);
     try {
       return await reply;
     } finally {
       stopTimer();
       signal?.removeEventListener('abort', onAbort);
-      if (this.#pending.get(id)?.isLater === false) this.#count(pipeline, -1);
-      this.#pending.delete(id);
+      if (!pending.isLater) this.#count(pipeline, -1);
+      const others = this.#pending.get(id)?.filter((one) => one !== pending) ?? [];
+      if (others.length > 0) this.#pending.set(id, others);
+      else this.#pending.delete(id);
     }
   }
 
@@ -159,21 +176,22 @@ export class Requests {
 
   /** Whether a caller may read this reply from the topic. Writing it there costs two syncs. */
   needsTopic({ id }: Reply): boolean {
-    return this.#options.isShared || !id.startsWith(this.#idPrefix);
+    return this.#options.isShared || (!id.startsWith(this.#idPrefix) && fingerprintIn(id) === undefined);
   }
 
   /** Takes a committed reply. Ignores those that nobody here waits for. */
   deliver({ id, json, error, isLater }: Reply): void {
-    const pending = this.#pending.get(id);
-    if (pending === undefined) return;
-    if (isLater) {
-      if (!pending.isLater) this.#count(pending.pipeline, -1);
-      pending.isLater = true;
-      return;
+    for (const pending of this.#pending.get(id) ?? []) {
+      const { name } = pending.replier.config;
+      if (isLater) {
+        if (!pending.isLater) this.#count(name, -1);
+        pending.isLater = true;
+      } else if (error === undefined) pending.resolve(json === undefined ? undefined : JSON.parse(json));
+      else
+        pending.reject(
+          new RequestError(error.reason, `the request to ${name} ${REFUSED[error.reason]}: ${error.message}`),
+        );
     }
-    if (error === undefined) return pending.resolve(json === undefined ? undefined : JSON.parse(json));
-    const { reason, message } = error;
-    pending.reject(new RequestError(reason, `the request to ${pending.pipeline} ${REFUSED[reason]}: ${message}`));
   }
 
   /** Opens a pipeline's reply topic, unless it is already open. @throws any error from the propagator */
@@ -228,12 +246,25 @@ export class Requests {
     return hint;
   }
 
-  async #send(replier: CheckedPipeline, send: () => Promise<void>): Promise<void> {
+  async #send(replier: CheckedPipeline, id: string, send: () => Promise<void>): Promise<void> {
     const { isShared, topics } = this.#options;
     // Before the request is sent, or its reply could pass unseen.
     if (isShared && topics.named(replier.config.topic).propagator.cursor !== undefined)
       await this.#follow(await this.topicOf(replier));
+    if (fingerprintIn(id) === undefined) return await send();
+    if (this.#deliverEarlier(replier, id)) return;
     await send();
+    // Its topic or its operators may drop it, and at a start the first reply was not loaded yet.
+    const { intake } = this.#options.sinkOf(this.#handlerNameOf(replier.config)) ?? {};
+    if (intake?.loadingSinceMs != null) await intake.loaded();
+    this.#deliverEarlier(replier, id);
+  }
+
+  /** @returns whether the first request has been handled here */
+  #deliverEarlier({ config }: CheckedPipeline, id: string): boolean {
+    const reply = this.#options.sinkOf(this.#handlerNameOf(config))?.earlierReply(id) ?? null;
+    if (reply !== null) this.deliver(reply);
+    return reply !== null;
   }
 
   #follow(topic: Topic): Promise<void> {
@@ -269,16 +300,41 @@ export class Requests {
   readonly #onDuplicates = (events: readonly CloudEvent[]): void => {
     for (const { replyid, id, source } of events) {
       const message = `its topic already has event ${id} from ${source}`;
-      if (typeof replyid === 'string') this.deliver({ id: replyid, error: { reason: 'duplicate', message } });
+      const refusal = { id: String(replyid), error: { reason: 'duplicate', message } } as const;
+      if (fingerprintIn(refusal.id) === undefined) this.deliver(refusal);
+      else void this.#refuseIfForgotten(refusal);
     }
   };
 
-  #onClose(): void {
-    for (const { pipeline, reject } of this.#pending.values())
-      reject(
-        new RequestError('closed', `pipeline ${pipeline} was closed before it replied; it may still handle the event`),
-      );
+  /** The first event may not have been such a request, or its reply has expired. That is certain only once the pipeline is idle. */
+  async #refuseIfForgotten(refusal: Reply): Promise<void> {
+    const [{ replier } = { replier: null }] = this.#pending.get(refusal.id) ?? [];
+    if (replier === null) return;
+    for (const name of new Set([replier.config.name, this.#handlerNameOf(replier.config)])) {
+      const sink = this.#options.sinkOf(name);
+      if (sink === undefined || (await sink.lag()) !== 0 || sink.inFlight + sink.setAside > 0) return;
+    }
+    if (!this.#deliverEarlier(replier, refusal.id) && this.#pending.get(refusal.id)?.length === 1)
+      this.deliver(refusal);
   }
+
+  #onClose(): void {
+    for (const { replier, reject } of [...this.#pending.values()].flat()) {
+      const message = `pipeline ${replier.config.name} was closed before it replied; it may still handle the event`;
+      reject(new RequestError('closed', message));
+    }
+  }
+}
+
+function ignore(): void {}
+
+/** Null for an event without an id, which gets a new one and so has no duplicates. */
+function fingerprintOf(topic: string, { source = '/api', id }: EventInit): string | null {
+  if (id === undefined || id === null) return null;
+  return createHash('sha256')
+    .update(JSON.stringify([topic, source, id]))
+    .digest('base64url')
+    .slice(0, FINGERPRINT_LENGTH);
 }
 
 /** The handler of `order: 'key'` replies in the name of the pipeline that it was split from. */

@@ -1,6 +1,6 @@
 /**
- * `threadkeeper events pause`, `resume`, `drain`, `parked` and `release`: stops and starts pipelines, and releases events that wait
- * behind poison events.
+ * `threadkeeper events pause`, `resume`, `drain`, `parked`, `release` and `cancel`: stops and starts pipelines, releases events that wait
+ * behind poison events, and cancels events.
  */
 
 import type { ParkedEvent, PipelineStatus } from '../../../events/pipeline/pipeline-status.ts';
@@ -21,6 +21,12 @@ interface ReleaseFlags extends AskFlags {
   readonly key?: string;
   readonly partition?: number;
   readonly by: ReleaseMode;
+}
+
+interface CancelFlags extends AskFlags {
+  /** Empty: an event without a key. */
+  readonly key: string;
+  readonly id?: string;
 }
 
 export async function pausePipeline(pipeline: string, flags: AskFlags): Promise<number> {
@@ -70,6 +76,15 @@ export async function releaseParked(pipeline: string, flags: ReleaseFlags): Prom
     const chosen = { ...(key === undefined ? {} : { key: key === '' ? null : key }), partition };
     const { released } = await ask(client, 'pipelines.release', { pipeline, by, ...chosen });
     console.log(json ? JSON.stringify({ pipeline, released }) : `released ${released} poison events of ${pipeline}`);
+    return ExitCode.ok;
+  });
+}
+
+export async function cancelEvents(pipeline: string, { clientPort, json, key, id }: CancelFlags): Promise<number> {
+  return await asking(clientPort, async (client) => {
+    const { cancelled } = await ask(client, 'pipelines.cancel', { pipeline, key: key === '' ? null : key, id });
+    const text = `cancelled ${cancelled} running or waiting events of ${pipeline}, and any that it has not read yet`;
+    console.log(json ? JSON.stringify({ pipeline, cancelled }) : text);
     return ExitCode.ok;
   });
 }

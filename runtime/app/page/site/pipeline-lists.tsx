@@ -23,7 +23,7 @@ const WORDS = {
 export function Unfinished({ pipeline, kind }: { pipeline: PipelineCard; kind: UnfinishedKind }): JSX.Element {
   const { name, topic, hasState, outline } = pipeline;
   const params = { pipeline: name, kind, limit: SHOWN };
-  const { answer, problem } = useAnswer<readonly UnfinishedEvent[]>('pipelines.unfinished', params, REPEAT);
+  const { answer, problem, again } = useAnswer<readonly UnfinishedEvent[]>('pipelines.unfinished', params, REPEAT);
   if (answer === null) return <Problem text={problem} />;
   const isInBatch = kind === 'retrying' && outline.operators.length > 0 && pipeline.retrying > 0;
   const linkOf = ({ id, partition, offset }: UnfinishedEvent): string =>
@@ -32,7 +32,8 @@ export function Unfinished({ pipeline, kind }: { pipeline: PipelineCard; kind: U
     <>
       <Table
         caption={`Events that are ${kind}`}
-        heads={['ID', 'Type', 'Key', WORDS[kind].time, 'Attempt', 'Last error']}
+        heads={['ID', 'Type', 'Key', WORDS[kind].time, 'Attempt', 'Last error', 'Actions']}
+        keys={answer.map(({ partition, offset, id }) => `${partition}/${offset}/${id}`)}
         numbers={[4]}
         empty={isInBatch ? 'The retry is part of a running batch. The log has its error.' : WORDS[kind].empty}
         rows={answer.map((one) => [
@@ -50,6 +51,15 @@ export function Unfinished({ pipeline, kind }: { pipeline: PipelineCard; kind: U
           <span key="failure" class="problem">
             {one.failure}
           </span>,
+          one.type === 'threadkeeper.timer' ? null : (
+            <Action
+              key="cancel"
+              kind="danger"
+              act={() => ask('pipelines.cancel', { pipeline: name, key: one.key, id: one.id }).then(again)}
+            >
+              Cancel
+            </Action>
+          ),
         ])}
       />
       <FirstOf shown={answer.length} />

@@ -80,8 +80,10 @@ function Steps({ pipeline: { outline, outputs } }: { readonly pipeline: Pipeline
 type Tile = readonly [name: string, value: string, note: string];
 
 function Tiles({ pipeline }: { readonly pipeline: PipelineCard }): JSX.Element {
-  const { outline, generated, dropped, skipped, expired, discarded = {} } = pipeline;
-  const lost = Object.entries({ dropped, skipped, expired, ...discarded }).filter(([, count]) => count > 0);
+  const { outline, generated, dropped, skipped, expired, cancelled, duplicates, discarded = {} } = pipeline;
+  const lost = Object.entries({ dropped, skipped, expired, cancelled, duplicates, ...discarded }).filter(
+    ([, count]) => count > 0,
+  );
   const tiles: Tile[] = isReader(pipeline) ? handlerTiles(pipeline) : [];
   if (outline.generator !== null) tiles.unshift(['Generated', generated.toLocaleString(), 'since the start']);
   if (lost.length > 0) {

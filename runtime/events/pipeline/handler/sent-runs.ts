@@ -115,8 +115,10 @@ export class SentRuns {
     return events.length === 0 ? [] : [{ status: 'returned', events }];
   }
 
-  rowsOf(matches: (event: PendingEvent) => boolean): readonly number[] {
-    return this.#open().flatMap(([row, { events }]) => (events.some(matches) ? row : []));
+  callsOf(matches: (event: PendingEvent) => boolean): readonly (readonly [row: number, index: number])[] {
+    return this.#open().flatMap(([row, { events }]) =>
+      events.flatMap((event, at) => (matches(event) ? [[row, at] as const] : [])),
+    );
   }
 
   /** The outcomes of everything that the thread had when it ended. Its last reports have been read. */

@@ -32,7 +32,8 @@ export interface RunsMessage {
 
 export type SlotMessage =
   | RunsMessage
-  | { readonly type: 'abort'; readonly rows: readonly number[]; readonly reason: string };
+  /** Each call is a row, and the index of an event in its run. */
+  | { readonly type: 'abort'; readonly calls: readonly (readonly [number, number])[]; readonly reason: string };
 
 /** What became of the next event of a row's run, or of its batch. A bare row: it succeeded without an effect. */
 export type SlotEntry =

@@ -147,8 +147,8 @@ export class SlotRunner implements HandlerRunner {
 
   abort(matches: (event: PendingEvent) => boolean, reason: string): void {
     for (const { sent, thread } of this.#workers) {
-      const rows = sent.rowsOf(matches);
-      if (rows.length > 0) thread?.post({ type: 'abort', rows, reason });
+      const calls = sent.callsOf(matches);
+      if (calls.length > 0) thread?.post({ type: 'abort', calls, reason });
     }
   }
 

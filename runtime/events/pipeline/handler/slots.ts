@@ -59,6 +59,8 @@ interface SlotRun {
 }
 
 interface WaitingCall {
+  /** The index of its event in the run. */
+  readonly at: number;
   readonly signal: CallSignal;
   stopTimer: () => void;
   isLate: boolean;
@@ -99,7 +101,10 @@ export class Slots {
 
   take(message: SlotMessage): void {
     if (message.type === 'runs') return this.#enqueue(message);
-    for (const row of message.rows) this.#waiting.get(row)?.signal.abort(new Error(message.reason));
+    for (const [row, at] of message.calls) {
+      const call = this.#waiting.get(row);
+      if (call?.at === at || this.unit === 'batch') call?.signal.abort(new Error(message.reason));
+    }
   }
 
   /** Aborts the running calls, reports nothing more, and closes the handler. Rejects with what its `close` throws. */
@@ -221,7 +226,7 @@ export class Slots {
     const { startTimer, timeoutMs } = this.#options;
     const returnedMs = this.#now();
     const stopTimer = startTimer(timeoutMs, () => this.#timeOut(run, call, startedMs));
-    const call: WaitingCall = { signal, stopTimer, isLate: false };
+    const call: WaitingCall = { at: run.at, signal, stopTimer, isLate: false };
     this.#waiting.set(run.row, call);
     const end = (record: (nowMs: number) => number): void => {
       if (this.#waiting.get(run.row) !== call) return;

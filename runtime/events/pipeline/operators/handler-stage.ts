@@ -71,6 +71,7 @@ export class HandlerStage {
       commits: { add, settle: () => {} },
       keys: null,
       guard: null,
+      duplicates: null,
       observers: null,
       seams,
       onChange,

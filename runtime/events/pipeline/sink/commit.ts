@@ -5,16 +5,18 @@ import type { RepliedResult } from '../../../../core/events/results/reply.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { GivenUp } from '../../../../core/events/scheduling/poison.ts';
 import type { KeyAddress } from '../../../../core/events/scheduling/timers.ts';
+import type { NoteChange } from '../../../../core/events/state/store-records.ts';
 import type { DoneOutcome } from '../handler/outcome.ts';
 
 /** Events that end together, and what is committed for them. */
 export interface Commit {
   readonly events: readonly PendingEvent[];
-  /** `cancelled`: a timer that the events before it have moved or cancelled. */
-  readonly fate: 'handled' | 'skipped' | 'expired' | 'dead-letter' | 'cancelled';
+  /** `cancelled`: by `cancel`, or a timer that the events before it have moved or cancelled. `duplicate`: see duplicates.ts. */
+  readonly fate: 'handled' | 'skipped' | 'expired' | 'dead-letter' | 'cancelled' | 'duplicate';
   readonly result: RepliedResult;
   /** The record of the one event's key. Undefined: unchanged. */
   readonly record?: string | null | undefined;
+  readonly notes?: readonly NoteChange[];
   readonly staged?: DoneOutcome['staged'];
   readonly letters?: readonly DeadLetter[] | undefined;
   readonly skipped?: number | undefined;

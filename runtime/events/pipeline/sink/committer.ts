@@ -15,9 +15,10 @@
  */
 
 import type { DeadLetter, Delivery, EmittedEvent, ZnodeEffect } from '../../../../core/events/contracts.ts';
-import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import { type Reply, replyEvent } from '../../../../core/events/results/reply.ts';
+import type { NoteChange } from '../../../../core/events/state/store-records.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { Fifo } from '../../../../core/kit/fifo.ts';
 import { pauseAfter } from '../../../kit/retry.ts';
@@ -30,6 +31,7 @@ import type { StepName } from '../handler/outcome.ts';
 import type { Topic } from '../topic.ts';
 import { NO_EMISSION, type TopicEvent, type Topics } from '../topics.ts';
 import { addressOf, type Commit, type CommitListener, type Commits } from './commit.ts';
+import type { Duplicates } from './duplicates.ts';
 import { IndexMoves } from './index-moves.ts';
 import type { Intake } from './intake.ts';
 
@@ -56,6 +58,7 @@ interface CommitterOptions {
   readonly topics: Topics;
   readonly letters: DeadLetters;
   readonly replies: Replies;
+  readonly duplicates: Duplicates;
   readonly listener: () => CommitListener;
   readonly seams: Seams;
   /** Aborted when the sink closes. */
@@ -69,6 +72,7 @@ interface Composed {
   readonly publishes: TopicEvents[];
   /** Events for topics without transactions, in the order of the commits. */
   readonly later: readonly TopicEvent[];
+  readonly notes: readonly NoteChange[];
 }
 
 export class Committer implements Commits {
@@ -87,6 +91,8 @@ export class Committer implements Commits {
   /** Elapsed times at which the current transaction began, and since which no commit of offsets has finished. */
   #busySinceMs: number | null = null;
   #settlingSinceMs: number | null = null;
+  /** The topic for notes cannot be created. */
+  #areNotesInMemory = false;
 
   constructor(options: CommitterOptions) {
     this.#options = options;
@@ -240,7 +246,7 @@ export class Committer implements Commits {
 
   async #apply(group: readonly Commit[]): Promise<void> {
     const { writer, intake } = this.#options;
-    const { znodes, publishes, later } = await this.#compose(group);
+    const { znodes, publishes, later, notes } = await this.#compose(group);
     // If there is nothing else to commit, the propagator may commit offsets in its own, cheaper way.
     const hasEffects = znodes.length > 0 || publishes.length > 0 || group.some(hasReplies);
     const hasOffsets = hasEffects && intake.subscription.progress !== undefined;
@@ -262,6 +268,7 @@ export class Committer implements Commits {
     } finally {
       this.#publishes = [];
     }
+    for (const note of notes) intake.store.commitNote(note);
     this.#conclude(group, later, hasOffsets);
   }
 
@@ -283,14 +290,40 @@ export class Committer implements Commits {
     if (lost.length > 0) publishes.push(...(await letters.forTransaction(lost)));
     if (stored.length > 0) publishes.push({ topic: await store.topic.own.create(), events: stored });
     if (group.some(hasReplies)) publishes.push(...(await this.#repliesOf(group)));
-    return { znodes, publishes, later: emission.later };
+    const notes = this.#notesOf(group);
+    if (notes.length > 0) publishes.push(...(await this.#noteEventsOf(notes)));
+    return { znodes, publishes, later: emission.later, notes };
+  }
+
+  /** Everything before the group is committed, so these may build on the store's notes. */
+  #notesOf(group: readonly Commit[]): readonly NoteChange[] {
+    const { duplicates, seams } = this.#options;
+    const notes: NoteChange[] = [...duplicates.notesOf(group, seams.clock.now())];
+    for (const commit of group) if (commit.notes !== undefined) notes.push(...commit.notes);
+    return notes;
+  }
+
+  /** A cluster that forbids creating topics must not stop a pipeline that has no state. */
+  async #noteEventsOf(notes: readonly NoteChange[]): Promise<readonly TopicEvents[]> {
+    const { intake, seams, signal } = this.#options;
+    const { store } = intake;
+    if (store.kind !== 'durable' || (this.#areNotesInMemory && store.topic.own.current === null)) return [];
+    try {
+      const topic = await store.topic.own.create();
+      return [{ topic, events: notes.map((note) => store.eventOf({ ...note, type: 'note' })) }];
+    } catch (error) {
+      signal.throwIfAborted();
+      this.#areNotesInMemory = true;
+      seams.log.warn(
+        `a restart loses cancels and earlier replies, because topic ${store.topic.name} cannot be created: ${String(error)}`,
+      );
+      return [];
+    }
   }
 
   async #repliesOf(group: readonly Commit[]): Promise<readonly TopicEvents[]> {
     const { replies, topics, pipeline } = this.#options;
-    const events = group
-      .flatMap(({ result }) => result.replies?.filter((reply) => isFinal(reply) && replies.needsTopic(reply)) ?? [])
-      .map(replyEvent);
+    const events = group.flatMap((commit) => replyEventsOf(commit, replies));
     const topic = events.length === 0 ? null : await replies.open();
     if (topic === null) return [];
     return [{ topic, events: topics.completeAll(events, `/pipelines/${pipeline}`) }];
@@ -390,6 +423,16 @@ function hasReplies({ result }: Commit): boolean {
   return result.replies?.some(isFinal) === true;
 }
 
+/** Each has the key of its request, or else of the event that replies to it. */
+function replyEventsOf({ events, result }: Commit, target: Replies): EventInit[] {
+  const replies = result.replies?.filter((reply) => isFinal(reply) && target.needsTopic(reply)) ?? [];
+  if (replies.length === 0) return [];
+  const keys = events.length > 1 ? new Map(events.map(({ delivery }) => [delivery.replyId, delivery.key])) : null;
+  return replies.map((reply) =>
+    replyEvent(reply, (keys === null ? events[0]?.delivery.key : keys.get(reply.id)) ?? null),
+  );
+}
+
 function isFinal({ isLater }: Reply): boolean {
   return isLater !== true;
 }
@@ -399,8 +442,10 @@ function isDiscarded({ events }: Commit): boolean {
   return false;
 }
 
-function storeChangesOf({ events, record }: Commit): number {
-  let count = record === undefined ? 0 : 1;
-  for (const { stored } of events) if (stored !== null) count += 1;
+/** At most: a reply may change a note. */
+function storeChangesOf({ events, record, notes, result }: Commit): number {
+  let count = (record === undefined ? 0 : 1) + (notes?.length ?? 0) + (result.replies?.length ?? 0);
+  for (const { stored, delivery } of events)
+    count += Number(stored !== null) + Number(delivery.fingerprint !== undefined);
   return count;
 }

@@ -39,6 +39,7 @@ import type { HandlerRunner, Run, RunSource } from '../handler/handler-runner.ts
 import type { DoneOutcome, FailedOutcome, Outcome, StepName } from '../handler/outcome.ts';
 import { addressOf, type Commit, type CommitListener, type Commits } from './commit.ts';
 import type { CrashGuard } from './crash-guard.ts';
+import type { Duplicates } from './duplicates.ts';
 
 const NOTHING = Object.freeze({});
 
@@ -75,6 +76,8 @@ interface ExecutorOptions {
   readonly keys: KeyTable | null;
   /** Null if nothing survives a crash. */
   readonly guard: CrashGuard | null;
+  /** Null after operators, whose pipeline has dropped the duplicates. */
+  readonly duplicates: Duplicates | null;
   /** The hooks `handling` and `handled`. */
   readonly observers: { readonly starting: Observer; readonly handled: Observer } | null;
   readonly seams: Seams;
@@ -84,7 +87,7 @@ interface ExecutorOptions {
 
 export class Executor implements RunSource, CommitListener {
   /** Since the start. `fenced`: events whose partition had moved by the time they were handled; their effects were discarded. */
-  readonly counts = { handled: 0, retried: 0, skipped: 0, expired: 0, fenced: 0 };
+  readonly counts = { handled: 0, retried: 0, skipped: 0, expired: 0, cancelled: 0, duplicates: 0, fenced: 0 };
   /** The failure of the last call, if it reported an unavailable target. */
   outage: string | null = null;
   /** The stop timeout has expired, so a failure is most likely caused by the abort, not by the event. */
@@ -130,6 +133,11 @@ export class Executor implements RunSource, CommitListener {
         this.#commit({ events: this.#scheduler.takeRun(1, this.#now), fate: 'cancelled', result: NOTHING });
         continue;
       }
+      if (this.#isDuplicate(next)) {
+        this.#scheduler.takeRun(1, this.#now);
+        this.#dropDuplicate(next);
+        continue;
+      }
       // A reload may have removed `onFailure`.
       if (next.givenUp !== null && this.#options.runner.hasOnFailure !== true) next.givenUp = null;
       const verdict = guard === null || !guard.isActive ? 'start' : guard.check(next, this.#options.policy.retry);
@@ -139,7 +147,7 @@ export class Executor implements RunSource, CommitListener {
   }
 
   take(max: number): Run {
-    const events = this.#noteStart(this.#scheduler.takeRun(max, this.#now));
+    const events = this.#noteStart(this.#takeRun(max, []));
     const { keys } = this.#options;
     return {
       events,
@@ -153,10 +161,37 @@ export class Executor implements RunSource, CommitListener {
     while (batch.length < max) {
       const next = this.peek();
       if (next === null || (next.isSolitary && batch.length > 0)) break;
-      this.#scheduler.takeRun(max - batch.length, this.#now, batch);
+      this.#takeRun(max - batch.length, batch);
       if (next.isSolitary) break;
     }
     return this.#noteStart(batch);
+  }
+
+  /** Adds a run to `taken`. It ends before a duplicate, which `peek` finds next. */
+  #takeRun(max: number, taken: PendingEvent[]): readonly PendingEvent[] {
+    const second = taken.length + 1;
+    this.#scheduler.takeRun(max, this.#now, taken);
+    for (let at = second; at < taken.length; at += 1) {
+      const event = taken[at];
+      if (event !== undefined && this.#isDuplicate(event)) this.#putBack(taken.splice(at));
+    }
+    return taken;
+  }
+
+  #isDuplicate(event: PendingEvent): boolean {
+    return event.delivery.fingerprint !== undefined && this.#options.duplicates?.isDuplicate(event) === true;
+  }
+
+  #dropDuplicate(event: PendingEvent): void {
+    const { duplicates } = this.#options;
+    this.#commit({
+      events: [event],
+      fate: 'duplicate',
+      // Read at the commit: by then the first one's reply may have passed, before this caller began to listen.
+      get result() {
+        return duplicates?.resultOf(event.delivery) ?? NOTHING;
+      },
+    });
   }
 
   announce(): void {
@@ -182,11 +217,20 @@ export class Executor implements RunSource, CommitListener {
     return delivery !== null;
   }
 
-  /** Settles the events that never start: they have expired, or the topic's schema refuses them. */
+  /** Settles the events that never start: they have expired or are cancelled, or the topic's schema refuses them. */
   settleExpired(): void {
     const { policy, seams } = this.#options;
     for (const event of this.#scheduler.takeExpired()) {
       const { delivery } = event;
+      if (this.#isDuplicate(event)) {
+        this.#dropDuplicate(event);
+        continue;
+      }
+      if (event.isCancelled) {
+        const result = refusal(delivery, 'cancelled', `event ${delivery.event.id} is not handled`);
+        this.#commit({ events: [event], fate: 'cancelled', result });
+        continue;
+      }
       if (delivery.schemaFault !== undefined) {
         // No plugin has seen it, so none is blamed.
         const cause = { plugin: 'schemas', hook: 'schema', message: delivery.schemaFault };
@@ -237,7 +281,8 @@ export class Executor implements RunSource, CommitListener {
   #onPlain(events: readonly PendingEvent[]): void {
     const settled: Delivery[] = [];
     for (const event of events) {
-      if (!this.#scheduler.isPlain(event)) this.#commit({ events: [event], fate: 'handled', result: NOTHING });
+      if (!this.#scheduler.isPlain(event) || event.delivery.fingerprint !== undefined)
+        this.#commit({ events: [event], fate: 'handled', result: NOTHING });
       else {
         settled.push(event.delivery);
         this.#scheduler.finish(event);
@@ -276,11 +321,22 @@ export class Executor implements RunSource, CommitListener {
       this.counts.skipped += skipped + (fate === 'skipped' ? events.length : 0);
       for (const event of events) {
         if (fate === 'handled') handled.push(event.delivery);
+        else if (fate === 'cancelled' && !event.isTimer) this.counts.cancelled += 1;
         this.#scheduler.finish(event);
+        this.#options.duplicates?.release(event);
       }
+      if (fate === 'duplicate') this.#countDuplicate();
     }
     this.#countHandled(handled);
     for (const { onSettled } of commits) onSettled?.(true);
+  }
+
+  #countDuplicate(): void {
+    this.counts.duplicates += 1;
+    if (this.counts.duplicates === 1)
+      this.#options.seams.log.warn(
+        'a request repeats an earlier one, and is not handled again. status counts such duplicates',
+      );
   }
 
   #countHandled(deliveries: readonly Delivery[]): void {
@@ -296,7 +352,11 @@ export class Executor implements RunSource, CommitListener {
     if (isFenced) this.#onFenced(commit.events);
     else if (commit.givenUp !== undefined) this.#onFailureFailed(commit.events, commit.givenUp, failure);
     else if (commit.events.length > 0) this.#fail(commit.events, failure);
-    else this.#options.seams.log.warn(`the result of a timed action was refused: ${failure.message}`, failure.stack);
+    else
+      this.#options.seams.log.warn(
+        `the result of a ${commit.notes ? 'cancel' : 'timed action'} was refused: ${failure.message}`,
+        failure.stack,
+      );
     commit.onSettled?.(false);
   }
 
@@ -322,7 +382,7 @@ export class Executor implements RunSource, CommitListener {
     const { policy, seams } = this.#options;
     const now = momentOf(seams.clock);
     for (const event of events) {
-      if (event.isDiscarded) {
+      if (event.isDiscarded || event.isCancelled) {
         this.#scheduler.putBack(event);
         continue;
       }

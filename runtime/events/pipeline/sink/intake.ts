@@ -14,9 +14,10 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { deliveryFor } from '../../../../core/events/results/redrive.ts';
 import { takeRequest } from '../../../../core/events/results/reply.ts';
+import { CANCEL_NOTES } from '../../../../core/events/scheduling/cancel-marks.ts';
 import { Scheduler, type SchedulerSettings } from '../../../../core/events/scheduling/scheduler.ts';
 import { dueMsOf } from '../../../../core/events/state/key-record.ts';
-import type { WaitingEvent } from '../../../../core/events/state/store-records.ts';
+import type { StoreRecord, WaitingEvent } from '../../../../core/events/state/store-records.ts';
 import type { Subscription } from '../../../../core/hooks/steps.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
@@ -62,6 +63,8 @@ export interface IntakeReader {
   onChange(): void;
   /** The events of this partition that are out have been revoked. */
   onDropped(partition: number): void;
+  /** Marks of cancels have been loaded, which may cover events that the scheduler holds. */
+  onMarks(): void;
 }
 
 export class Intake {
@@ -107,6 +110,11 @@ export class Intake {
     const stillOwns = (partition: number) => this.stillOwns([partition]);
     this.#marks = new EndMarks({ ...common, timers: scheduler.timers, isArriving, stillOwns });
     store.onCommitted((address, record) => scheduler.timers.set(address, dueMsOf(record)));
+  }
+
+  /** The pipeline's stored name. */
+  get pipeline(): string {
+    return this.#options.pipeline;
   }
 
   /** Of the sink that was attached last. */
@@ -267,11 +275,15 @@ export class Intake {
     await Promise.resolve();
     const assigned = subscription.assignments?.();
     const wanted = new Map([...(assigned ?? [])].filter(([partition]) => !this.#loaded.has(partition)));
-    const found = await store.read(({ partition }) => assigned === undefined || wanted.has(partition), signal);
+    const found = await store.read(
+      (record) => assigned === undefined || wanted.has(record.partition) || isMark(record),
+      signal,
+    );
     const partitions = [...(assigned === undefined ? found.keys() : wanted.keys())];
     const leftovers = await guard?.recordStart(partitions, found, this.settings);
     signal.throwIfAborted();
     this.#wasLoaded = true;
+    this.#loadMarks();
     for (const partition of partitions) {
       const assignment = wanted.get(partition);
       if (subscription.assignments?.().get(partition) !== assignment) continue;
@@ -293,10 +305,20 @@ export class Intake {
     this.#mayHaveRedrives = false;
     const owned = new Map([...this.#loaded.keys()].map((partition) => [partition, this.stillOwns([partition])]));
     const isNew = (id: number): boolean => id < 0 && !this.#redriven.has(id);
-    const found = await store.read((record) => record.type === 'waiting' && isNew(record.id), this.#closing.signal);
+    const found = await store.read(
+      (record) => (record.type === 'waiting' && isNew(record.id)) || isMark(record),
+      this.#closing.signal,
+    );
+    this.#loadMarks();
     for (const [partition, loaded] of found) {
       if (owned.get(partition)?.() === true) this.#restore(store.waitingIn(partition, loaded, 0));
     }
+  }
+
+  #loadMarks(): void {
+    const notes = this.store.notes(CANCEL_NOTES);
+    for (const { text } of notes) this.scheduler.marks.add(JSON.parse(text));
+    if (notes.length > 0) this.#reader?.onMarks();
   }
 
   #restore(events: readonly WaitingEvent[]): void {
@@ -392,4 +414,9 @@ export class Intake {
     }
     return deliveries.flatMap((one) => deliveryFor(pipeline, takeRequest(one, this.settings.replyTopic)) ?? []);
   }
+}
+
+/** A cancel may cover events of any partition. */
+function isMark(record: StoreRecord): boolean {
+  return record.type === 'note' && record.name.startsWith(CANCEL_NOTES.from);
 }

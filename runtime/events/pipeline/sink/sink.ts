@@ -12,6 +12,8 @@
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { Moment } from '../../../../core/events/envelope/event-times.ts';
+import type { Reply } from '../../../../core/events/results/reply.ts';
+import type { CancelSelection } from '../../../../core/events/scheduling/cancel-marks.ts';
 import { STUCK_MS } from '../../../../core/events/scheduling/index-plan.ts';
 import type { ParkedKey, ParkedSelection, Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
 import { type LateTimers, lateTimersOf, type Stall, stallOf } from '../../../../core/events/scheduling/stall.ts';
@@ -26,7 +28,9 @@ import type { HandlerRunner } from '../handler/handler-runner.ts';
 import type { StepName } from '../handler/outcome.ts';
 import type { SinkCounts, SinkStatus } from '../pipeline-status.ts';
 import type { Topics } from '../topics.ts';
+import { Cancels } from './cancels.ts';
 import { Committer, type Replies } from './committer.ts';
+import { Duplicates } from './duplicates.ts';
 import { Executor, type ReleaseMode } from './executor.ts';
 import { FlowMonitor } from './flow-monitor.ts';
 import type { Intake, IntakeReader } from './intake.ts';
@@ -69,6 +73,8 @@ export class Sink implements IntakeReader {
   readonly #executor: Executor;
   readonly #committer: Committer;
   readonly #monitor: FlowMonitor;
+  readonly #duplicates: Duplicates;
+  readonly #cancels: Cancels;
   readonly #closing = sharedAbort();
   #alarm: { readonly atMs: number; readonly abort: AbortController } | null = null;
   #isAttached = false;
@@ -89,7 +95,11 @@ export class Sink implements IntakeReader {
     this.intake = intake;
     this.#options = options;
     this.#scheduler = scheduler;
-    this.#committer = new Committer({ ...options, listener: () => this.#executor, signal, onChange });
+    const duplicates = new Duplicates((name) => store.noteOf(name));
+    this.#duplicates = duplicates;
+    this.#committer = new Committer({ ...options, duplicates, listener: () => this.#executor, signal, onChange });
+    const isRunning = (): boolean => this.isRunning;
+    this.#cancels = new Cancels({ intake, runner, commits: this.#committer, seams, isRunning, onChange });
     this.#executor = new Executor({
       pipeline,
       step,
@@ -100,6 +110,7 @@ export class Sink implements IntakeReader {
       commits: this.#committer,
       keys: hasState ? store.keys : null,
       guard,
+      duplicates,
       observers: { starting: observer(hooks.handling), handled: observer(hooks.handled) },
       seams,
       onChange,
@@ -277,6 +288,24 @@ export class Sink implements IntakeReader {
     return count;
   }
 
+  /** @returns how many events it held, once the cancel is durable; null if it is not running, and has done nothing */
+  async cancel(selection: CancelSelection): Promise<number | null> {
+    const ends = this.isRunning ? await this.#cancels.ends() : null;
+    if (ends === null || !this.isRunning) return null;
+    const outcomes: boolean[] = [];
+    const count = this.#cancels.cancel(selection, ends, (isCommitted) => outcomes.push(isCommitted));
+    await this.#until(() => outcomes.length > 0);
+    if (outcomes[0] === true) return count;
+    throw new Error(
+      'the cancel was not stored, because the pipeline was closed or its commit was refused: see the log',
+    );
+  }
+
+  /** The committed reply to a request with `onDuplicate`; null if this process knows none. */
+  earlierReply(replyId: string): Reply | null {
+    return this.#duplicates.replyTo(replyId);
+  }
+
   /**
    * Resolves once nothing is in progress here and nothing waits in the propagator, or on closing. Ignores parked and delayed
    * events.
@@ -327,6 +356,10 @@ export class Sink implements IntakeReader {
     await runner.close();
   }
 
+  onMarks(): void {
+    this.#cancels.stop(({ delivery }) => this.#scheduler.marks.cover(delivery));
+  }
+
   onDropped(partition: number): void {
     const { runner } = this.#options;
     runner.recall();
@@ -346,6 +379,7 @@ export class Sink implements IntakeReader {
     if (!this.isPaused && this.#tick === 'due') this.#tickWhenQuiet();
     this.#executor.settleExpired();
     intake.guard?.step();
+    this.#cancels.step(now.elapsedMs);
     const isBlocked = !this.isPaused && this.#isBlocked;
     if (isBlocked) {
       const facts = { meanMs: runner.load.meanMs ?? 0, isOutage: this.#executor.outage !== null };

@@ -15,6 +15,8 @@ import { KeyTable } from '../../../../core/events/state/key-table.ts';
 import {
   AS_DELAYED,
   headOf,
+  type Note,
+  type NoteChange,
   type StoredEvent,
   type StoreRecord,
   storeEvent,
@@ -22,6 +24,7 @@ import {
   type WaitingHead,
   waitingText,
 } from '../../../../core/events/state/store-records.ts';
+import { type KeyRange, memoryStore } from '../../../../core/events/store/ordered-store.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { Topics } from '../topics.ts';
 import type { StateTopic } from './state-topic.ts';
@@ -67,6 +70,8 @@ export class PipelineStore {
   readonly cleared: StoreRecord[] = [];
   readonly #options: PipelineStoreOptions;
   readonly #listeners = new Set<KeyListener>();
+  /** By name: `<partition>:<expiresMs>:<text>`. */
+  readonly #notes = memoryStore();
   #nextId = 0;
   #lastRedrivenId = Number.MIN_SAFE_INTEGER;
 
@@ -87,7 +92,33 @@ export class PipelineStore {
     for (const listener of this.#listeners) listener(address, record);
   }
 
-  /** Reads the committed records that `has` selects, by partition. @throws the signal's reason */
+  /** The committed note; null if there is none, or it has expired. */
+  noteOf(name: string): Note | null {
+    const note = this.#storedNote(name);
+    // Wall time, because a note outlives the process.
+    const wallMs = this.#options.seams.clock.now();
+    return note !== null && note.expiresMs > wallMs ? note : null;
+  }
+
+  /** The committed notes in a range of names, in order. Expired ones are among them until they are removed. */
+  notes(range: KeyRange): Note[] {
+    return this.#notes.keys(range).flatMap((name) => this.#storedNote(name) ?? []);
+  }
+
+  commitNote({ partition, name, text, expiresMs }: NoteChange): void {
+    this.#notes.set(name, text === null ? null : `${partition}:${expiresMs}:${text}`);
+  }
+
+  #storedNote(name: string): Note | null {
+    const value = this.#notes.get(name);
+    if (value === null) return null;
+    const first = value.indexOf(':');
+    const second = value.indexOf(':', first + 1);
+    const [partition, expiresMs] = [Number(value.slice(0, first)), Number(value.slice(first + 1, second))];
+    return { partition, name, text: value.slice(second + 1), expiresMs };
+  }
+
+  /** Reads the committed records that `has` selects, by partition. It takes their notes in at once. @throws the signal's reason */
   async read(
     has: (record: StoreRecord) => boolean,
     signal: AbortSignal,
@@ -96,6 +127,7 @@ export class PipelineStore {
     if (this.kind !== 'durable') return create();
     return await this.topic.load('handler', signal, create, (found, record) => {
       if (record.type === 'operator' || !has(record)) return;
+      if (record.type === 'note') return this.commitNote(record);
       const loaded = found.get(record.partition) ?? { waiting: new Map(), keys: new Map() };
       found.set(record.partition, loaded);
       if (record.type === 'key') put(loaded.keys, record.key, record.text);

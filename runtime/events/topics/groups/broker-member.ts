@@ -250,7 +250,7 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
     const end = (await this.#asking.ends).get(partition);
     const share = this.cursor(partition);
     if (share === null || end === undefined) throw new Error(`partition ${partition} cannot be reached`);
-    return { ...share.tracker.offsets, end };
+    return { ...share.tracker.offsets, end, topicId: this.#options.broker() };
   }
 
   /** A partition that cannot be reached counts with its last known end. */

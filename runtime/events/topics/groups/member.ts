@@ -97,7 +97,7 @@ export class Member extends GroupMember<PartitionCursor> implements Subscription
     const cursor = this.cursor(partition);
     const end = (await cursor?.partition.visibleEnd()) ?? null;
     if (cursor === null || end === null) throw new Error(`it does not read partition ${partition}`);
-    return { ...cursor.tracker.offsets, end };
+    return { ...cursor.tracker.offsets, end, topicId: this.#options.topicId() };
   }
 
   /** Stops delivering, but does not leave the group. */

@@ -33,6 +33,8 @@ const ORDERS: PipelineStatus = {
   deadLetters: 0,
   skipped: 0,
   expired: 0,
+  cancelled: 0,
+  duplicates: 0,
   fenced: 0,
   delayed: 0,
   parked: 0,

@@ -1,0 +1,85 @@
+/**
+ * Which events a `cancel` covers: those of a key that were stored before it, also if the pipeline has not read them yet.
+ *
+ * A mark has the ends that the partitions had at the cancel. It is the note `c/"<key>"/<number>`, and is removed once
+ * everything before those ends is finished.
+ */
+
+import type { Delivery } from '../contracts.ts';
+import { isFiring } from '../state/key-record.ts';
+
+/** The names of all marks. */
+export const CANCEL_NOTES = { from: 'c/', before: 'c0', limit: Infinity } as const;
+
+/** Which events to cancel. */
+export interface CancelSelection {
+  /** Their key. Null: events without a key, which also needs `id`. */
+  readonly key: string | null;
+  /** Only events with this id. Default: all events of the key. */
+  readonly id?: string | undefined;
+}
+
+export interface CancelMark extends CancelSelection {
+  /** The name and partition of its note. */
+  readonly name: string;
+  readonly partition: number;
+  readonly atMs: number;
+  /** What the offsets refer to: `Delivery.topicId`, or its end, without the cluster. */
+  readonly topicId?: string | undefined;
+  readonly ends: Readonly<Record<number, number>>;
+  /** The ids of redriven events, which have no offset. */
+  readonly redriven: readonly string[];
+}
+
+/** @throws TypeError, RangeError */
+export function checkSelection({ key, id }: CancelSelection): void {
+  if (typeof key !== 'string' && key !== null)
+    throw new TypeError('cancel: expected the key of the events, as a string');
+  if (typeof id !== 'string' && id !== undefined) throw new TypeError('cancel: expected a string as id');
+  if (key === null && id === undefined) throw new RangeError('cancel: an event without a key needs its id');
+}
+
+export function cancelNoteName(key: string | null, unique: string): string {
+  return `${CANCEL_NOTES.from}${JSON.stringify(key)}/${unique}`;
+}
+
+/** Never selects a timer. A redriven event also answers to its first id. */
+export function isSelected({ key, id }: CancelSelection, delivery: Delivery): boolean {
+  const { event } = delivery;
+  return delivery.key === key && !isFiring(delivery) && (id === undefined || id === event.id || id === event.redriveof);
+}
+
+export function covers(mark: CancelMark, delivery: Delivery): boolean {
+  if (!isSelected(mark, delivery)) return false;
+  const { partition, offset, topicId, timeMs = Infinity, event } = delivery;
+  if (offset < 0) return mark.redriven.includes(event.id);
+  // The topic has moved, and its offsets have changed.
+  if (topicId?.endsWith(mark.topicId ?? '') === false) return timeMs < mark.atMs;
+  return offset < (mark.ends[partition] ?? 0);
+}
+
+export class CancelMarks {
+  size = 0;
+  readonly #byKey = new Map<string | null, Map<string, CancelMark>>();
+
+  all(): readonly CancelMark[] {
+    return [...this.#byKey.values()].flatMap((marks) => [...marks.values()]);
+  }
+
+  add(mark: CancelMark): void {
+    const marks = this.#byKey.get(mark.key) ?? new Map<string, CancelMark>();
+    if (!marks.has(mark.name)) this.size += 1;
+    this.#byKey.set(mark.key, marks.set(mark.name, mark));
+  }
+
+  remove({ key, name }: CancelMark): void {
+    const marks = this.#byKey.get(key);
+    if (marks?.delete(name)) this.size -= 1;
+    if (marks?.size === 0) this.#byKey.delete(key);
+  }
+
+  cover(delivery: Delivery): boolean {
+    for (const mark of this.#byKey.get(delivery.key)?.values() ?? []) if (covers(mark, delivery)) return true;
+    return false;
+  }
+}

@@ -1,0 +1,148 @@
+/**
+ * Cancels the events of a key (E131): commits a mark, and stops the events that the scheduler holds.
+ *
+ * The mark covers what is not read yet, and what comes back after a crash. If another process has the key's partition, it finds
+ * the mark as it finds redriven events.
+ */
+
+import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
+import {
+  type CancelMark,
+  type CancelSelection,
+  cancelNoteName,
+  covers,
+  isSelected,
+} from '../../../../core/events/scheduling/cancel-marks.ts';
+import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
+import { momentOf, type Seams } from '../../shared/seams.ts';
+import { redrivesPath } from '../dead-letters/resend.ts';
+import type { HandlerRunner } from '../handler/handler-runner.ts';
+import type { Commit, Commits } from './commit.ts';
+import type { Intake } from './intake.ts';
+
+/** A pipeline that reads nothing, such as a paused one, keeps all its marks in memory. */
+const MARKS_MAX = 100_000;
+/** How often it looks for marks that have done their work, and how many it removes in one commit. */
+const SWEEP_MS = 10_000;
+const SWEEP_MAX = 500;
+const NEVER_MS = 253_402_300_799_999;
+
+export type TopicEnds = Pick<CancelMark, 'topicId' | 'ends'>;
+
+interface CancelsOptions {
+  readonly intake: Intake;
+  readonly runner: HandlerRunner;
+  readonly commits: Commits;
+  readonly seams: Seams;
+  readonly isRunning: () => boolean;
+  readonly onChange: () => void;
+}
+
+export class Cancels {
+  readonly #options: CancelsOptions;
+  #sweepAtMs = 0;
+
+  constructor(options: CancelsOptions) {
+    this.#options = options;
+  }
+
+  /** Where the partitions end now. @throws Error if the propagator cannot tell */
+  async ends(): Promise<TopicEnds> {
+    const { intake } = this.#options;
+    const { subscription, topic } = intake;
+    if (subscription.offsetsOf === undefined)
+      throw new RangeError(`the propagator of topic ${topic.name} has no offsetsOf, which cancel needs`);
+    await intake.loaded();
+    const { external } = topic.propagator;
+    if (external !== undefined && !intake.hasAllPartitions) {
+      const end = await external.end();
+      if (end === null) throw new Error(`nothing was cancelled, because topic ${topic.name} cannot be reached`);
+      return { topicId: end.topicId, ends: { ...end.offsets } };
+    }
+    const offsets = await Promise.all(this.#partitions.map(async (one) => await subscription.offsetsOf?.(one)));
+    return { topicId: offsets[0]?.topicId, ends: { ...offsets.map((one) => one?.end ?? 0) } };
+  }
+
+  /**
+   * @param onSettled  called once the mark and the events that were waiting are committed, or have failed to be
+   * @returns how many events the scheduler held
+   */
+  cancel({ key, id }: CancelSelection, ends: TopicEnds, onSettled: (isCommitted: boolean) => void): number {
+    const { intake, seams } = this.#options;
+    const { marks } = intake.scheduler;
+    if (marks.size >= MARKS_MAX)
+      throw new RangeError(
+        `${MARKS_MAX} cancels wait for events that the pipeline has not read: let it catch up first`,
+      );
+    const atMs = seams.clock.now();
+    const unique = `${atMs}-${Math.floor(seams.random() * 2 ** 48).toString(36)}`;
+    const partition = key === null ? 0 : partitionOfKey(key, Math.max(1, Object.keys(ends.ends).length));
+    const redriven: string[] = [];
+    const mark: CancelMark = { key, id, name: cancelNoteName(key, unique), partition, atMs, ...ends, redriven };
+    const stopped = this.stop(({ delivery }) =>
+      delivery.offset < 0 ? isSelected(mark, delivery) : covers(mark, delivery),
+    );
+    for (const { delivery } of stopped) if (delivery.offset < 0) redriven.push(delivery.event.id);
+    marks.add(mark);
+    // The events that were waiting enter the committer's queue first.
+    this.#options.onChange();
+    const notice = { type: 'put', path: redrivesPath(intake.pipeline), data: unique } as const;
+    const result = intake.hasAllPartitions ? {} : { znodes: [notice] };
+    this.#commit([{ partition, name: mark.name, text: JSON.stringify(mark), expiresMs: NEVER_MS }], {
+      result,
+      onSettled,
+    });
+    const which = `${id === undefined ? 'the events' : `event ${JSON.stringify(id)}`} of key ${JSON.stringify(key)}`;
+    seams.log.warn(`cancelled ${which}: ${stopped.length} were running or waiting`);
+    return stopped.length;
+  }
+
+  /** Cancels the events that the scheduler holds and that match. A batch that is running finishes. */
+  stop(matches: (event: PendingEvent) => boolean): readonly PendingEvent[] {
+    const { intake, runner, seams } = this.#options;
+    const running = runner.unit === 'event' ? 'discard' : 'finish';
+    const stopped = intake.scheduler.cancel(matches, running, momentOf(seams.clock));
+    if (stopped.some(({ status }) => status === 'stale')) {
+      runner.recall();
+      runner.abort(({ isCancelled }) => isCancelled, 'the event was cancelled');
+    }
+    return stopped;
+  }
+
+  /** Call it regularly: it removes the marks that can cover nothing any more. */
+  step(elapsedMs: number): void {
+    if (this.#options.intake.scheduler.marks.size === 0 || elapsedMs < this.#sweepAtMs) return;
+    this.#sweepAtMs = elapsedMs + SWEEP_MS;
+    this.#sweep().catch(() => {}); // a partition has moved or is unavailable, so the next sweep does it
+  }
+
+  async #sweep(): Promise<void> {
+    const { intake, isRunning } = this.#options;
+    const { subscription, scheduler } = intake;
+    const owned = [...(subscription.assignments?.().keys() ?? this.#partitions)];
+    const stillOwns = intake.stillOwns(owned);
+    const offsets = await Promise.all(owned.map(async (one) => [one, await subscription.offsetsOf?.(one)] as const));
+    if (!isRunning() || !stillOwns() || intake.loadingSinceMs !== null || intake.arriving > 0) return;
+    const isPassed = ({ ends, topicId = '' }: CancelMark): boolean =>
+      offsets.every(([partition, now]) => {
+        const hasMoved = now?.topicId?.endsWith(topicId) === false;
+        return now !== undefined && now.unsettled >= (hasMoved ? now.end : (ends[partition] ?? 0));
+      });
+    const unfinished = new Set([...scheduler.cancelled].map(({ delivery }) => delivery.key));
+    const over = scheduler.marks.all().filter((mark) => !unfinished.has(mark.key) && isPassed(mark));
+    for (const mark of over) scheduler.marks.remove(mark);
+    const removals = over
+      .filter(({ partition }) => owned.includes(partition))
+      .map(({ partition, name }) => ({ partition, name, text: null, expiresMs: 0 }));
+    while (removals.length > 0) this.#commit(removals.splice(0, SWEEP_MAX), { result: {} });
+  }
+
+  #commit(notes: NonNullable<Commit['notes']>, rest: Pick<Commit, 'result' | 'onSettled'>): void {
+    this.#options.commits.add({ events: [], fate: 'handled', notes, ...rest });
+    this.#options.onChange();
+  }
+
+  get #partitions(): readonly number[] {
+    return Array.from({ length: this.#options.intake.topic.propagator.partitionCount?.() ?? 0 }, (_, index) => index);
+  }
+}

@@ -1,0 +1,103 @@
+/**
+ * Keeps a request with `onDuplicate: 'reply'` from being handled twice (E130).
+ *
+ * The first one to start claims its fingerprint until it is finished, and from its commit on a note has its reply
+ * (results/earlier-reply.ts). So memory holds only unfinished events. Every pipeline of the topic does this, not only the one that
+ * replies.
+ */
+
+import type { Delivery } from '../../../../core/events/contracts.ts';
+import {
+  earlierReply,
+  keyOfReplyNote,
+  REPLY_KEEP_MS,
+  replyNoteName,
+  replyNoteText,
+  WAITING_KEEP_MS,
+} from '../../../../core/events/results/earlier-reply.ts';
+import { fingerprintIn, type RepliedResult, type Reply } from '../../../../core/events/results/reply.ts';
+import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
+import type { Note } from '../../../../core/events/state/store-records.ts';
+import type { Commit } from './commit.ts';
+
+const SWEEP_MIN = 1024;
+
+export class Duplicates {
+  readonly #noteOf: (name: string) => Note | null;
+  /** By fingerprint. A finished event holds no claim, and stays until the next sweep at most. */
+  readonly #claims = new Map<string, PendingEvent>();
+  #sweepAt = SWEEP_MIN;
+
+  /** @param noteOf  reads a committed note */
+  constructor(noteOf: (name: string) => Note | null) {
+    this.#noteOf = noteOf;
+  }
+
+  /** Call it before the event starts or is refused. If it is not a duplicate, later ones are. */
+  isDuplicate(event: PendingEvent): boolean {
+    const { fingerprint } = event.delivery;
+    if (fingerprint === undefined) return false;
+    const first = this.#claims.get(fingerprint);
+    if (first !== undefined && first.status !== 'done') return first !== event;
+    if (this.#noteOf(replyNoteName(fingerprint)) !== null) return true;
+    if (this.#claims.size >= this.#sweepAt) this.#sweep();
+    this.#claims.set(fingerprint, event);
+    return false;
+  }
+
+  /** The committed reply to the first request; null if it has not been handled. */
+  replyTo(replyId: string): Reply | null {
+    const fingerprint = fingerprintIn(replyId);
+    const note = fingerprint === undefined ? null : this.#noteOf(replyNoteName(fingerprint));
+    return note === null ? null : earlierReply(replyId, note.text);
+  }
+
+  /** The first one's reply, if there is one yet. Otherwise that reply will reach this caller too. */
+  resultOf({ replyId }: Delivery): RepliedResult {
+    const reply = replyId === undefined ? null : this.replyTo(replyId);
+    return reply === null ? {} : { replies: [reply] };
+  }
+
+  /** The notes to commit with these results. Everything before them must be committed. */
+  notesOf(commits: readonly Commit[], nowMs: number): readonly Note[] {
+    const notes = new Map<string, Note>();
+    const write = (
+      name: string,
+      { partition, key }: Pick<Delivery, 'partition' | 'key'>,
+      reply: Reply | null,
+      keepMs: number,
+    ) => notes.set(name, { partition, name, text: replyNoteText(key, reply), expiresMs: nowMs + keepMs });
+    for (const { events, fate, result } of commits) {
+      if (fate === 'duplicate') continue;
+      for (const { delivery } of events) {
+        const { fingerprint, replyId: id } = delivery;
+        if (fingerprint === undefined) continue;
+        // Without a reply below, operators have passed it on to the pipeline of their handler.
+        write(replyNoteName(fingerprint), delivery, id === undefined ? null : { id, isLater: true }, REPLY_KEEP_MS);
+      }
+      for (const reply of result.replies ?? []) {
+        const fingerprint = fingerprintIn(reply.id);
+        if (fingerprint === undefined) continue;
+        const name = replyNoteName(fingerprint);
+        const note = notes.get(name) ?? this.#noteOf(name);
+        // The first reply counts.
+        if (note === null || earlierReply(reply.id, note.text).isLater !== true) continue;
+        const place = { partition: note.partition, key: keyOfReplyNote(note) };
+        write(name, place, reply, reply.isLater ? WAITING_KEEP_MS : REPLY_KEEP_MS);
+      }
+    }
+    return [...notes.values()];
+  }
+
+  /** Call it once the event is finished. */
+  release(event: PendingEvent): void {
+    const { fingerprint } = event.delivery;
+    if (fingerprint !== undefined && this.#claims.get(fingerprint) === event) this.#claims.delete(fingerprint);
+  }
+
+  /** Events of a partition that has moved end without a commit. */
+  #sweep(): void {
+    for (const [fingerprint, { status }] of this.#claims) if (status === 'done') this.#claims.delete(fingerprint);
+    this.#sweepAt = Math.max(SWEEP_MIN, 2 * this.#claims.size);
+  }
+}
