@@ -11,6 +11,7 @@ import { partOf } from '../events/envelope/parts.ts';
 import type { Field } from '../kit/fields.ts';
 import type { StandardIssue } from '../kit/standard-schema.ts';
 
+/** Tests an event. */
 export type Condition = (event: CloudEvent) => boolean;
 
 type Test = (value: unknown) => boolean;

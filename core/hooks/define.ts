@@ -29,6 +29,7 @@ import {
   withTopic,
 } from './typed-handler.ts';
 
+/** A plugin: a name, and a function that taps hooks. */
 export interface Plugin {
   /** The name used in errors and logs. It may contain letters, digits and `- _ . / @`. */
   readonly name: string;
@@ -65,6 +66,7 @@ export interface ConfiguredPlugin extends Omit<Plugin, 'apply'> {
   apply(host: PluginHost, options: unknown): void;
 }
 
+/** The argument of `definePlugin`. */
 export interface PluginDefinition<Options> extends Omit<Plugin, 'apply'> {
   /** Validates the `options` of the plugin's entry in `plugins`, and fills in defaults. */
   readonly options: StandardSchema<unknown, Options>;
@@ -92,6 +94,7 @@ interface StepDefinition<Options> {
   readonly options?: StandardSchema<unknown, Options>;
 }
 
+/** The argument of `defineGenerator`. */
 export interface GeneratorDefinition<Options> extends StepDefinition<Options> {
   /** How many instances run when several processes share the pipeline. Default `one`. */
   readonly instances?: GeneratorInstances;
@@ -108,12 +111,14 @@ export interface GeneratorDefinition<Options> extends StepDefinition<Options> {
   generate(options: Options, context: StepContext): Generator | Promise<Generator>;
 }
 
+/** The argument of `definePropagator`. */
 export interface PropagatorDefinition<Options> extends StepDefinition<Options> {
   create(options: Options, context: StepContext): Propagator | Promise<Propagator>;
   /** Applies new options to a running topic. If absent, changing the options requires a restart. */
   change?(options: Options, context: StepContext): void | Promise<void>;
 }
 
+/** The argument of `defineHandler`. */
 export interface HandlerDefinition<
   Options,
   State = unknown,
@@ -147,6 +152,7 @@ export interface HandlerDefinition<
     | Promise<TypedHandler<NoInfer<Topic>, State, OfEvent, OfTimer, OfBatch, OfFailure>>;
 }
 
+/** The argument of `defineOperator`. */
 export interface OperatorDefinition<Options> extends StepDefinition<Options> {
   /**
    * True if the operator keeps no state; it then must not write any. A pipeline with only stateless operators needs no

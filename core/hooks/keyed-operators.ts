@@ -12,15 +12,18 @@ export const DEFAULT_AHEAD_MS = 3_600_000;
 /** The topic for a discarded event, or null to drop it. */
 type Topic = string | null;
 
+/** An operator's output for an event that lacks the part that it needs as a key. */
 export function discardWithoutKey(event: CloudEvent, part: string, topic: Topic): OperatorOutput {
   return { event, topic, discard: { cause: 'no-key', detail: `event ${event.id} has no ${part}` } };
 }
 
+/** An operator's output for an event whose time is too far in the future. */
 export function discardTooEarly(event: CloudEvent, topic: Topic): OperatorOutput {
   const detail = `the time of event ${event.id}, ${event.time}, is in the future; check its sender's clock, or raise aheadMs`;
   return { event, topic, discard: { cause: 'too-early', detail } };
 }
 
+/** An operator's output for an event whose time is behind the watermark. */
 export function discardLate(event: CloudEvent, watermarkMs: number, topic: Topic): OperatorOutput {
   const behindMs = watermarkMs - Date.parse(event.time ?? '');
   const detail = `event ${event.id} is from ${event.time}, ${behindMs} ms behind the watermark; raise outOfOrderMs to wait longer`;

@@ -9,6 +9,7 @@
 import type { CloudEvent, EventInit } from '../events/envelope/envelope.ts';
 import type { StateStore } from '../events/state/state-table.ts';
 
+/** Turns each event into zero or more outputs, and can keep state. */
 export interface Operator {
   /**
    * Returns the outputs for one event, in order. The events of a partition arrive one at a time. Throwing fails the
@@ -37,6 +38,7 @@ export interface OperatorOutput {
   readonly discard?: Discard;
 }
 
+/** Why an operator has dropped an event. */
 export interface Discard {
   /** A name such as `late` or `no-key`. It becomes a metric label, so use a small fixed set. */
   readonly cause: string;
@@ -44,6 +46,7 @@ export interface Discard {
   readonly detail: string;
 }
 
+/** What an operator gets when time passes. */
 export interface TickScope extends OperatorScope {
   /**
    * Milliseconds since the pipeline was started or resumed. Don't treat the time before that as idle: events may have
@@ -52,6 +55,7 @@ export interface TickScope extends OperatorScope {
   readonly runningMs: number;
 }
 
+/** What an operator gets with each event: its partition, its state and the time. */
 export interface OperatorScope {
   /** The private state of this operator in this partition. */
   readonly state: StateStore;

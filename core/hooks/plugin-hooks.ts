@@ -76,6 +76,7 @@ export interface PluginHooks {
   readonly callContext: Tap<[], CallContext>;
 }
 
+/** Lets a plugin run each call of a handler in a context, such as a trace. */
 export interface CallContext {
   /**
    * The URL of a module that each handler thread imports. Its default export is a function that returns an
@@ -92,20 +93,24 @@ export interface CallContext {
 /** Calls `call` once inside the context that `value` describes, and returns its result. */
 export type EnterContext = <Result>(value: unknown, call: () => Result) => Result;
 
+/** The side of a hook that plugins see. */
 export interface Tap<Arguments extends readonly unknown[], Result> {
   /** @throws Error if called after plugins have finished loading */
   tap(fn: (...args: Arguments) => Result): void;
 }
 
+/** The hooks by which plugins provide steps of one kind, by name. */
 export interface StepTaps<Step> {
   for(name: string): Tap<[], StepRecipe<Step>>;
 }
 
+/** The pipeline and the topic of the events that a hook receives. */
 export interface BatchInfo {
   readonly pipeline: string;
   readonly topic: string;
 }
 
+/** The pipelines that a lifecycle hook is called for. */
 export interface LifecycleInfo {
   /** Names of the configured pipelines. */
   readonly pipelines: readonly string[];

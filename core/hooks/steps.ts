@@ -17,6 +17,7 @@ import type { FollowedPiece, FollowPosition } from './followed-topic.ts';
 import type { TopicPlace, TopicReader } from './topic-access.ts';
 import type { TreeAccess, WatchZnode } from './tree-access.ts';
 
+/** The time for plugins. In tests it is virtual, so use it instead of `Date.now` and `setTimeout`. */
 export interface Clock {
   /**
    * Wall-clock time in milliseconds since 1970, for timestamps and calendars. It jumps when the system clock is set.
@@ -35,6 +36,7 @@ export interface Clock {
   wait(ms: number, signal: AbortSignal, dueInMs?: number): Promise<void>;
 }
 
+/** Writes to the runtime's log. */
 export interface PluginLog {
   info(text: string): void;
   /** @param stack  the stack trace of the error, if there is one */
@@ -279,6 +281,7 @@ export interface TopicCursor {
   untilMore(signal: AbortSignal): Promise<void>;
 }
 
+/** One consumer of a topic: it pulls deliveries, and settles them once they are handled. */
 export interface Subscription {
   /**
    * Waits for deliveries and returns 1 to `max` of them, in order within each partition. Returns null once the
@@ -346,6 +349,7 @@ export interface Subscription {
   close(): Promise<void>;
 }
 
+/** How far a subscription has read and settled one partition. */
 export interface PartitionOffsets {
   /** The first offset that is not settled. */
   readonly unsettled: number;
@@ -398,6 +402,7 @@ export interface BrokerGroups {
   decompress(codec: 'gzip' | 'snappy' | 'lz4' | 'zstd', bytes: Uint8Array, bytesMax?: number): Uint8Array;
 }
 
+/** A plugin's access to znodes. */
 export interface ZnodeAccess {
   /** Returns null if the znode does not exist. */
   read(path: string): Promise<{ readonly data: Uint8Array; readonly version: number } | null>;
@@ -414,6 +419,7 @@ export interface ZnodeAccess {
   remove(path: string, version: number): Promise<void>;
 }
 
+/** What a propagator provides so that the runtime can consume in an external broker's group. */
 export interface BrokerMembership {
   /**
    * Identifies the topic's data by the broker's ids, independent of its address. Called once a partition is assigned.
@@ -464,6 +470,7 @@ export interface ReadEvents {
   readonly next: number;
 }
 
+/** A subscription whose partitions an external broker assigns. */
 export interface BrokerMember extends Subscription {
   /** Sets the member's complete list of partitions. Resolves once it has taken over the new ones. */
   assign(partitions: readonly number[]): Promise<void>;
@@ -509,6 +516,7 @@ export interface ExternalTopic {
   ): ExternalMember;
 }
 
+/** A member of a group on an external broker, which can also seek. */
 export interface ExternalMember {
   readonly member: BrokerMember;
   /** Moves the whole group, in one partition or in all of them. @throws RangeError for an unknown partition */

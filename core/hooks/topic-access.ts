@@ -18,6 +18,7 @@ export interface RecordedEvent {
   readonly event: CloudEvent;
 }
 
+/** Events that were read from a topic, and the offset to continue at. */
 export interface RecordedEvents {
   /** In offset order. Empty if nothing is visible yet, or if all events in the range were removed. */
   readonly events: readonly RecordedEvent[];

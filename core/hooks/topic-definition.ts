@@ -9,6 +9,7 @@ import { type CloudEvent, EventFormatError, type EventInit, isRecord } from '../
 import { jsonChangeIn } from '../events/envelope/json-change.ts';
 import type { StandardIssue, StandardSchema } from '../kit/standard-schema.ts';
 
+/** A topic's name and schemas, as `defineTopic` returns them. */
 export interface TopicDefinition<Input = unknown, Output = Input, ReplyInput = unknown, Reply = ReplyInput> {
   readonly name: string;
   /** The schema of an event's `data`. */

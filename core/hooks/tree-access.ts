@@ -61,16 +61,19 @@ export interface ListedZnode {
   readonly children: readonly string[];
 }
 
+/** A place in the znode tree. */
 export interface TreePlace {
   /** The znode does not have to exist. Every method throws a RangeError for an invalid or reserved path. */
   readonly path: string;
 }
 
+/** A part of the tree to follow, and the zxid after which to start. */
 export interface FollowedPlace extends TreePlace {
   /** Report commits after this zxid (exclusive). */
   readonly since: number;
 }
 
+/** A part of the tree to list. */
 export interface ListedPlace extends TreePlace {
   /** Whether to list descendants too. */
   readonly recursive: boolean;

@@ -74,6 +74,7 @@ const OUTCOMES = {
   REPLY_TOO_LARGE: { zkCode: -1001, retryable: false, applied: 'unknown', text: 'the reply is too large' },
 } as const satisfies Record<string, Omit<OutcomeDefinition, 'code'>>;
 
+/** The `code` of an error that the client reports. */
 export type OutcomeCode = keyof typeof OUTCOMES;
 
 /** All error codes of `EnsembleError`. */

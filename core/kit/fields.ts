@@ -31,12 +31,14 @@ export interface Field<Value> {
 }
 
 export type Fields = Readonly<Record<string, Field<unknown>>>;
+/** The type of the values that a set of fields produces. */
 export type ValuesOf<Shape extends Fields> = {
   readonly [Name in keyof Shape]: Shape[Name] extends Field<infer Value> ? Value : never;
 };
 /** The values as users write them, with every key optional. */
 export type Written<Shape extends Fields> = { readonly [Name in keyof Shape]?: ValuesOf<Shape>[Name] };
 
+/** A field for a non-empty string. Without a default, it is required. */
 export function text(otherwise?: string): Field<string> {
   return textLike({ expected: 'a non-empty string', otherwise });
 }
@@ -60,6 +62,7 @@ export function pathOf(what: 'file' | 'directory', otherwise?: string): Field<st
 
 export const HIDDEN = '(hidden)';
 
+/** Marks a field as a secret, so that its value is hidden wherever the configuration is shown. */
 export function secret<Value>(inner: Field<Value>): Field<Value> {
   return {
     ...inner,
@@ -76,6 +79,7 @@ export function secret<Value>(inner: Field<Value>): Field<Value> {
   };
 }
 
+/** A field for `true` or `false`. Without a default, it is required. */
 export function flag(otherwise?: boolean): Field<boolean> {
   const isFlag = (value: unknown): value is boolean => typeof value === 'boolean';
   return field('true or false', { form: { type: 'boolean' }, isValue: isFlag, otherwise });
@@ -89,6 +93,7 @@ export interface NumberBounds {
   readonly otherwise?: number;
 }
 
+/** A field for a number within bounds. Without `otherwise`, it is required. */
 export function number({
   min = -Infinity,
   max = Infinity,
@@ -113,6 +118,7 @@ export function number({
   });
 }
 
+/** A field for one of several strings. Without a default, it is required. */
 export function oneOf<const Choice extends string>(choices: readonly Choice[], otherwise?: Choice): Field<Choice> {
   const isChoice = (value: unknown): value is Choice => choices.some((choice) => choice === value);
   return field(`one of ${choices.join(', ')}`, { form: { enum: choices }, isValue: isChoice, otherwise });

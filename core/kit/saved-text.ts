@@ -61,7 +61,10 @@ function decoderOf(encoding: string): (bytes: Uint8Array) => string | null {
   };
 }
 
-/** @throws RangeError for an unknown encoding */
+/**
+ * Creates a function that decodes bytes in this encoding, also in pieces.
+ * @throws RangeError for an unknown encoding
+ */
 export function openDecoder(
   encoding: string | undefined,
   options: { readonly fatal?: boolean } = {},

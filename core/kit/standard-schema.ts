@@ -14,10 +14,12 @@ export interface StandardSchema<Input = unknown, Output = Input> {
   };
 }
 
+/** The result of a Standard Schema's validation: the output, or the problems. */
 export type StandardResult<Output> =
   | { readonly value: Output; readonly issues?: undefined }
   | { readonly issues: readonly StandardIssue[] };
 
+/** One problem that a Standard Schema has found. */
 export interface StandardIssue {
   readonly message: string;
   readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;

@@ -63,10 +63,13 @@ export interface WorkflowRun<Result = unknown> {
   id?: string;
   /** The event that started the run. */
   event?: CloudEvent;
+  /** In milliseconds since 1970. */
   startedAtMs?: number;
+  /** Set once the run has ended, with all its undos. */
   endedAtMs?: number;
-  /** Those that have ended are in the order in which they ended. */
+  /** The steps. Finished steps are in the order in which they ended. */
   readonly steps: StepRecord[];
+  /** Oldest first. */
   early: EarlyEvent[];
   /** The requests that wait for the result. */
   callers: string[];

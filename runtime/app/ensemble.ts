@@ -42,6 +42,7 @@ const STOP_GRACE_MS = 10_000;
 /** How often a slow start logs its progress. */
 const START_NEWS_EVERY_MS = 5000;
 
+/** The replicas of the ensemble, and its current leader. */
 export interface EnsembleState {
   readonly replicas: readonly SupervisedReplica[];
   /** The active leader, if there is one. */

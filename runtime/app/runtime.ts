@@ -76,6 +76,7 @@ export interface RuntimeClientOptions extends ClientOptions {
   readonly reads?: 'replica' | 'local' | undefined;
 }
 
+/** The status of a runtime's replicas and pipelines, as plain data. */
 export interface RuntimeStatus {
   /** The connection to an external ensemble. Absent if the replicas run in this process. */
   readonly connection?: Connection;
@@ -137,6 +138,7 @@ interface StartContext {
   readonly whenReached?: (signal: AbortSignal) => Promise<void>;
 }
 
+/** A running ensemble with its pipelines, as `start` returns it. */
 export class Runtime {
   /** `host:port,…` of all replicas, for any ZooKeeper client. */
   readonly connectString: string;

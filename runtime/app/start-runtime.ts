@@ -21,6 +21,7 @@ import { openControlSocket } from './control-socket.ts';
 import { startEnsemble } from './ensemble.ts';
 import type { Connect, RunningPorts, Runtime } from './runtime.ts';
 
+/** The options of `start`. */
 export interface StartOptions {
   /**
    * The configuration file, or each server's zoo.cfg. By default, it is searched for as docs/configuration.md
@@ -45,6 +46,7 @@ export interface StartOptions {
   readonly onRunning?: (config: Config, ports: RunningPorts) => void | Promise<void>;
 }
 
+/** The addresses and the start time of a runtime that is ready. */
 export interface ReadyReport {
   readonly clientPorts: readonly number[];
   /** The TLS client ports. Empty without TLS. */

@@ -22,6 +22,7 @@ import type { WatchedEvent } from './watches/watches.ts';
 /** The same for every chroot. */
 export const CONFIG_PATH = '/zookeeper/config';
 
+/** One server in the ensemble's membership. */
 export interface EnsembleMember {
   readonly id: number;
   /** `host:quorumPort:electionPort`; several addresses of one server are separated by `|`. */
@@ -31,6 +32,7 @@ export interface EnsembleMember {
   readonly clientAddress: ServerAddress | null;
 }
 
+/** The ensemble's membership, as a client reads it. */
 export interface EnsembleConfig {
   /** The raw content of the znode. */
   readonly text: string;

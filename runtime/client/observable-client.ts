@@ -16,6 +16,7 @@ import {
 import { watchCommits } from './watches/observe-commits.ts';
 import type { LastingWatchKind } from './watches/watches.ts';
 
+/** The zxid after which to start. */
 export interface SinceOptions {
   /** A zxid: from a Stat (`mzxid` for data, `pzxid` for children), from the last emission, or `client.lastZxid`. */
   readonly since: number;

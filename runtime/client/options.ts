@@ -15,6 +15,7 @@ import type { SaslCredentials } from './session/sasl-login.ts';
 import type { SessionOptions } from './session/session.ts';
 import type { SessionTicket } from './session/session-link.ts';
 
+/** The options of `connect`. */
 export interface ClientOptions {
   /** The requested session timeout in milliseconds. The server may adjust it to its own limits. Default 30,000. */
   readonly sessionTimeoutMs?: number | undefined;

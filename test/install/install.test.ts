@@ -112,8 +112,11 @@ t('every link of a page in the package leads to a file and a heading in the pack
     ),
   );
   assert.ok(links.length > 50);
+  const headings = new Map<string, ReadonlySet<string>>();
   const dead = links.filter(({ target, heading }) => {
-    return !existsSync(target) || (heading !== undefined && !headingsOf(target).has(heading));
+    if (!existsSync(target)) return true;
+    if (heading !== undefined && !headings.has(target)) headings.set(target, headingsOf(target));
+    return heading !== undefined && !headings.get(target)?.has(heading);
   });
   assert.equal(
     dead.map(({ page, link, heading }) => `${page} links to ${link}${heading === undefined ? '' : `#${heading}`}`),
@@ -124,14 +127,19 @@ t('every link of a page in the package leads to a file and a heading in the pack
 /** As GitHub and npm name them. */
 function headingsOf(path: string): ReadonlySet<string> {
   const text = readFileSync(path, 'utf8').replace(/^```[\s\S]*?^```$/gm, '');
-  return new Set(
-    [...text.matchAll(/^#+ (.+)$/gm)].map(([, title = '']) =>
-      title
-        .toLowerCase()
-        .replace(/[^\p{L}\p{N} _-]/gu, '')
-        .replaceAll(' ', '-'),
-    ),
-  );
+  const anchors = new Set<string>();
+  for (const [, title = ''] of text.matchAll(/^#+ (.+)$/gm)) {
+    const slug = title
+      .toLowerCase()
+      .replace(/[^\p{L}\p{N} _-]/gu, '')
+      .replaceAll(' ', '-');
+    // Repeated headings are numbered.
+    let count = 0;
+    while (anchors.has(count === 0 ? slug : `${slug}-${count}`)) count += 1;
+    anchors.add(count === 0 ? slug : `${slug}-${count}`);
+  }
+  for (const [, id = ''] of text.matchAll(/<a id="([^"]+)">/g)) anchors.add(id);
+  return anchors;
 }
 
 t('packing begins without what earlier builds have left', async () => {

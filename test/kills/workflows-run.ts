@@ -26,6 +26,8 @@ export interface WorkflowsOptions {
   readonly seed: number;
   /** The address of Apache Kafka. Default: the event log. */
   readonly brokers?: string | undefined;
+  /** Called after each kill, with the number of runs that have ended. */
+  readonly onKill?: (ended: number) => void;
 }
 
 export interface Answer {
@@ -38,7 +40,7 @@ export interface WorkflowsReport {
   readonly counts: Readonly<Record<'done' | 'undone' | 'stuck' | 'repeatedSteps', number>>;
 }
 
-export async function workflowsRun({ runs, kills, seed, brokers }: WorkflowsOptions): Promise<WorkflowsReport> {
+export async function workflowsRun({ runs, kills, seed, brokers, onKill }: WorkflowsOptions): Promise<WorkflowsReport> {
   const random = seededChance(seed);
   const directory = makeTemporaryDirectory('workflows');
   const [port = 0] = await findFreePorts(1);
@@ -83,6 +85,7 @@ export async function workflowsRun({ runs, kills, seed, brokers }: WorkflowsOpti
       await delay(random() * 100);
       await server?.kill9();
       await deploy(kill);
+      onKill?.(answers.size);
     }
     await untilAnswered(runs);
     await inTurn(async ({ key, fate }) => {

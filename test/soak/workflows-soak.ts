@@ -9,8 +9,9 @@ const RUNS_PER_KILL = 500;
 export async function workflowsSoak(over: 'log' | 'kafka', { runs, seed }: SoakOptions): Promise<string | null> {
   const kafka = over === 'kafka' ? await startApacheKafka() : null;
   const kills = Math.max(3, Math.ceil(runs / RUNS_PER_KILL));
+  const onKill = (ended: number) => process.stdout.write(`${ended} of ${runs} runs have ended: killed and deployed\n`);
   try {
-    const { faults, counts } = await workflowsRun({ runs, kills, seed, brokers: kafka?.address });
+    const { faults, counts } = await workflowsRun({ runs, kills, seed, brokers: kafka?.address, onKill });
     process.stdout.write(
       `${runs} runs through ${kills} kills and deploys: ${counts.done} done, ${counts.undone} undone, ${counts.stuck} with a dead letter for a removed undo; ${counts.repeatedSteps} uncommitted steps were repeated\n`,
     );

@@ -9,6 +9,7 @@
 /** `DYNAMIC` instances are ephemeral and disappear with the session. The others stay until you unregister them. */
 export type ServiceType = 'DYNAMIC' | 'STATIC' | 'PERMANENT';
 
+/** One registered instance of a service, with its address. */
 export interface ServiceInstance {
   readonly name: string;
   /** Unique among the instances of the service. */

@@ -32,6 +32,7 @@ export interface ChildrenMark extends BlameMark {
   readonly change: 'created' | 'deleted' | null;
 }
 
+/** The transactions that created a znode and last changed it. */
 export interface Blame {
   readonly path: string;
   readonly exists: boolean;

@@ -27,6 +27,7 @@ export const HISTORY_OPS = [
   'closeSession',
 ] as const;
 
+/** The kind of a change in the tree's history. */
 export type HistoryOp = (typeof HISTORY_OPS)[number];
 
 /** The transaction that made a change. */

@@ -11,12 +11,14 @@
 import type { JuteReader } from '../../kit/jute-reader.ts';
 import { JuteWriter } from '../../kit/jute-writer.ts';
 
+/** One entry of a znode's access control list: an identity and its permissions. */
 export interface Acl {
   readonly perms: number;
   readonly scheme: string | null;
   readonly id: string | null;
 }
 
+/** The permission bits of an `Acl`. */
 export const Permission = { read: 1, write: 2, create: 4, delete: 8, admin: 16, all: 31 } as const;
 
 /** `world:anyone:cdrwa`, the ACL of nearly every znode. */

@@ -33,6 +33,7 @@ export const Capability = {
   history: 1 << 1,
 } as const;
 
+/** The name of an extension of ZooKeeper's protocol. */
 export type CapabilityName = keyof typeof Capability;
 
 /** The capabilities of a replica. @param keepsHistory  whether its past can be read */

@@ -12,6 +12,7 @@ import type { SessionId } from '../../kit/ids.ts';
 import type { JuteReader } from '../../kit/jute-reader.ts';
 import type { JuteWriter } from '../../kit/jute-writer.ts';
 
+/** A znode's metadata, with the same fields as in ZooKeeper. */
 export interface Stat {
   czxid: number;
   mzxid: number;

@@ -15,6 +15,7 @@ import { traceOf } from './trace-context.ts';
 /** Header names are lowercase, as node:http provides them. */
 export type HttpHeaders = Readonly<Record<string, string | readonly string[] | undefined>>;
 
+/** The headers and the body that carry an event over HTTP. */
 export interface HttpMessage {
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Buffer;

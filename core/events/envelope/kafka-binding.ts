@@ -13,6 +13,7 @@ import { parseJson } from '../../kit/json-text.ts';
 import { encodingOf, utf8In } from '../../kit/saved-text.ts';
 import { type CloudEvent, parseEvent, withoutNulls } from './envelope.ts';
 
+/** The key, the value and the headers of a Kafka record. */
 export interface KafkaRecord {
   /** Determines the partition. Null means any partition. */
   readonly key: Buffer | null;

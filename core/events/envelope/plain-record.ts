@@ -16,6 +16,7 @@ export interface DeliveredRecord extends RawRecord {
 /** A string is written as UTF-8. */
 type Bytes = string | Uint8Array | null;
 
+/** The argument of `plainRecord`. */
 export interface PlainRecordInit {
   /** Determines the partition, as in Kafka's Java client. Default: null. */
   readonly key?: Bytes | undefined;

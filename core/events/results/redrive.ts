@@ -16,6 +16,7 @@ import type { DeadLetter, Delivery } from '../contracts.ts';
 import { type CloudEvent, parseEvent } from '../envelope/envelope.ts';
 import { eventOfRecordJson, withRecordJson } from '../envelope/record-json.ts';
 
+/** Selects dead letters. A dead letter must match every field that is given. */
 export interface RedriveFilter {
   readonly type?: string;
   /** The event's key. Null matches events without a key. */

@@ -53,6 +53,7 @@ export interface CalledDelivery extends Delivery {
   readonly repliesLater?: true;
 }
 
+/** The options of `request`. */
 export interface RequestOptions {
   /** The pipeline that replies. Required if several pipelines handle the topic. */
   readonly pipeline?: string | undefined;

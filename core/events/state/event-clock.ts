@@ -14,6 +14,7 @@
 import type { CloudEvent } from '../envelope/envelope.ts';
 import type { StateStore } from './state-table.ts';
 
+/** How far events may be out of order, and when a partition counts as idle. */
 export interface EventClockRules {
   /** How much older than the newest event an event can be and still count as on time. */
   readonly outOfOrderMs: number;

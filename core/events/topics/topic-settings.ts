@@ -52,8 +52,10 @@ export function withNamed(settings: TopicSettings, named: NamedSettings): TopicS
   return { ...settings, ...Object.fromEntries(Object.entries(named).filter(([, value]) => value !== undefined)) };
 }
 
+/** The maximum number of partitions of one topic. */
 export const TOPIC_PARTITIONS_MAX = 1024;
 
+/** The default settings of a topic in the event log. */
 export const TOPIC_DEFAULTS: TopicSettings = Object.freeze({
   partitions: 1,
   placement: 'ring',

@@ -21,6 +21,7 @@ export function loadLimit({ keys, members, slack = LOAD_SLACK }: LoadQuestion): 
   return members === 0 ? 0 : Math.ceil((slack * keys) / members);
 }
 
+/** The argument of `loadLimit`. */
 export interface LoadQuestion {
   readonly keys: number;
   readonly members: number;

@@ -14,6 +14,7 @@ import { murmur2OfText } from '../murmur2.ts';
  */
 export const VIRTUAL_NODES = 128;
 
+/** Consistent hashing: assigns keys to members, so that few keys move when the members change. */
 export class HashRing {
   /** In the order given, without duplicates. */
   readonly members: readonly string[];

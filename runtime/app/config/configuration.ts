@@ -105,10 +105,12 @@ type Server = ValuesOf<typeof SERVER_SETTINGS>;
 type Pipeline = typeof PIPELINE_SETTINGS;
 type Handler = typeof HANDLER_SETTINGS;
 
+/** The `ensemble` section of the configuration. */
 export interface EnsembleSettings
   extends Loose<Omit<ValuesOf<Ensemble>, 'servers'>>,
     Key<Ensemble, 'servers', readonly (Loose<Server> & Pick<Server, 'id'>)[]> {}
 
+/** A generator, propagator or operator in the configuration: its plugin and its options. */
 export interface StepSettings
   extends Pick<ValuesOf<typeof STEP_SETTINGS>, 'use'>,
     Key<typeof STEP_SETTINGS, 'options', unknown> {}
@@ -116,10 +118,12 @@ export interface StepSettings
 /** A step, or only its `use`. */
 type Step = StepSettings | StepSettings['use'];
 
+/** An entry of `topics` in the configuration. */
 export interface TopicEntry
   extends Loose<Omit<ValuesOf<typeof TOPIC_SETTINGS>, 'propagator'>>,
     Key<typeof TOPIC_SETTINGS, 'propagator', Step> {}
 
+/** An entry of `pipelines` in the configuration. */
 export interface PipelineSettings
   extends Pick<ValuesOf<Pipeline>, 'name' | 'topic'>,
     Loose<
@@ -131,6 +135,7 @@ export interface PipelineSettings
     Key<Pipeline, 'handler', HandlerSettings | HandlerSettings['use'] | null>,
     Key<Pipeline, 'handling', Loose<ValuesOf<typeof HANDLING_SETTINGS>>> {}
 
+/** A pipeline's `handler` in the configuration. */
 export interface HandlerSettings
   extends Pick<ValuesOf<Handler>, 'use'>,
     Key<Handler, 'options', unknown>,
@@ -138,6 +143,7 @@ export interface HandlerSettings
 
 type Sectioned = typeof SECTIONS;
 
+/** The content of an rc file, or the `config` option of `start`. */
 export interface Configuration
   extends Key<Sectioned, '$schema', string>,
     Key<Sectioned, 'strict', boolean>,

@@ -32,6 +32,7 @@ export interface ConfigEntry {
   readonly checksums?: Readonly<Record<string, number>>;
 }
 
+/** An entry in the history of configurations, without the configuration itself. */
 export type EntryHead = Omit<ConfigEntry, 'config' | 'hidden' | 'checksums'>;
 
 /** The stored part of a configuration. */

@@ -82,6 +82,7 @@ export interface ConfigSource {
   readonly content?: unknown;
 }
 
+/** Options for applying a configuration: the version that it must replace, and what the history records. */
 export interface Applying {
   /**
    * The configuration number that you planned against. If another one is running, the change fails with a conflict.
@@ -94,6 +95,7 @@ export interface Applying {
   readonly comment?: string;
 }
 
+/** What applying a configuration would change. */
 export interface ConfigPlan extends Plan {
   /** The number of the running configuration, or 0 if none was recorded. */
   readonly number: number;
@@ -101,6 +103,7 @@ export interface ConfigPlan extends Plan {
   readonly origin: string;
 }
 
+/** The result of applying a configuration. */
 export interface AppliedConfig extends ConfigPlan {
   /** False if there was nothing to change. `number` then identifies the running configuration. */
   readonly changed: boolean;
@@ -113,6 +116,7 @@ interface CandidateConfig {
   readonly origin: string;
 }
 
+/** Plans, applies and rolls back the configuration of a running process. Get it from `runtime.liveConfig`. */
 export class LiveConfig {
   readonly #options: LiveConfigOptions;
   readonly #history: ConfigHistory;

@@ -23,6 +23,7 @@ export interface Gap {
   readonly reason: string;
 }
 
+/** Options for observing a topic's events. */
 export interface EventsOptions {
   /** Called for each gap. If it throws, the observable errors. Default: a warning in the log. */
   readonly onGap?: (gap: Gap) => void;

@@ -35,6 +35,7 @@ import { type EventsPiece, type Outcome, type StatePiece, valueIn } from './mess
 import { RemoteMember } from './remote-member.ts';
 import { RemotePublisher } from './remote-publisher.ts';
 
+/** The options of `connectRuntime`. */
 export interface ConnectRuntimeOptions {
   /** The process's `ensemble.ui.password`. */
   readonly password?: string | undefined;
@@ -69,6 +70,7 @@ export async function connectRuntime(
   return new RemoteRuntime(link, log);
 }
 
+/** A runtime in another process, as `connectRuntime` returns it. */
 export class RemoteRuntime {
   readonly #link: HttpLink;
   readonly #publisher: RemotePublisher;

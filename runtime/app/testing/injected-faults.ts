@@ -37,6 +37,7 @@ export interface LostTransaction {
   readonly times?: number;
 }
 
+/** A fault that `fail` injects into a test topology. */
 export type TopologyFault = HandlerFault | LostTransaction;
 
 /** The state of an injected fault. */

@@ -15,6 +15,7 @@ interface MapZnode {
   readonly version: number;
 }
 
+/** What happens to a transaction in a test: nothing, or its request or its reply is lost. */
 export type CommitFault = 'none' | 'request lost' | 'reply lost';
 
 /** Chooses the fault for a transaction from its operations. */
@@ -44,6 +45,7 @@ class LostConnection extends Error {
 }
 
 /**
+ * The znodes of a test topology, in memory, with the ensemble's rules.
  * @example
  * const znodes = new MapZnodes();
  * znodes.put('/price', '3');

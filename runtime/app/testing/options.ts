@@ -69,6 +69,7 @@ export interface TestTopic {
 /** The name of a Kafka API in camel case: `produce`, `fetch`, `offsetCommit`, `joinGroup` and so on. */
 export type KafkaRequestKind = ApiName;
 
+/** The error that Kafka requests fail with in a test, and how often. */
 export interface KafkaFailure {
   /** Kafka's error code, or a name such as `notLeaderOrFollower`. Default: the broker closes the connection. */
   readonly error?: number | keyof typeof KafkaErrorCode;
@@ -76,6 +77,7 @@ export interface KafkaFailure {
   readonly times?: number;
 }
 
+/** A request that a test ensemble holds back until you release it. */
 export interface HeldRequest {
   /** Resolves once a request has arrived and is being held. */
   readonly arrived: Promise<void>;

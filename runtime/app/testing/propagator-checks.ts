@@ -19,6 +19,7 @@ import { SYSTEM_SEAMS } from '../../events/shared/seams.ts';
 import { commitOnce } from '../../events/shared/znodes.ts';
 import { type Runtime, start } from '../index.ts';
 
+/** One check of a propagator. `run` rejects if it fails. */
 export interface PropagatorCheck {
   /** Describes the expected behavior. Use it as the test's title. */
   readonly name: string;
@@ -26,6 +27,7 @@ export interface PropagatorCheck {
   readonly run: () => Promise<void>;
 }
 
+/** The propagator that `propagatorChecks` tests, as in the configuration. */
 export interface CheckedPropagator {
   /** As in the configuration: a built-in name, a package, or the path or URL of a module. */
   readonly use: string | Plugin;

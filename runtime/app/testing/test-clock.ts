@@ -22,6 +22,7 @@ interface TestClockParts {
   readonly isCutOff: (session: SessionId) => boolean;
 }
 
+/** The time of a test ensemble, which you can advance. */
 export class TestClock {
   readonly #supervisor: TestClockParts['supervisor'];
   readonly #virtual: VirtualClock | null;

@@ -40,6 +40,7 @@ import { withStandIns } from './stand-ins.ts';
 import { type SeenEvent, TopologyRecord } from './topology-record.ts';
 import { VirtualClock } from './virtual-clock.ts';
 
+/** The options of `testTopology`. It accepts your production configuration. */
 export interface TestTopologyOptions {
   /** As in the configuration. For a plugin next to the test file, use `new URL('./own.js', import.meta.url).href`. */
   readonly plugins?: readonly unknown[];

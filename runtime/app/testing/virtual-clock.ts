@@ -46,6 +46,7 @@ export function waitObserversOf(clock: VirtualClock): Set<WaitObserver> {
 export type ClockFollower = (ms: number) => Promise<void>;
 
 /**
+ * A clock that moves only when a test advances it.
  * @example
  * const clock = new VirtualClock();
  * const ensemble = await startTestEnsemble({ replicas: 1, clock });

@@ -16,6 +16,7 @@ export interface TransportListener {
   onClose(cause: Error): void;
 }
 
+/** A connection that carries the client's bytes to a server. */
 export interface Transport {
   /**
    * True if the transport reports a dead peer immediately, so silence is harmless. Default false: only a timeout

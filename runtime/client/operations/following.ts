@@ -44,6 +44,7 @@ export interface ZnodeCommit {
   readonly changes: readonly ZnodeChange[];
 }
 
+/** Receives the commits that a client follows, in order. */
 export interface CommitListener {
   /**
    * Called once, before `followCommits` returns.
@@ -60,6 +61,7 @@ export interface CommitListener {
   onEnd(error: EnsembleError | null): void;
 }
 
+/** Which commits to follow, and from where. */
 export interface FollowOptions {
   /** Default `data`. */
   readonly place?: FollowedPlace | undefined;

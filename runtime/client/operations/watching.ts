@@ -17,6 +17,7 @@ import { NO_REPLY } from '../requests/replies.ts';
 import type { Requester } from '../requests/requester.ts';
 import type { LastingWatchKind, WatchKind, WatchListener } from '../watches/watches.ts';
 
+/** The options of `addWatch`. */
 export interface AddWatchOptions extends CallOptions {
   /**
    * `persistent` watches the znode's data and its list of children. `persistentRecursive` (the default) watches the
@@ -28,6 +29,7 @@ export interface AddWatchOptions extends CallOptions {
 /** Which watches to remove. `persistent` and `persistentRecursive` need ZooKeeper 3.9. */
 export type WatchSelection = keyof typeof WatcherType;
 
+/** The options of `removeWatches`. */
 export interface RemoveWatchesOptions extends CallOptions {
   /** Default `any`. */
   readonly type?: WatchSelection | undefined;

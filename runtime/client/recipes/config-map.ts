@@ -18,8 +18,10 @@ import { Latest } from './latest.ts';
 import type { AclOptions } from './parents.ts';
 import type { CachedZnode, CacheEvent } from './znode-mirror.ts';
 
+/** The options of a configuration map. */
 export type ConfigMapOptions = AclOptions;
 
+/** The entries of a configuration map, by key. */
 export type ConfigEntries = ReadonlyMap<string, ConfigEntry<unknown>>;
 
 /** A key without its type, as the map uses it. */

@@ -26,6 +26,7 @@ export interface ConfigEntry<Value> {
   readonly problem: string | null;
 }
 
+/** Options for setting the value of a `ConfigNode`. */
 export interface SetOptions extends CallOptions {
   /** The expected version of the znode, or -1 if it must not exist. Default: any version. */
   readonly version?: number | undefined;
@@ -41,6 +42,7 @@ export interface PastValue<Value> {
   readonly time: number;
 }
 
+/** Options for reading the earlier values of a `ConfigNode`. */
 export interface ConfigHistoryOptions extends CallOptions {
   /** The maximum number of versions to return, including the current one. Default 100. */
   readonly limit?: number | undefined;
@@ -57,6 +59,7 @@ interface ConfigNodeParts<Value> {
 
 const HISTORY_LIMIT = 100;
 
+/** One configuration value in a znode, checked by a schema. */
 export class ConfigNode<Value> {
   readonly key: string;
   readonly path: string;

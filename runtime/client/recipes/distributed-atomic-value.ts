@@ -12,6 +12,7 @@ import type { AclOptions } from './parents.ts';
 import { ProtectedValue } from './protected-value.ts';
 import type { WaitOptions } from './wakeup.ts';
 
+/** The options of an atomic value or counter. */
 export type AtomicOptions = AclOptions;
 
 /** The value before and after a change. */

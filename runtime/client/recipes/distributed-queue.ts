@@ -22,6 +22,7 @@ import { persist } from './persist.ts';
 import { createProtected } from './protected-create.ts';
 import { type WaitOptions, Wakeup } from './wakeup.ts';
 
+/** The options of a distributed queue. */
 export type QueueOptions = AclOptions;
 
 /**
@@ -183,6 +184,7 @@ export class DistributedQueue {
   }
 }
 
+/** An element of a distributed queue. */
 export interface QueueElement {
   readonly name: string;
   /** A copy that you can modify. */

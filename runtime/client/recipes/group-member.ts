@@ -26,6 +26,7 @@ import { readOnChange, type WaitOptions } from './wakeup.ts';
 /** Each member's data by id, sorted by id. */
 export type GroupMembers = ReadonlyMap<string, Buffer>;
 
+/** Options for joining a group. */
 export interface GroupMemberOptions {
   /** The data of the member's znode. Default: none. */
   readonly data?: Data | undefined;

@@ -45,6 +45,7 @@ export class HoldLostError extends Error {
   }
 }
 
+/** A lock or a lease that you hold. Its signal aborts if it is lost. */
 export interface Hold {
   /** Lets others reject writes from a holder that has not noticed losing the hold. See `FencingToken`. */
   readonly token: FencingToken;

@@ -18,6 +18,7 @@ import { PendingWork } from './pending-work.ts';
 import { type LineOptions, type TurnOptions, tryTurn, waitForTurn } from './place-in-line.ts';
 import type { WaitOptions } from './wakeup.ts';
 
+/** The options of a lock. */
 export interface LockOptions extends AclOptions {
   /** The data for the contender's znode, such as an id for operators and tools. Default: none. */
   readonly data?: Data | undefined;

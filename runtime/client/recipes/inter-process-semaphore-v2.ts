@@ -23,6 +23,7 @@ import { trustOf } from './session-trust.ts';
 import { type WaitOptions, Wakeup } from './wakeup.ts';
 import { ZnodeWatch } from './znode-watch.ts';
 
+/** Options for acquiring leases of a semaphore. */
 export interface LeaseOptions extends WaitOptions {
   /** The number of leases to acquire together. Default 1; at most the semaphore's maximum. */
   readonly count?: number | undefined;

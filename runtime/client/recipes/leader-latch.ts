@@ -27,6 +27,7 @@ import { PendingWork } from './pending-work.ts';
 import { waitForTurn } from './place-in-line.ts';
 import type { WaitOptions } from './wakeup.ts';
 
+/** The options of a leader latch. */
 export interface LeaderLatchOptions extends AclOptions {
   /** Shown to the other participants. Default: empty. */
   readonly id?: string | undefined;

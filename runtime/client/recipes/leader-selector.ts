@@ -17,6 +17,7 @@ import { PendingWork } from './pending-work.ts';
 import { waitForTurn } from './place-in-line.ts';
 import { type WaitOptions, Wakeup } from './wakeup.ts';
 
+/** The options of a leader selector. */
 export interface LeaderSelectorOptions extends AclOptions {
   /** Shown to the other participants. Default: empty. */
   readonly id?: string | undefined;

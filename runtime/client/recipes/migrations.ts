@@ -27,6 +27,7 @@ import type { WaitOptions } from './wakeup.ts';
  */
 export type MigrationStep = (client: Client) => Promise<readonly TransactionOp[]> | readonly TransactionOp[];
 
+/** A named list of changes to the tree, which is applied once. */
 export interface Migration {
   /** A permanent name without slashes, such as `2026-12-01-split-users`. */
   readonly id: string;
@@ -34,6 +35,7 @@ export interface Migration {
   readonly steps: readonly MigrationStep[];
 }
 
+/** Options for running migrations. */
 export type MigrationsOptions = AclOptions;
 
 /**

@@ -9,6 +9,7 @@ import { Observable } from '../../kit/rxjs.ts';
 import type { Client } from '../client.ts';
 import { type CacheEvent, ZnodeMirror } from './znode-mirror.ts';
 
+/** The options of a cache of znodes. */
 export interface CacheOptions {
   /** The maximum number of cached znodes. Above it, the cache fails with BAD_ARGUMENTS. Default 100,000. */
   readonly znodesMax?: number | undefined;

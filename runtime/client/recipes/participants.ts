@@ -8,6 +8,7 @@ import { listNumbered } from './numbered-children.ts';
 import { persist } from './persist.ts';
 import type { WaitOptions } from './wakeup.ts';
 
+/** A candidate in a leader election. */
 export interface Participant {
   /** The data of its znode, as a string. */
   readonly id: string;

@@ -30,6 +30,7 @@ import { type ClientSource, Sessions } from './sessions.ts';
 import { untilGone, type WaitOptions, Wakeup } from './wakeup.ts';
 import { ZnodeWatch } from './znode-watch.ts';
 
+/** The options of a znode that is created again whenever it disappears. */
 export interface PersistentNodeOptions {
   /**
    * Default `ephemeral`. With `ephemeralSequential`, the name is a GUID, the last part of the path, and a sequence

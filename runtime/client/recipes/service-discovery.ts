@@ -24,6 +24,7 @@ export interface InstanceDescription
   extends Partial<Omit<ServiceInstance, 'name' | 'address'>>,
     Pick<ServiceInstance, 'name' | 'address'> {}
 
+/** The options of service discovery. */
 export type DiscoveryOptions = AclOptions;
 
 /** An instance that this program has registered. */

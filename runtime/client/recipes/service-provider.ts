@@ -19,6 +19,7 @@ import { map } from '../../kit/rxjs.ts';
 import type { Client } from '../client.ts';
 import { ChildrenCache } from './children-cache.ts';
 
+/** How a `ServiceProvider` chooses instances, and when it avoids one that fails. */
 export interface ProviderOptions {
   /**
    * `roundRobin` (the default) takes each instance in turn, `random` takes any, and `sticky` keeps the same one until
@@ -34,6 +35,7 @@ export interface ProviderOptions {
 const FAILURES_MAX = 2;
 const FAILURE_WINDOW_MS = 30_000;
 
+/** Chooses among the registered instances of one service. */
 export class ServiceProvider {
   readonly #client: Client;
   readonly #cache: ChildrenCache;

@@ -25,6 +25,7 @@ import { PersistentNode } from './persistent-node.ts';
 import { waitForTurn } from './place-in-line.ts';
 import { makeGuid } from './protected-create.ts';
 
+/** Options for dividing a set of keys among processes. */
 export interface SetPartitionerOptions extends AclOptions {
   /** Unique in the group. Default: a GUID. */
   readonly id?: string | undefined;

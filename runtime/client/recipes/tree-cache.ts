@@ -10,6 +10,7 @@ import type { Client } from '../client.ts';
 import { type CacheOptions, MirrorCache } from './mirror-cache.ts';
 import type { CachedZnode, CacheEvent } from './znode-mirror.ts';
 
+/** The options of a cache of a whole subtree. */
 export interface TreeCacheOptions extends CacheOptions {
   /** How many levels of descendants to cache. 0 caches only the znode itself. Default: all. */
   readonly depthMax?: number | undefined;

@@ -9,6 +9,7 @@ import type { Client } from '../client.ts';
 import type { WatchListener } from '../watches/watches.ts';
 import { persist } from './persist.ts';
 
+/** The options of a recipe's call that waits. */
 export interface WaitOptions {
   /** Aborts the wait, which rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined;

@@ -29,6 +29,7 @@ export interface CachedZnode {
   readonly stat: Stat;
 }
 
+/** A change in a cache of znodes, or the notice that its first load is complete. */
 export type CacheEvent =
   | Tagged<'added' | 'updated' | 'removed', { znode: CachedZnode }>
   /** Everything that existed at the start has been read. Emitted once. */

@@ -2,6 +2,7 @@
 
 import type { WatchListener } from '../watches/watches.ts';
 
+/** The options that every call of the client accepts. */
 export interface CallOptions {
   /**
    * Aborts the call, which rejects with the signal's reason. An unsent request is never sent. A sent one cannot be
@@ -11,6 +12,7 @@ export interface CallOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+/** The options of a read that can set a watch. */
 export interface ReadOptions extends CallOptions {
   /**
    * Called once, at the next change or when the watch ends without one (see `WatchedEvent`). A failed read sets no
@@ -19,6 +21,7 @@ export interface ReadOptions extends CallOptions {
   readonly watch?: WatchListener | undefined;
 }
 
+/** Options for reading a znode or its children. */
 export interface ZnodeReadOptions extends ReadOptions {
   /**
    * Makes the read reflect every write that was acknowledged to any client before the call. It sends a sync first,
@@ -29,6 +32,7 @@ export interface ZnodeReadOptions extends ReadOptions {
   readonly linearizable?: boolean | undefined;
 }
 
+/** The options that every write accepts. */
 export interface WriteOptions extends CallOptions {
   /**
    * Declares that applying this write twice is harmless, so it can be retried after an unknown outcome. Has no effect
@@ -37,6 +41,7 @@ export interface WriteOptions extends CallOptions {
   readonly idempotent?: boolean | undefined;
 }
 
+/** The options of a write that can require a version. */
 export interface VersionOptions extends WriteOptions {
   /** The write fails with BAD_VERSION unless the znode has this version. Default -1: any version. */
   readonly version?: number | undefined;

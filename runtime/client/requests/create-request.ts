@@ -26,6 +26,7 @@ import { type Chroot, checkPath } from './path.ts';
  */
 export type CreateMode = keyof typeof CreateFlag;
 
+/** Options for creating a znode. */
 export interface CreateOptions {
   /** Default `persistent`. */
   readonly mode?: CreateMode | undefined;

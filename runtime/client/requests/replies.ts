@@ -13,23 +13,27 @@ import type { JuteReader } from '../../../core/kit/jute-reader.ts';
 import type { ReplyShape } from '../session/pending-request.ts';
 import type { Chroot } from './path.ts';
 
+/** A znode's data and its `Stat`. */
 export interface ZnodeData {
   /** A copy that you can modify. Null if the znode has no data, which differs from empty data. */
   readonly data: Buffer | null;
   readonly stat: Stat;
 }
 
+/** The names of a znode's children, and its `Stat`. */
 export interface ZnodeChildren {
   /** The children's names, unordered and without the parent path. */
   readonly children: readonly string[];
   readonly stat: Stat;
 }
 
+/** A znode's access control list and its `Stat`. */
 export interface ZnodeAcl {
   readonly acl: readonly Acl[];
   readonly stat: Stat;
 }
 
+/** The path and the `Stat` of a new znode. */
 export interface CreatedZnode {
   readonly path: string;
   readonly stat: Stat;

@@ -34,6 +34,7 @@ export interface RetryEvent {
   readonly error: EnsembleError;
 }
 
+/** Observes the retries of the client's calls. */
 export type RetryListener = (event: RetryEvent) => void;
 
 interface RetrierParts {

@@ -21,6 +21,7 @@ export interface RetryDelays {
   readonly delayMsMax?: number | undefined;
 }
 
+/** How often and how long the client retries a call. */
 export type RetryPolicy = RetryDelays &
   (
     | {

@@ -10,6 +10,7 @@ import type { JuteWriter } from '../../../core/kit/jute-writer.ts';
 import { writeFrame } from '../connection/frame-writer.ts';
 import type { Settlement } from './pending-request.ts';
 
+/** An authentication scheme and its secret, as ZooKeeper's `addAuth` takes them. */
 export interface Credential {
   /** `digest` (auth is `user:password`), or another scheme that the servers know. */
   readonly scheme: string;

@@ -11,6 +11,7 @@ import { JuteWriter } from '../../../core/kit/jute-writer.ts';
 import { hash, randomBytes } from '../../ensemble/security/auth-policy.ts';
 import { writeFrame } from '../connection/frame-writer.ts';
 
+/** The user and the password for a SASL login. */
 export interface SaslCredentials {
   readonly user: string;
   readonly password: string;

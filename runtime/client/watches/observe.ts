@@ -152,6 +152,7 @@ class Follower<State> {
   }
 }
 
+/** A change of an observed znode, or the notice that the client has reconnected. */
 export type ZnodeEvent =
   | ZnodeWatchedEvent
   /** The watch was restored after a reconnect. Events during the outage may be missing. */

@@ -38,11 +38,13 @@ export interface PastView {
   exists(path: string, options?: CallOptions): Promise<Stat | null>;
 }
 
+/** Options for comparing the tree at two moments. */
 export interface DiffOptions extends CallOptions {
   /** Limits the result to this znode and its descendants. Default `/`. */
   readonly path?: string | undefined;
 }
 
+/** Reads the tree as it was, compares two moments, and finds the transactions that changed a znode. */
 export interface Past {
   at(when: When): PastView;
   /** @param to  default: now */

@@ -29,6 +29,7 @@ export type Tagged<Type extends string, Fields> = Type extends string
   ? { readonly type: Type } & Readonly<Fields>
   : never;
 
+/** What has happened to a watched znode. */
 export type WatchedEventType = 'nodeCreated' | 'nodeDeleted' | 'nodeDataChanged' | 'nodeChildrenChanged';
 
 /** The watch was removed by `removeWatches`, or because a new server does not support its type. */
@@ -40,6 +41,7 @@ export type ZnodeWatchedEvent = Tagged<WatchedEventType, { path: string; zxid: n
 /** The znode changed, or no more events will come: the watch was removed, or the session ended. */
 export type WatchedEvent = ZnodeWatchedEvent | Tagged<WatchRemovedType | 'sessionEnded', { path: string; zxid: null }>;
 
+/** Called when a watch fires. */
 export type WatchListener = (event: WatchedEvent) => void;
 
 /**
@@ -48,6 +50,7 @@ export type WatchListener = (event: WatchedEvent) => void;
  */
 const WATCH_KINDS = ['data', 'exist', 'child', 'persistent', 'persistentRecursive'] as const;
 export type WatchKind = (typeof WATCH_KINDS)[number];
+/** The kinds of watches that stay after they fire. */
 export type LastingWatchKind = Extract<WatchKind, 'persistent' | 'persistentRecursive'>;
 
 /** Which one-shot watches an event ends at its path. */

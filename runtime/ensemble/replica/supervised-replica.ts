@@ -42,6 +42,7 @@ export interface SupervisorOptions {
   readonly onStartFailure: (error: Error) => void;
 }
 
+/** One replica's role and ports. */
 export interface SupervisedReplica {
   readonly id: PeerId;
   readonly role: RoleReport;

@@ -60,6 +60,7 @@ export type SinkCounts = Pick<
   | 'callsMs'
 >;
 
+/** The status and the counts of one pipeline. */
 export interface PipelineStatus extends SinkStatus {
   readonly name: string;
   readonly topic: string;
@@ -112,6 +113,7 @@ export interface TopicStatus {
   readonly writeProblem?: string;
 }
 
+/** The status of all pipelines and topics, as plain data. */
 export interface PipelinesStatus {
   readonly pipelines: readonly PipelineStatus[];
   readonly topics: readonly TopicStatus[];

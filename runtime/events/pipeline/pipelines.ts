@@ -142,6 +142,7 @@ export async function startPipelines(options: PipelinesOptions): Promise<Pipelin
   return pipelines;
 }
 
+/** Inspects and controls the running pipelines. Get it from `runtime.pipelines`. */
 export class Pipelines {
   readonly #loader: PluginLoader;
   readonly #observeFeed: ObserveFeed;

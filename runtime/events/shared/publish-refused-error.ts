@@ -6,6 +6,7 @@
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import { OwnerError } from './owner-errors.ts';
 
+/** A topic has refused events that were published to it. `refused` lists them. */
 export class PublishRefusedError extends OwnerError {
   /** The events that were not published, in their original order. */
   readonly refused: readonly CloudEvent[];

@@ -95,7 +95,8 @@ export function post(port: number, path: string, body: unknown): Promise<unknown
         else resolve(text === '' ? undefined : JSON.parse(text));
       });
     });
-    sent.on('timeout', () => sent.destroy(new Error(`POST ${path}: no response`)));
+    // A reused socket has the server's much shorter keep-alive timeout.
+    sent.setTimeout(START_TIMEOUT_MS, () => sent.destroy(new Error(`POST ${path}: no response`)));
     sent.on('error', reject).end(JSON.stringify(body));
   });
 }

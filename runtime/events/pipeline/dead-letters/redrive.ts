@@ -29,6 +29,7 @@ const QUIET_MS = 5000;
 /** Kafka lets a new member wait until the session of one that has died is over. */
 const JOIN_MS = 120_000;
 
+/** Which dead letters to redrive, where to, and how fast. */
 export interface RedriveOptions {
   readonly pipeline: string;
   /** Selects the dead letters. Default: all. */
@@ -51,6 +52,7 @@ export interface RedriveOptions {
   readonly signal?: AbortSignal;
 }
 
+/** What a redrive has found and sent. */
 export interface RedriveReport {
   readonly from: 'topic' | 'memory';
   readonly examined: number;

@@ -28,6 +28,7 @@ export const UNACKED_MAX = 100_000;
 /** A consumer that has waited this long for an acknowledgment says so. */
 const STALL_MS = 30_000;
 
+/** Options for consuming a topic in a consumer group. */
 export interface ConsumerOptions {
   /** Members of one group share the partitions; every group sees every event. */
   readonly group: string;
@@ -90,6 +91,7 @@ interface ConsumerParts {
   readonly warn: (text: string) => void;
 }
 
+/** A member of a consumer group. Iterate over its deliveries, or subscribe to `deliveries$`. */
 export class EventConsumer<Item extends Delivery = Delivery> implements AsyncIterable<Item> {
   readonly topic: string;
   readonly group: string;
