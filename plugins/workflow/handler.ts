@@ -176,13 +176,13 @@ export class WorkflowHandler<Options> implements TypedHandler {
   /** Starts a replay, and abandons it afterwards. */
   async #withTurn(call: Call, use: (turn: Turn) => Promise<Result>) {
     const { key, run } = call;
-    const { input, retry } = this.#workflow;
+    const { input, retry, startOn, cancelOn } = this.#workflow;
     // The run stores the schema's input, because its output need not be JSON.
     const event: CloudEvent = JSON.parse(JSON.stringify(run.event));
     const checked = await check(input, event.data, 'the event that starts the run');
     if ('error' in checked) throw checked.error;
     const warn: TurnServices['warn'] = (kind, text, error) => this.#warn(call, kind, text, error);
-    const replay = new Replay();
+    const replay = new Replay([startOn, cancelOn]);
     const turn = new Turn(run, replay, { clock: this.#context.clock, retry, warn });
     replay.start((context) => this.#workflow.run({ ...event, data: checked.value }, context), key, this.#options);
     try {

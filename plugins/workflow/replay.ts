@@ -88,6 +88,12 @@ export class Replay {
   /** How many requests there were when `run` last continued. */
   #earlier = 0;
   #onLate: ((text: string) => void) | null = null;
+  readonly #reserved: readonly unknown[];
+
+  /** @param reserved  the event types that never reach a `waitFor` */
+  constructor(reserved: readonly unknown[]) {
+    this.#reserved = reserved;
+  }
 
   start<Options>(run: (context: WorkflowContext<Options>) => unknown, key: string, options: Options): void {
     const context: WorkflowContext<Options> = {
@@ -141,7 +147,7 @@ export class Replay {
     if (this.outcome !== null || this.#onLate !== null) return promise;
     const fault = this.open.has(first)
       ? 'is called while another with that name is unfinished: give each its own name, or await the first promise again'
-      : faultIn(name, details);
+      : faultIn(name, details, this.#reserved);
     if (fault !== null) {
       this.end({ error: new Mistake(`${labelOf({ kind, name })} ${fault}`) });
       return promise;
@@ -167,11 +173,13 @@ export class Replay {
   }
 }
 
-function faultIn(name: unknown, details: Details): string | null {
+function faultIn(name: unknown, details: Details, reserved: readonly unknown[]): string | null {
   if (typeof name !== 'string' || name === '' || name.length > NAME_MAX)
     return `needs a name of 1 to ${NAME_MAX} characters as its first argument`;
   if (details.kind === undefined && typeof details.action !== 'function')
     return 'needs a function as its second argument: write () => work(), not work()';
+  if (details.kind === 'waitFor' && reserved.includes(name))
+    return 'would wait forever, because that type is startOn or cancelOn: use another type';
   if (details.kind === 'sleep' && details.ms === undefined) return 'needs a number of milliseconds';
   return faultInNumbers('options' in details ? details.options : details);
 }

@@ -130,7 +130,11 @@ export class Turn {
       await replay.rest();
       const found = replay.requests.slice(this.#seen).find((request) => request.id === id);
       this.#seen = replay.requests.length;
-      if (found !== undefined && found.kind === undefined) return found;
+      if (found !== undefined && found.kind === undefined) {
+        // Its undo may use variables that `run` assigns later.
+        while (await this.#settleEarliest()) await replay.rest();
+        return found;
+      }
       if (await this.#settleEarliest()) continue;
       const open = [...replay.open.values()];
       const skipped = open.find((request) => !this.#records.has(request.id)) ?? open[0];

@@ -146,6 +146,15 @@ t('a cancel during a backoff undoes the waiting step with undefined, then the ot
   assert.equal(calls, ['a', 'b', 'undo c undefined', 'undo b 2', 'undo a 1']);
 });
 
+t("an undo can use the variable that holds its step's result", async () => {
+  await open(async ({ step }) => {
+    const seat: string = await step('book', () => '12A', { undo: () => calls.push(seat) });
+    throw new Error('no flight');
+  });
+  await result();
+  assert.equal(calls, ['12A']);
+});
+
 t('a cancel that comes before the start runs no step', async () => {
   await open((context) => undoable(context, 'a'));
   await send('cancel');
@@ -254,6 +263,7 @@ const MISTAKES: readonly (readonly [RegExp, Run])[] = [
     /step "x" is called while another .*: give each/,
     (c) => Promise.all([1, 2].map(() => c.step('x', note('x')))).catch(() => {}),
   ],
+  [/waitFor "cancel" would wait forever/, (c) => c.waitFor('cancel')],
   [/run awaits something other than step, sleep or waitFor: move it/, never],
   [/sleep "x" needs a finite number for ms, found NaN/, (c) => c.sleep('x', Number.NaN)],
   [
