@@ -9,6 +9,7 @@ export function shopConfig(options: { readonly paymentsUrl: string; readonly unp
     strict: true,
     ensemble: { replicas: 1, clientPort: 0, dataDir: './data' },
     propagator: 'log',
+    timeline: { keepMs: 7 * 24 * 3_600_000 },
     topics: { [orders.name]: { partitions: 4 } },
     pipelines: [
       { name: 'customers', topic: orders.name, handler: customers },

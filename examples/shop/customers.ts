@@ -47,7 +47,7 @@ export default defineHandler({
         const text = `Order ${order} was not paid in time, and is cancelled.`;
         return {
           state: { ...state, open: state.open.filter((one) => one.order !== order) },
-          events: [{ topic: mail, event: { type: 'cancelled', data: { to: key, text } } }],
+          events: [{ topic: mail, event: { type: 'cancelled', partitionkey: key, data: { to: key, text } } }],
         };
       },
     };

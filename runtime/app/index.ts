@@ -13,6 +13,7 @@ export { NonRetryableError, RetryLaterError, UnavailableError } from '../../core
 export type { RedriveFilter } from '../../core/events/results/redrive.ts';
 export { RequestError, type RequestOptions } from '../../core/events/results/reply.ts';
 export type { CancelSelection } from '../../core/events/scheduling/cancel-marks.ts';
+export type { TimelineEntry } from '../../core/events/timeline/entry.ts';
 export {
   type DataOf,
   defineTopic,
@@ -29,6 +30,7 @@ export type { SupervisedReplica } from '../ensemble/replica/supervised-replica.t
 export type { RedriveOptions, RedriveReport } from '../events/pipeline/dead-letters/redrive.ts';
 export type { ParkedEvent, PipelineStatus, PipelinesStatus } from '../events/pipeline/pipeline-status.ts';
 export type { Pipelines, ReleaseOptions } from '../events/pipeline/pipelines.ts';
+export type { TimelineOptions } from '../events/pipeline/timeline/timelines.ts';
 export { PublishRefusedError } from '../events/shared/publish-refused-error.ts';
 export type { ConsumerOptions, DeliveryOf, EventConsumer } from '../events/topics/consume/consumer.ts';
 export {

@@ -12,6 +12,7 @@ import { isReader } from '../../core/events/plan/config-shape.ts';
 import type { Mismatch } from '../../core/events/plan/mismatches.ts';
 import type { RequestOptions } from '../../core/events/results/reply.ts';
 import type { CancelSelection } from '../../core/events/scheduling/cancel-marks.ts';
+import type { TimelineEntry } from '../../core/events/timeline/entry.ts';
 import type { PluginHealth } from '../../core/hooks/plugin-hooks.ts';
 import type { EventLogAccess } from '../../core/hooks/steps.ts';
 import {
@@ -35,6 +36,7 @@ import type { KafkaController } from '../events/kafka-api/controller/kafka-contr
 import type { Config } from '../events/pipeline/config/pipeline-config.ts';
 import type { PipelinesStatus } from '../events/pipeline/pipeline-status.ts';
 import type { Pipelines } from '../events/pipeline/pipelines.ts';
+import type { TimelineOptions } from '../events/pipeline/timeline/timelines.ts';
 import type { RegistryServer } from '../events/registry/registry-server.ts';
 import type { ZnodesWithChildren } from '../events/shared/event-znodes.ts';
 import type { ConsumerOptions, DeliveryOf, EventConsumer } from '../events/topics/consume/consumer.ts';
@@ -344,6 +346,15 @@ export class Runtime {
    */
   stateOf$<State = unknown>(pipeline: string, key: string): Observable<State | undefined> {
     return this.pipelines.keysOf(pipeline).stateOf$(key) as Observable<State | undefined>;
+  }
+
+  /**
+   * Returns what happened to a key in all pipelines, oldest first, followed by its unfinished events. Entries are recorded
+   * while `timeline.keepMs` is set.
+   * @throws RangeError for an unknown pipeline, or an invalid limit or cursor
+   */
+  async timeline(key: string, options: TimelineOptions = {}): Promise<readonly TimelineEntry[]> {
+    return await this.pipelines.timeline(key, options);
   }
 
   /**

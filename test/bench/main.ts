@@ -13,6 +13,7 @@ import { profileBench } from './profile-bench.ts';
 import { segmentsBench } from './segments-bench.ts';
 import { startBench } from './start-bench.ts';
 import { testingBench } from './testing-bench.ts';
+import { timelineBench } from './timeline-bench.ts';
 import { topicsBench } from './topics-bench.ts';
 import { zookeeperBench } from './zookeeper-bench.ts';
 
@@ -23,6 +24,7 @@ const BENCHES = {
   profile: profileBench,
   handlers: handlersBench,
   keys: keysBench,
+  timeline: timelineBench,
   events: eventsBench,
   kafka: kafkaBench,
   topics: topicsBench,

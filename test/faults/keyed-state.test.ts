@@ -23,12 +23,16 @@ t(
   },
 );
 
-t('the model finds lost state, a timer that is not set, a lost job and a reply without a commit', () => {
+t('the model finds lost state, a timer that is not set, a lost job, lost entries and a reply without a commit', () => {
   const model = new KeyedStateModel({ seed: 1, events: 1, keys: 1 });
-  model.take('k', { n: 7, timer: 't0', found: NO_STATE, earlyMs: 0 });
-  model.take('k', { n: 0, timer: null, found: NO_STATE, earlyMs: 0 });
+  model.take('k', { n: 7, timer: 't0', found: NO_STATE, earlyMs: 0 }, 'e1');
+  model.take('k', { n: 0, timer: null, found: NO_STATE, earlyMs: 0 }, 'e2');
+  model.checkTimeline('k', []);
   const faults = model.faults(new Map([[-1, NO_STATE]])).join('\n');
-  assert.match(faults, /of job 7 fired, although.*\n.*job 0 found.*\njob 1 took effect 0 times\nrequest -1 got/);
+  assert.match(
+    faults,
+    /of job 7 fired, although.*\n.*job 0 found.*\nk: 0 entries for 2 steps\njob 1 took effect 0 times\nrequest -1 got/,
+  );
 });
 
 t.run();

@@ -4,6 +4,7 @@
  */
 
 import { isDeepStrictEqual } from 'node:util';
+import type { TimelineEntry } from '../../runtime/app/index.ts';
 import {
   digestAfter,
   type JournalEntry,
@@ -24,6 +25,8 @@ export class KeyedStateModel {
   readonly #states = new Map<string, KeyState>();
   /** By key: its last job that was not delayed. */
   readonly #last = new Map<string, number>();
+  /** By key: each step's event in the journal, its timer, and the state after it. */
+  readonly #history = new Map<string, unknown[]>();
   readonly #handled: Uint8Array;
   /** By request: the state that it found. */
   readonly #requests = new Map<number, KeyState>();
@@ -33,7 +36,7 @@ export class KeyedStateModel {
     this.#handled = new Uint8Array(workload.events + 1);
   }
 
-  take(key: string, entry: JournalEntry): void {
+  take(key: string, entry: JournalEntry, journalId: string): void {
     const { n, timer, found, earlyMs } = entry;
     const state = this.#states.get(key) ?? NO_STATE;
     const timers = { ...state.timers };
@@ -50,6 +53,21 @@ export class KeyedStateModel {
     else if (this.#requests.has(n)) this.#fault(`${key}: request ${n} took effect twice`);
     else this.#requests.set(n, found);
     this.#states.set(key, { steps: state.steps + 1, digest: digestAfter(state.digest, n, timer), timers });
+    const history = this.#history.get(key) ?? [];
+    this.#history.set(key, history);
+    history.push([journalId, timer, this.#states.get(key)]);
+  }
+
+  /** The key's timeline must have one entry for each step, in the same order and with the same state. */
+  checkTimeline(key: string, entries: readonly TimelineEntry[]): void {
+    const history = this.#history.get(key) ?? [];
+    const found = entries.map(({ emitted, event, state }) => [emitted[0]?.id, event.timer ?? null, state]);
+    const at = history.findIndex((step, index) => !isDeepStrictEqual(step, found[index]));
+    if (found.length !== history.length) this.#fault(`${key}: ${found.length} entries for ${history.length} steps`);
+    else if (at >= 0)
+      this.#fault(
+        `${key}: entry ${at} is ${JSON.stringify(found[at])}, and the model has ${JSON.stringify(history[at])}`,
+      );
   }
 
   /** @param replies  by request: the state that its reply names */

@@ -9,7 +9,7 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { defineHandler } from '../../core/hooks/index.ts';
-import { start } from '../../runtime/app/index.ts';
+import { type Runtime, start, type TimelineEntry } from '../../runtime/app/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
 import { type JournalEntry, planOf, type Workload } from '../support/plugins/keyed-work.ts';
@@ -135,13 +135,24 @@ async function untilProgress(site: Site, isReached: (progress: Progress) => bool
   }
 }
 
+async function wholeTimeline(runtime: Runtime, key: string, pipeline: string | undefined): Promise<TimelineEntry[]> {
+  const entries: TimelineEntry[] = [];
+  for (;;) {
+    const page = await runtime.timeline(key, { pipeline, limit: 1000, before: entries[0]?.cursor });
+    if (page.length === 0) return entries;
+    entries.unshift(...page);
+  }
+}
+
 async function audit(site: Site, workload: Workload, directory: string): Promise<KeyedStateModel> {
   const model = new KeyedStateModel(workload);
   const keys = new Set<string>();
   for (let n = 1; n <= workload.events; n += 1) keys.add(planOf(n, workload).key);
   const checking = defineHandler({
     name: 'checking',
-    create: () => ({ handle: ({ partitionkey = '', data }) => void model.take(partitionkey, data as JournalEntry) }),
+    create: () => ({
+      handle: ({ id, partitionkey = '', data }) => void model.take(partitionkey, data as JournalEntry, id),
+    }),
   });
   const config = configOf(site, null);
   const check = {
@@ -165,6 +176,7 @@ async function audit(site: Site, workload: Workload, directory: string): Promise
     await eventually(() => model.audited.size === keys.size, { withinMs, everyMs: LOOK_EVERY_MS }).catch((cause) => {
       throw new Error(`${model.audited.size} of ${keys.size} keys were audited\n${lines.join('\n')}`, { cause });
     });
+    for (const key of keys) model.checkTimeline(key, await wholeTimeline(runtime, key, config.pipelines[0]?.name));
     return model;
   } finally {
     await runtime.close();

@@ -63,6 +63,7 @@ export function configOf({ ensemble, propagator }: Pick<Site, 'ensemble' | 'prop
   return {
     ensemble,
     plugins: [testPlugin('keyed-work')],
+    timeline: { keepMs: 86_400_000 },
     pipelines: [
       { name: PIPELINE, topic: 'jobs', propagator, ...generator, handler },
       { name: 'journal', topic: 'journal', propagator },

@@ -80,6 +80,7 @@ const PIPELINES: readonly Group[] = [
   { title: 'Retries', about: '`retry`:', settings: EVENT_RETRY_SETTINGS },
   { title: 'Rate limits', about: '`limits` of a handler, and `limits.perKey`:', settings: pipeline.LIMIT_SETTINGS },
   { title: 'Schemas of topics', about: 'An entry of `schemas`:', settings: TOPIC_SCHEMA_SETTINGS },
+  { title: 'The timeline', about: 'The `timeline` section:', settings: pipeline.TIMELINE_SETTINGS },
 ];
 
 export function settingsPage(meanings: Meanings): string {

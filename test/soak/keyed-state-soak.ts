@@ -23,6 +23,8 @@ export async function keyedStateSoak(over: 'log' | 'kafka', { events, seed }: So
     `${kills} kills in ${seconds} s; ${delayed} events were delayed, ${fired} timers fired, ${cancelled} were cancelled or replaced, ${replies} requests got a reply\n`,
   );
   if (faults.length > 0) return faults.join('\n');
-  process.stdout.write(`exact: ${events} events took effect once each, and every key's state is the model's\n`);
+  process.stdout.write(
+    `exact: ${events} events took effect once each, and every key's state and timeline are the model's\n`,
+  );
   return null;
 }

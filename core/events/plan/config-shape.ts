@@ -37,6 +37,7 @@ export interface FlowShape {
 
 export interface ConfigShape extends FlowShape {
   readonly strict?: boolean;
+  readonly timeline?: { readonly keepMs: number };
   /** Settings by name. */
   readonly ensemble: object;
   readonly znodes: Readonly<Record<string, string>>;

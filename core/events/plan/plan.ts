@@ -12,6 +12,7 @@ import { differences, isPlain, isSame } from './differences.ts';
 
 export type PlanStep =
   | { readonly type: 'set-strict'; readonly strict: boolean }
+  | { readonly type: 'set-timeline'; readonly keepMs: number }
   | { readonly type: 'load-plugin'; readonly plugin: string }
   | { readonly type: 'create-znode'; readonly path: string }
   | { readonly type: 'open-topic'; readonly topic: string }
@@ -86,10 +87,12 @@ export function plan(question: PlanInput): Plan {
   const plugins = pluginSteps(running.plugins, wanted.plugins);
   const changed = new Set([...changes.map(({ pipeline }) => pipeline), ...added.map(({ name }) => name)]);
   const { strict = false } = wanted;
+  const keepMs = wanted.timeline?.keepMs ?? 0;
   return {
     refusals: topics.refusals,
     steps: [
       ...(strict === (running.strict ?? false) ? [] : [{ type: 'set-strict', strict } as const]),
+      ...(keepMs === (running.timeline?.keepMs ?? 0) ? [] : [{ type: 'set-timeline', keepMs } as const]),
       ...plugins.steps,
       ...znodeSteps(running, wanted),
       ...schemaSteps(running, wanted),

@@ -142,6 +142,11 @@ export class KeyQueues {
     return this.#link(queue);
   }
 
+  find(key: string): KeyQueue | undefined {
+    const holder = this.#slots[slotOf(key)];
+    return holder?.key === key ? holder : this.#overflow.get(key);
+  }
+
   /** @returns false if the queue was closed before */
   close(queue: KeyQueue): boolean {
     const { older, newer, key, slot } = queue;

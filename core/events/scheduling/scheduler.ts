@@ -24,7 +24,7 @@ import { type KeyQueue, KeyQueues, queueOf } from './key-queue.ts';
 import { PendingEvent, type Status, StatusCounts } from './pending-event.ts';
 import type { Retry } from './poison.ts';
 import { PendingTimer, Timers } from './timers.ts';
-import { type UnfinishedEvent, type UnfinishedSelection, unfinishedIn } from './unfinished.ts';
+import { pendingOfKey, type UnfinishedEvent, type UnfinishedSelection, unfinishedIn } from './unfinished.ts';
 
 /** While more queues than this are ready, delayed events that are due wait in the due queue, where they are smaller. */
 const READY_MAX = 4096;
@@ -191,6 +191,12 @@ export class Scheduler {
   /** The earliest events of a kind. Visits every queue, or everything that waits for a time. */
   unfinished(selection: UnfinishedSelection, now: Moment): readonly UnfinishedEvent[] {
     return unfinishedIn({ queues: this.#queues, due: this.#due.items }, selection, now);
+  }
+
+  /** A key's first unfinished events: those in its queue, then delayed ones. */
+  pendingOf(key: string, limit: number): readonly PendingEvent[] {
+    const queues = this.#settings.by === 'key' ? [this.#queues.find(key)] : this.#queues.all();
+    return pendingOfKey({ queues, due: this.#due.items }, key, limit);
   }
 
   /**

@@ -44,6 +44,28 @@ export function unfinishedIn(
   });
 }
 
+/** The first events of a key in these queues, then its delayed events. */
+export function pendingOfKey(
+  { queues, due }: { readonly queues: readonly (KeyQueue | undefined)[]; readonly due: readonly PendingEvent[] },
+  key: string,
+  limit: number,
+): readonly PendingEvent[] {
+  const field = `"key":${JSON.stringify(key)}`;
+  const isOfKey = (event: PendingEvent): boolean => {
+    // Searching a stored event's text is much cheaper than parsing it.
+    const isOwn = event.stored?.text?.includes(field) !== false && event.delivery.key === key;
+    event.shrink();
+    return isOwn;
+  };
+  const found: PendingEvent[] = [];
+  for (const queue of queues) {
+    for (let at = queue?.first ?? null; at !== null && found.length < limit; at = at.next)
+      if (isOfKey(at)) found.push(at);
+  }
+  const delayed = due.filter((event) => event.status === 'delayed' && isOfKey(event));
+  return [...found, ...earliest(delayed, ({ dueMs }) => dueMs, limit - found.length)];
+}
+
 /** A million events may be waiting, which is too many to sort. */
 function earliest<Item>(items: readonly Item[], timeOf: (item: Item) => number, limit: number): readonly Item[] {
   const found: Item[] = [];

@@ -2,6 +2,7 @@
  * Asks a running process through its local socket. Each failure is one message on stderr, and an exit code for scripts.
  */
 
+import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
 import {
   AdminClient,
@@ -80,6 +81,7 @@ interface StreamedAnswers {
   'pipelines.parked': ParkedEvent;
   'pipelines.state': KeyState;
   'pipelines.timers': TimerOfKey;
+  'keys.timeline': TimelineEntry;
   'letters.list': LettersPiece;
 }
 

@@ -200,6 +200,12 @@ function declareState(events: Command, run: RunCommand): void {
   ofKeys('timers', "list the timers of a pipeline's keys, earliest first").action(
     run(async () => (await import('./events/state.ts')).printTimers),
   );
+  askingCommand(events, 'timeline', 'show what happened to a key in all pipelines, oldest first')
+    .argument('<KEY>', 'the key')
+    .option('--pipeline <NAME>', 'only this pipeline')
+    .option('--limit <N>', 'the last N entries, up to 1000', wholeNumber({ min: 1, max: 1000 }), 100)
+    .option('--before <CURSOR>', 'only entries before the one with this cursor')
+    .action(run(async () => (await import('./events/timeline.ts')).printTimeline));
 }
 
 function declareDeadLetters(events: Command, run: RunCommand): void {

@@ -18,6 +18,7 @@ const configuration = (plugin: string) => ({
   ensemble: { replicas: 3, clientPort: 2181, dataDir: './data', ui: {} },
   znodes: { '/config': 'initial_value' },
   propagator: 'log',
+  timeline: { keepMs: 7 * 24 * 3_600_000 },
   topics: { guests: { partitions: 4, retentionMs: 7 * 24 * 3_600_000 } },
   pipelines: [
     {

@@ -27,6 +27,7 @@ import {
   type PluginConfig,
   plainName,
   STEP_SETTINGS,
+  TIMELINE_SETTINGS,
   TOPIC_SETTINGS,
 } from '../../events/pipeline/config/pipeline-config.ts';
 import { isPlugin } from '../../events/pipeline/plugins/is-plugin.ts';
@@ -74,10 +75,21 @@ export const SECTIONS = {
   pipelines: list(inPlace(written(PIPELINE_SETTINGS), {})),
   /** The schema of each topic's event data, by topic name. */
   schemas: record(written(TOPIC_SCHEMA_SETTINGS), plainName()),
+  /** Records what happens to each key, for `runtime.timeline` and the web page. */
+  timeline: derived(written(TIMELINE_SETTINGS)),
 };
 
 /** The sections that a reload can change. */
-export const LIVE_SECTIONS = ['strict', 'znodes', 'plugins', 'propagator', 'topics', 'pipelines', 'schemas'] as const;
+export const LIVE_SECTIONS = [
+  'strict',
+  'znodes',
+  'plugins',
+  'propagator',
+  'topics',
+  'pipelines',
+  'schemas',
+  'timeline',
+] as const;
 
 /** The validated content of a file, without defaults. */
 export type Sections = NonNullable<ReturnType<typeof CONFIGURATION.read>>;
@@ -152,6 +164,7 @@ export interface Configuration
     Key<Sectioned, 'plugins', readonly (PluginUse | readonly [use: PluginUse, options: unknown])[]>,
     Key<Sectioned, 'propagator', Step>,
     Key<Sectioned, 'topics', Readonly<Record<string, TopicEntry>>>,
+    Key<Sectioned, 'timeline', Loose<ValuesOf<typeof TIMELINE_SETTINGS>>>,
     Key<Sectioned, 'pipelines', readonly PipelineSettings[]>,
     Key<
       Sectioned,

@@ -102,6 +102,7 @@ export async function inspectConfig(
     plugins: sections.plugins ?? [],
     ...flow,
     schemas,
+    ...(sections.timeline === undefined ? {} : { timeline: { keepMs: sections.timeline.keepMs ?? 0 } }),
   });
   const { $schema: _, ensemble: __, ...others } = source.written;
   const loaded = Object.freeze({

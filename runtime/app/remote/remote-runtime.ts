@@ -10,6 +10,7 @@ import {
   TIMEOUT_MAX_MS,
 } from '../../../core/events/results/reply.ts';
 import { type CancelSelection, checkSelection } from '../../../core/events/scheduling/cancel-marks.ts';
+import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
 import {
   type EventInitOf,
   type EventOf,
@@ -20,6 +21,7 @@ import {
   writeEvent,
   writeEvents,
 } from '../../../core/hooks/topic-definition.ts';
+import type { TimelineOptions } from '../../events/pipeline/timeline/timelines.ts';
 import {
   type ConsumerOptions,
   checkConsumerOptions,
@@ -175,6 +177,12 @@ export class RemoteRuntime {
   /** Like `Runtime.stateOf`. */
   async stateOf<State = unknown>(pipeline: string, key: string): Promise<State | undefined> {
     return valueIn(await this.#link.call<Outcome<State>>('runtime.stateOf', JSON.stringify({ pipeline, key })));
+  }
+
+  /** Like `Runtime.timeline`. */
+  async timeline(key: string, options: TimelineOptions = {}): Promise<readonly TimelineEntry[]> {
+    const params = JSON.stringify({ ...options, key });
+    return valueIn(await this.#link.call<Outcome<readonly TimelineEntry[]>>('runtime.timeline', params)) ?? [];
   }
 
   /** Like `Runtime.stateOf$`. After a reconnect, it emits the current state if it has changed. */

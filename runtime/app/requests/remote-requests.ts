@@ -98,6 +98,10 @@ const REQUESTS: AdminRequestGroup<Runtime> = {
     }),
   ),
   'runtime.stateOf': answered(stateKey, ({ pipeline, key }, { host }) => outcomeOf(() => host.stateOf(pipeline, key))),
+  'runtime.timeline': answered(
+    { key: text(), limit: derived(number()), before: derived(text()), pipeline: derived(text()) },
+    ({ key, ...options }, { host }) => outcomeOf(() => host.timeline(key, options)),
+  ),
   'runtime.stateChanges': streamed(stateKey, ({ pipeline, key }, { host, signal }) => {
     async function* states(): AsyncGenerator<StatePiece> {
       for await (const some of batchesOf(host.stateOf$(pipeline, key), signal)) yield* some.map((state) => ({ state }));

@@ -5,6 +5,7 @@ import type { Runtime } from '../runtime.ts';
 import { BACKUP_REQUESTS } from './backup-requests.ts';
 import { CONFIG_REQUESTS } from './config-requests.ts';
 import { EVENT_REQUESTS } from './event-requests.ts';
+import { KEY_REQUESTS } from './key-requests.ts';
 import { LOSS_REQUESTS } from './loss-requests.ts';
 import { PIPELINE_REQUESTS } from './pipeline-requests.ts';
 import { PROCESS_REQUESTS, REPLICA_REQUESTS } from './process-requests.ts';
@@ -21,6 +22,7 @@ export function adminRequests(...more: readonly AdminRequestGroup<Runtime>[]): A
     ZNODE_REQUESTS,
     EVENT_REQUESTS,
     PIPELINE_REQUESTS,
+    KEY_REQUESTS,
     CONFIG_REQUESTS,
     BACKUP_REQUESTS,
     LOSS_REQUESTS,

@@ -13,6 +13,7 @@ import type { DeadLetter } from '../../../core/events/contracts.ts';
 import type { CloudEvent, EventInit } from '../../../core/events/envelope/envelope.ts';
 import type { RequestOptions } from '../../../core/events/results/reply.ts';
 import type { CancelSelection } from '../../../core/events/scheduling/cancel-marks.ts';
+import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
 import type { PluginLog } from '../../../core/hooks/steps.ts';
 import {
   type EventInitOf,
@@ -26,6 +27,7 @@ import {
 import type { Config } from '../../events/pipeline/config/pipeline-config.ts';
 import type { PipelinesStatus } from '../../events/pipeline/pipeline-status.ts';
 import { type Pipelines, startPipelines } from '../../events/pipeline/pipelines.ts';
+import type { TimelineOptions } from '../../events/pipeline/timeline/timelines.ts';
 import { parentsOf } from '../../events/shared/znodes.ts';
 import { withoutSettings } from '../config/environment.ts';
 import { loadConfig } from '../config/load.ts';
@@ -52,6 +54,8 @@ export interface TestTopologyOptions {
   readonly pipelines?: readonly unknown[] | undefined;
   /** As in the configuration. Default: none. */
   readonly schemas?: Readonly<Record<string, unknown>>;
+  /** As in the configuration. Default: off. */
+  readonly timeline?: { readonly keepMs?: number } | undefined;
   /** Values for `${env:NAME}` in the configuration, in addition to the process's environment. */
   readonly env?: Readonly<Record<string, string>>;
   /** The integer seed for all randomness, such as jitter and event ids. Default 1. */
@@ -404,6 +408,20 @@ export class TestTopology {
   }
 
   /**
+   * Returns what happened to a key, like `Runtime.timeline`.
+   *
+   * @example
+   * const pipelines = [{ name: 'visits', topic: 'visits', handler: () => {} }];
+   * const recording = await testTopology({ pipelines, timeline: { keepMs: 60_000 } });
+   * await recording.publish('visits', [{ type: 'visit', partitionkey: 'ada' }]);
+   * (await recording.timeline('ada')).map(({ outcome }) => outcome); // → ['handled']
+   * await recording.close();
+   */
+  async timeline(key: string, options: TimelineOptions = {}): Promise<readonly TimelineEntry[]> {
+    return await this.#parts.pipelines.timeline(key, options);
+  }
+
+  /**
    * The status of all pipelines and topics, as plain data.
    *
    * @example
@@ -429,12 +447,29 @@ export class TestTopology {
 }
 
 async function readConfig(
-  { plugins = [], propagator, topics, pipelines = [], schemas = {}, znodes = {}, env = {} }: TestTopologyOptions,
+  {
+    plugins = [],
+    propagator,
+    topics,
+    pipelines = [],
+    schemas = {},
+    timeline,
+    znodes = {},
+    env = {},
+  }: TestTopologyOptions,
   directory: string,
   log: PluginLog,
 ): Promise<{ readonly config: Config; readonly directory: string }> {
   const cwd = directory.startsWith('file:') ? fileURLToPath(directory) : directory;
-  const inline = { plugins, propagator, topics, pipelines, schemas, znodes: znodes instanceof MapZnodes ? {} : znodes };
+  const inline = {
+    plugins,
+    propagator,
+    topics,
+    pipelines,
+    schemas,
+    timeline,
+    znodes: znodes instanceof MapZnodes ? {} : znodes,
+  };
   const loaded = await loadConfig({ inline, env: withoutSettings({ ...process.env, ...env }), cwd });
   return { config: await withStandIns(loaded.config, log), directory: loaded.directory };
 }

@@ -42,6 +42,7 @@ import { KeyStates } from './state/key-states.ts';
 import type { OperatorStates } from './state/operator-states.ts';
 import { PipelineStore } from './state/pipeline-store.ts';
 import { StateTopic } from './state/state-topic.ts';
+import { type TimelineClock, TimelineWriter } from './timeline/timeline-writer.ts';
 import type { Topic } from './topic.ts';
 import type { Topics } from './topics.ts';
 
@@ -74,6 +75,7 @@ export interface PipelineServices {
   /** The key states of the pipelines whose handler has state, by name. */
   readonly keyStates: Map<string, KeyStates>;
   readonly pauses: Pauses;
+  readonly timeline: TimelineClock;
   /** Lets one suspect of a crash run at a time. */
   readonly suspectTurns: CrashGuardPlace['turns'];
   /** Distinguishes this run of the process from earlier ones, and new stages from those that they replaced. */
@@ -342,6 +344,7 @@ async function makeSink(
     topics,
     letters,
     replies: repliesOf(checked, topic, services),
+    timeline: new TimelineWriter(services.timeline, store, seams.clock),
     hooks,
     seams,
   });

@@ -27,6 +27,7 @@ import { RequestError, type RequestOptions } from '../../../core/events/results/
 import { type CancelSelection, checkSelection } from '../../../core/events/scheduling/cancel-marks.ts';
 import type { ParkedSelection } from '../../../core/events/scheduling/scheduler.ts';
 import type { UnfinishedEvent, UnfinishedSelection } from '../../../core/events/scheduling/unfinished.ts';
+import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
 import type { PluginHealth } from '../../../core/hooks/plugin-hooks.ts';
 import type { BrokerGroups, EventLogAccess, ExternalTopic, GeneratorInstances } from '../../../core/hooks/steps.ts';
 import type { TreeAccess, WatchZnode } from '../../../core/hooks/tree-access.ts';
@@ -61,6 +62,7 @@ import type { TopicSchema } from './schemas/topic-schema.ts';
 import { type GeneratorLease, runsHere, type SharingNames } from './sharing.ts';
 import type { ReleaseMode } from './sink/executor.ts';
 import type { KeyStates } from './state/key-states.ts';
+import { keysWithTimeline, type TimelineOptions, timelineOf } from './timeline/timelines.ts';
 import type { Topic } from './topic.ts';
 import { Topics } from './topics.ts';
 
@@ -213,6 +215,7 @@ export class Pipelines {
       discards: new Map(),
       keyStates: new Map(),
       pauses: new Pauses({ znodes, time: seams, signal: this.#closing.signal }),
+      timeline: { keepMs: () => this.#config.timeline?.keepMs ?? 0, lastStamp: 0 },
       suspectTurns: { last: Promise.resolve() },
       run,
       sharing: sharing === null ? null : { ...sharing, leases: this.#leases },
@@ -347,6 +350,23 @@ export class Pipelines {
     const found = keyStates.get(name) ?? keyStates.get(handlerPipelineOf(name));
     if (found !== undefined) return found;
     throw new RangeError(`pipeline ${name} has no state: it needs a handler whose plugin declares state`);
+  }
+
+  /** See `Runtime.timeline`. */
+  async timeline(key: string, options: TimelineOptions = {}): Promise<readonly TimelineEntry[]> {
+    if (options.pipeline !== undefined) this.#named(options.pipeline);
+    const { timeline, seams } = this.#services;
+    return await timelineOf(key, options, {
+      pipelines: this.#chosen(undefined),
+      timeline,
+      clock: seams.clock,
+      signal: this.#closing.signal,
+    });
+  }
+
+  /** Keys that begin with `start` and have timeline entries: up to `limit` of each pipeline. */
+  async keysWithTimeline(start: string, limit: number): Promise<readonly string[]> {
+    return await keysWithTimeline(start, limit, this.#chosen(undefined));
   }
 
   /** The name of the pipeline's consumer group, own topics and znodes. It differs from its name after a rename. */

@@ -21,7 +21,7 @@ import type { Topic } from './topic.ts';
 /** How long an emitted event waits for room in its topic. Without a limit, a cycle of full topics would never move again. */
 const ROOM_TIMEOUT_MS = 10_000;
 
-interface Emission {
+export interface Emission {
   /** One for each topic. */
   readonly publishes: readonly TopicEvents[];
   readonly later: readonly TopicEvent[];

@@ -37,7 +37,7 @@ export async function printConfig(
       console.log(`ensemble.${key} = ${JSON.stringify(value)}  (${origins[`ensemble.${key}`] ?? 'default'})`);
     }
     for (const section of LIVE_SECTIONS) {
-      console.log(`${section} = ${JSON.stringify(config[section])}  (${origins[section] ?? 'default'})`);
+      console.log(`${section} = ${JSON.stringify(config[section] ?? null)}  (${origins[section] ?? 'default'})`);
     }
     return ExitCode.ok;
   } catch (error) {

@@ -100,6 +100,8 @@ function formatStep(step: PlanStep): string {
   switch (step.type) {
     case 'set-strict':
       return `turn strict      ${step.strict ? 'on' : 'off'}`;
+    case 'set-timeline':
+      return step.keepMs === 0 ? 'turn timeline    off' : `keep timeline    ${step.keepMs} ms`;
     case 'load-plugin':
       return `load plugin      ${step.plugin}`;
     case 'create-znode':

@@ -152,8 +152,15 @@ export const TOPIC_SETTINGS = {
   propagator: derived(step(STEP_SETTINGS)),
 };
 
+export const TIMELINE_SETTINGS = {
+  /** How long an entry is kept. 0 records nothing. */
+  keepMs: whole(0, 3650 * 86_400_000, 0),
+};
+
 export interface Config {
   readonly strict: boolean;
+  /** Absent if the configuration has no such section. */
+  readonly timeline?: ValuesOf<typeof TIMELINE_SETTINGS>;
   readonly ensemble: EnsembleConfig;
   readonly znodes: Readonly<Record<string, string>>;
   readonly plugins: readonly PluginConfig[];

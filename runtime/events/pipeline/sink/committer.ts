@@ -28,8 +28,9 @@ import type { DeadLetters } from '../dead-letters/dead-letters.ts';
 import type { TopicEvents } from '../effects/transaction.ts';
 import type { TransactionWriter } from '../effects/transaction-writer.ts';
 import type { StepName } from '../handler/outcome.ts';
+import type { TimelineWriter } from '../timeline/timeline-writer.ts';
 import type { Topic } from '../topic.ts';
-import { NO_EMISSION, type TopicEvent, type Topics } from '../topics.ts';
+import { type Emission, NO_EMISSION, type TopicEvent, type Topics } from '../topics.ts';
 import { addressOf, type Commit, type CommitListener, type Commits } from './commit.ts';
 import type { Duplicates } from './duplicates.ts';
 import { IndexMoves } from './index-moves.ts';
@@ -59,6 +60,7 @@ interface CommitterOptions {
   readonly letters: DeadLetters;
   readonly replies: Replies;
   readonly duplicates: Duplicates;
+  readonly timeline: TimelineWriter;
   readonly listener: () => CommitListener;
   readonly seams: Seams;
   /** Aborted when the sink closes. */
@@ -181,7 +183,8 @@ export class Committer implements Commits {
     for (let next = this.#queue.peek(); next !== undefined; next = this.#queue.peek()) {
       const { result, letters: lost } = next;
       for (const { path } of result.znodes ?? []) paths.add(path);
-      let isFitting = paths.size <= GROUP_ZNODES_MAX && fits(intake.store.topic.name, storeChangesOf(next));
+      const entries = this.#options.timeline.isOn ? next.events.length : 0;
+      let isFitting = paths.size <= GROUP_ZNODES_MAX && fits(intake.store.topic.name, storeChangesOf(next) + entries);
       for (const { topic } of result.events ?? []) isFitting &&= fits(topic, 1);
       if (lost !== undefined && letters.place !== null) isFitting &&= fits(letters.place.name, lost.length);
       if (result.replies !== undefined) isFitting &&= fits(replies.topic, result.replies.length);
@@ -290,15 +293,15 @@ export class Committer implements Commits {
     if (lost.length > 0) publishes.push(...(await letters.forTransaction(lost)));
     if (stored.length > 0) publishes.push({ topic: await store.topic.own.create(), events: stored });
     if (group.some(hasReplies)) publishes.push(...(await this.#repliesOf(group)));
-    const notes = this.#notesOf(group);
+    const notes = this.#notesOf(group, emission);
     if (notes.length > 0) publishes.push(...(await this.#noteEventsOf(notes)));
     return { znodes, publishes, later: emission.later, notes };
   }
 
   /** Everything before the group is committed, so these may build on the store's notes. */
-  #notesOf(group: readonly Commit[]): readonly NoteChange[] {
-    const { duplicates, seams } = this.#options;
-    const notes: NoteChange[] = [...duplicates.notesOf(group, seams.clock.now())];
+  #notesOf(group: readonly Commit[], emission: Emission): readonly NoteChange[] {
+    const { duplicates, timeline, seams } = this.#options;
+    const notes: NoteChange[] = [...duplicates.notesOf(group, seams.clock.now()), ...timeline.notesOf(group, emission)];
     for (const commit of group) if (commit.notes !== undefined) notes.push(...commit.notes);
     return notes;
   }
@@ -315,7 +318,7 @@ export class Committer implements Commits {
       signal.throwIfAborted();
       this.#areNotesInMemory = true;
       seams.log.warn(
-        `a restart loses cancels and earlier replies, because topic ${store.topic.name} cannot be created: ${String(error)}`,
+        `a restart loses cancels, earlier replies and the timeline, because topic ${store.topic.name} cannot be created: ${String(error)}`,
       );
       return [];
     }

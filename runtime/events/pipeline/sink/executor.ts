@@ -37,6 +37,7 @@ import type { HandlingConfig } from '../config/pipeline-config.ts';
 import { letterOf } from '../dead-letters/dead-letters.ts';
 import type { HandlerRunner, Run, RunSource } from '../handler/handler-runner.ts';
 import type { DoneOutcome, FailedOutcome, Outcome, StepName } from '../handler/outcome.ts';
+import type { TimelineWriter } from '../timeline/timeline-writer.ts';
 import { addressOf, type Commit, type CommitListener, type Commits } from './commit.ts';
 import type { CrashGuard } from './crash-guard.ts';
 import type { Duplicates } from './duplicates.ts';
@@ -78,6 +79,7 @@ interface ExecutorOptions {
   readonly guard: CrashGuard | null;
   /** Null after operators, whose pipeline has dropped the duplicates. */
   readonly duplicates: Duplicates | null;
+  readonly timeline?: TimelineWriter;
   /** The hooks `handling` and `handled`. */
   readonly observers: { readonly starting: Observer; readonly handled: Observer } | null;
   readonly seams: Seams;
@@ -280,8 +282,10 @@ export class Executor implements RunSource, CommitListener {
   /** Without effects, most events need no transaction: only their offsets move. */
   #onPlain(events: readonly PendingEvent[]): void {
     const settled: Delivery[] = [];
+    const isRecorded = this.#options.timeline?.isOn === true;
     for (const event of events) {
-      if (!this.#scheduler.isPlain(event) || event.delivery.fingerprint !== undefined)
+      const hasNote = event.delivery.fingerprint !== undefined || (isRecorded && event.delivery.key !== null);
+      if (hasNote || !this.#scheduler.isPlain(event))
         this.#commit({ events: [event], fate: 'handled', result: NOTHING });
       else {
         settled.push(event.delivery);
@@ -392,6 +396,7 @@ export class Executor implements RunSource, CommitListener {
         else this.#onFailureFailed([event], event.givenUp, failure);
         continue;
       }
+      this.#options.timeline?.onFailed(event, failure.message);
       const failed = {
         attempt: event.attempt,
         together: events.length,

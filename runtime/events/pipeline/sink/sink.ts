@@ -18,6 +18,8 @@ import { STUCK_MS } from '../../../../core/events/scheduling/index-plan.ts';
 import type { ParkedKey, ParkedSelection, Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
 import { type LateTimers, lateTimersOf, type Stall, stallOf } from '../../../../core/events/scheduling/stall.ts';
 import type { UnfinishedEvent, UnfinishedSelection } from '../../../../core/events/scheduling/unfinished.ts';
+import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
+import { presentEntries } from '../../../../core/events/timeline/present.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { momentOf, type Seams } from '../../shared/seams.ts';
@@ -27,6 +29,7 @@ import type { TransactionWriter } from '../effects/transaction-writer.ts';
 import type { HandlerRunner } from '../handler/handler-runner.ts';
 import type { StepName } from '../handler/outcome.ts';
 import type { SinkCounts, SinkStatus } from '../pipeline-status.ts';
+import type { TimelineWriter } from '../timeline/timeline-writer.ts';
 import type { Topics } from '../topics.ts';
 import { Cancels } from './cancels.ts';
 import { Committer, type Replies } from './committer.ts';
@@ -45,6 +48,8 @@ const TICK_EVENTS = 200;
 const LAG_MS = 20;
 /** The lag includes stored events, so it waits this long for them to be loaded. */
 const LOAD_WAIT_MS = 1000;
+/** How many of a key's unfinished events its timeline shows. */
+const PRESENT_MAX = 20;
 
 interface SinkOptions {
   readonly pipeline: string;
@@ -61,6 +66,7 @@ interface SinkOptions {
   readonly topics: Topics;
   readonly letters: DeadLetters;
   readonly replies: Replies;
+  readonly timeline: TimelineWriter;
   readonly hooks: HookTable;
   readonly seams: Seams;
 }
@@ -111,6 +117,7 @@ export class Sink implements IntakeReader {
       keys: hasState ? store.keys : null,
       guard,
       duplicates,
+      timeline: options.timeline,
       observers: { starting: observer(hooks.handling), handled: observer(hooks.handled) },
       seams,
       onChange,
@@ -165,6 +172,16 @@ export class Sink implements IntakeReader {
   list(selection: UnfinishedSelection): readonly UnfinishedEvent[] {
     this.intake.dropReassigned();
     return this.#scheduler.unfinished(selection, momentOf(this.#options.seams.clock));
+  }
+
+  /** The first unfinished events of a key, as timeline entries. */
+  presentOf(key: string): readonly TimelineEntry[] {
+    const { pipeline, seams } = this.#options;
+    const { parkedKeys: parked } = this;
+    const events = this.#scheduler.pendingOf(key, PRESENT_MAX);
+    if (events.length === 0) return [];
+    const holdUp = this.isPaused ? 'the pipeline is paused' : (this.stall()?.detail ?? null);
+    return presentEntries({ pipeline, key, nowMs: Math.floor(seams.clock.now()), events, parked, holdUp });
   }
 
   status(): SinkStatus {

@@ -1,0 +1,179 @@
+/** The timeline of a key: what is recorded, how it is paged, what comes from the present, and what it survives. */
+
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { ENTRY_RECORD_MAX } from '../../core/events/timeline/entry.ts';
+import { defineHandler } from '../../core/hooks/index.ts';
+import { start, type TimelineEntry } from '../../runtime/app/index.ts';
+import { testTopology, VirtualClock } from '../../runtime/app/testing.ts';
+import { eventually } from '../support/eventually.ts';
+import { assert, suite } from '../support/suite.ts';
+
+const timeline = suite('scenario/timeline');
+
+const HOUR_MS = 3_600_000;
+const ON = { keepMs: 24 * HOUR_MS };
+
+const carts = defineHandler({
+  name: 'carts',
+  state: true,
+  create: () => ({
+    handle({ type, data }, { state = 0, attempt }) {
+      if (type === 'bad' || (type === 'flaky' && attempt === 1)) throw new Error(`${type} item`);
+      if (type === 'look') return undefined;
+      if (type === 'put') return { state: data };
+      return { state: Number(state) + 1, timers: { idle: { afterMs: HOUR_MS } } };
+    },
+    onTimer: () => ({ state: null, events: [{ topic: 'mail', event: { type: 'reminder', partitionkey: 'bob' } }] }),
+  }),
+});
+
+function pipelinesWith(handling: object = {}, name = 'carts') {
+  return [
+    { name, topic: 'items', handler: { use: carts, retry: { attempts: 2, delayMs: 1 }, ...handling } },
+    { name: 'mailer', topic: 'mail', handler: () => undefined },
+  ];
+}
+
+const of = (partitionkey: string, ...types: readonly string[]) => types.map((type) => ({ type, partitionkey }));
+const linesOf = (entries: readonly TimelineEntry[]) =>
+  entries.map(({ event, outcome, attempts }) => `${event.timer ?? event.type} ${outcome} ${attempts}`);
+
+for (const propagator of ['memory', 'log']) {
+  timeline(`over ${propagator}, events, failures, redrives and timers each have one entry`, async () => {
+    const topology = await testTopology({ propagator, timeline: ON, pipelines: pipelinesWith() });
+    await topology.publish('items', of('ada', 'add', 'look', 'flaky', 'bad'));
+    await topology.advance(2 * HOUR_MS);
+    const entries = await topology.timeline('ada');
+    assert.equal(linesOf(entries), [
+      'add handled 1',
+      'look handled 1',
+      'flaky handled 2',
+      'bad dead-letter 2',
+      'idle handled 1',
+    ]);
+    assert.equal(
+      entries.map(({ state }) => state),
+      [1, undefined, 2, undefined, null],
+    );
+    assert.equal(
+      entries.map(({ timers }) => timers?.length),
+      [1, undefined, 1, undefined, 0],
+    );
+    assert.match(entries[2]?.error ?? '', 'flaky item');
+    assert.match(entries[3]?.error ?? '', 'bad item');
+    const [reminder] = await topology.timeline('bob');
+    assert.equal(entries[4]?.emitted, [{ topic: 'mail', id: reminder?.event.id, key: 'bob' }]);
+    assert.is(reminder?.pipeline, 'mailer');
+    await topology.redrive('carts');
+    await topology.advance(1000);
+    const [again] = await topology.timeline('ada', { limit: 1 });
+    assert.equal([again?.outcome, again?.event.redriveOf], ['dead-letter', entries[3]?.event.id]);
+    await topology.close();
+  });
+}
+
+timeline('pages cover all pipelines once, and a key is not mixed with keys that begin like it', async () => {
+  const topology = await testTopology({ timeline: ON, pipelines: pipelinesWith() });
+  for (let round = 0; round < 5; round += 1) {
+    await topology.publish(
+      'items',
+      ['a', 'a/', 'a"', 'a"/0', 'a\0'].flatMap((key) => of(key, 'add')),
+    );
+    await topology.publish('mail', of('a', 'sent'));
+  }
+  const all = await topology.timeline('a');
+  assert.equal(
+    all.map(({ pipeline }) => pipeline),
+    Array(5).fill(['carts', 'mailer']).flat(),
+  );
+  const paged: TimelineEntry[] = [];
+  for (let page = await topology.timeline('a', { limit: 3 }); page.length > 0; ) {
+    paged.unshift(...page);
+    page = await topology.timeline('a', { limit: 3, before: page[0]?.cursor });
+  }
+  assert.equal(paged, all);
+  assert.is((await topology.timeline('a', { pipeline: 'mailer' })).length, 5);
+  assert.equal(
+    (await topology.timeline('a"')).map(({ state }) => state),
+    [1, 2, 3, 4, 5],
+  );
+  for (const options of [{ limit: 0 }, { before: 'yesterday' }, { pipeline: 'nothing' }])
+    assert.instance(await topology.timeline('a', options).catch((error) => error), RangeError);
+  await topology.close();
+});
+
+timeline('unfinished events say why they wait, even with the timeline off', async () => {
+  const clock = new VirtualClock();
+  const retry = { attempts: 2, delayMs: HOUR_MS, maxDelayMs: HOUR_MS };
+  const topology = await testTopology({ clock, pipelines: pipelinesWith({ retry, onPoison: 'park' }) });
+  const notbefore = new Date(clock.now() + 10 * HOUR_MS).toISOString();
+  await topology.publish('items', [
+    ...of('ada', 'add', 'bad', 'look'),
+    { type: 'later', partitionkey: 'ada', notbefore },
+  ]);
+  const waiting = await topology.timeline('ada');
+  assert.equal(linesOf(waiting), ['bad retrying 1', 'look waiting 0', 'later waiting 0']);
+  assert.match(waiting[1]?.reason ?? '', 'an earlier event');
+  assert.is(waiting[2]?.dueMs, Date.parse(notbefore));
+  await topology.advance(2 * HOUR_MS);
+  const [parked] = await topology.timeline('ada');
+  assert.equal([parked?.outcome, parked?.attempts], ['parked', 2]);
+  assert.match(parked?.error ?? '', 'bad item');
+  await topology.close();
+});
+
+timeline('a large state is cut and marked, and entries go after keepMs', async () => {
+  const topology = await testTopology({ timeline: ON, pipelines: pipelinesWith() });
+  await topology.publish('items', [{ type: 'put', partitionkey: 'ada', data: { text: 'x'.repeat(ENTRY_RECORD_MAX) } }]);
+  await topology.advance(ON.keepMs - 1);
+  const [entry] = await topology.timeline('ada');
+  assert.is(entry?.isCut, true);
+  assert.match(String(entry?.state), /^{"text":"x{100,1000}$/);
+  await topology.advance(2);
+  assert.equal(await topology.timeline('ada'), []);
+  await topology.close();
+});
+
+timeline('events that pass through operators have entries, with what was emitted for their key', async () => {
+  const pipelines = [{ name: 'copy', topic: 'in', operators: [{ use: 'sample', options: { rate: 1 } }], to: 'out' }];
+  const topology = await testTopology({ propagator: 'log', timeline: ON, pipelines });
+  await topology.publish('in', [...of('ada', 'a', 'b'), ...of('bob', 'c')]);
+  const entries = await topology.timeline('ada');
+  assert.equal(linesOf(entries), ['a handled 1', 'b handled 1']);
+  assert.equal(
+    entries.flatMap(({ emitted }) => emitted.map(({ key }) => key)),
+    ['ada', 'ada'],
+  );
+  await topology.close();
+});
+
+timeline('entries survive a restart and a rename, and a reload turns recording off', async () => {
+  const dataDir = mkdtempSync(join(tmpdir(), 'threadkeeper-timeline-'));
+  const ensemble = { replicas: 1, clientPort: 0, dataDir };
+  const startWith = (pipelines: object) =>
+    start({ config: { ensemble, propagator: 'log', timeline: ON, pipelines } as object, log: () => undefined });
+  let runtime = await startWith(pipelinesWith());
+  try {
+    await runtime.request('items', { type: 'add', partitionkey: 'ada' });
+    await runtime.publish('mail', of('ada', 'sent'));
+    await eventually(async () => (await runtime.timeline('ada'))[1]?.outcome === 'handled');
+    await runtime.close();
+    const [renamed, mailer] = pipelinesWith({}, 'baskets');
+    runtime = await startWith([{ ...renamed, formerly: 'carts' }, mailer]);
+    await runtime.request('items', { type: 'add', partitionkey: 'ada' });
+    await runtime.pipelines.reload({ wanted: { ...runtime.pipelines.config, timeline: { keepMs: 0 } } });
+    await runtime.request('items', { type: 'add', partitionkey: 'ada' });
+    const entries = await runtime.timeline('ada');
+    assert.equal(
+      entries.map(({ pipeline, state }) => `${pipeline} ${state}`),
+      ['baskets 1', 'mailer undefined', 'baskets 2'],
+    );
+  } finally {
+    await runtime.close();
+    rmSync(dataDir, { recursive: true, force: true });
+  }
+});
+
+timeline.run();
