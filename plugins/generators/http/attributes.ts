@@ -14,6 +14,8 @@ export interface AttributeRules {
 const RESERVED =
   /^(?:specversion|id|source|type|time|subject|data|datacontenttype|dataschema|partitionkey|notbefore|expiresat)$/;
 
+const NOTHING = {};
+
 export function headerNames(): Field<readonly string[]> {
   const fault = (name: string): string | null =>
     RESERVED.test(attributeOf(name)) ? 'a header that is not named like an attribute of CloudEvents' : null;
@@ -43,14 +45,13 @@ export class Attributes {
     // The events of one request share its headers, but must not share an id.
     const isShared = id !== null && events.length > 1 && Object.hasOwn(copied, id);
     return events.map((received, index) => {
-      const event = { ...received, ...copied };
+      // Without the empty start, V8 would give each event a shape of its own.
+      const event = { ...NOTHING, ...received, ...copied };
       const partitionkey = this.#valueOf(event, 'key');
       const ownId = received.id === undefined ? this.#valueOf(event, 'id') : '';
-      return {
-        ...event,
-        ...(partitionkey === '' ? {} : { partitionkey }),
-        ...(ownId === '' ? {} : { id: isShared ? `${ownId}#${index + 1}` : ownId }),
-      };
+      if (partitionkey !== '') Object.assign(event, { partitionkey });
+      if (ownId !== '') Object.assign(event, { id: isShared ? `${ownId}#${index + 1}` : ownId });
+      return event;
     });
   }
 

@@ -15,6 +15,7 @@ import type { HookTable } from '../../../core/hooks/plugin-hooks.ts';
 import type { BrokerGroups, EventLogAccess, StepContext, Subscription } from '../../../core/hooks/steps.ts';
 import type { TreeAccess, WatchZnode } from '../../../core/hooks/tree-access.ts';
 import { PluginError } from '../../../core/kit/errors.ts';
+import { merged } from '../../../core/kit/merged.ts';
 import { sharedAbort, sharedSignal } from '../../kit/shared-abort.ts';
 import { namedLog } from '../shared/pipeline-log.ts';
 import type { Seams } from '../shared/seams.ts';
@@ -266,7 +267,7 @@ async function makeSource(
     faultsOf: (events: readonly EventInit[]) => topics.faultsFor(topic, events),
     request: async (event: EventInit, options: RequestOptions, send: (event: EventInit) => Promise<void>) => {
       const { name } = services.requests.replierOf(topic.name, options.pipeline, pipeline).config;
-      return await services.requests.ask(event, { ...options, pipeline: name, topic: topic.name, send });
+      return await services.requests.ask(event, merged(options, { pipeline: name, topic: topic.name, send }));
     },
   };
   const writer = writerOf(storedName, services, { part: `generator${place}`, lease });

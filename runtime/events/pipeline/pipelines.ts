@@ -31,6 +31,7 @@ import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
 import type { PluginHealth } from '../../../core/hooks/plugin-hooks.ts';
 import type { BrokerGroups, EventLogAccess, ExternalTopic, GeneratorInstances } from '../../../core/hooks/steps.ts';
 import type { TreeAccess, WatchZnode } from '../../../core/hooks/tree-access.ts';
+import { merged } from '../../../core/kit/merged.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import { sharedAbort, sharedSignal } from '../../kit/shared-abort.ts';
 import type { RegistryApi } from '../registry/registry-api.ts';
@@ -258,7 +259,7 @@ export class Pipelines {
       sent = topics.completeAll([request], '/api');
       await this.#publish(topics.named(topic), sent);
     };
-    return await requests.ask(event, { ...options, topic, send, sent: () => sent[0] });
+    return await requests.ask(event, merged(options, { topic, send, sent: () => sent[0] }));
   }
 
   /**

@@ -30,6 +30,7 @@ import {
 import type { Clock, Handler, Handling, Timer } from '../../../../core/hooks/steps.ts';
 import { andThen, type Maybe } from '../../../../core/hooks/topic-definition.ts';
 import { withTopicNames } from '../../../../core/hooks/typed-handler.ts';
+import { merged } from '../../../../core/kit/merged.ts';
 import type { StandardResult, StandardSchema } from '../../../../core/kit/standard-schema.ts';
 
 export interface LoadedHandler {
@@ -212,7 +213,7 @@ function callWithState(
   const { state: stored } = before.state === undefined ? before : parseKeyRecord(text);
   return andThen(checkState(schema, stored, `the stored state of key ${JSON.stringify(key)}`), (state) => {
     const own = Object.assign(handling, { state });
-    const value = callMethod(handler, own, timer === null ? null : { ...timer, key, data: timer.data });
+    const value = callMethod(handler, own, timer === null ? null : merged(timer, { key, data: timer.data }));
     return whenReturned(value, (returned) => {
       const called = { text, record: recordAfter(before, timer, handling, returned), hasOnTimer, nowMs: clock.now() };
       const checked = withVerdict(checkResult(returned, handling, called, warn), handling, returned);

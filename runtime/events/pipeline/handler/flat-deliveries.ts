@@ -8,6 +8,8 @@ export interface FlatDeliveries {
   readonly topicId: string;
   readonly events: readonly CloudEvent[];
   readonly keys: readonly (string | null)[];
+  /** Empty if no delivery is a request. */
+  readonly replyIds: readonly (string | undefined)[];
   /** For each delivery: its partition, offset, `timeMs` and `assignment`. NaN means absent. */
   readonly numbers: Float64Array;
 }
@@ -33,10 +35,13 @@ export function flatten(deliveries: readonly Delivery[]): FlatDeliveries | null 
     events.push(delivery.event);
     keys.push(delivery.key);
   }
-  return { topic, topicId, events, keys, numbers };
+  const replyIds = deliveries.some(({ replyId }) => replyId !== undefined)
+    ? deliveries.map(({ replyId }) => replyId)
+    : [];
+  return { topic, topicId, events, keys, replyIds, numbers };
 }
 
-export function unflatten({ topic, topicId, events, keys, numbers }: FlatDeliveries): Delivery[] {
+export function unflatten({ topic, topicId, events, keys, replyIds, numbers }: FlatDeliveries): Delivery[] {
   return events.map((event, index) => {
     const at = NUMBERS * index;
     const partition = numbers[at] ?? 0;
@@ -54,6 +59,8 @@ export function unflatten({ topic, topicId, events, keys, numbers }: FlatDeliver
     };
     if (!Number.isNaN(timeMs)) delivery.timeMs = timeMs;
     if (!Number.isNaN(assignment)) delivery.assignment = assignment;
+    const replyId = replyIds[index];
+    if (replyId !== undefined) delivery.replyId = replyId;
     return delivery;
   });
 }
@@ -61,7 +68,7 @@ export function unflatten({ topic, topicId, events, keys, numbers }: FlatDeliver
 function isUsual(delivery: Delivery): boolean {
   for (const name in delivery) {
     if (name === 'topic' || name === 'partition' || name === 'offset' || name === 'key' || name === 'event') continue;
-    if (name !== 'timeMs' && name !== 'assignment' && name !== 'topicId') return false;
+    if (name !== 'timeMs' && name !== 'assignment' && name !== 'topicId' && name !== 'replyId') return false;
   }
   return true;
 }

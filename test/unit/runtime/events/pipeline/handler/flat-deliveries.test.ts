@@ -13,6 +13,7 @@ const DELIVERIES: readonly Delivery[] = Array.from({ length: 12 }, (_, index) =>
   event: { specversion: '1.0', id: String(index), source: '/shop', type: 'order', data: { index } },
   ...(index % 2 === 0 && { timeMs: index * 1e11 }),
   ...(index % 3 === 0 && { assignment: index }),
+  ...(index % 5 === 0 && { replyId: `r${index}` }),
 }));
 
 t('deliveries arrive as they were sent, and absent fields stay absent', () => {
@@ -22,7 +23,7 @@ t('deliveries arrive as they were sent, and absent fields stay absent', () => {
 });
 
 t('one delivery that the lists cannot hold keeps all of them as objects', () => {
-  for (const other of [{ topic: 'other' }, { topicId: 'other' }, { replyId: 'r' }, { ofAPlugin: 1 }]) {
+  for (const other of [{ topic: 'other' }, { topicId: 'other' }, { ofAPlugin: 1 }]) {
     assert.is(flatten(DELIVERIES.map((delivery, index) => (index === 9 ? { ...delivery, ...other } : delivery))), null);
   }
 });
