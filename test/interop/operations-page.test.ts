@@ -1,11 +1,11 @@
-/** The commands of docs/operations.md, which need openssl and curl. */
+/** The commands of the pages on operations, which need openssl and curl. */
 
 import { runSection } from '../support/page-commands.ts';
 import { readPage } from '../support/page-files.ts';
 import { assert, suite } from '../support/suite.ts';
 
 const t = suite('interop/operations page');
-const page = readPage('docs/operations.md');
+const page = readPage('docs/tls.md');
 /** Where three replicas would say no more. */
 const ALONE = { THREADKEEPER_REPLICAS: '1' };
 
@@ -22,11 +22,11 @@ t('authentication: only the owner can read a private znode', async () => {
 });
 
 t('backup and restore: both ways bring back what was there', async () => {
-  assert.is((await runSection(page, 'Backup and restore')).match(/^hello$/gm)?.length, 2);
+  assert.is((await runSection(readPage('docs/recovery.md'), 'Backup and restore')).match(/^hello$/gm)?.length, 2);
 });
 
 t('monitoring: it is ready, and has metrics', async () => {
-  const output = await runSection(page, 'Monitoring', ALONE);
+  const output = await runSection(readPage('docs/monitoring.md'), 'Health and metrics', ALONE);
   assert.match(output, /^ok$/m);
   assert.match(output, /^threadkeeper_serving 1$/m);
 });

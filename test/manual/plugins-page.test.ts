@@ -2,13 +2,15 @@
 
 import { readFileSync } from 'node:fs';
 import { assert, suite } from '../support/suite.ts';
-import { builtInPlugins, pluginsPage } from './plugins-page.ts';
+import { builtInPlugins, pluginsPages } from './plugins-page.ts';
 
 const t = suite('manual/plugins page');
 
-t('docs/built-in-plugins.md says what the definitions say', async () => {
-  const page = readFileSync(new URL('../../../docs/built-in-plugins.md', import.meta.url), 'utf8');
-  assert.ok(page === pluginsPage(await builtInPlugins()), 'it is out of date: npm run manual');
+t('the pages on built-in plugins say what the definitions say', async () => {
+  for (const [name, text] of pluginsPages(await builtInPlugins())) {
+    const page = readFileSync(new URL(`../../../docs/${name}`, import.meta.url), 'utf8');
+    assert.ok(page === text, `${name} is out of date: npm run manual`);
+  }
 });
 
 t('each plugin has an example that its options accept', async () => {

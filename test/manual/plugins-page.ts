@@ -1,6 +1,6 @@
 /**
- * docs/built-in-plugins.md, made from the definitions of the built-in plugins: the header of each module is its text, its
- * options with their comments are the table. Write the page with `npm run manual`; a test compares the two.
+ * docs/built-in-*.md, made from the definitions of the built-in plugins: the header of each module is its text, its
+ * options with their comments are the table. Write them with `npm run manual`; a test compares the two.
  */
 
 import { readdirSync, readFileSync } from 'node:fs';
@@ -35,7 +35,7 @@ const KINDS: readonly (readonly [StepKind, string])[] = [
 
 const INTRODUCTION = `# Built-in plugins
 
-Every built-in generator, propagator, operator and handler with all its options. In a [pipeline](pipelines.md), choose one with \`use\` and configure it with \`options\`. You can omit any option that is not required. To write your own, see
+Every built-in generator, propagator, operator and handler. Each name leads to its options. In a [pipeline](pipelines.md), choose one with \`use\` and configure it with \`options\`. You can omit any option that is not required. To write your own, see
 [writing a plugin](writing-plugins.md).
 `;
 
@@ -62,27 +62,22 @@ export async function builtInPlugins(): Promise<readonly BuiltIn[]> {
   return await Promise.all(names.map(readPlugin));
 }
 
-export function pluginsPage(plugins: readonly BuiltIn[]): string {
-  const sections = KINDS.map(([kind, text]) => {
+/** By file name: the overview, and a page for each kind. */
+export function pluginsPages(plugins: readonly BuiltIn[]): ReadonlyMap<string, string> {
+  const pages = new Map<string, readonly string[]>();
+  const overviews = KINDS.map(([kind, text]) => {
+    const file = `built-in-${kind}s.md`;
     const ofKind = plugins.filter((plugin) => plugin.kind === kind);
-    const rows = ofKind.map(({ name, summary }) => `| [\`${name}\`](#${name}-${kind}) | ${summary} |`);
-    return [
-      `## ${kind[0]?.toUpperCase()}${kind.slice(1)}s`,
-      '',
-      text,
-      '',
-      '| name | description |',
-      '|---|---|',
-      ...rows,
-      '',
-    ]
-      .concat(ofKind.map(pluginSection))
-      .join('\n');
+    const title = `# Built-in ${kind}s\n\n${text} [Built-in plugins](built-in-plugins.md) has an overview.\n`;
+    pages.set(file, [title, ...ofKind.map(pluginSection)]);
+    const rows = ofKind.map(({ name, summary }) => `| [\`${name}\`](${file}#${name}-${kind}) | ${summary} |`);
+    return [`## ${kind[0]?.toUpperCase()}${kind.slice(1)}s\n`, '| name | description |', '|---|---|', ...rows, ''].join(
+      '\n',
+    );
   });
-  return `${[INTRODUCTION, ...sections, CONDITIONS]
-    .join('\n')
-    .replace(/\n{3,}/g, '\n\n')
-    .trimEnd()}\n`;
+  pages.set('built-in-plugins.md', [INTRODUCTION, ...overviews, CONDITIONS]);
+  const textOf = (parts: readonly string[]) => parts.join('\n').replace(/\n{3,}/g, '\n\n');
+  return new Map([...pages].map(([file, parts]) => [file, `${textOf(parts).trimEnd()}\n`]));
 }
 
 async function readPlugin({ kind, name }: Pick<BuiltIn, 'kind' | 'name'>): Promise<BuiltIn> {
@@ -153,12 +148,12 @@ function pluginSection({ kind, name, summary, text, options, meanings }: BuiltIn
     return `| \`${option}\` | ${defaultText(option, field)} | ${valueText(field)} | ${meaning} |`;
   });
   const table = ['| option | default | value | meaning |', '|---|---|---|---|', ...rows];
-  return [`### \`${name}\` ${kind}`, '', summary, '', text, '', ...table, ''].join('\n');
+  return [`## \`${name}\` ${kind}`, '', summary, '', text, '', ...table, ''].join('\n');
 }
 
 function valueText({ expected }: Field<unknown>): string {
   return expected
-    .replace(/a condition: .*/, '[condition](#parts-and-conditions)')
+    .replace(/a condition: .*/, '[condition](built-in-plugins.md#parts-and-conditions)')
     .replaceAll('non-empty ', '')
     .replace(/(?<![.\d])\d{5,}/g, (digits) => Number(digits).toLocaleString('en'))
     .replace('number of ', 'number, ')
