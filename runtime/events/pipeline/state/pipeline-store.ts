@@ -95,9 +95,7 @@ export class PipelineStore {
   /** The committed note; null if there is none, or it has expired. */
   noteOf(name: string): Note | null {
     const note = this.#storedNote(name);
-    // Wall time, because a note outlives the process.
-    const wallMs = this.#options.seams.clock.now();
-    return note !== null && note.expiresMs > wallMs ? note : null;
+    return note !== null && note.expiresMs > this.#options.seams.clock.now() ? note : null;
   }
 
   /** The committed notes in a range of names, in order. Expired ones are among them until they are removed. */
