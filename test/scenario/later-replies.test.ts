@@ -15,8 +15,14 @@ let port: number;
 let runtime: Runtime;
 let remote: RemoteRuntime;
 
-async function run(timeoutMs = 60_000): Promise<void> {
-  const handler = { use: testPlugin('patient-handler'), threads: 1, concurrency: 4, timeoutMs, retry: { attempts: 1 } };
+async function run(settings: object = {}): Promise<void> {
+  const handler = {
+    use: testPlugin('patient-handler'),
+    threads: 1,
+    concurrency: 4,
+    retry: { attempts: 1 },
+    ...settings,
+  };
   const ensemble = { clientPort: 0, replicas: 1, dataDir: directory.path, ui: { port, password } };
   const pipelines = [{ name: 'p', topic: 'in', handler }];
   runtime = await start({ config: { ensemble, propagator: 'log', pipelines }, log: () => {} });
@@ -72,9 +78,18 @@ t('a cancel aborts the call on its thread, and one of a paused pipeline lasts th
   );
 });
 
+t('a parked event reaches onFailure when it is released as a dead letter', async () => {
+  await runtime.close();
+  await run({ onPoison: 'park' });
+  const parked = ask('throw');
+  await eventually(() => runtime.pipelines.parked('p').length === 1);
+  assert.is(await runtime.pipelines.release({ pipeline: 'p', by: 'dead-letter' }), 1);
+  assert.match(await parked, /^plugin patient .*it threw$/);
+});
+
 t('an onFailure that throws, hangs, blocks or ends its thread loses no dead letter', async () => {
   await runtime.close();
-  await run(300);
+  await run({ timeoutMs: 300 });
   for (const how of ['throw', 'hang', 'block', 'exit'])
     assert.match(await ask('throw', how), /^dead-letter: .*it threw/);
   const causes = runtime.pipelines.deadLetters('p').map(({ cause }) => /then onFailure failed/.test(cause.message));

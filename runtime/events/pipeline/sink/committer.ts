@@ -310,8 +310,9 @@ export class Committer implements Commits {
   async #noteEventsOf(notes: readonly NoteChange[]): Promise<readonly TopicEvents[]> {
     const { intake, seams, signal } = this.#options;
     const { store } = intake;
-    if (store.kind !== 'durable' || (this.#areNotesInMemory && store.topic.own.current === null)) return [];
+    if (store.kind === 'memory' || (this.#areNotesInMemory && store.topic.own.current === null)) return [];
     try {
+      if (store.kind === 'none') throw new Error('its propagator lacks prepare, scan or progress');
       const topic = await store.topic.own.create();
       return [{ topic, events: notes.map((note) => store.eventOf({ ...note, type: 'note' })) }];
     } catch (error) {

@@ -139,6 +139,16 @@ t('a running batch finishes, and the events behind it are cancelled', async () =
   }
 });
 
+t('a cancel lasts through a rename', async () => {
+  const options = rigOf({ pipeline: { inFlightMax: 1 } }, { concurrency: 1 });
+  const rig = await HandlerRig.start(options);
+  await rig.publish(['deaf:ada', 'unread:ada']);
+  await rig.topology.cancel('p', { key: 'ada' });
+  await rig.restart({ ...options, pipeline: { name: 'q', formerly: 'p' } });
+  await rig.publish(['after:ada']);
+  assert.equal(calls, ['deaf', 'after']);
+});
+
 t('a mark is removed once its events are finished', async () => {
   const rig = await HandlerRig.start(rigOf({}));
   await rig.publish(['slow:ada']);

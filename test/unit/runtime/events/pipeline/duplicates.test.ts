@@ -23,6 +23,9 @@ const DURABLE = {
   'over kafka': { pipeline: { propagator: { use: 'kafka', options: { brokers: ['127.0.0.1:1'] } } } },
   'with dedupeMs': { pipeline: DEDUPING },
   'after operators': { pipeline: FILTER },
+  'after operators with state': {
+    pipeline: { operators: [{ use: 'dedupe', options: { by: ['source', 'id'], withinMs: HOUR } }] },
+  },
   'after operators, in the order of keys': { pipeline: FILTER, settings: { order: 'key' } },
 };
 const WAYS = { ...DURABLE, 'over memory': { pipeline: { propagator: { use: 'memory' } } } };
