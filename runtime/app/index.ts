@@ -13,6 +13,9 @@ export { NonRetryableError, RetryLaterError, UnavailableError } from '../../core
 export type { RedriveFilter } from '../../core/events/results/redrive.ts';
 export { RequestError, type RequestOptions } from '../../core/events/results/reply.ts';
 export type { CancelSelection } from '../../core/events/scheduling/cancel-marks.ts';
+export type { KeyChange } from '../../core/events/state/key-record.ts';
+export type { SetStateOptions } from '../../core/events/state/set-state.ts';
+export type { KeyEntry, StatesOptions } from '../../core/events/state/state-pages.ts';
 export type { TimelineEntry } from '../../core/events/timeline/entry.ts';
 export {
   type DataOf,

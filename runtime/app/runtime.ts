@@ -12,6 +12,9 @@ import { isReader } from '../../core/events/plan/config-shape.ts';
 import type { Mismatch } from '../../core/events/plan/mismatches.ts';
 import type { RequestOptions } from '../../core/events/results/reply.ts';
 import type { CancelSelection } from '../../core/events/scheduling/cancel-marks.ts';
+import type { KeyChange } from '../../core/events/state/key-record.ts';
+import type { SetStateOptions } from '../../core/events/state/set-state.ts';
+import type { KeyEntry, StatesOptions } from '../../core/events/state/state-pages.ts';
 import type { TimelineEntry } from '../../core/events/timeline/entry.ts';
 import type { PluginHealth } from '../../core/hooks/plugin-hooks.ts';
 import type { EventLogAccess } from '../../core/hooks/steps.ts';
@@ -36,6 +39,7 @@ import type { KafkaController } from '../events/kafka-api/controller/kafka-contr
 import type { Config } from '../events/pipeline/config/pipeline-config.ts';
 import type { PipelinesStatus } from '../events/pipeline/pipeline-status.ts';
 import type { Pipelines } from '../events/pipeline/pipelines.ts';
+import { listStates } from '../events/pipeline/state/list-states.ts';
 import type { TimelineOptions } from '../events/pipeline/timeline/timelines.ts';
 import type { RegistryServer } from '../events/registry/registry-server.ts';
 import type { ZnodesWithChildren } from '../events/shared/event-znodes.ts';
@@ -355,6 +359,25 @@ export class Runtime {
    */
   async timeline(key: string, options: TimelineOptions = {}): Promise<readonly TimelineEntry[]> {
     return await this.pipelines.timeline(key, options);
+  }
+
+  /**
+   * Lists a pipeline's keys with their committed state and timers, in key order. It reads one page at a time, so it is not
+   * a snapshot: a key that changes meanwhile appears with either state.
+   * @throws RangeError for an unknown pipeline, or one whose handler has no state
+   */
+  states<State = unknown>(pipeline: string, options: StatesOptions = {}): AsyncIterable<KeyEntry<State>> {
+    return listStates((request) => this.pipelines.keysOf(pipeline).entries(request), options);
+  }
+
+  /**
+   * Changes a key's state or timers, as a handler's result would, and resolves after the commit. It runs in the key's order,
+   * but passes events that are parked or wait for a retry.
+   * @throws RequestError with `conflict` if the state differs from `ifState`, or with `failed` if the change is invalid or
+   * does not match the schema; RangeError for a pipeline that is unknown, paused or has no state
+   */
+  async setState(pipeline: string, key: string, change: KeyChange, options: SetStateOptions = {}): Promise<void> {
+    await this.pipelines.setState(pipeline, key, change, options);
   }
 
   /**

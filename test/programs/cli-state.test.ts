@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { testPlugin } from '../support/pipelines.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
-import { startThreadkeeper, type ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
+import { runThreadkeeper, startThreadkeeper, type ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
 import { typeCommand } from '../support/typed-commands.ts';
 
 const t = suite('programs/cli state');
@@ -55,6 +55,39 @@ t('cancel drops the events of a key that a paused pipeline has not read, and kee
   assert.match((await events('state', 'visits')).stdout, /^bob +2$/m);
   assert.match((await events('timers', 'visits', '--key', 'bob')).stdout, /idle/);
   assert.match((await events('cancel', 'visits', '--key', '')).stderr, /needs its id/);
+});
+
+t('set-state, export-state, delete-state and import-state change keys, and state pages through them', async () => {
+  await events(
+    'set-state',
+    'visits',
+    '--key',
+    'eu/a',
+    '5',
+    '--timers',
+    '{"idle":{"at":"2998-01-01T00:00:00Z","data":1}}',
+  );
+  await events('set-state', 'visits', '--key', 'eu/b', '6');
+  assert.match(
+    (await events('set-state', 'visits', '--key', 'eu/b', '7', '--if-state', '1')).stderr,
+    /differs from ifState/,
+  );
+  const { stdout: exported } = await events('export-state', 'visits', '--prefix', 'eu/');
+  assert.match(exported, /^{"key":"eu\/a","state":5,"timers":\[{"name":"idle".*\n{"key":"eu\/b","state":6,.*\n$/);
+  assert.match((await events('state', 'visits', '--prefix', 'eu/', '--limit', '1')).stderr, /--after "eu\/a"/);
+  assert.equal(JSON.parse((await events('state', 'visits', '--after', 'eu/a', '--json')).stdout), [
+    { key: 'eu/b', state: 6 },
+  ]);
+  for (const key of ['eu/a', 'eu/b']) await events('delete-state', 'visits', '--key', key);
+  assert.is((await events('export-state', 'visits', '--prefix', 'eu/')).stdout, '');
+
+  const many = Array.from({ length: 1200 }, (_, at) => `{"key":"many/${at}","state":${at}}\r\n`).join('');
+  const args = ['events', 'import-state', 'visits', '--client-port', `${running.clientPorts[0]}`];
+  const imported = await runThreadkeeper(args, { input: `\ufeff${exported}\n{"state":1}\n${many}` });
+  assert.match(imported.stderr, /line 4: expected an object with a key/);
+  assert.equal([imported.exitCode, imported.stdout], [1, 'imported 1202 keys into visits; 1 failed\n']);
+  assert.is((await events('export-state', 'visits', '--prefix', 'eu/')).stdout, exported);
+  assert.is((await events('export-state', 'visits', '--prefix', 'many/')).stdout.split('\n').length, 1201);
 });
 
 t('a pipeline without state is refused with the reason', async () => {

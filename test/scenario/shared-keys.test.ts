@@ -132,6 +132,20 @@ t('a request that is repeated in the other process gets the first reply, also wi
   assert.equal([replies, letters()], [await statesOf(first), before + 1]);
 });
 
+t('either sets the state of any key, and the other lists it', async () => {
+  const before = await statesOf(first);
+  const after = before.map((state) => ({ ...Object(state), count: 100 }));
+  await Promise.all(
+    KEYS.map((key, at) => second.setState('visits', key, { state: after[at] }, { ifState: before[at] })),
+  );
+  const listed = new Map<string, unknown>();
+  for await (const { key, state } of first.states('visits', { prefix: 'k' })) listed.set(key, state);
+  assert.equal(
+    KEYS.map((key) => listed.get(key)),
+    after,
+  );
+});
+
 t('either cancels the events of any key', async () => {
   const notbefore = new Date(Date.now() + 3_600_000).toISOString();
   const total = (count: 'delayed' | 'cancelled'): number =>

@@ -30,7 +30,16 @@ const REPLY_EVENT = 'threadkeeper.reply';
 /** Tells the addresses from `replyLater` from a `to` that an older handler returns by chance. */
 const ADDRESS = 'threadkeeper-reply:';
 
-const REFUSALS = ['dead-letter', 'skipped', 'expired', 'filtered', 'duplicate', 'failed', 'cancelled'] as const;
+const REFUSALS = [
+  'dead-letter',
+  'skipped',
+  'expired',
+  'filtered',
+  'duplicate',
+  'failed',
+  'cancelled',
+  'conflict',
+] as const;
 /** Why a request will never get a value. */
 export type RefusalReason = (typeof REFUSALS)[number];
 
@@ -71,7 +80,7 @@ export interface RequestOptions {
 
 /**
  * A request got no reply. After `timeout` or `closed`, the event may still be handled. With `failed`, its handler replied
- * with an error. Any other reason means that the event was not handled.
+ * with an error. With `conflict`, `setState` found another state than `ifState`. Any other reason means that the event was not handled.
  */
 export class RequestError extends Error {
   readonly reason: RefusalReason | 'timeout' | 'closed';

@@ -29,6 +29,8 @@ export class KeyQueue {
   isReady = false;
   /** It waits behind a parked event. */
   isBlocked = false;
+  /** It may have a `setState`. */
+  mayHaveSet = false;
   /** It moves to the index once its first event is finished. */
   isStoreDeferred = false;
   /** When one of its events last started, or else the queue began; elapsed time. */
@@ -49,8 +51,23 @@ export class KeyQueue {
     else this.last.next = event;
     this.last = event;
     this.cursor ??= event;
+    this.mayHaveSet ||= event.isSet;
     this.length += 1;
     if (event.hasCredit) this.credits += 1;
+  }
+
+  /** Moves its first `setState` to the front. Nothing may be in progress. @returns false if it has none */
+  promoteSet(): boolean {
+    const { first } = this;
+    let event = first;
+    while (event !== null && !event.isSet) event = event.next;
+    this.mayHaveSet = event !== null;
+    if (first === null || event === null || event === first) return false;
+    this.remove(event);
+    Object.assign(event, { queue: this, next: first, sequence: first.sequence - 0.5 });
+    this.first = this.cursor = event;
+    this.length += 1;
+    return true;
   }
 
   /** Nearly always the first event leaves. */

@@ -115,6 +115,8 @@ export class PendingEvent implements DueItem {
   givenUp: GivenUp | null = null;
   /** It never starts again. */
   isCancelled = false;
+  /** It is a `setState`. Known once it has joined its queue. */
+  isSet = false;
   /** It shared a failure with others, so it runs by itself. */
   isAlone = false;
   /** Its record in the index of waiting events; null while it is in its topic. Only `StatusCounts.store` changes it. */
@@ -165,7 +167,7 @@ export class PendingEvent implements DueItem {
 
   /** Whether it starts without the events behind it. */
   get isSolitary(): boolean {
-    return this.isAlone || this.attempt > 1 || this.isTimer || this.givenUp !== null;
+    return this.isAlone || this.attempt > 1 || this.isTimer || this.isSet || this.givenUp !== null;
   }
 
   /** Whether its offset is not committed yet. Only such events count towards `inFlightMax`. */

@@ -15,6 +15,7 @@ import { Fifo } from '../../kit/fifo.ts';
 import type { DeadLetter, Delivery } from '../contracts.ts';
 import { isExpired, type Moment, timesOf } from '../envelope/event-times.ts';
 import { firingOf, isFiring } from '../state/key-record.ts';
+import { isSet } from '../state/set-state.ts';
 import { AS_DELAYED, deliveryIn, type StoredEvent, type WaitingEvent } from '../state/store-records.ts';
 import { CancelMarks } from './cancel-marks.ts';
 import { DueQueue } from './due-queue.ts';
@@ -399,7 +400,7 @@ export class Scheduler {
   takeParked(selection: ParkedSelection): readonly { readonly event: PendingEvent; readonly letter: DeadLetter }[] {
     return this.#selectParked(selection).filter(({ event }) => {
       const queue = queueOf(event);
-      if (queue.active > 0) return false;
+      if (queue.active > 0 || queue.cursor !== event) return false;
       queue.active = 1;
       queue.cursor = event.next;
       this.#unpark(event);
@@ -537,6 +538,7 @@ export class Scheduler {
 
   #join(event: PendingEvent, now: Moment): KeyQueue {
     const queue = this.#queues.open(this.#keyOf(event), now.elapsedMs);
+    event.isSet = isSet(event.delivery);
     this.#counts.move(event, 'join');
     this.#append(queue, event, now);
     if (queue.isBlocked) this.#counts.move(event, 'block');
@@ -626,8 +628,8 @@ export class Scheduler {
     return false;
   }
 
-  #isStopped({ partition }: PendingEvent): boolean {
-    return this.#stopped.size > 0 && this.#stopped.has(partition);
+  #isStopped({ partition, isSet: mayPass }: PendingEvent): boolean {
+    return this.#stopped.size > 0 && !mayPass && this.#stopped.has(partition);
   }
 
   /** Starts the event that `peek` has found, and those after it, which it adds to `taken`: at most `max` in all. */
@@ -718,8 +720,18 @@ export class Scheduler {
     for (const event of queue.events()) if (event.status === 'blocked') this.#counts.move(event, 'unpark');
   }
 
+  /** A `setState` passes events that are stuck, because it may be their repair. */
+  #letSetPass(queue: KeyQueue): void {
+    const { first } = queue;
+    if (first === null || first !== queue.cursor || queue.active > 0) return;
+    const isStuck = first.status === 'parked' || first.status === 'retrying' || this.#isStopped(first);
+    const isNext = first.isSet || (isStuck && queue.promoteSet());
+    if (isNext && queue.isBlocked) this.#unblock(queue);
+  }
+
   /** Makes a queue ready, blocks it or forgets it, as its next event says. Every change of a queue ends here. */
   #reschedule(queue: KeyQueue): void {
+    if (queue.mayHaveSet) this.#letSetPass(queue);
     const { cursor: next } = queue;
     if (queue.isStoreDeferred) this.index.want(queue);
     if (queue.active > 0) return;

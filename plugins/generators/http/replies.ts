@@ -19,6 +19,7 @@ const STATUS: Readonly<Record<RequestError['reason'], number>> = {
   failed: 422,
   duplicate: 409,
   cancelled: 409,
+  conflict: 409,
   timeout: 504,
   closed: 504,
 };

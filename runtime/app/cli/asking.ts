@@ -2,6 +2,7 @@
  * Asks a running process through its local socket. Each failure is one message on stderr, and an exit code for scripts.
  */
 
+import type { StatePage } from '../../../core/events/state/state-pages.ts';
 import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
 import {
@@ -25,6 +26,7 @@ import type { Forgotten } from '../catalog/pipeline-catalog.ts';
 import type { EntryHead } from '../live-config/config-entry.ts';
 import type { AppliedConfig, ConfigPlan } from '../live-config/live-config.ts';
 import type { AllMoved, AllProgress } from '../moves/move-commands.ts';
+import type { Outcome } from '../remote/messages.ts';
 import type { BackupPiece } from '../requests/backup-requests.ts';
 import type { LagReport, TopicReport } from '../requests/event-requests.ts';
 import type { LiveEvent } from '../requests/live-events.ts';
@@ -66,6 +68,9 @@ interface AdminResponses {
   'pipelines.release': { readonly released: number };
   'letters.redrive': Omit<LettersReport, 'type' | 'since' | 'keptMax'>;
   'pipelines.forget': readonly Forgotten[];
+  'runtime.states': Outcome<StatePage>;
+  /** Not a list while the process starts or stops. */
+  'runtime.setStates': readonly Outcome[] | Outcome;
   'config.compare': Comparison;
   'config.plan': ConfigPlan;
   'config.apply': AppliedConfig;

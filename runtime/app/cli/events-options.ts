@@ -194,7 +194,13 @@ function declareState(events: Command, run: RunCommand): void {
       .argument('<PIPELINE>', 'name of a pipeline whose handler has state')
       .option('--key <K>', 'only this key')
       .option('--limit <N>', `at most N, up to ${KEYS_MAX}`, wholeNumber({ min: 1, max: KEYS_MAX }), 100);
-  ofKeys('state', "list the committed state of a pipeline's keys")
+  const ofState = (name: string, description: string): Command =>
+    askingCommand(events, name, description).argument('<PIPELINE>', 'name of a pipeline whose handler has state');
+  const ifState = ['--if-state <JSON>', 'only if this is its state now; null if it has none'] as const;
+  const prefix = ['--prefix <P>', 'only keys that start with P'] as const;
+  ofKeys('state', "list the committed state of a pipeline's keys, in key order")
+    .option(...prefix)
+    .option('--after <K>', 'only keys after K, for the next page')
     .addHelpText('after', examples("threadkeeper events state customers --key ada --json | jq '.[0].state'"))
     .action(run(async () => (await import('./events/state.ts')).printState));
   ofKeys('timers', "list the timers of a pipeline's keys, earliest first").action(
@@ -206,6 +212,24 @@ function declareState(events: Command, run: RunCommand): void {
     .option('--limit <N>', 'the last N entries, up to 1000', wholeNumber({ min: 1, max: 1000 }), 100)
     .option('--before <CURSOR>', 'only entries before the one with this cursor')
     .action(run(async () => (await import('./events/timeline.ts')).printTimeline));
+  ofState('set-state', "change a key's state or timers, in order with its events")
+    .argument('[STATE]', 'the new state as JSON; without it, the state stays')
+    .requiredOption('--key <K>', 'the key')
+    .option('--timers <JSON>', 'timers to set or cancel, as a handler returns them')
+    .option(...ifState)
+    .addHelpText('after', examples(`threadkeeper events set-state carts --key ada '["tea"]' --timers '{"idle":null}'`))
+    .action(run(async () => (await import('./events/set-state.ts')).setState));
+  ofState('delete-state', "delete a key's state, and cancel its timers")
+    .requiredOption('--key <K>', 'the key')
+    .option(...ifState)
+    .action(run(async () => (await import('./events/set-state.ts')).deleteState));
+  ofState('export-state', "print a pipeline's keys with their state and timers, as JSON lines")
+    .option(...prefix)
+    .addHelpText('after', examples('threadkeeper events export-state carts > carts.jsonl'))
+    .action(run(async () => (await import('./events/state.ts')).exportState));
+  ofState('import-state', 'set the state and timers of keys from JSON lines on stdin, as export-state prints them')
+    .addHelpText('after', examples('threadkeeper events import-state carts < carts.jsonl'))
+    .action(run(async () => (await import('./events/set-state.ts')).importState));
 }
 
 function declareDeadLetters(events: Command, run: RunCommand): void {

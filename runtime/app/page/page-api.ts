@@ -47,6 +47,7 @@ const READS: ReadonlySet<string> = new Set([
   'runtime.stateChanges',
   'runtime.stateOf',
   'runtime.timeline',
+  'runtime.states',
   'schedules',
   'sessions.list',
   'status',

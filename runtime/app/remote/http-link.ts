@@ -29,7 +29,7 @@ const TIMEOUT_GRACE_MS = 100;
 /** A process that is silent for a shorter time is only busy. */
 const FROZEN_MIN_MS = 2000;
 /** These change nothing, so they are sent again if the connection breaks. */
-const READS: ReadonlySet<string> = new Set(['runtime.hello', 'runtime.stateOf', 'runtime.timeline']);
+const READS: ReadonlySet<string> = new Set(['runtime.hello', 'runtime.stateOf', 'runtime.states', 'runtime.timeline']);
 
 /** The process is unreachable or rejects this client. */
 export class RuntimeConnectionError extends Error {

@@ -10,6 +10,9 @@ import {
   TIMEOUT_MAX_MS,
 } from '../../../core/events/results/reply.ts';
 import { type CancelSelection, checkSelection } from '../../../core/events/scheduling/cancel-marks.ts';
+import type { KeyChange } from '../../../core/events/state/key-record.ts';
+import { type SetStateOptions, stateChangeOf } from '../../../core/events/state/set-state.ts';
+import type { KeyEntry, PageRequest, StatePage, StatesOptions } from '../../../core/events/state/state-pages.ts';
 import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
 import {
   type EventInitOf,
@@ -21,6 +24,7 @@ import {
   writeEvent,
   writeEvents,
 } from '../../../core/hooks/topic-definition.ts';
+import { listStates } from '../../events/pipeline/state/list-states.ts';
 import type { TimelineOptions } from '../../events/pipeline/timeline/timelines.ts';
 import {
   type ConsumerOptions,
@@ -183,6 +187,24 @@ export class RemoteRuntime {
   async timeline(key: string, options: TimelineOptions = {}): Promise<readonly TimelineEntry[]> {
     const params = JSON.stringify({ ...options, key });
     return valueIn(await this.#link.call<Outcome<readonly TimelineEntry[]>>('runtime.timeline', params)) ?? [];
+  }
+
+  /** Like `Runtime.states`. */
+  states<State = unknown>(pipeline: string, options: StatesOptions = {}): AsyncIterable<KeyEntry<State>> {
+    const pageOf = async (request: PageRequest): Promise<StatePage> => {
+      const body = JSON.stringify({ pipeline, ...request });
+      return valueIn(await this.#link.call<Outcome<StatePage>>('runtime.states', body)) ?? { entries: [], next: null };
+    };
+    return listStates(pageOf, options);
+  }
+
+  /**
+   * Like `Runtime.setState`.
+   * @throws RuntimeConnectionError, whose `applied` says whether the state may have changed
+   */
+  async setState(pipeline: string, key: string, change: KeyChange, options: SetStateOptions = {}): Promise<void> {
+    const body = JSON.stringify({ pipeline, key, ...stateChangeOf(key, change, options) });
+    valueIn(await this.#link.call<Outcome>('runtime.setState', body));
   }
 
   /** Like `Runtime.stateOf$`. After a reconnect, it emits the current state if it has changed. */

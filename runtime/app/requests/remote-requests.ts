@@ -2,8 +2,10 @@
 
 import { randomUUID } from 'node:crypto';
 import { type CloudEvent, EventFormatError } from '../../../core/events/envelope/envelope.ts';
+import type { KeyChange } from '../../../core/events/state/key-record.ts';
+import { PAGE_KEYS_MAX } from '../../../core/events/state/state-pages.ts';
 import type { FollowedPiece, FollowPosition } from '../../../core/hooks/followed-topic.ts';
-import { derived, json, list, number, oneOf, optional, text } from '../../../core/kit/fields.ts';
+import { derived, json, list, number, object, oneOf, optional, text, textLike } from '../../../core/kit/fields.ts';
 import { largeBytesOf } from '../../../core/kit/large-bytes.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
 import {
@@ -47,6 +49,8 @@ const CONSUMERS = new Map<string, RemoteConsumer>();
 const topic = text();
 const member = text();
 const stateKey = { pipeline: text(), key: text() };
+
+const stateChange = { key: text(), state: derived(json()), timers: derived(json()), ifState: derived(json()) };
 
 const REQUESTS: AdminRequestGroup<Runtime> = {
   'runtime.hello': answered({}, () => ({})),
@@ -102,6 +106,24 @@ const REQUESTS: AdminRequestGroup<Runtime> = {
     { key: text(), limit: derived(number()), before: derived(text()), pipeline: derived(text()) },
     ({ key, ...options }, { host }) => outcomeOf(() => host.timeline(key, options)),
   ),
+  'runtime.states': answered(
+    {
+      pipeline: text(),
+      prefix: textLike({ expected: 'a string', pattern: /^/, otherwise: '' }),
+      after: optional(text()),
+      limit: number({ min: 1, max: PAGE_KEYS_MAX, whole: true, otherwise: 100 }),
+    },
+    ({ pipeline, ...request }, { host }) => outcomeOf(() => host.pipelines.keysOf(pipeline).entries(request)),
+  ),
+  'runtime.setState': answered({ pipeline: text(), ...stateChange }, ({ pipeline, ...change }, { host }) =>
+    host.isStopping ? STOPPING : setState(host, pipeline, change),
+  ),
+  /** Each change succeeds or fails by itself. */
+  'runtime.setStates': answered(
+    { pipeline: text(), changes: list(object(stateChange)) },
+    ({ pipeline, changes }, { host }) =>
+      host.isStopping ? STOPPING : Promise.all(changes.map((change) => setState(host, pipeline, change))),
+  ),
   'runtime.stateChanges': streamed(stateKey, ({ pipeline, key }, { host, signal }) => {
     async function* states(): AsyncGenerator<StatePiece> {
       for await (const some of batchesOf(host.stateOf$(pipeline, key), signal)) yield* some.map((state) => ({ state }));
@@ -151,6 +173,14 @@ function eventsIn(call: unknown) {
   if (read === undefined || !Array.isArray(call) || read.length !== call.length)
     throw new EventFormatError(['expected an object with a type']);
   return read;
+}
+
+function setState(
+  host: Runtime,
+  pipeline: string,
+  { key, ifState, ...change }: { readonly key: string; readonly ifState: unknown },
+): Promise<Outcome> {
+  return outcomeOf(() => host.setState(pipeline, key, change as KeyChange, { ifState }));
 }
 
 async function outcomeOf(act: () => Promise<unknown>): Promise<Outcome> {

@@ -13,6 +13,9 @@ import type { DeadLetter } from '../../../core/events/contracts.ts';
 import type { CloudEvent, EventInit } from '../../../core/events/envelope/envelope.ts';
 import type { RequestOptions } from '../../../core/events/results/reply.ts';
 import type { CancelSelection } from '../../../core/events/scheduling/cancel-marks.ts';
+import type { KeyChange } from '../../../core/events/state/key-record.ts';
+import type { SetStateOptions } from '../../../core/events/state/set-state.ts';
+import type { KeyEntry, StatesOptions } from '../../../core/events/state/state-pages.ts';
 import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
 import type { PluginLog } from '../../../core/hooks/steps.ts';
 import {
@@ -27,6 +30,7 @@ import {
 import type { Config } from '../../events/pipeline/config/pipeline-config.ts';
 import type { PipelinesStatus } from '../../events/pipeline/pipeline-status.ts';
 import { type Pipelines, startPipelines } from '../../events/pipeline/pipelines.ts';
+import { listStates } from '../../events/pipeline/state/list-states.ts';
 import type { TimelineOptions } from '../../events/pipeline/timeline/timelines.ts';
 import { parentsOf } from '../../events/shared/znodes.ts';
 import { withoutSettings } from '../config/environment.ts';
@@ -419,6 +423,38 @@ export class TestTopology {
    */
   async timeline(key: string, options: TimelineOptions = {}): Promise<readonly TimelineEntry[]> {
     return await this.#parts.pipelines.timeline(key, options);
+  }
+
+  /**
+   * Lists a pipeline's keys with their state and timers, like `Runtime.states`.
+   *
+   * @example
+   * import { defineHandler } from 'threadkeeper/plugin';
+   * const use = defineHandler({ name: 'idle', state: true, create: () => ({ handle: () => {} }) });
+   * const idle = await testTopology({ pipelines: [{ name: 'visits', topic: 'visits', handler: { use } }] });
+   * await idle.setState('visits', 'ada', { state: 7 });
+   * const keys = [];
+   * for await (const { key } of idle.states('visits')) keys.push(key);
+   * keys; // → ['ada']
+   * await idle.close();
+   */
+  states<State = unknown>(pipeline: string, options: StatesOptions = {}): AsyncIterable<KeyEntry<State>> {
+    return listStates((request) => this.#parts.pipelines.keysOf(pipeline).entries(request), options);
+  }
+
+  /**
+   * Changes a key's state or timers, like `Runtime.setState`. Virtual time advances if the key is busy.
+   *
+   * @example
+   * import { defineHandler } from 'threadkeeper/plugin';
+   * const use = defineHandler({ name: 'idle', state: true, create: () => ({ handle: () => {} }) });
+   * const idle = await testTopology({ pipelines: [{ name: 'visits', topic: 'visits', handler: { use } }] });
+   * await idle.setState('visits', 'ada', { state: 7 });
+   * await idle.stateOf('visits', 'ada'); // → 7
+   * await idle.close();
+   */
+  async setState(pipeline: string, key: string, change: KeyChange, options: SetStateOptions = {}): Promise<void> {
+    await this.#advanceUntilSettled(this.#parts.pipelines.setState(pipeline, key, change, options));
   }
 
   /**

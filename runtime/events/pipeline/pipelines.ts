@@ -27,6 +27,8 @@ import { RequestError, type RequestOptions } from '../../../core/events/results/
 import { type CancelSelection, checkSelection } from '../../../core/events/scheduling/cancel-marks.ts';
 import type { ParkedSelection } from '../../../core/events/scheduling/scheduler.ts';
 import type { UnfinishedEvent, UnfinishedSelection } from '../../../core/events/scheduling/unfinished.ts';
+import type { KeyChange } from '../../../core/events/state/key-record.ts';
+import { type SetStateOptions, setEventOf, stateChangeOf } from '../../../core/events/state/set-state.ts';
 import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
 import type { PluginHealth } from '../../../core/hooks/plugin-hooks.ts';
 import type { BrokerGroups, EventLogAccess, ExternalTopic, GeneratorInstances } from '../../../core/hooks/steps.ts';
@@ -63,6 +65,7 @@ import type { TopicSchema } from './schemas/topic-schema.ts';
 import { type GeneratorLease, runsHere, type SharingNames } from './sharing.ts';
 import type { ReleaseMode } from './sink/executor.ts';
 import type { KeyStates } from './state/key-states.ts';
+import { StateSetter } from './state-setter.ts';
 import { keysWithTimeline, type TimelineOptions, timelineOf } from './timeline/timelines.ts';
 import type { Topic } from './topic.ts';
 import { Topics } from './topics.ts';
@@ -173,6 +176,8 @@ export class Pipelines {
   /** Ends all waiting. */
   readonly #closing = sharedAbort();
   readonly #redriving = new Set<string>();
+  /** By intake. */
+  readonly #setters = new WeakMap<object, StateSetter>();
   /** Reads the dead letters of earlier runs. Never rejects. */
   #recalling: Promise<unknown> = Promise.resolve();
   /** The reason of `hold`; null without one. */
@@ -368,6 +373,39 @@ export class Pipelines {
   /** Keys that begin with `start` and have timeline entries: up to `limit` of each pipeline. */
   async keysWithTimeline(start: string, limit: number): Promise<readonly string[]> {
     return await keysWithTimeline(start, limit, this.#chosen(undefined));
+  }
+
+  /** See `Runtime.setState`. */
+  async setState(pipeline: string, key: string, change: KeyChange, options: SetStateOptions = {}): Promise<void> {
+    const event = setEventOf(key, stateChangeOf(key, change, options));
+    this.keysOf(pipeline);
+    this.#checkNotHeld();
+    const { storedName, topic, to } = this.#configOf(pipeline);
+    // With `order: 'key'`, the handler is a pipeline of its own, after the operators.
+    const split = this.#checked.pipelines.find(
+      ({ config }) => to === handlerPipelineOf(storedName) && config.topic === to,
+    );
+    const setter = this.#setterOf(split?.config.name ?? pipeline);
+    if (!this.admits(topic, 'request'))
+      throw new RequestError('closed', 'the pipelines are stopping or closed, so the state was not set');
+    const { topics, requests } = this.#services;
+    await requests.ask(event, { topic, pipeline, send: (request) => setter.send(topics.complete(request, '/api')) });
+  }
+
+  #setterOf(pipeline: string): StateSetter {
+    const running = this.#named(pipeline);
+    const { intake } = running;
+    if (intake === null || !intake.isStarted) throw new RangeError(`pipeline ${pipeline} has not started`);
+    if (running.status().state === 'paused')
+      throw new RangeError(`pipeline ${pipeline} is paused, and setState runs among its events: resume it first`);
+    const { storedName } = this.#configOf(pipeline);
+    const services = logsFor(pipeline, this.#services);
+    const part = services.sharing === null ? 'set' : `set@${services.sharing.process}`;
+    const openWriter = () => writerOf(storedName, services, { part });
+    const { seams, closing: signal } = services;
+    const setter = this.#setters.get(intake) ?? new StateSetter({ storedName, intake, openWriter, seams, signal });
+    this.#setters.set(intake, setter);
+    return setter;
   }
 
   /** The name of the pipeline's consumer group, own topics and znodes. It differs from its name after a rename. */

@@ -44,6 +44,7 @@ const REFUSED = {
   duplicate: 'is a duplicate',
   failed: 'failed',
   cancelled: 'was cancelled',
+  conflict: 'was refused',
 } as const;
 
 export interface RunningEvents {

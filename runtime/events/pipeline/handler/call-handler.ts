@@ -15,7 +15,7 @@ import {
   type WarnOnce,
 } from '../../../../core/events/results/handler-result.ts';
 import { isDiscard } from '../../../../core/events/results/redrive.ts';
-import { replyAddress } from '../../../../core/events/results/reply.ts';
+import { refusal, replyAddress } from '../../../../core/events/results/reply.ts';
 import type { GivenUp } from '../../../../core/events/scheduling/poison.ts';
 import {
   isFiring,
@@ -27,6 +27,7 @@ import {
   withoutDead,
   withoutTimer,
 } from '../../../../core/events/state/key-record.ts';
+import { isSameJson, isSet, type StateChange } from '../../../../core/events/state/set-state.ts';
 import type { Clock, Handler, Handling, Timer } from '../../../../core/hooks/steps.ts';
 import { andThen, type Maybe } from '../../../../core/hooks/topic-definition.ts';
 import { withTopicNames } from '../../../../core/hooks/typed-handler.ts';
@@ -142,7 +143,8 @@ export function unitOf({ handler, state }: LoadedHandler): 'event' | 'batch' {
 /** Throws or rejects with what the handler does. */
 export function callBatch(loaded: LoadedHandler, handlings: readonly Call[], warn: WarnOnce): Maybe<CheckedResult> {
   const [first] = handlings;
-  if (first?.lastFailure !== undefined) return callEvent(loaded, first, null, warn);
+  if (first !== undefined && (first.lastFailure !== undefined || isSet(first)))
+    return callEvent(loaded, first, null, warn);
   const events = handlings.map(({ event }) => event);
   return whenReturned(loaded.handler.handleBatch?.(events, handlings), (value) =>
     checkBatchResult(value, handlings, warn),
@@ -156,6 +158,7 @@ export function callEvent(
   record: string | null,
   warn: WarnOnce,
 ): Maybe<CheckedResult> {
+  if (isSet(handling)) return setState(loaded, handling, record, warn);
   if (loaded.state !== null) return callWithState(loaded, handling, record, warn);
   const value = callMethod(loaded.handler, handling, null);
   if (value === undefined && handling.replyId === undefined && handling.lastFailure === undefined) return NO_EFFECT;
@@ -222,6 +225,25 @@ function callWithState(
       return andThen(checkState(schema, parseKeyRecord(checked.record).state, 'the returned state'), () => checked);
     });
   });
+}
+
+/** The handler is not called, and the stored state is not checked: it may be what needs the repair. */
+function setState(
+  { handler, state: schema, clock }: LoadedHandler,
+  handling: Call,
+  text: string | null,
+  warn: WarnOnce,
+): Maybe<CheckedResult> {
+  if (schema === null) throw new NonRetryableError('the handler no longer has state');
+  const { ifState, ...change } = handling.event.data as StateChange;
+  const record = parseKeyRecord(text);
+  if (ifState !== undefined && !isSameJson(ifState, record.state ?? null))
+    return {
+      result: refusal(handling, 'conflict', `the state of key ${JSON.stringify(handling.key)} differs from ifState`),
+    };
+  const called = { text, record, hasOnTimer: handler.onTimer !== undefined, nowMs: clock.now() };
+  const checked = checkResult(change, handling, called, warn);
+  return andThen(checkState(schema, change.state ?? undefined, 'the new state'), () => checked);
 }
 
 /** @returns the schema's output */

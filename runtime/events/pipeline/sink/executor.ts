@@ -204,7 +204,7 @@ export class Executor implements RunSource, CommitListener {
     if (events.length > 0) this.activeMs = this.#now.elapsedMs;
     if (this.#starting === null) return events;
     for (const event of events) {
-      if (!this.#announced.has(event)) this.#starting.push(event.delivery.event);
+      if (!this.#announced.has(event) && !event.isSet) this.#starting.push(event.delivery.event);
       this.#announced.add(event);
     }
     return events;
@@ -304,7 +304,8 @@ export class Executor implements RunSource, CommitListener {
     const { unit, order } = this.#options.runner;
     // A batch is committed before its keys continue.
     const release = unit === 'batch' && order === 'key' ? this.#hold(events) : onSettled;
-    this.#commit({ events, fate: 'handled', result, record, staged, letters, skipped, unhandled, onSettled: release });
+    const fate = events[0]?.isSet === true && result.replies?.[0]?.error !== undefined ? 'cancelled' : 'handled';
+    this.#commit({ events, fate, result, record, staged, letters, skipped, unhandled, onSettled: release });
   }
 
   /** The key's next event starts now, on the state that this one leaves. */
@@ -324,7 +325,7 @@ export class Executor implements RunSource, CommitListener {
       this.counts.handled -= unhandled;
       this.counts.skipped += skipped + (fate === 'skipped' ? events.length : 0);
       for (const event of events) {
-        if (fate === 'handled') handled.push(event.delivery);
+        if (fate === 'handled' && !event.isSet) handled.push(event.delivery);
         else if (fate === 'cancelled' && !event.isTimer) this.counts.cancelled += 1;
         this.#scheduler.finish(event);
         this.#options.duplicates?.release(event);
@@ -388,6 +389,15 @@ export class Executor implements RunSource, CommitListener {
     for (const event of events) {
       if (event.isDiscarded || event.isCancelled) {
         this.#scheduler.putBack(event);
+        continue;
+      }
+      if (event.isSet) {
+        // Its caller gets the error, and decides what to do.
+        this.#commit({
+          events: [event],
+          fate: 'cancelled',
+          result: refusal(event.delivery, 'failed', failure.message),
+        });
         continue;
       }
       if (event.givenUp !== null) {

@@ -6,10 +6,14 @@
  */
 
 import { dueMsOf, type KeyTimer, parseKeyRecord } from '../../../../core/events/state/key-record.ts';
+import type { KeyEntry, PageRequest, StatePage } from '../../../../core/events/state/state-pages.ts';
 import { Observable } from '../../../kit/rxjs.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { type PipelineStore, put } from './pipeline-store.ts';
 import type { StateRecord } from './state-topic.ts';
+
+/** A page ends after so many characters, so that it fits into one response. */
+const PAGE_CHARS_MAX = 1 << 19;
 
 export interface KeyState {
   readonly key: string;
@@ -105,6 +109,27 @@ export class KeyStates {
         if (watchers.size === 0) this.#watchers.delete(key);
       };
     });
+  }
+
+  /** The committed records of the first keys that have the prefix and come after `after`, in key order. */
+  async page({ prefix, after, limit }: PageRequest): Promise<{ readonly key: string; readonly text: string }[]> {
+    const records = [...(await this.#records(null))];
+    const found = records.filter(({ key }) => key.startsWith(prefix) && (after === null || key > after));
+    return found.sort((a, b) => (a.key < b.key ? -1 : 1)).slice(0, limit);
+  }
+
+  /** Like `page`, but parsed, and with a bound on its size. */
+  async entries(request: PageRequest): Promise<StatePage> {
+    const records = await this.page(request);
+    const entries: KeyEntry[] = [];
+    let chars = 0;
+    for (const { key, text } of records) {
+      const { state, timers } = parseKeyRecord(text);
+      if (state !== undefined || timers.length > 0) entries.push({ key, state, timers });
+      chars += key.length + text.length;
+      if (chars > PAGE_CHARS_MAX) return { entries, next: key };
+    }
+    return { entries, next: records.length < request.limit ? null : (records.at(-1)?.key ?? null) };
   }
 
   /** Keys with a state, in no particular order. */

@@ -11,8 +11,6 @@ import type { Commit } from '../sink/commit.ts';
 import type { PipelineStore } from '../state/pipeline-store.ts';
 import type { Emission } from '../topics.ts';
 
-const SET_EVENT = 'threadkeeper.set';
-
 /** What the pipelines of a process share. With one stamp for all, an emitted event's entry always follows its cause. */
 export interface TimelineClock {
   /** 0: the timeline is off. A reload may change it. */
@@ -78,8 +76,7 @@ export class TimelineWriter {
   /** Null if nothing has happened to the key. */
   #endOf(pending: PendingEvent, commit: Commit, { atMs, emitted }: Pick<Ended, 'atMs' | 'emitted'>): Ended | null {
     const { fate, record, letters, givenUp } = commit;
-    const { delivery, isTimer } = pending;
-    const isSet = delivery.event.type === SET_EVENT && delivery.offset < 0;
+    const { delivery, isTimer, isSet } = pending;
     // A timer that was moved, and a `setState` that was refused, end as cancelled.
     if (fate === 'duplicate' || (fate === 'cancelled' && (isTimer || isSet))) return null;
     const outcome = isSet ? 'set' : fate;

@@ -1,0 +1,36 @@
+/** Lists the keys of a pipeline in key order, one page at a time, so that no list holds all of them. */
+
+import type { KeyTimer } from './key-record.ts';
+
+/** A key with its committed state and timers. */
+export interface KeyEntry<State = unknown> {
+  readonly key: string;
+  /** Undefined if the key only has timers. */
+  readonly state: State | undefined;
+  /** The earliest first. */
+  readonly timers: readonly KeyTimer[];
+}
+
+export interface StatesOptions {
+  /** Only keys that start with this string. */
+  readonly prefix?: string | undefined;
+  /** Only keys that come after this key. */
+  readonly after?: string | undefined;
+  /** Default: all keys. */
+  readonly limit?: number | undefined;
+}
+
+export interface PageRequest {
+  readonly prefix: string;
+  readonly after: string | null;
+  readonly limit: number;
+}
+
+export interface StatePage<State = unknown> {
+  /** May have fewer entries than requested, even if more follow. */
+  readonly entries: readonly KeyEntry<State>[];
+  /** The `after` of the next page. Null at the end. */
+  readonly next: string | null;
+}
+
+export const PAGE_KEYS_MAX = 1000;
