@@ -11,10 +11,10 @@ import { StoreDamageError } from '../../core/events/store/ordered-store.ts';
 import { nodeFileSystem } from '../../runtime/ensemble/storage/file-system.ts';
 import { openStore, removeStore, verifyStore } from '../../runtime/events/store/open-store.ts';
 import { STORE_FILE } from '../../runtime/events/store/sqlite-engine.ts';
+import { assertAtRound, saveRound } from '../kills/store-rounds.ts';
 import { Prng } from '../simulation/prng.ts';
 import { HARMS, harmFile } from '../support/file-damage.ts';
 import { seedsToPlay } from '../support/seeds.ts';
-import { assertAtRound, saveRound } from '../support/store-rounds.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { StoreDamageError } from '../../core/events/store/ordered-store.ts';
 import { openStore } from '../../runtime/events/store/open-store.ts';
-import { assertAtRound, saveRound } from '../support/store-rounds.ts';
+import { assertAtRound, saveRound } from './store-rounds.ts';
 
 const [directory = '', mode] = process.argv.slice(2);
 const store = await openStore({ directory, cacheBytes: 0 });
