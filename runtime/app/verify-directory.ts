@@ -1,7 +1,7 @@
-/** Checks every file of a data directory: the replicas, the journals, and the partitions of all topics. Changes nothing. */
+/** Checks every file of a data directory: the replicas, the journals, the partitions of all topics, and the stores of keys. Changes nothing. */
 
 import { existsSync, readdirSync, statSync } from 'node:fs';
-import { basename, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import type { DataTree } from '../../core/ensemble/tree/data-tree.ts';
 import { JOURNAL_EXTENSION, JOURNAL_FOLDER, type JournalPiece } from '../../core/events/log/journal-record.ts';
 import { type OffsetRange, OffsetRanges } from '../../core/events/log/partition/offset-ranges.ts';
@@ -22,6 +22,8 @@ import { type Finding, SPARE_FILE, type VerifiedReplica, verifyReplica } from '.
 import { readJournal } from '../events/broker/journal-replay.ts';
 import { verifyPartition } from '../events/storage/partition/verify-partition.ts';
 import { WRITTEN_FOLDER, WrittenPartitions } from '../events/storage/partition/written-partitions.ts';
+import { verifyStore } from '../events/store/open-store.ts';
+import { STORE_FILE } from '../events/store/sqlite-engine.ts';
 import { wallMs } from '../kit/clock.ts';
 import { MANIFEST_FILE, PARTIAL_FOLDER, readManifest, unfinishedStep } from './backup/folder.ts';
 
@@ -84,6 +86,7 @@ export function verifyDirectory({ directory, logDirectory, onProgress }: VerifyO
         .filter((name) => name !== JOURNAL_FOLDER && name !== WRITTEN_FOLDER)
         .flatMap((topic) => verifyTopic(files, join(events, topic), known)),
       ...guarded(events, () => findMissingPartitions(events)),
+      ...paths.filter((path) => basename(path) === STORE_FILE).flatMap((path) => guarded(path, () => verifyKeys(path))),
       ...paths.filter((path) => PUT_ASIDE.test(path)).map(putAsideNote),
     ],
   };
@@ -226,6 +229,13 @@ function* findMissingPartitions(events: string): Generator<Finding, void> {
     const missing = written.findMissing(partition);
     if (missing !== null) yield { level: 'damage', ...missing };
   }
+}
+
+function* verifyKeys(path: string): Generator<Finding, void> {
+  const [problem] = verifyStore(dirname(path)).problems;
+  if (problem === undefined) return;
+  const advice = `nothing is lost: delete ${dirname(path)}, and the next start rebuilds it from the pipeline's state topic`;
+  yield { level: 'damage', path, problem: `this store of keys is damaged: ${problem}`, advice };
 }
 
 function putAsideNote(path: string): Finding {
