@@ -69,7 +69,7 @@ async function throughput(options: BenchOptions, endpoint: string): Promise<stri
 }
 
 async function traffic(options: BenchOptions, endpoint: string): Promise<string> {
-  const seconds = options.isQuick ? 10 : 30;
+  const seconds = options.isQuick ? 10 : 60;
   const rows = [['data', 'load', 'KiB/s sent', 'bucket requests/day', 'processor ms/s']];
   await withRuntime(options, endpoint, async (runtime) => {
     const data = randomBytes(48 << 10).toString('base64');

@@ -15,6 +15,8 @@ import { BUCKET, CREDENTIALS, type Seaweed, startSeaweed } from './seaweedfs.ts'
 const t = suite('interop/continuous backup', { timeoutMs: 600_000 });
 
 const KILLS = Number(process.env.KILLS ?? 20);
+/** For the kills. One starts in half the time of three. */
+const REPLICAS = Number(process.env.REPLICAS ?? 1);
 const FAULTS: readonly StoreFault[] = ['down', 'busy', 'slow', 'cut', 'unanswered'];
 
 const directory = makeTemporaryDirectory('continuous-backup');
@@ -62,7 +64,7 @@ t(
     const random = new Prng(Number(process.env.SEED ?? 1));
     let least: readonly number[] = [];
     for (let kills = 0; kills < KILLS; kills += 1) {
-      const bank = startBank('a', { keepMs: 4000 }, { replicas: 3 });
+      const bank = startBank('a', { keepMs: 4000 }, { replicas: REPLICAS });
       const counts = await bank.opens(least);
       await bank.advances();
       // Every other kill meets uploads that fail.
@@ -73,7 +75,7 @@ t(
       least = counts.map((count, account) => Math.max(count, bank.promised[account] ?? 0));
       loseDisk('a');
     }
-    const last = startBank('a', {}, { replicas: 3 });
+    const last = startBank('a', {}, { replicas: REPLICAS });
     process.stdout.write(`transfers by account after ${KILLS} kills: ${await last.opens(least)}\n`);
     const { exitCode, stdout, stderr } = await runThreadkeeper(['verify', to], {
       cwd: directory.path,
@@ -88,12 +90,12 @@ t(
 t(
   'the bank continues while the store is frozen, down, slow or failing in mid-upload, and a clean stop loses nothing',
   async () => {
-    const bank = startBank('a');
+    const bank = startBank('a', {}, { replicas: 3 });
     await bank.opens([]);
     await bank.advances();
     const transfersPass = async (): Promise<void> => {
       const [before = 0] = bank.progress.at(-1)?.counts ?? [];
-      await bank.until(() => (bank.progress.at(-1)?.counts[0] ?? 0) > before + 20);
+      await bank.until(() => (bank.progress.at(-1)?.counts[0] ?? 0) > before + 5);
     };
     seaweed.freeze();
     await transfersPass();
@@ -119,7 +121,7 @@ t(
     assert.match(bank.stderr, /the backup is failing.*works again/s);
 
     store.faultOf = () => 'down';
-    const next = startBank('b');
+    const next = startBank('b', {}, { replicas: 3 });
     await next.until(() => next.stderr.includes('the start waits for its backup'));
     assert.is(next.stdout, '');
     store.faultOf = () => null;

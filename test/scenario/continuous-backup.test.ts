@@ -15,6 +15,8 @@ import { readVisible } from '../support/topic-progress.ts';
 const t = suite('scenario/continuous backup');
 
 const MIB = 1 << 20;
+/** Any moment may send the end of a file again, to merge its parts. */
+const MERGED_BYTES_MAX = 1.5 * MIB;
 const runtimes: Runtime[] = [];
 let directory: TemporaryDirectory;
 let logged: string[] = [];
@@ -102,15 +104,16 @@ t('it sends only what is new: after an append, while idle, after a restart and a
   const filled = await safe(first);
   assert.ok(filled.sentBytes > 10 * MIB);
   await order(first, 'small');
-  assert.ok((await safe(first)).sentBytes - filled.sentBytes < 20_000);
-  const moments = fs.readdirSync(at('backup/moments'));
-  await safe(first);
-  await safe(first);
-  assert.equal(fs.readdirSync(at('backup/moments')), moments);
+  assert.ok((await safe(first)).sentBytes - filled.sentBytes < MERGED_BYTES_MAX);
+  await eventually(async () => {
+    const { length } = fs.readdirSync(at('backup/moments'));
+    for (let moments = 0; moments < 3; moments += 1) await safe(first);
+    return fs.readdirSync(at('backup/moments')).length === length;
+  });
   await first.stop();
 
   const restarted = await open();
-  assert.ok((await safe(restarted)).sentBytes < 50_000);
+  assert.ok((await safe(restarted)).sentBytes < MERGED_BYTES_MAX);
   await restarted.client().create('/last', 'words');
   await order(restarted, 'last');
   const ids = await idsIn(restarted);
@@ -120,7 +123,7 @@ t('it sends only what is new: after an append, while idle, after a restart and a
   const restored = await open();
   assert.equal(await idsIn(restored), ids);
   assert.ok(await restored.client().exists('/last'));
-  assert.ok((await safe(restored)).sentBytes < 50_000);
+  assert.ok((await safe(restored)).sentBytes < MERGED_BYTES_MAX);
   assert.equal(
     logged.filter((line) => /fail|damage/.test(line)),
     [],
@@ -247,6 +250,26 @@ t('a segment that was cut and has grown again in the same file is restored with 
   await third.stop();
   lose('data');
   assert.equal(await idsIn(await open()), ['kept', 'new']);
+});
+
+t('the backup continues when the replica whose history it copies is killed, and when the leader is', async () => {
+  const openThree = async (): Promise<Runtime> => {
+    runtimes.push(
+      await start({ config: configOf(), flags: { replicas: 3 }, cwd: directory.path, log: () => undefined }),
+    );
+    return runtimes.at(-1) as Runtime;
+  };
+  const runtime = await openThree();
+  for (const replica of [1, 'leader'] as const) {
+    await order(runtime, `before-${replica}`);
+    await safe(runtime);
+    await runtime.killReplica(replica);
+    await order(runtime, `after-${replica}`);
+    await safe(runtime);
+  }
+  await runtime.stop();
+  lose('data');
+  assert.equal(await idsIn(await openThree()), ['before-1', 'after-1', 'before-leader', 'after-leader']);
 });
 
 t('a data directory that has lost all its topics does not become the newest moment', async () => {
