@@ -1,0 +1,381 @@
+/**
+ * Keeps a local store equal to the topic `<pipeline>.state`, which stays the truth (E140).
+ *
+ * Commits of this process are applied directly; all other records are read from the topic. The store is saved with an anchor, the last
+ * record that was read. A start reads on from there, and rebuilds the store if the topic no longer has that record or the store's
+ * last commit: a restore and `fsync: false` reuse offsets. Damage costs a rebuild too. Until it has finished, reads return nothing,
+ * `isReady` is false, and commits wait.
+ */
+
+import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { readStoreEvent, type StoreRecord, storeEvent } from '../../../../core/events/state/store-records.ts';
+import { noRecords, type RecordCounts, StoredRecords } from '../../../../core/events/state/stored-records.ts';
+import { memoryStore, type OrderedStore, StoreDamageError } from '../../../../core/events/store/ordered-store.ts';
+import { retry } from '../../../kit/retry.ts';
+import { sharedAbort } from '../../../kit/shared-abort.ts';
+import { type Seams, systemTimer } from '../../shared/seams.ts';
+import type { TopicEvents } from '../effects/transaction.ts';
+import type { Topics } from '../topics.ts';
+import type { StateTopic } from './state-topic.ts';
+
+const MIB = 1024 * 1024;
+/** A crash repeats this much of the topic. A save costs as much for one change of a page as for many. */
+const SAVE = { everyMs: 5000, atBytes: 8 * MIB, waitAtBytes: 24 * MIB };
+/** Compaction keeps tombstones for a day, here and by Kafka's default. */
+const TOMBSTONES_SAFE_MS = 12 * 3_600_000;
+/** A process that is the only writer finds its anchor among so many offsets at the end. */
+const TAIL_OFFSETS = 16;
+const PROGRESS_MS = 5000;
+const CLOSE_MS = 1000;
+
+interface Position {
+  readonly anchor: { readonly offset: number; readonly id: string } | null;
+  /** The offset after all that was read, and the wall time of that. */
+  readonly next: number;
+  readonly atMs: number;
+}
+
+interface Mark extends Position {
+  /** The last event of the last commit, if that is after the anchor. */
+  readonly unreadId: string | null;
+  readonly counts: RecordCounts;
+}
+
+const START: Position = { anchor: null, next: 0, atMs: 0 };
+
+export interface MirrorOptions {
+  readonly pipeline: string;
+  /** Null if nothing is durable. */
+  readonly topic: StateTopic | null;
+  /** Where the stores of all pipelines are. Null: in memory. */
+  readonly directory: string | null;
+  /** Whether other processes write to the topic. */
+  readonly isShared: boolean;
+  readonly topics: Topics;
+  readonly seams: Seams;
+}
+
+export interface MirrorListener {
+  /** A record was committed, here or by another process. */
+  onRecord(record: StoreRecord): void;
+  onDue: StoredRecords['onDue'];
+  /** The store has been opened or rebuilt, and is ready. */
+  onLoaded(): void;
+}
+
+class OutdatedStore extends Error {}
+
+export class StateMirror {
+  /** Increases whenever reads may have returned nothing because the store was not ready. */
+  interruptions = 0;
+  /** Why the topic or the store cannot be read or written; null if all is well. */
+  problem: string | null = null;
+  /** Null unless the store is being loaded. */
+  loading: { readonly sinceMs: number; readonly reason: string | null; share: number } | null = null;
+  isOnDisk = false;
+  readonly #options: MirrorOptions;
+  readonly #listener: MirrorListener;
+  readonly #closing = sharedAbort();
+  #store: OrderedStore = memoryStore();
+  #records: StoredRecords;
+  #status: 'unopened' | 'absent' | 'loading' | 'ready';
+  #isDamaged = false;
+  #position = START;
+  #unreadId: string | null = null;
+  /** Begins the ids of the events that were applied directly. */
+  #idPrefix = '';
+  #idCount = 0;
+  /** The end of the last read of the topic, and one that has not begun. The first never rejects. */
+  #turn: Promise<unknown> = Promise.resolve();
+  #nextRead: Promise<void> | null = null;
+  readonly #commits = new Set<Promise<unknown>>();
+  #saving: Promise<void> | null = null;
+  #stopTimer: (() => void) | null = null;
+  #closed: Promise<void> | null = null;
+
+  constructor(options: MirrorOptions, listener: MirrorListener) {
+    this.#options = options;
+    this.#listener = listener;
+    this.#status = options.topic === null ? 'ready' : 'unopened';
+    this.#records = this.#recordsOf(noRecords());
+  }
+
+  get isReady(): boolean {
+    return this.#status === 'ready' || this.#status === 'absent';
+  }
+
+  get counts(): RecordCounts {
+    return this.#records.counts;
+  }
+
+  /** Returns `otherwise` if the store is not ready, or turns out to be damaged. */
+  read<Result>(use: (records: StoredRecords) => Result, otherwise: Result): Result {
+    if (!this.isReady) return otherwise;
+    try {
+      return use(this.#records);
+    } catch (error) {
+      this.#onDamage(error);
+      return otherwise;
+    }
+  }
+
+  /** Calls `use` once the store is ready, and again if it finds damage. @throws Error once it is closed */
+  async whenReady<Result>(use: () => Result): Promise<Result> {
+    for (;;) {
+      if (!this.isReady) await this.catchUp();
+      const result = this.isReady ? use() : undefined;
+      if (this.isReady) return result as Result;
+    }
+  }
+
+  /** Resolves once the store has all that was committed before the call. Waits while that is impossible. @throws Error once it is closed */
+  catchUp(): Promise<void> {
+    if (this.#options.topic === null) return Promise.resolve();
+    this.#nextRead ??= this.#inTurn(() => {
+      this.#nextRead = null;
+      return this.#patiently(() => this.#catchUp(this.#closing.signal));
+    });
+    return this.#nextRead;
+  }
+
+  /**
+   * Commits records, and applies them.
+   * @param write  commits a transaction with these events
+   */
+  async commit(wanted: readonly StoreRecord[], write: (publishes: TopicEvents[]) => Promise<void>): Promise<void> {
+    const topic = await this.#options.topic?.own.create();
+    if (this.#status === 'absent') await this.catchUp();
+    while (this.#store.unsavedBytes > SAVE.waitAtBytes && this.isReady) await this.#save();
+    const records: StoreRecord[] = [];
+    do {
+      if (!this.isReady) await this.catchUp();
+      records.length = 0;
+      this.read((stored) => {
+        for (const record of wanted) stored.withReplaced(record, records);
+      }, undefined);
+    } while (!this.isReady);
+    const events = topic === undefined ? [] : records.map((record) => this.#eventOf(record));
+    const commit = write(topic === undefined ? [] : [{ topic, events }]).then(() => {
+      this.#unreadId = events.at(-1)?.id ?? null;
+      this.apply(records);
+    });
+    this.#commits.add(commit);
+    await commit.finally(() => this.#commits.delete(commit));
+  }
+
+  /** Takes records without writing them to the topic. */
+  apply(records: readonly StoreRecord[]): void {
+    this.read((stored) => {
+      for (const record of records) stored.apply(record);
+    }, undefined);
+    for (const record of records) this.#listener.onRecord(record);
+    this.#saveSoon();
+  }
+
+  /** Removes the bytes of deleted records from the store's files. */
+  async purge(): Promise<void> {
+    await this.catchUp();
+    await this.#inTurn(async () => {
+      if (!this.isOnDisk || !this.isReady) return;
+      await this.#write();
+      await this.#store.purge();
+    }).catch((error: unknown) => this.#onDamage(error));
+    await this.whenReady(() => {});
+  }
+
+  /** Saves the store, so that the next start reads nothing. Never rejects. Idempotent. */
+  close(): Promise<void> {
+    this.#closed ??= this.#close();
+    return this.#closed;
+  }
+
+  async #close(): Promise<void> {
+    this.#closing.abort(new Error(`pipeline ${this.#options.pipeline} was closed`));
+    this.#stopTimer?.();
+    await this.#turn;
+    if (!this.isOnDisk) return;
+    if (this.isReady && this.#unreadId !== null) {
+      const late = AbortSignal.timeout(CLOSE_MS);
+      const isLate = new Promise((resolve) => late.addEventListener('abort', resolve));
+      await Promise.race([this.#readOn(late), isLate]).catch(() => {}); // the next start reads the rest
+    }
+    if (this.isReady && this.#store.unsavedBytes > 0) await this.#write().catch(() => {}); // the same
+    this.#status = 'unopened';
+    await this.#store.close().catch(() => {});
+  }
+
+  // Reading the topic
+
+  async #catchUp(signal: AbortSignal): Promise<void> {
+    signal.throwIfAborted();
+    if (this.#status === 'unopened' || this.#status === 'absent') {
+      if ((await this.#options.topic?.own.find()) == null) {
+        this.#status = 'absent';
+        return;
+      }
+      this.#beginLoading(null);
+    }
+    try {
+      if (!this.isReady) await this.#open();
+      await this.#readOn(signal);
+    } catch (error) {
+      if (!(error instanceof OutdatedStore || error instanceof StoreDamageError)) throw error;
+      this.#beginLoading(error.message);
+      await this.#open();
+      await this.#readOn(signal);
+    }
+    if (this.isReady) return;
+    // Damage that a reader has found meanwhile.
+    if (this.#isDamaged) return await this.#catchUp(signal);
+    const { reason, sinceMs } = this.loading ?? { reason: null, sinceMs: 0 };
+    const { log, clock } = this.#options.seams;
+    if (reason !== null) log.info(`its store of keys is rebuilt, after ${Math.round(clock.elapsedMs() - sinceMs)} ms`);
+    this.#status = 'ready';
+    this.loading = null;
+    this.#listener.onLoaded();
+  }
+
+  /** @param reason  why the store has to be rebuilt; null if it is only opened */
+  #beginLoading(reason: string | null): void {
+    const { seams, topic } = this.#options;
+    this.#status = 'loading';
+    this.#isDamaged = reason !== null;
+    this.interruptions += 1;
+    this.loading = { sinceMs: seams.clock.elapsedMs(), reason, share: 0 };
+    if (reason !== null) seams.log.warn(`rebuilding its store of keys from topic ${topic?.name}: ${reason}`);
+  }
+
+  #onDamage(error: unknown): void {
+    if (!(error instanceof StoreDamageError)) throw error;
+    if (!this.isReady) return;
+    this.#beginLoading(error.message);
+    this.catchUp().catch(() => {}); // closed
+  }
+
+  async #open(): Promise<void> {
+    const { directory, pipeline, seams } = this.#options;
+    await Promise.allSettled(this.#commits);
+    this.#idPrefix = `${Math.floor(seams.random() * 2 ** 48).toString(36)}${Math.floor(seams.clock.now()).toString(36)}-`;
+    if (!this.isOnDisk && directory !== null) {
+      const { openPipelineStore } = await import('./store-folders.ts');
+      const opened = await openPipelineStore({ directory, pipeline, log: seams.log });
+      this.isOnDisk = opened !== null;
+      this.#store = opened ?? this.#store;
+      this.#continueAt(this.#store.mark === null ? null : JSON.parse(this.#store.mark));
+    }
+    if (!this.#isDamaged) return;
+    this.#continueAt(null);
+    await this.#store.clear();
+    this.#isDamaged = false;
+  }
+
+  #continueAt(mark: Mark | null): void {
+    this.#position = mark ?? START;
+    this.#unreadId = mark?.unreadId ?? null;
+    this.#records = this.#recordsOf(mark?.counts ?? noRecords());
+  }
+
+  /** Reads the topic from the position to its end. @throws OutdatedStore, StoreDamageError, or any error from the propagator */
+  async #readOn(signal: AbortSignal): Promise<void> {
+    const { topic, isShared, seams } = this.#options;
+    if (topic === null) return;
+    const atMs = seams.clock.now();
+    const { anchor, next: reached, atMs: readMs } = this.#position;
+    const isLoading = !this.isReady;
+    const isOnlyWriter = !isLoading && !isShared && topic.hasOffsets;
+    let expected = isLoading || !topic.hasOffsets ? anchor : null;
+    let loggedMs = seams.clock.elapsedMs();
+    for await (const { events, next, end } of topic.scanFrom(expected?.offset ?? (isOnlyWriter ? -TAIL_OFFSETS : reached), signal)) {
+      if (!isOnlyWriter && reached > 0 && end > reached && atMs - readMs > TOMBSTONES_SAFE_MS)
+        throw new OutdatedStore('compaction may have removed deletions since it last read the topic');
+      // A commit of ours may come before these records, and has to be applied first.
+      if (this.#commits.size > 0) await Promise.allSettled(this.#commits);
+      signal.throwIfAborted();
+      if (!isLoading && !this.isReady) return;
+      const [first, last] = [events[0], events.at(-1)];
+      if (expected !== null && first !== undefined && (first.offset !== expected.offset || first.event.id !== expected.id)) break;
+      if (first !== undefined) expected = null;
+      for (const { offset, event } of events) this.#take(event, { isNew: offset >= reached && !isOnlyWriter, isLoading });
+      if (expected === null) this.#position = { anchor: last ? { offset: last.offset, id: last.event.id } : this.#position.anchor, next, atMs };
+      if (this.#store.unsavedBytes > SAVE.atBytes) await this.#write();
+      if (this.loading !== null) this.loading.share = next / Math.max(1, end);
+      if (this.loading === null || seams.clock.elapsedMs() - loggedMs < PROGRESS_MS) continue;
+      loggedMs = seams.clock.elapsedMs();
+      seams.log.info(`its store of keys has ${Math.floor(100 * this.loading.share)} % of topic ${topic.name}`);
+    }
+    if (expected !== null || (isLoading && this.#unreadId !== null))
+      throw new OutdatedStore('the topic does not have its last commit, as after a restore, a move or an erase');
+    this.#position = { ...this.#position, atMs };
+    if (this.#store.unsavedBytes > 0) this.#saveSoon();
+  }
+
+  #take(event: CloudEvent, { isNew, isLoading }: { readonly isNew: boolean; readonly isLoading: boolean }): void {
+    if (event.id === this.#unreadId) this.#unreadId = null;
+    const record = isNew && !event.id.startsWith(this.#idPrefix) ? readStoreEvent(event) : null;
+    if (record === null) return;
+    this.#records.apply(record);
+    if (!isLoading) this.#listener.onRecord(record);
+  }
+
+  // Saving
+
+  #saveSoon(): void {
+    if (!this.isOnDisk || this.#saving !== null || this.#closing.signal.aborted) return;
+    const { startTimer = systemTimer } = this.#options.seams;
+    const save = (): void => void this.#save().catch(() => {}); // closed
+    if (this.#store.unsavedBytes > SAVE.atBytes && this.isReady) save();
+    else this.#stopTimer ??= startTimer(SAVE.everyMs, save);
+  }
+
+  /** Waits out a full disk. @throws Error once it is closed */
+  #save(): Promise<void> {
+    const { signal } = this.#closing;
+    this.#stopTimer?.();
+    this.#stopTimer = null;
+    const save = async (): Promise<void> => {
+      if (this.#options.topic?.hasOffsets === true) await this.#catchUp(signal);
+      if (this.isReady) await this.#write().catch((error: unknown) => this.#onDamage(error));
+    };
+    this.#saving ??= this.#inTurn(() => this.#patiently(save)).finally(() => {
+      this.#saving = null;
+      if (this.#store.unsavedBytes > 0) this.#saveSoon();
+    });
+    return this.#saving;
+  }
+
+  #write(): Promise<void> {
+    const { anchor, next, atMs } = this.#position;
+    const mark: Mark = { anchor, next, atMs, unreadId: this.#unreadId, counts: this.counts };
+    return this.#store.save(JSON.stringify(mark));
+  }
+
+  /** Waiting is better than working with a part of the state. */
+  async #patiently(call: () => Promise<void>): Promise<void> {
+    const { seams, topic } = this.#options;
+    const { signal } = this.#closing;
+    const onFailure = (error: unknown): void => {
+      const what = this.isReady ? 'save its store of keys' : `read topic ${topic?.name}`;
+      if (this.problem === null) seams.log.warn(`cannot ${what} yet; retrying: ${String(error)}`);
+      this.problem = String(error);
+    };
+    await retry(call, { time: seams, signal, passes: () => true, onFailure }).finally(() => (this.problem = null));
+  }
+
+  #inTurn(act: () => Promise<void>): Promise<void> {
+    const acted = this.#turn.then(act);
+    this.#turn = acted.catch(() => {}); // the caller gets the error
+    return acted;
+  }
+
+  #eventOf(record: StoreRecord): CloudEvent {
+    const { topics, pipeline } = this.#options;
+    this.#idCount += 1;
+    return topics.complete(storeEvent(record, this.#idPrefix + this.#idCount), `/pipelines/${pipeline}`);
+  }
+
+  #recordsOf(counts: RecordCounts): StoredRecords {
+    const records = new StoredRecords(this.#store, counts);
+    records.onDue = (kind, partition, at, dueMs) => this.isReady && this.#listener.onDue(kind, partition, at, dueMs);
+    return records;
+  }
+}

@@ -1,0 +1,37 @@
+/** Opens a pipeline's store of keys in `<directory>/<pipeline>`. It is loaded only for pipelines that have one. */
+
+import { join } from 'node:path';
+import { type OrderedStore, StoreDamageError } from '../../../../core/events/store/ordered-store.ts';
+import type { PluginLog } from '../../../../core/hooks/steps.ts';
+import { openStore, removeStore, StoreEngineError, StoreLockedError, storeCacheBytes } from '../../store/open-store.ts';
+
+interface StoreFolder {
+  readonly directory: string;
+  readonly pipeline: string;
+  readonly log: PluginLog;
+}
+
+/** Processes that share a pipeline may share the directory too. Each takes the first store that is free. @returns null if no engine loads */
+export async function openPipelineStore({ directory, pipeline, log }: StoreFolder): Promise<OrderedStore | null> {
+  for (let number = 1, wasRemoved = false; ; ) {
+    const folder = join(directory, number === 1 ? pipeline : `${pipeline}@${number}`);
+    try {
+      return await openStore({ directory: folder, cacheBytes: storeCacheBytes() });
+    } catch (error) {
+      if (error instanceof StoreLockedError) number += 1;
+      else if (error instanceof StoreDamageError && !wasRemoved) {
+        log.warn(`rebuilding its store of keys from its topic: ${error.message}`);
+        await removeStore(folder);
+        wasRemoved = true;
+      } else if (error instanceof StoreEngineError || isForbidden(error)) {
+        log.warn(`its keys stay in memory, within stateMiB, because the store in ${folder} cannot be used: ${String(error)}`);
+        return null;
+      } else throw error;
+    }
+  }
+}
+
+/** A process on Kafka may have no folder that it can write to. */
+function isForbidden(error: unknown): boolean {
+  return ['EACCES', 'EPERM', 'EROFS', 'ENOTDIR'].includes(Object(error).code);
+}
