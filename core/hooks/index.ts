@@ -156,6 +156,8 @@ export type {
   PluginLog,
   Propagator,
   ReadEvents,
+  ScannedEvents,
+  ScanStart,
   StepContext,
   StepRecipe,
   Subscription,

@@ -243,6 +243,11 @@ export interface Propagator {
    */
   scan?(signal: AbortSignal): AsyncIterable<readonly CloudEvent[]>;
   /**
+   * Like `scan`, from an offset, for a topic with one partition. If absent, each start reads the whole state topic.
+   * @returns null if the topic has several partitions
+   */
+  scanFrom?(start: ScanStart, signal: AbortSignal): Promise<AsyncIterable<ScannedEvents> | null>;
+  /**
    * Like `scan`, but resumable. For topics that several processes share. If absent, replies and `stateOf$` reach only
    * the process that ran the handler.
    */
@@ -253,8 +258,7 @@ export interface Propagator {
    */
   readonly external?: ExternalTopic;
   /**
-   * Returns null while the count is unknown. If absent, `stateOf` scans the state topic for keys that this process does
-   * not hold.
+   * Returns null while the count is unknown. If absent, the timers of a partition that the topic does not have never fire.
    */
   partitionCount?(): number | null;
   /**
@@ -266,6 +270,22 @@ export interface Propagator {
   subscribe(group: string, from?: 'start'): Subscription;
   /** Releases all resources. Pending pulls resolve with null. Idempotent. */
   close(): Promise<void>;
+}
+
+/** Where `Propagator.scanFrom` begins. */
+export interface ScanStart {
+  /** A negative offset counts from the end. */
+  readonly offset: number;
+  /** The reader takes partitions over, so it should not wait for transactions that a dead process has left open. */
+  readonly isTakeover: boolean;
+}
+
+/** A chunk of `Propagator.scanFrom`. */
+export interface ScannedEvents {
+  readonly events: readonly { readonly offset: number; readonly event: CloudEvent }[];
+  /** The offset after the chunk, and the offset at which the scan ends. */
+  readonly next: number;
+  readonly end: number;
 }
 
 /**

@@ -5,6 +5,7 @@
  * then syncs and stops the replicas.
  */
 
+import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Observable } from 'rxjs';
 import type { WantedPipeline } from '../../core/events/plan/catalog.ts';
@@ -625,6 +626,7 @@ export class Runtime {
       config,
       catalog: await this.#openCatalog(loaded, { znodes, wantsPipelines }),
       directory,
+      storeDirectory: config.ensemble.inMemory ? null : join(config.ensemble.dataDir, 'stores'),
       ...(file === null ? {} : { origin: file }),
       znodes,
       ...(this.hasEventLog ? { eventLog } : {}),

@@ -141,7 +141,7 @@ class World {
     const text = waitingText({ dueMs, as, seek: 0 }, pending.delivery);
     this.#release(pending);
     this.#index.set(id, { partition: pending.partition, text });
-    this.#scheduler.markStored(pending, { id, as, dueMs, text, bytes: text.length });
+    this.#scheduler.markStored(pending, { id, home: 0, as, dueMs, text, bytes: text.length });
   }
 
   #finish(pending: PendingEvent): void {
@@ -191,7 +191,7 @@ class World {
     const stored = [...this.#index].filter(([, entry]) => isOurs(entry)).sort(([a], [b]) => a - b);
     const restored = stored.map(([id, { partition, text }]) => {
       const { as, dueMs } = headOf(text);
-      return { partition, stored: { id, as, dueMs, text, bytes: text.length } };
+      return { partition, stored: { id, home: 0, as, dueMs, text, bytes: text.length } };
     });
     this.#scheduler.restore(restored, this.#now);
     const again = this.#all.filter((one) => isOurs(one) && !this.#settled.has(one.offset));

@@ -69,20 +69,16 @@ function renamed({ before, wanted }: CatalogChange, missing: readonly CatalogEnt
   }));
 }
 
-/** State is kept by partition, and a waiting event belongs to the topic that it came from. */
+/** Where processes share a pipeline, each runs the timers and waiting events of its partitions. The event log has one process. */
 function splitState({ before, after, wanted }: CatalogChange): readonly Mismatch[] {
   const { name, topic, place, earlier } = after;
-  if (wanted === null || place === null || before?.place?.topic === topic) return [];
+  if (wanted === null || place === null || place.propagator === 'log' || before?.place?.topic === topic) return [];
   const old = earlier.findLast(({ propagator }) => propagator === place.propagator);
   if (old?.left == null || before?.topic === topic) return [];
   const { keys, timers, waiting, partitions } = old.left;
   const found = { code: 'state-by-partition', pipeline: name, key: `${wanted.key}.topic` } as const;
-  if (waiting > 0) {
-    const problem = `pipeline ${name} changes to topic ${topic}, but has ${listOf({ waiting })} of topic ${old.topic}`;
-    return [{ ...found, problem, fix: `Keep it on topic ${old.topic} until they are handled` }];
-  }
-  if (keys + timers === 0 || partitions === null || partitions === wanted.partitions) return [];
-  const problem = `pipeline ${name} keeps ${listOf({ keys, timers })} by the ${partitions} partitions of topic ${old.topic}, and would not find them in topic ${topic}`;
+  if (keys + timers + waiting === 0 || partitions === null || partitions === wanted.partitions) return [];
+  const problem = `pipeline ${name} has ${listOf({ keys, timers, waiting })} from the ${partitions} partitions of topic ${old.topic}. In topic ${topic}, several processes could run a key twice at once, or miss its timers`;
   return [{ ...found, problem, fix: `Use a topic with "partitions": ${partitions}` }];
 }
 

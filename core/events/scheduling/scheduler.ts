@@ -6,7 +6,7 @@
  * unstarted (`putBack`), or as poison (`park`). A key's next event starts when the one before has its result, without waiting for the
  * commit. If that is refused, the later results are stale (`invalidateAfter`), and their events run again.
  *
- * Whatever waits for a time is in one due queue: delayed events, timers, retries and throttled keys.
+ * Whatever waits for a time in memory is in one due queue: delayed events, timers, retries and throttled keys.
  * The rules are E1, E23 to E27 and E80 to E86 in core/SPEC.md.
  */
 
@@ -28,7 +28,7 @@ import { PendingTimer, Timers } from './timers.ts';
 import { pendingOfKey, type UnfinishedEvent, type UnfinishedSelection, unfinishedIn } from './unfinished.ts';
 
 /** While more queues than this are ready, delayed events that are due wait in the due queue, where they are smaller. */
-const READY_MAX = 4096;
+export const READY_MAX = 4096;
 /** Due timers fill the ready list up to this length, so a new event never waits behind more of them. */
 const READY_TIMERS_MAX = 256;
 /** While more results than this wait for their commit, no timer starts. Events have their credits instead. */
@@ -241,7 +241,7 @@ export class Scheduler {
     this.#followClock(now);
     for (const { partition, stored, delivery = null } of waiting) {
       const isDelayed = stored.as === AS_DELAYED;
-      const event = isDelayed ? new PendingEvent(partition, delivery) : this.#revive(stored);
+      const event = isDelayed ? new PendingEvent(partition, delivery) : this.#revive(stored, partition);
       this.#counts.store(event, stored);
       if (this.#cancelIfMarked(event, now)) continue;
       if (isDelayed) {
@@ -451,6 +451,14 @@ export class Scheduler {
     event.shrink();
   }
 
+  /** Leaves a stored event to the store until it is due. @returns false if it is due already */
+  unload(event: PendingEvent): boolean {
+    if (event.status !== 'delayed') return false;
+    this.#due.remove(event);
+    this.#counts.move(event, 'drop');
+    return true;
+  }
+
   /** Drops the events of a partition that was taken away or assigned again. Those that are out are finished when they come back. */
   dropPartition(partition: number): void {
     const isWaiting = (event: PendingEvent): boolean => event.partition === partition && !event.isInProgress;
@@ -500,9 +508,9 @@ export class Scheduler {
   }
 
   /** The event or timer that waited in its key's queue when it was stored. */
-  #revive({ text }: StoredEvent): PendingEvent {
+  #revive({ text }: StoredEvent, partition: number): PendingEvent {
     const delivery = deliveryIn(text ?? '');
-    const { partition, key } = delivery;
+    const { key } = delivery;
     const event = key !== null && isFiring(delivery) ? this.timers.add({ partition, key }) : null;
     return event === null ? new PendingEvent(partition, delivery) : Object.assign(event, { delivery });
   }
@@ -514,7 +522,7 @@ export class Scheduler {
   #admitTimersBefore({ partition, key, offset }: Delivery, now: Moment): void {
     this.timers.readTo(partition, offset);
     if (this.timers.hasReleased) {
-      const own = key === null ? null : this.timers.takeReleasedOf({ partition, key });
+      const own = key === null ? null : this.timers.takeReleasedOf(key);
       if (own !== null) this.#joinTimer(own, now);
       else this.#admitTimer(now);
     }

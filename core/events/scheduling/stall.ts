@@ -36,6 +36,8 @@ export interface StallFacts {
   /** How long the current load and the current transaction have taken, or 0 if not running. */
   readonly loadingMs: number;
   readonly loadProblem: string | null;
+  /** While the store of keys is loaded: why it is rebuilt, if it is, and how much of its topic it has. */
+  readonly rebuild?: { readonly reason: string | null; readonly share: number } | null;
   readonly committingMs: number;
   /** What the current transaction waits for, if that is known. */
   readonly commitProblem: string | null;
@@ -62,8 +64,11 @@ export function stallOf(facts: StallFacts): Stall | null {
   const { readProblem, loadingMs, loadProblem, committingMs, outage, quietMs, slots, running, ready, hasRoom } = facts;
   if (readProblem !== null) return { cause: 'source-failed', detail: `its topic cannot be read: ${readProblem}` };
   if (loadProblem !== null) return { cause: 'loading', detail: `its state cannot be read yet: ${loadProblem}` };
+  const share = facts.rebuild == null ? '' : ` (${Math.floor(100 * facts.rebuild.share)} %)`;
+  if (facts.rebuild?.reason != null)
+    return { cause: 'loading', detail: `it is rebuilding its store of keys${share}: ${facts.rebuild.reason}` };
   if (loadingMs >= STALL_MS)
-    return { cause: 'loading', detail: `it has been reading its state for ${seconds(loadingMs)}` };
+    return { cause: 'loading', detail: `it has been reading its state for ${seconds(loadingMs)}${share}` };
   if (committingMs >= STALL_MS) {
     const why = facts.commitProblem ?? 'the ensemble or a broker is away, or a disk is full';
     return { cause: 'commit-waits', detail: `a commit has waited for ${seconds(committingMs)}: ${why}` };

@@ -5,7 +5,7 @@
  * partition ends (`markEnd`). Once the partition is read up to there, the partition's clock moves to the time of that mark, and the
  * timers that were due by then join the queues of their keys.
  *
- * A key has one pending timer, for the earliest time in its committed record. Which of its timers fires, if any, is decided only when
+ * A key has one pending timer, for the earliest time in its committed record, and only once that is due: the others are in the store. Which of its timers fires, if any, is decided only when
  * it is next in the key's queue (E84).
  */
 
@@ -25,10 +25,13 @@ export class PendingTimer extends PendingEvent {
   readonly key: string;
   /** When the earliest timer in the key's committed record is due; null if it has none. */
   nextMs: number | null = null;
+  /** The partition that has that record now. */
+  nextPartition: number;
 
   constructor({ partition, key }: KeyAddress) {
     super(partition, null);
     this.key = key;
+    this.nextPartition = partition;
   }
 
   override get isTimer(): boolean {
@@ -47,7 +50,6 @@ export interface OverdueTimers {
 }
 
 class PartitionTimers {
-  readonly byKey = new Map<string, PendingTimer>();
   readonly overdue = new DueQueue<PendingTimer>();
   /** Where the partition ended at what time, oldest first. */
   readonly marks = new Fifo<{ atMs: number; readonly end: number }>();
@@ -63,6 +65,7 @@ class PartitionTimers {
 export class Timers {
   readonly #counts: StatusCounts;
   readonly #due: DueQueue<PendingEvent>;
+  readonly #byKey = new Map<string, PendingTimer>();
   readonly #partitions = new Map<number, PartitionTimers>();
   /** Partitions with overdue timers that wait for a mark, or for the events before it. */
   readonly #behind = new Set<number>();
@@ -106,30 +109,36 @@ export class Timers {
     return latestDueMs > markedMs;
   }
 
+  has(key: string): boolean {
+    return this.#byKey.has(key);
+  }
+
+  overdueIn(partition: number): number {
+    return this.#partitions.get(partition)?.overdue.size ?? 0;
+  }
+
   /** A key's record was committed or loaded. @param nextMs  when its earliest timer is due; null if it has none */
   set(address: KeyAddress, nextMs: number | null): void {
-    const timers = this.#of(address.partition);
-    const timer = timers.byKey.get(address.key) ?? (nextMs === null ? null : this.add(address));
-    if (timer === null || timer.nextMs === nextMs) return;
-    timer.nextMs = nextMs;
-    // One that is in its key's queue stays there, and is armed again when it has finished.
-    if (timer.queue !== null) return;
-    if (timer.status === 'overdue') timers.overdue.remove(timer);
-    if (nextMs === null) {
-      this.#due.remove(timer);
-      this.#counts.move(timer, 'drop');
-      timers.byKey.delete(timer.key);
-    } else {
-      this.#counts.move(timer, 'arm');
-      this.#due.add(nextMs, timer);
+    const known = this.#byKey.get(address.key);
+    if (known !== undefined) {
+      if (known.nextMs === nextMs && known.nextPartition === address.partition) return;
+      known.nextMs = nextMs;
+      known.nextPartition = address.partition;
+      // One that is in its key's queue stays there, and is armed again when it has finished.
+      if (known.queue !== null) return;
+      this.#remove(known);
     }
-    this.#reschedule(address.partition, timers);
+    if (nextMs === null) return;
+    const timer = this.add(address);
+    timer.nextMs = nextMs;
+    this.#counts.move(timer, 'arm');
+    this.#due.add(nextMs, timer);
   }
 
   /** Creates the key's timer, with the status `new`. */
   add(address: KeyAddress): PendingTimer {
     const timer = new PendingTimer(address);
-    this.#of(address.partition).byKey.set(address.key, timer);
+    this.#byKey.set(address.key, timer);
     return timer;
   }
 
@@ -143,10 +152,10 @@ export class Timers {
   }
 
   onFinished(timer: PendingTimer): void {
-    const byKey = this.#partitions.get(timer.partition)?.byKey;
-    if (byKey?.get(timer.key) !== timer) return;
-    byKey.delete(timer.key);
-    this.set(timer, timer.nextMs);
+    const { key, nextPartition: partition, nextMs } = timer;
+    if (this.#byKey.get(key) !== timer) return;
+    this.#byKey.delete(key);
+    this.set({ partition, key }, nextMs);
   }
 
   /** All events that were stored in the partition by `atMs` are before the offset `end`. */
@@ -187,10 +196,11 @@ export class Timers {
   }
 
   /** Takes the key's timer if it may join its queue. */
-  takeReleasedOf({ partition, key }: KeyAddress): PendingTimer | null {
-    const timers = this.#of(partition);
-    const timer = timers.byKey.get(key);
-    return timer?.status === 'overdue' && timer.dueMs <= timers.clockMs ? this.#take(timer, timers) : null;
+  takeReleasedOf(key: string): PendingTimer | null {
+    const timer = this.#byKey.get(key);
+    if (timer?.status !== 'overdue') return null;
+    const timers = this.#of(timer.partition);
+    return timer.dueMs <= timers.clockMs ? this.#take(timer, timers) : null;
   }
 
   /** After the wall clock was set back, the marks lie in the future, and would cover events that are still to come. */
@@ -210,13 +220,22 @@ export class Timers {
   /** Drops its timers, except those in the queues of their keys, which the scheduler drops. */
   dropPartition(partition: number): void {
     const timers = this.#of(partition);
-    for (const timer of timers.byKey.values()) {
-      if (timer.status === 'armed') this.#due.remove(timer);
-      if (timer.queue === null) this.#counts.move(timer, 'drop');
+    for (const timer of this.#byKey.values()) {
+      if (timer.nextPartition === partition) timer.nextMs = null;
+      if (timer.partition !== partition) continue;
+      if (timer.queue === null) this.#remove(timer);
+      else this.#byKey.delete(timer.key);
     }
     this.#partitions.delete(partition);
     this.#behind.delete(partition);
     this.#released.delete(timers);
+  }
+
+  #remove(timer: PendingTimer): void {
+    if (timer.status === 'overdue') this.#take(timer, this.#of(timer.partition));
+    else this.#due.remove(timer);
+    this.#counts.move(timer, 'drop');
+    this.#byKey.delete(timer.key);
   }
 
   #take(timer: PendingTimer, timers: PartitionTimers): PendingTimer {

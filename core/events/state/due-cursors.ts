@@ -47,7 +47,11 @@ export class DueCursors {
    * Visits the entries that are due, at most as many of each partition as it has room for.
    * @returns when there is more for the partitions that still have room
    */
-  take(wallMs: number, roomOf: (partition: number) => number, visit: (partition: number, entry: DueEntry) => void): number {
+  take(
+    wallMs: number,
+    roomOf: (partition: number) => number,
+    visit: (partition: number, entry: DueEntry) => void,
+  ): number {
     if (this.nextMs > wallMs) return this.nextMs;
     let [nextMs, nextWithRoomMs] = [Infinity, Infinity];
     for (const [partition, cursor] of this.#cursors) {

@@ -51,7 +51,11 @@ export function parseKeyRecord(text: string | null): KeyRecord {
 }
 
 /** @throws RangeError if it is too large; TypeError for a value that JSON cannot express */
-export function keyRecordText({ state, timers, dead }: KeyRecord, onDropped?: OnDropped): string | null {
+export function keyRecordText(
+  { state, timers, dead }: KeyRecord,
+  onDropped?: OnDropped,
+  max = KEY_RECORD_MAX,
+): string | null {
   if (state === undefined && timers.length + dead.length === 0) return null;
   const parts = [timers[0]?.atMs ?? null, state ?? null, timers.map(rowOf), dead.map(rowOf)];
   const text = losslessJson(
@@ -59,7 +63,7 @@ export function keyRecordText({ state, timers, dead }: KeyRecord, onDropped?: On
     'state and timers',
     onDropped,
   );
-  if (text.length <= KEY_RECORD_MAX) return text;
+  if (text.length <= max) return text;
   throw new RangeError(`the state and timers of one key take ${text.length} characters, more than ${KEY_RECORD_MAX}`);
 }
 

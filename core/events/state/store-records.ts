@@ -34,6 +34,8 @@ export interface WaitingHead {
 
 /** What the index of waiting events has of an event. */
 export interface StoredEvent extends Omit<WaitingHead, 'seek'> {
+  /** The partition in its record's key. It differs from the event's if the pipeline now reads a topic with fewer partitions. */
+  readonly home: number;
   /** Unique in its partition. The events of a key wait in the order of their ids. */
   readonly id: number;
   /** Null if the index is in memory only, and the delivery is kept as it is. */
@@ -64,7 +66,14 @@ export type NoteChange = Omit<Note, 'text'> & { readonly text: string | null };
 export type StoreRecord =
   | (NoteChange & { readonly type: 'note' })
   | { readonly type: 'waiting'; readonly partition: number; readonly id: number; readonly text: string | null }
-  | { readonly type: 'key'; readonly partition: number; readonly key: string; readonly text: string | null };
+  | {
+      readonly type: 'key';
+      readonly partition: number;
+      readonly key: string;
+      readonly text: string | null;
+      /** Set if the same commit removes the key's record in another partition. It is not stored. */
+      readonly replaces?: { readonly partition: number; readonly isOlder: boolean };
+    };
 
 /** @throws TypeError, RangeError for an event that JSON cannot express */
 export function waitingText({ dueMs, as, seek }: WaitingHead, { assignment: _, ...delivery }: Delivery): string {
@@ -87,10 +96,12 @@ export function deliveryIn(text: string): Delivery {
   return record === undefined ? delivery : { ...delivery, event: withRecordJson(delivery.event, record) };
 }
 
-export function storeEvent(record: StoreRecord): EventInit {
+export function storeEvent(record: StoreRecord, id: string): EventInit {
   const [type, partitionkey] = typeAndKeyOf(record);
   const text = record.type === 'note' && record.text !== null ? `${record.expiresMs}:${record.text}` : record.text;
-  return text === null ? { type, partitionkey } : { type, partitionkey, datacontenttype: 'text/plain', data: text };
+  return text === null
+    ? { id, type, partitionkey }
+    : { id, type, partitionkey, datacontenttype: 'text/plain', data: text };
 }
 
 function typeAndKeyOf(record: StoreRecord): readonly [type: string, key: string] {

@@ -6,6 +6,7 @@
  *     q<partition>/<id>          a waiting event in the queue of its key
  *     w<partition>/<id>          a delayed event, and x<JSON key><partition>/<id> to find it by key
  *     n<name>                    <partition> <expiresMs> <text>
+ *     s<partition>               the seek whose cleared events are gone
  *     T, W, N <partition>/<time>/<key, id or name>         timers, delayed events and notes, by time
  *
  * Applying the topic's records again, from any earlier offset to its end, gives the same content.
@@ -19,6 +20,7 @@ import { AS_DELAYED, deliveryIn, headOf, type Note, type StoreRecord } from './s
 
 /** What an entry costs beside its characters. */
 const ENTRY_BYTES = 160;
+const PAGE = 1000;
 const TIME_DIGITS = 15;
 
 export type DueKind = 'timer' | 'delayed' | 'note';
@@ -32,7 +34,7 @@ export interface DueEntry {
   readonly name: string;
 }
 
-export interface KeyEntry extends KeyAddress {
+export interface StoredKey extends KeyAddress {
   readonly text: string;
 }
 
@@ -82,13 +84,13 @@ export class StoredRecords {
   // Keys
 
   /** The key's record. If it has several, this has the newest state and the timers of all. */
-  key(key: string): KeyEntry | null {
+  key(key: string): StoredKey | null {
     const home = this.#home(key);
     const older = home === null ? [] : this.#olderOf(key);
     return home === null || older.length === 0 ? home : { ...home, text: older.reduce(withTimersOf, home.text) };
   }
 
-  keys(range: KeyRange): KeyEntry[] {
+  keys(range: KeyRange): StoredKey[] {
     return this.#names('k', range).flatMap((key) => this.key(key) ?? []);
   }
 
@@ -100,17 +102,26 @@ export class StoredRecords {
 
   /** The record, after the tombstones for what it replaces in other partitions. So it can be committed. */
   withReplaced(record: StoreRecord, into: StoreRecord[]): void {
-    if (record.type === 'key') {
-      for (const older of this.#olderOf(record.key)) {
-        const text = keyRecordText({ state: parseKeyRecord(older.text).state, timers: [], dead: [] });
-        into.push({ type: 'key', ...older, text: null });
-        if (text !== null) into.push({ type: 'key', partition: record.partition, key: olderKeyOf(older), text });
-      }
+    if (record.type !== 'key') {
+      const { partition = record.partition } = (record.type === 'note' && this.note(record.name)) || {};
+      if (partition !== record.partition) into.push({ ...record, partition, text: null });
+      return void into.push(record);
     }
-    const before = record.type === 'key' ? this.#home(record.key) : record.type === 'note' ? this.note(record.name) : null;
-    if (before !== null && before.partition !== record.partition)
-      into.push({ ...record, partition: before.partition, text: null });
-    into.push(record);
+    const { key, partition } = record;
+    const [home, older] = [this.#home(key), this.#olderOf(key)];
+    for (const one of older) {
+      const text = keyRecordText({ state: parseKeyRecord(one.text).state, timers: [], dead: [] });
+      into.push({ type: 'key', ...one, text: null });
+      if (text !== null) into.push({ type: 'key', partition, key: olderKeyOf(one), text });
+    }
+    const left = home !== null && home.partition !== partition ? home : undefined;
+    if (left !== undefined) into.push({ type: 'key', ...left, text: null });
+    const replaced = older[0] ?? left;
+    into.push(
+      replaced === undefined
+        ? record
+        : { ...record, replaces: { partition: replaced.partition, isOlder: older.length > 0 } },
+    );
   }
 
   // Waiting events
@@ -133,6 +144,21 @@ export class StoredRecords {
     });
   }
 
+  /** The delayed events of a partition that a seek has yet to be applied to. It visits all, once for each seek. */
+  *unseekedIn(partition: number, seek: number): Generator<WaitingEntry> {
+    if (seek === 0 || this.#store.get(`s${partition}`) === String(seek)) return;
+    for (let from = ''; ; ) {
+      const entries = this.due('delayed', partition, { from, limit: PAGE });
+      yield* entries.flatMap(({ name }) => this.delayed(partition, Number(name)) ?? []);
+      if (entries.length < PAGE) return;
+      from = `${entries.at(-1)?.at}\0`;
+    }
+  }
+
+  markSeeked(partition: number, seek: number): void {
+    if (seek !== 0) this.#store.set(`s${partition}`, String(seek));
+  }
+
   // Notes
 
   note(name: string): Note | null {
@@ -149,7 +175,11 @@ export class StoredRecords {
   }
 
   /** A partition's entries from a position on, the earliest first. */
-  due(kind: DueKind, partition: number, { from = '', limit }: { readonly from?: string; readonly limit: number }): DueEntry[] {
+  due(
+    kind: DueKind,
+    partition: number,
+    { from = '', limit }: { readonly from?: string; readonly limit: number },
+  ): DueEntry[] {
     const prefix = `${DUE_PREFIX[kind]}${partition}/`;
     const range = rangeOf(prefix);
     return this.#store.keys({ ...range, from: from > prefix ? from : prefix, limit }).map((at) => {
@@ -214,14 +244,14 @@ export class StoredRecords {
     if (text !== null) this.#addDue('note', partition, expiresMs, name);
   }
 
-  #home(key: string): KeyEntry | null {
+  #home(key: string): StoredKey | null {
     const value = this.#store.get(`k${key}`);
     if (value === null) return null;
     const space = value.indexOf(' ');
     return { key, partition: Number(value.slice(0, space)), text: value.slice(space + 1) };
   }
 
-  #olderOf(key: string): readonly KeyEntry[] {
+  #olderOf(key: string): readonly StoredKey[] {
     if (this.counts.splits === 0) return NONE;
     const prefix = `o${JSON.stringify(key)}`;
     return this.#store
@@ -252,7 +282,7 @@ export class StoredRecords {
     this.onDue(kind, partition, at, Math.ceil(dueMs));
   }
 
-  #countKey({ key, partition, text }: KeyEntry, dueMs: number | null, sign: 1 | -1): void {
+  #countKey({ key, partition, text }: StoredKey, dueMs: number | null, sign: 1 | -1): void {
     const counts = this.#countsOf(partition);
     counts.keys += sign;
     counts.bytes += sign * keyBytes(key, text);
@@ -265,7 +295,7 @@ export class StoredRecords {
   }
 }
 
-const NONE: readonly KeyEntry[] = [];
+const NONE: readonly StoredKey[] = [];
 
 export function keyBytes(key: string, text: string | null): number {
   return text === null ? 0 : ENTRY_BYTES + key.length + text.length;
@@ -292,10 +322,12 @@ function idIn(text: string): number {
 }
 
 /** Of two timers with one name, that of the newer record stays. The result may be larger than a handler can return. */
-function withTimersOf(newer: string, { text }: KeyEntry): string {
+function withTimersOf(newer: string, { text }: StoredKey): string {
   const [own, older] = [parseKeyRecord(newer), parseKeyRecord(text)];
   const names = new Set([...own.timers, ...own.dead].map(({ name }) => name));
-  const timers = [...own.timers, ...older.timers.filter(({ name }) => !names.has(name))].sort((a, b) => a.atMs - b.atMs);
+  const timers = [...own.timers, ...older.timers.filter(({ name }) => !names.has(name))].sort(
+    (a, b) => a.atMs - b.atMs,
+  );
   const dead = [...own.dead, ...older.dead.filter(({ name }) => !names.has(name))];
   return keyRecordText({ state: own.state, timers, dead }, undefined, Infinity) ?? newer;
 }

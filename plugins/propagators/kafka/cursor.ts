@@ -1,6 +1,6 @@
 /** Reads a Kafka topic without a consumer group, and remembers how far it has come. */
 
-import type { CloudEvent, TopicCursor } from 'threadkeeper/plugin';
+import type { CloudEvent, ScannedEvents, TopicCursor } from 'threadkeeper/plugin';
 import type { KafkaCluster } from './cluster.ts';
 import { eventsIn, fetchBatches, offsetsAt, type ReadBatches } from './reading.ts';
 
@@ -48,4 +48,23 @@ export async function openCursor(cluster: KafkaCluster, options: CursorOptions):
       for (;;) if ((await fetch(new Map(next), MORE_WAIT_MS, signal)).some((read) => read.next > read.from)) return;
     },
   };
+}
+
+/** Reads the only partition of a topic from an offset, or from so many before its end if that is negative. */
+export async function* scanFrom(
+  cluster: KafkaCluster,
+  { offset, bytesMax, signal }: Pick<CursorOptions, 'bytesMax' | 'signal'> & { readonly offset: number },
+): AsyncGenerator<ScannedEvents> {
+  const offsetAt = async (place: 'start' | 'written end'): Promise<number> =>
+    (await cluster.withRetries(WHAT, () => offsetsAt(cluster, [0], place), { signal })).get(0) ?? 0;
+  const [start, end] = await Promise.all([offsetAt('start'), offsetAt('written end')]);
+  const limits = { maxWaitMs: REST_WAIT_MS, bytesMax, unpacking: cluster.unpacking };
+  for (let next = Math.max(start, offset < 0 ? end + offset : offset); next < end; ) {
+    signal.throwIfAborted();
+    const once = async () => await fetchBatches(cluster.call, await cluster.layout(), new Map([[0, next]]), limits);
+    for (const read of await cluster.withRetries(WHAT, once, { signal })) {
+      next = read.next;
+      yield { events: eventsIn(cluster.topic, read).events, next, end };
+    }
+  }
 }

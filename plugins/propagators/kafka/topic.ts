@@ -6,13 +6,15 @@ import type {
   ExternalMember,
   ExternalTopic,
   Propagator,
+  ScannedEvents,
+  ScanStart,
   StepContext,
   Subscription,
   TopicCursor,
   TransactionPart,
 } from 'threadkeeper/plugin';
 import { KafkaCluster, type TopicLayout } from './cluster.ts';
-import { openCursor } from './cursor.ts';
+import { openCursor, scanFrom } from './cursor.ts';
 import { Followers } from './followers.ts';
 import { type GroupOptions, joinGroup } from './group.ts';
 import type { KafkaOptions } from './options.ts';
@@ -125,6 +127,12 @@ class KafkaTopic implements Propagator {
     await this.#whenOpen;
     await this.#transactions.finishOthers();
     yield* (await this.cursor('start', signal)).rest(signal);
+  }
+
+  async scanFrom({ offset, isTakeover }: ScanStart, signal: AbortSignal): Promise<AsyncIterable<ScannedEvents> | null> {
+    if ((await this.#whenOpen).partitions.length > 1) return null;
+    if (isTakeover) await this.#transactions.finishOthers();
+    return scanFrom(this.#cluster, { offset, bytesMax: this.#options.prefetchBytes, signal });
   }
 
   async cursor(from: 'start' | 'end', signal: AbortSignal): Promise<TopicCursor> {

@@ -57,6 +57,8 @@ const OPERATORS_IN_FLIGHT = 4096;
 /** What all pipelines of a process share. */
 export interface PipelineServices {
   readonly directory: string;
+  /** Where the stores of keys are; null: in memory. */
+  readonly storeDirectory: string | null;
   readonly znodes: Znodes;
   /** For propagators that use the durable event log; null without an ensemble. */
   readonly eventLog: EventLogAccess | null;
@@ -389,11 +391,11 @@ function repliesOf(
 function showKeys(
   { name: pipeline, storedName }: CheckedPipeline['config'],
   sink: Sink,
-  { keyStates, sharing, seams }: PipelineServices,
+  { keyStates, seams }: PipelineServices,
 ): void {
   const known = keyStates.get(pipeline);
-  if (known !== undefined) return known.attach(sink);
-  keyStates.set(pipeline, new KeyStates(storedName, sink, { isShared: sharing !== null }));
+  if (known !== undefined) return known.attach(sink.intake.store);
+  keyStates.set(pipeline, new KeyStates(storedName, sink.intake.store));
   if (sink.intake.store.kind === 'memory') seams.log.warn(lostStateWarning(sink.intake.topic.name));
 }
 
@@ -409,7 +411,8 @@ function makeStore(
     ownTopic(checked, { name: stateTopicOf(pipeline), purpose: 'state' }, services),
     services,
   );
-  return new PipelineStore({ pipeline, kind, topic, topics: services.topics, seams: services.seams });
+  const { storeDirectory: directory, sharing, topics, seams } = services;
+  return new PipelineStore({ pipeline, kind, topic, directory, isShared: sharing !== null, topics, seams });
 }
 
 /** Rejects state on a topic that cannot store it. */

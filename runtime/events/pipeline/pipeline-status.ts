@@ -34,9 +34,11 @@ export interface SinkStatus {
   /** `keys` counts the keys that have state or timers. `timers` counts those that have timers. */
   readonly keys: number;
   readonly timers: number;
+  /** Keys that were found with two states, or that changed their partition while processes share the pipeline. Absent if none. */
+  readonly splitKeys?: number;
   /** Timers that are more than a second late, and why. Null if there are none. */
   readonly lateTimers: LateTimers | null;
-  /** The estimated memory used by stored events, state and timers. `stateMiB` limits it. */
+  /** The estimated memory used by waiting events, and by state and timers unless they are on disk. `stateMiB` limits it. */
   readonly storeBytes: number;
   /** How long the oldest due event has been in this process, or null if no event is due. */
   readonly oldestMs: number | null;

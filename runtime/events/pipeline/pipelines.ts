@@ -77,6 +77,8 @@ interface PipelinesOptions {
   readonly config: Config;
   /** The configuration file's directory, which is the base of relative paths. */
   readonly directory: string;
+  /** Where the stores of keys are. Default: in memory. */
+  readonly storeDirectory?: string | null;
   /** The configuration's name in error messages. Default `configuration`. */
   readonly origin?: string;
   readonly znodes: Znodes;
@@ -197,6 +199,7 @@ export class Pipelines {
     const topics = new Topics({ run, clock: seams.clock });
     this.#services = {
       directory,
+      storeDirectory: options.storeDirectory ?? null,
       znodes,
       eventLog,
       brokerGroups: brokerGroups === null ? null : () => brokerGroups(seams, this.#closing.signal),
@@ -366,7 +369,6 @@ export class Pipelines {
       pipelines: this.#chosen(undefined),
       timeline,
       clock: seams.clock,
-      signal: this.#closing.signal,
     });
   }
 

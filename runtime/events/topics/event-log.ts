@@ -45,7 +45,7 @@ import { catchUp, checkGrowth, checkNoState, groupsOf, growTopic } from './admin
 import { TopicUses } from './admin/topic-uses.ts';
 import { type KeptTopic, keepSettings, MorePartitionsError } from './admin/topic-znodes.ts';
 import { topicReader } from './consume/topic-reader.ts';
-import { scanTopic } from './consume/topic-scan.ts';
+import { scanPartition, scanTopic } from './consume/topic-scan.ts';
 import type { ReadBudget } from './event-count.ts';
 import { ConsumerGroup, type MembershipOptions } from './groups/consumer-group.ts';
 import { GroupCoordinator } from './groups/group-coordinator.ts';
@@ -177,6 +177,8 @@ export class EventLog implements EventLogAccess {
       prepare: (events, signal) => topic.prepare(events, signal),
       faultOf: (event) => topic.faultOf(event),
       scan: (signal) => scanTopic(topic.partitions, signal),
+      scanFrom: async ({ offset }, signal) =>
+        topic.partitions.length === 1 ? scanPartition(topic.partition(0), signal, offset) : null,
       partitionCount: () => topic.partitions.length,
       subscribe: (group, from) =>
         this.#groupOf(checkName('group', group), topic).join({ ...reading, from: from ?? reading.from }),
@@ -235,7 +237,7 @@ export class EventLog implements EventLogAccess {
   /**
    * Adds partitions to a topic, which moves keys between partitions. To keep the order of a key, writes of this process pause for
    * up to 5 seconds while pipelines and consumers catch up. Kafka clients may lag and write.
-   * @throws TopicInUseError, with nothing changed, if such a group does not catch up, or a pipeline keeps state by the topic's
+   * @throws TopicInUseError, with nothing changed, if such a group does not catch up, or operators keep state by the topic's
    *   partitions; RangeError for an unknown topic or an invalid number
    */
   async growTopic(name: string, partitions: number): Promise<void> {

@@ -87,15 +87,15 @@ export class Resender {
       if (topic.canPrepare) publishes.push({ topic, events: [event] });
       else await topic.publish([event], signal);
     }
-    const records = waiting.flatMap(({ events }) => events);
-    const stateTopic = intake?.store.topic.own.current ?? null;
-    if (stateTopic !== null && records.length > 0) publishes.push({ topic: stateTopic, events: records });
-    const isJoint = publishes.length > 0 && subscription?.progress !== undefined;
-    const notice =
-      records.length === 0
-        ? []
-        : [{ type: 'put', path: redrivesPath(storedName), data: records[0]?.id ?? '' } as const];
-    await writer.apply(notice, { publishes, settles: isJoint ? settles : [] });
+    const records = waiting.flatMap((one) => one.records);
+    const isJoint = publishes.length + records.length > 0 && subscription?.progress !== undefined;
+    const write = (stored: readonly TopicEvents[]): Promise<void> => {
+      const notice = stored.map(
+        ({ events }) => ({ type: 'put', path: redrivesPath(storedName), data: events[0]?.id ?? '' }) as const,
+      );
+      return writer.apply(notice, { publishes: [...publishes, ...stored], settles: isJoint ? settles : [] });
+    };
+    await (intake === null || records.length === 0 ? write([]) : intake.store.mirror.commit(records, write));
     if (waiting.length > 0) await intake?.takeRedriven(waiting);
     if (!isJoint) await subscription?.settle(settles);
   }
@@ -149,7 +149,7 @@ export class Resender {
     const { store, topic } = intake;
     if (intake.storeRoom <= 0 && !this.#discards) {
       throw new RangeError(
-        `state and waiting events have reached stateMiB (${intake.settings.stateMiB}): redrive the rest when these are handled`,
+        `state and waiting events have reached ${intake.storeLimit}: redrive the rest when these are handled`,
       );
     }
     const key = keyOf(event);

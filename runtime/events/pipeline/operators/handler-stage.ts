@@ -70,6 +70,7 @@ export class HandlerStage {
       runner,
       commits: { add, settle: () => {} },
       keys: null,
+      isStoreReady: () => true,
       guard: null,
       duplicates: null,
       observers: null,

@@ -97,6 +97,7 @@ export class PipelineReplacement {
     const isFresh = this.#moves || this.#oldIntake === null;
     const wantsSink = this.#stages.includes('sink') && isReader(wanted.config);
     this.#intake = !wantsSink ? null : isFresh ? joinGroup(wanted, topic, services) : this.#oldIntake;
+    if (isFresh && this.#oldIntake !== null) this.#intake?.store.mirror.openAfter(this.#oldIntake.store.mirror);
     this.successor.letters.redirect(lettersTopicOf(wanted, services));
     const isSameChain = isSame(withoutCode(this.#old?.config.operators), withoutCode(wanted.config.operators));
     const states = isSameChain && !this.#moves ? this.#oldStates : null;
@@ -167,7 +168,7 @@ export class PipelineReplacement {
 
   /** A durable topic keeps its events for the next pipeline of this name. */
   async #endIntake(intake: Intake): Promise<void> {
-    const { held } = intake.scheduler;
+    const held = intake.scheduler.held + intake.feed.counts.delayed;
     const isLost = this.#oldTopic.propagator.guarantee === 'at-most-once' && held > 0;
     if (isLost) this.pipeline.warn(`it no longer reads ${this.#oldTopic.name}, and discards ${held} waiting events`);
     await intake.close();

@@ -79,6 +79,7 @@ export class Cancels {
     const partition = key === null ? 0 : partitionOfKey(key, Math.max(1, Object.keys(ends.ends).length));
     const redriven: string[] = [];
     const mark: CancelMark = { key, id, name: cancelNoteName(key, unique), partition, atMs, ...ends, redriven };
+    intake.feed.loadDelayedOf(key);
     const stopped = this.stop(({ delivery }) =>
       delivery.offset < 0 ? isSelected(mark, delivery) : covers(mark, delivery),
     );

@@ -15,10 +15,11 @@
  */
 
 import type { DeadLetter, Delivery, EmittedEvent, ZnodeEffect } from '../../../../core/events/contracts.ts';
-import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
+import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import { type Reply, replyEvent } from '../../../../core/events/results/reply.ts';
-import type { NoteChange } from '../../../../core/events/state/store-records.ts';
+import type { NoteChange, StoreRecord } from '../../../../core/events/state/store-records.ts';
+import { keyBytes } from '../../../../core/events/state/stored-records.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { Fifo } from '../../../../core/kit/fifo.ts';
 import { pauseAfter } from '../../../kit/retry.ts';
@@ -28,6 +29,7 @@ import type { DeadLetters } from '../dead-letters/dead-letters.ts';
 import type { TopicEvents } from '../effects/transaction.ts';
 import type { TransactionWriter } from '../effects/transaction-writer.ts';
 import type { StepName } from '../handler/outcome.ts';
+import { removalOf } from '../state/pipeline-store.ts';
 import type { TimelineWriter } from '../timeline/timeline-writer.ts';
 import type { Topic } from '../topic.ts';
 import { type Emission, NO_EMISSION, type TopicEvent, type Topics } from '../topics.ts';
@@ -74,7 +76,7 @@ interface Composed {
   readonly publishes: TopicEvents[];
   /** Events for topics without transactions, in the order of the commits. */
   readonly later: readonly TopicEvent[];
-  readonly notes: readonly NoteChange[];
+  readonly records: readonly StoreRecord[];
 }
 
 export class Committer implements Commits {
@@ -249,9 +251,12 @@ export class Committer implements Commits {
 
   async #apply(group: readonly Commit[]): Promise<void> {
     const { writer, intake } = this.#options;
-    const { znodes, publishes, later, notes } = await this.#compose(group);
+    const { kind, mirror } = intake.store;
+    const { znodes, publishes, later, records } = await this.#composeWhole(group);
+    const isStored = records.length > 0 && (await this.#canStore(records));
     // If there is nothing else to commit, the propagator may commit offsets in its own, cheaper way.
-    const hasEffects = znodes.length > 0 || publishes.length > 0 || group.some(hasReplies);
+    const hasEffects =
+      znodes.length > 0 || publishes.length > 0 || (isStored && kind === 'durable') || group.some(hasReplies);
     const hasOffsets = hasEffects && intake.subscription.progress !== undefined;
     const [settles, guards] = [[] as Delivery[], new Set<number>()];
     for (const { events, staged } of hasOffsets ? group : []) {
@@ -265,20 +270,32 @@ export class Committer implements Commits {
       intake.dropReassigned();
       return !group.some(isDiscarded);
     };
+    const write = (stored: readonly TopicEvents[]): Promise<void> =>
+      writer.apply(znodes, { publishes: [...publishes, ...stored], settles, guards: [...guards], isCurrent });
     this.#publishes = publishes;
     try {
-      await writer.apply(znodes, { publishes, settles, guards: [...guards], isCurrent });
+      await (isStored ? mirror.commit(records, write) : write([]));
     } finally {
       this.#publishes = [];
     }
-    for (const note of notes) intake.store.commitNote(note);
+    if (!isStored && records.length > 0) mirror.apply(records);
     this.#conclude(group, later, hasOffsets);
+  }
+
+  /** It reads the store, so it starts over if that was being rebuilt meanwhile. */
+  async #composeWhole(group: readonly Commit[]): Promise<Composed> {
+    const { mirror } = this.#options.intake.store;
+    for (;;) {
+      if (!mirror.isReady) await mirror.catchUp();
+      const { interruptions } = mirror;
+      const composed = await this.#compose(group);
+      if (mirror.interruptions === interruptions && mirror.isReady) return composed;
+    }
   }
 
   /** @throws Error if something can never be committed */
   async #compose(group: readonly Commit[]): Promise<Composed> {
-    const { topics, letters, pipeline, intake } = this.#options;
-    const { store } = intake;
+    const { topics, letters, pipeline } = this.#options;
     const [znodes, emitted, lost]: [ZnodeEffect[], EmittedEvent[], DeadLetter[]] = [[], [], []];
     this.#requireRoom(group);
     for (const { result, letters: its } of group) {
@@ -286,16 +303,14 @@ export class Committer implements Commits {
       for (const event of result.events ?? []) emitted.push(event);
       for (const letter of its ?? []) lost.push(letter);
     }
-    const stored = store.kind === 'durable' ? this.#storeEventsOf(group) : [];
     const emission = emitted.length === 0 ? NO_EMISSION : await topics.emissionOf(emitted, pipeline);
     if (typeof emission === 'string') throw new Error(emission);
     const publishes = [...emission.publishes];
     if (lost.length > 0) publishes.push(...(await letters.forTransaction(lost)));
-    if (stored.length > 0) publishes.push({ topic: await store.topic.own.create(), events: stored });
     if (group.some(hasReplies)) publishes.push(...(await this.#repliesOf(group)));
-    const notes = this.#notesOf(group, emission);
-    if (notes.length > 0) publishes.push(...(await this.#noteEventsOf(notes)));
-    return { znodes, publishes, later: emission.later, notes };
+    const records = this.#recordsOf(group);
+    for (const note of this.#notesOf(group, emission)) records.push({ ...note, type: 'note' });
+    return { znodes, publishes, later: emission.later, records };
   }
 
   /** Everything before the group is committed, so these may build on the store's notes. */
@@ -307,21 +322,22 @@ export class Committer implements Commits {
   }
 
   /** A cluster that forbids creating topics must not stop a pipeline that has no state. */
-  async #noteEventsOf(notes: readonly NoteChange[]): Promise<readonly TopicEvents[]> {
+  async #canStore(records: readonly StoreRecord[]): Promise<boolean> {
     const { intake, seams, signal } = this.#options;
     const { store } = intake;
-    if (store.kind === 'memory' || (this.#areNotesInMemory && store.topic.own.current === null)) return [];
+    if (store.kind === 'memory' || store.topic.own.current !== null || records[0]?.type !== 'note') return true;
+    if (this.#areNotesInMemory) return false;
     try {
       if (store.kind === 'none') throw new Error('its propagator lacks prepare, scan or progress');
-      const topic = await store.topic.own.create();
-      return [{ topic, events: notes.map((note) => store.eventOf({ ...note, type: 'note' })) }];
+      await store.topic.own.create();
+      return true;
     } catch (error) {
       signal.throwIfAborted();
       this.#areNotesInMemory = true;
       seams.log.warn(
         `a restart loses cancels, earlier replies and the timeline, because topic ${store.topic.name} cannot be created: ${String(error)}`,
       );
-      return [];
+      return false;
     }
   }
 
@@ -334,33 +350,33 @@ export class Committer implements Commits {
   }
 
   /** If a key has several records, only the last is written. */
-  #storeEventsOf(group: readonly Commit[]): readonly CloudEvent[] {
-    const { store } = this.#options.intake;
-    const changes: CloudEvent[] = [];
-    const records = new Map<string, Commit>();
-    for (const commit of group) {
-      for (const { partition, stored } of commit.events)
-        if (stored !== null) changes.push(store.removalOf(partition, stored));
-      if (commit.record === undefined) continue;
-      const { partition, key } = addressOf(commit.events);
-      records.set(`${partition}/${key}`, commit);
+  #recordsOf(group: readonly Commit[]): StoreRecord[] {
+    const isDurable = this.#options.intake.store.kind === 'durable';
+    const changes: StoreRecord[] = [];
+    const records = new Map<string, StoreRecord>();
+    for (const { events, record } of group) {
+      for (const { stored } of events) if (stored !== null && isDurable) changes.push(removalOf(stored));
+      if (record === undefined) continue;
+      const { partition, key } = addressOf(events);
+      records.set(key, { type: 'key', partition, key, text: record });
     }
-    for (const { events, record = null } of records.values()) {
-      changes.push(store.eventOf({ type: 'key', ...addressOf(events), text: record }));
-    }
+    for (const record of records.values()) changes.push(record);
     return changes;
   }
 
+  /** Only a store in memory can be full. */
   #requireRoom(group: readonly Commit[]): void {
     const { intake } = this.#options;
+    const { mirror, keys } = intake.store;
+    if (mirror.isOnDisk) return;
     let growth = 0;
     for (const { events, record, fate } of group) {
-      if (record !== undefined && fate === 'handled') growth += intake.store.keys.growth(addressOf(events), record);
+      if (record === undefined || fate !== 'handled') continue;
+      const { key } = addressOf(events);
+      growth += keyBytes(key, record) - keyBytes(key, keys.committed(key));
     }
-    if (growth > 0 && growth > intake.storeRoom) {
-      const { stateMiB } = intake.settings;
-      throw new RangeError(`state and waiting events have reached stateMiB (${stateMiB}): raise it, or delete state`);
-    }
+    if (growth > 0 && growth > intake.storeRoom)
+      throw new RangeError(`state and waiting events have reached ${intake.storeLimit}: raise it, or delete state`);
   }
 
   /** The transaction is committed. Commits that have nothing to follow it end now. */
@@ -372,7 +388,7 @@ export class Committer implements Commits {
     for (const commit of group) {
       const { events, result, record } = commit;
       commit.staged?.committed();
-      if (record !== undefined && !isDiscarded(commit)) intake.store.commitKey(addressOf(events), record);
+      if (record !== undefined) intake.store.keys.settle(addressOf(events).key);
       if (areLettersIn) for (const letter of commit.letters ?? []) letters.add(letter);
       const outside = later.length === 0 ? [] : result.events?.filter(({ topic }) => !topics.get(topic)?.canPrepare);
       const own = later.slice(at, at + (outside?.length ?? 0));

@@ -18,19 +18,16 @@ import {
 } from '../../../../core/events/scheduling/crash-loop.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
-import { dueMsOf, timerIn } from '../../../../core/events/state/key-record.ts';
-import { headOf } from '../../../../core/events/state/store-records.ts';
+import { timerIn } from '../../../../core/events/state/key-record.ts';
 import type { PartitionOffsets, Subscription } from '../../../../core/hooks/steps.ts';
 import { type Seams, systemTimer } from '../../shared/seams.ts';
 import { updateJson, type Znodes } from '../../shared/znodes.ts';
-import type { LoadedPartition } from '../state/pipeline-store.ts';
 
 /** A partition that takes longer to report its offsets is not watched in this run. */
 const OFFSETS_MS = 1000;
 /** A suspect waits this long for those of other pipelines. Not forever, because their handler may wait for its reply. */
 const TURN_MS = 5000;
 const SURVIVED_MIN_MS = 60_000;
-const KEY_MAX = 100;
 
 export interface CrashGuardPlace {
   readonly znodes: Znodes;
@@ -99,14 +96,14 @@ export class CrashGuard {
   /** Call it before anything of these partitions starts. Never rejects. @returns those that have work left over, for `watch` */
   async recordStart(
     partitions: readonly number[],
-    found: ReadonlyMap<number, LoadedPartition>,
+    oldestIn: (partition: number, nowMs: number) => readonly string[],
     { inFlightMax, timeoutMs }: { readonly inFlightMax: number; readonly timeoutMs: number },
   ): Promise<ReadonlyMap<number, Leftovers>> {
     const { seams, signal } = this.#options;
     const offsets = await this.#offsetsOf(partitions);
     const atMs = seams.clock.now();
     const oldestIds = partitions
-      .map((partition) => [partition, oldestOf(offsets.get(partition), found.get(partition), atMs)] as const)
+      .map((partition) => [partition, [...oldestOf(offsets.get(partition)), ...oldestIn(partition, atMs)]] as const)
       .filter(([, oldest]) => oldest.length > 0);
     const leftovers = new Map<number, Leftovers>();
     if (oldestIds.length === 0) return leftovers;
@@ -295,18 +292,9 @@ function isLeftover({ isTimer, stored, delivery }: PendingEvent, { atMs, end }: 
   return delivery.offset < end && (dueMs ?? 0) <= atMs;
 }
 
-/** Ids of a partition's oldest work that is due: in its topic, in its index, and among its timers. */
-function oldestOf(offsets: PartitionOffsets | undefined, loaded: LoadedPartition | undefined, nowMs: number): string[] {
-  const ids = offsets !== undefined && offsets.unsettled < offsets.end ? [`offset ${offsets.unsettled}`] : [];
-  let [waitingId, timer] = [Infinity, { key: '', dueMs: Infinity }];
-  for (const [id, text] of loaded?.waiting ?? []) if (id < waitingId && headOf(text).dueMs <= nowMs) waitingId = id;
-  for (const [key, text] of loaded?.keys ?? []) {
-    const dueMs = dueMsOf(text) ?? Infinity;
-    if (dueMs < timer.dueMs) timer = { key, dueMs };
-  }
-  if (waitingId !== Infinity) ids.push(`waiting ${waitingId}`);
-  if (timer.dueMs <= nowMs) ids.push(`timer ${timer.dueMs} ${timer.key.slice(0, KEY_MAX)}`);
-  return ids;
+/** The id of a partition's oldest event, if any is left in its topic. */
+function oldestOf(offsets: PartitionOffsets | undefined): readonly string[] {
+  return offsets !== undefined && offsets.unsettled < offsets.end ? [`offset ${offsets.unsettled}`] : [];
 }
 
 async function within(ms: number, work: Promise<unknown>, { startTimer = systemTimer }: Seams): Promise<void> {

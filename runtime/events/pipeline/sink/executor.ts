@@ -75,6 +75,8 @@ interface ExecutorOptions {
   readonly commits: Commits;
   /** The state and timers of keys. Null if the handler has none. */
   readonly keys: KeyTable | null;
+  /** False while the store is rebuilt, and right after a read has found it damaged. That read has returned nothing. */
+  readonly isStoreReady: () => boolean;
   /** Null if nothing survives a crash. */
   readonly guard: CrashGuard | null;
   /** Null after operators, whose pipeline has dropped the duplicates. */
@@ -104,6 +106,10 @@ export class Executor implements RunSource, CommitListener {
   /** Events that the hook has yet to see; null if it has no taps. */
   #starting: CloudEvent[] | null = null;
   #now: Moment;
+  /** Of the key that `peek` has found last. */
+  #record: string | null = null;
+  /** As each timer found it. A timer can be given up while the store is being rebuilt. */
+  readonly #recordsOfTimers = new WeakMap<PendingEvent, string | null>();
   /** Elapsed time of the last success. */
   #succeededMs = Number.NEGATIVE_INFINITY;
 
@@ -130,7 +136,7 @@ export class Executor implements RunSource, CommitListener {
     const { guard } = this.#options;
     for (;;) {
       const next = this.#scheduler.peek(this.#now);
-      if (next === null) return null;
+      if (next === null || !this.#canRead(next)) return null;
       if (next.isTimer && !this.#findTimer(next)) {
         this.#commit({ events: this.#scheduler.takeRun(1, this.#now), fate: 'cancelled', result: NOTHING });
         continue;
@@ -140,6 +146,7 @@ export class Executor implements RunSource, CommitListener {
         this.#dropDuplicate(next);
         continue;
       }
+      if (!this.#options.isStoreReady()) return null;
       // A reload may have removed `onFailure`.
       if (next.givenUp !== null && this.#options.runner.hasOnFailure !== true) next.givenUp = null;
       const verdict = guard === null || !guard.isActive ? 'start' : guard.check(next, this.#options.policy.retry);
@@ -150,11 +157,7 @@ export class Executor implements RunSource, CommitListener {
 
   take(max: number): Run {
     const events = this.#noteStart(this.#takeRun(max, []));
-    const { keys } = this.#options;
-    return {
-      events,
-      record: keys === null || events[0]?.delivery.key === null ? null : keys.latest(addressOf(events)),
-    };
+    return { events, record: this.#record };
   }
 
   /** Runs of several keys. An event that has failed before comes alone, so that it cannot fail its neighbors again. */
@@ -175,9 +178,17 @@ export class Executor implements RunSource, CommitListener {
     this.#scheduler.takeRun(max, this.#now, taken);
     for (let at = second; at < taken.length; at += 1) {
       const event = taken[at];
-      if (event !== undefined && this.#isDuplicate(event)) this.#putBack(taken.splice(at));
+      if (event !== undefined && (this.#isDuplicate(event) || !this.#options.isStoreReady()))
+        this.#putBack(taken.splice(at));
     }
     return taken;
+  }
+
+  /** Reads the key's record for the event's start, so that damage in the store is found before it. */
+  #canRead({ delivery: { key } }: PendingEvent): boolean {
+    const { keys, isStoreReady } = this.#options;
+    this.#record = keys === null || key === null ? null : keys.latest(key);
+    return isStoreReady();
   }
 
   #isDuplicate(event: PendingEvent): boolean {
@@ -212,10 +223,10 @@ export class Executor implements RunSource, CommitListener {
 
   /** The events before a timer may have moved or cancelled it (E84). @returns whether one of the key's timers is still due */
   #findTimer(firing: PendingEvent): boolean {
-    const { keys, pipeline } = this.#options;
-    const delivery = timerDelivery(firing.delivery, pipeline, keys?.latest(addressOf([firing])) ?? null);
+    const delivery = timerDelivery(firing.delivery, this.#options.pipeline, this.#record);
     if (delivery?.event.id !== firing.delivery.event.id) firing.givenUp = null;
     if (delivery !== null) firing.delivery = delivery;
+    this.#recordsOfTimers.set(firing, this.#record);
     return delivery !== null;
   }
 
@@ -311,7 +322,8 @@ export class Executor implements RunSource, CommitListener {
   /** The key's next event starts now, on the state that this one leaves. */
   #commit(commit: Commit): void {
     const { events, record } = commit;
-    if (record !== undefined && events[0]?.isDiscarded === false) this.#options.keys?.stage(addressOf(events), record);
+    if (record !== undefined && events[0]?.isDiscarded === false)
+      this.#options.keys?.stage(addressOf(events).key, record);
     for (const event of events) {
       event.givenUp = null;
       this.#scheduler.end(event);
@@ -377,7 +389,7 @@ export class Executor implements RunSource, CommitListener {
   /** Discards what the commit has staged, and everything that builds on it (E83). */
   #undo({ events, staged }: Commit, why: 'refused' | 'fenced'): void {
     staged?.aborted(why);
-    if (events[0] !== undefined && events[0].status !== 'revoked') this.#options.keys?.discard(addressOf(events));
+    if (events.length > 0) this.#options.keys?.discard(addressOf(events).key);
     this.#scheduler.invalidateAfter(events);
   }
 
@@ -537,7 +549,9 @@ export class Executor implements RunSource, CommitListener {
     const { keys } = this.#options;
     const timer = timerIn(firing.delivery.event);
     if (timer === null || keys === null) return undefined;
-    return keyRecordText(withoutTimer(parseKeyRecord(keys.latest(addressOf([firing]))), timer, how));
+    const latest = keys.latest(addressOf([firing]).key);
+    const record = this.#options.isStoreReady() ? latest : this.#recordsOfTimers.get(firing);
+    return record === undefined ? undefined : keyRecordText(withoutTimer(parseKeyRecord(record), timer, how));
   }
 
   #letterOf(

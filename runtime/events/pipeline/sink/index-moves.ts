@@ -4,11 +4,10 @@
  * Whatever cannot move stays where it is, with its credit, and `problem` says why.
  */
 
-import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import type { ToStore } from '../../../../core/events/scheduling/index-plan.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
-import { AS_DELAYED } from '../../../../core/events/state/store-records.ts';
+import { AS_DELAYED, type StoreRecord } from '../../../../core/events/state/store-records.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { TransactionWriter } from '../effects/transaction-writer.ts';
 import type { Encoded } from '../state/pipeline-store.ts';
@@ -47,10 +46,12 @@ export class IndexMoves {
   /** Milliseconds until it has something to write; null if it has nothing. Opens the topic when it is first needed. */
   waitMs(): number | null {
     const { intake, seams } = this.#options;
-    const { scheduler, store } = intake;
-    if (!scheduler.index.hasWork && store.cleared.length === 0) return null;
-    if (store.kind === 'memory' || store.topic.own.current !== null)
-      return Math.max(0, this.#againAtMs - seams.clock.elapsedMs());
+    const { scheduler, store, feed } = intake;
+    const waitMs = scheduler.index.hasWork && store.mirror.isReady ? 0 : feed.cleanUpWaitMs();
+    if (waitMs === null) return null;
+    if (store.kind !== 'durable' || store.topic.own.current !== null)
+      return Math.max(waitMs, this.#againAtMs - seams.clock.elapsedMs());
+    if (!scheduler.index.hasWork) return null;
     if (!this.isOpening) void this.#open();
     return null;
   }
@@ -58,23 +59,19 @@ export class IndexMoves {
   /** Never rejects. */
   async write(): Promise<void> {
     const { intake, seams, signal } = this.#options;
-    const { scheduler, store } = intake;
+    const { scheduler, store, feed } = intake;
     // An event that was stored as delayed has two records.
     const max = Math.min(EVENTS_MAX, Math.ceil((store.topic.own.current?.batchMax ?? Infinity) / 2));
-    const cleared = store.cleared.slice(-max);
+    const cleared = feed.takeCleanUp(max);
     const moves = this.#encode(cleared.length > 0 ? [] : scheduler.index.take(max));
     if (moves.size + cleared.length === 0) return;
     try {
-      const records = [
-        ...cleared.map((record) => store.eventOf(record)),
-        ...[...moves.values()].flatMap((one) => one.events),
-      ];
-      await this.#commit([...moves.keys()], records, cleared);
-      if (cleared.length > 0 && store.cleared.at(-1) === cleared.at(-1)) store.cleared.length -= cleared.length;
-      for (const [event, { stored }] of moves) scheduler.markStored(event, stored);
-      this.movedMs = seams.clock.elapsedMs();
+      await this.#commit(moves, cleared);
+      feed.onCleanedUp(cleared, true);
+      if (moves.size > 0) this.movedMs = seams.clock.elapsedMs();
       if (store.kind === 'memory') this.#warnOfLoss([...moves.values()]);
     } catch (error) {
+      feed.onCleanedUp(cleared, false);
       for (const event of moves.keys()) scheduler.index.markNotStored(event, 'later');
       this.#againAtMs = seams.clock.elapsedMs() + AGAIN_MS;
       if (!(error instanceof FencedError) && !signal.aborted)
@@ -82,17 +79,29 @@ export class IndexMoves {
     }
   }
 
-  async #commit(
-    moved: readonly PendingEvent[],
-    events: readonly CloudEvent[],
-    cleared: readonly { readonly partition: number }[],
-  ): Promise<void> {
+  async #commit(moves: ReadonlyMap<PendingEvent, Encoded>, cleared: readonly StoreRecord[]): Promise<void> {
     const { intake, writer } = this.#options;
+    const { store, scheduler, feed } = intake;
+    const moved = [...moves.keys()];
     const settles = moved.filter(({ hasCredit }) => hasCredit).map(({ delivery }) => delivery);
-    const topic = intake.store.topic.own.current;
-    if (intake.store.kind === 'memory' || topic === null) return await intake.subscription.settle(settles);
-    const guards = [...new Set([...moved, ...cleared].map(({ partition }) => partition))];
-    await writer.apply([], { publishes: [{ topic, events }], settles, guards, isCurrent: intake.stillOwns(guards) });
+    const partitions = [
+      ...moved.map(({ partition }) => partition),
+      ...cleared.map(({ partition }) => intake.partitionOf(partition) ?? partition),
+    ];
+    const guards = [...new Set(partitions)];
+    const isCurrent = intake.stillOwns(guards);
+    await store.mirror.commit(
+      [...cleared, ...[...moves.values()].flatMap(({ records }) => records)],
+      async (publishes) => {
+        if (store.kind === 'durable') await writer.apply([], { publishes, settles, guards, isCurrent });
+        else if (settles.length > 0) await intake.subscription.settle(settles);
+        // Before the store has them, or the feed could take a second copy.
+        for (const [event, { stored }] of moves) {
+          scheduler.markStored(event, stored);
+          feed.onStored(event, stored);
+        }
+      },
+    );
   }
 
   #encode(wanted: readonly ToStore[]): ReadonlyMap<PendingEvent, Encoded> {
@@ -101,7 +110,7 @@ export class IndexMoves {
     const moves = new Map<PendingEvent, Encoded>();
     /** Queues that end before an event that cannot be stored. */
     const cut = new Set<object | null>();
-    let [bytes, isFull] = [0, false];
+    let [bytes, kept, isFull] = [0, 0, false];
     if (wanted.length > 0) this.problem = null;
     for (const one of wanted) {
       const { event } = one;
@@ -117,13 +126,15 @@ export class IndexMoves {
         continue;
       }
       bytes += encoded.stored.bytes;
-      isFull = bytes > storeRoom;
+      // A delayed event takes no memory once it is on disk.
+      if (one.as !== AS_DELAYED || !store.mirror.isOnDisk) kept += encoded.stored.bytes;
+      isFull = kept > 0 && kept > storeRoom;
       if (isFull) scheduler.index.markNotStored(event, 'later');
       else moves.set(event, encoded);
     }
     if (!isFull) return moves;
     this.#againAtMs = seams.clock.elapsedMs() + AGAIN_MS;
-    this.#report('full', `waiting events and state have reached stateMiB (${intake.settings.stateMiB})`);
+    this.#report('full', `waiting events and state have reached ${intake.storeLimit}`);
     return moves;
   }
 
@@ -133,6 +144,7 @@ export class IndexMoves {
     this.isOpening = true;
     try {
       await topic.own.create();
+      await intake.store.mirror.catchUp();
     } catch (error) {
       if (signal.aborted) return;
       intake.scheduler.index.policy = 'nothing';

@@ -2,7 +2,7 @@
  * Brings a pipeline's events into its scheduler: it is the member of the consumer group, loads the partitions that it gets, and pulls as
  * many deliveries as there are credits.
  *
- * A partition that arrives has its state, timers and waiting events loaded before any of its deliveries is taken (E82). One that leaves
+ * When a partition arrives, the store catches up and its waiting events are restored before any of its deliveries is taken (E82). One that leaves
  * takes everything with it. The intake outlives reloads, with its scheduler and its store: one sink at a time is attached to it. So a
  * new handler neither moves partitions, nor loses an event or a backoff (E38).
  *
@@ -11,27 +11,30 @@
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { getHeapStatistics } from 'node:v8';
 import type { Delivery } from '../../../../core/events/contracts.ts';
 import { deliveryFor } from '../../../../core/events/results/redrive.ts';
 import { takeRequest } from '../../../../core/events/results/reply.ts';
 import { CANCEL_NOTES } from '../../../../core/events/scheduling/cancel-marks.ts';
 import { Scheduler, type SchedulerSettings } from '../../../../core/events/scheduling/scheduler.ts';
-import { dueMsOf } from '../../../../core/events/state/key-record.ts';
-import type { StoreRecord, WaitingEvent } from '../../../../core/events/state/store-records.ts';
+import type { Note, WaitingEvent } from '../../../../core/events/state/store-records.ts';
 import type { Subscription } from '../../../../core/hooks/steps.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { momentOf, type Seams } from '../../shared/seams.ts';
-import type { LoadedPartition, PipelineStore } from '../state/pipeline-store.ts';
+import type { PipelineStore } from '../state/pipeline-store.ts';
 import type { Topic } from '../topic.ts';
 import { CrashGuard, type CrashGuardPlace } from './crash-guard.ts';
 import { EndMarks } from './end-marks.ts';
+import { StoreFeed } from './store-feed.ts';
 
 /** After this many pulls the event loop gets a turn, in case neither propagator nor handler ever waits. */
 const PULLS_PER_TURN = 32;
 /** After a pull has failed. */
 const PULL_AGAIN_MS = 5000;
 const MIB = 1024 * 1024;
+/** Whatever `stateMiB` says, a pipeline takes no more of the heap than this. */
+const HEAP_SHARE_MIB = Math.floor(getHeapStatistics().heap_size_limit / 4 / MIB);
 
 interface IntakeOptions {
   /** The pipeline's stored name. */
@@ -71,6 +74,7 @@ export class Intake {
   readonly scheduler = new Scheduler();
   readonly subscription: Subscription;
   readonly store: PipelineStore;
+  readonly feed: StoreFeed;
   readonly topic: Topic;
   /** Null if no event outlives the process. */
   readonly guard: CrashGuard | null;
@@ -81,8 +85,6 @@ export class Intake {
   readonly #closing = sharedAbort();
   /** The partitions that are loaded, each with the number of its assignment. */
   readonly #loaded = new Map<number, number>();
-  /** The ids of the redriven events that the scheduler has had. */
-  readonly #redriven = new Set<number>();
   readonly #stops: (() => void)[] = [];
   #settings: IntakeSettings | null = null;
   #reader: IntakeReader | null = null;
@@ -109,7 +111,15 @@ export class Intake {
     const isArriving = (partition: number): boolean => this.#arriving.some((one) => one.partition === partition);
     const stillOwns = (partition: number) => this.stillOwns([partition]);
     this.#marks = new EndMarks({ ...common, timers: scheduler.timers, isArriving, stillOwns });
-    store.onCommitted((address, record) => scheduler.timers.set(address, dueMsOf(record)));
+    this.feed = new StoreFeed({
+      store,
+      scheduler,
+      partitionOf: (home) => this.partitionOf(home),
+      seekOf: (partition) => subscription.seekOf?.(partition) ?? 0,
+      hasRoom: () => this.storeRoom > 0,
+      seams,
+    });
+    store.listen({ onLoaded: onChange });
   }
 
   /** The pipeline's stored name. */
@@ -132,9 +142,22 @@ export class Intake {
     return this.#arriving.length;
   }
 
+  /** The memory that waiting events take, and keys too unless their store is on disk. */
+  get storeBytes(): number {
+    return this.scheduler.storedBytes + (this.store.mirror.isOnDisk ? 0 : this.feed.counts.bytes);
+  }
+
   /** Bytes that `stateMiB` leaves. */
   get storeRoom(): number {
-    return this.settings.stateMiB * MIB - this.scheduler.storedBytes - this.store.keys.bytes;
+    return Math.min(this.settings.stateMiB, HEAP_SHARE_MIB) * MIB - this.storeBytes;
+  }
+
+  /** The limit that `storeRoom` applies, for messages. */
+  get storeLimit(): string {
+    const { stateMiB } = this.settings;
+    return stateMiB <= HEAP_SHARE_MIB
+      ? `stateMiB (${stateMiB})`
+      : `a quarter of the heap's limit (${HEAP_SHARE_MIB} MiB)`;
   }
 
   /** Why the topic cannot be read; null: it can. */
@@ -191,7 +214,7 @@ export class Intake {
     this.detach();
     for (const stop of this.#stops.splice(0)) stop();
     this.#onRoom?.();
-    await this.subscription.close();
+    await Promise.all([this.subscription.close(), this.store.mirror.close()]);
   }
 
   #start(): void {
@@ -217,13 +240,22 @@ export class Intake {
     for (const [partition, assignment] of this.#loaded) {
       if (assignments.get(partition) === assignment) continue;
       this.#loaded.delete(partition);
-      this.store.dropPartition(partition);
+      this.feed.dropPartition();
       this.scheduler.dropPartition(partition);
       this.guard?.dropPartition(partition);
       this.#reader?.onDropped(partition);
       // It may be back already, and its stored events bring no delivery that would show that.
       void Promise.resolve().then(() => this.#load());
     }
+  }
+
+  /** The loaded partition that runs the records which were stored for this one; null if this process has no such partition. */
+  partitionOf(home: number, loaded: ReadonlyMap<number, number> = this.#loaded): number | null {
+    if (loaded.has(home)) return home;
+    if (this.subscription.assignments === undefined) return this.#wasLoaded || loaded !== this.#loaded ? home : null;
+    const count = this.store.isShared ? null : (this.topic.propagator.partitionCount?.() ?? null);
+    const isMissing = count !== null && home >= count && !this.subscription.assignments().has(home);
+    return isMissing && loaded.has(home % count) ? home % count : null;
   }
 
   /** @returns a function that says whether none of these partitions has moved since */
@@ -240,13 +272,10 @@ export class Intake {
     for (let load = this.#load(); load !== null; load = this.#load()) await load;
   }
 
-  /** Takes dead letters that this process has redriven into the index. Other processes read them from the topic. */
+  /** Takes events that this process has put into the index. A durable store has them already. */
   async takeRedriven(events: readonly WaitingEvent[]): Promise<void> {
-    if (this.#options.onRedrives !== null && this.store.kind === 'durable') return;
     await this.loaded();
-    const isOurs = ({ partition }: WaitingEvent): boolean =>
-      this.subscription.assignments === undefined || this.#loaded.has(partition);
-    this.#restore(events.filter((event) => isOurs(event) && !this.#redriven.has(event.stored.id)));
+    if (this.store.kind !== 'durable') this.scheduler.restore(events, momentOf(this.#options.seams.clock));
     this.#reader?.onChange();
   }
 
@@ -256,7 +285,7 @@ export class Intake {
     const assignments = this.subscription.assignments?.();
     const isComplete = assignments === undefined ? this.#wasLoaded : assignments.size === this.#loaded.size;
     if (this.#loading !== null || this.#closing.signal.aborted || !this.isStarted) return this.#loading;
-    if (isComplete && !this.#mayHaveRedrives) return null;
+    if (isComplete && !this.#mayHaveRedrives && this.store.mirror.isReady) return null;
     this.loadingSinceMs = this.#options.seams.clock.elapsedMs();
     this.#loading = (isComplete ? this.#loadRedriven() : this.#loadPartitions())
       .catch(() => {}) // closed
@@ -275,55 +304,39 @@ export class Intake {
     await Promise.resolve();
     const assigned = subscription.assignments?.();
     const wanted = new Map([...(assigned ?? [])].filter(([partition]) => !this.#loaded.has(partition)));
-    const found = await store.read(
-      (record) => assigned === undefined || wanted.has(record.partition) || isMark(record),
-      signal,
-    );
-    const partitions = [...(assigned === undefined ? found.keys() : wanted.keys())];
-    const leftovers = await guard?.recordStart(partitions, found, this.settings);
-    signal.throwIfAborted();
-    this.#wasLoaded = true;
-    this.#loadMarks();
-    for (const partition of partitions) {
-      const assignment = wanted.get(partition);
-      if (subscription.assignments?.().get(partition) !== assignment) continue;
-      if (assignment !== undefined) this.#loaded.set(partition, assignment);
-      guard?.watch(partition, leftovers?.get(partition));
-      const loaded = found.get(partition);
-      if (loaded !== undefined) this.#install(partition, loaded);
-    }
+    await store.mirror.catchUp('takeover');
+    const stored = Object.keys(store.mirror.counts.partitions).map(Number);
+    const partitions = assigned === undefined ? stored : [...wanted.keys()];
+    const oldestIn = (partition: number, nowMs: number): readonly string[] => this.feed.oldestIn(partition, nowMs);
+    const leftovers = await guard?.recordStart(partitions, oldestIn, this.settings);
+    await store.mirror.whenReady(() => {
+      signal.throwIfAborted();
+      const arrived = new Map([...wanted].filter(([one, its]) => subscription.assignments?.().get(one) === its));
+      const marks = store.notes(CANCEL_NOTES);
+      const restore = this.feed.prepare((home) => this.partitionOf(home, arrived));
+      if (!store.mirror.isReady) return;
+      this.#wasLoaded = true;
+      for (const [partition, assignment] of arrived) this.#loaded.set(partition, assignment);
+      for (const partition of assigned === undefined ? stored : arrived.keys())
+        guard?.watch(partition, leftovers?.get(partition));
+      this.#takeMarks(marks, restore);
+    });
   }
 
-  #install(partition: number, loaded: LoadedPartition): void {
-    const { store, subscription } = this;
-    this.#restore(store.waitingIn(partition, loaded, subscription.seekOf?.(partition) ?? 0));
-    for (const [key, record] of loaded.keys) store.commitKey({ partition, key }, record);
-  }
-
+  /** Another process may have redriven dead letters or cancelled events, or the store is being rebuilt. */
   async #loadRedriven(): Promise<void> {
     const { store } = this;
     this.#mayHaveRedrives = false;
-    const owned = new Map([...this.#loaded.keys()].map((partition) => [partition, this.stillOwns([partition])]));
-    const isNew = (id: number): boolean => id < 0 && !this.#redriven.has(id);
-    const found = await store.read(
-      (record) => (record.type === 'waiting' && isNew(record.id)) || isMark(record),
-      this.#closing.signal,
-    );
-    this.#loadMarks();
-    for (const [partition, loaded] of found) {
-      if (owned.get(partition)?.() === true) this.#restore(store.waitingIn(partition, loaded, 0));
-    }
+    this.#takeMarks(await store.query(() => store.notes(CANCEL_NOTES)), () => {});
   }
 
-  #loadMarks(): void {
-    const notes = this.store.notes(CANCEL_NOTES);
-    for (const { text } of notes) this.scheduler.marks.add(JSON.parse(text));
+  /** @param restore  gives the scheduler events that the marks may cover */
+  #takeMarks(notes: readonly Note[], restore: () => void): void {
+    const { marks } = this.scheduler;
+    for (const { text } of notes) marks.add(JSON.parse(text));
+    restore();
+    for (const key of new Set(marks.all().map(({ key }) => key))) this.feed.loadDelayedOf(key);
     if (notes.length > 0) this.#reader?.onMarks();
-  }
-
-  #restore(events: readonly WaitingEvent[]): void {
-    for (const { stored } of events) if (stored.id < 0) this.#redriven.add(stored.id);
-    this.scheduler.restore(events, momentOf(this.#options.seams.clock));
   }
 
   // Credits
@@ -341,7 +354,8 @@ export class Intake {
 
   get #mayPull(): boolean {
     if (this.#reader === null || this.#reader.isPaused || this.#room === 0) return false;
-    return this.scheduler.counts.delayed === 0 || !this.scheduler.isOverdue(this.#options.seams.clock.now());
+    const nowMs = this.#options.seams.clock.now();
+    return !this.scheduler.isOverdue(nowMs) && !this.feed.isOverdue(nowMs);
   }
 
   async #pull(): Promise<void> {
@@ -364,7 +378,9 @@ export class Intake {
     for (let load = this.#load(); load !== null; load = this.#load()) await load;
     this.#arriving = [];
     if (this.#closing.signal.aborted) return false;
-    this.scheduler.offer(this.#forThisPipeline(this.#stillAssigned(deliveries)), momentOf(this.#options.seams.clock));
+    const now = momentOf(this.#options.seams.clock);
+    this.feed.step(now);
+    this.scheduler.offer(this.#forThisPipeline(this.#stillAssigned(deliveries)), now);
     this.#marks.onRead();
     this.#reader?.onChange();
     return true;
@@ -414,9 +430,4 @@ export class Intake {
     }
     return deliveries.flatMap((one) => deliveryFor(pipeline, takeRequest(one, this.settings.replyTopic)) ?? []);
   }
-}
-
-/** A cancel may cover events of any partition. */
-function isMark(record: StoreRecord): boolean {
-  return record.type === 'note' && record.name.startsWith(CANCEL_NOTES.from);
 }

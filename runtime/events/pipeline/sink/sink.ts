@@ -115,6 +115,7 @@ export class Sink implements IntakeReader {
       runner,
       commits: this.#committer,
       keys: hasState ? store.keys : null,
+      isStoreReady: () => store.mirror.isReady,
       guard,
       duplicates,
       timeline: options.timeline,
@@ -150,11 +151,15 @@ export class Sink implements IntakeReader {
 
   /** Events in flight, excluding parked and delayed ones. */
   get inFlight(): number {
-    return this.#scheduler.held - this.setAside + this.settling + this.intake.arriving;
+    return this.#scheduler.held - this.#asideInMemory + this.settling + this.intake.arriving;
   }
 
   /** Parked and delayed events. */
   get setAside(): number {
+    return this.#asideInMemory + this.intake.feed.counts.delayed;
+  }
+
+  get #asideInMemory(): number {
     const { parked, blocked, delayed } = this.#scheduler.counts;
     return parked + blocked + delayed;
   }
@@ -171,14 +176,19 @@ export class Sink implements IntakeReader {
 
   list(selection: UnfinishedSelection): readonly UnfinishedEvent[] {
     this.intake.dropReassigned();
-    return this.#scheduler.unfinished(selection, momentOf(this.#options.seams.clock));
+    const held = this.#scheduler.unfinished(selection, momentOf(this.#options.seams.clock));
+    if (selection.kind !== 'delayed') return held;
+    return [...held, ...this.intake.feed.delayed(selection.limit)]
+      .sort((a, b) => a.atMs - b.atMs)
+      .slice(0, selection.limit);
   }
 
   /** The first unfinished events of a key, as timeline entries. */
   presentOf(key: string): readonly TimelineEntry[] {
     const { pipeline, seams } = this.#options;
     const { parkedKeys: parked } = this;
-    const events = this.#scheduler.pendingOf(key, PRESENT_MAX);
+    const held = this.#scheduler.pendingOf(key, PRESENT_MAX);
+    const events = [...held, ...this.intake.feed.delayedOf(key)].slice(0, PRESENT_MAX);
     if (events.length === 0) return [];
     const holdUp = this.isPaused ? 'the pipeline is paused' : (this.stall()?.detail ?? null);
     return presentEntries({ pipeline, key, nowMs: Math.floor(seams.clock.now()), events, parked, holdUp });
@@ -187,23 +197,25 @@ export class Sink implements IntakeReader {
   status(): SinkStatus {
     this.intake.dropReassigned();
     const { runner, seams } = this.#options;
-    const { counts, stoppedPartitions, stored, storedBytes } = this.#scheduler;
+    const { counts, stoppedPartitions, stored } = this.#scheduler;
     const { slots, running, meanMs, inner } = runner.load;
-    const { keys } = this.intake.store;
+    const { feed, storeBytes } = this.intake;
+    const { keys, timers, delayed } = feed.counts;
     return {
       inFlight: this.inFlight,
       slots,
       running,
       retrying: counts.retrying + (inner?.retrying ?? 0),
-      delayed: counts.delayed,
+      delayed: counts.delayed + delayed,
       parked: counts.parked + counts.blocked,
       parkedKeys: counts.parked,
       stoppedPartitions,
-      stored,
-      keys: keys.keys,
-      timers: keys.keysWithTimers,
+      stored: stored + delayed,
+      keys,
+      timers,
+      ...(feed.splitKeys > 0 ? { splitKeys: feed.splitKeys } : {}),
       lateTimers: this.lateTimers(),
-      storeBytes: storedBytes + keys.bytes,
+      storeBytes,
       oldestMs: this.#scheduler.oldestMs(seams.clock.elapsedMs()),
       handlerMs: meanMs,
       stall: this.stall(),
@@ -226,16 +238,18 @@ export class Sink implements IntakeReader {
     if (this.isPaused || !this.#isAttached) return null;
     const { runner, seams } = this.#options;
     const { intake } = this;
+    const { mirror, topic } = intake.store;
     const { slots, running, inner } = runner.load;
     const { counts, ready } = this.#scheduler;
     const { waitingSinceMs, problem: commitProblem, index } = this.#committer;
     const nowMs = seams.clock.elapsedMs();
     return stallOf({
       readProblem: intake.problem,
-      loadingMs: nowMs - (intake.loadingSinceMs ?? nowMs),
-      loadProblem: intake.store.topic.problem,
+      loadingMs: nowMs - (intake.loadingSinceMs ?? mirror.loading?.sinceMs ?? nowMs),
+      loadProblem: topic.problem ?? (mirror.isReady ? null : mirror.problem),
+      rebuild: mirror.loading,
       committingMs: nowMs - (waitingSinceMs ?? nowMs),
-      commitProblem,
+      commitProblem: commitProblem ?? (mirror.problem && `its store of keys cannot be saved: ${mirror.problem}`),
       outage: inner?.outage ?? (counts.retrying + counts.running + ready > 0 ? this.#executor.outage : null),
       hasSuspect: intake.guard?.hasSoloRun === true,
       quietMs: nowMs - this.#executor.activeMs,
@@ -335,6 +349,8 @@ export class Sink implements IntakeReader {
       this.inFlight > 0 ||
       !this.#isQuiet ||
       intake.loadingSinceMs !== null ||
+      !intake.store.mirror.isReady ||
+      intake.feed.waitMs(momentOf(seams.clock)) === 0 ||
       (hasState && this.#scheduler.counts.overdue > 0 && (this.#scheduler.timers.hasReleased || intake.hasRoom));
     while (!signal.aborted) {
       // One turn of the event loop lets a pull resolve if a propagator in memory has events.
@@ -390,11 +406,12 @@ export class Sink implements IntakeReader {
     const { intake } = this;
     const now = momentOf(seams.clock);
     // Also while it is paused, so that timers keep their place among the events.
+    intake.feed.step(now);
     this.#scheduler.wake(now);
     intake.markTimers();
     if (!this.isPaused && this.#tick === 'waiting') this.#executor.start(now);
     if (!this.isPaused && this.#tick === 'due') this.#tickWhenQuiet();
-    this.#executor.settleExpired();
+    if (intake.store.mirror.isReady) this.#executor.settleExpired();
     intake.guard?.step();
     this.#cancels.step(now.elapsedMs);
     const isBlocked = !this.isPaused && this.#isBlocked;
@@ -405,7 +422,11 @@ export class Sink implements IntakeReader {
     this.#committer.run();
     intake.pullIfRoom();
     this.#setAlarm(this.#waitMs(now, isBlocked), now);
-    const isWaiting = intake.loadingSinceMs !== null || this.#monitor.hasLogged || this.#scheduler.counts.overdue > 0;
+    const isWaiting =
+      intake.loadingSinceMs !== null ||
+      !intake.store.mirror.isReady ||
+      this.#monitor.hasLogged ||
+      this.#scheduler.counts.overdue > 0;
     if (!this.#isQuiet || isWaiting || (!this.isPaused && !intake.hasRoom)) this.#monitor.watch();
     this.#wake();
   }
@@ -424,6 +445,7 @@ export class Sink implements IntakeReader {
   #waitMs(now: Moment, isBlocked: boolean): number | null {
     const waitMs = Math.min(
       this.#scheduler.waitMs(now) ?? Infinity,
+      this.intake.feed.waitMs(now) ?? Infinity,
       // At 0, the committer is already working on it.
       this.#committer.index.waitMs() || Infinity,
       isBlocked ? STUCK_MS : Infinity,

@@ -1,16 +1,19 @@
 /**
  * Lets programs read the committed state and timers of keys. It outlives reloads.
  *
- * A key comes from the store in memory if this process has its partition. Otherwise it comes from the state topic: through a
- * copy that follows it where processes share the pipeline, and by a scan while a single process still waits for its partitions.
+ * Everything comes from the store of keys, which first catches up with the topic where processes share the pipeline.
  */
 
-import { dueMsOf, type KeyTimer, parseKeyRecord } from '../../../../core/events/state/key-record.ts';
+import { type KeyTimer, parseKeyRecord } from '../../../../core/events/state/key-record.ts';
 import type { KeyEntry, PageRequest, StatePage } from '../../../../core/events/state/state-pages.ts';
+import type { StoredRecords } from '../../../../core/events/state/stored-records.ts';
 import { Observable } from '../../../kit/rxjs.ts';
-import { sharedAbort } from '../../../kit/shared-abort.ts';
-import { type PipelineStore, put } from './pipeline-store.ts';
-import type { StateRecord } from './state-topic.ts';
+import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
+import type { PipelineStore } from './pipeline-store.ts';
+
+/** Above every key that has no U+FFFF. */
+const LAST = '\uffff'.repeat(4);
+const PAGE = 256;
 
 /** A page ends after so many characters, so that it fits into one response. */
 const PAGE_CHARS_MAX = 1 << 19;
@@ -30,58 +33,53 @@ export interface KeySelection {
   readonly limit: number;
 }
 
-/** The sink that has the pipeline's keys in this process. */
-interface KeyOwner {
-  readonly isRunning: boolean;
-  readonly intake: { readonly store: PipelineStore; readonly hasAllPartitions: boolean; loaded(): Promise<void> };
-}
-
-interface KeyStatesOptions {
-  /** Whether other processes run the same pipelines. */
-  readonly isShared: boolean;
-}
-
 interface Watcher {
   next(record: string | null): void;
   error(error: unknown): void;
   complete(): void;
 }
 
-type KeyRecords = Iterable<{ readonly key: string; readonly text: string }>;
-
 /** The keys of one pipeline. */
 export class KeyStates {
   readonly #pipeline: string;
-  readonly #options: KeyStatesOptions;
   readonly #watchers = new Map<string, Set<Watcher>>();
   readonly #ending = sharedAbort();
-  #sink: KeyOwner;
+  #store: PipelineStore;
   #stopListening = (): void => {};
-  /** Catches up with the state topic, and returns all its keys. */
-  #mirror: (() => Promise<ReadonlyMap<string, string>>) | null = null;
-  #scanning: Promise<ReadonlyMap<string, string>> | null = null;
+  /** Set while it follows what other processes commit. */
+  #following: AbortController | null = null;
 
-  constructor(pipeline: string, sink: KeyOwner, options: KeyStatesOptions) {
+  constructor(pipeline: string, store: PipelineStore) {
     this.#pipeline = pipeline;
-    this.#options = options;
-    this.#sink = sink;
-    this.attach(sink);
+    this.#store = store;
+    this.attach(store);
   }
 
-  /** Switches to the new sink after a reload. */
-  attach(sink: KeyOwner): void {
-    const isOtherStore = sink.intake.store !== this.#store;
-    this.#sink = sink;
+  /** Switches to the store of the new sink after a reload. */
+  attach(store: PipelineStore): void {
+    const isOtherStore = store !== this.#store;
+    const sendAll = (): void => {
+      for (const [key, watchers] of this.#watchers) for (const watcher of watchers) this.#sendCurrent(key, watcher);
+    };
+    // A key that changes its partition has two records in one commit, so the store says which one counts.
+    const tell = (key: string): void => {
+      const record = store.keys.committed(key);
+      if (store.mirror.isReady) for (const watcher of this.#watchers.get(key) ?? []) watcher.next(record);
+    };
+    this.#store = store;
     this.#stopListening();
-    // A mirror gets the commits of this process too, in order with those of the others.
-    if (!this.#isMirrored) this.#stopListening = this.#store.onCommitted(({ key }, record) => this.#tell(key, record));
+    this.#stopListening = store.listen({
+      onRecord: (record) => record.type === 'key' && this.#watchers.has(record.key) && tell(record.key),
+      onLoaded: sendAll,
+    });
     if (!isOtherStore) return;
-    for (const [key, watchers] of this.#watchers) for (const watcher of watchers) this.#sendCurrent(key, watcher);
+    this.#stopFollowing();
+    sendAll();
   }
 
   /** Returns undefined if the key has no state. */
   async stateOf(key: string): Promise<unknown> {
-    return parseKeyRecord(await this.#recordOf(key)).state;
+    return parseKeyRecord(await this.#query((records) => records.key(key)?.text ?? null)).state;
   }
 
   /** Emits the current state, then each committed change. Cold; completes when the pipeline is removed or closed. */
@@ -107,15 +105,15 @@ export class KeyStates {
       return () => {
         watchers.delete(watcher);
         if (watchers.size === 0) this.#watchers.delete(key);
+        if (this.#watchers.size === 0) this.#stopFollowing();
       };
     });
   }
 
   /** The committed records of the first keys that have the prefix and come after `after`, in key order. */
-  async page({ prefix, after, limit }: PageRequest): Promise<{ readonly key: string; readonly text: string }[]> {
-    const records = [...(await this.#records(null))];
-    const found = records.filter(({ key }) => key.startsWith(prefix) && (after === null || key > after));
-    return found.sort((a, b) => (a.key < b.key ? -1 : 1)).slice(0, limit);
+  page({ prefix, after, limit }: PageRequest): Promise<readonly { readonly key: string; readonly text: string }[]> {
+    const from = after !== null && after >= prefix ? `${after}\0` : prefix;
+    return this.#query((records) => records.keys({ from, before: prefix + LAST, limit }));
   }
 
   /** Like `page`, but parsed, and with a bound on its size. */
@@ -132,29 +130,44 @@ export class KeyStates {
     return { entries, next: records.length < request.limit ? null : (records.at(-1)?.key ?? null) };
   }
 
-  /** Keys with a state, in no particular order. */
+  /** Keys with a state, in their order. */
   async states({ key, limit }: KeySelection): Promise<readonly KeyState[]> {
-    const found: KeyState[] = [];
-    for (const record of await this.#records(key)) {
-      const { state } = parseKeyRecord(record.text);
-      if (state !== undefined && found.push({ key: record.key, state }) === limit) break;
+    if (key !== null) {
+      const state = await this.stateOf(key);
+      return state === undefined ? [] : [{ key, state }];
     }
-    return found;
+    const found: KeyState[] = [];
+    for (let after: string | null = null; found.length < limit; ) {
+      const records = await this.page({ prefix: '', after, limit: PAGE });
+      for (const record of records) {
+        const { state } = parseKeyRecord(record.text);
+        if (state !== undefined) found.push({ key: record.key, state });
+      }
+      if (records.length < PAGE) break;
+      after = records.at(-1)?.key ?? null;
+    }
+    return found.slice(0, limit);
   }
 
   /** The timers that are due first. */
-  async timers({ key, limit }: KeySelection): Promise<readonly TimerOfKey[]> {
-    const earliest = (timers: TimerOfKey[]): TimerOfKey[] => timers.sort((a, b) => a.atMs - b.atMs).slice(0, limit);
-    let found: TimerOfKey[] = [];
-    let latestMs = Infinity;
-    for (const record of await this.#records(key)) {
-      if ((dueMsOf(record.text) ?? Infinity) >= latestMs) continue;
-      for (const timer of parseKeyRecord(record.text).timers) found.push({ key: record.key, ...timer });
-      if (found.length < 2 * limit) continue;
-      found = earliest(found);
-      latestMs = found.at(-1)?.atMs ?? Infinity;
-    }
-    return earliest(found);
+  timers({ key, limit }: KeySelection): Promise<readonly TimerOfKey[]> {
+    return this.#query((records) => {
+      const firsts = (partition: string) => records.due('timer', Number(partition), { limit });
+      const earliest = key !== null ? [] : Object.keys(records.counts.partitions).flatMap(firsts);
+      const keys =
+        key !== null
+          ? [key]
+          : earliest
+              .sort((a, b) => a.dueMs - b.dueMs)
+              .slice(0, limit)
+              .map(({ name }) => name);
+      const timersOf = (key: string) =>
+        parseKeyRecord(records.key(key)?.text ?? null).timers.map((timer) => ({ key, ...timer }));
+      return keys
+        .flatMap(timersOf)
+        .sort((a, b) => a.atMs - b.atMs)
+        .slice(0, limit);
+    });
   }
 
   /** Completes the observables. Idempotent. */
@@ -164,101 +177,43 @@ export class KeyStates {
     for (const watcher of this.#allWatchers()) watcher.complete();
   }
 
-  get #store(): PipelineStore {
-    return this.#sink.intake.store;
-  }
-
-  get #isMirrored(): boolean {
-    return this.#options.isShared && this.#store.kind === 'durable' && this.#store.topic.canFollow;
-  }
-
-  get #hasAllKeys(): boolean {
-    if (this.#store.kind !== 'durable') return true;
-    return (!this.#options.isShared || this.#sink.isRunning) && this.#sink.intake.hasAllPartitions;
-  }
-
-  async #recordOf(key: string): Promise<string | null> {
-    if (this.#sink.isRunning) await this.#sink.intake.loaded();
-    const record = this.#store.keys.committed(key);
-    if (this.#hasAllKeys || (record !== null && this.#sink.isRunning)) return record;
-    return (await this.#fromTopic()).get(key) ?? null;
-  }
-
-  /** Use them before the next `await`. */
-  async #records(key: string | null): Promise<KeyRecords> {
-    if (key !== null) {
-      const text = await this.#recordOf(key);
-      return text === null ? [] : [{ key, text }];
+  /** A reload may replace the store meanwhile. */
+  async #query<Result>(use: (records: StoredRecords) => Result): Promise<Result> {
+    for (;;) {
+      const store = this.#store;
+      try {
+        return (await store.query(() => store.mirror.read<Result | undefined>(use, undefined))) as Result;
+      } catch (error) {
+        if (store === this.#store) throw error;
+      }
     }
-    if (this.#sink.isRunning) await this.#sink.intake.loaded();
-    return this.#hasAllKeys ? this.#store.keys.records() : recordsIn(await this.#fromTopic());
   }
 
-  async #fromTopic(): Promise<ReadonlyMap<string, string>> {
-    const { signal } = this.#ending;
-    if (!this.#isMirrored) return await this.#scan(signal);
-    this.#mirror ??= this.#startMirror(signal);
-    return await this.#mirror();
-  }
-
-  #startMirror(signal: AbortSignal): () => Promise<ReadonlyMap<string, string>> {
-    const records = new Map<string, string>();
-    let hasCaughtUp = false;
-    const { catchUp, ended } = this.#store.topic.follow(signal, (record) => {
-      keep(records, record);
-      if (hasCaughtUp && record.type === 'key') this.#tell(record.key, record.text);
-    });
-    ended.catch((error: unknown) => {
-      this.#mirror = null;
-      if (!signal.aborted) for (const watcher of this.#allWatchers()) watcher.error(error);
-    });
-    return async () => {
-      await catchUp();
-      hasCaughtUp = true;
-      return records;
-    };
-  }
-
-  /** One at a time. A scan that began before the call may miss a commit, so callers share the one after it. */
-  async #scan(signal: AbortSignal): Promise<ReadonlyMap<string, string>> {
-    await this.#scanning?.catch(() => {}); // its callers get the error
-    const records = new Map<string, string>();
-    this.#scanning ??= this.#store.topic
-      .read('handler', signal, (record) => keep(records, record))
-      .then(() => records)
-      .finally(() => (this.#scanning = null));
-    return await this.#scanning;
-  }
-
-  /** Gives a watcher the current record, unless a commit has given it a newer one meanwhile. */
   #sendCurrent(key: string, watcher: Watcher): void {
-    let isOutdated = false;
-    const stop = this.#store.onCommitted((committed) => {
-      isOutdated ||= committed.key === key;
-    });
-    const send = async (): Promise<void> => {
-      if (this.#isMirrored) return watcher.next((await this.#fromTopic()).get(key) ?? null);
-      const record = await this.#recordOf(key);
-      if (!isOutdated) watcher.next(record);
-    };
-    send()
-      .catch((error: unknown) => watcher.error(error))
-      .finally(stop);
+    this.#follow();
+    this.#query((records) => watcher.next(records.key(key)?.text ?? null)).catch((error: unknown) =>
+      watcher.error(error),
+    );
   }
 
-  #tell(key: string, record: string | null): void {
-    if (this.#watchers.size > 0) for (const watcher of this.#watchers.get(key) ?? []) watcher.next(record);
+  #follow(): void {
+    const { topic, mirror, isShared } = this.#store;
+    if (!isShared || this.#following !== null) return;
+    this.#following = new AbortController();
+    const signal = sharedSignal(this.#following.signal, this.#ending.signal);
+    topic
+      .follow(signal, () => mirror.catchUp())
+      .catch((error: unknown) => {
+        if (!signal.aborted) for (const watcher of this.#allWatchers()) watcher.error(error);
+      });
+  }
+
+  #stopFollowing(): void {
+    this.#following?.abort();
+    this.#following = null;
   }
 
   #allWatchers(): readonly Watcher[] {
     return [...this.#watchers.values()].flatMap((watchers) => [...watchers]);
   }
-}
-
-function keep(records: Map<string, string>, record: StateRecord): void {
-  if (record.type === 'key') put(records, record.key, record.text);
-}
-
-function* recordsIn(records: ReadonlyMap<string, string>): KeyRecords {
-  for (const [key, text] of records) yield { key, text };
 }

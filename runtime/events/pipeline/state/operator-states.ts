@@ -68,9 +68,9 @@ export class OperatorStates {
     const { operators, changeLog, signal } = this.#options;
     const make = () => new Map(partitions.map((partition) => [partition, new PartitionState(partition, operators)]));
     if (changeLog === null) return make();
-    return await changeLog.load('operators', signal, make, (states, record) => {
-      if (record.type === 'operator') states.get(record.partition)?.restore(record);
-    });
+    return await changeLog.loadOperators(signal, make, (states, change) =>
+      states.get(change.partition)?.restore(change),
+    );
   }
 }
 

@@ -1,22 +1,18 @@
 /**
- * What a pipeline keeps beside its offsets: the index of waiting events, and the state and timers of its keys.
+ * What a pipeline keeps beside its offsets: the state and timers of its keys, the index of waiting events, and notes.
  *
- * Everything is in memory, and durable in the topic `<pipeline>.state`, written by the transactions that move the offsets. A
- * partition's part is read when the partition is assigned to this member, and dropped when it moves. The store belongs to the
- * intake, so it outlives a reload.
+ * They are durable in the topic `<pipeline>.state`, written by the transactions that move the offsets, and read from its mirror in a
+ * local store. The store belongs to the intake, so it outlives a reload.
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
-import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { ToStore } from '../../../../core/events/scheduling/index-plan.ts';
-import type { KeyAddress } from '../../../../core/events/scheduling/timers.ts';
 import { isFiring } from '../../../../core/events/state/key-record.ts';
 import { KeyTable } from '../../../../core/events/state/key-table.ts';
 import {
   AS_DELAYED,
   headOf,
   type Note,
-  type NoteChange,
   type StoredEvent,
   type StoreRecord,
   storeEvent,
@@ -24,15 +20,16 @@ import {
   type WaitingHead,
   waitingText,
 } from '../../../../core/events/state/store-records.ts';
-import { type KeyRange, memoryStore } from '../../../../core/events/store/ordered-store.ts';
-import type { Seams } from '../../shared/seams.ts';
-import type { Topics } from '../topics.ts';
+import type { WaitingEntry } from '../../../../core/events/state/stored-records.ts';
+import type { KeyRange } from '../../../../core/events/store/ordered-store.ts';
+import { type MirrorListener, type MirrorOptions, StateMirror } from './state-mirror.ts';
 import type { StateTopic } from './state-topic.ts';
 
 /** What a waiting event costs in memory beside its text. */
 const EVENT_BYTES = 200;
 /** The `seek` of a redriven event. No seek clears it, because its topic would not deliver it again. */
 const ANY_SEEK = -1;
+const LONGEST_ID = 'x'.repeat(32);
 
 /**
  * - `durable`: the propagator has transactions, `scan` and `progress`.
@@ -41,37 +38,23 @@ const ANY_SEEK = -1;
  */
 export type StoreKind = 'durable' | 'memory' | 'none';
 
-interface PipelineStoreOptions {
-  readonly pipeline: string;
+interface PipelineStoreOptions extends MirrorOptions {
   readonly kind: StoreKind;
   readonly topic: StateTopic;
-  readonly topics: Topics;
-  readonly seams: Seams;
 }
 
-/** One partition's part of the topic. */
-export interface LoadedPartition {
-  readonly waiting: Map<number, string>;
-  readonly keys: Map<string, string>;
-}
-
-/** An event as the index will store it, and the topic changes that do that. */
+/** An event as the index will store it, and the records that do that. */
 export interface Encoded extends WaitingEvent {
-  readonly events: readonly CloudEvent[];
+  readonly records: readonly StoreRecord[];
 }
-
-type KeyListener = (address: KeyAddress, record: string | null) => void;
 
 export class PipelineStore {
   readonly kind: StoreKind;
   readonly topic: StateTopic;
-  readonly keys = new KeyTable();
-  /** Waiting events that a seek has cleared, and that are still in the topic. */
-  readonly cleared: StoreRecord[] = [];
+  readonly mirror: StateMirror;
+  readonly keys = new KeyTable((key) => this.mirror.read((records) => records.key(key)?.text ?? null, null));
   readonly #options: PipelineStoreOptions;
-  readonly #listeners = new Set<KeyListener>();
-  /** By name: `<partition>:<expiresMs>:<text>`. */
-  readonly #notes = memoryStore();
+  readonly #listeners = new Set<Partial<MirrorListener>>();
   #nextId = 0;
   #lastRedrivenId = Number.MIN_SAFE_INTEGER;
 
@@ -79,90 +62,64 @@ export class PipelineStore {
     this.kind = options.kind;
     this.topic = options.topic;
     this.#options = options;
+    const listeners = this.#listeners;
+    this.mirror = new StateMirror(
+      { ...options, topic: options.kind === 'durable' ? options.topic : null },
+      {
+        onRecord(record) {
+          for (const listener of listeners) listener.onRecord?.(record);
+        },
+        onDue(kind, partition, at, dueMs) {
+          for (const listener of listeners) listener.onDue?.(kind, partition, at, dueMs);
+        },
+        onLoaded() {
+          for (const listener of listeners) listener.onLoaded?.();
+        },
+      },
+    );
   }
 
-  /** Calls the listener with each record that is committed or loaded. @returns a function that removes the listener */
-  onCommitted(listener: KeyListener): () => void {
+  /** Whether other processes write to its topic. */
+  get isShared(): boolean {
+    return this.#options.isShared && this.kind === 'durable';
+  }
+
+  /** @returns a function that removes the listener */
+  listen(listener: Partial<MirrorListener>): () => void {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
   }
 
-  commitKey(address: KeyAddress, record: string | null): void {
-    this.keys.commit(address, record);
-    for (const listener of this.#listeners) listener(address, record);
+  /** Runs a query on all that was committed before the call. Waits while the store is loaded. @throws Error once it is closed */
+  async query<Result>(read: () => Result): Promise<Result> {
+    if (this.isShared) await this.mirror.catchUp();
+    return await this.mirror.whenReady(read);
   }
 
-  /** The committed note; null if there is none, or it has expired. */
+  /** The committed note; null if it is missing or has expired. Like every read, it finds nothing unless the mirror is ready afterwards. */
   noteOf(name: string): Note | null {
-    const note = this.#storedNote(name);
+    const note = this.mirror.read((records) => records.note(name), null);
     return note !== null && note.expiresMs > this.#options.seams.clock.now() ? note : null;
   }
 
   /** The committed notes in a range of names, in order. Expired ones are among them until they are removed. */
   notes(range: KeyRange): Note[] {
-    return this.#notes.keys(range).flatMap((name) => this.#storedNote(name) ?? []);
+    return this.mirror.read((records) => records.notes(range), []);
   }
 
-  commitNote({ partition, name, text, expiresMs }: NoteChange): void {
-    this.#notes.set(name, text === null ? null : `${partition}:${expiresMs}:${text}`);
-  }
-
-  #storedNote(name: string): Note | null {
-    const value = this.#notes.get(name);
-    if (value === null) return null;
-    const first = value.indexOf(':');
-    const second = value.indexOf(':', first + 1);
-    const [partition, expiresMs] = [Number(value.slice(0, first)), Number(value.slice(first + 1, second))];
-    return { partition, name, text: value.slice(second + 1), expiresMs };
-  }
-
-  /** Reads the committed records that `has` selects, by partition. It takes their notes in at once. @throws the signal's reason */
-  async read(
-    has: (record: StoreRecord) => boolean,
-    signal: AbortSignal,
-  ): Promise<ReadonlyMap<number, LoadedPartition>> {
-    const create = (): Map<number, LoadedPartition> => new Map();
-    if (this.kind !== 'durable') return create();
-    return await this.topic.load('handler', signal, create, (found, record) => {
-      if (record.type === 'operator' || !has(record)) return;
-      if (record.type === 'note') return this.commitNote(record);
-      const loaded = found.get(record.partition) ?? { waiting: new Map(), keys: new Map() };
-      found.set(record.partition, loaded);
-      if (record.type === 'key') put(loaded.keys, record.key, record.text);
-      else put(loaded.waiting, record.id, record.text);
-    });
-  }
-
-  /** The waiting events that `read` has found, by ascending id. A seek clears those from before it, except redriven ones. */
-  waitingIn(partition: number, { waiting }: LoadedPartition, seek: number): readonly WaitingEvent[] {
-    const events: WaitingEvent[] = [];
-    for (const id of Float64Array.from(waiting.keys()).sort()) {
-      const text = waiting.get(id) ?? '';
-      const { as, dueMs, seek: itsSeek } = headOf(text);
-      this.#nextId = Math.max(this.#nextId, id + 1);
-      if (seek !== 0 && itsSeek !== seek && itsSeek !== ANY_SEEK)
-        this.cleared.push({ type: 'waiting', partition, id, text: null });
-      else events.push({ partition, stored: { id, as, dueMs, text, bytes: EVENT_BYTES + text.length } });
-    }
-    const cleared = waiting.size - events.length;
-    if (cleared > 0)
-      this.#options.seams.log.warn(`a seek in partition ${partition} has cleared ${cleared} delayed or waiting events`);
-    return events;
-  }
-
-  dropPartition(partition: number): void {
-    this.keys.dropPartition(partition);
-    const others = this.cleared.splice(0).filter((record) => record.partition !== partition);
-    for (const record of others) this.cleared.push(record);
+  /** The stored delayed events of a key. */
+  delayedOf(key: string | null): WaitingEntry[] {
+    return this.mirror.read((records) => records.delayedOf(key), []);
   }
 
   /** @returns why the event cannot be stored, as a string */
   encode({ event: { partition, stored, delivery }, as, dueMs }: ToStore, seek: number): Encoded | string {
     const keepsId = stored !== null && stored.as !== AS_DELAYED;
     const head = { as, dueMs, seek: delivery.offset < 0 && !isFiring(delivery) ? ANY_SEEK : seek };
-    const encoded = this.#encode(keepsId ? stored.id : this.#nextId++, head, delivery);
+    this.#nextId = Math.max(this.#nextId, this.mirror.counts.nextId);
+    const encoded = this.#encode(keepsId ? stored : { id: this.#nextId++, home: partition }, head, delivery);
     if (typeof encoded === 'string' || stored === null || keepsId || this.kind !== 'durable') return encoded;
-    return { ...encoded, events: [...encoded.events, this.removalOf(partition, stored)] };
+    return { ...encoded, records: [...encoded.records, removalOf(stored)] };
   }
 
   /**
@@ -175,19 +132,15 @@ export class PipelineStore {
     const dueMs = Math.floor(clock.now());
     const fromTime = Number.MIN_SAFE_INTEGER + Math.floor((dueMs + random()) * 1024);
     this.#lastRedrivenId = Math.max(this.#lastRedrivenId + 1, fromTime);
-    return this.#encode(this.#lastRedrivenId, { as: AS_DELAYED, dueMs, seek: ANY_SEEK }, delivery);
+    return this.#encode(
+      { id: this.#lastRedrivenId, home: delivery.partition },
+      { as: AS_DELAYED, dueMs, seek: ANY_SEEK },
+      delivery,
+    );
   }
 
-  removalOf(partition: number, { id }: StoredEvent): CloudEvent {
-    return this.eventOf({ type: 'waiting', partition, id, text: null });
-  }
-
-  eventOf(record: StoreRecord): CloudEvent {
-    return this.#options.topics.complete(storeEvent(record), `/pipelines/${this.#options.pipeline}`);
-  }
-
-  #encode(id: number, head: WaitingHead, delivery: Delivery): Encoded | string {
-    const { partition } = delivery;
+  #encode({ id, home }: Pick<StoredEvent, 'id' | 'home'>, head: WaitingHead, delivery: Delivery): Encoded | string {
+    const { topics, pipeline } = this.#options;
     const { as, dueMs } = head;
     let text = '';
     try {
@@ -195,18 +148,25 @@ export class PipelineStore {
     } catch (error) {
       if (this.kind === 'durable') return String(error);
     }
-    const bytes = EVENT_BYTES + text.length;
-    if (this.kind !== 'durable')
-      return { partition, delivery, stored: { id, as, dueMs, text: null, bytes }, events: [] };
-    const event = this.eventOf({ type: 'waiting', partition, id, text });
-    return (
-      this.topic.own.current?.faultOf(event) ?? { partition, stored: { id, as, dueMs, text, bytes }, events: [event] }
-    );
+    const stored = { id, home, as, dueMs, text, bytes: EVENT_BYTES + text.length };
+    if (this.kind !== 'durable') return { partition: home, delivery, stored: { ...stored, text: null }, records: [] };
+    const record = { type: 'waiting', partition: home, id, text } as const;
+    const event = topics.complete(storeEvent(record, LONGEST_ID), `/pipelines/${pipeline}`);
+    return this.topic.own.current?.faultOf(event) ?? { partition: home, stored, records: [record] };
   }
 }
 
-/** A record without a text deletes its key. */
-export function put<Key>(map: Map<Key, string>, key: Key, text: string | null): void {
-  if (text === null) map.delete(key);
-  else map.set(key, text);
+export function removalOf({ id, home }: Pick<StoredEvent, 'id' | 'home'>): StoreRecord {
+  return { type: 'waiting', partition: home, id, text: null };
+}
+
+export function storedEventOf({ partition: home, id, text }: WaitingEntry): StoredEvent {
+  const { as, dueMs } = headOf(text);
+  return { id, home, as, dueMs, text, bytes: EVENT_BYTES + text.length };
+}
+
+/** Whether a seek has cleared the event: it was stored before, and is not redriven. */
+export function isCleared({ text }: WaitingEntry, seek: number): boolean {
+  const { seek: itsSeek } = headOf(text);
+  return seek !== 0 && itsSeek !== seek && itsSeek !== ANY_SEEK;
 }

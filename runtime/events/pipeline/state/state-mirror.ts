@@ -11,6 +11,7 @@ import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { readStoreEvent, type StoreRecord, storeEvent } from '../../../../core/events/state/store-records.ts';
 import { noRecords, type RecordCounts, StoredRecords } from '../../../../core/events/state/stored-records.ts';
 import { memoryStore, type OrderedStore, StoreDamageError } from '../../../../core/events/store/ordered-store.ts';
+import { raceAbort } from '../../../kit/race-abort.ts';
 import { retry } from '../../../kit/retry.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { type Seams, systemTimer } from '../../shared/seams.ts';
@@ -80,6 +81,8 @@ export class StateMirror {
   #records: StoredRecords;
   #status: 'unopened' | 'absent' | 'loading' | 'ready';
   #isDamaged = false;
+  /** Calls of `catchUp` for partitions that have arrived, which no read has served yet. */
+  #takeovers = 0;
   #position = START;
   #unreadId: string | null = null;
   /** Begins the ids of the events that were applied directly. */
@@ -92,6 +95,7 @@ export class StateMirror {
   #saving: Promise<void> | null = null;
   #stopTimer: (() => void) | null = null;
   #closed: Promise<void> | null = null;
+  #onClosed = (): void => {};
 
   constructor(options: MirrorOptions, listener: MirrorListener) {
     this.#options = options;
@@ -129,7 +133,8 @@ export class StateMirror {
   }
 
   /** Resolves once the store has all that was committed before the call. Waits while that is impossible. @throws Error once it is closed */
-  catchUp(): Promise<void> {
+  catchUp(why?: 'takeover'): Promise<void> {
+    if (why === 'takeover') this.#takeovers += 1;
     if (this.#options.topic === null) return Promise.resolve();
     this.#nextRead ??= this.#inTurn(() => {
       this.#nextRead = null;
@@ -183,9 +188,15 @@ export class StateMirror {
     await this.whenReady(() => {});
   }
 
+  /** Leaves the folder to the store that it replaces, until that has closed. */
+  openAfter(other: StateMirror): void {
+    const closed = other.#closed ?? new Promise<void>((resolve) => (other.#onClosed = resolve));
+    this.#turn = raceAbort(closed, this.#closing.signal).catch(() => {}); // closed
+  }
+
   /** Saves the store, so that the next start reads nothing. Never rejects. Idempotent. */
   close(): Promise<void> {
-    this.#closed ??= this.#close();
+    this.#closed ??= this.#close().then(() => this.#onClosed());
     return this.#closed;
   }
 
@@ -259,6 +270,8 @@ export class StateMirror {
     if (!this.isOnDisk && directory !== null) {
       const { openPipelineStore } = await import('./store-folders.ts');
       const opened = await openPipelineStore({ directory, pipeline, log: seams.log });
+      if (this.#closing.signal.aborted) await opened?.close();
+      this.#closing.signal.throwIfAborted();
       this.isOnDisk = opened !== null;
       this.#store = opened ?? this.#store;
       this.#continueAt(this.#store.mark === null ? null : JSON.parse(this.#store.mark));
@@ -284,8 +297,11 @@ export class StateMirror {
     const isLoading = !this.isReady;
     const isOnlyWriter = !isLoading && !isShared && topic.hasOffsets;
     let expected = isLoading || !topic.hasOffsets ? anchor : null;
+    const unreadId = this.#unreadId;
     let loggedMs = seams.clock.elapsedMs();
-    for await (const { events, next, end } of topic.scanFrom(expected?.offset ?? (isOnlyWriter ? -TAIL_OFFSETS : reached), signal)) {
+    const takeovers = this.#takeovers;
+    const offset = expected?.offset ?? (isOnlyWriter ? -TAIL_OFFSETS : reached);
+    for await (const { events, next, end } of topic.scanFrom({ offset, isTakeover: takeovers > 0 }, signal)) {
       if (!isOnlyWriter && reached > 0 && end > reached && atMs - readMs > TOMBSTONES_SAFE_MS)
         throw new OutdatedStore('compaction may have removed deletions since it last read the topic');
       // A commit of ours may come before these records, and has to be applied first.
@@ -293,10 +309,21 @@ export class StateMirror {
       signal.throwIfAborted();
       if (!isLoading && !this.isReady) return;
       const [first, last] = [events[0], events.at(-1)];
-      if (expected !== null && first !== undefined && (first.offset !== expected.offset || first.event.id !== expected.id)) break;
+      if (
+        expected !== null &&
+        first !== undefined &&
+        (first.offset !== expected.offset || first.event.id !== expected.id)
+      )
+        break;
       if (first !== undefined) expected = null;
-      for (const { offset, event } of events) this.#take(event, { isNew: offset >= reached && !isOnlyWriter, isLoading });
-      if (expected === null) this.#position = { anchor: last ? { offset: last.offset, id: last.event.id } : this.#position.anchor, next, atMs };
+      for (const { offset, event } of events)
+        this.#take(event, { isNew: offset >= reached && !isOnlyWriter, isLoading });
+      if (expected === null)
+        this.#position = {
+          anchor: last ? { offset: last.offset, id: last.event.id } : this.#position.anchor,
+          next,
+          atMs,
+        };
       if (this.#store.unsavedBytes > SAVE.atBytes) await this.#write();
       if (this.loading !== null) this.loading.share = next / Math.max(1, end);
       if (this.loading === null || seams.clock.elapsedMs() - loggedMs < PROGRESS_MS) continue;
@@ -305,6 +332,8 @@ export class StateMirror {
     }
     if (expected !== null || (isLoading && this.#unreadId !== null))
       throw new OutdatedStore('the topic does not have its last commit, as after a restore, a move or an erase');
+    if (isOnlyWriter && this.#position.anchor !== anchor && this.#unreadId === unreadId) this.#unreadId = null;
+    this.#takeovers -= takeovers;
     this.#position = { ...this.#position, atMs };
     if (this.#store.unsavedBytes > 0) this.#saveSoon();
   }
@@ -358,7 +387,9 @@ export class StateMirror {
       if (this.problem === null) seams.log.warn(`cannot ${what} yet; retrying: ${String(error)}`);
       this.problem = String(error);
     };
-    await retry(call, { time: seams, signal, passes: () => true, onFailure }).finally(() => (this.problem = null));
+    await retry(() => raceAbort(call(), signal), { time: seams, signal, passes: () => true, onFailure }).finally(
+      () => (this.problem = null),
+    );
   }
 
   #inTurn(act: () => Promise<void>): Promise<void> {

@@ -3,29 +3,19 @@
  * its operators.
  */
 
-import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { type LoggedChange, readStateEvent } from '../../../../core/events/state/state-log.ts';
-import { readStoreEvent, type StoreRecord } from '../../../../core/events/state/store-records.ts';
+import type { ScannedEvents, ScanStart } from '../../../../core/hooks/steps.ts';
 import { retry } from '../../../kit/retry.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { OwnTopic } from '../own-topic.ts';
-import type { Topic } from '../topic.ts';
 import type { Topics } from '../topics.ts';
-
-export type StateRecord = StoreRecord | (LoggedChange & { readonly type: 'operator' });
-
-/** Follows the topic, from its start. */
-export interface StateFollower {
-  /** Resolves once it has visited everything that was committed before the call. Callers that wait together share a read. */
-  catchUp(): Promise<void>;
-  /** Rejects once the topic cannot be read any more, or the signal is aborted. */
-  readonly ended: Promise<never>;
-}
 
 export class StateTopic {
   readonly own: OwnTopic;
-  /** Why the last attempt of a `load` failed; null once one succeeds. */
+  /** Why the last attempt of `loadOperators` failed; null once one succeeds. */
   problem: string | null = null;
+  /** False once a `scanFrom` had to read the whole topic. */
+  hasOffsets = true;
   readonly #topics: Topics;
   readonly #seams: Seams;
 
@@ -39,35 +29,48 @@ export class StateTopic {
     return this.own.name;
   }
 
-  /** Whether it is open, and its propagator has `cursor`. */
-  get canFollow(): boolean {
-    return this.#topics.get(this.name)?.propagator.cursor !== undefined;
-  }
-
   /**
-   * Visits everything that was committed before the call.
-   * @param of  operators open the topic themselves, and don't record that it exists
-   * @throws any error from the propagator
+   * Reads everything from an offset that was committed before the call. If the propagator cannot, an event's offset is its position in
+   * a scan. Call it once the topic is open.
    */
-  async read(of: 'handler' | 'operators', signal: AbortSignal, visit: (record: StateRecord) => void): Promise<void> {
-    const topic = of === 'handler' ? await this.own.find() : this.#topics.get(this.name);
-    for await (const events of topic?.propagator.scan?.(signal) ?? []) visitAll(events, visit);
+  async *scanFrom(start: ScanStart, signal: AbortSignal): AsyncGenerator<ScannedEvents> {
+    const { offset } = start;
+    const propagator = this.own.current?.propagator;
+    const chunks = (await propagator?.scanFrom?.(start, signal)) ?? null;
+    this.hasOffsets = chunks !== null;
+    if (chunks !== null) return yield* chunks;
+    let next = 0;
+    for await (const some of propagator?.scan?.(signal) ?? []) {
+      const events = some.map((event) => ({ offset: next++, event })).filter((one) => one.offset >= offset);
+      if (next > offset) yield { events, next, end: next };
+    }
+  }
+
+  /** Calls `onMore` at first, and whenever the topic may have new events. Resolves at once if its propagator has no `cursor`. */
+  async follow(signal: AbortSignal, onMore: () => Promise<void>): Promise<void> {
+    const cursor = await this.#topics.get(this.name)?.propagator.cursor?.('end', signal);
+    while (cursor !== undefined) {
+      await onMore();
+      await cursor.untilMore(signal);
+      for await (const _ of cursor.rest(signal));
+    }
   }
 
   /**
-   * Like `read`, into what `create` returns. A failed read starts over for as long as the pipeline lives, because waiting is better than
-   * working with a part of the state.
+   * Reads the changes of operators into what `create` returns. A failed read starts over for as long as the pipeline lives, because
+   * waiting is better than working with a part of the state.
    * @throws the signal's reason
    */
-  async load<Result>(
-    of: 'handler' | 'operators',
+  async loadOperators<Result>(
     signal: AbortSignal,
     create: () => Result,
-    visit: (result: Result, record: StateRecord) => void,
+    visit: (result: Result, change: LoggedChange) => void,
   ): Promise<Result> {
     const readOnce = async (): Promise<Result> => {
       const result = create();
-      await this.read(of, signal, (record) => visit(result, record));
+      for await (const events of this.#topics.get(this.name)?.propagator.scan?.(signal) ?? []) {
+        for (const change of events.map(readStateEvent)) if (change !== null) visit(result, change);
+      }
       return result;
     };
     const onFailure = (error: unknown): void => {
@@ -80,37 +83,5 @@ export class StateTopic {
     } finally {
       this.problem = null;
     }
-  }
-
-  /** Call it only if `canFollow`. */
-  follow(signal: AbortSignal, visit: (record: StateRecord) => void): StateFollower {
-    const topic: Topic | undefined = this.#topics.get(this.name);
-    const cursor = topic?.propagator.cursor?.('start', signal) ?? Promise.reject(signal.reason);
-    let reading: Promise<unknown> = Promise.resolve();
-    let nextRead: Promise<void> | null = null;
-    const catchUp = (): Promise<void> => {
-      nextRead ??= reading.then(async () => {
-        nextRead = null;
-        for await (const events of (await cursor).rest(signal)) visitAll(events, visit);
-      });
-      reading = nextRead.catch(() => {}); // the callers get the error
-      return nextRead;
-    };
-    const keepUp = async (): Promise<never> => {
-      for (;;) {
-        await catchUp();
-        await (await cursor).untilMore(signal);
-      }
-    };
-    return { catchUp, ended: keepUp() };
-  }
-}
-
-function visitAll(events: readonly CloudEvent[], visit: (record: StateRecord) => void): void {
-  for (const event of events) {
-    const record = readStoreEvent(event);
-    const change = record === null ? readStateEvent(event) : null;
-    if (record !== null) visit(record);
-    else if (change !== null) visit({ type: 'operator', ...change });
   }
 }

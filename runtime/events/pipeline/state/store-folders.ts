@@ -24,7 +24,9 @@ export async function openPipelineStore({ directory, pipeline, log }: StoreFolde
         await removeStore(folder);
         wasRemoved = true;
       } else if (error instanceof StoreEngineError || isForbidden(error)) {
-        log.warn(`its keys stay in memory, within stateMiB, because the store in ${folder} cannot be used: ${String(error)}`);
+        log.warn(
+          `its keys stay in memory, within stateMiB, because the store in ${folder} cannot be used: ${String(error)}`,
+        );
         return null;
       } else throw error;
     }

@@ -1,8 +1,6 @@
 /** Reads the timelines of keys across pipelines: the committed entries from their stores, then what is unfinished now. */
 
 import { handlerPipelineOf } from '../../../../core/events/plan/config-shape.ts';
-import type { Note } from '../../../../core/events/state/store-records.ts';
-import type { KeyRange } from '../../../../core/events/store/ordered-store.ts';
 import {
   ABOVE_ENTRIES,
   keyInName,
@@ -15,7 +13,6 @@ import {
 } from '../../../../core/events/timeline/entry.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import type { Pipeline } from '../pipeline.ts';
-import type { Intake } from '../sink/intake.ts';
 import type { TimelineClock } from './timeline-writer.ts';
 
 export const TIMELINE_LIMIT_MAX = 1000;
@@ -35,14 +32,13 @@ interface TimelineParts {
   readonly pipelines: readonly Pipeline[];
   readonly timeline: TimelineClock;
   readonly clock: Clock;
-  readonly signal: AbortSignal;
 }
 
 /** @throws RangeError for an invalid option; TypeError for a key that is not a string */
 export async function timelineOf(
   key: string,
   { limit = 100, before, pipeline }: TimelineOptions,
-  { pipelines, timeline, clock, signal }: TimelineParts,
+  { pipelines, timeline, clock }: TimelineParts,
 ): Promise<readonly TimelineEntry[]> {
   if (typeof key !== 'string') throw new TypeError(`expected a string as the key, found ${typeof key}`);
   if (!Number.isInteger(limit) || limit < 1 || limit > TIMELINE_LIMIT_MAX)
@@ -55,7 +51,7 @@ export async function timelineOf(
   const wallMs = clock.now();
   const stored = await Promise.all(
     sinks.map(async ({ name, sink }) =>
-      (await notesIn(sink.intake, range, signal)).flatMap((note) =>
+      (await sink.intake.store.query(() => sink.intake.store.notes(range))).flatMap((note) =>
         note.expiresMs > wallMs ? parseEntry(name, note) : [],
       ),
     ),
@@ -89,22 +85,6 @@ export async function keysWithTimeline(
     }
   }
   return keys;
-}
-
-/** The last notes in a range. If the key may be in another process's partition, only the state topic has them. */
-async function notesIn(
-  { store, hasAllPartitions }: Intake,
-  range: KeyRange,
-  signal: AbortSignal,
-): Promise<readonly Note[]> {
-  if (store.kind !== 'durable' || hasAllPartitions) return store.notes(range);
-  const found = new Map<string, Note>();
-  await store.topic.read('handler', signal, (record) => {
-    if (record.type !== 'note' || record.name < range.from || record.name >= range.before) return;
-    if (record.text === null) found.delete(record.name);
-    else found.set(record.name, { ...record, text: record.text });
-  });
-  return [...found.values()].sort((a, b) => (a.name < b.name ? -1 : 1)).slice(-range.limit);
 }
 
 async function sinksOf(pipelines: readonly Pipeline[]) {

@@ -7,7 +7,7 @@
  * Kafka clients are neither paused nor waited for. As in Kafka, a producer moves its keys when it next asks for metadata.
  * The alternative, groups that wait for old partitions, would tie independent partitions together: each fetch, commit and rebalance would
  * have to know the history of each key. Growing is rare; reading is not.
- * Refused: a topic whose pipelines have state, timers or waiting events, which are kept by partition and would stay behind.
+ * Refused: a topic whose operators have state, which is kept by partition and would stay behind.
  * Lost: the order of a key across the change for groups that are created later or seek back, and the window
  * of deduplication (SPEC G23).
  */
@@ -15,6 +15,7 @@
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { encodeOffset, parseGroup } from '../../../../core/events/groups/group-state.ts';
 import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
+import { readStateEvent } from '../../../../core/events/state/state-log.ts';
 import {
   GROUPS_PATH,
   groupOfZnode,
@@ -65,21 +66,26 @@ export async function groupsOf(znodes: EventZnodes, topic: string): Promise<read
   return groups;
 }
 
-/** @param state  the events of the pipeline's state topic  @throws TopicInUseError if an entry there is not deleted */
+/** @param state  the events of the pipeline's state topic  @throws TopicInUseError if operators have entries there */
 export async function checkNoState(
   { topic, pipeline }: { readonly topic: string; readonly pipeline: string },
   state: AsyncIterable<readonly CloudEvent[]>,
 ): Promise<void> {
   const live = new Set<string | undefined>();
   for await (const events of state) {
-    for (const { partitionkey, data } of events) {
+    for (const event of events) {
+      const { partitionkey, data } = event;
+      if (readStateEvent(event) === null) continue;
       if (data === undefined) live.delete(partitionkey);
       else live.add(partitionkey);
     }
   }
   if (live.size === 0) return;
-  const why = `pipeline ${pipeline} keeps state, timers or waiting events by partition (entries: ${live.size})`;
-  throw new TopicInUseError(topic, `cannot grow: ${why}; wait until it has none, or use a new topic`);
+  const why = `the operators of pipeline ${pipeline} keep state by partition (entries: ${live.size})`;
+  throw new TopicInUseError(
+    topic,
+    `cannot grow: ${why}; wait until they have none, or use a new pipeline on a new topic`,
+  );
 }
 
 /**

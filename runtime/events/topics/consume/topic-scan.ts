@@ -6,8 +6,9 @@
  */
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import type { ScannedEvents } from '../../../../core/hooks/steps.ts';
 import { lossAdvice } from '../../shared/loss-advice.ts';
-import { decodedBytes, PIECE_BYTES_MAX, type ReadBatches, readEvents } from '../batches.ts';
+import { decodedBytes, PIECE_BYTES_MAX, readEvents } from '../batches.ts';
 import type { Partition, ReadReply } from '../partition.ts';
 
 /** Bytes of one fetch, unless a single batch is larger. */
@@ -17,11 +18,18 @@ export async function* scanTopic(
   partitions: readonly Partition[],
   signal: AbortSignal,
 ): AsyncGenerator<readonly CloudEvent[]> {
-  for (const partition of partitions) yield* scanPartition(partition, signal);
+  for (const partition of partitions) {
+    for await (const { events } of scanPartition(partition, signal)) yield events.map(({ event }) => event);
+  }
 }
 
-async function* scanPartition(partition: Partition, signal: AbortSignal): AsyncGenerator<readonly CloudEvent[]> {
-  for await (const { reply, from, end } of readPartition(partition, signal)) {
+/** @param start  negative: so many offsets before the end */
+export async function* scanPartition(
+  partition: Partition,
+  signal: AbortSignal,
+  start = 0,
+): AsyncGenerator<ScannedEvents> {
+  for await (const { reply, from, end } of readPartition(partition, signal, start)) {
     if (reply.problem !== null && reply.isAccepted !== true) {
       partition.scanProblem = `${reply.problem}: ${lossAdvice(partition.topic)}`;
       throw unreadable(partition, partition.scanProblem);
@@ -35,11 +43,12 @@ async function* scanPartition(partition: Partition, signal: AbortSignal): AsyncG
 export async function* readPartition(
   partition: Partition,
   signal: AbortSignal,
+  start = 0,
 ): AsyncGenerator<{ readonly reply: ReadReply; readonly from: number; readonly end: number }> {
   const end = await partition.visibleEnd();
   if (end === null) throw closed(partition);
   // The first read skips offsets that were removed at the front.
-  for (let from = 0; from < end; ) {
+  for (let from = start < 0 ? Math.max(0, end + start) : start; from < end; ) {
     const reply = await partition.read(from, SCAN_BYTES);
     signal.throwIfAborted();
     if (reply === null) throw closed(partition);
@@ -52,25 +61,25 @@ export async function* readPartition(
 /** Compressed batches give several pieces. */
 function* piecesOf(
   partition: Partition,
-  batches: ReadBatches,
+  batches: ReadReply,
   { from, end }: { readonly from: number; readonly end: number },
-): Generator<readonly CloudEvent[]> {
+): Generator<ScannedEvents> {
   const onProblem = (text: string): never => {
     throw unreadable(partition, text);
   };
   const logged = readEvents(batches, { topic: partition.topic, partition: partition.index, from, onProblem });
-  let events: CloudEvent[] = [];
+  let events: ScannedEvents['events'][number][] = [];
   let bytes = 0;
   for (let next = logged.next(); next.done !== true && next.value.offset < end; next = logged.next()) {
     if (bytes >= PIECE_BYTES_MAX) {
-      yield events;
+      yield { events, next: next.value.offset, end };
       events = [];
       bytes = 0;
     }
-    events.push(next.value.event());
+    events.push({ offset: next.value.offset, event: next.value.event() });
     bytes += decodedBytes(next.value);
   }
-  yield events;
+  yield { events, next: Math.min(batches.next, end), end };
 }
 
 function closed({ topic }: Partition): Error {

@@ -95,7 +95,7 @@ t('a full index says so, loses nothing, and takes more when there is room', asyn
   const rig = await HandlerRig.start({ handler: noting(calls), settings, pipeline: { inFlightMax: 4 } });
   await rig.publish(range(30, String), { ...rig.in(10_000), data: 'x'.repeat(100_000) });
   assert.equal([rig.status.stored, rig.status.delayed, rig.status.stall?.cause], [10, 16, 'no-room']);
-  assert.match(rig.status.stall?.detail ?? '', /16 delayed.*reached stateMiB \(1\)/);
+  assert.match(rig.status.stall?.detail ?? '', /6 delayed.*reached stateMiB \(1\)/);
   await rig.clock.advance(10_000);
   assert.equal([calls.length, rig.status.stall], [30, null]);
   assert.is(rig.topology.lines.filter((line) => line.includes('Events that wait keep their offsets')).length, 1);

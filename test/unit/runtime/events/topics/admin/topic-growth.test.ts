@@ -1,6 +1,7 @@
 /** More partitions: what a group reads across the change, when it is refused, and what becomes of one that is cut short. */
 
 import type { CloudEvent } from '../../../../../../core/events/envelope/envelope.ts';
+import { stateEvent } from '../../../../../../core/events/state/state-log.ts';
 import { storeEvent } from '../../../../../../core/events/state/store-records.ts';
 import { TOPIC_DEFAULTS } from '../../../../../../core/events/topics/topic-settings.ts';
 import { MapZnodes } from '../../../../../../runtime/app/testing.ts';
@@ -108,8 +109,8 @@ t(
     assert.match(error.message, /topic t cannot grow: group slow has not read \d+ events, whose keys would move/);
     await read(world, 'slow', (await log.groups('t')).find(({ group }) => group === 'slow')?.lag ?? 0);
     await log.openTopic('quick.state', { cleanup: 'compact' });
-    await log.publish('quick.state', [storeEvent({ type: 'key', partition: 0, key: 'k', text: '[1]' })]);
-    await assert.rejects(log.growTopic('t', 4), /pipeline quick keeps state, timers or waiting events by partition/);
+    await log.publish('quick.state', [stateEvent({ partition: 0, operator: 'count', key: 'k', value: 1 })]);
+    await assert.rejects(log.growTopic('t', 4), /the operators of pipeline quick keep state by partition/);
     await assert.rejects(log.growTopic('quick.state', 2), /a pipeline builds its state from it/);
     await log.publish('t', numbers(30, 1));
     assert.is((await log.openTopic('t')).partitions.length, 2);
@@ -201,14 +202,18 @@ t('a tail that follows the topic reads the new partitions too', async () => {
   assert.ok(pieces.some(({ value }) => value?.type === 'event' && value.partition >= 2));
 });
 
-t('a topic grows once all entries in the state topic of its pipeline are deleted', async () => {
+t('a topic grows with keys that have state, once the entries of its operators are deleted', async () => {
   const world = begin();
   const { log } = world;
   await (await log.openTopic('t', SETTINGS)).publish(numbers(0, 3), signal);
   await read(world, 'g', 3);
   await log.openTopic('g.state', { cleanup: 'compact' });
-  const entry = { type: 'waiting', partition: 0, id: 1 } as const;
-  await log.publish('g.state', [storeEvent({ ...entry, text: '[1]' }), storeEvent({ ...entry, text: null })]);
+  const entry = { partition: 0, operator: 'count', key: 'k' };
+  await log.publish('g.state', [
+    stateEvent({ ...entry, value: 1 }),
+    stateEvent({ ...entry, value: undefined }),
+    storeEvent({ type: 'key', partition: 0, key: 'k', text: '[null,1]' }, '1'),
+  ]);
   await log.growTopic('t', 4);
   assert.is((await log.openTopic('t', {})).partitions.length, 4);
 });

@@ -1,0 +1,354 @@
+/**
+ * Gives the scheduler the timers and delayed events of the store as they come due, and no more than it has room for (E141).
+ * It also finds the records to clean up: expired notes, events that a seek has cleared, and keys with two states.
+ *
+ * A record belongs to the partition in its key, its home. If the pipeline now reads a topic that lacks this partition, a single process
+ * runs the record in another one.
+ */
+
+import type { Moment } from '../../../../core/events/envelope/event-times.ts';
+import { PendingEvent, StatusCounts } from '../../../../core/events/scheduling/pending-event.ts';
+import { READY_MAX, type Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
+import type { UnfinishedEvent } from '../../../../core/events/scheduling/unfinished.ts';
+import { DueCursors } from '../../../../core/events/state/due-cursors.ts';
+import { dueMsOf } from '../../../../core/events/state/key-record.ts';
+import {
+  AS_DELAYED,
+  deliveryIn,
+  type StoredEvent,
+  type StoreRecord,
+} from '../../../../core/events/state/store-records.ts';
+import {
+  type DueKind,
+  olderKeyOf,
+  type PartitionCounts,
+  type StoredRecords,
+  type WaitingEntry,
+} from '../../../../core/events/state/stored-records.ts';
+import { momentOf, type Seams } from '../../shared/seams.ts';
+import { isCleared, type PipelineStore, removalOf, storedEventOf } from '../state/pipeline-store.ts';
+
+/** How many entries of a partition it takes at a time. It takes more timers once half of these have left. */
+const TAKE_MAX = 1024;
+/** Notes that expire one after another are removed together. */
+const EXPIRY_STEP_MS = 10_000;
+const WARNINGS_MAX = 10;
+const ID_KEY_MAX = 100;
+
+interface StoreFeedOptions {
+  readonly store: PipelineStore;
+  readonly scheduler: Scheduler;
+  /** The loaded partition that runs the records of a home; null if another process does, or none yet. */
+  readonly partitionOf: (home: number) => number | null;
+  readonly seekOf: (partition: number) => number;
+  readonly hasRoom: () => boolean;
+  readonly seams: Seams;
+}
+
+export class StoreFeed {
+  /** Keys that were found with two states, or came from two partitions where processes share the pipeline. */
+  splitKeys = 0;
+  readonly #options: StoreFeedOptions;
+  readonly #cursors: Readonly<Record<DueKind, DueCursors>>;
+  /** By home: the ids of the stored delayed events that the scheduler has. */
+  readonly #taken = new Map<number, Set<number>>();
+  /** Waiting events that a seek has cleared, and that are still in the topic. */
+  #cleared: StoreRecord[] = [];
+  #maySplit = false;
+  /** Wall time at which it has more to give. */
+  #nextMs = Infinity;
+  #expiryMs = Infinity;
+
+  constructor(options: StoreFeedOptions) {
+    this.#options = options;
+    const cursorsOf = (kind: DueKind): DueCursors =>
+      new DueCursors((home, range) =>
+        options.partitionOf(home) === null ? [] : this.#read((records) => records.due(kind, home, range), []),
+      );
+    this.#cursors = { timer: cursorsOf('timer'), delayed: cursorsOf('delayed'), note: cursorsOf('note') };
+    options.store.listen({
+      onDue: (kind, home, at, dueMs) => {
+        if (options.partitionOf(home) === null) return;
+        this.#cursors[kind].rewind(home, at, dueMs);
+        if (kind === 'note') this.#expiryMs = Math.min(this.#expiryMs, dueMs + EXPIRY_STEP_MS);
+      },
+      onRecord: (record) => this.#onRecord(record),
+      onLoaded: () => this.restart(),
+    });
+  }
+
+  /** The sums over this process's partitions. `delayed` counts only what the scheduler does not have. */
+  get counts(): PartitionCounts {
+    const { partitions } = this.#options.store.mirror.counts;
+    const sum = { keys: 0, timers: 0, delayed: 0, bytes: 0 };
+    for (const home of this.#homes()) {
+      const { keys = 0, timers = 0, delayed = 0, bytes = 0 } = partitions[home] ?? {};
+      sum.keys += keys;
+      sum.timers += timers;
+      sum.delayed += Math.max(0, delayed - (this.#taken.get(home)?.size ?? 0));
+      sum.bytes += bytes;
+    }
+    return sum;
+  }
+
+  /** Whether delayed events are due, and about to be taken. New deliveries would overtake them. */
+  isOverdue(wallMs: number): boolean {
+    return this.#cursors.delayed.nextMs <= wallMs && this.#options.hasRoom();
+  }
+
+  /** Milliseconds until `step` has something to do; null if nothing waits for a time. */
+  waitMs({ wallMs }: Moment): number | null {
+    return this.#nextMs === Infinity ? null : Math.max(0, this.#nextMs - wallMs);
+  }
+
+  /** Call it before `Scheduler.wake`. */
+  step(now: Moment): void {
+    const { scheduler, partitionOf, store } = this.#options;
+    this.#nextMs = Infinity;
+    if (!store.mirror.isReady) return;
+    const { timer, delayed } = this.#cursors;
+    if (timer.nextMs > now.wallMs && delayed.nextMs > now.wallMs) {
+      this.#nextMs = Math.min(timer.nextMs, delayed.nextMs);
+      return;
+    }
+    const timersMs = timer.take(
+      now.wallMs,
+      (home) => (scheduler.timers.overdueIn(partitionOf(home) ?? home) > TAKE_MAX / 2 ? 0 : TAKE_MAX),
+      (home, { name: key, dueMs }) => scheduler.timers.set({ partition: partitionOf(home) ?? home, key }, dueMs),
+    );
+    const due: WaitingEntry[] = [];
+    const delayedMs = delayed.take(
+      now.wallMs,
+      (home) =>
+        scheduler.ready < READY_MAX && (this.#options.hasRoom() || !this.#taken.get(home)?.size) ? TAKE_MAX : 0,
+      (home, { name }) => due.push(...this.#read((records) => [records.delayed(home, Number(name)) ?? []].flat(), [])),
+    );
+    this.#nextMs = Math.min(timersMs, delayedMs);
+    this.#restore(due, now);
+  }
+
+  /** The ids of a partition's oldest work that is due, among its waiting events and its timers. */
+  oldestIn(partition: number, nowMs: number): string[] {
+    const first = (kind: DueKind) =>
+      this.#read((records) => records.due(kind, partition, { limit: 1 }), []).find(({ dueMs }) => dueMs <= nowMs);
+    const queued = this.#read((records) => records.queued(partition), []).find(
+      (one) => storedEventOf(one).dueMs <= nowMs,
+    );
+    const [waiting, timer] = [queued?.id ?? first('delayed')?.name, first('timer')];
+    return [
+      ...(waiting === undefined ? [] : [`waiting ${waiting}`]),
+      ...(timer === undefined ? [] : [`timer ${timer.dueMs} ${timer.name.slice(0, ID_KEY_MAX)}`]),
+    ];
+  }
+
+  /**
+   * Reads what waits in the queues of keys, for partitions that have arrived.
+   * @param partitionOf  like the option, for these partitions only
+   * @returns a function that gives it to the scheduler. Call it once they are loaded.
+   */
+  prepare(partitionOf: (home: number) => number | null): () => void {
+    const { store, seekOf, scheduler, seams } = this.#options;
+    const queued: { readonly partition: number; readonly stored: StoredEvent }[] = [];
+    const cleared: StoreRecord[] = [];
+    for (const home of Object.keys(store.mirror.counts.partitions).map(Number)) {
+      const partition = partitionOf(home);
+      if (partition === null) continue;
+      const seek = seekOf(partition);
+      const before = cleared.length;
+      this.#read((records) => {
+        for (const entry of records.queued(home)) {
+          if (isCleared(entry, seek)) cleared.push(removalOf({ id: entry.id, home }));
+          else queued.push({ partition, stored: storedEventOf(entry) });
+        }
+        for (const entry of records.unseekedIn(home, seek))
+          if (isCleared(entry, seek)) cleared.push(removalOf({ id: entry.id, home }));
+        if (cleared.length === before) records.markSeeked(home, seek);
+      }, undefined);
+      if (cleared.length > before && store.mirror.isReady)
+        seams.log.warn(
+          `a seek in partition ${partition} has cleared ${cleared.length - before} delayed or waiting events`,
+        );
+    }
+    return () => {
+      this.#cleared = this.#cleared.concat(cleared);
+      scheduler.restore(
+        queued.sort((a, b) => a.stored.id - b.stored.id),
+        momentOf(seams.clock),
+      );
+      this.restart();
+    };
+  }
+
+  /** Looks at all partitions again, after some have come or gone, or the store was rebuilt. */
+  restart(): void {
+    const homes = this.#homes();
+    for (const cursors of Object.values(this.#cursors)) cursors.reset(homes);
+    for (const home of this.#taken.keys()) if (!homes.includes(home)) this.#taken.delete(home);
+    this.#cleared = this.#cleared.filter(({ partition }) => homes.includes(partition));
+    this.#expiryMs = this.#cursors.note.nextMs + EXPIRY_STEP_MS;
+    this.#maySplit = true;
+  }
+
+  /** The partition's events have left the scheduler. */
+  dropPartition(): void {
+    for (const home of this.#taken.keys()) if (this.#options.partitionOf(home) === null) this.#taken.delete(home);
+    this.#cleared = this.#cleared.filter(({ partition }) => this.#options.partitionOf(partition) !== null);
+  }
+
+  /** Call it right after a delayed event was committed to the store. */
+  onStored(event: PendingEvent, { as, home, id, text }: StoredEvent): void {
+    if (as !== AS_DELAYED || text === null || event.status === 'done') return;
+    if (!this.#options.scheduler.unload(event)) this.#takenIn(home).add(id);
+  }
+
+  /** Gives the scheduler a key's delayed events, also those that are not due, so that they can be cancelled. */
+  loadDelayedOf(key: string | null): void {
+    const { store, seams } = this.#options;
+    this.#restore(store.delayedOf(key), momentOf(seams.clock));
+  }
+
+  /** Copies of a key's delayed events that the scheduler does not have, the earliest first. */
+  delayedOf(key: string): PendingEvent[] {
+    const counts = new StatusCounts();
+    const entries = this.#options.store
+      .delayedOf(key)
+      .filter(({ partition, id }) => !this.#taken.get(partition)?.has(id));
+    const events = entries.map((entry) => {
+      const event = new PendingEvent(entry.partition, null);
+      const stored = storedEventOf(entry);
+      counts.store(event, stored);
+      counts.move(event, 'delay');
+      event.dueMs = stored.dueMs;
+      return event;
+    });
+    return events.sort((a, b) => a.dueMs - b.dueMs);
+  }
+
+  /** The earliest delayed events that the scheduler does not have. */
+  delayed(limit: number): UnfinishedEvent[] {
+    const entriesOf = (records: StoredRecords, home: number): WaitingEntry[] =>
+      records
+        .due('delayed', home, { limit: limit + (this.#taken.get(home)?.size ?? 0) })
+        .filter(({ name }) => !this.#taken.get(home)?.has(Number(name)))
+        .flatMap(({ name }) => records.delayed(home, Number(name)) ?? []);
+    return this.#read((records) => this.#homes().flatMap((home) => entriesOf(records, home)), []).map((entry) => {
+      const { event, key, partition, offset } = deliveryIn(entry.text);
+      const atMs = storedEventOf(entry).dueMs;
+      return {
+        id: event.id,
+        type: event.type,
+        key,
+        partition,
+        offset: offset < 0 ? null : offset,
+        attempt: 1,
+        atMs,
+        failure: null,
+      };
+    });
+  }
+
+  // Cleaning up
+
+  /** Milliseconds until there is something to clean up; null if nothing is expected. */
+  cleanUpWaitMs(): number | null {
+    const { store, seams } = this.#options;
+    if (!store.mirror.isReady) return null;
+    if (this.#cleared.length > 0 || (this.#maySplit && store.mirror.counts.splits > 0)) return 0;
+    return this.#expiryMs === Infinity ? null : Math.max(0, this.#expiryMs - seams.clock.now());
+  }
+
+  /** The next records to commit. Call it between commits, and call `onCleanedUp` afterwards. */
+  takeCleanUp(max: number): readonly StoreRecord[] {
+    const { seams } = this.#options;
+    if (this.#cleared.length > 0) return this.#cleared.slice(-max);
+    const joined = this.#maySplit ? this.#joinedKeys(Math.ceil(max / 4)) : [];
+    this.#maySplit = joined.length > 0;
+    const nowMs = seams.clock.now();
+    if (joined.length > 0 || nowMs < this.#expiryMs) return joined;
+    const expired: StoreRecord[] = [];
+    const { note } = this.#cursors;
+    note.take(
+      nowMs,
+      () => max - expired.length,
+      (partition, { name }) => expired.push({ type: 'note', partition, name, text: null, expiresMs: 0 }),
+    );
+    this.#expiryMs = note.nextMs + (note.nextMs > nowMs ? EXPIRY_STEP_MS : 0);
+    return expired;
+  }
+
+  onCleanedUp(records: readonly StoreRecord[], isCommitted: boolean): void {
+    if (!isCommitted) this.restart();
+    else if (records.length > 0 && this.#cleared.at(-1) === records.at(-1)) this.#cleared.length -= records.length;
+  }
+
+  /** Committing a key's record removes its older ones. */
+  #joinedKeys(max: number): readonly StoreRecord[] {
+    const { partitionOf } = this.#options;
+    const entries = this.#read((records) => records.splitKeys(TAKE_MAX).flatMap((key) => records.key(key) ?? []), []);
+    return entries
+      .filter(({ partition }) => partitionOf(partition) !== null)
+      .slice(0, max)
+      .map((entry) => ({ type: 'key', ...entry }));
+  }
+
+  #onRecord(record: StoreRecord): void {
+    const { scheduler, partitionOf, seams, store } = this.#options;
+    if (record.type === 'waiting' && record.text === null) this.#taken.get(record.partition)?.delete(record.id);
+    if (record.type !== 'key') return;
+    const { key, text } = record;
+    this.#maySplit ||= store.mirror.counts.splits > 0;
+    if (record.replaces !== undefined) this.#onMoved(record, record.replaces);
+    if (!scheduler.timers.has(key)) return;
+    const [partition, dueMs] = [partitionOf(record.partition), dueMsOf(text)];
+    // A later timer stays in the store.
+    const isDue = partition !== null && dueMs !== null && dueMs <= seams.clock.now();
+    scheduler.timers.set({ partition: partition ?? record.partition, key }, isDue ? dueMs : null);
+  }
+
+  #onMoved(
+    { key, partition }: { readonly key: string; readonly partition: number },
+    before: { readonly partition: number; readonly isOlder: boolean },
+  ): void {
+    const { store, seams } = this.#options;
+    if (!before.isOlder && !store.isShared) return;
+    this.splitKeys += 1;
+    if (this.splitKeys > WARNINGS_MAX) return;
+    const name = JSON.stringify(key);
+    const problem = before.isOlder
+      ? `key ${name} had two states, in partitions ${before.partition} and ${partition}. It keeps the newer state and the timers of both; the older state is now that of key ${JSON.stringify(olderKeyOf({ key, partition: before.partition }))}`
+      : `key ${name} has moved from partition ${before.partition} to ${partition}, with its state`;
+    const advice = store.isShared
+      ? '. Two processes can handle such a key at once: give all producers one partitioner, and let the pipeline catch up before you add partitions'
+      : '';
+    seams.log.warn(`${problem}${advice}${this.splitKeys === WARNINGS_MAX ? '. status counts further such keys' : ''}`);
+  }
+
+  #restore(entries: readonly WaitingEntry[], now: Moment): void {
+    const { scheduler, partitionOf, seekOf } = this.#options;
+    const events = entries.flatMap((entry) => {
+      const [partition, taken] = [partitionOf(entry.partition), this.#takenIn(entry.partition)];
+      if (partition === null || taken.has(entry.id) || isCleared(entry, seekOf(partition))) return [];
+      taken.add(entry.id);
+      return { partition, stored: storedEventOf(entry) };
+    });
+    if (events.length > 0) scheduler.restore(events, now);
+  }
+
+  #takenIn(home: number): Set<number> {
+    const taken = this.#taken.get(home) ?? new Set();
+    this.#taken.set(home, taken);
+    return taken;
+  }
+
+  /** Those whose records this process runs. */
+  #homes(): number[] {
+    const { store, partitionOf } = this.#options;
+    return Object.keys(store.mirror.counts.partitions)
+      .map(Number)
+      .filter((home) => partitionOf(home) !== null);
+  }
+
+  #read<Result>(use: (records: StoredRecords) => Result, otherwise: Result): Result {
+    return this.#options.store.mirror.read(use, otherwise);
+  }
+}
