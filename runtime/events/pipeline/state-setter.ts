@@ -10,6 +10,7 @@ import { partitionOfKey } from '../../../core/events/envelope/partitioner.ts';
 import { takeRequest } from '../../../core/events/results/reply.ts';
 import type { Seams } from '../shared/seams.ts';
 import { redrivesPath } from './dead-letters/resend.ts';
+import type { TopicEvents } from './effects/transaction.ts';
 import type { TransactionWriter } from './effects/transaction-writer.ts';
 import type { Intake } from './sink/intake.ts';
 import type { Encoded } from './state/pipeline-store.ts';
@@ -52,7 +53,9 @@ export class StateSetter {
     await this.#opening;
     const key = keyOf(event) ?? '';
     const count = topic.propagator.partitionCount?.() ?? 1;
-    const partition = partitionOfKey(key, count);
+    // The key's producer may place it differently.
+    const home = await store.query(() => store.mirror.read((records) => records.key(key)?.partition, undefined));
+    const partition = home !== undefined && home < count ? home : partitionOfKey(key, count);
     const delivery: Delivery = { topic: topic.name, partition, offset: -1, key, event };
     const encoded = store.encodeRedriven(takeRequest(delivery, settings.replyTopic));
     if (typeof encoded === 'string') throw new RangeError(`the change cannot be stored: ${encoded}`);
@@ -95,13 +98,13 @@ export class StateSetter {
   async #write(waiting: readonly Encoded[]): Promise<void> {
     const { intake, storedName, openWriter } = this.#options;
     await Promise.all([...new Set(waiting.map(({ partition }) => partition))].map((one) => this.#untilRead(one)));
-    const events = waiting.flatMap((one) => one.events);
-    const topic = intake.store.topic.own.current;
-    if (topic !== null && events.length > 0) {
-      const notice = { type: 'put', path: redrivesPath(storedName), data: events[0]?.id ?? '' } as const;
+    const write = async (publishes: readonly TopicEvents[]): Promise<void> => {
+      const notice = { type: 'put', path: redrivesPath(storedName), data: publishes[0]?.events[0]?.id ?? '' } as const;
       const writer = openWriter();
-      await writer.apply([notice], { publishes: [{ topic, events }], settles: [] }).finally(() => writer.close());
-    }
+      await writer.apply([notice], { publishes, settles: [] }).finally(() => writer.close());
+    };
+    const records = waiting.flatMap((one) => one.records);
+    if (records.length > 0) await intake.store.mirror.commit(records, write);
     await intake.takeRedriven(waiting);
   }
 
