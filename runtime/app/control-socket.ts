@@ -29,11 +29,12 @@ export async function openControlSocket(address: ProcessAddress, log: Log): Prom
   try {
     const { close } = await openAdminServer(address, async (request) => {
       const { adminRequests, REPLICA_REQUESTS } = await import('./requests/table.ts');
+      const { joinRequests } = await import('./join/owner-socket.ts');
       const { runtime, begun } = await opened;
       // `status` also answers while the pipelines wait for space on a full disk.
       const patience = request in REPLICA_REQUESTS ? [pause(STARTING_MS, null, { ref: false })] : [];
       await Promise.race([begun, ...patience]);
-      return { requests: adminRequests(), host: runtime };
+      return { requests: adminRequests(joinRequests(log)), host: runtime };
     });
     return { serve, close };
   } catch (error) {

@@ -12,7 +12,10 @@ import {
   type DataDirectorySpec,
   openDataDirectory,
 } from '../ensemble/storage/data-directory.ts';
+import { refuseIfInUse } from '../ensemble/storage/directory-lock.ts';
+import { DirectoryInUseError } from '../ensemble/storage/errors.ts';
 import type { ReplicaDirectories } from '../ensemble/storage/replica-place.ts';
+import { wallMs } from '../kit/clock.ts';
 import type { Log } from '../kit/logger.ts';
 import { removeLinks, restoreInPlace } from './backup/folder.ts';
 
@@ -47,7 +50,7 @@ export function openDirectories(config: EnsembleConfig, log: Log): DataDirectori
     removeLinks([config.dataDir, join(config.dataDir, EVENTS_FOLDER), ...ofReplicas]);
   } catch (error) {
     release();
-    throw error;
+    throw withAdvice(error);
   }
   return {
     placeOf(id) {
@@ -57,6 +60,25 @@ export function openDirectories(config: EnsembleConfig, log: Log): DataDirectori
     },
     release,
   };
+}
+
+/** Takes no lock. @returns null if no process uses the directories */
+export function useOfDirectories(config: EnsembleConfig): DirectoryInUseError | null {
+  for (const { path } of config.inMemory ? [] : placesOf(config)) {
+    try {
+      refuseIfInUse(path, wallMs());
+    } catch (error) {
+      // A directory that is missing or unreadable is reported when it is opened.
+      if (error instanceof DirectoryInUseError) return withAdvice(error);
+    }
+  }
+  return null;
+}
+
+function withAdvice<Failure>(error: Failure): Failure {
+  if (error instanceof DirectoryInUseError)
+    error.message += ': stop that process, choose another directory, or share it with joinRuntime() or start --join';
+  return error;
 }
 
 /** The directories of a configuration, with their layouts. */

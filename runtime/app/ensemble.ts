@@ -31,7 +31,7 @@ import {
 import type { ControlLink } from '../kit/bus/control.ts';
 import { monotonicMs, wallMs } from '../kit/clock.ts';
 import type { Log } from '../kit/logger.ts';
-import { type DataDirectories, EVENTS_FOLDER, openDirectories } from './data-directories.ts';
+import { type DataDirectories, EVENTS_FOLDER, openDirectories, useOfDirectories } from './data-directories.ts';
 import { listenError } from './listen-error.ts';
 
 /** A replica's thread loads it when the event log is first used. */
@@ -76,6 +76,9 @@ export interface EnsembleOptions {
  */
 export async function startEnsemble(options: EnsembleOptions): Promise<Ensemble> {
   try {
+    // First: the process that has the directory usually has the ports too, and they are not the cause.
+    const inUse = useOfDirectories(options.config);
+    if (inUse !== null) throw inUse;
     return await startWith({ ...options, config: await withFreeKafkaPorts(options) });
   } finally {
     await options.threads.close();

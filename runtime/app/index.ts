@@ -30,6 +30,7 @@ export {
 export { ConfigError, EnsembleError, PluginError } from '../../core/kit/errors.ts';
 export type { LocalClient } from '../client/local/local-client.ts';
 export type { SupervisedReplica } from '../ensemble/replica/supervised-replica.ts';
+export { DirectoryInUseError } from '../ensemble/storage/errors.ts';
 export type { RedriveOptions, RedriveReport } from '../events/pipeline/dead-letters/redrive.ts';
 export type { ParkedEvent, PipelineStatus, PipelinesStatus } from '../events/pipeline/pipeline-status.ts';
 export type { Pipelines, ReleaseOptions } from '../events/pipeline/pipelines.ts';
@@ -46,8 +47,10 @@ export {
   type TopicEntry,
 } from './config/configuration.ts';
 export type { EnsembleState } from './ensemble.ts';
+export { type JoinedRuntime, type JoinOptions, joinRuntime, type Role } from './join/join-runtime.ts';
 export type { EntryHead } from './live-config/config-entry.ts';
 export type { AppliedConfig, Applying, ConfigPlan, ConfigSource, LiveConfig } from './live-config/live-config.ts';
 export type { EventsOptions, Gap } from './observers/typed-events.ts';
+export { RuntimeConnectionError } from './remote/http-link.ts';
 export { Runtime, type RuntimeClientOptions, type RuntimeStatus } from './runtime.ts';
 export { type ReadyReport, type StartOptions, start } from './start-runtime.ts';

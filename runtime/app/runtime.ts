@@ -172,7 +172,7 @@ export class Runtime {
   readonly #ending = sharedAbort();
   #beginning: Promise<boolean> = Promise.resolve(true);
   readonly #log: Log;
-  readonly #page: RuntimeParts['page'];
+  readonly #entryPoints: RuntimeParts['page'][];
   readonly #backup: ContinuousBackup | undefined;
   readonly #keepsBacklog: boolean;
   readonly #observe: RuntimeParts['observe'];
@@ -186,7 +186,7 @@ export class Runtime {
   constructor({ ensemble, connect, connectString, observe, inMemory, log, page, owners, backup }: RuntimeParts) {
     this.#ensemble = ensemble;
     this.#log = log;
-    this.#page = page;
+    this.#entryPoints = [page];
     this.#backup = backup;
     this.#keepsBacklog = !inMemory;
     this.#observe = observe;
@@ -504,6 +504,11 @@ export class Runtime {
     return new MomentKeeper({ config, supervisor, eventLog, connect: () => this.client() });
   }
 
+  /** Used by `joinRuntime`. The entry point closes once the pipelines have stopped. */
+  addEntryPoint(entryPoint: RuntimeParts['page']): void {
+    this.#entryPoints.push(entryPoint);
+  }
+
   /** Used by `threadkeeper events move`. @throws RangeError before the start */
   get places(): TopicPlaces {
     if (this.#places === null) throw new RangeError('the runtime has not started yet');
@@ -792,7 +797,7 @@ export class Runtime {
     await this.#processes?.leave();
     const isInTime = (await (ending ?? this.#pipelines?.drain())) ?? true;
     // The entry points close last: running handlers may use them, and callers wait there for their replies.
-    await this.#page.close();
+    await Promise.all(this.#entryPoints.map((entryPoint) => entryPoint.close()));
     if (how === 'stop') this.#kafka?.close();
     await this.#registry?.close();
     const eventLog = hasBegun ? await this.#eventLog?.catch(() => null) : this.#openLog;

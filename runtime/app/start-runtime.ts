@@ -85,6 +85,12 @@ export interface OpenedRuntime {
 
 /** Like `start`, but resolves as soon as the ensemble serves, so that commands work while the pipelines start. */
 export async function openOn(threads: StandbyThreads, options: StartOptions): Promise<OpenedRuntime> {
+  const { loaded, start } = await loadForStart(options);
+  return await openLoaded(loaded, threads, start);
+}
+
+/** Loads the configuration, and completes the options. @throws ConfigError */
+export async function loadForStart(options: StartOptions): Promise<Omit<RuntimeOpenOptions, 'log'>> {
   const { env = options.config === undefined ? process.env : withoutSettings(process.env), cwd = process.cwd() } =
     options;
   const loaded = await loadUsable({
@@ -94,7 +100,7 @@ export async function openOn(threads: StandbyThreads, options: StartOptions): Pr
     env,
     cwd,
   });
-  return await openLoaded(loaded, threads, { ...options, env, cwd });
+  return { loaded, start: { ...options, env, cwd } };
 }
 
 /** Like `openOn`, for a configuration that is already loaded. */

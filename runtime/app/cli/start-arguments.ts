@@ -28,6 +28,8 @@ export interface StartOptions {
   readonly pipelines: boolean;
   /** Apply the configuration again when its files change. */
   readonly watch: boolean;
+  /** If the data directory is in use, wait and take it over. */
+  readonly join: boolean;
 }
 
 /** The options of a command line without any. */
@@ -44,6 +46,7 @@ export const NOT_GIVEN: Omit<StartOptions, 'files'> = Object.freeze({
   logFormat: undefined,
   pipelines: true,
   watch: false,
+  join: false,
 });
 
 const PORT_MAX = 65_535;
@@ -75,6 +78,7 @@ export function readStartArguments(args: readonly string[]): StartOptions | null
     if (arg === '--in-memory') values.inMemory = true;
     else if (arg === '--no-pipelines') values.pipelines = false;
     else if (arg === '--watch') values.watch = true;
+    else if (arg === '--join') values.join = true;
     else if (!arg.startsWith('-')) files.push(arg);
     else if (!takeValue(values, arg, waiting.shift())) return null;
   }

@@ -48,6 +48,7 @@ export function declareStart(program: Command, onStart: (options: StartOptions) 
     .addOption(new Option('--log-format <FORMAT>', 'format of the log').choices(LOG_FORMATS))
     .option('--no-pipelines', 'run only the ensemble')
     .option('--watch', 'apply changes to the configuration file and to plugins as you edit them', false)
+    .option('--join', 'if another process has the data directory, wait and take over when it ends', false)
     .action(async (files: readonly string[], flags: Partial<StartOptions>) => {
       await onStart({ ...NOT_GIVEN, ...flags, files });
     });

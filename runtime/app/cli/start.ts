@@ -7,7 +7,7 @@ import { isStorageError } from '../../ensemble/storage/errors.ts';
 import type { Config } from '../../events/pipeline/config/pipeline-config.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import { createLog, describeError, LOG_FORMATS, logFormat, setLogFormat, writeLog } from '../../kit/logger.ts';
-import { type OpenedRuntime, openOn, type ReadyReport } from '../start-runtime.ts';
+import { type OpenedRuntime, openOn, type ReadyReport, type StartOptions as RuntimeOptions } from '../start-runtime.ts';
 import { ExitCode } from './exit-code.ts';
 import type { Ready } from './ready-summary.ts';
 import type { StartOptions } from './start-arguments.ts';
@@ -27,11 +27,11 @@ export async function runStart(options: StartOptions, threads: StandbyThreads | 
   const waiting = new AbortController();
   void stopped.then(() => waiting.abort());
   const hangUp = hangUpSignal();
-  const { files, pipelines, watch: watches, uiPort, ...settings } = options;
+  const { files, pipelines, watch: watches, join, uiPort, ...settings } = options;
   const flags = { ...settings, ...(uiPort === undefined ? {} : { ui: { port: uiPort } }) };
   setFirstLogFormat(flags.logFormat ?? process.env.THREADKEEPER_LOG_FORMAT);
   let unreported: ReadyReport | null = null;
-  const opening: Promise<OpenedRuntime> = openOn(threads ?? new StandbyThreads({ count: 0, storage: 'files' }), {
+  const start: RuntimeOptions = {
     file: files,
     flags,
     pipelines,
@@ -47,9 +47,12 @@ export async function runStart(options: StartOptions, threads: StandbyThreads | 
       await loadForCommands();
       await printReady({ ...unreported, ...ports, ms: monotonicMs() }, config);
     },
-  });
+  };
+  const standby = threads ?? new StandbyThreads({ count: 0, storage: 'files' });
   try {
-    const { runtime, begun } = await opening;
+    const opened = await (join ? openInTurn(standby, start, stopped) : openOn(standby, start));
+    if (opened === null) return ExitCode.ok;
+    const { runtime, begun } = opened;
     const [hasBegun] = await Promise.all([
       Promise.race([begun.then(() => true), stopped.then(() => false)]),
       pipelines && import('../../events/pipeline/plugins/stray-rejections.ts').then((strays) => strays.declareNoHost()),
@@ -72,6 +75,22 @@ export async function runStart(options: StartOptions, threads: StandbyThreads | 
   }
 }
 
+/** For `--join`. @returns null if the process was stopped while it waited */
+async function openInTurn(
+  threads: StandbyThreads,
+  options: RuntimeOptions,
+  stopped: Promise<void>,
+): Promise<OpenedRuntime | null> {
+  const { Succession } = await import('../join/succession.ts');
+  const succession = await Succession.enter(options, threads);
+  // Scripts wait for this line before they stop the old process.
+  const opening = succession.takeOver(() => printLine(`joined dataDir=${succession.dataDir}`));
+  const close = (): Promise<void> => succession.close();
+  void stopped.then(() => succession.leave());
+  void opening.then((opened) => Promise.all([opened?.begun, stopped])).then(close, close);
+  return await opening;
+}
+
 /** The configuration may set the format too, but errors before it is read also need one. */
 function setFirstLogFormat(format: string | undefined): void {
   setLogFormat(LOG_FORMATS.find((known) => known === format) ?? 'text');
@@ -83,6 +102,7 @@ async function loadForCommands(): Promise<typeof import('./reloads.ts')> {
     import('./reloads.ts'),
     import('../../ensemble/admin/admin-connection.ts'),
     import('../requests/table.ts'),
+    import('../join/owner-socket.ts'),
   ]);
   return reloads;
 }
@@ -112,10 +132,14 @@ export function readyLine(ready: Ready): string {
   return `${parts}${secure}${connected}${ui}${kafka}${registry}`;
 }
 
-/** With a JSON log, the line is the message of an entry. */
 function printReadyLine(ready: Ready): void {
-  if (logFormat() === 'text') console.log(readyLine(ready));
-  else writeLog({ level: 'info', source: 'runtime', text: readyLine(ready) }, 'log');
+  printLine(readyLine(ready));
+}
+
+/** With a JSON log, the line is the message of an entry. */
+function printLine(text: string): void {
+  if (logFormat() === 'text') console.log(text);
+  else writeLog({ level: 'info', source: 'runtime', text }, 'log');
 }
 
 /** Prints why the start failed, like other commands do, or as an entry of a JSON log. */

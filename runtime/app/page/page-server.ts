@@ -12,11 +12,14 @@ import { messageOf } from '../../../core/kit/errors.ts';
 import { EvictingBudget } from '../../../core/kit/evicting-budget.ts';
 import { parseJson } from '../../../core/kit/json-text.ts';
 import { decodeText } from '../../../core/kit/saved-text.ts';
+import type { AdminRequests } from '../../ensemble/admin/admin-requests.ts';
+import { readVersion } from '../../ensemble/admin/server-version.ts';
 import { listen } from '../../ensemble/net/sockets.ts';
 import type { EnsembleConfig, UiSettings } from '../../ensemble/replica/ensemble-config.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import type { Log } from '../../kit/logger.ts';
 import { UnreadResponses } from '../../kit/unread-responses.ts';
+import { JOIN_HEADER, JOIN_PROTOCOL } from '../remote/messages.ts';
 import type { Runtime } from '../runtime.ts';
 import { FlowSampler } from './flow-sampler.ts';
 import { type Admission, admit, type PageHead, type Refusal } from './page-access.ts';
@@ -39,6 +42,8 @@ const HEAD_WITHIN_MS = 5000;
 const REQUEST_WITHIN_MS = 30_000;
 const WRONG_PASSWORD_MS = 500;
 const API = '/api/';
+/** One for all calls: a stack trace for each would cost more than its JSON. */
+const GONE = new Error('the client has gone');
 
 const HEADERS = {
   'content-security-policy': CONTENT_POLICY,
@@ -91,12 +96,38 @@ export async function openPage(options: PageOptions): Promise<PageServer> {
     address: `${ui.tls ? 'https' : 'http'}://${host.includes(':') ? `[${host}]` : host}:${port}/`,
     async close() {
       sampler.close();
-      const closed = new Promise((resolve) => server.close(resolve));
-      await page.finishCalls();
-      server.closeAllConnections();
-      await closed;
+      await closeServer(server, page);
     },
   };
+}
+
+/** Serves the API to the guests of `joinRuntime`. Only the socket's folder decides who may call. */
+export async function openGuestApi(path: string, runtime: Runtime, log: Log): Promise<Pick<PageServer, 'close'>> {
+  const ui = { host: 'localhost', password: null, readOnly: false };
+  const page = new Page({ ui, runtime: async () => runtime, log }, null, () => undefined);
+  await page.load();
+  const server = http.createServer((request, response) => {
+    const protocol = request.headers[JOIN_HEADER] ?? JOIN_PROTOCOL;
+    if (protocol === JOIN_PROTOCOL) return void page.answer(request, response);
+    const versions = `its owner runs Threadkeeper ${readVersion()} with protocol ${JOIN_PROTOCOL}, and this process has protocol ${protocol}`;
+    refuse(response, { status: 403, text: `incompatible versions: ${versions}. Stop the old processes first` });
+  });
+  // A guest's idle connection is how it notices the owner's end.
+  server.headersTimeout = 0;
+  server.requestTimeout = 0;
+  await listen(server, { path, exclusive: true, backlog: WAITING_MAX });
+  return { close: () => closeServer(server, page) };
+}
+
+async function closeServer(server: http.Server, page: Page): Promise<void> {
+  const closed = new Promise((resolve) => server.close(resolve));
+  await page.finishCalls();
+  server.closeAllConnections();
+  await closed;
+}
+
+interface ApiOptions extends Pick<PageOptions, 'runtime' | 'log'> {
+  readonly ui: Pick<UiSettings, 'host' | 'password' | 'readOnly'>;
 }
 
 async function certificateOf(ensemble: EnsembleConfig) {
@@ -105,8 +136,10 @@ async function certificateOf(ensemble: EnsembleConfig) {
 }
 
 class Page {
-  readonly #options: PageOptions;
-  readonly #sampler: FlowSampler;
+  readonly #options: ApiOptions;
+  /** Null on the socket for guests, which has no charts. */
+  readonly #sampler: FlowSampler | null;
+  #requests: AdminRequests<Runtime> | null = null;
   readonly #bodies = new EvictingBudget<http.IncomingMessage>(BODIES_BYTES_MAX, (request) => {
     const reason = `unfinished requests take more than ${BODIES_BYTES_MAX} bytes`;
     this.#options.log('warn', `page: closing the connection from ${request.socket.remoteAddress}: ${reason}`);
@@ -120,7 +153,7 @@ class Page {
   #isClosing = false;
 
   /** @param onWaiting  called with the number of requests that wait for a handler */
-  constructor(options: PageOptions, sampler: FlowSampler, onWaiting: (count: number) => void) {
+  constructor(options: ApiOptions, sampler: FlowSampler | null, onWaiting: (count: number) => void) {
     this.#onWaiting = onWaiting;
     this.#options = options;
     this.#sampler = sampler;
@@ -159,17 +192,18 @@ class Page {
     if ('refusal' in admission) return refuse(response, admission.refusal);
     if (!isApi) return sendFile(request, response, path);
     if (path === '/data') return await this.#sendData(response, url.searchParams.get('path') ?? '/');
-    const { requests, host } = await this.#answering();
+    const [requests, host] = [await this.load(), await this.#options.runtime()];
     if (path === '/api') return sendJson(response, 200, openApi(requests.describe()));
     const name = path.slice(API.length);
     const { readOnly, password } = this.#options.ui;
-    const why = apiRefusal(name, method, { readOnly, hasPassword: password !== null });
+    const isGuest = this.#sampler === null;
+    const why = apiRefusal(name, method, { readOnly, hasPassword: isGuest || password !== null });
     if (why !== null) return refuse(response, { status: 403, text: why });
     const params =
       method === 'POST' ? await readBody(request, this.#bodies) : parseParams(url.searchParams.get('params') ?? '{}');
-    if (isLogged(name)) this.#tellChange(name, params, { user: admission.user, address: request.socket.remoteAddress });
+    if (!isGuest && isLogged(name)) this.#tellChange(name, params, { user: admission.user, address: request.socket.remoteAddress });
     const gone = new AbortController();
-    response.once('close', () => gone.abort(new Error('the client has gone')));
+    response.once('close', () => gone.abort(GONE));
     if (name === 'runtime.request' && !response.closed) {
       this.#onWaiting(++this.#waiting);
       response.once('close', () => this.#onWaiting(--this.#waiting));
@@ -187,12 +221,15 @@ class Page {
     return admission;
   }
 
-  async #answering() {
+  /** Once: where plugins have registered module hooks, each `import()` costs a round trip to the hooks' thread. */
+  async load(): Promise<AdminRequests<Runtime>> {
+    if (this.#requests !== null) return this.#requests;
     const [{ adminRequests }, { dashboardRequests }] = await Promise.all([
       import('../requests/table.ts'),
       import('./dashboard.ts'),
     ]);
-    return { requests: adminRequests(dashboardRequests(this.#sampler)), host: await this.#options.runtime() };
+    this.#requests = this.#sampler === null ? adminRequests() : adminRequests(dashboardRequests(this.#sampler));
+    return this.#requests;
   }
 
   /** The data of a znode as a download. It comes from users, so browsers must never show it as a page. */

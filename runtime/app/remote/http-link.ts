@@ -1,6 +1,6 @@
 /**
- * Calls the HTTP API of a running process. A call waits while the process is unreachable. A change is never sent twice,
- * because it may already have been executed. A stream reconnects until its reader leaves.
+ * Calls the HTTP API of a running process. A call waits while the process is unreachable. A change may already have been executed
+ * when its connection breaks, so it is sent again only in a form that takes effect once. A stream reconnects until its reader leaves.
  *
  * A process that closes its port resets connections whose calls it has not read, and that looks like a crash in the middle of a
  * call. So a change sends its head first, with `expect: 100-continue`, and its body only once the process has answered.
@@ -16,7 +16,7 @@ import { messageOf } from '../../../core/kit/errors.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import { sharedAbort, withAnySignal } from '../../kit/shared-abort.ts';
-import { errorOf, HEARTBEAT_MS, type StreamPiece } from './messages.ts';
+import { errorOf, HEARTBEAT_MS, JOIN_HEADER, JOIN_PROTOCOL, type StreamPiece } from './messages.ts';
 
 const PAUSE_MS = { first: 50, max: 1000 };
 const SILENCE_MS = 4 * HEARTBEAT_MS;
@@ -51,10 +51,14 @@ export interface LinkOptions {
   readonly ca: string | Buffer | undefined;
   readonly connectTimeoutMs: number;
   readonly warn: (text: string) => void;
+  /** For `joinRuntime`: calls go to the owner's socket in this data directory, instead of the URL's host. */
+  readonly owner?: { readonly dataDir: string; readonly socketPath: string };
 }
 
 interface SendOptions {
   readonly signal?: AbortSignal | undefined;
+  /** The body to send after a lost connection. It must take effect only if the first one has not. Default: no repeat. */
+  readonly repeat?: (() => string) | undefined;
 }
 
 interface SendRequestOptions extends SendOptions {
@@ -66,9 +70,12 @@ interface SendRequestOptions extends SendOptions {
 /** A call, and how far it has come. */
 interface Call {
   readonly name: string;
-  readonly body: string;
-  /** Whether the process may have it. */
+  body: string;
+  readonly repeat: SendOptions['repeat'];
+  /** Whether the process may have its current attempt. */
   isSent: boolean;
+  /** Whether an earlier attempt may have changed something. */
+  isRepeated: boolean;
   /** Why its last attempt did not reach the process. */
   away: unknown;
 }
@@ -92,12 +99,35 @@ export class HttpLink {
   /** Whether the other side answers `expect`, as reads find out. Some proxies ignore the header, and some refuse it. */
   #expect: 'unknown' | 'answered' | 'refused' = 'unknown';
   #probe: Promise<boolean> | null = null;
+  /** Names the process in errors. */
+  readonly #origin: string;
+  /** Ends the pauses between attempts. */
+  #retrying = sharedAbort();
+  #pending = 0;
 
   constructor(options: LinkOptions) {
     this.#options = options;
     this.#http = options.url.protocol === 'https:' ? https : http;
     const agent = (maxSockets: number) => new this.#http.Agent({ keepAlive: true, maxSockets, timeout: IDLE_MS });
     this.#agents = { calls: agent(SOCKETS.calls), requests: agent(SOCKETS.requests), streams: new this.#http.Agent() };
+    this.#origin = options.owner === undefined ? options.url.origin : `data directory ${options.owner.dataDir}`;
+    if (options.owner !== undefined) this.#expect = 'answered';
+  }
+
+  /** Whether it leads to the owner of a data directory. */
+  get isJoined(): boolean {
+    return this.#options.owner !== undefined;
+  }
+
+  /** How many calls wait for a response. */
+  get pending(): number {
+    return this.#pending;
+  }
+
+  /** Makes the calls and streams that wait for the process try again at once. */
+  retryNow(): void {
+    this.#retrying.abort();
+    this.#retrying = sharedAbort();
   }
 
   get connectTimeoutMs(): number {
@@ -109,27 +139,28 @@ export class HttpLink {
    * @param body  JSON
    * @throws RuntimeConnectionError; TypeError if the process rejects the parameters
    */
-  async call<Answer>(name: string, body: string, { signal }: SendOptions = {}): Promise<Answer> {
-    const call: Call = { name, body, isSent: false, away: null };
+  async call<Answer>(name: string, body: string, { signal, repeat }: SendOptions = {}): Promise<Answer> {
+    const call = callOf(name, body, repeat);
     const frozenMs = Math.min(TIMEOUT_MAX_MS, Math.max(FROZEN_MIN_MS, this.connectTimeoutMs));
     return await withAnySignal([this.#closing.signal, signal], async (until, abort) => {
       const watch = setInterval(async () => {
         if (await this.#responds(frozenMs / 2)) return;
-        const code = call.isSent && !READS.has(name) ? 'CONNECTION_LOST' : 'UNREACHABLE';
-        abort(new RuntimeConnectionError(code, `the process at ${this.#options.url.origin} does not respond`));
+        const code = (call.isSent || call.isRepeated) && !READS.has(name) ? 'CONNECTION_LOST' : 'UNREACHABLE';
+        abort(new RuntimeConnectionError(code, `the process at ${this.#origin} does not respond`));
       }, frozenMs / 2);
       return await this.#send<Answer>(call, this.#agents.calls, until).finally(() => clearInterval(watch));
     });
   }
 
   /** Like `call`, but it ends at its own timeout. @throws RequestError too */
-  async request<Answer>(body: string, { timeoutMs, signal, after }: SendRequestOptions): Promise<Answer> {
-    const call: Call = { name: 'runtime.request', body, isSent: false, away: null };
+  async request<Answer>(body: string, { timeoutMs, signal, after, repeat }: SendRequestOptions): Promise<Answer> {
+    const call = callOf('runtime.request', body, repeat);
     return await withAnySignal([this.#closing.signal, signal], async (until, abort) => {
       const timeOut = (): void => {
-        const fate = call.isSent ? 'it may still handle the event' : 'the request was not sent';
-        const message = `the process at ${this.#options.url.origin} did not reply within ${timeoutMs} ms; ${fate}`;
-        abort((call.isSent ? null : call.away) ?? new RequestError('timeout', message));
+        const isSent = call.isSent || call.isRepeated;
+        const fate = isSent ? 'it may still handle the event' : 'the request was not sent';
+        const message = `the process at ${this.#origin} did not reply within ${timeoutMs} ms; ${fate}`;
+        abort((isSent ? null : call.away) ?? new RequestError('timeout', message));
       };
       const timer = setTimeout(timeOut, Math.min(TIMEOUT_MAX_MS, timeoutMs + TIMEOUT_GRACE_MS));
       try {
@@ -161,11 +192,13 @@ export class HttpLink {
           if (signal.aborted) return;
           if (!hasBegun && !(error instanceof RuntimeConnectionError && error.code !== 'REFUSED')) throw error;
           const cause = messageOf(error);
-          if (cause !== warned) this.#options.warn(`${following.subject}: ${cause}; reconnecting`);
+          // A guest logs the change of owner once, not for each stream.
+          const isHandover = this.isJoined && error instanceof RuntimeConnectionError && error.code !== 'REFUSED';
+          if (cause !== warned && !isHandover) this.#options.warn(`${following.subject}: ${cause}; reconnecting`);
           warned = cause;
         }
         following.onBreak();
-        await backOff(attempt, signal);
+        await this.#backOff(attempt, signal);
       }
     });
   }
@@ -175,30 +208,52 @@ export class HttpLink {
     for (const agent of Object.values(this.#agents)) agent.destroy();
   }
 
-  /** Tries until the process has accepted the call. */
   async #send<Answer>(call: Call, agent: http.Agent, signal: AbortSignal): Promise<Answer> {
-    const startedMs = monotonicMs();
+    this.#pending += 1;
+    try {
+      return await this.#untilAccepted(call, agent, signal);
+    } catch (error) {
+      const isUnsure = call.isRepeated && error instanceof RuntimeConnectionError && error.applied === 'no';
+      throw isUnsure ? this.#lost(error) : error;
+    } finally {
+      this.#pending -= 1;
+    }
+  }
+
+  async #untilAccepted<Answer>(call: Call, agent: http.Agent, signal: AbortSignal): Promise<Answer> {
+    let startedMs = monotonicMs();
     for (let attempt = 0; ; attempt += 1) {
       signal.throwIfAborted();
       try {
         const response = await this.#post(call, { agent, signal });
-        return this.#parse(await text(response).catch((error: unknown) => this.#lost(error)));
+        const answer = this.#parse<Answer>(await text(response).catch((error: unknown) => this.#lost(error)));
+        // A request that a stop has left in the backlog gets its reply from the next process.
+        const isLeft = call.repeat !== undefined && Object(answer).failure?.reason === 'closed';
+        return isLeft ? this.#lost('it stopped before it replied') : answer;
       } catch (error) {
         if (signal.aborted && !this.#closing.signal.aborted) throw signal.reason;
         const code = error instanceof RuntimeConnectionError ? error.code : null;
+        const repeated = code === 'CONNECTION_LOST' ? call.repeat?.() : undefined;
+        if (repeated !== undefined) [call.body, call.isRepeated, startedMs] = [repeated, true, monotonicMs()];
         const isAway = code === 'UNREACHABLE' || (code === 'CONNECTION_LOST' && READS.has(call.name));
-        if (!isAway || monotonicMs() - startedMs >= this.connectTimeoutMs) throw error;
+        if (!(isAway || repeated !== undefined) || monotonicMs() - startedMs >= this.connectTimeoutMs) throw error;
         [call.isSent, call.away] = [false, error];
       }
-      await backOff(attempt, signal);
+      await this.#backOff(attempt, signal);
     }
+  }
+
+  /** Ends early when the signal is aborted. */
+  async #backOff(attempt: number, signal: AbortSignal): Promise<void> {
+    const ms = Math.min(PAUSE_MS.max, PAUSE_MS.first * 2 ** attempt);
+    await withAnySignal([signal, this.#retrying.signal], (until) => pause(ms, null, { signal: until })).catch(() => {});
   }
 
   /** False if the process takes connections and stays silent. One that refuses them is not frozen: the calls find that out. */
   #responds(withinMs: number): Promise<boolean> {
-    const { url, ca } = this.#options;
+    const { url, ca, owner } = this.#options;
     this.#probe ??= new Promise<boolean>((resolve) => {
-      const options = { method: 'HEAD', agent: this.#agents.streams, timeout: withinMs };
+      const options = { method: 'HEAD', agent: this.#agents.streams, timeout: withinMs, socketPath: owner?.socketPath };
       const probe = this.#http.request(url, { ...options, ...(ca === undefined ? {} : { ca }) });
       const end = (responds: boolean) => (): void => {
         resolve(responds);
@@ -218,7 +273,7 @@ export class HttpLink {
     body: string,
     { signal, onPiece }: Pick<StreamSubscription<Piece>, 'signal' | 'onPiece'>,
   ): Promise<never> {
-    const call = { name, body, isSent: false, away: null };
+    const call = callOf(name, body);
     const response = await this.#post(call, { agent: this.#agents.streams, signal, timeout: SILENCE_MS });
     try {
       // Not readline: it would also return the start of a line that the connection cut off.
@@ -243,7 +298,7 @@ export class HttpLink {
     const message = JSON.parse(json);
     if (message?.isStarting !== true) return message;
     const why = message.isStopping === true ? 'are stopping' : 'have not started yet';
-    throw new RuntimeConnectionError('UNREACHABLE', `the pipelines at ${this.#options.url.origin} ${why}`);
+    throw new RuntimeConnectionError('UNREACHABLE', `the pipelines at ${this.#origin} ${why}`);
   }
 
   async *#chunksOf(response: http.IncomingMessage): AsyncGenerator<string> {
@@ -255,17 +310,19 @@ export class HttpLink {
   }
 
   async #post(call: Call, options: http.RequestOptions): Promise<http.IncomingMessage> {
-    const { url, password, ca } = this.#options;
+    const { url, password, ca, owner } = this.#options;
     const isRead = READS.has(call.name);
     const expects = this.#expect === (isRead ? 'unknown' : 'answered');
     const request = this.#http.request(new URL(`api/${call.name}`, url), {
       ...options,
       ...(password === undefined ? {} : { auth: `:${password}` }),
       ...(ca === undefined ? {} : { ca }),
+      socketPath: owner?.socketPath,
       method: 'POST',
       headers: {
         'content-type': 'application/json',
         'content-length': Buffer.byteLength(call.body),
+        ...(owner === undefined ? {} : { [JOIN_HEADER]: JOIN_PROTOCOL }),
         ...(expects ? { expect: '100-continue' } : {}),
       },
     });
@@ -281,10 +338,8 @@ export class HttpLink {
     const [response]: http.IncomingMessage[] = await once(request, 'response').catch((error: unknown) => {
       if (call.isSent) this.#lost(error);
       const cause = messageOf(error) || Object(error).code;
-      throw new RuntimeConnectionError(
-        'UNREACHABLE',
-        `cannot reach ${url.origin} (is ensemble.ui set there?): ${cause}`,
-      );
+      const hint = owner === undefined ? 'is ensemble.ui set there?' : 'no process has taken it over: see the log';
+      throw new RuntimeConnectionError('UNREACHABLE', `cannot reach ${this.#origin} (${hint}): ${cause}`);
     });
     if (response === undefined) return this.#lost('no response');
     if (response.statusCode === 200) return response;
@@ -302,7 +357,7 @@ export class HttpLink {
       .catch(() => `status ${statusCode}`);
     if (statusCode === 400) return new TypeError(reason);
     if (statusCode === 500) return new Error(reason);
-    const { origin } = this.#options.url;
+    const origin = this.#origin;
     // A proxy responds like this while the process is unreachable, and may have forwarded the call.
     if (statusCode > 500) return new RuntimeConnectionError('CONNECTION_LOST', `${origin} answers with ${reason}`);
     return new RuntimeConnectionError('REFUSED', `${origin} refuses: ${reason}`);
@@ -311,7 +366,7 @@ export class HttpLink {
   #lost(cause: unknown): never {
     throw new RuntimeConnectionError(
       'CONNECTION_LOST',
-      `lost the connection to ${this.#options.url.origin}: ${messageOf(cause)}`,
+      `lost the connection to ${this.#origin}: ${messageOf(cause)}`,
     );
   }
 }
@@ -323,7 +378,6 @@ function onceConnected(request: http.ClientRequest, { protocol }: URL, act: () =
   });
 }
 
-/** Ends early when the signal is aborted. */
-async function backOff(attempt: number, signal: AbortSignal): Promise<void> {
-  await pause(Math.min(PAUSE_MS.max, PAUSE_MS.first * 2 ** attempt), null, { signal }).catch(() => {});
+function callOf(name: string, body: string, repeat?: Call['repeat']): Call {
+  return { name, body, repeat, isSent: false, isRepeated: false, away: null };
 }

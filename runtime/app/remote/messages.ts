@@ -15,6 +15,10 @@ export const STARTING = { isStarting: true } as const;
 /** The response to a call that a stopping process leaves to the next one. It includes `STARTING`, which older clients know. */
 export const STOPPING = { ...STARTING, isStopping: true } as const;
 
+/** A guest of `joinRuntime` sends its protocol's number in this header. Raise it when older guests or owners would misread a call. */
+export const JOIN_HEADER = 'threadkeeper-join';
+export const JOIN_PROTOCOL = '1';
+
 /** An error's name, message and other fields. */
 export interface Failure {
   readonly name: string;

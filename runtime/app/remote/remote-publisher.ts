@@ -1,10 +1,15 @@
 /**
  * Publishes over HTTP in the order of the calls. Each topic has one call on its way at a time, and those that wait meanwhile go
  * together in the next, so they also share a disk sync.
+ *
+ * A guest repeats a call whose owner has died. It gives each event its id and time itself, so the next owner can find those that
+ * are already stored (requests/repeated-publish.ts).
  */
 
+import { randomUUID } from 'node:crypto';
 import type { EventInit } from '../../../core/events/envelope/envelope.ts';
-import type { HttpLink } from './http-link.ts';
+import { wallMs } from '../../kit/clock.ts';
+import { type HttpLink, RuntimeConnectionError } from './http-link.ts';
 import { errorOf, type Outcome } from './messages.ts';
 
 /** The server takes 8 MiB. */
@@ -28,7 +33,7 @@ export class RemotePublisher {
 
   publish(topic: string, events: readonly EventInit[]): Promise<void> {
     return new Promise((resolve, reject) => {
-      const json = JSON.stringify(events);
+      const json = JSON.stringify(this.#link.isJoined ? identified(events) : events);
       const bytes = Buffer.byteLength(json);
       if (bytes > CALL_BYTES_MAX)
         throw new RangeError(
@@ -45,9 +50,15 @@ export class RemotePublisher {
     this.#waiting.set(topic, waiting);
     while (waiting.length > 0) {
       const calls = waiting.splice(0, countToJoin(waiting));
-      const body = `{"topic":${JSON.stringify(topic)},"calls":[${calls.map(({ json }) => json).join()}]}`;
+      const fields = `"topic":${JSON.stringify(topic)},"calls":[${calls.map(({ json }) => json).join()}]`;
+      const sentMs = wallMs();
+      const repeat = this.#link.isJoined ? () => `{${fields},"firstSentMs":${sentMs}}` : undefined;
       try {
-        const outcomes = await this.#link.call<readonly Outcome[]>('runtime.publish', body);
+        const outcomes = await this.#link.call<readonly Outcome[] | null>('runtime.publish', `{${fields}}`, { repeat });
+        if (outcomes === null) {
+          const message = `the owner ended during the publish, and only a log topic shows what was stored: ${topic} may have the events`;
+          throw new RuntimeConnectionError('CONNECTION_LOST', message);
+        }
         for (const [at, outcome] of outcomes.entries()) {
           if ('failure' in outcome) calls[at]?.reject(errorOf(outcome.failure));
           else calls[at]?.resolve();
@@ -58,6 +69,11 @@ export class RemotePublisher {
     }
     this.#waiting.delete(topic);
   }
+}
+
+function identified(events: readonly EventInit[]): readonly EventInit[] {
+  const now = new Date(wallMs()).toISOString();
+  return events.map((event) => ({ ...event, id: event?.id ?? randomUUID(), time: event?.time ?? now }));
 }
 
 function countToJoin(waiting: readonly QueuedEvent[]): number {

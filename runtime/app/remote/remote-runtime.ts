@@ -2,6 +2,7 @@
  * A client for a running process: the event and state methods of `Runtime`, over its HTTP API.
  */
 
+import { randomUUID } from 'node:crypto';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import {
   checkTimeout,
@@ -122,8 +123,13 @@ export class RemoteRuntime {
     const { timeoutMs = Math.min(TIMEOUT_MAX_MS, Math.max(REQUEST_TIMEOUT_MS, this.#link.connectTimeoutMs)) } = options;
     checkTimeout(timeoutMs);
     const after = this.#subscribed();
-    const body = JSON.stringify({ ...options, topic: topicName(topic), event: await writeEvent(topic, event) });
-    const outcome = await this.#link.request<Outcome>(body, { timeoutMs, signal, after });
+    const written = await writeEvent(topic, event);
+    const { isJoined } = this.#link;
+    // A guest repeats the request for the next owner, and that must not handle it again.
+    const once = isJoined ? { onDuplicate: 'reply', event: { ...written, id: written?.id ?? randomUUID() } } : {};
+    const body = JSON.stringify({ ...options, topic: topicName(topic), event: written, ...once });
+    const repeat = isJoined ? () => body : undefined;
+    const outcome = await this.#link.request<Outcome>(body, { timeoutMs, signal, after, repeat });
     return await readReply(topic, valueIn(outcome));
   }
 
@@ -233,8 +239,12 @@ export class RemoteRuntime {
    * Idempotent.
    */
   async close(): Promise<void> {
-    await Promise.allSettled([...this.#publishing, ...Array.from(this.#members, (member) => member.close())]);
+    await Promise.allSettled([...this.#publishing, this.closeConsumers()]);
     this.#link.close();
+  }
+
+  protected async closeConsumers(): Promise<void> {
+    await Promise.allSettled(Array.from(this.#members, (member) => member.close()));
   }
 
   #send<Value>(send: () => Promise<Value>): Promise<Value> {

@@ -39,7 +39,7 @@ export const CONFIG_REQUESTS: AdminRequestGroup<Runtime> = {
 };
 
 /** A command that has found this process by its port alone must not mistake another application for its own. */
-function withData(host: Runtime, dataDir: string | null): Runtime {
+export function withData(host: Runtime, dataDir: string | null): Runtime {
   const { connect, dataDir: own } = host.pipelines.config.ensemble;
   const real = (path: string): string => (existsSync(path) ? realpathSync(path) : path);
   if (dataDir === null || connect !== null || real(own) === real(dataDir)) return host;

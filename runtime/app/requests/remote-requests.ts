@@ -31,6 +31,7 @@ import {
 } from '../remote/messages.ts';
 import type { Runtime } from '../runtime.ts';
 import { cancelSelection, count, eventInit, events, place } from './request-fields.ts';
+import { missingSince } from './repeated-publish.ts';
 
 /** How much an observable may have emitted that its reader has not taken. Beyond that the stream ends, and the client reports a gap. */
 const WAITING_MAX = 100_000;
@@ -54,10 +55,8 @@ const stateChange = { key: text(), state: derived(json()), timers: derived(json(
 
 const REQUESTS: AdminRequestGroup<Runtime> = {
   'runtime.hello': answered({}, () => ({})),
-  'runtime.publish': answered({ topic, calls: list(json()) }, (params, { host }) =>
-    takesEvents(host, params.topic)
-      ? Promise.all(params.calls.map((call) => outcomeOf(async () => await host.publish(params.topic, eventsIn(call)))))
-      : STOPPING,
+  'runtime.publish': answered({ topic, calls: list(json()), firstSentMs: optional(count()) }, (params, { host }) =>
+    publishCalls(host, params),
   ),
   'runtime.request': answered(
     {
@@ -155,6 +154,23 @@ export const REMOTE_REQUESTS: AdminRequestGroup<Runtime> = Object.fromEntries(
     return [name, { ...handler, answer }];
   }),
 );
+
+interface PublishCalls {
+  readonly topic: string;
+  readonly calls: readonly unknown[];
+  /** Set if a guest repeats the calls, because the owner that got them has ended. */
+  readonly firstSentMs: number | null;
+}
+
+/** @returns null for repeated calls if the topic cannot show what it has stored */
+async function publishCalls(host: Runtime, { topic: name, calls, firstSentMs }: PublishCalls) {
+  if (!takesEvents(host, name)) return STOPPING;
+  const missingOf = firstSentMs === null ? undefined : await missingSince(host, name, firstSentMs);
+  if (!takesEvents(host, name)) return STOPPING;
+  if (missingOf === null) return null;
+  const publish = async (call: unknown) => await host.publish(name, missingOf?.(eventsIn(call)) ?? eventsIn(call));
+  return await Promise.all(calls.map((call) => outcomeOf(() => publish(call))));
+}
 
 /** During a stop, the sender may be a running handler on a pool thread. Other events wait for the next process. */
 function takesEvents({ isStopping, pipelines }: Runtime, name: string): boolean {

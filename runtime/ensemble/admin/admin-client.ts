@@ -64,6 +64,12 @@ export class AdminClient {
     throw new NotRunningError(name, all.filter(isRunning));
   }
 
+  /** Connects to each runtime of a process. */
+  static async connectAll(pid: number): Promise<readonly AdminClient[]> {
+    const live = await connectToLive(listSockets().filter((socket) => socket.pid === pid));
+    return live.map(({ connection }) => new AdminClient(connection));
+  }
+
   /** Use `AdminClient.connect`. */
   private constructor(socket: net.Socket) {
     this.#socket = socket;

@@ -7,6 +7,7 @@
  * namespaces in which these numbers are valid, and a command sees only the sockets of its own network.
  */
 
+import { createHash } from 'node:crypto';
 import { lstatSync, mkdirSync, readdirSync, readlinkSync, unlinkSync } from 'node:fs';
 import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -42,6 +43,11 @@ const UNSPECIFIC = [...WILDCARDS, '127.0.0.1', 'localhost'];
 export function socketPathOf(address: ProcessAddress, serial: number): string {
   const [port, text] = 'connect' in address ? [0, address.connect] : [address.port, address.host];
   return pathOf([network(), port, checksum(text), pidSpace(), process.pid, serial].join('-'));
+}
+
+/** A name in this user's socket directory that stands for a longer path. On Windows, it names a pipe. */
+export function shortPathOf(path: string): string {
+  return pathOf(createHash('sha256').update(path).digest('base64url').slice(0, 16));
 }
 
 /** Creates the directory, and removes the sockets that killed processes have left. @throws Error if others can open the directory */

@@ -243,7 +243,7 @@ function prepare(path: string, onLost: () => void): DirectoryLock {
 }
 
 /** A directory that has files keeps its mode: its owner may have opened it on purpose. */
-function makePrivateDirectory(path: string): void {
+export function makePrivateDirectory(path: string): void {
   nodeFileSystem.makeDirectory(path, 0o700);
   if (fs.readdirSync(path).every((name) => name === 'lost+found')) closeToOthers(path);
 }

@@ -350,8 +350,13 @@ export class Partition {
 
   /** Whether it has events that wait for the end of a transaction. */
   async hasUndecided(): Promise<boolean> {
-    const written = await this.#atOwner(({ link }) => this.#listOffset(link, LATEST, READ_UNCOMMITTED));
+    const written = await this.writtenEnd();
     return written !== null && ((await this.latestEnd()) ?? written) < written;
+  }
+
+  /** Where the written events end, including those that readers cannot see yet. Null once closed. */
+  async writtenEnd(): Promise<number | null> {
+    return await this.#atOwner(({ link }) => this.#listOffset(link, LATEST, READ_UNCOMMITTED));
   }
 
   /** The first offset at or after this time, or else the high-water mark. Null once closed. */

@@ -18,6 +18,7 @@ import { wallMs } from '../../../kit/clock.ts';
 import type { CatalogReader } from '../../catalog/catalog-znodes.ts';
 import { type Comparison, compareWithStored, wantedBy } from '../../catalog/comparison.ts';
 import type { LoadedConfig } from '../../config/load.ts';
+import { JOIN_FOLDER } from '../../join/join-folder.ts';
 import { ask } from '../asking.ts';
 import { connectIfRunning, hasData, namedProcess, openQuietly, type ProcessFlags } from '../stopped-process.ts';
 
@@ -67,7 +68,7 @@ async function compareWithCopy(loaded: LoadedConfig): Promise<Comparison> {
       recursive: true,
       mode: constants.COPYFILE_FICLONE,
       dereference: true,
-      filter: (one) => !basename(one).startsWith('threadkeeper.lock.'),
+      filter: (one) => !basename(one).startsWith('threadkeeper.lock.') && basename(one) !== JOIN_FOLDER,
     });
     copies.set(path, copy);
     return copy;

@@ -1,0 +1,109 @@
+/**
+ * The folder in a data directory through which its processes find each other. Only their user can open it.
+ *
+ *     .join/owner                  the owner's socket, with the HTTP API
+ *     .join/guest-<time>-<random>  a socket for each guest that wants to take over; the time orders them
+ *     .join/threadkeeper.lock.<n>  held during a takeover
+ *
+ * The kernel accepts connections for a frozen process, and refuses them for a dead one, in any container. So a socket shows
+ * whether its process exists, without a timeout.
+ */
+
+import { randomBytes } from 'node:crypto';
+import fs from 'node:fs';
+import net from 'node:net';
+import { join } from 'node:path';
+import { prepareSocketDirectory, removeSocket, shortPathOf } from '../../ensemble/admin/admin-sockets.ts';
+import { listen } from '../../ensemble/net/sockets.ts';
+import { makePrivateDirectory } from '../../ensemble/storage/data-directory.ts';
+import { DataDirectoryError, systemCodeOf } from '../../ensemble/storage/errors.ts';
+import { sharedNs } from '../../kit/clock.ts';
+
+export const JOIN_FOLDER = '.join';
+const GUEST = 'guest-';
+const IS_WINDOWS = process.platform === 'win32';
+/** The system cuts the path of a socket after about 104 bytes, and a guest's name takes 22. */
+const FOLDER_BYTES_MAX = 80;
+
+/** A guest's place in the queue. */
+export interface Ticket {
+  readonly name: string;
+  /** Idempotent. */
+  close(): void;
+}
+
+export class JoinFolder {
+  readonly path: string;
+
+  /** Creates the folder. @throws DataDirectoryError if it belongs to another user, or cannot be created */
+  constructor(dataDir: string) {
+    try {
+      makePrivateDirectory(dataDir);
+      // Volumes of containers belong to root.
+      if (fs.statSync(dataDir).uid !== 0) requireOwn(dataDir, dataDir);
+      this.path = join(fs.realpathSync(dataDir), JOIN_FOLDER);
+      fs.mkdirSync(this.path, { recursive: true, mode: 0o700 });
+      requireOwn(this.path, dataDir);
+      // Kubernetes opens a volume's folders to its group.
+      fs.chmodSync(this.path, 0o700);
+    } catch (cause) {
+      if (!(cause instanceof Error && 'syscall' in cause)) throw cause;
+      throw new DataDirectoryError(dataDir, `it cannot be joined (${cause.message})`, { cause });
+    }
+  }
+
+  get ownerSocket(): string {
+    return this.#socketOf('owner');
+  }
+
+  /** Joins the queue as its newest guest. */
+  async takeTicket(): Promise<Ticket> {
+    const name = `${GUEST}${(sharedNs() / 1000n).toString(36).padStart(10, '0')}-${randomBytes(2).toString('hex')}`;
+    const server = net.createServer((socket) => socket.destroy());
+    await listen(server, { path: this.#socketOf(name), exclusive: true });
+    if (IS_WINDOWS) fs.writeFileSync(join(this.path, name), '');
+    return { name, close: () => void server.close() };
+  }
+
+  /** Counts the living guests that are newer than this one, or all of them. Removes the sockets of dead ones. */
+  async countGuests(after: Ticket | null = null): Promise<number> {
+    const names = fs.readdirSync(this.path).filter((name) => name.startsWith(GUEST) && name > (after?.name ?? ''));
+    const living = names.map(async (name) => {
+      const connection = await connectTo(this.#socketOf(name));
+      if (connection === 'nobody') removeSocket(join(this.path, name));
+      else if (connection !== 'busy') connection.destroy();
+      return connection !== 'nobody';
+    });
+    return (await Promise.all(living)).filter(Boolean).length;
+  }
+
+  #socketOf(name: string): string {
+    if (IS_WINDOWS) return shortPathOf(join(this.path, name));
+    if (Buffer.byteLength(this.path) <= FOLDER_BYTES_MAX) return join(this.path, name);
+    const link = shortPathOf(this.path);
+    // Checked each time, because temp folders get cleaned.
+    if (!fs.existsSync(link)) {
+      prepareSocketDirectory();
+      try {
+        fs.symlinkSync(this.path, link);
+      } catch (error) {
+        if (systemCodeOf(error) !== 'EEXIST') throw error;
+      }
+    }
+    return join(link, name);
+  }
+}
+
+/** `busy`: any other failure, such as the full backlog of a frozen process. */
+export function connectTo(path: string): Promise<net.Socket | 'nobody' | 'busy'> {
+  return new Promise((resolve) => {
+    const socket = net.connect(path, () => resolve(socket));
+    socket.on('error', (error) => resolve(['ENOENT', 'ECONNREFUSED'].includes(systemCodeOf(error)) ? 'nobody' : 'busy'));
+  });
+}
+
+function requireOwn(path: string, dataDir: string): void {
+  const { uid } = fs.statSync(path);
+  if (uid !== (process.getuid?.() ?? uid))
+    throw new DataDirectoryError(dataDir, `it belongs to user ${uid}: run this process as that user to join it`);
+}

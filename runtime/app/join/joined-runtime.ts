@@ -1,0 +1,118 @@
+/**
+ * A process's membership in a shared data directory. All calls go through the owner's socket, also the owner's own. So they behave
+ * the same in both roles, and every method of `RemoteRuntime` works here.
+ */
+
+import { setTimeout as pause } from 'node:timers/promises';
+import { messageOf } from '../../../core/kit/errors.ts';
+import { monotonicMs } from '../../kit/clock.ts';
+import { raceAbort } from '../../kit/race-abort.ts';
+import { BehaviorSubject, type Observable } from '../../kit/rxjs.ts';
+import { RemoteRuntime } from '../remote/remote-runtime.ts';
+import type { Runtime } from '../runtime.ts';
+import { type JoinOptions, Succession } from './succession.ts';
+
+/** The pause after a failed takeover, during which other guests get their turn. */
+const RETRY_MS = { first: 1000, max: 30_000 };
+/** How long a stop waits for this process's calls: first while it may still be the owner, then for the next owner. */
+const CALLS_MS = { before: 1000, after: 10_000 };
+const POLL_MS = 5;
+
+export type Role = 'guest' | 'owner';
+
+export class JoinedRuntime extends RemoteRuntime {
+  /** Emits the current role, and `owner` after a takeover. Completes after `stop`, and never errors. */
+  readonly role$: Observable<Role>;
+  readonly #role = new BehaviorSubject<Role>('guest');
+  readonly #succession: Succession;
+  #runtime: Runtime | null = null;
+  #succeeding: Promise<void> = Promise.resolve();
+  #stopping: Promise<boolean> | null = null;
+
+  /** Use `joinRuntime`. */
+  static async join(options: JoinOptions): Promise<JoinedRuntime> {
+    const succession = await Succession.enter(options, null);
+    const joined = new JoinedRuntime(succession);
+    try {
+      await new Promise<void>((resolve, reject) => {
+        joined.#succeeding = joined.#succeed(resolve).catch(reject);
+      });
+      return joined;
+    } catch (error) {
+      await succession.close();
+      throw error;
+    }
+  }
+
+  private constructor(succession: Succession) {
+    super(succession.link, succession.log);
+    this.#succession = succession;
+    this.role$ = this.#role.asObservable();
+  }
+
+  /**
+   * Leaves the data directory. The owner stops its runtime like `Runtime.stop`, and the newest guest takes over. Consumers are
+   * closed, calls that are under way get their responses, and observables complete. Idempotent.
+   * @returns false if an event or a generator did not finish within `stopTimeoutMs`
+   */
+  stop(): Promise<boolean> {
+    this.#stopping ??= this.#stop();
+    return this.#stopping;
+  }
+
+  /** The same as `stop`. */
+  override async close(): Promise<void> {
+    await this.stop();
+  }
+
+  /** Runs until this process is the owner, or leaves. Rejects only before `onJoined`. */
+  async #succeed(onJoined: () => void): Promise<void> {
+    const { log, dataDir, leaving } = this.#succession;
+    let isGuest = false;
+    const onGuest = (): void => {
+      isGuest = true;
+      onJoined();
+    };
+    for (let [retryMs, notBeforeMs] = [RETRY_MS.first, 0]; ; retryMs = Math.min(RETRY_MS.max, retryMs * 2)) {
+      try {
+        const opened = await this.#succession.takeOver(onGuest, notBeforeMs);
+        if (opened === null) return;
+        this.#runtime = opened.runtime;
+        await raceAbort(opened.begun, leaving);
+        this.#role.next('owner');
+        return onJoined();
+      } catch (error) {
+        if (!isGuest) throw error;
+        if (leaving.aborted) return;
+        this.#runtime = null;
+        const next = `other guests go first, and this process tries again in ${retryMs / 1000} s if none has taken over`;
+        log('error', `cannot take over data directory ${dataDir}: ${messageOf(error)}; ${next}`);
+        notBeforeMs = monotonicMs() + retryMs;
+      }
+    }
+  }
+
+  async #stop(): Promise<boolean> {
+    const succession = this.#succession;
+    succession.leave();
+    await this.#succeeding;
+    await Promise.all([this.closeConsumers(), this.#untilAnswered(CALLS_MS.before)]);
+    try {
+      return (await this.#runtime?.stop()) ?? true;
+    } finally {
+      await this.#untilAnswered(CALLS_MS.after);
+      await succession.close();
+      await super.close();
+      this.#role.complete();
+    }
+  }
+
+  /** Waits for the pending calls, as long as a process could answer them. */
+  async #untilAnswered(withinMs: number): Promise<void> {
+    const succession = this.#succession;
+    const endMs = monotonicMs() + withinMs;
+    const isServed = async (): Promise<boolean> => this.#runtime?.isStopping === false || (await succession.hasOthers());
+    do await pause(POLL_MS);
+    while (succession.link.pending > 0 && monotonicMs() < endMs && (await isServed()));
+  }
+}

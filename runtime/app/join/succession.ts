@@ -1,0 +1,268 @@
+/**
+ * Decides when this process takes over a data directory that several processes have joined.
+ *
+ *     owner's socket accepts ──▶ wait until the connection closes
+ *     directory is locked    ──▶ its holder is starting or stopping, or has no socket yet: ask it for one
+ *     directory is free      ──▶ leave it to newer guests for a while, then start the runtime
+ *
+ * The order of guests is only a preference. The directory's lock is what allows one owner, and the socket keeps guests from
+ * taking the lock of a frozen owner in another container, which looks stale.
+ */
+
+import { once } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import type { Socket } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
+import { AdminClient, RefusedError } from '../../ensemble/admin/admin-client.ts';
+import { StandbyThreads } from '../../ensemble/replica/standby-threads.ts';
+import { type DirectoryLock, lockDirectory } from '../../ensemble/storage/directory-lock.ts';
+import { DataDirectoryError, DirectoryInUseError } from '../../ensemble/storage/errors.ts';
+import { monotonicMs, wallMs } from '../../kit/clock.ts';
+import { createLog, type Log, setLogFormat } from '../../kit/logger.ts';
+import { raceAbort } from '../../kit/race-abort.ts';
+import { sharedAbort } from '../../kit/shared-abort.ts';
+import { useOfDirectories } from '../data-directories.ts';
+import { HttpLink, RuntimeConnectionError } from '../remote/http-link.ts';
+import { loadForStart, type OpenedRuntime, openLoaded, type StartOptions } from '../start-runtime.ts';
+import { connectTo, JoinFolder, type Ticket } from './join-folder.ts';
+import { acceptGuests } from './owner-socket.ts';
+import { checkAgainstOwner, checkPlugins, loadOwnerCode } from './warm-up.ts';
+
+/** A handover is watched closely at first. */
+const POLL_MS = { first: 5, later: 100, firstFor: 3000 };
+/** How long each newer guest gets to begin its takeover. One that takes longer is probably frozen. */
+const TURN_MS = 2000;
+const ASK_EVERY_MS = 500;
+const NEWS_AFTER_MS = 5000;
+
+export interface JoinOptions extends StartOptions {
+  /** How long a call waits while there is no owner, or the owner is frozen. Default 30,000. */
+  readonly connectTimeoutMs?: number | undefined;
+}
+
+type Start = Awaited<ReturnType<typeof loadForStart>>;
+
+export class Succession {
+  readonly dataDir: string;
+  /** Leads to the current owner, which may be this process. */
+  readonly link: HttpLink;
+  readonly log: Log;
+  readonly #start: Start;
+  readonly #folder: JoinFolder;
+  /** False in memory and with an external ensemble: the process is then the owner of a temporary folder. */
+  readonly #isShared: boolean;
+  readonly #leaving = sharedAbort();
+  #threads: StandbyThreads | null;
+  #ticket: Ticket | null = null;
+  #isWarm = false;
+  #isAccepted = false;
+
+  /** @throws ConfigError, DataDirectoryError */
+  static async enter(options: JoinOptions, threads: StandbyThreads | null): Promise<Succession> {
+    return new Succession(await loadForStart(options), threads, options.connectTimeoutMs);
+  }
+
+  private constructor(start: Start, threads: StandbyThreads | null, connectTimeoutMs = 30_000) {
+    const { inMemory, connect, dataDir, logFormat } = start.loaded.config.ensemble;
+    setLogFormat(logFormat);
+    this.#start = start;
+    this.#threads = threads;
+    this.#isShared = !inMemory && connect === null;
+    this.log = start.start.log ?? createLog('runtime');
+    this.dataDir = this.#isShared ? dataDir : mkdtempSync(join(tmpdir(), 'threadkeeper-join-'));
+    this.#folder = new JoinFolder(this.dataDir);
+    const owner = { dataDir: this.dataDir, socketPath: this.#folder.ownerSocket };
+    const warn = (text: string): void => this.log('warn', text);
+    const url = new URL('http://localhost/');
+    this.link = new HttpLink({ url, password: undefined, ca: undefined, connectTimeoutMs, warn, owner });
+  }
+
+  /** Aborted by `leave`. */
+  get leaving(): AbortSignal {
+    return this.#leaving.signal;
+  }
+
+  /**
+   * Waits for this process's turn, and starts the runtime. After a failure, another call waits behind all other guests.
+   * @param onGuest  called once, when this process has passed its checks and an owner has answered
+   * @param notBeforeMs  an elapsed time
+   * @returns null after `leave`
+   * @throws the errors of `start`; DataDirectoryError if the owner's version is incompatible
+   */
+  async takeOver(onGuest: () => void, notBeforeMs = 0): Promise<OpenedRuntime | null> {
+    try {
+      for (;;) {
+        const turn = await this.#untilTurn(onGuest, notBeforeMs).catch((error: unknown) => {
+          if (!this.leaving.aborted) throw error;
+        });
+        if (turn === undefined) return null;
+        const opened = await this.#open().finally(() => turn.release());
+        if (opened !== null) return opened;
+      }
+    } finally {
+      this.#dropTicket();
+    }
+  }
+
+  /** This process no longer takes over, unless it has already begun to. */
+  leave(): void {
+    this.#leaving.abort();
+    this.#dropTicket();
+  }
+
+  /** Whether another process has the directory or may take it. */
+  async hasOthers(): Promise<boolean> {
+    return this.#holder() !== null || (await this.#folder.countGuests()) > 0 || this.#holder() !== null;
+  }
+
+  async close(): Promise<void> {
+    this.leave();
+    this.link.close();
+    await this.#threads?.close();
+    if (!this.#isShared) rmSync(this.dataDir, { recursive: true, force: true });
+  }
+
+  async #untilTurn(onGuest: () => void, notBeforeMs: number): Promise<DirectoryLock> {
+    const signal = this.leaving;
+    let [ownedMs, lockedMs, askedMs] = [monotonicMs(), monotonicMs(), 0];
+    let hasTold = false;
+    for (;;) {
+      signal.throwIfAborted();
+      const owner = await connectTo(this.#folder.ownerSocket);
+      const holder = typeof owner === 'string' ? this.#holder() : null;
+      if (typeof owner !== 'string') {
+        await this.#whileGuest(owner, onGuest);
+        [ownedMs, lockedMs, askedMs, hasTold] = [monotonicMs(), monotonicMs(), monotonicMs(), false];
+      } else if (holder !== null || owner === 'busy') {
+        await this.#warmUp();
+        lockedMs = monotonicMs();
+        if (holder !== null && lockedMs - askedMs > ASK_EVERY_MS) {
+          await this.#askForSocket(holder.pid);
+          askedMs = monotonicMs();
+        }
+        if (!hasTold && lockedMs - ownedMs > NEWS_AFTER_MS) {
+          const by = holder === null ? 'its owner' : `process ${holder.pid}`;
+          this.log('warn', `waiting for data directory ${this.dataDir}: ${by} has it, and does not answer guests yet`);
+          hasTold = true;
+        }
+      } else if (monotonicMs() >= notBeforeMs) {
+        const ahead = await this.#folder.countGuests(this.#ticket);
+        const turn = monotonicMs() - lockedMs >= ahead * TURN_MS && !signal.aborted ? this.#lockTurn() : null;
+        if (turn !== null) return turn;
+      }
+      await pause(monotonicMs() - ownedMs < POLL_MS.firstFor ? POLL_MS.first : POLL_MS.later, null, { signal });
+    }
+  }
+
+  /** Resolves when the owner has gone. */
+  async #whileGuest(owner: Socket, onGuest: () => void): Promise<void> {
+    const gone = sharedAbort();
+    const closed = once(owner.resume(), 'close')
+      .catch(() => {}) // a reset
+      .then(() => gone.abort());
+    const disconnect = (): void => void owner.destroy();
+    this.leaving.addEventListener('abort', disconnect);
+    try {
+      this.leaving.throwIfAborted();
+      this.link.retryNow();
+      await this.#warmUp();
+      if (!this.#isAccepted && (await this.#greet(gone.signal))) {
+        this.#ticket = await this.#folder.takeTicket();
+        this.#isAccepted = true;
+        this.leaving.throwIfAborted();
+        onGuest();
+      }
+      if (this.#isAccepted) await closed;
+    } finally {
+      this.leaving.removeEventListener('abort', disconnect);
+      disconnect();
+    }
+  }
+
+  /** @returns false if the owner has not answered */
+  async #greet(signal: AbortSignal): Promise<boolean> {
+    try {
+      await this.link.call('runtime.hello', '{}', { signal });
+      if (this.#start.start.pipelines !== false) await checkAgainstOwner(this.#start.loaded, this.link, signal);
+      return true;
+    } catch (error) {
+      if (signal.aborted) return false;
+      if (!(error instanceof RuntimeConnectionError)) throw error;
+      if (error.code === 'REFUSED') throw new DataDirectoryError(this.dataDir, error.message.replace(/^.*? refuses: /, ''));
+      this.log('warn', `waiting to join: ${error.message}`);
+      return false;
+    }
+  }
+
+  async #warmUp(): Promise<void> {
+    if (!this.#isWarm) {
+      if (this.#start.start.pipelines !== false) await checkPlugins(this.#start.loaded);
+      await loadOwnerCode();
+      this.#isWarm = true;
+    }
+    const count = this.#start.loaded.config.ensemble.servers.length;
+    this.#threads ??= new StandbyThreads({ count, storage: 'files' });
+  }
+
+  /** A holder that is frozen, starting or in another container does not answer, and is asked again later. */
+  async #askForSocket(pid: number): Promise<void> {
+    const clients = await AdminClient.connectAll(pid).catch(() => []);
+    const asking = clients.map(async (client) => {
+      const timeout = AbortSignal.timeout(ASK_EVERY_MS);
+      try {
+        await raceAbort(client.ask('join.open', { dataDir: this.dataDir }), timeout);
+      } catch (error) {
+        if (!(error instanceof RefusedError && error.code === 'UNKNOWN_REQUEST') || this.#isAccepted) return;
+        const problem = `incompatible versions: process ${pid} runs a Threadkeeper that takes no guests. Stop it first`;
+        throw new DataDirectoryError(this.dataDir, problem);
+      } finally {
+        client.close();
+      }
+    });
+    await Promise.all(asking);
+  }
+
+  /** One takeover at a time: a start checks its ports before it locks the directory, so two would find each other's checks. */
+  #lockTurn(): DirectoryLock | null {
+    try {
+      return lockDirectory(this.#folder.path, { onLost: () => {}, now: wallMs });
+    } catch (error) {
+      if (error instanceof DirectoryInUseError) return null;
+      throw error;
+    }
+  }
+
+  /** @returns null if another process was faster */
+  async #open(): Promise<OpenedRuntime | null> {
+    if (this.#holder() !== null) return null;
+    const threads = this.#threads ?? new StandbyThreads({ count: 0, storage: 'files' });
+    this.#threads = null;
+    const { loaded, start } = this.#start;
+    if (this.#isAccepted) this.log('info', `taking over data directory ${this.dataDir}`);
+    try {
+      const { runtime, begun } = await openLoaded(loaded, threads, start);
+      const accepting = begun.then(async () => {
+        await acceptGuests(runtime, this.#folder, this.log).catch(async (error: unknown) => {
+          await runtime.close();
+          throw error;
+        });
+        this.link.retryNow();
+      });
+      return { runtime, begun: accepting };
+    } catch (error) {
+      if (error instanceof DirectoryInUseError) return null;
+      throw error;
+    }
+  }
+
+  #holder(): DirectoryInUseError | null {
+    return this.#isShared ? useOfDirectories(this.#start.loaded.config.ensemble) : null;
+  }
+
+  #dropTicket(): void {
+    this.#ticket?.close();
+    this.#ticket = null;
+  }
+}

@@ -1,0 +1,49 @@
+/** What a guest does before it may take over: it finds the errors that a start would find, and loads the code that a start needs. */
+
+import { refusalOf } from '../../../core/events/plan/mismatches.ts';
+import { ConfigError } from '../../../core/kit/errors.ts';
+import { readSecurity } from '../../ensemble/security/read-security.ts';
+import { checkPipelines } from '../../events/pipeline/config/check-pipelines.ts';
+import { mainThreadLoader } from '../../events/pipeline/plugins/plugin-loader.ts';
+import { schemasOf } from '../../events/pipeline/schemas/schemas.ts';
+import { SYSTEM_SEAMS } from '../../events/shared/seams.ts';
+import { type Comparison, wantedBy } from '../catalog/comparison.ts';
+import type { LoadedConfig } from '../config/load.ts';
+import type { HttpLink } from '../remote/http-link.ts';
+
+/** Loads the plugins, but creates no step and runs no hook. @throws ConfigError, PluginError */
+export async function checkPlugins({ config, directory, file }: LoadedConfig): Promise<void> {
+  const [origin, seams] = [file ?? 'configuration', SYSTEM_SEAMS];
+  await readSecurity(config.ensemble);
+  await checkPipelines({ config, loader: mainThreadLoader(directory, seams), origin, directory, seams });
+  await schemasOf({ schemas: config.schemas, directory, origin, services: null });
+}
+
+/** Asks the owner whether the stored pipelines allow this configuration. @throws ConfigError, RuntimeConnectionError */
+export async function checkAgainstOwner({ config, file }: LoadedConfig, link: HttpLink, signal: AbortSignal) {
+  const body = JSON.stringify({ pipelines: wantedBy(config) });
+  const { problems, mismatches } = await link.call<Comparison>('config.compare', body, { signal });
+  const refused = config.strict ? mismatches.map(refusalOf) : [];
+  const all = [...problems, ...refused].map((problem) => ({ origin: file ?? 'configuration', ...problem }));
+  if (all.length > 0) throw new ConfigError(all);
+}
+
+/** A module that is missing here is only loaded later, while callers wait. */
+export async function loadOwnerCode(): Promise<void> {
+  await Promise.all([
+    import('../runtime.ts'),
+    import('../observe-runtime.ts'),
+    import('../catalog/pipeline-catalog.ts'),
+    import('../live-config/live-config.ts'),
+    import('../moves/topic-places.ts'),
+    import('../page/dashboard.ts'),
+    import('../page/page-server.ts'),
+    import('../requests/table.ts'),
+    import('../../client/bus-client.ts'),
+    import('../../client/index.ts'),
+    import('../../events/pipeline/pipelines.ts'),
+    import('../../events/shared/client-znodes.ts'),
+    import('../../events/shared/tree-access/client-tree.ts'),
+    import('../../events/topics/open-event-log.ts'),
+  ]);
+}

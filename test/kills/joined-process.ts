@@ -1,0 +1,7 @@
+/** Joins a data directory with the configuration in its working directory, prints its roles, and stops at SIGTERM. */
+
+import { joinRuntime } from 'threadkeeper';
+
+const runtime = await joinRuntime();
+process.on('SIGTERM', () => void runtime.stop());
+runtime.role$.subscribe((role) => console.log(role));

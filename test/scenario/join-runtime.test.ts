@@ -1,0 +1,290 @@
+/** `joinRuntime` and `start --join`: handovers, owners that die or freeze, and versions that cannot take over. */
+
+import { once } from 'node:events';
+import { existsSync, mkdirSync, readdirSync, statSync, utimesSync, writeFileSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
+import { request } from 'node:http';
+import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
+import { fileURLToPath } from 'node:url';
+import { firstValueFrom } from 'rxjs';
+import {
+  ConfigError,
+  type Configuration,
+  DirectoryInUseError,
+  type JoinedRuntime,
+  type JoinOptions,
+  joinRuntime,
+  PluginError,
+  RuntimeConnectionError,
+  start,
+} from 'threadkeeper';
+import { definePlugin } from 'threadkeeper/plugin';
+import { openAdminServer } from '../../runtime/ensemble/admin/admin-server.ts';
+import { AdminRequests } from '../../runtime/ensemble/admin/admin-requests.ts';
+import { lockDirectory } from '../../runtime/ensemble/storage/directory-lock.ts';
+import { eventually } from '../support/eventually.ts';
+import { findFreePortRun } from '../support/free-ports.ts';
+import { testPlugin } from '../support/pipelines.ts';
+import { assert, suite } from '../support/suite.ts';
+import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+import { runThreadkeeper, startThreadkeeper, ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
+
+const t = suite('scenario/join-runtime');
+const directory = makeTemporaryDirectory('join-runtime');
+const JOINED_PROCESS = fileURLToPath(new URL('../kills/joined-process.js', import.meta.url));
+const NEVER_MS = 3_600_000;
+const VISIT = { type: 'visit', partitionkey: 'ada' };
+let runs = 0;
+let cwd: string;
+let dataDir: string;
+let lines: string[];
+let endings: (() => Promise<unknown>)[];
+
+const failureOf = (promise: Promise<unknown>) => promise.catch((error: unknown) => error);
+const roleOf = (runtime: JoinedRuntime) => firstValueFrom(runtime.role$);
+const untilOwner = (runtime: JoinedRuntime) => eventually(async () => (await roleOf(runtime)) === 'owner');
+
+function configOf(handler: unknown = testPlugin('counting-handler'), more: object = {}): Configuration {
+  return {
+    ensemble: { clientPort: 0, replicas: 1, dataDir },
+    propagator: 'log',
+    topics: { notes: { partitions: 3 }, hints: { propagator: 'memory' } },
+    pipelines: [{ name: 'visits', topic: 'visits', handler }],
+    ...more,
+  } as Configuration;
+}
+
+async function joinHere(config = configOf(), options: JoinOptions = {}): Promise<JoinedRuntime> {
+  const log = (_: string, line: string): void => void lines.push(line);
+  const runtime = await joinRuntime({ config, connectTimeoutMs: NEVER_MS, log, ...options });
+  endings.push(() => runtime.stop());
+  return runtime;
+}
+
+function run(args: readonly string[], main?: string): ThreadkeeperProcess {
+  const child = new ThreadkeeperProcess(args, { cwd, ...(main === undefined ? {} : { main }) });
+  endings.unshift(() => child.kill9());
+  return child;
+}
+
+async function joinElsewhere(role: string): Promise<ThreadkeeperProcess> {
+  const child = run([], JOINED_PROCESS);
+  await eventually(() => child.stdout !== '' || child.stderr.includes('Error'));
+  assert.is(child.stdout, `${role}\n`, child.stderr);
+  return child;
+}
+
+t.before.each(() => {
+  cwd = join(directory.path, String(runs++));
+  dataDir = join(cwd, 'data');
+  [lines, endings] = [[], []];
+  mkdirSync(cwd);
+  writeFileSync(join(cwd, '.threadkeeperrc.json'), JSON.stringify(configOf()));
+});
+
+t.after.each(async () => {
+  for (const end of endings) await end();
+});
+
+t.after(() => directory.remove());
+
+t('the newest guest takes over with its own code, in a directory whose path is too long for a socket', async () => {
+  dataDir = join(cwd, 'long'.repeat(30));
+  const version = (reply: number) => joinHere(configOf(() => ({ reply })));
+  const [first, second, third] = [await version(1), await version(2), await version(3)];
+  assert.equal(await Promise.all([first, second, third].map(roleOf)), ['owner', 'guest', 'guest']);
+  assert.is(statSync(join(dataDir, '.join')).mode & 0o777, 0o700);
+  assert.is(await third.request('visits', VISIT), 1);
+  const last = first.request('visits', VISIT);
+  assert.is(await first.stop(), true);
+  assert.ok([1, 3].includes(Number(await last)));
+  assert.is(await second.request('visits', VISIT), 3);
+  await third.stop();
+  assert.is(await second.request('visits', VISIT), 2);
+  await untilOwner(second);
+});
+
+t('of processes that join at once with fixed ports, one is the owner', async () => {
+  const ensemble = { clientPort: await findFreePortRun(1), replicas: 1, dataDir };
+  const all = await Promise.all([1, 2, 3].map(() => joinHere(configOf(undefined, { ensemble }))));
+  assert.equal((await Promise.all(all.map(roleOf))).sort(), ['guest', 'guest', 'owner']);
+});
+
+t('through kills and stops of the owner, each request and publish takes effect once, and observables have no gap', async () => {
+  let owner = await joinElsewhere('owner');
+  const guest = await joinHere();
+  const [seen, gaps]: [string[], string[]] = [[], []];
+  guest.events('notes', { onGap: ({ reason }) => gaps.push(reason) }).subscribe(({ data }) => seen.push(String(data)));
+  let [sent, isOver] = [0, false];
+  const published: string[] = [];
+  const ask = async (partitionkey: string): Promise<void> => {
+    for (let count = 1; !isOver; count += 1, sent += 1)
+      assert.is(await guest.request('visits', { type: 'visit', partitionkey }, { timeoutMs: NEVER_MS }), count);
+  };
+  const publish = async (name: string): Promise<void> => {
+    for (let count = 1; !isOver; count += 1) {
+      const some = ['a', 'b', 'c'].map((part) => `${name}-${count}-${part}`);
+      await guest.publish('notes', some.map((data) => ({ type: 'note', data })));
+      published.push(...some);
+    }
+  };
+  const callers = Promise.all([...['ada', 'bob', 'cy', 'di'].map(ask), ...['x', 'y'].map(publish)]);
+  const untilMore = (before = sent) => Promise.race([callers, eventually(() => sent > before + 20)]);
+  try {
+    for (const signal of ['SIGKILL', 'SIGTERM', 'SIGKILL', 'SIGKILL'] as const) {
+      const next = await joinElsewhere('guest');
+      await untilMore();
+      assert.is(await owner.signal(signal), signal === 'SIGTERM' ? 0 : null);
+      await eventually(() => next.stdout.includes('owner'));
+      owner = next;
+    }
+    await owner.kill9();
+    await untilOwner(guest);
+    await untilMore();
+  } finally {
+    isOver = true;
+  }
+  await callers;
+  await eventually(() => new Set(seen).size >= published.length);
+  assert.equal([seen.sort(), gaps], [published.sort(), []]);
+});
+
+/** Posts to the owner's socket as a guest would. */
+async function post(name: string, body: object, protocol = '1'): Promise<unknown> {
+  const headers = { 'content-type': 'application/json', 'threadkeeper-join': protocol };
+  const sent = request({ socketPath: join(dataDir, '.join/owner'), path: `/api/${name}`, method: 'POST', headers, agent: false });
+  const [response] = await once(sent.end(JSON.stringify(body)), 'response');
+  return JSON.parse(await text(response));
+}
+
+t('a repeated publish stores only the events that are missing, and is refused where the topic cannot tell', async () => {
+  const runtime = await joinHere();
+  const note = (id: string, time = '2030-01-01T00:00:00.000Z') => ({ type: 'note', id, time, data: id, partitionkey: 'k' });
+  const seen: unknown[] = [];
+  runtime.events('notes').subscribe(({ data }) => seen.push(data));
+  const firstSentMs = Date.now();
+  await runtime.publish('notes', [note('stored'), note('reused')]);
+  const calls = [[note('stored'), note('missing')], [note('reused', '2030-01-01T00:00:01.000Z')]];
+  assert.equal(await post('runtime.publish', { topic: 'notes', calls, firstSentMs }), [{}, {}]);
+  await eventually(() => seen.length >= 4);
+  assert.equal(seen, ['stored', 'reused', 'missing', 'reused']);
+  assert.is(await post('runtime.publish', { topic: 'hints', calls, firstSentMs }), null);
+});
+
+t('a write that cannot be repeated rejects with applied unknown when the owner dies under it', async () => {
+  // The handler ends its process before the full topic has taken the whole publish.
+  writeFileSync(
+    join(cwd, 'dying.mjs'),
+    `import { defineHandler } from '${import.meta.resolve('threadkeeper/plugin')}';
+    export default defineHandler({ name: 'dying', create: () => ({ handle() { process.kill(process.pid, 'SIGKILL'); } }) });`,
+  );
+  const topics = { visits: { propagator: { use: 'memory', options: { capacity: 1 } } } };
+  writeFileSync(join(cwd, '.threadkeeperrc.json'), JSON.stringify(configOf('./dying.mjs', { topics })));
+  await joinElsewhere('owner');
+  const guest = await joinHere(configOf(() => {}, { topics }));
+  const failure = await failureOf(guest.publish('visits', Array.from({ length: 5000 }, () => VISIT)));
+  assert.instance(failure, RuntimeConnectionError);
+  assert.is(Object(failure).applied, 'unknown');
+});
+
+t('a guest with a wrong configuration or a broken plugin is refused, and the owner continues', async () => {
+  const owner = await joinHere(configOf(undefined, { strict: true }));
+  await owner.request('visits', VISIT);
+  writeFileSync(join(cwd, 'broken.mjs'), "throw new Error('a bad version');");
+  assert.instance(await failureOf(joinHere(configOf(join(cwd, 'broken.mjs')))), PluginError);
+  assert.instance(await failureOf(joinHere(configOf('no-such-handler'))), ConfigError);
+  const pipelines = [{ name: 'renamed', topic: 'visits', handler: testPlugin('counting-handler') }];
+  const refusal = await failureOf(joinHere(configOf(undefined, { strict: true, pipelines })));
+  assert.instance(refusal, ConfigError);
+  assert.match(String(refusal), 'formerly');
+  assert.equal(readdirSync(join(dataDir, '.join')).filter((name) => name.startsWith('guest')), []);
+  assert.is(await owner.request('visits', VISIT), 2);
+});
+
+t('after a failed takeover the next guest gets the turn, and the failed one tries again when it is alone', async () => {
+  let isBroken = true;
+  const fragile = definePlugin({
+    name: 'fragile',
+    apply({ hooks }) {
+      hooks.start.tapPromise('fragile', async () => {
+        if (isBroken) throw new Error('no database');
+      });
+    },
+  });
+  const [owner, good, bad] = [await joinHere(), await joinHere(), await joinHere(configOf(undefined, { plugins: [fragile] }))];
+  await owner.stop();
+  assert.is(await bad.request('visits', VISIT), 1);
+  await untilOwner(good);
+  assert.match(lines.join('\n'), /cannot take over data directory .*no database/);
+  isBroken = false;
+  await good.stop();
+  assert.is(await bad.request('visits', VISIT), 2);
+  await untilOwner(bad);
+});
+
+t('a frozen owner keeps the directory even if its lock looks stale, and a frozen guest loses its turn', async () => {
+  const owner = await joinElsewhere('owner');
+  const guest = await joinHere(configOf(), { connectTimeoutMs: 100 });
+  const newest = await joinElsewhere('guest');
+  owner.freeze();
+  // As if the owner were in another container, and had been frozen for long.
+  const lock = join(dataDir, 'threadkeeper.lock.1');
+  writeFileSync(lock, JSON.stringify({ ...JSON.parse(await readFile(lock, 'utf8')), namespace: 'another' }));
+  for (const path of [lock, join(dataDir, 'threadkeeper.lock.alive.1')]) utimesSync(path, 0, 0);
+  const failure = await failureOf(guest.stateOf('visits', 'ada'));
+  assert.instance(failure, RuntimeConnectionError);
+  assert.match(String(failure), 'does not respond');
+  assert.equal([await roleOf(guest), newest.stdout], ['guest', 'guest\n']);
+  newest.freeze();
+  await owner.kill9();
+  await untilOwner(guest);
+});
+
+t('a guest of another version is told so', async () => {
+  const owner = await joinHere();
+  assert.match(JSON.stringify(await post('runtime.hello', {}, '2')), 'incompatible versions');
+  await owner.stop();
+  // An owner from before `joinRuntime`: it has the lock, and a control socket that knows no guests.
+  const lock = lockDirectory(dataDir, { onLost: () => {}, now: Date.now });
+  const control = await openAdminServer({ port: 1, host: 'old' }, async () => ({ requests: new AdminRequests([]), host: null }));
+  endings.push(() => control.close().then(lock.release));
+  assert.match(String(await failureOf(joinHere())), `incompatible versions: process ${process.pid}`);
+});
+
+t('start on a directory in use names joinRuntime, also when its ports are taken, and guests can join it', async () => {
+  const config = configOf(undefined, { ensemble: { clientPort: await findFreePortRun(1), replicas: 1, dataDir } });
+  const first = await start({ config });
+  endings.push(() => first.stop());
+  const failure = await failureOf(start({ config }));
+  assert.instance(failure, DirectoryInUseError);
+  assert.match(String(failure), /data directory .* is in use by .*joinRuntime/);
+  assert.not.ok(existsSync(join(dataDir, '.join')));
+  const guest = await joinHere(config);
+  assert.is(await guest.request('visits', VISIT), 1);
+  await first.stop();
+  assert.is(await guest.request('visits', VISIT), 2);
+});
+
+t('in memory, a process is always its own owner', async () => {
+  const runtime = await joinHere(configOf(undefined, { ensemble: { clientPort: 0, replicas: 1, inMemory: true } }));
+  assert.equal([await roleOf(runtime), await runtime.request('visits', VISIT)], ['owner', 1]);
+});
+
+t('start --join waits, is ready when the old process leaves, and exits at once with a broken plugin', async () => {
+  const old = await startThreadkeeper([], { cwd });
+  endings.push(() => old.kill9());
+  const [next, leaving] = [run(['start', '--join']), run(['start', '--join'])];
+  await eventually(() => [next, leaving].every(({ stdout }) => stdout === `joined dataDir=${dataDir}\n`));
+  assert.is(await leaving.signal('SIGTERM'), 0);
+  writeFileSync(join(cwd, 'broken.mjs'), "throw new Error('a bad version');");
+  writeFileSync(join(cwd, 'bad.json'), JSON.stringify(configOf('./broken.mjs')));
+  const bad = await runThreadkeeper(['start', '--join', 'bad.json'], { cwd });
+  assert.equal([bad.exitCode, bad.stderr.includes('a bad version')], [4, true]);
+  assert.is(next.isReady, false);
+  assert.is(await old.signal('SIGTERM'), 0);
+  await eventually(() => next.isReady);
+  assert.is(await next.signal('SIGTERM'), 0);
+});
+
+t.run();
