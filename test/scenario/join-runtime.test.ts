@@ -19,9 +19,9 @@ import {
   RuntimeConnectionError,
   start,
 } from 'threadkeeper';
-import { definePlugin } from 'threadkeeper/plugin';
-import { openAdminServer } from '../../runtime/ensemble/admin/admin-server.ts';
+import { definePlugin, fields } from 'threadkeeper/plugin';
 import { AdminRequests } from '../../runtime/ensemble/admin/admin-requests.ts';
+import { openAdminServer } from '../../runtime/ensemble/admin/admin-server.ts';
 import { lockDirectory } from '../../runtime/ensemble/storage/directory-lock.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePortRun } from '../support/free-ports.ts';
@@ -111,66 +111,89 @@ t('of processes that join at once with fixed ports, one is the owner', async () 
   assert.equal((await Promise.all(all.map(roleOf))).sort(), ['guest', 'guest', 'owner']);
 });
 
-t('through kills and stops of the owner, each request and publish takes effect once, and observables have no gap', async () => {
-  let owner = await joinElsewhere('owner');
-  const guest = await joinHere();
-  const [seen, gaps]: [string[], string[]] = [[], []];
-  guest.events('notes', { onGap: ({ reason }) => gaps.push(reason) }).subscribe(({ data }) => seen.push(String(data)));
-  let [sent, isOver] = [0, false];
-  const published: string[] = [];
-  const ask = async (partitionkey: string): Promise<void> => {
-    for (let count = 1; !isOver; count += 1, sent += 1)
-      assert.is(await guest.request('visits', { type: 'visit', partitionkey }, { timeoutMs: NEVER_MS }), count);
-  };
-  const publish = async (name: string): Promise<void> => {
-    for (let count = 1; !isOver; count += 1) {
-      const some = ['a', 'b', 'c'].map((part) => `${name}-${count}-${part}`);
-      await guest.publish('notes', some.map((data) => ({ type: 'note', data })));
-      published.push(...some);
-    }
-  };
-  const callers = Promise.all([...['ada', 'bob', 'cy', 'di'].map(ask), ...['x', 'y'].map(publish)]);
-  const untilMore = (before = sent) => Promise.race([callers, eventually(() => sent > before + 20)]);
-  try {
-    for (const signal of ['SIGKILL', 'SIGTERM', 'SIGKILL', 'SIGKILL'] as const) {
-      const next = await joinElsewhere('guest');
+t(
+  'through kills and stops of the owner, each request and publish takes effect once, and observables have no gap',
+  async () => {
+    let owner = await joinElsewhere('owner');
+    const guest = await joinHere();
+    const [seen, gaps]: [string[], string[]] = [[], []];
+    guest
+      .events('notes', { onGap: ({ reason }) => gaps.push(reason) })
+      .subscribe(({ data }) => seen.push(String(data)));
+    let [sent, isOver] = [0, false];
+    const published: string[] = [];
+    const ask = async (partitionkey: string): Promise<void> => {
+      for (let count = 1; !isOver; count += 1, sent += 1)
+        assert.is(await guest.request('visits', { type: 'visit', partitionkey }, { timeoutMs: NEVER_MS }), count);
+    };
+    const publish = async (name: string): Promise<void> => {
+      for (let count = 1; !isOver; count += 1) {
+        const some = ['a', 'b', 'c'].map((part) => `${name}-${count}-${part}`);
+        await guest.publish(
+          'notes',
+          some.map((data) => ({ type: 'note', data })),
+        );
+        published.push(...some);
+      }
+    };
+    const callers = Promise.all([...['ada', 'bob', 'cy', 'di'].map(ask), ...['x', 'y'].map(publish)]);
+    const untilMore = (before = sent) => Promise.race([callers, eventually(() => sent > before + 20)]);
+    try {
+      for (const signal of ['SIGKILL', 'SIGTERM', 'SIGKILL', 'SIGKILL'] as const) {
+        const next = await joinElsewhere('guest');
+        await untilMore();
+        assert.is(await owner.signal(signal), signal === 'SIGTERM' ? 0 : null);
+        await eventually(() => next.stdout.includes('owner'));
+        owner = next;
+      }
+      await owner.kill9();
+      await untilOwner(guest);
       await untilMore();
-      assert.is(await owner.signal(signal), signal === 'SIGTERM' ? 0 : null);
-      await eventually(() => next.stdout.includes('owner'));
-      owner = next;
+    } finally {
+      isOver = true;
     }
-    await owner.kill9();
-    await untilOwner(guest);
-    await untilMore();
-  } finally {
-    isOver = true;
-  }
-  await callers;
-  await eventually(() => new Set(seen).size >= published.length);
-  assert.equal([seen.sort(), gaps], [published.sort(), []]);
-});
+    await callers;
+    await eventually(() => new Set(seen).size >= published.length);
+    assert.equal([seen.sort(), gaps], [published.sort(), []]);
+  },
+);
 
 /** Posts to the owner's socket as a guest would. */
 async function post(name: string, body: object, protocol = '1'): Promise<unknown> {
   const headers = { 'content-type': 'application/json', 'threadkeeper-join': protocol };
-  const sent = request({ socketPath: join(dataDir, '.join/owner'), path: `/api/${name}`, method: 'POST', headers, agent: false });
+  const sent = request({
+    socketPath: join(dataDir, '.join/owner'),
+    path: `/api/${name}`,
+    method: 'POST',
+    headers,
+    agent: false,
+  });
   const [response] = await once(sent.end(JSON.stringify(body)), 'response');
   return JSON.parse(await text(response));
 }
 
-t('a repeated publish stores only the events that are missing, and is refused where the topic cannot tell', async () => {
-  const runtime = await joinHere();
-  const note = (id: string, time = '2030-01-01T00:00:00.000Z') => ({ type: 'note', id, time, data: id, partitionkey: 'k' });
-  const seen: unknown[] = [];
-  runtime.events('notes').subscribe(({ data }) => seen.push(data));
-  const firstSentMs = Date.now();
-  await runtime.publish('notes', [note('stored'), note('reused')]);
-  const calls = [[note('stored'), note('missing')], [note('reused', '2030-01-01T00:00:01.000Z')]];
-  assert.equal(await post('runtime.publish', { topic: 'notes', calls, firstSentMs }), [{}, {}]);
-  await eventually(() => seen.length >= 4);
-  assert.equal(seen, ['stored', 'reused', 'missing', 'reused']);
-  assert.is(await post('runtime.publish', { topic: 'hints', calls, firstSentMs }), null);
-});
+t(
+  'a repeated publish stores only the events that are missing, and is refused where the topic cannot tell',
+  async () => {
+    const runtime = await joinHere();
+    const note = (id: string, time = '2030-01-01T00:00:00.000Z') => ({
+      type: 'note',
+      id,
+      time,
+      data: id,
+      partitionkey: 'k',
+    });
+    const seen: unknown[] = [];
+    runtime.events('notes').subscribe(({ data }) => seen.push(data));
+    const firstSentMs = Date.now();
+    await runtime.publish('notes', [note('stored'), note('reused')]);
+    const calls = [[note('stored'), note('missing')], [note('reused', '2030-01-01T00:00:01.000Z')]];
+    assert.equal(await post('runtime.publish', { topic: 'notes', calls, firstSentMs }), [{}, {}]);
+    await eventually(() => seen.length >= 4);
+    assert.equal(seen, ['stored', 'reused', 'missing', 'reused']);
+    assert.is(await post('runtime.publish', { topic: 'hints', calls, firstSentMs }), null);
+  },
+);
 
 t('a write that cannot be repeated rejects with applied unknown when the owner dies under it', async () => {
   // The handler ends its process before the full topic has taken the whole publish.
@@ -183,7 +206,12 @@ t('a write that cannot be repeated rejects with applied unknown when the owner d
   writeFileSync(join(cwd, '.threadkeeperrc.json'), JSON.stringify(configOf('./dying.mjs', { topics })));
   await joinElsewhere('owner');
   const guest = await joinHere(configOf(() => {}, { topics }));
-  const failure = await failureOf(guest.publish('visits', Array.from({ length: 5000 }, () => VISIT)));
+  const failure = await failureOf(
+    guest.publish(
+      'visits',
+      Array.from({ length: 5000 }, () => VISIT),
+    ),
+  );
   assert.instance(failure, RuntimeConnectionError);
   assert.is(Object(failure).applied, 'unknown');
 });
@@ -198,7 +226,10 @@ t('a guest with a wrong configuration or a broken plugin is refused, and the own
   const refusal = await failureOf(joinHere(configOf(undefined, { strict: true, pipelines })));
   assert.instance(refusal, ConfigError);
   assert.match(String(refusal), 'formerly');
-  assert.equal(readdirSync(join(dataDir, '.join')).filter((name) => name.startsWith('guest')), []);
+  assert.equal(
+    readdirSync(join(dataDir, '.join')).filter((name) => name.startsWith('guest')),
+    [],
+  );
   assert.is(await owner.request('visits', VISIT), 2);
 });
 
@@ -206,13 +237,18 @@ t('after a failed takeover the next guest gets the turn, and the failed one trie
   let isBroken = true;
   const fragile = definePlugin({
     name: 'fragile',
+    options: fields({}),
     apply({ hooks }) {
-      hooks.start.tapPromise('fragile', async () => {
+      hooks.start.tap(() => {
         if (isBroken) throw new Error('no database');
       });
     },
   });
-  const [owner, good, bad] = [await joinHere(), await joinHere(), await joinHere(configOf(undefined, { plugins: [fragile] }))];
+  const [owner, good, bad] = [
+    await joinHere(),
+    await joinHere(),
+    await joinHere(configOf(undefined, { plugins: [fragile] })),
+  ];
   await owner.stop();
   assert.is(await bad.request('visits', VISIT), 1);
   await untilOwner(good);
@@ -247,7 +283,10 @@ t('a guest of another version is told so', async () => {
   await owner.stop();
   // An owner from before `joinRuntime`: it has the lock, and a control socket that knows no guests.
   const lock = lockDirectory(dataDir, { onLost: () => {}, now: Date.now });
-  const control = await openAdminServer({ port: 1, host: 'old' }, async () => ({ requests: new AdminRequests([]), host: null }));
+  const control = await openAdminServer({ port: 1, host: 'old' }, async () => ({
+    requests: new AdminRequests([]),
+    host: null,
+  }));
   endings.push(() => control.close().then(lock.release));
   assert.match(String(await failureOf(joinHere())), `incompatible versions: process ${process.pid}`);
 });

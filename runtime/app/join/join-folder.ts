@@ -98,7 +98,9 @@ export class JoinFolder {
 export function connectTo(path: string): Promise<net.Socket | 'nobody' | 'busy'> {
   return new Promise((resolve) => {
     const socket = net.connect(path, () => resolve(socket));
-    socket.on('error', (error) => resolve(['ENOENT', 'ECONNREFUSED'].includes(systemCodeOf(error)) ? 'nobody' : 'busy'));
+    socket.on('error', (error) =>
+      resolve(['ENOENT', 'ECONNREFUSED'].includes(systemCodeOf(error)) ? 'nobody' : 'busy'),
+    );
   });
 }
 

@@ -111,7 +111,8 @@ export class JoinedRuntime extends RemoteRuntime {
   async #untilAnswered(withinMs: number): Promise<void> {
     const succession = this.#succession;
     const endMs = monotonicMs() + withinMs;
-    const isServed = async (): Promise<boolean> => this.#runtime?.isStopping === false || (await succession.hasOthers());
+    const isServed = async (): Promise<boolean> =>
+      this.#runtime?.isStopping === false || (await succession.hasOthers());
     do await pause(POLL_MS);
     while (succession.link.pending > 0 && monotonicMs() < endMs && (await isServed()));
   }

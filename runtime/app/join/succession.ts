@@ -190,7 +190,8 @@ export class Succession {
     } catch (error) {
       if (signal.aborted) return false;
       if (!(error instanceof RuntimeConnectionError)) throw error;
-      if (error.code === 'REFUSED') throw new DataDirectoryError(this.dataDir, error.message.replace(/^.*? refuses: /, ''));
+      if (error.code === 'REFUSED')
+        throw new DataDirectoryError(this.dataDir, error.message.replace(/^.*? refuses: /, ''));
       this.log('warn', `waiting to join: ${error.message}`);
       return false;
     }

@@ -201,7 +201,8 @@ class Page {
     if (why !== null) return refuse(response, { status: 403, text: why });
     const params =
       method === 'POST' ? await readBody(request, this.#bodies) : parseParams(url.searchParams.get('params') ?? '{}');
-    if (!isGuest && isLogged(name)) this.#tellChange(name, params, { user: admission.user, address: request.socket.remoteAddress });
+    if (!isGuest && isLogged(name))
+      this.#tellChange(name, params, { user: admission.user, address: request.socket.remoteAddress });
     const gone = new AbortController();
     response.once('close', () => gone.abort(GONE));
     if (name === 'runtime.request' && !response.closed) {

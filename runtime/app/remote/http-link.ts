@@ -364,10 +364,7 @@ export class HttpLink {
   }
 
   #lost(cause: unknown): never {
-    throw new RuntimeConnectionError(
-      'CONNECTION_LOST',
-      `lost the connection to ${this.#origin}: ${messageOf(cause)}`,
-    );
+    throw new RuntimeConnectionError('CONNECTION_LOST', `lost the connection to ${this.#origin}: ${messageOf(cause)}`);
   }
 }
 
