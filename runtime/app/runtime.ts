@@ -509,6 +509,11 @@ export class Runtime {
     this.#entryPoints.push(entryPoint);
   }
 
+  /** Used by `joinRuntime`: the next owner continues the backup, so the stop keeps its lease and sends no last moment. */
+  handOverBackup(): void {
+    this.#backup?.handOver();
+  }
+
   /** Used by `threadkeeper events move`. @throws RangeError before the start */
   get places(): TopicPlaces {
     if (this.#places === null) throw new RangeError('the runtime has not started yet');

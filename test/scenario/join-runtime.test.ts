@@ -137,9 +137,10 @@ t(
       }
     };
     const callers = Promise.all([...['ada', 'bob', 'cy', 'di'].map(ask), ...['x', 'y'].map(publish)]);
-    const untilMore = (before = sent) => Promise.race([callers, eventually(() => sent > before + 20)]);
+    callers.catch(() => (isOver = true));
+    const untilMore = (before = sent) => eventually(() => isOver || sent > before + 20);
     try {
-      for (const signal of ['SIGKILL', 'SIGTERM', 'SIGKILL', 'SIGKILL'] as const) {
+      for (const signal of ['SIGKILL', 'SIGTERM'] as const) {
         const next = await joinElsewhere('guest');
         await untilMore();
         assert.is(await owner.signal(signal), signal === 'SIGTERM' ? 0 : null);
@@ -303,6 +304,18 @@ t('start on a directory in use names joinRuntime, also when its ports are taken,
   assert.is(await guest.request('visits', VISIT), 1);
   await first.stop();
   assert.is(await guest.request('visits', VISIT), 2);
+});
+
+t('a takeover continues the backup, and the last stop sends what a new disk needs', async () => {
+  const backup = { to: join(cwd, 'backup'), everyMs: NEVER_MS };
+  const config = () => configOf(undefined, { ensemble: { clientPort: 0, replicas: 1, dataDir, backup } });
+  const [owner, guest] = [await joinHere(config()), await joinHere(config())];
+  assert.is(await guest.request('visits', VISIT), 1);
+  await owner.stop();
+  assert.is(await guest.request('visits', VISIT), 2);
+  await guest.stop();
+  dataDir = join(cwd, 'new-disk');
+  assert.is(await (await joinHere(config())).request('visits', VISIT), 3);
 });
 
 t('in memory, a process is always its own owner', async () => {

@@ -34,12 +34,13 @@ export class JoinedRuntime extends RemoteRuntime {
     const succession = await Succession.enter(options, null);
     const joined = new JoinedRuntime(succession);
     try {
-      await new Promise<void>((resolve, reject) => {
+      const joining = new Promise<void>((resolve, reject) => {
         joined.#succeeding = joined.#succeed(resolve).catch(reject);
       });
+      await raceAbort(joining, options.signal);
       return joined;
     } catch (error) {
-      await succession.close();
+      await joined.stop();
       throw error;
     }
   }

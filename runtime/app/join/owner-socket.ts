@@ -21,7 +21,12 @@ export function acceptGuests(runtime: Runtime, folder: JoinFolder, log: Log): Pr
     if (process.platform !== 'win32') removeSocket(folder.ownerSocket);
     return openGuestApi(folder.ownerSocket, runtime, log);
   });
-  runtime.addEntryPoint({ close: async () => await (await opening.catch(() => null))?.close() });
+  runtime.addEntryPoint({
+    async close() {
+      await (await opening.catch(() => null))?.close();
+      if ((await folder.countGuests().catch(() => 0)) > 0) runtime.handOverBackup();
+    },
+  });
   const accepting = opening.then(() => undefined);
   opened.set(runtime, accepting);
   accepting.catch(() => opened.delete(runtime));
