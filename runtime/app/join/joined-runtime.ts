@@ -18,8 +18,10 @@ const RETRY_MS = { first: 1000, max: 30_000 };
 const CALLS_MS = { before: 1000, after: 10_000 };
 const POLL_MS = 5;
 
+/** The owner runs the handlers. A guest sends its calls to the owner, and may take over. */
 export type Role = 'guest' | 'owner';
 
+/** What `joinRuntime` returns: the methods of `connectRuntime`, with `role$` and `stop`. */
 export class JoinedRuntime extends RemoteRuntime {
   /** Emits the current role, and `owner` after a takeover. Completes after `stop`, and never errors. */
   readonly role$: Observable<Role>;

@@ -37,6 +37,7 @@ const TURN_MS = 2000;
 const ASK_EVERY_MS = 500;
 const NEWS_AFTER_MS = 5000;
 
+/** The options of `start`, and one of `connectRuntime`. */
 export interface JoinOptions extends StartOptions {
   /** How long a call waits while there is no owner, or the owner is frozen. Default 30,000. */
   readonly connectTimeoutMs?: number | undefined;

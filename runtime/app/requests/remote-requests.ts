@@ -30,8 +30,8 @@ import {
   type StreamPiece,
 } from '../remote/messages.ts';
 import type { Runtime } from '../runtime.ts';
-import { cancelSelection, count, eventInit, events, place } from './request-fields.ts';
 import { missingSince } from './repeated-publish.ts';
+import { cancelSelection, count, eventInit, events, place } from './request-fields.ts';
 
 /** How much an observable may have emitted that its reader has not taken. Beyond that the stream ends, and the client reports a gap. */
 const WAITING_MAX = 100_000;
