@@ -10,6 +10,7 @@ import { KEY_RECORD_MAX, type KeyChange } from './key-record.ts';
 
 export const SET_EVENT = 'threadkeeper.set';
 
+/** The options of `setState`. */
 export interface SetStateOptions {
   /** The change applies only if the key's state equals this value. Null means that the key has no state. */
   readonly ifState?: unknown;

@@ -11,6 +11,7 @@ export interface KeyEntry<State = unknown> {
   readonly timers: readonly KeyTimer[];
 }
 
+/** Selects the keys that `states` lists. */
 export interface StatesOptions {
   /** Only keys that start with this string. */
   readonly prefix?: string | undefined;
