@@ -86,6 +86,28 @@ export class OperatorChain {
     });
   }
 
+  /** Deletes up to `max` of the keys' entries. @returns how many @throws OperatorError, with the state rolled back */
+  erase(keys: ReadonlySet<string | null>, state: PartitionState, max: number): number {
+    let count = 0;
+    this.#whole(state, () => {
+      for (const [at, link] of this.#links.entries()) {
+        const { operator } = link;
+        const table = state.tables[at];
+        if (table === undefined || operator.keyOfEntry === undefined) continue;
+        attributed(link, () => {
+          const names = table.names().filter((name) => keys.has(operator.keyOfEntry?.(name) ?? null));
+          for (const name of names.slice(0, max - count)) {
+            operator.onErase?.(name, table);
+            table.delete(name);
+            count += 1;
+          }
+          return [];
+        });
+      }
+    });
+    return count;
+  }
+
   #whole(state: PartitionState, act: (outputs: ChainOutput[]) => void): readonly ChainOutput[] {
     const undo = state.mark();
     const outputs: ChainOutput[] = [];

@@ -22,6 +22,13 @@ export interface Operator {
    * the rest for the next call.
    */
   tick?(scope: TickScope): Iterable<OperatorOutput>;
+  /**
+   * Returns the event key that an entry of the operator's state belongs to, or null if it has none. `runtime.erase`
+   * deletes a key's entries. If absent, it leaves the operator's state, and says so.
+   */
+  keyOfEntry?(name: string): string | null;
+  /** Called before `runtime.erase` deletes an entry. Define it if you keep totals of your entries. */
+  onErase?(name: string, state: StateStore): void;
 }
 
 /**

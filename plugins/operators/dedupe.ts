@@ -58,7 +58,15 @@ export default defineOperator({
     });
     const checkPartition = partitionCheck(log, parts.join(' and '), 'duplicates pass');
     const [warnAbsent, warnFull] = [warnOnce(log), warnOnce(log)];
+    const keyIndex = parts.indexOf('partitionkey');
     return {
+      keyOfEntry(name) {
+        if (keyIndex < 0 || !(name.startsWith(BY_EVENT) || name.startsWith(BY_TIME))) return null;
+        return JSON.parse(name.slice(name.indexOf('[')))[keyIndex];
+      },
+      onErase(name, state) {
+        if (name.startsWith(BY_EVENT)) state.put(COUNT, countIn(state) - 1);
+      },
       apply(event, { state, partition, nowMs }) {
         const absent = by.find((part) => keyAt(event, part) === null);
         if (absent !== undefined) {

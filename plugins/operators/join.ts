@@ -84,6 +84,7 @@ export default defineOperator({
     const alone = ({ events }: Expired) =>
       events.flatMap(({ side, event, isMatched }) => (!isMatched && goesAlone(side) ? paired(side, event, null) : []));
     return {
+      keyOfEntry,
       apply(event, { state, partition, nowMs }) {
         const side = sideOf(event);
         if (side === null) return [output(event)];
@@ -215,6 +216,11 @@ class JoinBuffer {
     const reachedMs = lastTime === undefined ? Number.NEGATIVE_INFINITY : timeOfKey(lastTime) + this.#withinMs + 1;
     return { events, reachedMs };
   }
+}
+
+function keyOfEntry(name: string): string | null {
+  const parts = name.split(SEPARATOR);
+  return parts[parts[0] === EXPIRY ? 3 : 1] ?? null;
 }
 
 function keyPlace(side: Side, key: string): string {

@@ -40,6 +40,7 @@ export default defineOperator({
   create({ table, by, as, missing, discarded }, { log }) {
     const checkPartition = partitionCheck(log, by, 'events miss their rows');
     return {
+      keyOfEntry: (name) => name,
       apply(event, { state, partition }) {
         const key = keyAt(event, by);
         if (key !== null) checkPartition(key, partition);

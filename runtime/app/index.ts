@@ -9,6 +9,7 @@
 
 export type { DeadLetter } from '../../core/events/contracts.ts';
 export { type CloudEvent, EventFormatError, type EventInit } from '../../core/events/envelope/envelope.ts';
+export type { EraseOptions, EraseResult, NotErased } from '../../core/events/erasing/erase-plan.ts';
 export { NonRetryableError, RetryLaterError, UnavailableError } from '../../core/events/results/failure.ts';
 export type { RedriveFilter } from '../../core/events/results/redrive.ts';
 export { RequestError, type RequestOptions } from '../../core/events/results/reply.ts';

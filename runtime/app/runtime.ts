@@ -8,6 +8,7 @@
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Observable } from 'rxjs';
+import type { EraseOptions, EraseResult } from '../../core/events/erasing/erase-plan.ts';
 import type { WantedPipeline } from '../../core/events/plan/catalog.ts';
 import { isReader } from '../../core/events/plan/config-shape.ts';
 import type { Mismatch } from '../../core/events/plan/mismatches.ts';
@@ -455,6 +456,16 @@ export class Runtime {
     return await this.pipelines.betweenReloads(() => this.#startedCatalog.forget(pipeline, { dryRun }));
   }
 
+  /**
+   * Erases keys permanently: their state, timers, waiting events, dead letters, replies, timeline and operators' entries, and their
+   * events in the local topics that the pipelines read. When it resolves, no file of the data directory has them, except where the
+   * result's `left` says so. Events that are published later start afresh. After a crash, the next start finishes it.
+   * @throws RangeError for an unknown pipeline or topic; Error during a redrive or a move
+   */
+  async erase(keys: string | readonly string[], options: EraseOptions = {}): Promise<EraseResult> {
+    return await this.pipelines.erase(keys, options);
+  }
+
   /** Used by `threadkeeper config lint`. */
   async compare(pipelines: readonly WantedPipeline[]): Promise<Comparison> {
     return await this.#startedCatalog.compare(pipelines);
@@ -606,10 +617,11 @@ export class Runtime {
     znodes: ZnodesWithChildren,
   ): Promise<Pipelines> {
     const { config: whole, directory, file } = loaded;
-    const [{ startPipelines }, { clientTree }, { TopicPlaces }] = await Promise.all([
+    const [{ startPipelines }, { clientTree }, { TopicPlaces }, { EventLogTopics }] = await Promise.all([
       import('../events/pipeline/pipelines.ts'),
       import('../events/shared/tree-access/client-tree.ts'),
       import('./moves/topic-places.ts'),
+      import('./local-topics.ts'),
       // `close` needs this module; loading it then could fail for lack of file descriptors.
       import('../kit/bus/control.ts'),
     ]);
@@ -632,7 +644,12 @@ export class Runtime {
     this.#places = places;
     await places.check(config, 'start');
     const processes = wantsPipelines ? await this.#joinOthers(config.ensemble.name) : null;
+    const localTopics = new EventLogTopics({
+      eventLog: this.hasEventLog ? () => this.eventLog() : null,
+      dataDir: this.hasEventLog && !config.ensemble.inMemory ? config.ensemble.dataDir : null,
+    });
     return await startPipelines({
+      ...(wantsPipelines ? { localTopics } : {}),
       config,
       catalog: await this.#openCatalog(loaded, { znodes, wantsPipelines }),
       directory,

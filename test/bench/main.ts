@@ -2,6 +2,7 @@
 
 import { backupBench } from './backup-bench.ts';
 import { clientBench } from './client-bench.ts';
+import { eraseBench } from './erase-bench.ts';
 import { eventsBench } from './events-bench.ts';
 import { handlersBench } from './handlers-bench.ts';
 import { kafkaBench } from './kafka-bench.ts';
@@ -25,6 +26,7 @@ const BENCHES = {
   handlers: handlersBench,
   keys: keysBench,
   timeline: timelineBench,
+  erase: eraseBench,
   events: eventsBench,
   kafka: kafkaBench,
   topics: topicsBench,

@@ -41,6 +41,7 @@ export const HELP = `npm run bench -- <name> [options]
               writes per second, watch latency
   start       from the start of our process to its line "ready" and to the first acknowledged write
   handlers    handlers that return at once or wait, beside BullMQ (needs Debian's redis-server); behind delayed events; with state
+  erase       erasing keys from 1 GiB of topics (--quick: 16 MiB)
   keys        requests to keys with state, timers, workflows, start and restart, beside Restate, which is installed into --dir on demand.
               Restate runs only in a network namespace with nothing but loopback (needs Linux, unshare and ip).
               The first run takes several minutes longer, because it fills Restate with keys

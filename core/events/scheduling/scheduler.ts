@@ -81,6 +81,9 @@ export interface ParkedSelection {
   readonly partition?: number;
 }
 
+/** An event as it was when `dropKeys` dropped it. Its offset and its record in the index are still to be committed. */
+export type DroppedEvent = Pick<PendingEvent, 'delivery' | 'partition' | 'stored' | 'hasCredit'>;
+
 export class Scheduler {
   readonly index = new IndexPlan();
   readonly timers: Timers;
@@ -474,6 +477,42 @@ export class Scheduler {
       for (const event of queue.events()) if (event.partition === partition) this.#discard(event, 'drop');
       this.#reschedule(queue);
     }
+  }
+
+  /**
+   * Drops the events and firings of keys, for an erase. Running ones are revoked. Visits every queue.
+   * @returns what it has dropped, and whether others have to come back from the runner or the committer first
+   */
+  dropKeys(keys: ReadonlySet<string | null>): { readonly dropped: readonly DroppedEvent[]; readonly isBusy: boolean } {
+    const queued = this.#queues.all().flatMap((queue) => queue.events());
+    const delayed = this.#due.items.filter(({ status }) => status === 'delayed');
+    const theirs = [...queued, ...delayed].filter((event) => {
+      const { key } = event.delivery;
+      event.shrink();
+      return event.status !== 'revoked' && keys.has(key);
+    });
+    const mayDrop = (event: PendingEvent): boolean => !event.isStoring && event.status !== 'committing';
+    const events = new Set(theirs.filter(mayDrop));
+    const dropped = [...events].map(({ delivery, partition, stored, hasCredit }) => ({
+      delivery,
+      partition,
+      stored,
+      hasCredit,
+    }));
+    for (const event of events) {
+      if (event.status === 'parked') this.#unpark(event);
+      else if (['delayed', 'retrying', 'throttled'].includes(event.status)) this.#due.remove(event);
+    }
+    const queues = new Set([...events].filter(({ status }) => status !== 'delayed').map(queueOf));
+    for (const queue of queues) queue.removeWhere((event) => events.has(event) && !event.isInProgress);
+    for (const event of events) {
+      this.#counts.move(event, 'drop');
+      this.cancelled.delete(event);
+      if (event instanceof PendingTimer && event.status === 'done') this.timers.onFinished(event);
+    }
+    for (const queue of queues) this.#reschedule(queue);
+    for (const mark of this.marks.all()) if (keys.has(mark.key)) this.marks.remove(mark);
+    return { dropped, isBusy: events.size < theirs.length };
   }
 
   get #active(): number {

@@ -95,6 +95,11 @@ export class StateTable implements StateStore {
     return this.#keys.between(from, below, max).map((key) => [key, this.#values.get(key)] as const);
   }
 
+  /** All keys, in no order. */
+  names(): readonly string[] {
+    return [...this.#values.keys()];
+  }
+
   /** Sets a committed value, from a change log. */
   restore({ key, value }: StateChange): void {
     this.#set(key, value);

@@ -55,7 +55,7 @@ import {
 } from 'threadkeeper/plugin';
 import { type AggregateRules, aggregateField } from './aggregates.ts';
 import { DayGrid, evenGrid } from './grids.ts';
-import { type ClosedWindow, FixedWindows, SessionWindows, type Windows } from './windows.ts';
+import { type ClosedWindow, FixedWindows, keyOfEntry, SessionWindows, type Windows } from './windows.ts';
 
 const size = number({ min: 1, max: 1e12, whole: true });
 
@@ -122,6 +122,7 @@ export default defineOperator({
         const outputs = emitted([...amended, ...windows.close(state, watermarkMs).closed]);
         return isLate ? [...outputs, discardLate(event, watermarkMs, late ?? discarded)] : outputs;
       },
+      keyOfEntry,
       tick(scope) {
         const { closed, reachedMs } = windows.close(scope.state, clock.atTick(scope));
         clock.keep(scope.state, reachedMs);

@@ -238,6 +238,14 @@ export class SessionWindows implements Windows {
   }
 }
 
+/** The group that an entry belongs to. */
+export function keyOfEntry(name: string): string | null {
+  const [kind, ...parts] = name.split(SEPARATOR);
+  if (kind === OPEN || kind === CLOSED) return parts.slice(1).join(SEPARATOR);
+  if (kind === SESSION) return parts.slice(0, -1).join(SEPARATOR);
+  return kind === END ? parts.slice(1, -1).join(SEPARATOR) : null;
+}
+
 function sessionPlace(key: string, startMs: number): string {
   return [SESSION, key, timeKey(startMs)].join(SEPARATOR);
 }

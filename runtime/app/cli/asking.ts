@@ -2,6 +2,7 @@
  * Asks a running process through its local socket. Each failure is one message on stderr, and an exit code for scripts.
  */
 
+import type { EraseResult } from '../../../core/events/erasing/erase-plan.ts';
 import type { StatePage } from '../../../core/events/state/state-pages.ts';
 import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
@@ -68,6 +69,7 @@ interface AdminResponses {
   'pipelines.release': { readonly released: number };
   'letters.redrive': Omit<LettersReport, 'type' | 'since' | 'keptMax'>;
   'pipelines.forget': readonly Forgotten[];
+  erase: EraseResult;
   'runtime.states': Outcome<StatePage>;
   /** Not a list while the process starts or stops. */
   'runtime.setStates': readonly Outcome[] | Outcome;

@@ -32,6 +32,7 @@ export function declareEvents(program: Command, run: RunCommand): void {
   declareDeadLetters(events, run);
   declareLosses(events, run);
   declareForget(events, run);
+  declareErase(events, run);
 }
 
 function declareReading(events: Command, run: RunCommand): void {
@@ -280,6 +281,17 @@ function declareForget(events: Command, run: RunCommand): void {
     .option('-y, --yes', 'do not ask for confirmation', false)
     .option('--json', 'as JSON', false)
     .action(run(async () => (await import('./events/forget.ts')).forgetPipeline));
+}
+
+function declareErase(events: Command, run: RunCommand): void {
+  const more = (name: string, names: readonly string[] = []): readonly string[] => [...names, name];
+  askingCommand(events, 'erase', 'show what is stored under keys, and remove it from all files')
+    .argument('<KEY...>', 'the keys; one erase of many costs about as much as an erase of one')
+    .option('--pipeline <NAME>', 'only this pipeline and the topic that it reads; repeatable; default: all', more)
+    .option('--topic <NAME>', 'also this topic; repeatable', more)
+    .option('--dry-run', 'only show it', false)
+    .option('-y, --yes', 'do not ask for confirmation', false)
+    .action(run(async () => (await import('./events/erase.ts')).eraseKeys));
 }
 
 function lettersOf(dlq: Command, name: string, description: string): Command {

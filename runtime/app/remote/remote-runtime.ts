@@ -4,6 +4,7 @@
 
 import { randomUUID } from 'node:crypto';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
+import { checkKeys, type EraseOptions, type EraseResult } from '../../../core/events/erasing/erase-plan.ts';
 import {
   checkTimeout,
   REQUEST_TIMEOUT_MS,
@@ -211,6 +212,13 @@ export class RemoteRuntime {
   async setState(pipeline: string, key: string, change: KeyChange, options: SetStateOptions = {}): Promise<void> {
     const body = JSON.stringify({ pipeline, key, ...stateChangeOf(key, change, options) });
     valueIn(await this.#link.call<Outcome>('runtime.setState', body));
+  }
+
+  /** Like `Runtime.erase`. @throws RuntimeConnectionError: it may be unfinished, so repeat it */
+  async erase(keys: string | readonly string[], options: EraseOptions = {}): Promise<EraseResult> {
+    const body = JSON.stringify({ ...options, keys: checkKeys(keys) });
+    await Promise.allSettled(this.#publishing);
+    return valueIn(await this.#link.call<Outcome>('runtime.erase', body)) as EraseResult;
   }
 
   /** Like `Runtime.stateOf$`. After a reconnect, it emits the current state if it has changed. */

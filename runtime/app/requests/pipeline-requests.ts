@@ -2,7 +2,7 @@
 
 import type { DeadLetter } from '../../../core/events/contracts.ts';
 import { UNFINISHED_KINDS } from '../../../core/events/scheduling/unfinished.ts';
-import { derived, flag, number, oneOf, optional, text } from '../../../core/kit/fields.ts';
+import { derived, flag, list, number, oneOf, optional, text, type ValuesOf } from '../../../core/kit/fields.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
 import { DEAD_LETTERS_MAX } from '../../events/pipeline/dead-letters/dead-letters.ts';
 import {
@@ -39,6 +39,18 @@ const keySelection = {
   key: optional(text()),
   limit: number({ min: 1, max: KEYS_MAX, whole: true, otherwise: 100 }),
 };
+
+export const ERASE_PARAMS = {
+  keys: list(text()),
+  /** Default: all. */
+  pipelines: optional(list(text())),
+  topics: list(text()),
+  dryRun: flag(false),
+};
+
+export function erase(host: Runtime, { keys, pipelines, ...options }: ValuesOf<typeof ERASE_PARAMS>) {
+  return host.erase(keys, { ...options, pipelines: pipelines ?? undefined });
+}
 
 export const PIPELINE_REQUESTS: AdminRequestGroup<Runtime> = {
   'pipelines.pause': answered({ pipeline }, (params, { host }) => {
@@ -84,6 +96,7 @@ export const PIPELINE_REQUESTS: AdminRequestGroup<Runtime> = {
   'pipelines.cancel': answered(cancelSelection, async ({ pipeline: name, ...selection }, { host }) => ({
     cancelled: await host.cancel(name, selection),
   })),
+  erase: answered(ERASE_PARAMS, (params, { host }) => erase(host, params)),
   'letters.list': streamed(
     { pipeline, filter: letterFilter, limit: number({ min: 1, max: LETTERS_SHOWN_MAX, whole: true }) },
     async function* ({ limit: shownMax, ...question }, { host, signal }): AsyncGenerator<LettersPiece> {

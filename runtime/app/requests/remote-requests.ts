@@ -30,6 +30,7 @@ import {
   type StreamPiece,
 } from '../remote/messages.ts';
 import type { Runtime } from '../runtime.ts';
+import { ERASE_PARAMS, erase } from './pipeline-requests.ts';
 import { missingSince } from './repeated-publish.ts';
 import { cancelSelection, count, eventInit, events, place } from './request-fields.ts';
 
@@ -123,6 +124,7 @@ const REQUESTS: AdminRequestGroup<Runtime> = {
     ({ pipeline, changes }, { host }) =>
       host.isStopping ? STOPPING : Promise.all(changes.map((change) => setState(host, pipeline, change))),
   ),
+  'runtime.erase': answered(ERASE_PARAMS, (params, { host }) => outcomeOf(() => erase(host, params))),
   'runtime.stateChanges': streamed(stateKey, ({ pipeline, key }, { host, signal }) => {
     async function* states(): AsyncGenerator<StatePiece> {
       for await (const some of batchesOf(host.stateOf$(pipeline, key), signal)) yield* some.map((state) => ({ state }));

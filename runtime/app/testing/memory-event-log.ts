@@ -8,6 +8,7 @@
  */
 
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
+import { eventSelector } from '../../../core/events/erasing/erased-records.ts';
 import { DedupeWindow } from '../../../core/events/topics/dedupe-window.ts';
 import {
   type NamedSettings,
@@ -17,6 +18,7 @@ import {
 } from '../../../core/events/topics/topic-settings.ts';
 import type { Clock, EventLogAccess, PluginLog, Propagator, TopicReading } from '../../../core/hooks/steps.ts';
 import type { RecordedEvent, RecordedEvents, TopicPlace, TopicReader } from '../../../core/hooks/topic-access.ts';
+import type { LocalTopics } from '../../events/pipeline/erase/erasure.ts';
 import { segmentSettingsOf } from '../../events/storage/partition/segment-settings.ts';
 import { encodeEvents, eventFault, readEvents } from '../../events/topics/batches.ts';
 import { PUBLISH_EVENTS_MAX } from '../../events/topics/topic-log.ts';
@@ -67,6 +69,29 @@ export class MemoryEventLog implements EventLogAccess {
     const kept = this.#kept.get(name);
     if (kept === undefined) throw new RangeError(`there is no topic ${name}`);
     return modelReader(this.#topics.get(name) ?? this.#open(name, kept, 'start'));
+  }
+
+  /** For `erase`. A topology cannot crash in the middle of one, so it keeps no intent. */
+  localTopics(): LocalTopics {
+    return {
+      names: async () => [...this.#kept.keys()],
+      endsOf: async (name) => this.#kept.get(name)?.disk.map(({ length }) => length) ?? [],
+      erase: async (name, { rule, ends, isDryRun }) => {
+        const { disk = [], cleanups = [] } = this.#kept.get(name) ?? {};
+        const isErased = eventSelector(rule);
+        let records = 0;
+        for (const [partition, events] of disk.entries()) {
+          // `flatMap` skips holes.
+          const offsets = events.slice(0, ends[partition] ?? 0).flatMap((event, at) => (isErased(event) ? at : []));
+          if (!isDryRun) for (const offset of offsets) cleanups[partition]?.erase(offset);
+          records += offsets.length;
+        }
+        return { records, left: [] };
+      },
+      copiesLeft: async () => [],
+      readIntent: () => null,
+      writeIntent: () => {},
+    };
   }
 
   #open(name: string, kept: KeptTopic, from: TopicReading['from']): ModelTopic {

@@ -66,6 +66,12 @@ export class PartitionCleanup {
     if (cleanup !== 'delete') this.#compact(settings, nowMs);
   }
 
+  /** Its stamp stays, because its segment may not have counted it yet. */
+  erase(offset: number): void {
+    delete this.#events[offset];
+    this.removed += 1;
+  }
+
   #append({ timeMs, bytes }: Stamp, { segmentBytesMax, segmentAgeMsMax }: SegmentSettings): void {
     const last = this.#growing;
     if (last !== null && (last.bytes + bytes > segmentBytesMax || timeMs - last.firstTimeMs > segmentAgeMsMax))

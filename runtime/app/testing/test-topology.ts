@@ -11,6 +11,7 @@ import { fileURLToPath } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
 import type { DeadLetter } from '../../../core/events/contracts.ts';
 import type { CloudEvent, EventInit } from '../../../core/events/envelope/envelope.ts';
+import type { EraseOptions, EraseResult } from '../../../core/events/erasing/erase-plan.ts';
 import type { RequestOptions } from '../../../core/events/results/reply.ts';
 import type { CancelSelection } from '../../../core/events/scheduling/cancel-marks.ts';
 import type { KeyChange } from '../../../core/events/state/key-record.ts';
@@ -115,6 +116,7 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
     stopFaults();
     calls.close();
   };
+  const eventLog = new MemoryEventLog(znodes, clock, record.log);
   let pipelines: Pipelines | null = null;
   try {
     pipelines = await startPipelines({
@@ -123,7 +125,8 @@ export async function testTopology(options: TestTopologyOptions): Promise<TestTo
       znodes,
       watch: (path) => znodes.watch(path),
       tree: mapTree(znodes),
-      eventLog: new MemoryEventLog(znodes, clock, record.log),
+      eventLog,
+      localTopics: eventLog.localTopics(),
       seams: { clock, random, log: record.log, startTimer: (ms, onTime) => clock.startTimer(ms, onTime) },
       onPublished: (topic, events) => record.take(topic, events, clock.elapsedMs() - startMs),
       wrapHandler: (pipeline, handler) => faults.handlerOf(pipeline, handler, calls),
@@ -455,6 +458,22 @@ export class TestTopology {
    */
   async setState(pipeline: string, key: string, change: KeyChange, options: SetStateOptions = {}): Promise<void> {
     await this.#advanceUntilSettled(this.#parts.pipelines.setState(pipeline, key, change, options));
+  }
+
+  /**
+   * Like `runtime.erase`. What `events` has recorded stays.
+   *
+   * @example
+   * topology.fail('ship', { at: 'handler', times: 3 });
+   * await topology.publish('orders', [{ type: 'order', partitionkey: 'ada' }]);
+   * await topology.advance(1000);
+   * await topology.erase('ada');
+   * topology.deadLetters('ship'); // → []
+   */
+  async erase(keys: string | readonly string[], options: EraseOptions = {}): Promise<EraseResult> {
+    // The clock must not run while the code loads.
+    await import('../../events/pipeline/erase/erasure.ts');
+    return await this.#advanceUntilSettled(this.#parts.pipelines.erase(keys, options));
   }
 
   /**

@@ -8,6 +8,7 @@
  * the partition has to be opened again, with the next epoch.
  */
 
+import { type EraseRule, recordSelector } from '../../../core/events/erasing/erased-records.ts';
 import type { RequestOf } from '../../../core/events/kafka/api.ts';
 import type { apis } from '../../../core/events/kafka/apis.ts';
 import { JOURNAL_FOLDER } from '../../../core/events/log/journal-record.ts';
@@ -15,6 +16,7 @@ import { checkName } from '../../../core/events/topics/names.ts';
 import type { TopicSettings } from '../../../core/events/topics/topic-settings.ts';
 import type { FileSystem } from '../../ensemble/storage/file-system.ts';
 import type { ApiHandlers, ServeRequest } from '../shared/api-handlers.ts';
+import type { ErasedRecords } from '../storage/partition/erase-pass.ts';
 import { settled } from '../storage/partition/group-sync.ts';
 import { PartitionLog } from '../storage/partition/partition-log.ts';
 import { segmentSettingsOf } from '../storage/partition/segment-settings.ts';
@@ -53,6 +55,13 @@ export interface OpenRequest {
   readonly settings: TopicSettings;
   /** Why Kafka clients may not write to it. Default: they may. */
   readonly refusal?: string | null;
+}
+
+export interface EraseRequest {
+  readonly rule: EraseRule;
+  /** Records from this offset on stay. */
+  readonly before: number;
+  readonly isDryRun: boolean;
 }
 
 export class Broker {
@@ -190,6 +199,14 @@ export class Broker {
   uncache(home: PartitionHome): void {
     home.log.uncache();
     this.#ahead.forget(home);
+  }
+
+  /** See `PartitionLog.erase`. It also empties the journal, which has copies of recent batches. */
+  async erase(home: PartitionHome, { rule, before, isDryRun }: EraseRequest): Promise<ErasedRecords | null> {
+    const erased = await home.log.erase({ isErased: recordSelector(rule, home), before, isDryRun });
+    this.#ahead.forget(home);
+    if (!isDryRun) await this.#journal?.empty();
+    return erased;
   }
 
   /** Closes all files of a topic. */

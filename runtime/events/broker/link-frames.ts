@@ -11,11 +11,13 @@
  *       explain           int id · int handle · long from      why nothing can be read there, which Kafka's protocol cannot say
  *       uncache           int id · int handle          the next reads go to the files
  *       accept            int id · int handle · int count · { long first · long next }      losses that an operator gives up on
+ *       erase             int id · int handle · string request (JSON)      see `EraseRequest`
  *       replay            int id · string prefix       the journals of ended owners whose names begin with it
  *     from the owner
  *       kafka             the response, in no order
  *       done              int id · for open: long start · long stable · int count · { long producerId · int epoch }
  *                                  for explain: long next (where to continue) · string problem · boolean isAccepted
+ *                                  for erase: string (JSON of `ErasedRecords`; null: the partition was closed meanwhile)
  *       failed            int id · string code · string message
  *       moved             int handle · long start · long stable · boolean isSpaced      see `ExtentReport`
  *       lost              int handle · long first · long next · string message         see `Loss`
@@ -42,6 +44,7 @@ export const LinkFrame = {
   lost: 10,
   accept: 11,
   uncache: 12,
+  erase: 13,
 } as const;
 
 /** A transaction whose marker is missing in a partition. */

@@ -9,7 +9,7 @@ import { JuteReader } from '../../../core/kit/jute-reader.ts';
 import type { JuteWriter } from '../../../core/kit/jute-writer.ts';
 import type { Link } from '../../kit/bus/message-bus.ts';
 import { type Answer, type RequestContext, type ServeRequest, serversOf } from '../shared/api-handlers.ts';
-import { Broker, type BrokerOptions, type OpenRequest } from './broker.ts';
+import { Broker, type BrokerOptions, type EraseRequest, type OpenRequest } from './broker.ts';
 import type { ExtentReport } from './extent-news.ts';
 import { removeHeld, replayHeld, replayJournals } from './journal-replay.ts';
 import { LinkFrame, readOpenRequest, writeOpened } from './link-frames.ts';
@@ -95,6 +95,8 @@ export class OwnerService {
         return this.#answerAfter(id, this.#uncache(reader.readInt()));
       case LinkFrame.accept:
         return this.#answerAfter(id, this.#accept(reader));
+      case LinkFrame.erase:
+        return this.#erase(id, reader.readInt(), JSON.parse(reader.readString() ?? ''));
       case LinkFrame.forget:
         return this.#answerAfter(id, this.#forget(reader.readString() ?? ''));
       case LinkFrame.remove:
@@ -205,6 +207,14 @@ export class OwnerService {
     }));
     if (home === undefined) throw new Error('the partition was closed meanwhile');
     await home.log.acceptLosses(ranges);
+  }
+
+  #erase(id: number, handle: number, request: EraseRequest): void {
+    const home = this.#homes.get(handle);
+    (home === undefined ? Promise.resolve(null) : this.broker.erase(home, request)).then(
+      (erased) => this.#answer(id, (writer) => writer.writeString(JSON.stringify(erased))),
+      (error: unknown) => this.#refuse(id, error),
+    );
   }
 
   async #remove(topic: string): Promise<void> {

@@ -21,6 +21,7 @@
 import type { Observable } from 'rxjs';
 import type { DeadLetter, Delivery } from '../../../core/events/contracts.ts';
 import { type CloudEvent, EventFormatError, type EventInit } from '../../../core/events/envelope/envelope.ts';
+import type { EraseOptions, EraseResult } from '../../../core/events/erasing/erase-plan.ts';
 import { handlerPipelineOf, inFlowOrder, isReader } from '../../../core/events/plan/config-shape.ts';
 import type { Plan } from '../../../core/events/plan/plan.ts';
 import { RequestError, type RequestOptions } from '../../../core/events/results/reply.ts';
@@ -50,6 +51,7 @@ import type { Config, PipelineConfig } from './config/pipeline-config.ts';
 import { DEAD_LETTERS_MAX } from './dead-letters/dead-letters.ts';
 import { type RedriveOptions, type RedriveReport, redrive } from './dead-letters/redrive.ts';
 import { endPipelines } from './end-pipelines.ts';
+import type { Erasure, LocalTopics } from './erase/erasure.ts';
 import { logsFor, makePipeline, makeStages, type PipelineServices, writerOf } from './make-pipeline.ts';
 import { openOwnTopic, openTopics } from './open-topics.ts';
 import type { DiscardsByPipeline } from './operators/discards.ts';
@@ -86,6 +88,8 @@ interface PipelinesOptions {
   readonly eventLog?: EventLogAccess;
   /** For propagators that use an external broker. */
   readonly brokerGroups?: OpenBrokerGroups;
+  /** Default: `erase` is not available. */
+  readonly localTopics?: LocalTopics;
   /** For generators that watch znodes. */
   readonly tree?: TreeAccess;
   /** For handlers that watch znodes. */
@@ -180,6 +184,7 @@ export class Pipelines {
   readonly #redriving = new Set<string>();
   /** By intake. */
   readonly #setters = new WeakMap<object, StateSetter>();
+  #isErasing = false;
   /** Reads the dead letters of earlier runs. Never rejects. */
   #recalling: Promise<unknown> = Promise.resolve();
   /** The reason of `hold`; null without one. */
@@ -391,7 +396,12 @@ export class Pipelines {
     if (!this.admits(topic, 'request'))
       throw new RequestError('closed', 'the pipelines are stopping or closed, so the state was not set');
     const { topics, requests } = this.#services;
-    await requests.ask(event, { topic, pipeline, send: (request) => setter.send(topics.complete(request, '/api')) });
+    const gate = this.#named(split?.config.name ?? pipeline).intake?.gate;
+    const send = (request: EventInit): Promise<void> => {
+      const write = (): Promise<void> => setter.send(topics.complete(request, '/api'));
+      return gate?.pass(key, write) ?? write();
+    };
+    await requests.ask(event, { topic, pipeline, send });
   }
 
   #setterOf(pipeline: string): StateSetter {
@@ -532,6 +542,7 @@ export class Pipelines {
     const { name } = this.#named(options.pipeline);
     await this.#recalling;
     if (options.dryRun !== true) this.#checkNotHeld();
+    if (this.#isErasing) throw new Error('an erase is in progress: wait until it finishes');
     if (this.#redriving.has(name))
       throw new Error(`pipeline ${name} already has a redrive in progress: wait until it finishes`);
     this.#redriving.add(name);
@@ -540,6 +551,61 @@ export class Pipelines {
     } finally {
       this.#redriving.delete(name);
     }
+  }
+
+  /** See `Runtime.erase`. Erases and reloads run one after the other. */
+  async erase(keys: string | readonly string[], options: EraseOptions = {}): Promise<EraseResult> {
+    const { localTopics } = this.#options;
+    if (localTopics === undefined) throw new RangeError('the runtime was started without pipelines');
+    const { Erasure, intentOf } = await import('./erase/erasure.ts');
+    return await this.#inTurn(async () => {
+      this.#closing.signal.throwIfAborted();
+      const place = this.#erasePlace(localTopics);
+      const intent = await intentOf(keys, options, place, (name) => this.#configOf(name));
+      const erasure = new Erasure({ ...place, intent });
+      if (options.dryRun === true) return await erasure.preview();
+      await this.#recalling;
+      this.#checkNotHeld();
+      // A redrive could bring back a dead letter that it has already read.
+      const [busy] = this.#redriving;
+      if (busy !== undefined) throw new Error(`pipeline ${busy} has a redrive in progress: wait until it finishes`);
+      const unfinished = place.local.readIntent();
+      if (unfinished !== null) await this.#runErasure(new Erasure({ ...place, intent: unfinished }));
+      return await this.#runErasure(erasure);
+    });
+  }
+
+  async #runErasure(erasure: Erasure): Promise<EraseResult> {
+    this.#isErasing = true;
+    try {
+      return await erasure.run();
+    } finally {
+      this.#isErasing = false;
+    }
+  }
+
+  #erasePlace(local: LocalTopics) {
+    return { local, config: this.#config, running: this.#pipelines, services: this.#services };
+  }
+
+  /** Starts the pipelines, and finishes an erase that the last run has left. */
+  async #startAndFinishErase(start: () => void): Promise<void> {
+    const { localTopics: local } = this.#options;
+    const intent = local?.readIntent() ?? null;
+    if (local === undefined || intent === null) return start();
+    const { Erasure } = await import('./erase/erasure.ts');
+    const { log } = this.#services.seams;
+    log.info('finishing the erase that the last run began');
+    const finish = (): Promise<EraseResult> => {
+      start();
+      return this.#runErasure(new Erasure({ ...this.#erasePlace(local), intent }));
+    };
+    await this.#inTurn(finish).then(
+      ({ left }) => {
+        for (const { kind, detail } of left) if (kind === 'file') log.warn(`not erased: ${detail}`);
+      },
+      (error: unknown) => log.warn(`the erase is not finished, so repeat it: ${String(error)}`),
+    );
   }
 
   /** Why `hold` has stopped the pipelines; null if it has not. */
@@ -701,7 +767,9 @@ export class Pipelines {
     await hooks.run('start', info);
     await admission.record();
     await this.#options.beforeStart?.(this);
-    for (const pipeline of this.#pipelines.values()) pipeline.start();
+    await this.#startAndFinishErase(() => {
+      for (const pipeline of this.#pipelines.values()) pipeline.start();
+    });
     // Processes that share a pipeline each list their own.
     if (this.#services.sharing === null)
       this.#recalling = Promise.all([...this.#pipelines.values()].map((one) => this.#recall(one)));

@@ -17,9 +17,11 @@ import type { PartitionOwner } from '../../../core/events/topics/partition-owner
 import type { TopicSettings } from '../../../core/events/topics/topic-settings.ts';
 import { type QueueItem, type WriteBatch, WriteQueue } from '../../../core/events/topics/write-queue.ts';
 import { isRetryable } from '../../kit/retry.ts';
+import type { EraseRequest } from '../broker/broker.ts';
 import type { ExtentReport, VisibleExtent } from '../broker/extent-news.ts';
 import type { OpenTransaction } from '../broker/link-frames.ts';
 import { OwnerError, OwnerGoneError, ownerError } from '../shared/owner-errors.ts';
+import type { ErasedRecords } from '../storage/partition/erase-pass.ts';
 import { encodeEvents, endOfBatches, type ReadBatches } from './batches.ts';
 import type { Marker, OwnerLink, ProduceAnswer } from './owners/owner-link.ts';
 
@@ -208,6 +210,17 @@ export class Partition {
     const accepted = new OffsetRanges(ranges);
     this.#losses.forget((loss) => accepted.covers(loss));
     this.scanProblem = null;
+  }
+
+  /** Removes records from its files. If the partition moves meanwhile, the next owner starts over. @throws OwnerError */
+  async erase(request: EraseRequest): Promise<ErasedRecords> {
+    const erased = await this.#atOwner(async ({ link, handle }) => {
+      const answer = await link.erase(handle, request);
+      if (answer === null) throw new OwnerGoneError(link.replica);
+      return answer;
+    });
+    if (erased === null) throw this.#closedFor;
+    return erased;
   }
 
   enqueue(item: ProduceItem): void {

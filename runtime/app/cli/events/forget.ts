@@ -4,13 +4,13 @@
  * It also works while no process runs, because `strict` refuses to start until the pipeline is forgotten.
  */
 
-import { createInterface } from 'node:readline';
 import { listOf } from '../../../../core/events/plan/mismatches.ts';
 import { ConfigError, messageOf } from '../../../../core/kit/errors.ts';
 import { AdminClient } from '../../../ensemble/admin/admin-client.ts';
 import type { Forgotten } from '../../catalog/pipeline-catalog.ts';
 import { loadConfig } from '../../config/load.ts';
 import { ask, exitCodeOf } from '../asking.ts';
+import { confirm } from '../confirm.ts';
 import { ExitCode } from '../exit-code.ts';
 import { connectIfRunning, hasData, namedProcess, openQuietly, type ProcessFlags } from '../stopped-process.ts';
 
@@ -79,17 +79,4 @@ function describe({ pipeline, isConfigured, places }: Forgotten): readonly strin
   });
   if (isConfigured) return lines.length === 0 ? [] : [`pipeline ${pipeline} stays, and has left:`, ...lines];
   return [`pipeline ${pipeline} has left:`, ...lines, '  its name, and any checkpoint and pause'];
-}
-
-/** The end of the input means no. */
-async function confirm(): Promise<boolean> {
-  process.stderr.write('Delete this permanently? [y/N] ');
-  const lines = createInterface({ input: process.stdin });
-  try {
-    for await (const line of lines) return /^y(es)?$/i.test(line.trim());
-    return false;
-  } finally {
-    lines.close();
-    if (!process.stdin.isTTY) process.stderr.write('\n');
-  }
 }

@@ -159,6 +159,11 @@ export class DeadLetters {
     return this.#letters.slice(-DEAD_LETTERS_MAX);
   }
 
+  /** Forgets the dead letters of these keys. */
+  erase(keys: ReadonlySet<unknown>): void {
+    this.#letters = this.#letters.filter(({ event }) => !keys.has(Object(event).partitionkey));
+  }
+
   /** Removes dead letters that were redriven. They may be copies from the topic. */
   remove(letters: ReadonlySet<DeadLetter>): void {
     const copied = new Set(this.topic?.canPrepare === true ? [...letters].map(identityOf) : []);

@@ -31,9 +31,15 @@ export interface HandlerRunner {
   abort(matches: (event: PendingEvent) => boolean, reason: string): void;
   /** Runs time-based work, and returns null if nothing was due. Called regularly, while nothing else is uncommitted. */
   tick?: (() => Promise<DoneOutcome | null>) | undefined;
+  /** Like `tick`, but deletes some of the keys' entries. Null if it has no more. Only operators have it. */
+  erase?(keys: ReadonlySet<string>): Promise<DoneOutcome | null>;
+  readonly entryOwners?: EntryOwners;
   /** Ends running events. Idempotent. */
   close(): Promise<void>;
 }
+
+/** The `keyOfEntry` of each operator with state, by its name in the change log. Null if it has none. */
+export type EntryOwners = ReadonlyMap<string, ((name: string) => string | null) | null>;
 
 export interface RunnerLoad {
   /** How many events, or batches, can run at once, and how many do. */

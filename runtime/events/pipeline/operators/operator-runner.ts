@@ -32,7 +32,7 @@ import type { StepContext, Subscription } from '../../../../core/hooks/steps.ts'
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import type { Seams } from '../../shared/seams.ts';
 import { type CheckedPipeline, makeStep } from '../config/check-pipelines.ts';
-import type { HandlerRunner, RunnerLoad, RunSource } from '../handler/handler-runner.ts';
+import type { EntryOwners, HandlerRunner, RunnerLoad, RunSource } from '../handler/handler-runner.ts';
 import type { DoneOutcome, Outcome } from '../handler/outcome.ts';
 import { changesOf, OperatorStates } from '../state/operator-states.ts';
 import type { StateTopic } from '../state/state-topic.ts';
@@ -49,6 +49,7 @@ interface OperatorRunnerOptions {
   readonly storedName: string;
   readonly topic: string;
   readonly chain: OperatorChain;
+  readonly entryOwners: EntryOwners;
   readonly subscription: Subscription;
   readonly states: OperatorStates;
   readonly changeLog: StateTopic | null;
@@ -117,6 +118,10 @@ class OperatorRunner implements HandlerRunner {
   /** The operators' state. The next runner of the same operators takes it over if there is no change log. */
   get states(): OperatorStates {
     return this.#options.states;
+  }
+
+  get entryOwners(): EntryOwners {
+    return this.#options.entryOwners;
   }
 
   async ready(): Promise<void> {
@@ -192,6 +197,16 @@ class OperatorRunner implements HandlerRunner {
       if (outcome !== 'applied') this.#reportTick(outcome.failure);
     }
     return sizeOf(output) === 0 ? null : await this.#outcomeOf([], output);
+  }
+
+  async erase(keys: ReadonlySet<string>): Promise<DoneOutcome | null> {
+    const { chain, changesMax } = this.#options;
+    for (const state of (await this.#statesOf([]))?.values() ?? []) {
+      // An operator may change one more entry for each that is deleted.
+      if (chain.erase(keys, state, Math.max(1, changesMax >>> 1)) === 0) continue;
+      return await this.#outcomeOf([], { ...emptyOutput(), states: new Map([[state.partition, state]]) });
+    }
+    return null;
   }
 
   /** Idempotent. */
@@ -418,6 +433,7 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     storedName,
     topic,
     chain: new OperatorChain(links, (event) => topics.complete(event, `/pipelines/${storedName}`)),
+    entryOwners: entryOwnersOf(links),
     subscription,
     states:
       changeLog === null && parts.states
@@ -441,6 +457,15 @@ async function makeStage({ checked, context }: OperatorParts, seams: Seams, sign
   const step = { plugin, hook: `handler ${name}` };
   const runner = await handler.open(context);
   return new HandlerStage({ pipeline: config.name, step, handler: settings, runner, seams, signal });
+}
+
+function entryOwnersOf(links: readonly ChainLink[]): EntryOwners {
+  const names = loggedNames(links);
+  return new Map(
+    links.flatMap(({ operator, isStateless }, at) =>
+      isStateless === true ? [] : [[names[at] ?? '', operator.keyOfEntry?.bind(operator) ?? null] as const],
+    ),
+  );
 }
 
 /** The names of operators in the change log: the second `window` is `window#2`. Adding or removing other operators does not change them. */

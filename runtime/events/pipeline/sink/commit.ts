@@ -5,7 +5,7 @@ import type { RepliedResult } from '../../../../core/events/results/reply.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { GivenUp } from '../../../../core/events/scheduling/poison.ts';
 import type { KeyAddress } from '../../../../core/events/scheduling/timers.ts';
-import type { NoteChange } from '../../../../core/events/state/store-records.ts';
+import type { NoteChange, StoreRecord } from '../../../../core/events/state/store-records.ts';
 import type { DoneOutcome } from '../handler/outcome.ts';
 
 /** Events that end together, and what is committed for them. */
@@ -23,8 +23,18 @@ export interface Commit {
   readonly unhandled?: number | undefined;
   /** Set if the result comes from `onFailure`. If it is refused, the event is given up without it. */
   readonly givenUp?: GivenUp | undefined;
+  readonly erased?: Erased | undefined;
   /** Called once, however the commit ends. */
   readonly onSettled?: ((isCommitted: boolean) => void) | undefined;
+}
+
+/** What an erase commits, in a commit without events. */
+export interface Erased {
+  /** The one that runs them. */
+  readonly partition: number;
+  /** Of the events that the scheduler has dropped. */
+  readonly settles: readonly Delivery[];
+  readonly tombstones: readonly StoreRecord[];
 }
 
 export interface Commits {

@@ -259,7 +259,9 @@ export class Committer implements Commits {
       znodes.length > 0 || publishes.length > 0 || (isStored && kind === 'durable') || group.some(hasReplies);
     const hasOffsets = hasEffects && intake.subscription.progress !== undefined;
     const [settles, guards] = [[] as Delivery[], new Set<number>()];
-    for (const { events, staged } of hasOffsets ? group : []) {
+    for (const { events, staged, erased } of hasOffsets ? group : []) {
+      for (const delivery of erased?.settles ?? []) settles.push(delivery);
+      if (erased !== undefined) guards.add(erased.partition);
       for (const partition of staged?.partitions ?? []) guards.add(partition);
       for (const event of events) {
         if (event.hasCredit) settles.push(event.delivery);
@@ -354,7 +356,11 @@ export class Committer implements Commits {
     const isDurable = this.#options.intake.store.kind === 'durable';
     const changes: StoreRecord[] = [];
     const records = new Map<string, StoreRecord>();
-    for (const { events, record } of group) {
+    for (const { events, record, erased } of group) {
+      for (const tombstone of erased?.tombstones ?? []) {
+        if (tombstone.type === 'key') records.set(tombstone.key, tombstone);
+        else changes.push(tombstone);
+      }
       for (const { stored } of events) if (stored !== null && isDurable) changes.push(removalOf(stored));
       if (record === undefined) continue;
       const { partition, key } = addressOf(events);
@@ -389,6 +395,7 @@ export class Committer implements Commits {
       const { events, result, record } = commit;
       commit.staged?.committed();
       if (record !== undefined) intake.store.keys.settle(addressOf(events).key);
+      for (const one of commit.erased?.tombstones ?? []) if (one.type === 'key') intake.store.keys.settle(one.key);
       if (areLettersIn) for (const letter of commit.letters ?? []) letters.add(letter);
       const outside = later.length === 0 ? [] : result.events?.filter(({ topic }) => !topics.get(topic)?.canPrepare);
       const own = later.slice(at, at + (outside?.length ?? 0));
@@ -411,6 +418,7 @@ export class Committer implements Commits {
     if (!hasOffsets) {
       const unsettled: Delivery[] = [];
       for (const { events } of commits) for (const one of events) if (one.hasCredit) unsettled.push(one.delivery);
+      for (const { erased } of commits) unsettled.push(...(erased?.settles ?? []));
       this.settle(unsettled);
     }
     listener().onCommitted(commits);
@@ -463,8 +471,9 @@ function isDiscarded({ events }: Commit): boolean {
 }
 
 /** At most: a reply may change a note. */
-function storeChangesOf({ events, record, notes, result }: Commit): number {
+function storeChangesOf({ events, record, notes, result, erased }: Commit): number {
   let count = (record === undefined ? 0 : 1) + (notes?.length ?? 0) + (result.replies?.length ?? 0);
+  count += erased?.tombstones.length ?? 0;
   for (const { stored, delivery } of events)
     count += Number(stored !== null) + Number(delivery.fingerprint !== undefined);
   return count;

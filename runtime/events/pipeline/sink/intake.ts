@@ -22,6 +22,7 @@ import type { Subscription } from '../../../../core/hooks/steps.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { momentOf, type Seams } from '../../shared/seams.ts';
+import { KeyGate } from '../erase/key-gate.ts';
 import type { PipelineStore } from '../state/pipeline-store.ts';
 import type { Topic } from '../topic.ts';
 import { CrashGuard, type CrashGuardPlace } from './crash-guard.ts';
@@ -55,6 +56,8 @@ export interface IntakeSettings extends Pick<SchedulerSettings, 'limits' | 'by' 
   readonly timeoutMs: number;
   /** The name by which requests address the pipeline. */
   readonly replyTopic: string;
+  /** Gets the deliveries that never reach the scheduler, because their keys were erased. */
+  readonly onErased: (deliveries: readonly Delivery[]) => void;
 }
 
 /** The sink that is attached. */
@@ -72,6 +75,7 @@ export interface IntakeReader {
 
 export class Intake {
   readonly scheduler = new Scheduler();
+  readonly gate = new KeyGate();
   readonly subscription: Subscription;
   readonly store: PipelineStore;
   readonly feed: StoreFeed;
@@ -272,6 +276,25 @@ export class Intake {
     for (let load = this.#load(); load !== null; load = this.#load()) await load;
   }
 
+  /** The partitions that this member has. */
+  get #partitions(): readonly number[] {
+    if (this.subscription.assignments !== undefined) return [...this.#loaded.keys()];
+    return Array.from({ length: this.topic.propagator.partitionCount?.() ?? 1 }, (_, partition) => partition);
+  }
+
+  /**
+   * Drops the events of these keys that are in the topic now, when they are read.
+   * @param ends  by partition. Null asks the propagator
+   */
+  async dropUnread(keys: ReadonlySet<string>, ends: readonly number[] | null): Promise<void> {
+    const asked = this.#partitions.map(async (partition) => {
+      const { next = 0, end = 0 } = (await this.subscription.offsetsOf?.(partition)) ?? {};
+      const isBehind = next < (ends?.[partition] ?? end) || this.#arriving.some((one) => one.partition === partition);
+      return isBehind ? [[partition, ends?.[partition] ?? end] as const] : [];
+    });
+    this.gate.drop(keys, new Map((await Promise.all(asked)).flat()));
+  }
+
   /** Takes events that this process has put into the index. A durable store has them already. */
   async takeRedriven(events: readonly WaitingEvent[]): Promise<void> {
     await this.loaded();
@@ -375,12 +398,15 @@ export class Intake {
     const deliveries = await this.#pullOnce();
     if (deliveries === null) return false;
     // Nothing may come between the last check and the offer.
-    for (let load = this.#load(); load !== null; load = this.#load()) await load;
+    const next = () => this.#load() ?? this.gate.waitFor(deliveries);
+    for (let wait = next(); wait !== null; wait = next()) await wait;
     this.#arriving = [];
     if (this.#closing.signal.aborted) return false;
     const now = momentOf(this.#options.seams.clock);
     this.feed.step(now);
-    this.scheduler.offer(this.#forThisPipeline(this.#stillAssigned(deliveries)), now);
+    const { kept, erased } = this.gate.split(this.#forThisPipeline(this.#stillAssigned(deliveries)));
+    if (erased.length > 0) this.#dropErased(erased);
+    this.scheduler.offer(kept, now);
     this.#marks.onRead();
     this.#reader?.onChange();
     return true;
@@ -417,17 +443,25 @@ export class Intake {
     );
   }
 
+  #dropErased(deliveries: readonly Delivery[]): void {
+    this.settings.onErased(deliveries);
+    this.#settleUnhandled(deliveries);
+  }
+
+  #settleUnhandled(deliveries: readonly Delivery[]): void {
+    const { pipeline, seams } = this.#options;
+    this.subscription.settle(deliveries).catch((error: unknown) => {
+      seams.log.warn(new PluginError(pipeline, 'propagator settle', error).message);
+    });
+  }
+
   /** Settles deliveries that were redriven for other pipelines, and returns the rest, with their requests noted. */
   #forThisPipeline(deliveries: readonly Delivery[]): readonly Delivery[] {
     if (deliveries.every(({ event }) => event.redrivefor === undefined && event.replytopic === undefined))
       return deliveries;
-    const { pipeline, seams } = this.#options;
+    const { pipeline } = this.#options;
     const others = deliveries.filter((delivery) => deliveryFor(pipeline, delivery) === null);
-    if (others.length > 0) {
-      this.subscription.settle(others).catch((error: unknown) => {
-        seams.log.warn(new PluginError(pipeline, 'propagator settle', error).message);
-      });
-    }
+    if (others.length > 0) this.#settleUnhandled(others);
     return deliveries.flatMap((one) => deliveryFor(pipeline, takeRequest(one, this.settings.replyTopic)) ?? []);
   }
 }

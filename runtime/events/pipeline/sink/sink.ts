@@ -10,9 +10,10 @@
  */
 
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
+import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { Moment } from '../../../../core/events/envelope/event-times.ts';
-import type { Reply } from '../../../../core/events/results/reply.ts';
+import { type Reply, refusal } from '../../../../core/events/results/reply.ts';
 import type { CancelSelection } from '../../../../core/events/scheduling/cancel-marks.ts';
 import { STUCK_MS } from '../../../../core/events/scheduling/index-plan.ts';
 import type { ParkedKey, ParkedSelection, Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
@@ -26,7 +27,8 @@ import { momentOf, type Seams } from '../../shared/seams.ts';
 import type { HandlingConfig } from '../config/pipeline-config.ts';
 import type { DeadLetters } from '../dead-letters/dead-letters.ts';
 import type { TransactionWriter } from '../effects/transaction-writer.ts';
-import type { HandlerRunner } from '../handler/handler-runner.ts';
+import { eraseInSink } from '../erase/erase-in-sink.ts';
+import type { EntryOwners, HandlerRunner } from '../handler/handler-runner.ts';
 import type { StepName } from '../handler/outcome.ts';
 import type { SinkCounts, SinkStatus } from '../pipeline-status.ts';
 import type { TimelineWriter } from '../timeline/timeline-writer.ts';
@@ -86,6 +88,8 @@ export class Sink implements IntakeReader {
   #isAttached = false;
   /** What the time-based work of operators is doing. */
   #tick: 'waiting' | 'due' | 'running' = 'waiting';
+  /** Operators start nothing meanwhile. */
+  #isErasingEntries = false;
   /** Resolvers of promises that wait for the next change. */
   #waiting: (() => void)[] = [];
 
@@ -286,7 +290,8 @@ export class Sink implements IntakeReader {
     this.#isAttached = true;
     this.#executor.activeMs = seams.clock.elapsedMs();
     const flow = { inFlightMax, setAsideMax, stateMiB, timeoutMs, replyTopic: replies.topic };
-    this.intake.attach(this, { ...flow, by, limits, hasTimers: hasState });
+    const onErased = (deliveries: readonly Delivery[]): void => this.#onErased(deliveries);
+    this.intake.attach(this, { ...flow, onErased, by, limits, hasTimers: hasState });
     if (runner.tick !== undefined) void this.#keepTicking();
     this.onChange();
   }
@@ -335,6 +340,42 @@ export class Sink implements IntakeReader {
   /** The committed reply to a request with `onDuplicate`; null if this process knows none. */
   earlierReply(replyId: string): Reply | null {
     return this.#duplicates.replyTo(replyId);
+  }
+
+  get entryOwners(): EntryOwners | undefined {
+    return this.#options.runner.entryOwners;
+  }
+
+  /** Ends the events of these keys, and deletes their records. Close the intake's gate first. Resolves early on closing. */
+  async erase(keys: ReadonlySet<string>): Promise<void> {
+    const { runner } = this.#options;
+    this.#isErasingEntries = runner.erase !== undefined;
+    try {
+      if (this.#isErasingEntries) await this.#until(() => this.unfinished === 0 && this.#tick !== 'running');
+      await eraseInSink(keys, {
+        intake: this.intake,
+        runner,
+        executor: this.#executor,
+        commits: this.#committer,
+        signal: this.#closing.signal,
+        onDropped: (deliveries) => this.#onErased(deliveries),
+        nextChange: () => {
+          this.onChange();
+          return this.#change();
+        },
+      });
+    } finally {
+      this.#isErasingEntries = false;
+      this.onChange();
+    }
+  }
+
+  /** Their callers get no stored reply, because it would have the key. */
+  #onErased(deliveries: readonly Delivery[]): void {
+    this.#executor.counts.skipped += deliveries.length;
+    for (const delivery of deliveries)
+      for (const reply of refusal(delivery, 'cancelled', 'its key was erased').replies ?? [])
+        this.#options.replies.deliver(reply);
   }
 
   /**
@@ -409,8 +450,9 @@ export class Sink implements IntakeReader {
     intake.feed.step(now);
     this.#scheduler.wake(now);
     intake.markTimers();
-    if (!this.isPaused && this.#tick === 'waiting') this.#executor.start(now);
-    if (!this.isPaused && this.#tick === 'due') this.#tickWhenQuiet();
+    const mayStart = !this.isPaused && !this.#isErasingEntries;
+    if (mayStart && this.#tick === 'waiting') this.#executor.start(now);
+    if (mayStart && this.#tick === 'due') this.#tickWhenQuiet();
     if (intake.store.mirror.isReady) this.#executor.settleExpired();
     intake.guard?.step();
     this.#cancels.step(now.elapsedMs);

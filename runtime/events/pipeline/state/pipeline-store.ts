@@ -6,6 +6,7 @@
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
+import { tombstonesIn } from '../../../../core/events/erasing/erased-records.ts';
 import type { ToStore } from '../../../../core/events/scheduling/index-plan.ts';
 import { isFiring } from '../../../../core/events/state/key-record.ts';
 import { KeyTable } from '../../../../core/events/state/key-table.ts';
@@ -105,6 +106,11 @@ export class PipelineStore {
   /** The committed notes in a range of names, in order. Expired ones are among them until they are removed. */
   notes(range: KeyRange): Note[] {
     return this.mirror.read((records) => records.notes(range), []);
+  }
+
+  /** Tombstones for the committed records and notes of these keys. */
+  tombstonesOf(keys: ReadonlySet<string>): readonly StoreRecord[] {
+    return this.mirror.read((records) => tombstonesIn(records, keys), []);
   }
 
   /** The stored delayed events of a key. */

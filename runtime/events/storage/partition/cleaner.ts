@@ -1,16 +1,19 @@
 /**
  * Cleans a partition (`PartitionLog.clean`): removes old segments, or runs a compaction pass, a bounded slice with each call. Retention
- * waits while a pass runs, because the pass needs its segments.
+ * waits while a pass runs, because the pass needs its segments. An erase is a pass too, but runs without pauses.
  */
 
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import {
   cleanToOf,
   compactionReach,
   countExpired,
   isWorthCompacting,
 } from '../../../../core/events/log/partition/compaction.ts';
-import { type CleaningOptions, CompactionPass } from './compaction-pass.ts';
+import { CompactionPass } from './compaction-pass.ts';
+import { type ErasedRecords, ErasePass, type EraseSelection } from './erase-pass.ts';
 import { quietly } from './partition-files.ts';
+import type { CleaningOptions, RewritePass } from './rewrite-pass.ts';
 import type { Segment } from './segment.ts';
 
 /** What a call of `clean` did. */
@@ -28,7 +31,11 @@ const REMOVED_MAX = 8;
 
 export class Cleaner {
   readonly #options: CleaningOptions;
-  #pass: CompactionPass | null = null;
+  #pass: RewritePass | null = null;
+  #erases = 0;
+  /** Resolves after the last erase; never rejects. */
+  #erasing: Promise<unknown> = Promise.resolve();
+  #isClosed = false;
 
   constructor(options: CleaningOptions) {
     this.#options = options;
@@ -47,6 +54,7 @@ export class Cleaner {
   /** @throws a system error, EpochFencedError; nothing was lost */
   clean(sealed: number, nowMs: number): CleanReport {
     const { settings, segments } = this.#options;
+    if (this.#erases > 0) return report([], 0, false);
     if (this.#pass === null) {
       const removed = this.#remove(Math.min(this.#countExpired(sealed, nowMs), REMOVED_MAX));
       if (removed.length > 0) return report(removed, 0, true);
@@ -66,8 +74,39 @@ export class Cleaner {
 
   /** Ends a running pass after its present step on the disk. */
   async close(): Promise<void> {
+    this.#isClosed = true;
+    await this.#erasing;
     await this.#pass?.close();
     this.#pass = null;
+  }
+
+  /** Calls run one after the other. @returns null if the log was closed first @throws a system error, EpochFencedError */
+  erase(selection: EraseSelection, covers: (segment: Segment) => boolean): Promise<ErasedRecords | null> {
+    const erase = async (): Promise<ErasedRecords | null> => {
+      // A compaction that ends early may leave the files that it has replaced.
+      if (!(await this.#finishPass())) return null;
+      const pass = new ErasePass(this.#options, selection, this.#options.segments.filter(covers));
+      this.#pass = pass;
+      return (await this.#finishPass()) ? pass.result : null;
+    };
+    this.#erases += 1;
+    const erasing = this.#erasing.then(erase).finally(() => {
+      this.#erases -= 1;
+    });
+    this.#erasing = erasing.catch(() => {}); // the caller gets the error
+    return erasing;
+  }
+
+  /** @returns false if the log was closed first */
+  async #finishPass(): Promise<boolean> {
+    for (let pass = this.#pass; pass !== null && !this.#isClosed; pass = this.#pass) {
+      // A pass that throws is over.
+      this.#pass = null;
+      if (!pass.step(this.#options.settings.cleanSliceBytes)) this.#pass = pass;
+      await pass.ready;
+      await nextTurn();
+    }
+    return !this.#isClosed;
   }
 
   #countExpired(sealed: number, nowMs: number): number {

@@ -36,6 +36,7 @@ import { DiskFullError, OffsetOutOfRangeError, RefusedBatchError, writeError } f
 import type { ReadMemory } from '../segments/read-memory.ts';
 import { convertPartition } from '../version-1/conversion.ts';
 import { Cleaner, type CleanReport } from './cleaner.ts';
+import type { ErasedRecords, EraseSelection } from './erase-pass.ts';
 import { GroupSync, type UnsyncedPiece } from './group-sync.ts';
 import { PartitionFiles } from './partition-files.ts';
 import { type FoundPartition, openPartition } from './recovery.ts';
@@ -358,6 +359,25 @@ export class PartitionLog {
     this.losses.forget((loss) => files.accepted.covers(loss));
   }
 
+  /**
+   * Removes records from the files, durably. All others keep their offsets. Appends and reads continue meanwhile.
+   * @returns null if the log was closed first
+   * @throws DiskFullError, SegmentWriteError, EpochFencedError: some of the records may be left
+   */
+  async erase(selection: EraseSelection): Promise<ErasedRecords | null> {
+    if (this.#isClosed) return null;
+    this.#checkUsable();
+    try {
+      if (selection.isDryRun) return await this.#cleaner.erase(selection, () => true);
+      await this.#sealIfErased(selection);
+      return await this.#cleaner.erase(selection, (segment) => segment !== this.#growing);
+    } catch (error) {
+      throw error instanceof StorageError ? error : writeError(this.#options.directory, error);
+    } finally {
+      this.#tail.clear();
+    }
+  }
+
   /** The first record with a time at or after `timeMs`; null when there is none. */
   offsetAt(timeMs: number, isolation: Isolation): OffsetAndTime | null {
     this.#checkOpen();
@@ -525,6 +545,18 @@ export class PartitionLog {
       // On a full disk cleaning continues: it may make room.
       if (!(writeError(segment.path, error) instanceof DiskFullError)) throw error;
     }
+  }
+
+  /** Only a sealed segment is rewritten. Sealing it for every erase would leave many small files. */
+  async #sealIfErased(selection: EraseSelection): Promise<void> {
+    const segment = this.#growing;
+    const found = await this.#cleaner.erase({ ...selection, isDryRun: true }, (one) => one === segment);
+    if (found === null || found.records + found.damaged.length === 0) return;
+    while (this.#sync.isFlushing) await this.#sync.settled();
+    if (this.#isClosed || segment === null || segment !== this.#growing) return;
+    this.#checkUsable();
+    if (!this.#isWriting) this.#claim(segment);
+    this.#seal(segment, this.#options.nowMs());
   }
 
   /** Continues in the segment that was closed in order. The order of the steps matters: see partition-files.ts. */

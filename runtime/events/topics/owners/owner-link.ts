@@ -17,7 +17,7 @@ import { JuteReader } from '../../../../core/kit/jute-reader.ts';
 import type { JuteWriter } from '../../../../core/kit/jute-writer.ts';
 import { TransientMap } from '../../../../core/kit/transient-map.ts';
 import type { Link } from '../../../kit/bus/message-bus.ts';
-import type { OpenRequest } from '../../broker/broker.ts';
+import type { EraseRequest, OpenRequest } from '../../broker/broker.ts';
 import type { ExtentReport } from '../../broker/extent-news.ts';
 import {
   LinkFrame,
@@ -27,6 +27,7 @@ import {
   writeOpenRequest,
 } from '../../broker/link-frames.ts';
 import { OwnerError, OwnerGoneError } from '../../shared/owner-errors.ts';
+import type { ErasedRecords } from '../../storage/partition/erase-pass.ts';
 import { JoinedRequests } from './joined-requests.ts';
 
 /** The versions of requests to the owner: the last ones with names of topics in place of ids. */
@@ -164,6 +165,15 @@ export class OwnerLink {
       }
     };
     return this.#tell(LinkFrame.accept, write, nothing);
+  }
+
+  /** See `Broker.erase`. */
+  erase(handle: number, request: EraseRequest): Promise<ErasedRecords | null> {
+    const write = (writer: JuteWriter): void => {
+      writer.writeInt(handle);
+      writer.writeString(JSON.stringify(request));
+    };
+    return this.#tell(LinkFrame.erase, write, (reader) => JSON.parse(reader.readString() ?? ''));
   }
 
   /** Closes all files of a topic, also those of earlier openings. */

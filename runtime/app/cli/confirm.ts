@@ -1,0 +1,16 @@
+/** Asks before a command deletes something. */
+
+import { createInterface } from 'node:readline';
+
+/** The end of the input means no. */
+export async function confirm(): Promise<boolean> {
+  process.stderr.write('Delete this permanently? [y/N] ');
+  const lines = createInterface({ input: process.stdin });
+  try {
+    for await (const line of lines) return /^y(es)?$/i.test(line.trim());
+    return false;
+  } finally {
+    lines.close();
+    if (!process.stdin.isTTY) process.stderr.write('\n');
+  }
+}

@@ -1,0 +1,95 @@
+/**
+ * One pipeline's part of an erase: drops the keys' events from the scheduler, and commits their offsets with tombstones for all that the
+ * keys have stored. It repeats this until it finds nothing, because a commit that was on its way may add more.
+ */
+
+import type { Delivery } from '../../../../core/events/contracts.ts';
+import type { HandlerRunner } from '../handler/handler-runner.ts';
+import type { Commits, Erased } from '../sink/commit.ts';
+import type { Executor } from '../sink/executor.ts';
+import type { Intake } from '../sink/intake.ts';
+import { removalOf } from '../state/pipeline-store.ts';
+
+/** Tombstones in one commit, unless the topic takes fewer at once. */
+const TOMBSTONES_MAX = 500;
+/** Refused commits. A partition that moves causes one. */
+const REFUSALS_MAX = 10;
+
+interface SinkParts {
+  readonly intake: Intake;
+  readonly runner: HandlerRunner;
+  readonly executor: Executor;
+  readonly commits: Commits;
+  readonly signal: AbortSignal;
+  readonly onDropped: (deliveries: readonly Delivery[]) => void;
+  /** Lets the sink act, and resolves at its next change. */
+  readonly nextChange: () => Promise<void>;
+}
+
+/** @throws Error if its commits keep being refused */
+export async function eraseInSink(keys: ReadonlySet<string>, parts: SinkParts): Promise<void> {
+  const { intake, runner, executor, commits, signal, nextChange } = parts;
+  const { mirror } = intake.store;
+  let [pending, refusals] = [0, 0];
+  const onSettled = (isCommitted: boolean): void => {
+    pending -= 1;
+    if (!isCommitted) refusals += 1;
+  };
+  while (!signal.aborted) {
+    if (refusals > REFUSALS_MAX) throw new Error(`topic ${intake.store.topic.name} refuses the erase: see the log`);
+    await intake.loaded();
+    const interruptions = await mirror.whenReady(() => mirror.interruptions);
+    const { erased, isBusy } = drop(keys, parts);
+    for (const part of partsOf(erased, intake.store.topic.own.current?.batchMax ?? Infinity)) {
+      pending += 1;
+      commits.add({ events: [], fate: 'cancelled', result: {}, erased: part, onSettled });
+    }
+    const outcome = isBusy || pending > 0 ? null : await runner.erase?.(keys);
+    if (outcome != null) {
+      pending += 1;
+      executor.commitResult(outcome, onSettled);
+    }
+    if (pending === 0 && !isBusy) {
+      // A store that is being rebuilt finds nothing.
+      if (mirror.interruptions === interruptions) return;
+      continue;
+    }
+    do await nextChange();
+    while (pending > 0 && !signal.aborted);
+  }
+}
+
+/** @returns what to commit, by partition, because one that moves fails its whole commit */
+function drop(keys: ReadonlySet<string>, { intake, runner, onDropped }: SinkParts) {
+  const { scheduler, store, feed } = intake;
+  for (const key of keys) feed.loadDelayedOf(key);
+  const { dropped, isBusy } = scheduler.dropKeys(keys);
+  if (dropped.length > 0) {
+    runner.recall();
+    runner.abort(({ status }) => status === 'revoked', 'its key was erased');
+  }
+  onDropped(dropped.map(({ delivery }) => delivery));
+  // A result that is still to be committed may write a note again.
+  const records = store.tombstonesOf(keys).filter(({ type }) => type === 'key' || !isBusy);
+  const homes = records.flatMap(({ partition }) => intake.partitionOf(partition) ?? []);
+  const erased = [...new Set([...dropped.map(({ partition }) => partition), ...homes])].map((partition): Erased => {
+    const events = dropped.filter((event) => event.partition === partition);
+    const waiting =
+      store.kind === 'durable' ? events.flatMap(({ stored }) => (stored === null ? [] : removalOf(stored))) : [];
+    const own = records.filter((record) => intake.partitionOf(record.partition) === partition);
+    // Otherwise a timer that keeps setting itself would always be ahead of the tombstone.
+    for (const record of own) if (record.type === 'key') store.keys.stage(record.key, null);
+    const settles = events.flatMap(({ hasCredit, delivery }) => (hasCredit ? delivery : []));
+    return { partition, settles, tombstones: [...waiting, ...own] };
+  });
+  return { erased, isBusy };
+}
+
+function* partsOf(erased: readonly Erased[], batchMax: number): Generator<Erased> {
+  // The store may add records for a key that has several.
+  const max = Math.min(TOMBSTONES_MAX, Math.ceil(batchMax / 4));
+  for (const { partition, settles, tombstones } of erased) {
+    for (let at = 0; at < Math.max(settles.length, tombstones.length); at += max)
+      yield { partition, settles: settles.slice(at, at + max), tombstones: tombstones.slice(at, at + max) };
+  }
+}

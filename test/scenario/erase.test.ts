@@ -1,0 +1,326 @@
+/** `runtime.erase`: a marked key goes down every path, and is erased under load. */
+
+import { randomBytes } from 'node:crypto';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import kafkajs, { Kafka, logLevel, Partitioners } from 'kafkajs';
+import { type Configuration, type Runtime, start } from 'threadkeeper';
+import { connectRuntime } from 'threadkeeper/client';
+import { LINKS_PREFIX } from '../../runtime/app/backup/folder.ts';
+import { verifyDirectory } from '../../runtime/app/verify-directory.ts';
+import { eventually } from '../support/eventually.ts';
+import { findFreePortRun } from '../support/free-ports.ts';
+import { filesWith } from '../support/marked-files.ts';
+import { testPlugin } from '../support/pipelines.ts';
+import { assert, suite } from '../support/suite.ts';
+import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+import { startThreadkeeper } from '../support/threadkeeper-process.ts';
+import { typeCommand } from '../support/typed-commands.ts';
+
+const t = suite('scenario/erase');
+const directory = makeTemporaryDirectory('erase');
+t.after(() => directory.remove());
+
+const HOUR_MS = 3_600_000;
+const customer = { use: testPlugin('customer-handler'), threads: 0, concurrency: 4, timeoutMs: HOUR_MS };
+const is = (type: string) => ({ part: 'type', is: type });
+const OPERATORS = [
+  { use: 'dedupe', options: { by: ['partitionkey', 'id'] } },
+  { use: 'lookup', options: { table: is('row') } },
+  { use: 'join', options: { left: is('mail'), right: is('never'), withinMs: HOUR_MS } },
+  { use: 'window', options: { session: { gapMs: HOUR_MS } } },
+];
+
+function shop(name: string, ensemble: Configuration['ensemble'] = {}) {
+  const dataDir = join(directory.path, name);
+  const config = {
+    ensemble: { clientPort: 0, replicas: 1, dataDir, ...ensemble },
+    propagator: 'log',
+    timeline: { keepMs: HOUR_MS },
+    topics: { items: { partitions: 3 }, mails: {}, totals: {} },
+    pipelines: [
+      { name: 'carts', topic: 'items', handler: customer },
+      { name: 'parking', topic: 'items', handler: { ...customer, onPoison: 'park' as const } },
+      { name: 'sums', topic: 'items', operators: OPERATORS, to: 'totals' },
+    ],
+  };
+  return { dataDir, config, run: () => start({ config, log: () => {} }) };
+}
+
+/** Random, so that no compression of the store's tables hides it. */
+const newMark = (): string => randomBytes(12).toString('hex');
+const statusOf = (runtime: Runtime, name: string) =>
+  runtime.pipelines.status().pipelines.find((one) => one.name === name);
+
+/** Each event has an id and data of its own, so that the mark shows even where the key is missing. */
+async function useEveryPath(runtime: Runtime, key: string, data: string): Promise<void> {
+  const event = (type: string) => ({ type, partitionkey: key, data });
+  const letters = runtime.pipelines.deadLetters('carts').length;
+  assert.is(
+    await runtime.request('items', { ...event('ask'), id: data }, { pipeline: 'carts', onDuplicate: 'reply' }),
+    data,
+  );
+  await runtime.cancel('carts', { key, id: 'unknown' });
+  const delayed = { ...event('add'), notbefore: new Date(Date.now() + HOUR_MS).toISOString() };
+  await runtime.publish('items', [event('row'), event('mail'), delayed, event('fail'), event('retry'), event('add')]);
+  await eventually(() => runtime.pipelines.deadLetters('carts').length > letters);
+  await eventually(() => runtime.pipelines.parked('parking').some((parked) => parked.key === key));
+}
+
+function kafkaAt(port: number | null | undefined): Kafka {
+  return new Kafka({ brokers: [`127.0.0.1:${port}`], logLevel: logLevel.NOTHING });
+}
+
+async function sendCompressed(kafka: Kafka, mark: string): Promise<void> {
+  const messages = [mark, 'kim', mark].map((key) => ({ key, value: JSON.stringify(key.repeat(20)), partition: 0 }));
+  const record = { topic: 'items', messages, compression: kafkajs.CompressionTypes.GZIP };
+  const createPartitioner = Partitioners.DefaultPartitioner;
+  const producer = kafka.producer({ transactionalId: 'shop', idempotent: true, createPartitioner });
+  await producer.connect();
+  for (const end of ['commit', 'abort'] as const) {
+    const transaction = await producer.transaction();
+    await transaction.send(record);
+    await transaction[end]();
+  }
+  await producer.disconnect();
+}
+
+/** Reads until each partition has delivered an event with the key `end`. @returns `key partition/offset` of all others */
+async function readWithKafka(kafka: Kafka, groupId: string): Promise<readonly string[]> {
+  const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner });
+  await producer.connect();
+  await producer.send({
+    topic: 'items',
+    messages: [0, 1, 2].map((partition) => ({ key: groupId, value: '0', partition })),
+  });
+  await producer.disconnect();
+  const consumer = kafka.consumer({ groupId, maxWaitTimeInMs: 50 });
+  const seen: string[] = [];
+  await consumer.subscribe({ topic: 'items', fromBeginning: true });
+  await consumer.run({
+    eachMessage: async ({ partition, message }) => void seen.push(`${message.key} ${partition}/${message.offset}`),
+  });
+  await eventually(() => seen.filter((line) => line.startsWith(groupId)).length === 3);
+  await consumer.disconnect();
+  return seen;
+}
+
+function startLoad(runtime: Runtime): () => Promise<number> {
+  let [count, isOn] = [0, true];
+  const running = (async () => {
+    for (; isOn; count += 1) {
+      const events = ['a', 'b', 'c', 'd', 'e'].map((key) => ({
+        type: 'add',
+        partitionkey: `load-${key}`,
+        data: count,
+      }));
+      await Promise.all([
+        runtime.publish('items', events),
+        runtime.request('items', { type: 'add', partitionkey: 'asker' }, { pipeline: 'carts' }),
+      ]);
+    }
+  })();
+  return async () => {
+    isOn = false;
+    await running;
+    return count;
+  };
+}
+
+t('a marked key is in no file after an erase under load, and everything else is still there', async () => {
+  const { dataDir, run } = shop('marked', { replicas: 3, kafkaPort: 0 });
+  const [mark, running] = [newMark(), newMark()];
+  let runtime = await run();
+  try {
+    const kafka = kafkaAt((await runtime.status()).replicas[0]?.kafkaPort);
+    await useEveryPath(runtime, 'bob', 'of bob');
+    await useEveryPath(runtime, mark, `data-${mark}`);
+    await sendCompressed(kafka, mark);
+    await runtime.publish(
+      'items',
+      ['add', 'hang', 'add'].map((type) => ({ type, partitionkey: running, data: running })),
+    );
+    const refused = runtime
+      .request('items', { type: 'ask', partitionkey: running }, { pipeline: 'carts' })
+      .catch(String);
+    await eventually(() => statusOf(runtime, 'carts')?.running === 1);
+    const before = await readWithKafka(kafka, 'before');
+    const marked = filesWith(dataDir, mark).map((path) => path.split('/')[1]);
+    for (const topic of ['items', 'mails', 'carts.state', 'carts.dead-letters', 'parking.state', 'sums.state'])
+      assert.ok(marked.includes(topic), `${topic} has the mark before the erase`);
+
+    assert.ok((await runtime.timeline(mark)).length > 0);
+    const stopLoad = startLoad(runtime);
+    await eventually(() => runtime.stateOf('carts', 'load-a'));
+    const { left } = await runtime.erase([mark, running], { topics: ['mails'] });
+    assert.equal([filesWith(dataDir, mark), filesWith(dataDir, running)], [[], []]);
+    assert.equal(await runtime.timeline(mark), []);
+    const rounds = await stopLoad();
+    assert.match(String(await refused), /its key was erased/);
+    assert.equal(
+      left.map(({ kind }) => kind),
+      ['topics', 'copies'],
+    );
+
+    const after = await readWithKafka(kafka, 'after');
+    const isOld = (line: string): boolean => !/^(load-|asker|after)/.test(line);
+    const others = before.filter((line) => !line.includes(mark) && !line.includes(running));
+    assert.equal(after.filter(isOld).sort(), others.sort());
+    assert.is(after.filter((line) => line.startsWith('load-')).length, 5 * rounds);
+    for (const isRestarted of [false, true]) {
+      if (isRestarted) runtime = await run();
+      await eventually(async () => (await runtime.stateOf<number[]>('carts', 'load-e'))?.at(-1) === rounds - 1);
+      await eventually(
+        () => runtime.pipelines.parked('parking').length === 1 && runtime.pipelines.deadLetters('carts').length === 1,
+      );
+      assert.equal(await runtime.stateOf('carts', 'bob'), ['of bob', 'of bob', 'of bob']);
+      assert.equal(
+        [await runtime.stateOf('carts', mark), await runtime.stateOf('carts', running)],
+        [undefined, undefined],
+      );
+      assert.is(statusOf(runtime, 'carts')?.stored, 3);
+      await runtime.stop();
+    }
+    assert.equal([filesWith(dataDir, mark), filesWith(dataDir, running)], [[], []]);
+    assert.equal(verifyDirectory({ directory: dataDir, logDirectory: dataDir, onProgress: () => {} }).findings, []);
+  } finally {
+    await runtime.stop();
+  }
+});
+
+t('unread events never start, a later event starts afresh, and other pipelines keep their key', async () => {
+  const [port, password] = [await findFreePortRun(1), 'a password'];
+  const { dataDir, run } = shop('remote', { ui: { port, password } });
+  const runtime = await run();
+  const remote = await connectRuntime(`http://127.0.0.1:${port}`, { password, log: () => {} });
+  const ask = (data: string) =>
+    remote.request('items', { type: 'add', partitionkey: '42', data }, { pipeline: 'carts' });
+  try {
+    await ask('old');
+    await runtime.pipelines.pause('carts');
+    await remote.publish(
+      'items',
+      Array.from({ length: 3000 }, () => ({ type: 'add', partitionkey: '42', data: 'unread' })),
+    );
+    await runtime.pipelines.drain('parking');
+    const aside = join(dataDir, 'events/items/0/00000000000000000000.log.cut-61');
+    mkdirSync(join(aside, '..'), { recursive: true });
+    writeFileSync(aside, 'torn');
+    const preview = await remote.erase('42', { pipelines: ['carts'], dryRun: true });
+    assert.equal(
+      preview.topics.map(({ topic, records }) => `${topic} ${records}`),
+      ['carts.state 2', 'items 3001'],
+    );
+    assert.equal(await remote.stateOf('carts', '42'), ['old']);
+    const { left } = await remote.erase('42', { pipelines: ['carts'] });
+    assert.equal(
+      left.map(({ kind }) => kind),
+      ['file', 'pipeline', 'pipeline', 'topics', 'copies'],
+    );
+    await runtime.pipelines.resume('carts');
+    await ask('new');
+    assert.equal(await remote.stateOf('carts', '42'), ['new']);
+    // Its timer is always due, running or being committed.
+    await remote.request('items', { type: 'loop', partitionkey: 'restless', data: 'loop' }, { pipeline: 'carts' });
+    await remote.erase('restless');
+    assert.equal([await remote.stateOf('carts', 'restless'), filesWith(dataDir, 'restless')], [undefined, []]);
+    assert.is((await remote.stateOf<unknown[]>('parking', '42'))?.length, 3);
+    await eventually(async () => (await runtime.pipelines.lag('carts')) === 0);
+    await assert.rejects(remote.erase('42', { pipelines: ['cart'] }), /there is no pipeline cart /);
+    await assert.rejects(remote.erase('42', { topics: ['item'] }), /there is no topic item/);
+    await assert.rejects(runtime.erase(['']), /non-empty string/);
+  } finally {
+    await remote.close();
+    await runtime.stop();
+  }
+});
+
+t('the next start finishes an erase that a kill has interrupted; the command line previews and asks', async () => {
+  const { dataDir, config, run } = shop('killed');
+  const marks = [newMark(), newMark(), newMark()];
+  let runtime = await run();
+  for (const mark of marks) await useEveryPath(runtime, mark, mark);
+  await runtime.stop();
+  const [early = '', killed = '', typed = ''] = marks;
+  const intent = join(dataDir, 'events/@erasing.json');
+  // What a crash leaves right after the first step.
+  writeFileSync(
+    intent,
+    JSON.stringify({ keys: [early], pipelines: ['carts', 'parking', 'sums'], topics: ['mails'], ends: null }),
+  );
+  const file = join(directory.path, 'killed.json');
+  writeFileSync(file, JSON.stringify(config));
+  const process = await startThreadkeeper([file]);
+  try {
+    const erase = (...words: string[]) =>
+      typeCommand(['events', 'erase', ...words, '--topic', 'mails', '--client-port', `${process.clientPorts[0]}`]);
+    await eventually(() => !existsSync(intent));
+    assert.equal(filesWith(dataDir, early), []);
+    assert.match(
+      (await erase(typed, '--dry-run')).stdout,
+      /^ {2}items: 7 records$.*^left: backups.*^nothing was erased$/ms,
+    );
+    assert.ok(filesWith(dataDir, typed).length > 0);
+    assert.is(JSON.parse((await erase(typed, '--yes', '--json')).stdout).erased, true);
+    assert.equal(filesWith(dataDir, typed), []);
+    // An erase waits for the links of a backup, so it cannot end before the kill.
+    mkdirSync(join(dataDir, 'events', `${LINKS_PREFIX}test`));
+    const erasing = erase(killed, '--yes');
+    await eventually(() => JSON.parse(readFileSync(intent, 'utf8')).ends !== null, { everyMs: 1 });
+    await process.kill9();
+    await erasing;
+  } finally {
+    await process.kill9();
+  }
+  runtime = await run();
+  try {
+    assert.equal(
+      marks.flatMap((mark) => filesWith(dataDir, mark)),
+      [],
+    );
+    assert.is(await runtime.stateOf('carts', killed), undefined);
+  } finally {
+    await runtime.stop();
+  }
+});
+
+t('over Kafka it deletes the state, skips the backlog, writes tombstones, and says what stays', async () => {
+  const ensemble = { clientPort: 0, replicas: 1, inMemory: true };
+  const broker = await start({ config: { ensemble: { ...ensemble, kafkaPort: 0 } }, log: () => {} });
+  const brokers = [`127.0.0.1:${(await broker.status()).replicas[0]?.kafkaPort}`];
+  const dataDir = join(directory.path, 'kafka');
+  const runtime = await start({
+    config: {
+      ensemble: { clientPort: 0, replicas: 1, dataDir },
+      propagator: { use: 'kafka', options: { brokers } },
+      topics: { table: { cleanup: 'compact' } },
+      pipelines: [{ name: 'carts', topic: 'items', handler: customer }],
+    },
+    log: () => {},
+  });
+  const mark = newMark();
+  const add = (data: string) => ({ type: 'add', partitionkey: mark, data });
+  try {
+    await runtime.request('items', add('old'));
+    await runtime.pipelines.pause('carts');
+    await runtime.publish('items', add('unread'));
+    const { left } = await runtime.erase(mark, { topics: ['table'] });
+    assert.equal(filesWith(dataDir, mark), []);
+    const withTombstones = left.flatMap(({ detail }) => /^topic (\S+) is external: it gets/.exec(detail)?.[1] ?? []);
+    assert.equal(withTombstones, ['table', 'carts.state']);
+    assert.ok(left.some(({ detail }) => detail === 'topic items is external: it keeps the records'));
+    const { events } = await (await (await broker.eventLog()).reader('table')).read(0, 0, 1 << 20);
+    assert.equal(
+      events.map(({ event }) => [event.partitionkey, event.data]),
+      [[mark, undefined]],
+    );
+    await runtime.pipelines.resume('carts');
+    await runtime.request('items', add('new'));
+    assert.equal(await runtime.stateOf('carts', mark), ['new']);
+  } finally {
+    await runtime.stop();
+    await broker.stop();
+  }
+});
+
+t.run();
