@@ -311,7 +311,7 @@ export class Committer implements Commits {
     if (lost.length > 0) publishes.push(...(await letters.forTransaction(lost)));
     if (group.some(hasReplies)) publishes.push(...(await this.#repliesOf(group)));
     const records = this.#recordsOf(group);
-    for (const note of this.#notesOf(group, emission)) records.push({ ...note, type: 'note' });
+    for (const note of this.#notesOf(group, emission)) records.push({ type: 'note', ...note });
     return { znodes, publishes, later: emission.later, records };
   }
 
