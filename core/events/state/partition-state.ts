@@ -15,10 +15,10 @@ export class PartitionState {
   readonly #operators: readonly string[];
 
   /** @param operators  their names in the change log, each unique */
-  constructor(partition: number, operators: readonly string[], entriesMax?: number) {
+  constructor(partition: number, operators: readonly string[], entriesMax?: number, hasRoom?: () => boolean) {
     this.partition = partition;
     this.#operators = operators;
-    this.tables = operators.map(() => new StateTable(entriesMax));
+    this.tables = operators.map(() => new StateTable(entriesMax, hasRoom));
   }
 
   /** Keys that changed since the last commit, over all operators. */

@@ -5,7 +5,7 @@
  * Every uncommitted change can be undone, because its batch may fail and run again. A journal records the old values, so a
  * mark costs nothing, and undoing only what was changed. `changes` returns what a change log needs to rebuild the table
  * elsewhere: a value, or undefined for a deleted key.
- * Bound: `entriesMax` keys; adding one more throws, and the event that needs it fails.
+ * Bound: `entriesMax` keys, and the memory that `hasRoom` allows. Adding more throws, and the event that needs it fails.
  */
 
 import { SortedKeys } from './sorted-keys.ts';
@@ -44,6 +44,9 @@ interface StateChange {
 }
 
 const STATE_ENTRIES_MAX = 1_000_000;
+/** Measuring a value costs more than storing it, so only one in so many is measured. */
+const SAMPLE_EVERY = 64;
+const ENTRY_BYTES = 150;
 
 /** One uncommitted change: the key's previous value, or undefined. */
 interface Undo {
@@ -63,8 +66,18 @@ export class StateTable implements StateStore {
   /** The journals of batches that wait for their commit, oldest first. */
   #sealed: Undo[][] = [];
 
-  constructor(entriesMax: number = STATE_ENTRIES_MAX) {
+  readonly #hasRoom: () => boolean;
+  #writes = 0;
+  #meanBytes = 0;
+
+  constructor(entriesMax: number = STATE_ENTRIES_MAX, hasRoom: () => boolean = () => true) {
     this.#entriesMax = entriesMax;
+    this.#hasRoom = hasRoom;
+  }
+
+  /** An estimate of the memory that it takes. */
+  get bytes(): number {
+    return this.#values.size * this.#meanBytes;
   }
 
   get size(): number {
@@ -80,8 +93,20 @@ export class StateTable implements StateStore {
     if (before === undefined && this.#values.size >= this.#entriesMax) {
       throw new RangeError(`the state is full (${this.#entriesMax} entries): no room for ${JSON.stringify(key)}`);
     }
+    if (before === undefined && !this.#hasRoom()) {
+      throw new RangeError(
+        `the state of operators takes half of the heap's limit: raise --max-old-space-size, or keep less`,
+      );
+    }
     this.#remember(key, before);
+    this.#sample(key, value);
     this.#set(key, value);
+  }
+
+  #sample(key: string, value: unknown): void {
+    if (value === undefined || this.#writes++ % SAMPLE_EVERY !== 0) return;
+    const bytes = ENTRY_BYTES + key.length + 2 * (JSON.stringify(value)?.length ?? 0);
+    this.#meanBytes += (bytes - this.#meanBytes) / Math.min(16, 1 + Math.floor(this.#writes / SAMPLE_EVERY));
   }
 
   delete(key: string): void {
@@ -102,6 +127,7 @@ export class StateTable implements StateStore {
 
   /** Sets a committed value, from a change log. */
   restore({ key, value }: StateChange): void {
+    this.#sample(key, value);
     this.#set(key, value);
   }
 

@@ -73,7 +73,7 @@ export const HANDLING_SETTINGS = {
   deadLetter: optional(written(DEAD_LETTER_SETTINGS)),
   /** Number of parked or delayed events that can wait outside the index of waiting events without counting against `inFlightMax`. */
   setAsideMax: whole(0, SET_ASIDE_MAX, 1000),
-  /** Memory limit for state, timers and waiting events in this process. At the limit, state cannot grow, and events wait in their topic. */
+  /** Memory limit for events that wait behind their key, and for keys that are not on disk; at most a quarter of the heap's limit. Beyond it, events wait in their topic, and state in memory cannot grow. */
   stateMiB: whole(1, 65_536, 1024),
   /** How long a shutdown waits for running handlers before it aborts their signals. */
   stopTimeoutMs: whole(0, 2 ** 31 - 1, 10_000),

@@ -1,5 +1,5 @@
 /**
- * Gives the scheduler the timers and delayed events of the store as they come due, and no more than it has room for (E141).
+ * Gives the scheduler the timers and delayed events of the store as they come due, and no more than it has room for (E151).
  * It also finds the records to clean up: expired notes, events that a seek has cleared, and keys with two states.
  *
  * A record belongs to the partition in its key, its home. If the pipeline now reads a topic that lacks this partition, a single process

@@ -8,11 +8,16 @@
  * back. Without a change log, state starts empty and lives in memory only.
  */
 
+import { getHeapStatistics } from 'node:v8';
 import type { EmittedEvent } from '../../../../core/events/contracts.ts';
 import { PartitionState } from '../../../../core/events/state/partition-state.ts';
 import { stateEvent } from '../../../../core/events/state/state-log.ts';
 import type { Subscription } from '../../../../core/hooks/steps.ts';
 import type { StateTopic } from './state-topic.ts';
+
+const BYTES_MAX = getHeapStatistics().heap_size_limit / 2;
+/** How many new entries pass between two sums over all tables. */
+const SUM_EVERY = 64;
 
 interface OperatorStatesOptions {
   /** Names of the operators in the change log. */
@@ -33,6 +38,7 @@ interface OwnedState {
 export class OperatorStates {
   readonly #options: OperatorStatesOptions;
   readonly #owned = new Map<number, OwnedState>();
+  #unchecked = 0;
 
   constructor(options: OperatorStatesOptions) {
     this.#options = options;
@@ -56,6 +62,14 @@ export class OperatorStates {
     for (const partition of partitions) this.#owned.delete(partition);
   }
 
+  readonly #hasRoom = (): boolean => {
+    if (this.#unchecked-- > 0) return true;
+    let bytes = 0;
+    for (const { state } of this.#owned.values()) for (const table of state.tables) bytes += table.bytes;
+    this.#unchecked = bytes < BYTES_MAX ? SUM_EVERY : 0;
+    return bytes < BYTES_MAX;
+  };
+
   #dropMoved(): void {
     const assignments = this.#options.subscription.assignments?.();
     if (assignments === undefined) return;
@@ -66,7 +80,10 @@ export class OperatorStates {
 
   async #restored(partitions: readonly number[]): Promise<ReadonlyMap<number, PartitionState>> {
     const { operators, changeLog, signal } = this.#options;
-    const make = () => new Map(partitions.map((partition) => [partition, new PartitionState(partition, operators)]));
+    const make = () =>
+      new Map(
+        partitions.map((partition) => [partition, new PartitionState(partition, operators, undefined, this.#hasRoom)]),
+      );
     if (changeLog === null) return make();
     return await changeLog.loadOperators(signal, make, (states, change) =>
       states.get(change.partition)?.restore(change),

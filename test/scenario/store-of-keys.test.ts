@@ -1,0 +1,141 @@
+/** A key has one state, whatever happens to its topic or to the store on disk. */
+
+import { cpSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { storeEvent } from '../../core/events/state/store-records.ts';
+import { defineHandler } from '../../core/hooks/define.ts';
+import type { Runtime } from '../../runtime/app/index.ts';
+import { eventually } from '../support/eventually.ts';
+import { start } from '../support/start-runtime.ts';
+import { assert, suite } from '../support/suite.ts';
+import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+
+const t = suite('scenario/store of keys');
+const directory = makeTemporaryDirectory('store-of-keys');
+const KEYS = Array.from({ length: 12 }, (_, index) => `key-${index}`);
+const HOUR_MS = 3_600_000;
+let runtime: Runtime | null = null;
+let lines: string[] = [];
+
+t.after(async () => {
+  await runtime?.close();
+  directory.remove();
+});
+
+const handler = defineHandler<undefined, readonly string[]>({
+  name: 'notes',
+  state: true,
+  create: () => ({
+    handle: ({ type, data }, { state = [] }) => ({ state: [...state, type], reply: state, timers: Object(data) }),
+    onTimer: ({ name }, { state = [] }) => ({ state: [...state, name] }),
+  }),
+});
+
+async function restart(name: string, { topic = 'in', partitions = 4 } = {}): Promise<Runtime> {
+  await runtime?.close();
+  lines = [];
+  const ensemble = { clientPort: 0, replicas: 1, dataDir: join(directory.path, name) };
+  const pipelines = [{ name: 'notes', topic, handler }];
+  const config = { ensemble, propagator: 'log', topics: { [topic]: { partitions } }, pipelines };
+  runtime = await start({ log: (line: unknown) => lines.push(JSON.stringify(line)), config });
+  return runtime;
+}
+
+function sendAll(app: Runtime, topic: string, type: string, data?: object): Promise<unknown[]> {
+  return Promise.all(KEYS.map((partitionkey) => app.request(topic, { type, partitionkey, data })));
+}
+
+async function untilAll(app: Runtime, state: readonly string[]): Promise<void> {
+  const states = () => Promise.all(KEYS.map((key) => app.stateOf<string[]>('notes', key)));
+  await eventually(async () => (await states()).every((one) => (one?.length ?? 0) >= state.length));
+  for (const found of await states()) assert.equal(found, state);
+}
+
+t('keys keep their state and timers when the topic grows, and each has one record afterwards', async () => {
+  const app = await restart('grown', { partitions: 1 });
+  await sendAll(app, 'in', 'first', { cancelled: { afterMs: HOUR_MS }, kept: { afterMs: HOUR_MS } });
+  await (await app.eventLog()).growTopic('in', 4);
+  await sendAll(app, 'in', 'second', { cancelled: null, kept: { afterMs: 0 } });
+  await untilAll(app, ['first', 'second', 'kept']);
+  await app.close();
+  rmSync(join(directory.path, 'grown/stores'), { recursive: true });
+  const again = await restart('grown');
+  await untilAll(again, ['first', 'second', 'kept']);
+  const [status] = again.pipelines.status().pipelines;
+  assert.equal([status?.keys, status?.timers, status?.splitKeys], [KEYS.length, 0, undefined]);
+});
+
+t('timers and delayed events take effect after a change to a topic that lacks their partitions', async () => {
+  const app = await restart('changed', { partitions: 8 });
+  const dueMs = Date.now() + 2500;
+  await sendAll(app, 'in', 'first', { due: { at: dueMs } });
+  const notbefore = new Date(Date.now() + 4000).toISOString();
+  await app.publish(
+    'in',
+    KEYS.map((partitionkey) => ({ type: 'delayed', partitionkey, notbefore })),
+  );
+  await eventually(async () => (await app.pipelines.lag('notes')) === 0);
+  const again = await restart('changed', { topic: 'other', partitions: 3 });
+  await eventually(() => again.pipelines.status().pipelines.every(({ stored, timers }) => stored + timers === 0));
+  for (const state of await sendAll(again, 'other', 'last'))
+    assert.equal([...Object(state)].sort(), ['delayed', 'due', 'first']);
+  assert.is(lines.filter((line) => line.includes('partition')).join(), '');
+});
+
+t('of the two states that an earlier release left a key with, the newer stays, with the timers of both', async () => {
+  const app = await restart('split');
+  await app.request('in', { type: 'first', partitionkey: 'other' });
+  const laterMs = Date.now() + HOUR_MS;
+  const recordOf = (partition: number, record: unknown) =>
+    storeEvent({ type: 'key', partition, key: 'ada', text: JSON.stringify(record) }, `old-${partition}`);
+  await (await app.eventLog()).publish('notes.state', [
+    recordOf(3, [
+      1,
+      ['older'],
+      [
+        ['own', 1],
+        ['both', 2],
+      ],
+    ]),
+    recordOf(1, [laterMs, ['newer'], [['both', laterMs]]]),
+  ]);
+  await app.close();
+  rmSync(join(directory.path, 'split/stores'), { recursive: true });
+  const again = await restart('split');
+  await eventually(async () => (await again.stateOf<string[]>('notes', 'ada'))?.length === 2);
+  assert.ok(lines.some((line) => line.includes('had two states, in partitions 3 and 1')));
+  assert.is(again.pipelines.status().pipelines[0]?.splitKeys, 1);
+  const found = [];
+  for await (const entry of (await restart('split')).states('notes', { prefix: 'ada' })) found.push(entry);
+  assert.equal(found, [
+    { key: 'ada', state: ['newer', 'own'], timers: [{ name: 'both', atMs: laterMs }] },
+    { key: 'ada (older state from partition 3)', state: ['older'], timers: [] },
+  ]);
+});
+
+t(
+  'a restart uses the store as it is, catches an older one up, and rebuilds one that is newer than its topic',
+  async () => {
+    const copy = (from: string, to: string): void => {
+      rmSync(join(directory.path, to), { recursive: true, force: true });
+      cpSync(join(directory.path, from), join(directory.path, to), { recursive: true });
+    };
+    const isRebuilt = (): boolean => lines.some((line) => line.includes('rebuilding its store of keys'));
+    await sendAll(await restart('new'), 'in', 'first');
+    await runtime?.close();
+    copy('new', 'old');
+    await sendAll(await restart('new'), 'in', 'second');
+    assert.not.ok(isRebuilt());
+    await runtime?.close();
+    copy('new/stores', 'newer-stores');
+    copy('old/stores', 'new/stores');
+    await untilAll(await restart('new'), ['first', 'second']);
+    assert.not.ok(isRebuilt());
+    // The same offsets now have other records.
+    await sendAll(await restart('old'), 'in', 'another');
+    await runtime?.close();
+    copy('newer-stores', 'old/stores');
+    await untilAll(await restart('old'), ['first', 'another']);
+    assert.ok(isRebuilt());
+  },
+);

@@ -1,0 +1,73 @@
+import { KeyTable } from '../../../../../core/events/state/key-table.ts';
+import { StateTable } from '../../../../../core/events/state/state-table.ts';
+import type { StoreRecord } from '../../../../../core/events/state/store-records.ts';
+import { StoredRecords } from '../../../../../core/events/state/stored-records.ts';
+import { memoryStore, type OrderedStore } from '../../../../../core/events/store/ordered-store.ts';
+import { seededChance } from '../../../../../runtime/app/testing/seeded-chance.ts';
+import { assert, suite } from '../../../../support/suite.ts';
+
+const t = suite('core/events/state/stored-records');
+
+function contentOf(store: OrderedStore): readonly (string | null)[][] {
+  return store.keys({ from: '', before: '~', limit: Infinity }).map((key) => [key, store.get(key)]);
+}
+
+function randomRecord(below: (count: number) => number): StoreRecord {
+  const [partition, name, dueMs, isRemoval] = [below(3), `n${below(4)}`, below(5), below(4) === 0];
+  const kind = below(3);
+  if (kind === 0) return { type: 'note', partition, name, text: isRemoval ? null : 'x', expiresMs: dueMs };
+  const key = dueMs === 0 ? '[null,1]' : `[${dueMs},2,[["t",${dueMs}]]]`;
+  if (kind === 1) return { type: 'key', partition, key: name, text: isRemoval ? null : key };
+  const text = isRemoval ? null : `[${dueMs},${below(2)},0,{"key":"${name}"}]`;
+  return { type: 'waiting', partition, id: below(4) - 2, text };
+}
+
+t('reading the topic again from any offset, or only what compaction leaves, gives the same content', () => {
+  for (let seed = 1; seed <= 200; seed += 1) {
+    const chance = seededChance(seed);
+    const below = (count: number): number => Math.floor(chance() * count);
+    const [store, rebuilt] = [memoryStore(), memoryStore()];
+    const records = new StoredRecords(store);
+    const topic: StoreRecord[] = [];
+    for (let commits = 0; commits < 40; commits += 1) {
+      const end = topic.length;
+      records.withReplaced(randomRecord(below), topic);
+      for (const record of topic.slice(end)) records.apply(record);
+    }
+    const [content, counts] = [contentOf(store), structuredClone(records.counts)];
+    for (const record of topic.slice(below(topic.length))) records.apply(record);
+    assert.equal([contentOf(store), records.counts], [content, counts], `seed ${seed}`);
+    const idOf = ({ text: _, ...rest }: StoreRecord): string =>
+      JSON.stringify(rest, ['type', 'partition', 'key', 'name', 'id']);
+    const last = new Map(topic.map((record) => [idOf(record), record]));
+    const fresh = new StoredRecords(rebuilt);
+    for (const record of topic) if (last.get(idOf(record)) === record && record.text !== null) fresh.apply(record);
+    assert.equal(contentOf(rebuilt), content, `seed ${seed}`);
+  }
+});
+
+t(
+  'a key shows its staged record until all its results are committed, also if the state returns to an earlier value',
+  () => {
+    let committed = 'a';
+    const table = new KeyTable(() => committed);
+    for (const text of ['b', 'c', 'b']) table.stage('key', text);
+    const seen = ['b', 'c', 'd'].map((text) => {
+      committed = text;
+      table.settle('key');
+      return table.latest('key');
+    });
+    assert.equal(seen, ['b', 'b', 'd']);
+  },
+);
+
+t('the table of an operator refuses new keys once its memory is used up, and still takes changes', () => {
+  const table: StateTable = new StateTable(undefined, () => table.bytes < 1_000_000);
+  const fill = (): void => {
+    for (let key = 0; key < 1000; key += 1) table.put(String(key), 'x'.repeat(10_000));
+  };
+  assert.throws(fill, /half of the heap/);
+  assert.is(table.size, 50);
+  table.put('0', 'changed');
+  assert.is(table.get('0'), 'changed');
+});
