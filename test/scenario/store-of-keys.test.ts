@@ -17,7 +17,14 @@ const HOUR_MS = 3_600_000;
 let runtime: Runtime | null = null;
 let lines: string[] = [];
 
+const { error: printError } = console;
+
+t.before(() => {
+  console.error = (line: string) => lines.push(line);
+});
+
 t.after(async () => {
+  console.error = printError;
   await runtime?.close();
   directory.remove();
 });
@@ -37,7 +44,7 @@ async function restart(name: string, { topic = 'in', partitions = 4 } = {}): Pro
   const ensemble = { clientPort: 0, replicas: 1, dataDir: join(directory.path, name) };
   const pipelines = [{ name: 'notes', topic, handler }];
   const config = { ensemble, propagator: 'log', topics: { [topic]: { partitions } }, pipelines };
-  runtime = await start({ log: (line: unknown) => lines.push(JSON.stringify(line)), config });
+  runtime = await start({ log: () => {}, config });
   return runtime;
 }
 
@@ -139,3 +146,5 @@ t(
     assert.ok(isRebuilt());
   },
 );
+
+t.run();

@@ -1,5 +1,5 @@
 /**
- * Gives the scheduler the timers and delayed events of the store as they come due, and no more than it has room for (E151).
+ * Gives the scheduler the timers and delayed events of the store as they come due, and no more than it has room for (E161).
  * It also finds the records to clean up: expired notes, events that a seek has cleared, and keys with two states.
  *
  * A record belongs to the partition in its key, its home. If the pipeline now reads a topic that lacks this partition, a single process
@@ -79,9 +79,10 @@ export class StoreFeed {
 
   /** The sums over this process's partitions. `delayed` counts only what the scheduler does not have. */
   get counts(): PartitionCounts {
-    const { partitions } = this.#options.store.mirror.counts;
+    const { isShared, mirror } = this.#options.store;
+    const { partitions } = mirror.counts;
     const sum = { keys: 0, timers: 0, delayed: 0, bytes: 0 };
-    for (const home of this.#homes()) {
+    for (const home of isShared ? this.#homes() : Object.keys(partitions).map(Number)) {
       const { keys = 0, timers = 0, delayed = 0, bytes = 0 } = partitions[home] ?? {};
       sum.keys += keys;
       sum.timers += timers;
@@ -254,7 +255,7 @@ export class StoreFeed {
     const { store, seams } = this.#options;
     if (!store.mirror.isReady) return null;
     if (this.#cleared.length > 0 || (this.#maySplit && store.mirror.counts.splits > 0)) return 0;
-    return this.#expiryMs === Infinity ? null : Math.max(0, this.#expiryMs - seams.clock.now());
+    return this.#expiryMs === Infinity ? null : Math.max(0, this.#expiryMs - momentOf(seams.clock).wallMs);
   }
 
   /** The next records to commit. Call it between commits, and call `onCleanedUp` afterwards. */

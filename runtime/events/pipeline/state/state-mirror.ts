@@ -1,5 +1,5 @@
 /**
- * Keeps a local store equal to the topic `<pipeline>.state`, which stays the truth (E150).
+ * Keeps a local store equal to the topic `<pipeline>.state`, which stays the truth (E160).
  *
  * Commits of this process are applied directly; all other records are read from the topic. The store is saved with an anchor, the last
  * record that was read. A start reads on from there, and rebuilds the store if the topic no longer has that record or the store's

@@ -18,8 +18,10 @@ function randomRecord(below: (count: number) => number): StoreRecord {
   if (kind === 0) return { type: 'note', partition, name, text: isRemoval ? null : 'x', expiresMs: dueMs };
   const key = dueMs === 0 ? '[null,1]' : `[${dueMs},2,[["t",${dueMs}]]]`;
   if (kind === 1) return { type: 'key', partition, key: name, text: isRemoval ? null : key };
-  const text = isRemoval ? null : `[${dueMs},${below(2)},0,{"key":"${name}"}]`;
-  return { type: 'waiting', partition, id: below(4) - 2, text };
+  // An id belongs to a delayed event, or to one in its key's queue.
+  const id = below(4) - 2;
+  const text = isRemoval ? null : `[${dueMs},${id & 1},0,{"key":"${name}"}]`;
+  return { type: 'waiting', partition, id, text };
 }
 
 t('reading the topic again from any offset, or only what compaction leaves, gives the same content', () => {
@@ -71,3 +73,5 @@ t('the table of an operator refuses new keys once its memory is used up, and sti
   table.put('0', 'changed');
   assert.is(table.get('0'), 'changed');
 });
+
+t.run();
