@@ -26,6 +26,8 @@ export async function servePage(
     readonly pipelines?: readonly object[];
     readonly znodes?: object;
     readonly schemas?: object;
+    readonly propagator?: string;
+    readonly timeline?: object;
   } = {},
 ): Promise<Served> {
   let address = '';

@@ -3,6 +3,7 @@
 import { mkdirSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { start } from '../../runtime/app/index.ts';
+import { serveShop } from './key-shop.ts';
 import { Looking } from './looking.ts';
 
 const FOLDER = 'docs/images';
@@ -34,6 +35,11 @@ try {
     console.log(`wrote ${FOLDER}/${name}.png`);
     await page.context().close();
   }
+  const shop = await serveShop();
+  const page = await looking.at(`${shop.address}#/key?key=ada`, { viewport: { width: 1360, height: 900 } });
+  await page.getByText('Redrive').waitFor();
+  await page.screenshot({ path: `${FOLDER}/key.png` });
+  await shop.runtime.close();
 } finally {
   await looking.end();
   await runtime.close();

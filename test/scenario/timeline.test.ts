@@ -74,6 +74,18 @@ for (const propagator of ['memory', 'log']) {
   });
 }
 
+timeline('setState and a cancelled event have entries, and a refused setState has none', async () => {
+  const topology = await testTopology({ timeline: ON, pipelines: pipelinesWith() });
+  await topology.setState('carts', 'ada', { state: 5 });
+  assert.instance(await topology.setState('carts', 'ada', { state: 6 }, { ifState: 4 }).catch((error) => error), Error);
+  await topology.publish('items', [{ type: 'later', partitionkey: 'ada', notbefore: '2030-01-01T00:00:00Z' }]);
+  await topology.cancel('carts', { key: 'ada' });
+  const entries = await topology.timeline('ada');
+  assert.equal(linesOf(entries), ['threadkeeper.set set 0', 'later cancelled 0']);
+  assert.is(entries[0]?.state, 5);
+  await topology.close();
+});
+
 timeline('pages cover all pipelines once, and a key is not mixed with keys that begin like it', async () => {
   const topology = await testTopology({ timeline: ON, pipelines: pipelinesWith() });
   for (let round = 0; round < 5; round += 1) {

@@ -30,6 +30,8 @@ const LIBRARIES: Readonly<Record<string, string>> = {
 };
 
 const MODULES = existsSync(FOLDER) ? readdirSync(FOLDER).filter((name) => name.endsWith('.js')) : [];
+/** The key's screen loads when it is opened. */
+const FIRST_MODULES = MODULES.filter((name) => !name.startsWith('key') || name === 'key-search.js');
 const IMPORTS = JSON.stringify({
   imports: Object.fromEntries(Object.keys(LIBRARIES).map((name) => [name, `./lib/${fileNameOf(name)}`])),
 });
@@ -50,7 +52,7 @@ const PAGE = `<!doctype html>
 <link rel="stylesheet" href="./lib/uplot.css">
 <link rel="stylesheet" href="./site/style.css">
 <script type="importmap">${IMPORTS}</script>
-${MODULES.map((name) => `<link rel="modulepreload" href="./site/${name}">`).join('\n')}
+${FIRST_MODULES.map((name) => `<link rel="modulepreload" href="./site/${name}">`).join('\n')}
 </head>
 <body>
 <div id="page"><p>Loading…</p></div>

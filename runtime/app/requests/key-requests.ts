@@ -2,9 +2,9 @@
 
 import type { DeadLetter } from '../../../core/events/contracts.ts';
 import { matches } from '../../../core/events/results/redrive.ts';
-import type { KeyTimer } from '../../../core/events/state/key-record.ts';
+import type { KeyChange, KeyTimer } from '../../../core/events/state/key-record.ts';
 import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
-import { derived, number, text } from '../../../core/kit/fields.ts';
+import { derived, json, number, text } from '../../../core/kit/fields.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
 import { TIMELINE_LIMIT_MAX } from '../../events/pipeline/timeline/timelines.ts';
 import type { Runtime } from '../runtime.ts';
@@ -35,6 +35,8 @@ export const KEY_REQUESTS: AdminRequestGroup<Runtime> = {
       const { pipelines } = host;
       const found = new Set(await pipelines.keysWithTimeline(prefix, limit));
       for (const { key } of pipelines.parked()) if (key?.startsWith(prefix)) found.add(key);
+      for (const { name } of pipelines.config.pipelines.filter((one) => pipelines.hasState(one.name)))
+        for await (const { key } of host.states(name, { prefix, limit })) found.add(key);
       return [...found].sort().slice(0, limit);
     },
   ),
@@ -48,6 +50,13 @@ export const KEY_REQUESTS: AdminRequestGroup<Runtime> = {
     async function* ({ key, ...options }, { host }): AsyncGenerator<TimelineEntry> {
       yield* await host.timeline(key, options);
     },
+  ),
+  /** Unlike `runtime.setState`, it reports a refusal as an error of the request. */
+  'pipelines.setState': answered(
+    { pipeline: text(), key: text(), state: derived(json()), timers: derived(json()), ifState: derived(json()) },
+    // `setState` checks the change.
+    ({ pipeline, key, ifState, ...change }, { host }) =>
+      host.setState(pipeline, key, change as KeyChange, { ifState }).then(() => ({})),
   ),
   'keys.show': answered({ key: text() }, async ({ key }, { host }): Promise<KeyReport> => {
     const { config } = host.pipelines;

@@ -4,6 +4,7 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ShownBytes } from '#core/events/envelope/shown-record.js';
 import { type Feed, type Row, useFeed } from './event-feed.js';
+import { KeyLink } from './key-search.js';
 import { useSettled } from './requests.js';
 import type { Route } from './route.js';
 import { Badge, countText, Dialog, Excerpt, Facts, Field, Problem, Table, Text, When } from './widgets.js';
@@ -135,7 +136,7 @@ function EventTable({ topic, isLogged, rows, empty }: EventTableProps): JSX.Elem
             {String(row.event.id)}
           </button>,
           String(row.event.type),
-          keyOf(row),
+          <RowKey key="key" row={row} />,
           <Data key="data" row={row} />,
         ])}
       />
@@ -166,7 +167,7 @@ function Details({ row }: { readonly row: Row }): JSX.Element {
       <Facts
         facts={[
           ['Time', <When key="time" ms={timeOf(row)} />],
-          ['Key', keyOf(row) ?? '–'],
+          ['Key', keyOf(row) === null ? '–' : <RowKey key="key" row={row} />],
           ['Partition and offset', offset === undefined ? '–' : `${partition} / ${offset}`],
         ]}
       />
@@ -183,6 +184,12 @@ function Details({ row }: { readonly row: Row }): JSX.Element {
       )}
     </>
   );
+}
+
+/** A key that is stored as bytes is shown decoded, and pipelines know it under another name. */
+function RowKey({ row }: { readonly row: Row }): JSX.Element {
+  const key = keyOf(row);
+  return key === row.event.partitionkey ? <KeyLink name={key} /> : <span>{key}</span>;
 }
 
 function timeOf({ timeMs, event }: Row): number | null {

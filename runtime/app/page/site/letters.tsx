@@ -5,6 +5,7 @@ import { useEffect, useState } from 'preact/hooks';
 import type { DeadLetter } from '#core/events/contracts.js';
 import type { LettersPiece } from '#runtime/app/requests/pipeline-requests.js';
 import { ask, stream, wordsOf } from './api.js';
+import { KeyLink } from './key-search.js';
 import type { ViewProps } from './main.js';
 import { useSettled } from './requests.js';
 import {
@@ -193,7 +194,12 @@ function Letter({ letter, onDone }: { readonly letter: DeadLetter; readonly onDo
         <span class="problem">{cause.message.replace(`plugin ${cause.plugin} failed in ${cause.hook}: `, '')}</span>
       </summary>
       <p>
-        {cause.plugin} failed in {cause.hook}, after {attempts} {attempts === 1 ? 'attempt' : 'attempts'}.
+        {cause.plugin} failed in {cause.hook}, after {attempts} {attempts === 1 ? 'attempt' : 'attempts'}.{' '}
+        {typeof fields.partitionkey === 'string' && (
+          <>
+            Its key is <KeyLink name={fields.partitionkey} />.
+          </>
+        )}
       </p>
       <Text label="Error" text={cause.stack ?? cause.message} />
       {draft === null ? (

@@ -1,12 +1,13 @@
 /** The page: navigation, the health of the process, and the view that the address names. */
 
 import { type JSX, render } from 'preact';
-import { useEffect, useRef } from 'preact/hooks';
+import { useEffect, useRef, useState } from 'preact/hooks';
 import type { Dashboard } from '#runtime/app/page/dashboard.js';
 import { ConfigView } from './config.js';
 import { GroupsView } from './groups.js';
 import { summaryOf } from './health.js';
 import { Icon, type IconName } from './icons.js';
+import { KeySearch } from './key-search.js';
 import { LettersView } from './letters.js';
 import { PipelinesView } from './pipelines.js';
 import { LogView, ReplicasView } from './process.js';
@@ -17,7 +18,7 @@ import { SchemasView } from './schemas.js';
 import { SessionsView } from './sessions.js';
 import { TopicsView } from './topics.js';
 import { TreeView } from './tree.js';
-import { Heading } from './widgets.js';
+import { Heading, Loading, Problem } from './widgets.js';
 
 export interface ViewProps {
   /** Null until it has arrived for the first time. */
@@ -58,7 +59,8 @@ function Page(): JSX.Element {
   const { answer: dashboard, problem, again } = useAnswer<Dashboard>('dashboard', {}, { everyMs: 2000 });
   const main = useRef<HTMLElement>(null);
   const entry = Object.values(SECTIONS).flatMap((entries) => entries.filter(({ name }) => name === view))[0];
-  const { title, View } = entry ?? { title: 'Not found', View: NotFound };
+  const { title, View } =
+    entry ?? (view === 'key' ? { title: params.key ?? 'Key', View: KeyView } : { title: 'Not found', View: NotFound });
   const health = problem === null && dashboard !== null ? summaryOf(dashboard) : null;
   const isBad = problem !== null || health?.tone === 'bad';
   useEffect(() => {
@@ -89,10 +91,18 @@ function Page(): JSX.Element {
       </nav>
       <main ref={main} tabIndex={-1} class={problem === null ? '' : 'stale'}>
         <output class="lost">{problem !== null && `No updates: ${problem}. The page keeps trying.`}</output>
+        <KeySearch />
         <View key={view} dashboard={dashboard} refresh={again} params={params} />
       </main>
     </>
   );
+}
+
+function KeyView(props: ViewProps): JSX.Element {
+  const [module, setModule] = useState<typeof import('./key.js') | 'failed' | null>(null);
+  useEffect(() => void import('./key.js').then(setModule, () => setModule('failed')), []);
+  if (module === 'failed') return <Problem text="This view could not be loaded: reload the page." />;
+  return module === null ? <Loading /> : <module.KeyView {...props} />;
 }
 
 function NotFound(): JSX.Element {

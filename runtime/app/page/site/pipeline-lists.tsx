@@ -7,9 +7,10 @@ import type { PipelineCard } from '#runtime/app/page/dashboard.js';
 import type { ParkedEvent } from '#runtime/events/pipeline/pipeline-status.js';
 import type { KeyState, TimerOfKey } from '#runtime/events/pipeline/state/key-states.js';
 import { ask } from './api.js';
+import { KeyLink } from './key-search.js';
 import { useAnswer, usePieces, useSettled } from './requests.js';
 import { linkTo } from './route.js';
-import { Action, durationText, Excerpt, Field, Problem, Table, Text, When } from './widgets.js';
+import { Action, distanceText, Excerpt, Field, Problem, Table, Text, When } from './widgets.js';
 
 const SHOWN = 50;
 const REPEAT = { everyMs: 2000 };
@@ -21,7 +22,7 @@ const WORDS = {
 } as const;
 
 export function Unfinished({ pipeline, kind }: { pipeline: PipelineCard; kind: UnfinishedKind }): JSX.Element {
-  const { name, topic, hasState, outline } = pipeline;
+  const { name, topic, outline } = pipeline;
   const params = { pipeline: name, kind, limit: SHOWN };
   const { answer, problem, again } = useAnswer<readonly UnfinishedEvent[]>('pipelines.unfinished', params, REPEAT);
   if (answer === null) return <Problem text={problem} />;
@@ -45,7 +46,7 @@ export function Unfinished({ pipeline, kind }: { pipeline: PipelineCard; kind: U
             </a>
           ),
           one.type,
-          hasState && one.key !== null ? <KeyLink pipeline={name} name={one.key} /> : one.key,
+          <KeyLink key="key" name={one.key} />,
           <Moment key="time" ms={one.atMs} />,
           one.attempt,
           <span key="failure" class="problem">
@@ -84,7 +85,7 @@ export function Parked({ pipeline }: { readonly pipeline: string }): JSX.Element
         empty="No event is parked."
         keys={shown.map(({ partition, letter }) => `${partition}/${letter.offset}/${letter.time}`)}
         rows={shown.map((one) => [
-          one.key,
+          <KeyLink key="key" name={one.key} />,
           one.scope === 'key' ? 'its key' : `partition ${one.partition}`,
           one.waiting.toLocaleString(),
           <When key="since" ms={Date.parse(one.letter.time)} />,
@@ -114,6 +115,7 @@ export function Keys({ pipeline: { name, topic }, initial }: { pipeline: Pipelin
       <div class="form">
         <Field label="Key" type="search" placeholder="All keys" value={typed} onValue={setTyped} />
         {key !== null && <a href={linkTo('topics', { topic, search: key, field: 'key' })}>Events of this key</a>}
+        {key !== null && <a href={linkTo('key', { key })}>Timeline</a>}
       </div>
       <Problem text={states.problem ?? timers.problem} />
       <div class="columns">
@@ -125,7 +127,7 @@ export function Keys({ pipeline: { name, topic }, initial }: { pipeline: Pipelin
               heads={['Key', 'State']}
               empty={key === null ? 'No key has state.' : 'This key has no state.'}
               rows={states.answer.map((one) => [
-                <KeyLink key="key" pipeline={name} name={one.key} />,
+                <KeyLink key="key" name={one.key} />,
                 <Excerpt key="state" value={one.state} />,
               ])}
             />
@@ -140,7 +142,7 @@ export function Keys({ pipeline: { name, topic }, initial }: { pipeline: Pipelin
               empty="No timer is set."
               rows={timers.answer.map((one) => [
                 one.name,
-                <KeyLink key="key" pipeline={name} name={one.key} />,
+                <KeyLink key="key" name={one.key} />,
                 <Moment key="due" ms={one.atMs} />,
                 <Excerpt key="data" value={one.data} />,
               ])}
@@ -153,17 +155,11 @@ export function Keys({ pipeline: { name, topic }, initial }: { pipeline: Pipelin
   );
 }
 
-function KeyLink({ pipeline, name }: { readonly pipeline: string; readonly name: string }): JSX.Element {
-  return <a href={linkTo('pipelines', { name: pipeline, tab: 'state', key: name })}>{name}</a>;
-}
-
 /** A time, and how far it is from now. */
 function Moment({ ms }: { readonly ms: number }): JSX.Element {
-  const leftMs = ms - Date.now();
   return (
     <>
-      <When ms={ms} />{' '}
-      <span class="quiet nowrap">{leftMs > 0 ? `in ${durationText(leftMs)}` : `${durationText(-leftMs)} ago`}</span>
+      <When ms={ms} /> <span class="quiet nowrap">{distanceText(ms)}</span>
     </>
   );
 }

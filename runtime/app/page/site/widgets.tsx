@@ -194,6 +194,12 @@ export function durationText(ms: number | null): string {
   return `${value.toLocaleString(undefined, { maximumSignificantDigits: value < 100 ? 2 : 3 })} ${unit}`;
 }
 
+/** How far a time is from now. */
+export function distanceText(ms: number): string {
+  const leftMs = ms - Date.now();
+  return leftMs > 0 ? `in ${durationText(leftMs)}` : `${durationText(-leftMs)} ago`;
+}
+
 /** Indents the text if it is JSON. */
 export function pretty(text: string): string {
   try {

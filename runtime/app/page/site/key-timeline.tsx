@@ -1,0 +1,232 @@
+/** A key's timeline, newest first: each entry with its outcome, its failure, what it changed, and what it emitted. */
+
+import type { JSX } from 'preact';
+import { useEffect, useRef } from 'preact/hooks';
+import type { TimelineEntry } from '#core/events/timeline/entry.js';
+import { Icon, type IconName } from './icons.js';
+import { isRun, RunChanges } from './key-run.js';
+import { linkTo } from './route.js';
+import { Badge, countText, durationText, type Tone } from './widgets.js';
+
+const CHANGES_MAX = 8;
+
+const OUTCOMES: Readonly<Record<TimelineEntry['outcome'], readonly [tone: Tone, icon: IconName, label: string]>> = {
+  handled: ['good', 'check', 'Handled'],
+  set: ['quiet', 'edit', 'Edited'],
+  'dead-letter': ['bad', 'cross', 'Dead letter'],
+  skipped: ['warn', 'cross', 'Skipped'],
+  expired: ['warn', 'schedules', 'Expired'],
+  cancelled: ['quiet', 'cross', 'Cancelled'],
+  waiting: ['quiet', 'dots', 'Waiting'],
+  retrying: ['warn', 'dots', 'Retrying'],
+  parked: ['bad', 'dots', 'Parked'],
+  running: ['good', 'dots', 'Running'],
+};
+
+export function titleOf({ event, outcome, state }: TimelineEntry): string {
+  if (outcome === 'set') return 'State or timers set';
+  if (event.timer !== undefined && isRun(state)) return 'Workflow continued';
+  return event.type === 'threadkeeper.timer' ? `Timer ${event.timer ?? ''}`.trim() : event.type;
+}
+
+type Before = Pick<TimelineEntry, 'state' | 'timers' | 'isCut'>;
+
+interface TimelineProps {
+  /** Oldest first. */
+  readonly entries: readonly TimelineEntry[];
+  /** The id of the event that a link has led to. */
+  readonly marked: string | undefined;
+  /** Whether there are no older entries. */
+  readonly isWhole: boolean;
+}
+
+export function Timeline({ entries, marked, isWhole }: TimelineProps): JSX.Element {
+  const known = new Map<string, Before>();
+  const rows = entries.map((entry, index) => {
+    const before = known.get(entry.pipeline);
+    if (entry.state !== undefined) known.set(entry.pipeline, entry);
+    const day = dayOf(entry);
+    const next = entries[index + 1];
+    const key = entry.cursor ?? `${entry.pipeline}/${entry.event.id}/${index}`;
+    return [
+      (next === undefined || dayOf(next) !== day) && (
+        <li key={day} class="day">
+          {day}
+        </li>
+      ),
+      <Entry key={key} {...{ entry, before, isWhole }} isMarked={entry.event.id === marked} />,
+    ];
+  });
+  if (entries.length === 0) return <p class="empty">No entries.</p>;
+  return <ol class="timeline">{rows.reverse().flat()}</ol>;
+}
+
+function dayOf({ atMs, cursor }: TimelineEntry): string {
+  if (cursor === undefined) return 'Unfinished';
+  const day = new Date(atMs);
+  return day.toDateString() === new Date().toDateString()
+    ? 'Today'
+    : day.toLocaleDateString(undefined, { dateStyle: 'full' });
+}
+
+interface EntryProps {
+  readonly entry: TimelineEntry;
+  /** The pipeline's state before it; undefined if no shown entry has it. */
+  readonly before: Before | undefined;
+  readonly isWhole: boolean;
+  readonly isMarked: boolean;
+}
+
+function Entry({ entry, before, isWhole, isMarked }: EntryProps): JSX.Element {
+  const { pipeline, atMs, event, outcome, attempts, error, reason, emitted, moreEmitted, cursor } = entry;
+  const [tone, icon, label] = OUTCOMES[outcome];
+  const { topic, id, partition, offset } = event;
+  const time = new Date(atMs);
+  const row = useRef<HTMLLIElement>(null);
+  useEffect(() => {
+    if (isMarked) row.current?.scrollIntoView({ block: 'nearest' });
+  }, [isMarked]);
+  return (
+    <li ref={row} class="entry" aria-current={isMarked ? 'true' : undefined}>
+      <time dateTime={time.toISOString()} title={time.toISOString()}>
+        {cursor === undefined ? 'now' : time.toLocaleTimeString(undefined, { hourCycle: 'h23' })}
+      </time>
+      <span class={`dot ${tone}`}>
+        <Icon name={outcome === 'handled' && event.timer !== undefined ? 'schedules' : icon} />
+      </span>
+      <div>
+        <p class="what">
+          <b>{titleOf(entry)}</b>
+          <span class="quiet">in {pipeline}</span>
+          {outcome === 'handled' || outcome === 'set' ? (
+            <span class="hidden">{label}</span>
+          ) : (
+            <Badge tone={tone}>{label}</Badge>
+          )}
+          {event.redriveOf !== undefined && <Badge tone="quiet">Redriven</Badge>}
+          {attempts > 1 && <span class="quiet">· {countText(attempts, 'attempt')}</span>}
+          {offset !== undefined && (
+            <a class="source" href={linkTo('topics', { topic, search: id, field: 'id', partition, offset })}>
+              View event
+            </a>
+          )}
+        </p>
+        {reason !== undefined && <p class="quiet">Waits because {reason}.</p>}
+        {error !== undefined && (
+          <p class={`cause ${outcome === 'handled' ? 'warn' : 'bad'}`}>
+            {outcome === 'handled' && 'Failed at first: '}
+            {error}
+          </p>
+        )}
+        {entry.state !== undefined && <Changes entry={entry} before={before} isWhole={isWhole} />}
+        {emitted.map((one) => (
+          <p key={one.id} class="effect">
+            <Icon name="arrow" /> Emitted to{' '}
+            {one.key === null ? (
+              <a href={linkTo('topics', { topic: one.topic, search: one.id, field: 'id' })}>{one.topic}</a>
+            ) : (
+              <a href={linkTo('key', { key: one.key, event: one.id })}>
+                {one.topic}
+                {one.key !== entry.key && `, for ${one.key}`}
+              </a>
+            )}
+          </p>
+        ))}
+        {moreEmitted !== undefined && <p class="effect">and {countText(moreEmitted, 'more event')}</p>}
+      </div>
+    </li>
+  );
+}
+
+function Changes({ entry, before, isWhole }: Omit<EntryProps, 'isMarked'>): JSX.Element {
+  const { state, timers = [], atMs, event, isCut } = entry;
+  if (isRun(state) && entry.outcome !== 'set') return <RunChanges before={before?.state} run={state} />;
+  // Without the state before it, only the result is known.
+  const isComparable = before === undefined ? isWhole : before.isCut !== true;
+  const changes = isCut
+    ? []
+    : changesOf(isComparable ? (before?.state ?? undefined) : undefined, state ?? undefined, '');
+  const had = before?.timers ?? [];
+  const set = timers.filter((one) => !had.some(({ name, atMs: dueMs }) => name === one.name && dueMs === one.atMs));
+  const gone = had.filter(({ name }) => name !== event.timer && !timers.some((one) => one.name === name));
+  const list = (some: readonly Change[]) => (
+    <ul class="changes">
+      {some.map(({ path, from, to }, index) => (
+        <li key={index}>
+          <code class="quiet">{path || 'state'}</code>
+          <code>
+            {from !== undefined && <del>{excerptOf(from)}</del>}
+            {from !== undefined && to !== undefined && ' → '}
+            {to !== undefined && (isComparable ? <ins>{excerptOf(to)}</ins> : excerptOf(to))}
+          </code>
+        </li>
+      ))}
+    </ul>
+  );
+  return (
+    <>
+      {isCut && (
+        <details>
+          <summary>The state is too large to keep in full</summary>
+          <pre>{String(state)}…</pre>
+        </details>
+      )}
+      {changes.length > 0 && list(changes.slice(0, CHANGES_MAX))}
+      {changes.length > CHANGES_MAX && (
+        <details>
+          <summary>{countText(changes.length - CHANGES_MAX, 'more change')}</summary>
+          {list(changes.slice(CHANGES_MAX))}
+        </details>
+      )}
+      {set.map(({ name, atMs: dueMs }) => (
+        <p key={name} class="effect">
+          <Icon name="schedules" /> Timer <b>{name}</b> due{' '}
+          {dueMs > atMs ? `in ${durationText(dueMs - atMs)}` : 'at once'}
+        </p>
+      ))}
+      {gone.map(({ name }) => (
+        <p key={name} class="effect">
+          <Icon name="schedules" /> Timer <b>{name}</b> cancelled
+        </p>
+      ))}
+    </>
+  );
+}
+
+/** Undefined: the value was added, or removed. */
+interface Change {
+  readonly path: string;
+  readonly from: unknown;
+  readonly to: unknown;
+}
+
+function changesOf(from: unknown, to: unknown, path: string): readonly Change[] {
+  if (isSame(from, to)) return [];
+  if (Array.isArray(from) && Array.isArray(to)) return listChanges(from, to, path);
+  if (!isObject(to) || !(isObject(from) || (from === undefined && path === ''))) return [{ path, from, to }];
+  const [old, now] = [new Map(Object.entries(from ?? {})), new Map(Object.entries(to))];
+  return [...new Set([...old.keys(), ...now.keys()])].flatMap((name) =>
+    changesOf(old.get(name), now.get(name), path === '' ? name : `${path}.${name}`),
+  );
+}
+
+/** Skips the common end, so that removing one item does not change all those after it. */
+function listChanges(from: readonly unknown[], to: readonly unknown[], path: string): readonly Change[] {
+  let same = 0;
+  while (same < Math.min(from.length, to.length) && isSame(from.at(-1 - same), to.at(-1 - same))) same += 1;
+  const [old, now] = [from.slice(0, from.length - same), to.slice(0, to.length - same)];
+  return (old.length > now.length ? old : now).flatMap((_, at) => changesOf(old[at], now[at], `${path}[${at}]`));
+}
+
+function isSame(a: unknown, b: unknown): boolean {
+  return JSON.stringify(a) === JSON.stringify(b);
+}
+
+function isObject(value: unknown): value is object {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
+function excerptOf(value: unknown): string {
+  const text = JSON.stringify(value);
+  return text.length > 300 ? `${text.slice(0, 300)}…` : text;
+}

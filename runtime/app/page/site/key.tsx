@@ -1,0 +1,255 @@
+/** The key's screen: what needs attention, the timeline across all pipelines, and the state and timers now. */
+
+import type { ComponentChildren, JSX } from 'preact';
+import { useState } from 'preact/hooks';
+import type { DeadLetter } from '#core/events/contracts.js';
+import type { TimelineEntry } from '#core/events/timeline/entry.js';
+import type { PipelineCard } from '#runtime/app/page/dashboard.js';
+import type { KeyPart, KeyReport } from '#runtime/app/requests/key-requests.js';
+import { ask } from './api.js';
+import { Icon } from './icons.js';
+import { EditState, Erase, Repair } from './key-repairs.js';
+import { isRun, Run } from './key-run.js';
+import { Timeline, titleOf } from './key-timeline.js';
+import type { ViewProps } from './main.js';
+import { useAnswer, usePieces } from './requests.js';
+import { linkTo } from './route.js';
+import { Badge, countText, distanceText, durationText, Field, Heading, Loading, Problem, When } from './widgets.js';
+
+const LIVE = { everyMs: 1000 };
+const PAGE = 50;
+const LIMIT_MAX = 1000;
+const ALL = 'All pipelines';
+
+export function KeyView(props: ViewProps): JSX.Element {
+  const { key } = props.params;
+  if (key === undefined) return <Heading title="Find a key in the box above" />;
+  return <KeyScreen key={key} name={key} {...props} />;
+}
+
+function KeyScreen({ name: key, dashboard, params }: ViewProps & { readonly name: string }): JSX.Element {
+  const [limit, setLimit] = useState(params.event === undefined ? PAGE : 4 * PAGE);
+  const [before, setBefore] = useState<string | undefined>(undefined);
+  const [only, setOnly] = useState(ALL);
+  const report = useAnswer<KeyReport>('keys.show', { key }, LIVE);
+  const newest = usePieces<TimelineEntry>('keys.timeline', { key, limit: PAGE }, LIVE);
+  const pipeline = only === ALL ? undefined : only;
+  const chosen = usePieces<TimelineEntry>('keys.timeline', { key, limit, before, pipeline }, LIVE);
+  const problem = <Problem text={report.problem ?? newest.problem ?? chosen.problem} />;
+  if (report.answer === null || newest.answer === null || chosen.answer === null)
+    return (report.problem ?? newest.problem ?? chosen.problem) === null ? <Loading /> : problem;
+  const { parts, keepMs } = report.answer;
+  const cards = dashboard?.pipelines ?? [];
+  const present = newest.answer.filter(({ cursor }) => cursor === undefined);
+  const past = chosen.answer.filter(({ cursor }) => cursor !== undefined);
+  const last = newest.answer.findLast(({ cursor }) => cursor !== undefined);
+  const seen = new Set(newest.answer.map((entry) => entry.pipeline));
+  const own = parts.filter(
+    (part) => seen.has(part.pipeline) || part.state !== undefined || part.timers.length + part.letters.length > 0,
+  );
+  const older = (): void => (limit < LIMIT_MAX ? setLimit(Math.min(LIMIT_MAX, 2 * limit)) : setBefore(past[0]?.cursor));
+  return (
+    <div class="key-screen">
+      <Heading title={key} badge={<Verdict present={present} parts={own} />}>
+        <Erase name={key} />
+      </Heading>
+      <p class="subtitle">
+        {own.length === 0 ? 'No pipeline knows this key.' : `A key in ${countText(own.length, 'pipeline')}`}
+        {last !== undefined && ` · last active ${distanceText(last.atMs)}`}
+      </p>
+      {problem}
+      <Attention name={key} present={present} parts={own} cards={cards} />
+      <div class="key-columns">
+        <section aria-label="Timeline">
+          <header>
+            <h2>Timeline</h2>
+            {parts.length > 1 && (
+              <Field label="Show" value={only} onValue={setOnly} list={[ALL, ...parts.map((one) => one.pipeline)]} />
+            )}
+          </header>
+          <div class="card">
+            <Timeline entries={chosen.answer} marked={params.event} isWhole={past.length < limit} />
+            <p class="more quiet">
+              {keepMs === 0 && 'The timeline is off. Set timeline.keepMs to record what happens to each key.'}
+              {keepMs > 0 && past.length < limit && `Entries are kept for ${durationText(keepMs)}.`}
+              {past.length === limit && (
+                <button type="button" class="link" onClick={older}>
+                  Show older entries
+                </button>
+              )}
+              {before !== undefined && (
+                <button type="button" class="link" onClick={() => setBefore(undefined)}>
+                  Back to the newest
+                </button>
+              )}
+            </p>
+          </div>
+        </section>
+        <section aria-label="State and timers">
+          <header>
+            <h2>Now</h2>
+          </header>
+          {own.map((part) => part.hasState && <Part key={part.pipeline} name={key} part={part} />)}
+          {!own.some(({ hasState }) => hasState) && <p class="card empty">No state or timers.</p>}
+        </section>
+      </div>
+    </div>
+  );
+}
+
+interface KeyFacts {
+  readonly present: readonly TimelineEntry[];
+  readonly parts: readonly KeyPart[];
+}
+
+function Verdict({ present, parts }: KeyFacts): JSX.Element | null {
+  const has = (wanted: string): boolean => present.some(({ outcome }) => outcome === wanted);
+  const letters = parts.flatMap((part) => part.letters).length;
+  if (has('parked')) return <Badge tone="bad">Parked</Badge>;
+  if (letters > 0) return <Badge tone="bad">{countText(letters, 'dead letter')}</Badge>;
+  if (has('retrying')) return <Badge tone="warn">Retrying</Badge>;
+  if (has('running') || parts.some(({ state }) => isRun(state) && state.status === 'running'))
+    return <Badge tone="good">Running</Badge>;
+  return parts.length === 0 ? null : <Badge tone="quiet">{has('waiting') ? 'Waiting' : 'Idle'}</Badge>;
+}
+
+/** Why the key waits in each pipeline, and its dead letters. */
+function Attention(props: KeyFacts & { name: string; cards: readonly PipelineCard[] }): JSX.Element | null {
+  const { name: key, present, parts, cards } = props;
+  const items = parts.flatMap(({ pipeline, letters }) => {
+    const first = present.find((entry) => entry.pipeline === pipeline);
+    const card = cards.find(({ name }) => name === pipeline);
+    const holdUp = card?.state === 'paused' ? 'the pipeline is paused' : card?.stall?.detail;
+    return [
+      ...(first?.reason === undefined ? [] : [<Waiting key={pipeline} entry={first} />]),
+      ...(first === undefined && holdUp !== undefined
+        ? [<Item key={pipeline} tone="warn" pipeline={pipeline} title="New events wait" detail={holdUp} />]
+        : []),
+      ...letters.map((letter) => (
+        <Letter key={`${pipeline}/${fieldsOf(letter).id}`} {...{ pipeline, letter }} name={key} />
+      )),
+    ];
+  });
+  return items.length === 0 ? null : (
+    <ul class="card findings attention" aria-label="Needs attention">
+      {items}
+    </ul>
+  );
+}
+
+interface ItemProps {
+  readonly tone: 'warn' | 'bad';
+  readonly pipeline: string;
+  readonly title: string;
+  readonly detail: string | undefined;
+  readonly children?: ComponentChildren;
+}
+
+function Item({ tone, pipeline, title, detail, children }: ItemProps): JSX.Element {
+  return (
+    <li class={tone}>
+      <Icon name={tone} />
+      <p>
+        <a href={linkTo('pipelines', { name: pipeline })}>{pipeline}</a> · <b>{title}</b>
+        <span>{detail}</span>
+      </p>
+      <div class="actions">{children}</div>
+    </li>
+  );
+}
+
+function Waiting({ entry }: { readonly entry: TimelineEntry }): JSX.Element {
+  const { pipeline, key, event, outcome, reason, error, dueMs } = entry;
+  const release = (by: string) => () => ask('pipelines.release', { pipeline, key, by });
+  const what = titleOf(entry);
+  const title = `${what} waits: ${reason}${dueMs === undefined ? '' : `. It starts ${distanceText(dueMs)}`}`;
+  return (
+    <Item tone={outcome === 'parked' ? 'bad' : 'warn'} pipeline={pipeline} title={title} detail={error}>
+      {outcome === 'parked' && (
+        <>
+          <Repair label="Release" act={release('retry')}>
+            {pipeline} tries {what} again, and the events behind it follow.
+          </Repair>
+          <Repair label="Move to dead letters" act={release('dead-letter')}>
+            {what} becomes a dead letter, and the events behind it continue.
+          </Repair>
+        </>
+      )}
+      {event.type !== 'threadkeeper.timer' && (
+        <Repair label="Cancel event" kind="danger" act={() => ask('pipelines.cancel', { pipeline, key, id: event.id })}>
+          {pipeline} will not handle {what}. You cannot undo this.
+        </Repair>
+      )}
+    </Item>
+  );
+}
+
+function fieldsOf({ event }: DeadLetter): Partial<Record<string, unknown>> {
+  return typeof event === 'object' && event !== null ? { ...event } : {};
+}
+
+function Letter({ name, pipeline, letter }: { name: string; pipeline: string; letter: DeadLetter }): JSX.Element {
+  const { id, type } = fieldsOf(letter);
+  const { cause, attempts } = letter;
+  const one = { pipeline, filter: { key: name, id: String(id) }, limit: 1 };
+  const what = type === 'threadkeeper.timer' ? 'A timer' : String(type);
+  const detail = cause.message.replace(`plugin ${cause.plugin} failed in ${cause.hook}: `, '');
+  return (
+    <Item
+      tone="bad"
+      pipeline={pipeline}
+      title={`${what} failed after ${countText(attempts, 'attempt')}`}
+      detail={detail}
+    >
+      <Repair label="Redrive" act={() => ask('letters.redrive', one)}>
+        {pipeline} handles this event again, with the state that the key has now.
+      </Repair>
+      <Repair label="Discard" kind="danger" act={() => ask('letters.discard', one)}>
+        This permanently removes the dead letter.
+      </Repair>
+    </Item>
+  );
+}
+
+function Part({ name: key, part }: { readonly name: string; readonly part: KeyPart }): JSX.Element {
+  const { pipeline, state, timers } = part;
+  const setTimer = (name: string, setting: unknown) => () =>
+    ask('pipelines.setState', { pipeline, key, timers: { [name]: setting } });
+  const json = (
+    <section class="json" aria-label={`State in ${pipeline}`} tabIndex={0}>
+      {state === undefined ? <p class="quiet">No state.</p> : <pre>{JSON.stringify(state, null, 2)}</pre>}
+    </section>
+  );
+  return (
+    <article class="card part" aria-label={pipeline}>
+      <header>
+        <h3>
+          <a href={linkTo('pipelines', { name: pipeline })}>{pipeline}</a>
+        </h3>
+        <EditState pipeline={pipeline} name={key} state={state} />
+      </header>
+      {isRun(state) ? <Run run={state}>{json}</Run> : json}
+      {timers.length > 0 && (
+        <ul class="list timers" aria-label={`Timers in ${pipeline}`}>
+          {timers.map(({ name, atMs, data }) => (
+            <li key={name}>
+              <Icon name="schedules" />
+              <p>
+                <b>{name}</b>
+                <small>
+                  {distanceText(atMs)} · <When ms={atMs} />
+                </small>
+              </p>
+              <Repair label="Fire now" act={setTimer(name, { afterMs: 0, data })}>
+                Timer {name} fires now instead of {distanceText(atMs)}.
+              </Repair>
+              <Repair label="Cancel timer" kind="danger" act={setTimer(name, null)}>
+                Timer {name} will not fire.
+              </Repair>
+            </li>
+          ))}
+        </ul>
+      )}
+    </article>
+  );
+}
