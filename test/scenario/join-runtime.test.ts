@@ -318,6 +318,23 @@ t('a takeover continues the backup, and the last stop sends what a new disk need
   assert.is(await (await joinHere(config())).request('visits', VISIT), 3);
 });
 
+t('requests that travel together get their own replies, errors and timeouts, and none waits for another', async () => {
+  let release = (): void => {};
+  const held = new Promise<void>((resolve) => (release = resolve));
+  const use = async ({ data }: { data?: unknown }) => ({ reply: data === 'slow' ? await held.then(() => data) : data });
+  const runtime = await joinHere(configOf({ use, concurrency: 8, timeoutMs: NEVER_MS }));
+  const ask = (data: unknown, options = {}) =>
+    runtime.request('visits', { type: 'visit', partitionkey: String(data), data }, { timeoutMs: NEVER_MS, ...options });
+  const [slow, late] = [ask('slow'), failureOf(ask('slow', { timeoutMs: 50 }))];
+  const wrong = failureOf(ask('wrong', { pipeline: 7 }));
+  const numbers = Array.from({ length: 300 }, (_, index) => index);
+  assert.equal(await Promise.all(numbers.map((number) => ask(number))), numbers);
+  assert.instance(await wrong, TypeError);
+  assert.is(Object(await late).reason, 'timeout');
+  release();
+  assert.is(await slow, 'slow');
+});
+
 t('in memory, a process is always its own owner', async () => {
   const runtime = await joinHere(configOf(undefined, { ensemble: { clientPort: 0, replicas: 1, inMemory: true } }));
   assert.equal([await roleOf(runtime), await runtime.request('visits', VISIT)], ['owner', 1]);

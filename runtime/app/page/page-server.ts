@@ -18,6 +18,7 @@ import { listen } from '../../ensemble/net/sockets.ts';
 import type { EnsembleConfig, UiSettings } from '../../ensemble/replica/ensemble-config.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import type { Log } from '../../kit/logger.ts';
+import { sharedAbort } from '../../kit/shared-abort.ts';
 import { UnreadResponses } from '../../kit/unread-responses.ts';
 import { JOIN_HEADER, JOIN_PROTOCOL } from '../remote/messages.ts';
 import type { Runtime } from '../runtime.ts';
@@ -175,10 +176,11 @@ class Page {
     this.#unread.count(response);
   }
 
-  /** Resolves once the calls that have begun are answered. Streams never end, so it does not wait for them. */
+  /** Resolves once the calls that have begun are answered. Streams never end, except those of replies, so it does not wait for them. */
   async finishCalls(): Promise<void> {
     this.#isClosing = true;
-    const isCall = ({ headersSent, writableEnded }: http.ServerResponse): boolean => !headersSent || writableEnded;
+    const isCall = ({ headersSent, writableEnded, req }: http.ServerResponse): boolean =>
+      !headersSent || writableEnded || req.url === `${API}runtime.requests`;
     const endMs = monotonicMs() + LAST_CALLS_MS;
     while ([...this.#open].some(isCall) && monotonicMs() < endMs) await pause(1);
   }
@@ -203,7 +205,7 @@ class Page {
       method === 'POST' ? await readBody(request, this.#bodies) : parseParams(url.searchParams.get('params') ?? '{}');
     if (!isGuest && isLogged(name))
       this.#tellChange(name, params, { user: admission.user, address: request.socket.remoteAddress });
-    const gone = new AbortController();
+    const gone = sharedAbort();
     response.once('close', () => gone.abort(GONE));
     if (name === 'runtime.request' && !response.closed) {
       this.#onWaiting(++this.#waiting);
@@ -225,11 +227,11 @@ class Page {
   /** Once: where plugins have registered module hooks, each `import()` costs a round trip to the hooks' thread. */
   async load(): Promise<AdminRequests<Runtime>> {
     if (this.#requests !== null) return this.#requests;
-    const [{ adminRequests }, { dashboardRequests }] = await Promise.all([
+    const [{ adminRequests, GUEST_REQUESTS }, { dashboardRequests }] = await Promise.all([
       import('../requests/table.ts'),
       import('./dashboard.ts'),
     ]);
-    this.#requests = this.#sampler === null ? adminRequests() : adminRequests(dashboardRequests(this.#sampler));
+    this.#requests = adminRequests(this.#sampler === null ? GUEST_REQUESTS : dashboardRequests(this.#sampler));
     return this.#requests;
   }
 

@@ -17,6 +17,7 @@ import { monotonicMs } from '../../kit/clock.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import { sharedAbort, withAnySignal } from '../../kit/shared-abort.ts';
 import { errorOf, HEARTBEAT_MS, JOIN_HEADER, JOIN_PROTOCOL, type StreamPiece } from './messages.ts';
+import { RequestBatches } from './request-batches.ts';
 
 const PAUSE_MS = { first: 50, max: 1000 };
 const SILENCE_MS = 4 * HEARTBEAT_MS;
@@ -104,6 +105,10 @@ export class HttpLink {
   /** Ends the pauses between attempts. */
   #retrying = sharedAbort();
   #pending = 0;
+  /** Only for guests: a proxy could hold a reply back until the slowest of its batch has come. */
+  readonly #batches = new RequestBatches((body, onPiece, signal) =>
+    this.#read('runtime.requests', body, { onPiece, signal }, { agent: this.#agents.requests }),
+  );
 
   constructor(options: LinkOptions) {
     this.#options = options;
@@ -225,8 +230,7 @@ export class HttpLink {
     for (let attempt = 0; ; attempt += 1) {
       signal.throwIfAborted();
       try {
-        const response = await this.#post(call, { agent, signal });
-        const answer = this.#parse<Answer>(await text(response).catch((error: unknown) => this.#lost(error)));
+        const answer = this.#unlessAway<Answer>(await this.#attempt(call, agent, signal));
         // A request that a stop has left in the backlog gets its reply from the next process.
         const isLeft = call.repeat !== undefined && Object(answer).failure?.reason === 'closed';
         return isLeft ? this.#lost('it stopped before it replied') : answer;
@@ -241,6 +245,17 @@ export class HttpLink {
       }
       await this.#backOff(attempt, signal);
     }
+  }
+
+  async #attempt(call: Call, agent: http.Agent, signal: AbortSignal): Promise<unknown> {
+    if (this.isJoined && call.name === 'runtime.request') {
+      call.isSent = true;
+      return await this.#batches.send(call.body, signal).catch((error: unknown) => {
+        throw error === this.#closing.signal.reason ? this.#lost(error) : error;
+      });
+    }
+    const response = await this.#post(call, { agent, signal });
+    return JSON.parse(await text(response).catch((error: unknown) => this.#lost(error)));
   }
 
   /** Ends early when the signal is aborted. */
@@ -272,9 +287,10 @@ export class HttpLink {
     name: string,
     body: string,
     { signal, onPiece }: Pick<StreamSubscription<Piece>, 'signal' | 'onPiece'>,
+    connection: http.RequestOptions = { agent: this.#agents.streams, timeout: SILENCE_MS },
   ): Promise<never> {
     const call = callOf(name, body);
-    const response = await this.#post(call, { agent: this.#agents.streams, signal, timeout: SILENCE_MS });
+    const response = await this.#post(call, { ...connection, signal });
     try {
       // Not readline: it would also return the start of a line that the connection cut off.
       let rest = '';
@@ -283,7 +299,7 @@ export class HttpLink {
         lines[0] = rest + lines[0];
         rest = lines.pop() ?? '';
         for (const line of lines) {
-          const message: StreamPiece<Piece> = this.#parse(line);
+          const message = this.#unlessAway<StreamPiece<Piece>>(JSON.parse(line));
           if ('failure' in message) throw errorOf(message.failure);
           if (message.piece !== undefined && !signal.aborted) onPiece(message.piece);
         }
@@ -294,9 +310,9 @@ export class HttpLink {
     }
   }
 
-  #parse<Message>(json: string): Message {
-    const message = JSON.parse(json);
-    if (message?.isStarting !== true) return message;
+  #unlessAway<Message>(parsed: unknown): Message {
+    const message = Object(parsed);
+    if (message.isStarting !== true) return parsed as Message;
     const why = message.isStopping === true ? 'are stopping' : 'have not started yet';
     throw new RuntimeConnectionError('UNREACHABLE', `the pipelines at ${this.#origin} ${why}`);
   }

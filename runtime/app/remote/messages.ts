@@ -49,6 +49,9 @@ export interface DeliveriesPiece extends MemberStatus {
   readonly deliveries: readonly Delivery[];
 }
 
+/** Responses to a guest's batch of requests, each with its index in the batch. */
+export type RepliesPiece = readonly (readonly [index: number, answer: unknown])[];
+
 export interface StatePiece<State = unknown> {
   readonly state?: State;
 }

@@ -6,6 +6,7 @@ import type { KeyChange } from '../../../core/events/state/key-record.ts';
 import { PAGE_KEYS_MAX } from '../../../core/events/state/state-pages.ts';
 import type { FollowedPiece, FollowPosition } from '../../../core/hooks/followed-topic.ts';
 import { derived, json, list, number, object, oneOf, optional, text, textLike } from '../../../core/kit/fields.ts';
+import { parseJson } from '../../../core/kit/json-text.ts';
 import { largeBytesOf } from '../../../core/kit/large-bytes.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
 import {
@@ -24,6 +25,7 @@ import {
   failureOf,
   HEARTBEAT_MS,
   type Outcome,
+  type RepliesPiece,
   STARTING,
   STOPPING,
   type StatePiece,
@@ -156,6 +158,30 @@ export const REMOTE_REQUESTS: AdminRequestGroup<Runtime> = Object.fromEntries(
     return [name, { ...handler, answer }];
   }),
 );
+
+/** Only on the socket for the guests of `joinRuntime`. See remote/request-batches.ts. */
+export const GUEST_REQUESTS: AdminRequestGroup<Runtime> = {
+  'runtime.requests': streamed({ requests: list(json()) }, async function* ({ requests }, context) {
+    const answer = async (body: unknown): Promise<unknown> => {
+      const one = REQUESTS['runtime.request']?.answer(Object(parseJson(String(body))), context);
+      return one?.type === 'value' ? await one.value : null;
+    };
+    const ready: RepliesPiece[number][] = [];
+    let wake = (): void => {};
+    for (const [index, body] of requests.entries()) {
+      void answer(body)
+        .catch((error: unknown) => ({ failure: failureOf(error) }))
+        .then((value) => {
+          if (ready.push([index, value]) === 1) setImmediate(() => wake());
+        });
+    }
+    for (let left = requests.length; left > 0; ) {
+      if (ready.length === 0) await new Promise<void>((resolve) => (wake = resolve));
+      left -= ready.length;
+      yield { piece: ready.splice(0) };
+    }
+  }),
+};
 
 interface PublishCalls {
   readonly topic: string;

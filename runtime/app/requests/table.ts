@@ -9,10 +9,10 @@ import { KEY_REQUESTS } from './key-requests.ts';
 import { LOSS_REQUESTS } from './loss-requests.ts';
 import { PIPELINE_REQUESTS } from './pipeline-requests.ts';
 import { PROCESS_REQUESTS, REPLICA_REQUESTS } from './process-requests.ts';
-import { REMOTE_REQUESTS } from './remote-requests.ts';
+import { GUEST_REQUESTS, REMOTE_REQUESTS } from './remote-requests.ts';
 import { ZNODE_REQUESTS } from './znode-requests.ts';
 
-export { REPLICA_REQUESTS };
+export { GUEST_REQUESTS, REPLICA_REQUESTS };
 
 /** @param more  requests that only the caller's port has */
 export function adminRequests(...more: readonly AdminRequestGroup<Runtime>[]): AdminRequests<Runtime> {
