@@ -8,15 +8,16 @@ import { assert, suite } from '../support/suite.ts';
 const t = suite('faults/keyed state', { timeoutMs: 300_000 });
 
 t(
-  'threads, the leader and the process are killed: state, timers and delayed events take effect once, and replies are committed',
+  'through kills, growth, a restore and a lost or damaged store, state, timers and delayed events take effect once, and replies are committed',
   async () => {
     const kills = { process: 1, start: 0, leader: 1, replica: 0, majority: 0, freeze: 0, handler: 2 };
+    const ofStore = { grow: 1, deleteStore: 1, flipBits: 1, restore: 1 };
     const { faults, fired, cancelled, delayed, replies } = await keyedStateRun({
       over: 'log',
       seed: 1,
       events: 800,
       keys: 60,
-      kills,
+      kills: { ...kills, ...ofStore },
     });
     assert.equal(faults, []);
     assert.ok(Math.min(fired, cancelled, delayed, replies) > 0, JSON.stringify({ fired, cancelled, delayed, replies }));

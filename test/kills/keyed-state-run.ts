@@ -15,8 +15,8 @@ import { findFreePorts } from '../support/free-ports.ts';
 import { type JournalEntry, planOf, type Workload } from '../support/plugins/keyed-work.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { KeyedStateModel } from './keyed-state-model.ts';
-import { configOf, overKafka, overLog, PARTITIONS, type Site } from './keyed-state-sites.ts';
-import { type KillCounts, planKills } from './kill-plan.ts';
+import { configOf, type Mishap, overKafka, overLog, PARTITIONS_MAX, type Site } from './keyed-state-sites.ts';
+import { planKills } from './kill-plan.ts';
 
 const LOOK_EVERY_MS = 100;
 /** A run in which nothing is committed for so long is stuck. */
@@ -24,7 +24,7 @@ const STUCK_MS = 90_000;
 
 export interface KeyedStateOptions extends Workload {
   readonly over: 'log' | 'kafka';
-  readonly kills: KillCounts;
+  readonly kills: Readonly<Record<Mishap, number>>;
   /** Called after each kill. */
   readonly onKill?: (kind: string, jobs: number) => void;
 }
@@ -56,13 +56,19 @@ export async function keyedStateRun(options: KeyedStateOptions): Promise<KeyedSt
     allow(0);
     await site.start();
     const startMs = performance.now();
-    const replying = keepAsking(requestPort, workload, asking.signal);
+    const replies = new Map<number, unknown>();
+    const replying = keepAsking(requestPort, workload, replies, asking.signal);
     for (const [index, kill] of plan.entries()) {
       // Enough that the kill meets running handlers, and too few to reach the one after the next.
       allow(plan[index + 1]?.atEvents ?? events);
       const { jobs } = await untilProgress(site, ({ jobs }) => jobs >= kill.atEvents);
       await delay(kill.pauseMs);
+      const repliedBefore = new Set(replies.keys());
       await site.kill(kill);
+      // A restore undoes what was committed after its backup.
+      if (kill.kind === 'restore' && over === 'log') {
+        for (const n of replies.keys()) if (!repliedBefore.has(n)) replies.delete(n);
+      }
       onKill?.(kill.kind, jobs);
     }
     allow(events);
@@ -70,7 +76,7 @@ export async function keyedStateRun(options: KeyedStateOptions): Promise<KeyedSt
     const seconds = Math.round((performance.now() - startMs) / 1000);
     await site.killProcesses();
     asking.abort();
-    const replies = await replying;
+    await replying;
     const model = await audit(site, workload, directory.path);
     return { faults: model.faults(replies), kills: plan.length, seconds, replies: replies.size, ...model.counts };
   } finally {
@@ -80,13 +86,13 @@ export async function keyedStateRun(options: KeyedStateOptions): Promise<KeyedSt
   }
 }
 
-/** Sends each request once, to a key that has jobs. @returns the replies that arrived, by request */
+/** Sends each request once, to a key that has jobs. Adds the replies that arrive to `replies`, by request. */
 async function keepAsking(
   port: number,
   workload: Workload,
+  replies: Map<number, unknown>,
   signal: AbortSignal,
-): Promise<ReadonlyMap<number, unknown>> {
-  const replies = new Map<number, unknown>();
+): Promise<void> {
   const ask = async (n: number): Promise<void> => {
     const { key } = planOf(1 + (-n % workload.events), workload);
     const [headers, body] = [{ 'content-type': 'application/json' }, JSON.stringify({ n, key })];
@@ -106,7 +112,6 @@ async function keepAsking(
     await delay(LOOK_EVERY_MS);
   }
   await Promise.all(open);
-  return replies;
 }
 
 /** Jobs that are committed, and timers that are set. */
@@ -116,7 +121,7 @@ interface Progress {
 }
 
 async function untilProgress(site: Site, isReached: (progress: Progress) => boolean): Promise<Progress> {
-  const paths = Array.from({ length: PARTITIONS }, (_, partition) => `${site.root}/progress/${partition}`);
+  const paths = Array.from({ length: PARTITIONS_MAX }, (_, partition) => `${site.root}/progress/${partition}`);
   let [last, movedMs] = ['', performance.now()];
   for (;;) {
     const progress = { jobs: 0, timers: 0 };

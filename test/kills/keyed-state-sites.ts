@@ -3,22 +3,32 @@
  * partitions of Apache Kafka.
  */
 
-import { existsSync, writeFileSync } from 'node:fs';
+import { existsSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
+import { Kafka, logLevel } from 'kafkajs';
 import type { Configuration } from '../../runtime/app/config/configuration.ts';
 import { startTestEnsemble } from '../../runtime/app/testing.ts';
 import type { ObservableClient } from '../../runtime/client/index.ts';
 import { startApacheKafka } from '../support/apache-kafka.ts';
 import { eventually } from '../support/eventually.ts';
+import { findFreePortRun } from '../support/free-ports.ts';
 import { KilledService } from '../support/killed-service.ts';
 import { testPlugin } from '../support/pipelines.ts';
 import type { Workload } from '../support/plugins/keyed-work.ts';
-import { startThreadkeeper, type ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
+import { runThreadkeeper, startThreadkeeper, type ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
 import { carryOut } from './carry-out.ts';
-import type { PlannedKill } from './kill-plan.ts';
+import type { KillKind, PlannedKill } from './kill-plan.ts';
+import { copyStores, deleteStores, findStores, flipBitsInStores } from './store-mishaps.ts';
 
-export const PARTITIONS = 6;
+const PARTITIONS = 6;
+export const PARTITIONS_MAX = 64;
 export const PIPELINE = 'work';
+/** Requests keep coming, so this much time adds commits. */
+const SOME_COMMITS_MS = 700;
+
+/** `restore` puts a backup beside a newer store. Kafka has no backup of ours, so there it puts an older store beside the topic. */
+export type Mishap = KillKind | 'grow' | 'deleteStore' | 'flipBits' | 'restore';
 
 type Propagator = { readonly use: string; readonly options: Readonly<Record<string, unknown>> };
 
@@ -39,7 +49,7 @@ export interface Site {
   readonly output: string;
   start(): Promise<void>;
   /** Resolves once it is done, and what was ended is started again. */
-  kill(kill: PlannedKill): Promise<void>;
+  kill(kill: PlannedKill<Mishap>): Promise<void>;
   killProcesses(): Promise<void>;
   close(): Promise<void>;
 }
@@ -72,10 +82,64 @@ export function configOf({ ensemble, propagator }: Pick<Site, 'ensemble' | 'prop
   };
 }
 
-export function overLog(directory: string, load: Load): Site {
-  const ensemble = { clientPort: 0, replicas: 3, dataDir: join(directory, 'data'), snapCount: 2000 };
+/** Adds a partition to the jobs' topic, as an operator would. */
+async function grow(broker: string): Promise<void> {
+  const admin = new Kafka({ brokers: [broker], logLevel: logLevel.NOTHING }).admin();
+  await admin.connect();
+  try {
+    const { topics } = await admin.fetchTopicMetadata({ topics: ['jobs'] });
+    const count = (topics[0]?.partitions.length ?? 0) + 1;
+    if (count <= PARTITIONS_MAX)
+      await admin.createPartitions({ topicPartitions: [{ topic: 'jobs', count }], timeout: 30_000 });
+  } finally {
+    await admin.disconnect();
+  }
+}
+
+/** @param reusesOffsets  whether the restored data first gets other commits, so that the topic reaches the store's offset again */
+async function restoreBesideNewerStore(
+  service: KilledService,
+  directory: string,
+  reusesOffsets: boolean,
+): Promise<void> {
+  const [data = '', backup = '', newer = ''] = ['data', 'backup', 'newer'].map((name) => join(directory, name));
+  const { exitCode, stderr } = await runThreadkeeper(['backup', backup, '--client-port', String(service.clientPort)]);
+  if (exitCode !== 0) throw new Error(`the backup failed: ${stderr}`);
+  if (findStores(backup).length > 0) throw new Error('the backup contains a store of keys');
+  await delay(SOME_COMMITS_MS);
+  await service.stop();
+  copyStores(data, newer);
+  rmSync(data, { recursive: true });
+  renameSync(backup, data);
+  if (reusesOffsets) {
+    await service.start();
+    await delay(4 * SOME_COMMITS_MS);
+    await service.kill9();
+  }
+  copyStores(newer, data);
+  await service.start();
+}
+
+export async function overLog(directory: string, load: Load): Promise<Site> {
+  const dataDir = join(directory, 'data');
+  const kafkaPort = await findFreePortRun(3);
+  const ensemble = { clientPort: 0, replicas: 3, dataDir, snapCount: 2000 };
   const propagator = { use: 'log', options: { partitions: PARTITIONS, segmentBytes: 1 << 20 } };
-  const service = new KilledService({ directory, config: configOf({ ensemble, propagator }, load) });
+  const service = new KilledService({
+    directory,
+    config: configOf({ ensemble: { ...ensemble, kafkaPort }, propagator }, load),
+  });
+  const kill = async ({ kind, ...rest }: PlannedKill<Mishap>): Promise<void> => {
+    // A topic refuses to grow while its pipelines are far behind.
+    if (kind === 'grow') return service.until('growth', () => grow(`127.0.0.1:${kafkaPort}`).then(() => true));
+    if (kind === 'restore') return restoreBesideNewerStore(service, directory, rest.draw < 0.5);
+    if (kind !== 'deleteStore' && kind !== 'flipBits') return carryOut({ kind, ...rest }, service, directory);
+    // A stop saves the store, so that there is something to lose.
+    await service.stop();
+    if (kind === 'deleteStore') deleteStores(dataDir);
+    else flipBitsInStores(dataDir, rest.draw);
+    await service.start();
+  };
   return {
     ensemble,
     propagator,
@@ -87,7 +151,7 @@ export function overLog(directory: string, load: Load): Site {
       return service.output.slice(-6000);
     },
     start: () => service.start(),
-    kill: (kill) => carryOut(kill, service, directory),
+    kill,
     killProcesses: () => service.kill9(),
     close: () => service.kill9(),
   };
@@ -103,13 +167,32 @@ export async function overKafka(directory: string, load: Load): Promise<Site> {
   const names = ['one', 'two', 'three'];
   const running = new Map<string, ThreadkeeperProcess>();
   const start = async (name: string): Promise<void> => {
-    running.set(name, await startThreadkeeper([file], { cwd: directory, env: { THREADKEEPER_NAME: name } }));
+    running.set(
+      name,
+      await startThreadkeeper([file], {
+        cwd: directory,
+        env: { THREADKEEPER_NAME: name, THREADKEEPER_DATA_DIR: join(directory, name) },
+      }),
+    );
   };
   const killProcesses = async (): Promise<void> => {
     await Promise.all([...running.values()].map((one) => one.kill9()));
   };
-  const kill = async ({ kind, draw }: PlannedKill): Promise<void> => {
+  const whileStopped = async (name: string, change: (folder: string) => void): Promise<void> => {
+    await running.get(name)?.signal('SIGTERM');
+    change(join(directory, name));
+    await start(name);
+  };
+  const kill = async ({ kind, draw }: PlannedKill<Mishap>): Promise<void> => {
     const name = names[Math.floor(draw * names.length)] ?? '';
+    if (kind === 'grow') return grow(kafka.address);
+    if (kind === 'deleteStore') return whileStopped(name, deleteStores);
+    if (kind === 'flipBits') return whileStopped(name, (folder) => flipBitsInStores(folder, draw));
+    if (kind === 'restore') {
+      await whileStopped(name, (folder) => copyStores(folder, join(directory, 'older')));
+      await delay(4 * SOME_COMMITS_MS);
+      return whileStopped(name, (folder) => copyStores(join(directory, 'older'), folder));
+    }
     if (kind === 'process' || kind === 'start') {
       await running.get(name)?.signal(kind === 'process' ? 'SIGKILL' : 'SIGTERM');
       return await start(name);

@@ -14,8 +14,8 @@ export type KillKind = 'process' | 'start' | 'leader' | 'replica' | 'majority' |
 
 export type KillCounts = Readonly<Record<KillKind, number>>;
 
-export interface PlannedKill {
-  readonly kind: KillKind;
+export interface PlannedKill<Kind extends string = KillKind> {
+  readonly kind: Kind;
   /** It comes once so many events are consumed. */
   readonly atEvents: number;
   /** No more are made before it is done: so that something is left for what comes behind it, however long it takes. */
@@ -28,15 +28,15 @@ export interface PlannedKill {
 
 const PAUSE_MS_MAX = 60;
 
-export function planKills(options: {
+export function planKills<Kind extends string>(options: {
   readonly seed: number;
   readonly events: number;
-  readonly counts: KillCounts;
-}): readonly PlannedKill[] {
+  readonly counts: Readonly<Record<Kind, number>>;
+}): readonly PlannedKill<Kind>[] {
   const { seed, events, counts } = options;
   const prng = new Prng(seed);
   const kinds = shuffled(
-    Object.entries(counts).flatMap(([kind, count]) => Array.from({ length: count }, () => asKind(kind))),
+    Object.entries<number>(counts).flatMap(([kind, count]) => Array.from({ length: count }, () => kind as Kind)),
     prng,
   );
   const step = events / (kinds.length + 1);
@@ -51,21 +51,6 @@ export function planKills(options: {
       draw: prng.unit(),
     };
   });
-}
-
-function asKind(text: string): KillKind {
-  switch (text) {
-    case 'process':
-    case 'start':
-    case 'leader':
-    case 'replica':
-    case 'majority':
-    case 'freeze':
-    case 'handler':
-      return text;
-    default:
-      throw new RangeError(`nothing is killed by "${text}"`);
-  }
 }
 
 function shuffled<Item>(items: readonly Item[], prng: Prng): readonly Item[] {

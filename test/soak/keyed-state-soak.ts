@@ -11,12 +11,13 @@ export async function keyedStateSoak(over: 'log' | 'kafka', { events, seed }: So
   const rounds = Math.ceil(events / EVENTS_PER_ROUND);
   const ofLog = over === 'log' ? rounds : 0;
   const often = { process: 2 * rounds, handler: 3 * rounds };
+  const ofStore = { grow: ofLog, deleteStore: rounds, flipBits: rounds, restore: rounds };
   const { faults, kills, seconds, fired, cancelled, delayed, replies } = await keyedStateRun({
     over,
     seed,
     events,
     keys: KEYS,
-    kills: { ...often, start: rounds, leader: rounds, replica: rounds, majority: ofLog, freeze: ofLog },
+    kills: { ...often, ...ofStore, start: rounds, leader: rounds, replica: rounds, majority: ofLog, freeze: ofLog },
     onKill: (kind, jobs) => process.stdout.write(`${jobs} of ${events} events, kill: ${kind}\n`),
   });
   process.stdout.write(

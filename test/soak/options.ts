@@ -56,8 +56,8 @@ export const HELP = `npm run soak -- <name> [options]
                  its bounds, and the memory of the process stays flat
     --seconds N        how long in all (60)
 
-  scale          delayed events, and keys with state and a timer: memory and restart time at a tenth of the size and at the
-                 whole; a day later each must take effect once, through kills
+  scale          delayed events, and keys with state and a timer, under a heap of 256 MiB: memory and the time from kill -9 to
+                 the first reply, at a tenth of the size and at the whole; a day later each must take effect once, through kills
     --events N         how many (1000000)
 
   gaps           watchers of what five writers commit, while leaders are killed and connections cut: each watcher's
@@ -83,7 +83,8 @@ export const HELP = `npm run soak -- <name> [options]
     --kafka-client     Apache Kafka's Java client copies the second topic to a third one, in transactions
 
   keyed-state    a handler with state and timers waits, fails, times out and emits, with delayed events and a hot key, while handler
-                 threads, replicas and the process are killed: every key's state and timers must be those of a sequential model
+                 threads, replicas and the process are killed, the topic grows, the store of keys is deleted or damaged, and
+                 backups are restored beside a newer store: every key's state and timers must be those of a sequential model
     --events N         how many (1000000)
 
   keyed-state-kafka

@@ -9,6 +9,7 @@ import { start } from '../../runtime/app/index.ts';
 
 const DAY_MS = 86_400_000;
 const AT_ONCE = 2000;
+const PADDING = 'x'.repeat(175);
 const [dataDir = '', kind, life, written] = process.argv.slice(2);
 const count = Number(written);
 
@@ -24,18 +25,20 @@ function tally(number: number): HandlerResult {
   return { znodes: [{ type: 'combine', path: '/tally', fields }] };
 }
 
-let onProbe = (): void => {};
-const probed = new Promise<void>((resolve) => {
-  onProbe = resolve;
-});
-const use = defineHandler<undefined, { readonly number: number }>({
+/** A state, or the data of a delayed event: about 200 B of JSON. */
+interface Payload {
+  readonly number: number;
+  readonly pad: string;
+}
+
+const use = defineHandler<undefined, Payload>({
   name: 'scale',
   ...(kind === 'keys' && { state: true }),
   create: () => ({
-    handle({ type, data }) {
-      if (type === 'probe') return onProbe();
-      const number = Number(data);
-      return kind === 'keys' ? { state: { number }, timers: { due: { afterMs: DAY_MS } } } : tally(number);
+    handle({ type, data }, { state }) {
+      if (type === 'probe') return { reply: state?.number ?? null };
+      const payload = data as Payload;
+      return kind === 'keys' ? { state: payload, timers: { due: { afterMs: DAY_MS } } } : tally(payload.number);
     },
     onTimer: (_, { state }) => ({ ...tally(state?.number ?? Number.NaN), state: null }),
   }),
@@ -54,20 +57,29 @@ if (life === 'fill') {
     const numbers = Array.from({ length: Math.min(AT_ONCE, count - from) }, (_, at) => from + at);
     await runtime.publish(
       'scale',
-      numbers.map((data) => ({ type: 'job', partitionkey: `key-${data}`, data, ...delayed })),
+      numbers.map((number) => ({
+        type: 'job',
+        partitionkey: `key-${number}`,
+        data: { number, pad: PADDING },
+        ...delayed,
+      })),
     );
     while (held() < from - 4 * AT_ONCE) await delay(1);
   }
   while (held() < count) await delay(10);
 } else if (life === 'look') {
-  await runtime.publish('scale', [{ type: 'probe', partitionkey: 'probe' }]);
-  await probed;
+  const reply = await runtime.request(
+    'scale',
+    { type: 'probe', partitionkey: kind === 'keys' ? 'key-7' : 'probe' },
+    { timeoutMs: 600_000 },
+  );
+  if (reply !== (kind === 'keys' ? 7 : null)) throw new Error(`the first reply was ${JSON.stringify(reply)}`);
 }
 const seconds = process.uptime();
 const client = runtime.client();
 for (;;) {
   const tallied = life === 'due' ? await client.getData('/tally').catch(() => null) : null;
   const sums = tallied?.data ? JSON.parse(String(tallied.data)) : null;
-  console.log(JSON.stringify({ seconds, held: held(), rssMiB: process.memoryUsage.rss() / 2 ** 20, sums }));
+  console.log(JSON.stringify({ seconds, held: held(), sums }));
   await delay(200);
 }

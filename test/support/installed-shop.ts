@@ -30,13 +30,18 @@ export function makeShop(example = 'shop') {
   const add = (name: string) =>
     run('npm', 'install', '--no-audit', '--no-fund', '--prefer-offline', '--fetch-timeout=60000', name);
 
-  async function install(): Promise<void> {
+  /** Copies the project, and packs this build as `../threadkeeper.tgz`. */
+  async function pack(): Promise<void> {
     cpSync(join(ROOT, 'examples', example), project, { recursive: true });
     // `npm pack` would rebuild while the other tests run.
     for (const part of ['package.json', 'dist/core', 'dist/runtime', 'dist/plugins']) {
       cpSync(join(ROOT, part), join(place.path, 'package', part), { recursive: true, preserveTimestamps: true });
     }
     await run('tar', '-czf', '../threadkeeper.tgz', '-C', '..', 'package');
+  }
+
+  async function install(): Promise<void> {
+    await pack();
     await add('../threadkeeper.tgz');
   }
 
@@ -60,7 +65,7 @@ export function makeShop(example = 'shop') {
     place.remove();
   }
 
-  return { project, run, add, install, open, remove };
+  return { project, run, add, pack, install, open, remove };
 }
 
 /** @returns its exit code */
