@@ -100,3 +100,8 @@ function isInFolder(server: ServerConfig, { dataDir, dataLogDir }: EnsembleConfi
   const logFolder = dataLogDir === null ? null : join(dataLogDir, folder);
   return server.dataDir === join(dataDir, folder) && server.dataLogDir === logFolder;
 }
+
+/** Where the pipelines have their stores of keys. Null: in memory. */
+export function storeDirectoryOf({ inMemory, storeDir, dataDir }: EnsembleConfig): string | null {
+  return inMemory ? null : (storeDir ?? join(dataDir, 'stores'));
+}

@@ -5,7 +5,6 @@
  * then syncs and stops the replicas.
  */
 
-import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Observable } from 'rxjs';
 import type { EraseOptions, EraseResult } from '../../core/events/erasing/erase-plan.ts';
@@ -59,6 +58,7 @@ import type { Forgotten, PipelineCatalog } from './catalog/pipeline-catalog.ts';
 import type { LoadedConfig } from './config/load.ts';
 import type { ConnectedEnsemble } from './connected-ensemble.ts';
 import type { Connection } from './connection.ts';
+import { storeDirectoryOf } from './data-directories.ts';
 import type { Ensemble, EnsembleState, ReplicaConnections } from './ensemble.ts';
 import { jsonWarnings } from './json-warnings.ts';
 import type { LiveConfig } from './live-config/live-config.ts';
@@ -653,7 +653,7 @@ export class Runtime {
       config,
       catalog: await this.#openCatalog(loaded, { znodes, wantsPipelines }),
       directory,
-      storeDirectory: config.ensemble.inMemory ? null : join(config.ensemble.dataDir, 'stores'),
+      storeDirectory: storeDirectoryOf(config.ensemble),
       ...(file === null ? {} : { origin: file }),
       znodes,
       ...(this.hasEventLog ? { eventLog } : {}),

@@ -31,6 +31,8 @@ export interface VerifyOptions {
   readonly directory: string;
   /** The directory of the txn logs. */
   readonly logDirectory: string;
+  /** The stores of keys, if they are outside the directory. */
+  readonly storeDirectory?: string | undefined;
   /** Called after each read, with the bytes so far and in all. */
   readonly onProgress: (bytes: number, totalBytes: number) => void;
 }
@@ -55,7 +57,12 @@ const PUT_ASIDE = /(\.damaged|\.log\.cut-\d+)(-\d+)?$/;
  * @throws DataDirectoryError if it is not a data directory; DirectoryInUseError; a system error if a folder cannot be
  * listed
  */
-export function verifyDirectory({ directory, logDirectory, onProgress }: VerifyOptions): Verdict {
+export function verifyDirectory({
+  directory,
+  logDirectory,
+  storeDirectory = directory,
+  onProgress,
+}: VerifyOptions): Verdict {
   const unfinished = unfinishedStep(directory);
   if (unfinished !== null) throw new DataDirectoryError(directory, `it cannot be checked yet, because ${unfinished}`);
   const replicas = ['', ...numberedIn(directory)].filter((folder) =>
@@ -65,7 +72,9 @@ export function verifyDirectory({ directory, logDirectory, onProgress }: VerifyO
     throw new DataDirectoryError(directory, `neither it nor a numbered folder in it has ${VERSION_DIRECTORY}`);
   }
   refuseIfInUse(directory, wallMs());
-  const sizes = new Map([...new Set([directory, logDirectory])].flatMap((root) => [...filesBelow(root)]));
+  const sizes = new Map(
+    [...new Set([directory, logDirectory, storeDirectory])].flatMap((root) => [...filesBelow(root)]),
+  );
   const bytes = [...sizes.values()].reduce((sum, size) => sum + size, 0);
   const files = counting((read) => onProgress(read, bytes));
   const { findings, tree } = verifyEnsemble(files, replicas, { directory, logDirectory });

@@ -171,7 +171,7 @@ export async function overKafka(directory: string, load: Load): Promise<Site> {
       name,
       await startThreadkeeper([file], {
         cwd: directory,
-        env: { THREADKEEPER_NAME: name, THREADKEEPER_DATA_DIR: join(directory, name) },
+        env: { THREADKEEPER_NAME: name, THREADKEEPER_STORE_DIR: join(directory, name) },
       }),
     );
   };

@@ -1,7 +1,7 @@
 /** `config lint` and `events forget` around a deploy that removes a pipeline: with the process running, and with only its data. */
 
 import { createHash } from 'node:crypto';
-import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
@@ -27,7 +27,7 @@ function digestOfData(): string {
 
 t.before(async () => {
   const [clientPort] = await findFreePorts(1);
-  const ensemble = { replicas: 1, clientPort, dataDir: './data' };
+  const ensemble = { replicas: 1, clientPort, dataDir: './data', storeDir: './keys' };
   const base = { strict: true, ensemble, propagator: 'log', topics: { ledger: {} } };
   const carts = { name: 'carts', topic: 'items', handler: { use: testPlugin('life-ledger'), options: { life: 0 } } };
   const files = {
@@ -83,7 +83,13 @@ t('the start is refused until forget has deleted the pipeline, which needs a con
   assert.match(declined.stdout, /on log: its offsets in topic items, 1 key with state\n.*\nnothing was deleted/);
   assert.is(declined.exitCode, 1);
   assert.match((await type('config', 'lint')).stdout, LEFT);
+  assert.equal(readdirSync(join(cwd, 'keys')), ['carts']);
+  // After a kill, the write-ahead log can have a newer copy of every page.
+  rmSync(join(cwd, 'keys/carts/store.sqlite-wal'), { force: true });
+  writeFileSync(join(cwd, 'keys/carts/store.sqlite'), 'damaged'.repeat(1000));
+  assert.match((await type('verify', 'data', '--store-dir', 'keys')).stdout, 'this store of keys is damaged');
   assert.is((await runThreadkeeper(['events', 'forget', 'carts'], { cwd, input: 'yes\n' })).exitCode, 0);
+  assert.equal(readdirSync(join(cwd, 'keys')), []);
   assert.match((await type('events', 'forget', 'carts', '--yes')).stderr, 'no pipeline carts has run here');
   running = await startThreadkeeper([], { cwd });
   const { stdout } = await eventually(async () => {

@@ -33,6 +33,7 @@ import { type Seams, SYSTEM_SEAMS } from '../../events/shared/seams.ts';
 import type { Log } from '../../kit/logger.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import { sharedSignal } from '../../kit/shared-abort.ts';
+import { storeDirectoryOf } from '../data-directories.ts';
 import { type ConfigSections, entryOf } from '../live-config/config-entry.ts';
 import { APPLIED_PATH, ConfigHistory } from '../live-config/config-history.ts';
 import { PROCESSES_PATH } from '../processes/membership.ts';
@@ -175,10 +176,13 @@ export class PipelineCatalog implements CatalogAccess {
       ))
     )
       throw new Error('another process has changed the catalog of pipelines: try again');
+    const { removePipelineStores } = await import('../../events/pipeline/state/store-folders.ts');
+    const stores = storeDirectoryOf(this.#options.config.ensemble);
     const kept = new Set(topicsOf(withStoredNames(this.#config, configuredIn(changes))).keys());
     for (const { after, wanted: pipeline } of chosen) {
       for (const place of after.earlier)
         if (topics.canReach(place)) await deleteLeftovers(topics, after, { place, kept });
+      if (pipeline === null && stores !== null) await removePipelineStores(stores, after.storedName);
       const deleted = ownTopicsOf(after).filter((topic) => !kept.has(topic));
       await (pipeline === null ? this.#removeEntry(after, deleted) : this.#dropPlaces(after));
     }

@@ -102,6 +102,7 @@ function declareDirectories(program: Command, run: RunCommand): void {
     .option('--at <TIME>', `for a continuous backup: the last moment at or before ${MOMENT_HELP}`)
     .option('--config <FILE>', 'for a bucket: the configuration file with its endpoint (default: search for it)')
     .option('--log-dir <DIR>', 'directory of the transaction logs, if it is a separate one')
+    .option('--store-dir <DIR>', 'directory of the stores of keys, if you have set storeDir')
     .option('--json', 'as JSON', false)
     .action(run(async () => (await import('./verify.ts')).runVerify));
 

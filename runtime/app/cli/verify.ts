@@ -13,13 +13,17 @@ import type { RestoreFlags } from './restore.ts';
 
 interface VerifyFlags extends RestoreFlags {
   readonly logDir?: string;
+  readonly storeDir?: string;
   readonly json: boolean;
 }
 
 export async function runVerify(target: string, flags: VerifyFlags): Promise<ExitCode> {
   if (isBucket(target) || existsSync(join(target, 'head'))) return await verifyContinuous(target, flags);
   try {
-    return report(withProgress(resolve(target), resolve(flags.logDir ?? target)), flags);
+    return report(
+      withProgress(resolve(target), resolve(flags.logDir ?? target), resolve(flags.storeDir ?? target)),
+      flags,
+    );
   } catch (error) {
     if (!isStorageError(error) && !(error instanceof Error && 'syscall' in error)) throw error;
     const hint = error instanceof DirectoryInUseError ? '\nTo check it while it runs, verify a backup of it.' : '';
@@ -62,10 +66,10 @@ function report(verdict: Verdict, { json }: VerifyFlags): ExitCode {
   return verdict.findings.some(({ level }) => level === 'damage') ? ExitCode.failure : ExitCode.ok;
 }
 
-function withProgress(directory: string, logDirectory: string): Verdict {
+function withProgress(directory: string, logDirectory: string, storeDirectory = directory): Verdict {
   const progress = progressLine('checked');
   try {
-    return verifyDirectory({ directory, logDirectory, onProgress: progress.show });
+    return verifyDirectory({ directory, logDirectory, storeDirectory, onProgress: progress.show });
   } finally {
     progress.end();
   }

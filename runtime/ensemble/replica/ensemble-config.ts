@@ -134,6 +134,8 @@ export const FILE_SETTINGS = {
   dataDir: zoo('dataDir', pathOf('directory', './data'), { isTogether: true }),
   /** Separate directory for transaction logs, for example on another disk. `null`: `dataDir`. */
   dataLogDir: zoo('dataLogDir', optional(pathOf('directory')), { isTogether: true }),
+  /** Directory for the stores of keys, which can be rebuilt from their topics. `null`: `stores` in `dataDir`. */
+  storeDir: optional(pathOf('directory')),
   /** Keep copying the data to a bucket or a folder, and restore it when `dataDir` is empty. `null`: off. Ignored with `inMemory`. */
   backup: optional(object(BACKUP_SETTINGS)),
   /** For tests: write nothing to disk. All data is lost when the process exits. */

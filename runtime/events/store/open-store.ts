@@ -1,14 +1,14 @@
 /** Opens, verifies and removes the ordered store in a directory. */
 
 import { existsSync } from 'node:fs';
-import { rm } from 'node:fs/promises';
+import { rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { getHeapStatistics } from 'node:v8';
 import { CheckedTree, EMPTY_HEAD, HEAD, type Head, parseHead } from '../../../core/events/store/checked-tree.ts';
 import { type OrderedStore, StoreDamageError } from '../../../core/events/store/ordered-store.ts';
 import { CacheBudget } from '../../../core/events/store/store-cache.ts';
 import { DiskStore } from './disk-store.ts';
-import { SqliteEngine, STORE_FILE } from './sqlite-engine.ts';
+import { removeFiles, SqliteEngine, STORE_FILE } from './sqlite-engine.ts';
 
 export { StoreEngineError, StoreLockedError } from './sqlite-engine.ts';
 
@@ -49,8 +49,10 @@ export async function openStore({ directory, cacheBytes }: StoreOptions): Promis
   return new DiskStore(engine, head, { budget, limitBytes: cacheBytes });
 }
 
-export function removeStore(directory: string): Promise<void> {
-  return rm(directory, { recursive: true, force: true, maxRetries: 3 });
+/** Deletes the store's files, and its directory unless that has other files. */
+export async function removeStore(directory: string): Promise<void> {
+  removeFiles(directory);
+  await rmdir(directory).catch(() => {}); // missing, or not empty
 }
 
 export interface StoreReport {

@@ -62,6 +62,10 @@ function removeFile(path: string): void {
   for (const suffix of ['-wal', '-journal', '']) rmSync(path + suffix, { force: true });
 }
 
+export function removeFiles(directory: string): void {
+  for (const name of [NEXT_FILE, STORE_FILE]) removeFile(resolve(directory, name));
+}
+
 type Statements = Readonly<Record<'read' | 'put' | 'remove', Libsql.Statement>>;
 
 export class SqliteEngine implements Engine {

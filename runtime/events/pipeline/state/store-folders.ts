@@ -1,5 +1,6 @@
 /** Opens a pipeline's store of keys in `<directory>/<pipeline>`. It is loaded only for pipelines that have one. */
 
+import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { type OrderedStore, StoreDamageError } from '../../../../core/events/store/ordered-store.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
@@ -31,6 +32,12 @@ export async function openPipelineStore({ directory, pipeline, log }: StoreFolde
       } else throw error;
     }
   }
+}
+
+/** Removes all stores of a pipeline that no longer runs. */
+export async function removePipelineStores(directory: string, pipeline: string): Promise<void> {
+  const names = existsSync(directory) ? readdirSync(directory) : [];
+  for (const name of names) if (name.replace(/@\d+$/, '') === pipeline) await removeStore(join(directory, name));
 }
 
 /** A process on Kafka may have no folder that it can write to. */
