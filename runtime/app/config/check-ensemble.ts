@@ -55,6 +55,7 @@ type Key = keyof EnsembleConfig;
 
 /** Settings of a process without replicas, and those that it uses only with TLS. All others concern replicas. */
 const WITHOUT_REPLICAS: ReadonlySet<string> = new Set<Key>([
+  'storeDir',
   ...(['connect', 'connectAuth', 'connectTrusted', 'connectTls', 'name'] as const),
   ...(['maxFrameBytes', 'logFormat', 'adminPort', 'adminHost', 'metricsPort', 'ui'] as const),
 ]);

@@ -240,7 +240,7 @@ export class StateMirror {
     if (this.#isDamaged) return await this.#catchUp(signal);
     const { reason, sinceMs } = this.loading ?? { reason: null, sinceMs: 0 };
     const { log, clock } = this.#options.seams;
-    if (reason !== null) log.info(`its store of keys is rebuilt, after ${Math.round(clock.elapsedMs() - sinceMs)} ms`);
+    if (reason !== null) log.warn(`its store of keys is rebuilt, after ${Math.round(clock.elapsedMs() - sinceMs)} ms`);
     this.#status = 'ready';
     this.loading = null;
     this.#listener.onLoaded();
@@ -328,7 +328,7 @@ export class StateMirror {
       if (this.loading !== null) this.loading.share = next / Math.max(1, end);
       if (this.loading === null || seams.clock.elapsedMs() - loggedMs < PROGRESS_MS) continue;
       loggedMs = seams.clock.elapsedMs();
-      seams.log.info(`its store of keys has ${Math.floor(100 * this.loading.share)} % of topic ${topic.name}`);
+      seams.log.warn(`its store of keys has ${Math.floor(100 * this.loading.share)} % of topic ${topic.name}`);
     }
     if (expected !== null || (isLoading && this.#unreadId !== null))
       throw new OutdatedStore('the topic does not have its last commit, as after a restore, a move or an erase');
