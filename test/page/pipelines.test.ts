@@ -143,6 +143,10 @@ pipelines('a parked event shows its error, and can be retried', async () => {
 pipelines('a key shows its state and timers, also on a phone', async () => {
   const check = async (page: Page): Promise<void> => {
     await page.getByRole('region', { name: 'State' }).getByRole('link', { name: 'ada' }).click();
+    await page.getByRole('region', { name: 'State in customers' }).getByText('"last": "b-1"').waitFor();
+    assert.is(await page.evaluate('document.documentElement.scrollWidth'), 380);
+    await page.goBack();
+    await page.getByRole('searchbox', { name: 'Key' }).fill('ada');
     await page.getByRole('region', { name: 'State of ada' }).getByText('"last": "b-1"').waitFor();
     await row(page, /^unpaid ada .* in \d+ min/);
     await assertAccessible(page);
