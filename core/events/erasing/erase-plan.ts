@@ -8,6 +8,7 @@ import type { TopicContent } from './erased-records.ts';
 
 export const ERASE_KEYS_MAX = 100_000;
 
+/** Selects where `erase` removes a key. */
 export interface EraseOptions {
   /** The pipelines to erase the keys from, each with the topic that it reads. Default: all. */
   readonly pipelines?: readonly string[] | undefined;
@@ -17,6 +18,7 @@ export interface EraseOptions {
   readonly dryRun?: boolean | undefined;
 }
 
+/** What `erase` has removed, and what it could not. */
 export interface EraseResult {
   /** The pipelines that it covers. */
   readonly pipelines: readonly string[];
@@ -26,6 +28,7 @@ export interface EraseResult {
   readonly left: readonly NotErased[];
 }
 
+/** A place that may still have data of an erased key. */
 export interface NotErased {
   readonly kind: 'copies' | 'topics' | 'pipeline' | 'external' | 'process' | 'operator' | 'replies' | 'file';
   readonly detail: string;

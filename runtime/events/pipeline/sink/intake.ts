@@ -123,7 +123,12 @@ export class Intake {
       hasRoom: () => this.storeRoom > 0,
       seams,
     });
-    store.listen({ onLoaded: onChange });
+    const onLoaded = (): void => {
+      // A cancel could not find the delayed events of its key during a rebuild.
+      this.#mayHaveRedrives ||= scheduler.marks.size > 0;
+      if (this.#load() === null) onChange();
+    };
+    store.listen({ onLoaded });
   }
 
   /** The pipeline's stored name. */
