@@ -158,7 +158,7 @@ for (const side of ['log', 'kafka'] as const) {
     },
   );
 
-  t(`a change of topic on ${side} is refused while events are unhandled, or state has other partitions`, async () => {
+  t(`a change of topic on ${side} is refused while events are unhandled, and then keeps the state`, async () => {
     const { configOf, restart, reload, a, topic } = await newLife(side);
     const next = `${topic}-next`;
     const on = (name: string, partitions: number) =>
@@ -173,12 +173,23 @@ for (const side of ['log', 'kafka'] as const) {
     );
     await now().pipelines.resume(a);
     await eventually(async () => (await now().stateOf(a, 'ada')) === 2);
-    await assert.rejects(reload(on(next, 3)), /Use a topic with "partitions": 2/);
-    await reload(on(next, 2));
+    if (side === 'kafka') await assert.rejects(reload(on(next, 3)), /Use a topic with "partitions": 2/);
+    await reload(on(next, side === 'kafka' ? 2 : 3));
     assert.is(await ask(next, 'third'), 3);
     assert.is((await now().status()).leftBehind, undefined);
   });
 }
+
+t('a topic with other partitions is refused while operators have state', async () => {
+  const { configOf, restart, reload, a, topic } = await newLife();
+  const operators = [{ use: 'dedupe', options: { withinMs: 3_600_000 } }];
+  const on = (name: string, partitions: number) =>
+    configOf([{ name: a, topic: name, operators, to: 'out' }], { topics: { [name]: { partitions }, out: {} } });
+  await restart(on(topic, 2));
+  await now().publish(topic, { type: 'item', partitionkey: 'ada' });
+  await eventually(async () => (await now().pipelines.lag(a)) === 0);
+  await assert.rejects(reload(on(`${topic}-next`, 3)), /its operators would not find their state/);
+});
 
 t('a change of propagator is refused while it would leave state, until that is forgotten', async () => {
   const { configOf, restart, a, topic } = await newLife();

@@ -69,16 +69,21 @@ function renamed({ before, wanted }: CatalogChange, missing: readonly CatalogEnt
   }));
 }
 
-/** Where processes share a pipeline, each runs the timers and waiting events of its partitions. The event log has one process. */
+/** Operators keep state by partition. So do processes that share a pipeline, but the event log has only one. */
 function splitState({ before, after, wanted }: CatalogChange): readonly Mismatch[] {
   const { name, topic, place, earlier } = after;
-  if (wanted === null || place === null || place.propagator === 'log' || before?.place?.topic === topic) return [];
+  if (wanted === null || place === null || before?.place?.topic === topic) return [];
   const old = earlier.findLast(({ propagator }) => propagator === place.propagator);
   if (old?.left == null || before?.topic === topic) return [];
-  const { keys, timers, waiting, partitions } = old.left;
+  const { keys, operatorKeys = 0, timers, waiting, partitions } = old.left;
   const found = { code: 'state-by-partition', pipeline: name, key: `${wanted.key}.topic` } as const;
   if (keys + timers + waiting === 0 || partitions === null || partitions === wanted.partitions) return [];
-  const problem = `pipeline ${name} has ${listOf({ keys, timers, waiting })} from the ${partitions} partitions of topic ${old.topic}. In topic ${topic}, several processes could run a key twice at once, or miss its timers`;
+  if (place.propagator === 'log' && operatorKeys === 0) return [];
+  const risk =
+    operatorKeys > 0
+      ? 'its operators would not find their state'
+      : 'several processes could run a key twice at once, or miss its timers';
+  const problem = `pipeline ${name} has ${listOf({ keys, timers, waiting })} from the ${partitions} partitions of topic ${old.topic}. In topic ${topic}, ${risk}`;
   return [{ ...found, problem, fix: `Use a topic with "partitions": ${partitions}` }];
 }
 
@@ -156,26 +161,28 @@ export function listOf(counts: Partial<Leftovers>): string {
 
 /** Counts the content of a state topic, in which later events replace earlier ones. */
 export class StoreTally {
-  /** By key: the number of timers, doubled, plus 1 if it has state; -1 for a waiting event. */
+  /** By key: the number of timers, doubled, plus 1 if it has state; -1 for a waiting event, -2 for an operator's entry. */
   readonly #live = new Map<string | undefined, number>();
 
   add(event: CloudEvent): void {
     const record = readStoreEvent(event);
     if (record?.type === 'note') return;
     if (event.data === undefined) this.#live.delete(event.partitionkey);
-    else if (record?.type !== 'key') this.#live.set(event.partitionkey, record === null ? 1 : -1);
+    else if (record?.type !== 'key') this.#live.set(event.partitionkey, record === null ? -2 : -1);
     else {
       const { state, timers } = parseKeyRecord(record.text);
       this.#live.set(event.partitionkey, 2 * timers.length + Number(state !== undefined));
     }
   }
 
-  get counts(): Pick<Leftovers, 'keys' | 'timers' | 'waiting'> {
+  get counts(): Pick<Leftovers, 'keys' | 'operatorKeys' | 'timers' | 'waiting'> {
+    let operatorKeys = 0;
     const counts = { keys: 0, timers: 0, waiting: 0 };
     for (const value of this.#live.values()) {
-      if (value < 0) counts.waiting += 1;
+      if (value === -2) operatorKeys += 1;
+      else if (value === -1) counts.waiting += 1;
       else [counts.keys, counts.timers] = [counts.keys + (value & 1), counts.timers + (value >> 1)];
     }
-    return counts;
+    return operatorKeys === 0 ? counts : { ...counts, keys: counts.keys + operatorKeys, operatorKeys };
   }
 }

@@ -54,6 +54,8 @@ export class StoreFeed {
   readonly #taken = new Map<number, Set<number>>();
   /** Waiting events that a seek has cleared, and that are still in the topic. */
   #cleared: StoreRecord[] = [];
+  /** Those of them that are delayed. */
+  readonly #clearedDelayed = new WeakSet<StoreRecord>();
   #maySplit = false;
   /** Wall time at which it has more to give. */
   #nextMs = Infinity;
@@ -89,6 +91,7 @@ export class StoreFeed {
       sum.delayed += Math.max(0, delayed - (this.#taken.get(home)?.size ?? 0));
       sum.bytes += bytes;
     }
+    for (const record of this.#cleared) if (this.#clearedDelayed.has(record) && sum.delayed > 0) sum.delayed -= 1;
     return sum;
   }
 
@@ -161,8 +164,12 @@ export class StoreFeed {
           if (isCleared(entry, seek)) cleared.push(removalOf({ id: entry.id, home }));
           else queued.push({ partition, stored: storedEventOf(entry) });
         }
-        for (const entry of records.unseekedIn(home, seek))
-          if (isCleared(entry, seek)) cleared.push(removalOf({ id: entry.id, home }));
+        for (const entry of records.unseekedIn(home, seek)) {
+          if (!isCleared(entry, seek)) continue;
+          const removal = removalOf({ id: entry.id, home });
+          cleared.push(removal);
+          this.#clearedDelayed.add(removal);
+        }
         if (cleared.length === before) records.markSeeked(home, seek);
       }, undefined);
       if (cleared.length > before && store.mirror.isReady)
