@@ -88,11 +88,15 @@ t('a dead letter returns to the partition that a Kafka client has chosen for its
   }
 });
 
-t('a topic does not grow while a redriven event waits', async () => {
+t('a redriven event that waits while its topic grows shares its state with the next event of its key', async () => {
   await makeDeadLetter(() => runtime.publish('in', event));
   await runtime.pipelines.pause('p');
   await runtime.pipelines.redrive({ pipeline: 'p' });
-  await assert.rejects((await runtime.eventLog()).growTopic('in', 4), /waiting events by partition/);
+  await (await runtime.eventLog()).growTopic('in', 4);
+  await runtime.publish('in', event);
+  await runtime.pipelines.resume('p');
+  await eventually(() => found.length === 2);
+  assert.equal(found, [0, 1]);
 });
 
 t.run();

@@ -44,6 +44,12 @@ interface CrashGuardOptions extends CrashGuardPlace {
   readonly onChange: () => void;
 }
 
+/** What a start finds in the topic, and the ids of the oldest work in the store that is due. */
+interface FoundWork {
+  readonly offsets: ReadonlyMap<number, PartitionOffsets> | undefined;
+  readonly oldestIn: (partition: number, nowMs: number) => readonly string[];
+}
+
 /** A partition that had work left over. */
 interface Leftovers {
   readonly record: StartRecord;
@@ -96,11 +102,10 @@ export class CrashGuard {
   /** Call it before anything of these partitions starts. Never rejects. @returns those that have work left over, for `watch` */
   async recordStart(
     partitions: readonly number[],
-    oldestIn: (partition: number, nowMs: number) => readonly string[],
+    { offsets = new Map(), oldestIn }: FoundWork,
     { inFlightMax, timeoutMs }: { readonly inFlightMax: number; readonly timeoutMs: number },
   ): Promise<ReadonlyMap<number, Leftovers>> {
     const { seams, signal } = this.#options;
-    const offsets = await this.#offsetsOf(partitions);
     const atMs = seams.clock.now();
     const oldestIds = partitions
       .map((partition) => [partition, [...oldestOf(offsets.get(partition)), ...oldestIn(partition, atMs)]] as const)
@@ -266,7 +271,8 @@ export class CrashGuard {
     await this.#writing;
   }
 
-  async #offsetsOf(partitions: readonly number[]): Promise<ReadonlyMap<number, PartitionOffsets>> {
+  /** For `recordStart`. Never rejects. */
+  async offsetsOf(partitions: readonly number[]): Promise<ReadonlyMap<number, PartitionOffsets>> {
     const { subscription, seams } = this.#options;
     const found = new Map<number, PartitionOffsets>();
     const ask = async (partition: number): Promise<void> => {

@@ -332,11 +332,13 @@ export class Intake {
     await Promise.resolve();
     const assigned = subscription.assignments?.();
     const wanted = new Map([...(assigned ?? [])].filter(([partition]) => !this.#loaded.has(partition)));
+    // First, because what is published while the store loads is not left over from an earlier process.
+    const offsets = guard?.offsetsOf([...wanted.keys()]);
     await store.mirror.catchUp('takeover');
     const stored = Object.keys(store.mirror.counts.partitions).map(Number);
     const partitions = assigned === undefined ? stored : [...wanted.keys()];
     const oldestIn = (partition: number, nowMs: number): readonly string[] => this.feed.oldestIn(partition, nowMs);
-    const leftovers = await guard?.recordStart(partitions, oldestIn, this.settings);
+    const leftovers = await guard?.recordStart(partitions, { offsets: await offsets, oldestIn }, this.settings);
     await store.mirror.whenReady(() => {
       signal.throwIfAborted();
       const arrived = new Map([...wanted].filter(([one, its]) => subscription.assignments?.().get(one) === its));

@@ -7,6 +7,7 @@
  * `isReady` is false, and commits wait.
  */
 
+import { getHeapStatistics } from 'node:v8';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { readStoreEvent, type StoreRecord, storeEvent } from '../../../../core/events/state/store-records.ts';
 import { noRecords, type RecordCounts, StoredRecords } from '../../../../core/events/state/stored-records.ts';
@@ -20,8 +21,9 @@ import type { Topics } from '../topics.ts';
 import type { StateTopic } from './state-topic.ts';
 
 const MIB = 1024 * 1024;
+const UNSAVED_BYTES = Math.min(24 * MIB, getHeapStatistics().heap_size_limit / 32);
 /** A crash repeats this much of the topic. A save costs as much for one change of a page as for many. */
-const SAVE = { everyMs: 5000, atBytes: 8 * MIB, waitAtBytes: 24 * MIB };
+const SAVE = { everyMs: 5000, atBytes: UNSAVED_BYTES, waitAtBytes: 3 * UNSAVED_BYTES };
 /** Compaction keeps tombstones for a day, here and by Kafka's default. */
 const TOMBSTONES_SAFE_MS = 12 * 3_600_000;
 /** A process that is the only writer finds its anchor among so many offsets at the end. */
