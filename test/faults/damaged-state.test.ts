@@ -55,6 +55,8 @@ async function backupFails(cause: RegExp): Promise<void> {
 
 t('damaged state stops its pipeline, with the way out everywhere, until the loss is accepted', async () => {
   shop.flip(LOG, 'newer');
+  // With its store, a start may not read the damaged record.
+  shop.remove('data/stores');
   assert.match((await shop.verify()).stdout, ADVICE);
   await shop.start({ adminPort: 0 });
   await readyzSays(503, /state in keep\.state\/0: .*offsets 6 to 6 are lost.*events losses keep\.state/);
@@ -81,11 +83,13 @@ t('damaged state stops its pipeline, with the way out everywhere, until the loss
 
 t('an accepted loss does not cover later damage next to it', async () => {
   shop.flip(LOG, 'outdated');
+  shop.remove('data/stores');
   await shop.start();
   await accept();
   assert.is(await shop.get('ada'), 'current');
   await shop.stop();
   shop.flip(LOG, 'current');
+  shop.remove('data/stores');
   assert.is((await shop.verify()).exitCode, 1);
   await shop.start({ adminPort: 0 });
   // Which offsets depends on whether compaction has run since.

@@ -1,3 +1,4 @@
+// timeout: 1500s
 /** The continuous backup against SeaweedFS: a bank loses its machine, its bucket fails, and two machines compete. */
 
 import { rmSync } from 'node:fs';

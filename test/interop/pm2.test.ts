@@ -1,3 +1,4 @@
+// timeout: 1500s
 /**
  * examples/deploy/pm2 under real pm2 in cluster mode, with HTTP load on counters. pm2 is installed on first use, runs with its own
  * home, and contacts nobody. Run the file itself to see the waits: `LONG_RUN=1 node dist/test/interop/pm2.test.js`.

@@ -1,5 +1,7 @@
 /** `events move` keeps each topic in one place, through restarts, failures and changes of mind. A second ensemble of ours is Kafka. */
 
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { Kafka } from 'kafkajs';
 import { apis } from '../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../core/events/kafka/error-code.ts';
@@ -137,6 +139,24 @@ t('the old side stays paused and closed through a restart, and --abort opens it'
   await restart('kafka');
   await count('ada', 3);
   assert.equal(calls, ['ada', 'ada', 'late', 'ada']);
+});
+
+t('the timeline of a key moves to Kafka with its state, and survives the loss of the store there', async () => {
+  flow = { ...flow, timeline: { keepMs: 3_600_000 } };
+  await restart('log');
+  await count('ada', 1);
+  await moveAll('kafka');
+  await restart('kafka');
+  await count('ada', 2);
+  await app.stop();
+  rmSync(join(place.path, 'stores'), { recursive: true });
+  await restart('kafka');
+  await count('ada', 3);
+  const [, printed = ''] = (await events('timeline', 'ada', '--json')).split(/^0 /);
+  assert.equal(
+    JSON.parse(printed).map(({ state }: { readonly state: unknown }) => state),
+    [1, 2, 3],
+  );
 });
 
 t('there and back twice under load, every generated event takes effect once', async () => {

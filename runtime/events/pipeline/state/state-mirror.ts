@@ -41,6 +41,8 @@ interface Position {
 interface Mark extends Position {
   /** The last event of the last commit, if that is after the anchor. */
   readonly unreadId: string | null;
+  /** What the topic had lost when the store was loaded. */
+  readonly losses: string;
   readonly counts: RecordCounts;
 }
 
@@ -86,6 +88,7 @@ export class StateMirror {
   /** Calls of `catchUp` for partitions that have arrived, which no read has served yet. */
   #takeovers = 0;
   #position = START;
+  #losses = '';
   #unreadId: string | null = null;
   /** Begins the ids of the events that were applied directly. */
   #idPrefix = '';
@@ -286,6 +289,7 @@ export class StateMirror {
 
   #continueAt(mark: Mark | null): void {
     this.#position = mark ?? START;
+    this.#losses = mark?.losses ?? '';
     this.#unreadId = mark?.unreadId ?? null;
     this.#records = this.#recordsOf(mark?.counts ?? noRecords());
   }
@@ -303,7 +307,14 @@ export class StateMirror {
     let loggedMs = seams.clock.elapsedMs();
     const takeovers = this.#takeovers;
     const offset = expected?.offset ?? (isOnlyWriter ? -TAIL_OFFSETS : reached);
-    for await (const { events, next, end } of topic.scanFrom({ offset, isTakeover: takeovers > 0 }, signal)) {
+    for await (const { events, next, end, losses = '' } of topic.scanFrom(
+      { offset, isTakeover: takeovers > 0 },
+      signal,
+    )) {
+      // A running pipeline keeps its sound store, unless it has had to wait for the loss to be accepted.
+      if ((isLoading || this.problem !== null) && anchor !== null && losses !== '' && losses !== this.#losses)
+        throw new OutdatedStore('the topic has lost records');
+      if (isLoading) this.#losses = losses;
       if (!isOnlyWriter && reached > 0 && end > reached && atMs - readMs > TOMBSTONES_SAFE_MS)
         throw new OutdatedStore('compaction may have removed deletions since it last read the topic');
       // A commit of ours may come before these records, and has to be applied first.
@@ -376,7 +387,7 @@ export class StateMirror {
 
   #write(): Promise<void> {
     const { anchor, next, atMs } = this.#position;
-    const mark: Mark = { anchor, next, atMs, unreadId: this.#unreadId, counts: this.counts };
+    const mark: Mark = { anchor, next, atMs, unreadId: this.#unreadId, losses: this.#losses, counts: this.counts };
     return this.#store.save(JSON.stringify(mark));
   }
 
@@ -385,7 +396,7 @@ export class StateMirror {
     const { seams, topic } = this.#options;
     const { signal } = this.#closing;
     const onFailure = (error: unknown): void => {
-      const what = this.isReady ? 'save its store of keys' : `read topic ${topic?.name}`;
+      const what = this.isReady ? 'update its store of keys' : `read topic ${topic?.name}`;
       if (this.problem === null) seams.log.warn(`cannot ${what} yet; retrying: ${String(error)}`);
       this.problem = String(error);
     };

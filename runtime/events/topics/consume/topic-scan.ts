@@ -34,7 +34,8 @@ export async function* scanPartition(
       partition.scanProblem = `${reply.problem}: ${lossAdvice(partition.topic)}`;
       throw unreadable(partition, partition.scanProblem);
     }
-    yield* piecesOf(partition, reply, { from, end });
+    const losses = partition.losses.map(({ first, next }) => `${first}-${next}`).join();
+    for (const piece of piecesOf(partition, reply, { from, end })) yield { ...piece, losses };
   }
   partition.scanProblem = null;
 }
