@@ -278,7 +278,7 @@ t('a frozen owner keeps the directory even if its lock looks stale, and a frozen
   await untilOwner(guest);
 });
 
-t('a guest of another version is told so', async () => {
+t('a guest with an incompatible version gets an error that says so', async () => {
   const owner = await joinHere();
   assert.match(JSON.stringify(await post('runtime.hello', {}, '2')), 'incompatible versions');
   await owner.stop();

@@ -46,7 +46,7 @@ export function heldFor(ms: number): Pick<Claim, 'heldUntilMs'> {
   return { heldUntilMs: wallMs() + ms };
 }
 
-/** Of the last safe moment; 0 if there is none. */
+/** Of the last safe moment; 0 before the first one. */
 export function ageOf({ safeAtMs }: Claim): number {
   return safeAtMs === null ? 0 : Math.max(0, wallMs() - safeAtMs);
 }

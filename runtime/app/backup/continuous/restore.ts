@@ -29,7 +29,7 @@ export interface Download {
   readonly onProgress: (bytes: number, totalBytes: number) => void;
 }
 
-/** The last moment at or before a time. @throws BackupError if there is none */
+/** The last moment at or before a time. @throws BackupError if the backup has no such moment */
 export async function findMoment(location: Location, { newest, cuts }: Committed, atMs: number): Promise<string> {
   if (newest === null) throw new BackupError(`${location.name} has no moment yet`);
   if (timeOf(newest) <= atMs) return newest;
