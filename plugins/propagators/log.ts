@@ -3,12 +3,7 @@
  *
  *     { "use": "log", "options": { "partitions": 8, "retentionMs": 604800000, "compression": "gzip" } }
  *
- * An event is on disk before the publish is acknowledged, so it survives a restart. Events are ordered within a partition, and therefore
- * per key. Consumers get each event at least once. A handler's znode changes, the events that it emits to other `log` topics and its
- * offsets are committed in one transaction, so they take effect exactly once.
- *
- * If you omit a topic option, an existing topic keeps its current value. Topic settings, commit marks and offsets are znodes under
- * `/threadkeeper`.
+ * If you omit a topic option, an existing topic keeps its current value. [Topics](topics.md) explains partitions and retention.
  */
 
 import {

@@ -22,7 +22,8 @@ t('authentication: only the owner can read a private znode', async () => {
 });
 
 t('backup and restore: both ways bring back what was there', async () => {
-  assert.is((await runSection(readPage('docs/recovery.md'), 'Backup and restore')).match(/^hello$/gm)?.length, 2);
+  const output = await runSection(readPage('docs/single-backups.md'), 'Backup and restore');
+  assert.is(output.match(/^hello$/gm)?.length, 2);
 });
 
 t('monitoring: it is ready, and has metrics', async () => {

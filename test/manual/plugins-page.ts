@@ -28,7 +28,7 @@ const KINDS: readonly (readonly [StepKind, string])[] = [
   ['propagator', 'Propagators carry the events of a topic. [Topics](topics.md) explains how to choose.'],
   [
     'operator',
-    'Operators transform events between a topic and a handler or another topic. [Pipelines](pipelines.md#operators) shows how.',
+    'Operators transform events between a topic and a handler or another topic. [Operators](operators.md) shows how.',
   ],
   ['handler', 'Handlers process events.'],
 ];

@@ -162,7 +162,8 @@ function roundedOf(name: string, value: number): string | null {
   const steps = ROUND.find(([unit]) => unit.test(name))?.[1] ?? [];
   const [size, unit] = steps.find(([size]) => value >= size && value % size === 0) ?? [];
   if (size === undefined) return null;
-  return unit === 's' ? `${value / 1000} s` : `${value / size} ${unit}`;
+  if (unit === 's') return `${value / 1000} s`;
+  return `${value / size} ${value === size ? unit?.replace(/s$/, '') : unit}`;
 }
 
 function valuesOf(name: string, field: Field<unknown>): string {

@@ -5,11 +5,10 @@
  *
  *     curl -d '{"celsius":21.5}' -H 'content-type: application/json' http://127.0.0.1:8080/readings
  *
- * It accepts CloudEvents (structured, batched or binary), JSON (an object, or an array with the data of several events), NDJSON, forms and
- * plain text. The content type determines the format: a CloudEvent sent as `application/json` becomes the data of a new event. JSON is
- * decoded with the charset in its content type, or else as UTF-8 or UTF-16. Bodies may be gzipped. The CloudEvents validation handshake
- * (OPTIONS) is supported. The `traceparent` and `tracestate` headers are copied to events that do not have these attributes. [Receiving
- * webhooks](events.md#receiving-webhooks) has an example.
+ * [Events over HTTP](http.md) lists the content types, and shows webhooks and replies. A CloudEvent sent as `application/json` becomes the
+ * data of a new event. JSON is decoded with the charset in its content type, or else as UTF-8 or UTF-16. Bodies may be gzipped. The
+ * CloudEvents validation handshake (OPTIONS) is supported. The `traceparent` and `tracestate` headers are copied to events that do not have
+ * these attributes.
  *
  * | status | meaning |
  * |---|---|
@@ -21,12 +20,6 @@
  * | 408 | the client sent nothing for 30 seconds |
  * | 413 | the body is larger than `bodyBytesMax` |
  * | 503 | requests exceed `waitingMax` or `bufferBytesMax`, the pipeline is paused, the disk is full, or the process is stopping. Retry after `retry-after` |
- *
- * With `reply`, a request contains one event, and its response is the handler's reply: see [Requests](requests.md#over-http).
- * A request that repeats an `Idempotency-Key` then gets the first response.
- *
- * Apart from those whose requests are waiting for the topic, at most 4,096 connections stay open. A new connection beyond that closes the
- * one that has been idle longest.
  *
  * A client that gets no response will retry, so give your events their own ids and let the topic drop duplicates (`dedupeMs`).
  *

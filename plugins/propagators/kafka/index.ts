@@ -3,17 +3,7 @@
  *
  *     { "use": "kafka", "options": { "brokers": "kafka-1:9092,kafka-2:9092", "partitions": 8 } }
  *
- * Install the Kafka client in your project: `npm install @platformatic/kafka@2` on Node.js 22.22, 24.6 or newer, and version 1 on
- * Node.js 20.19.4 or newer.
- *
- * Events are stored as Kafka records using the CloudEvents binding, so other programs can read and write the same topics, and equal keys go
- * to the same partition. A record without CloudEvents headers becomes an event whose type is the topic's name. Pipelines use Kafka's
- * consumer groups, so Kafka's tools show their members and lag, and can reset the offsets of a stopped group. A group's progress is stored
- * in ZooKeeper, so a handler's znode changes, emitted events and offsets are committed in one transaction, as with `log`.
- *
- * With a password and TLS:
- *
- *     { "brokers": "kafka:9093", "tls": {}, "sasl": { "username": "ada", "passwordFile": "kafka-password" } }
+ * [Topics on Apache Kafka](apache-kafka.md) covers the client that you must install, logins, and what happens when brokers fail.
  */
 
 import { definePropagator, type Propagator, type StepContext } from 'threadkeeper/plugin';
