@@ -4,7 +4,8 @@
  *     { "use": "dedupe", "options": { "by": ["data.order"], "withinMs": 600000 } }
  *
  * Duplicates must have the same key, so that they are in the same partition. If a part in `by` is absent, `null` or empty, the event is
- * never a duplicate. An event whose time is far behind or ahead of the others is remembered from the time it arrives.
+ * never a duplicate, and the log warns once. An event whose time is far behind or ahead of the others is remembered from the
+ * time it arrives.
  */
 
 import {
