@@ -318,6 +318,39 @@ t('a takeover continues the backup, and the last stop sends what a new disk need
   assert.is(await (await joinHere(config())).request('visits', VISIT), 3);
 });
 
+t('after a kill, a guest continues the backup under the same lease, and a waiting run outlives the disk', async () => {
+  writeFileSync(
+    join(cwd, 'order.mjs'),
+    `import { defineWorkflow } from '${import.meta.resolve('threadkeeper/workflow')}';
+    export default defineWorkflow({ name: 'order', startOn: 'placed', async run(_event, { step, waitFor }) {
+      return [await step('charge', () => process.pid), (await waitFor('paid')).data, (await waitFor('approved')).data];
+    } });`,
+  );
+  // A guest that waited for this lease would never take over.
+  const backup = { to: join(cwd, 'backup'), everyMs: 100, leaseMs: NEVER_MS };
+  const config = (names: object) =>
+    configOf(undefined, {
+      strict: true,
+      ensemble: { clientPort: 0, replicas: 1, dataDir, backup },
+      pipelines: [{ ...names, topic: 'orders', handler: join(cwd, 'order.mjs') }],
+    });
+  const event = (type: string) => ({ type, id: type, partitionkey: 'ada', data: type });
+  writeFileSync(join(cwd, '.threadkeeperrc.json'), JSON.stringify(config({ name: 'orders' })));
+  const owner = await joinElsewhere('owner');
+  const guest = await joinHere(config({ name: 'purchases', formerly: 'orders' }));
+  await guest.publish('orders', event('placed'));
+  const pid = await eventually(async () => Object(await guest.stateOf('orders', 'ada')).steps?.[0].result);
+  await owner.kill9();
+  await guest.request('orders', event('paid'), { timeoutMs: NEVER_MS });
+  await guest.stop();
+
+  dataDir = join(cwd, 'new-disk');
+  const restored = await joinHere(config({ name: 'purchases' }));
+  await restored.publish('orders', event('approved'));
+  assert.equal(await restored.request('orders', event('placed')), [pid, 'paid', 'approved']);
+  assert.is.not(pid, process.pid);
+});
+
 t('requests that travel together get their own replies, errors and timeouts, and none waits for another', async () => {
   let release = (): void => {};
   const held = new Promise<void>((resolve) => (release = resolve));
