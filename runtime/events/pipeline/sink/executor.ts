@@ -472,9 +472,10 @@ export class Executor implements RunSource, CommitListener {
 
   // 5. Giving up: `onFailure`, then the dead letter
 
-  /** The event starts once more, and its call goes to `onFailure`. @returns false if the handler has none */
+  /** The event starts once more, and its call goes to `onFailure`. @returns false if the handler has none, or needs a key */
   #askOnFailure(event: PendingEvent, givenUp: GivenUp): boolean {
-    if (this.#options.runner.hasOnFailure !== true) return false;
+    const { runner, keys } = this.#options;
+    if (runner.hasOnFailure !== true || (keys !== null && event.delivery.key === null)) return false;
     event.givenUp = givenUp;
     this.#announced.add(event);
     this.#scheduler.putBack(event);

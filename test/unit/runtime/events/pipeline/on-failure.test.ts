@@ -153,6 +153,13 @@ t('an older handler that has onFailure or replies by chance works as before', as
   assert.equal(await Promise.all(replies), ['dead-letter', 'own', 'own']);
 });
 
+t('in a handler with state, an event without a key is a dead letter, and onFailure is not blamed', async () => {
+  const handler = () => ({ handle: () => {}, onFailure: () => ({ handled: true }) });
+  const { topology } = await HandlerRig.start({ state: true, failures: true, handler });
+  assert.match(String(await outcomeOf(topology.request('in', { type: 'job' }))), /^dead-letter: .*needs a key/);
+  assert.not.match(topology.lines.join('\n'), 'onFailure failed');
+});
+
 t("a later reply must match the topic's reply schema", async () => {
   const topic = defineTopic('in', fields({ n: number({ min: 0, max: 99 }) }), {
     reply: fields({ n: number({ min: 0, max: 9 }) }),
