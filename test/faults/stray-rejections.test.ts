@@ -85,4 +85,26 @@ t("a host's listener gets the host's strays, and not a plugin's", () => {
   assert.equal([status, stdout], [0, 'alive\nof the host\n']);
 });
 
+t('a step that fails before an inline workflow awaits it does not end the host', () => {
+  write(
+    'booking.mjs',
+    `import { start } from ${JSON.stringify(import.meta.resolve('threadkeeper'))};
+    import { defineWorkflow } from ${JSON.stringify(import.meta.resolve('threadkeeper/workflow'))};
+    async function run(_event, { step }) {
+      const book = async () => await step('hotel', () => Promise.reject(new Error('full')), { attempts: 1 });
+      const booking = book();
+      for (const name of ['flight', 'car']) await step(name, () => {});
+      return await booking.catch(({ message }) => message);
+    }
+    const handler = defineWorkflow({ name: 'trip', startOn: 'start', run });
+    const pipelines = [{ name: 'trips', topic: 'trips', handler }];
+    const runtime = await start({ config: { ensemble: ${JSON.stringify(ENSEMBLE)}, pipelines } });
+    console.log(await runtime.request('trips', { type: 'start', partitionkey: 'ada' }));
+    await runtime.close();`,
+  );
+  const options = { cwd: directory.path, encoding: 'utf8', timeout: 50_000 } as const;
+  const { status, stdout, stderr } = spawnSync(process.execPath, ['booking.mjs'], options);
+  assert.equal([status, stdout], [0, 'step "hotel" failed: full\n'], stderr);
+});
+
 t.run();
