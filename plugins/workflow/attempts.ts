@@ -5,7 +5,7 @@
  * that never returns, as after the handler's timeout, is repeated by the runtime. Those calls count as attempts too.
  */
 
-import type { Clock, Handling } from '../../core/hooks/index.ts';
+import type { Clock, Handling, Timer } from '../../core/hooks/index.ts';
 import type { StepCall, StepRetry } from './context.ts';
 import { Mistake } from './replay.ts';
 import { type Attempts, messageOf } from './run-state.ts';
@@ -16,8 +16,8 @@ const RETRY_AFTER_MAX_MS = 3_600_000;
 
 /** A call of the handler that may run steps. */
 export interface Firing {
-  /** When its timer was due. */
-  readonly atMs: number;
+  /** Its data is the time that it was set for. So firing it early ends the wait that it belongs to, and no other. */
+  readonly timer: Pick<Timer, 'atMs' | 'data'>;
   readonly handling: Pick<Handling, 'attempt' | 'signal'>;
   /** Set if the runtime has given up on this timer. */
   readonly failure?: string | undefined;
@@ -43,7 +43,7 @@ export async function attempt(work: Work, { handling, failure }: Firing, clock: 
   const lost = failure === undefined ? handling.attempt - 1 : handling.attempt;
   const before = (record.attempts ?? 0) + lost;
   record.attempts = before;
-  if (failure !== undefined || before >= (retry.attempts ?? DEFAULTS.attempts)) {
+  if (failure !== undefined || (lost > 0 && before >= (retry.attempts ?? DEFAULTS.attempts))) {
     const error = failure ?? "it exceeded the handler's timeoutMs, or its result could not be committed";
     return { type: afterFailure(work, error, clock.now()), error, isUncertain: true };
   }

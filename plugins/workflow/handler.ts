@@ -15,6 +15,7 @@ import {
   NonRetryableError,
   RequestError,
   type StandardSchema,
+  type Timer,
   type TimerSetting,
   type TypedHandler,
   type TypedResult,
@@ -74,21 +75,21 @@ export class WorkflowHandler<Options> implements TypedHandler {
       this.#warn(call, `late ${event.type}`, `event ${JSON.stringify(event.type)} is ignored: the run has ended`);
       return {};
     }
-    if (event.type === cancelOn && run.status === 'running') return this.#cancel(call);
+    if (event.type === cancelOn && run.status === 'running') return await this.#onCancel(call);
     return await this.#onEvent(call, event);
   }
 
-  async onTimer({ key, atMs }: { readonly key: string; readonly atMs: number }, handling: Handling): Promise<Result> {
+  async onTimer(timer: Omit<Timer, 'name'>, handling: Handling): Promise<Result> {
     const run = runIn(handling.state);
     if (run === null) return {};
-    const call = { key, run };
+    const call = { key: timer.key, run };
     this.#expireEarlyEvents(call);
     if (run.status === 'not-started') return this.#keepEarlyEvents(run);
     if (run.status !== 'running') return { state: null };
     const step = stepsToUndo(run).at(-1);
     if (step?.undo?.status === 'failed') throw new NonRetryableError(stuckText(run));
     if (step?.undo?.status === 'stuck') step.undo = { status: 'pending' };
-    return (await this.#fire(call, { atMs, handling })).result;
+    return (await this.#fire(call, { timer, handling })).result;
   }
 
   /** A step that has used up the runtime's attempts fails like any other. Everything else becomes a dead letter. */
@@ -104,7 +105,7 @@ export class WorkflowHandler<Options> implements TypedHandler {
       return { state: run, replies: answer(run, run.callers.splice(0)) };
     }
     if (undo?.status === 'stuck') undo.status = 'pending';
-    const firing = { atMs: timer.atMs, handling, failure: messageOf(error) };
+    const firing = { timer, handling, failure: messageOf(error) };
     const { result, hasAttempted } = await this.#fire({ key: timer.key, run }, firing);
     return hasAttempted ? { ...result, handled: true } : {};
   }
@@ -133,6 +134,14 @@ export class WorkflowHandler<Options> implements TypedHandler {
     if (run.undoing === undefined)
       result = isCancelled ? this.#cancel(call) : (await this.#advance(call, { event })).result;
     return { ...result, replies: [...evicted, ...(result.replies ?? [])] };
+  }
+
+  async #onCancel(call: Call): Promise<Result> {
+    const { result } = await this.#withTurn(call, async (turn) => {
+      await turn.noteUndos();
+      return this.#cancel(call);
+    });
+    return result;
   }
 
   async #onEvent(call: Call, event: CloudEvent): Promise<Result> {
@@ -266,16 +275,18 @@ export class WorkflowHandler<Options> implements TypedHandler {
   }
 }
 
-/** @throws if the pipeline had another handler before */
+/** @throws if another handler or `setState` has written the state */
 function runIn(state: unknown): WorkflowRun | null {
   if (state === undefined) return null;
   const run: WorkflowRun = Object(state);
   if (typeof run.workflow === 'string' && Array.isArray(run.steps)) return run;
-  throw new NonRetryableError("the key's state is not a workflow's run: give the workflow a pipeline of its own");
+  throw new NonRetryableError(
+    "the key's state is not a workflow's run: repair or delete it. If another handler wrote it, give the workflow its own pipeline",
+  );
 }
 
 function continueAt(atMs: number): Record<string, TimerSetting | null> {
-  return { continue: Number.isFinite(atMs) ? { at: atMs } : null, forget: null };
+  return { continue: Number.isFinite(atMs) ? { at: atMs, data: atMs } : null, forget: null };
 }
 
 function answer(run: WorkflowRun, callers: readonly (string | null)[]): LaterReply[] {

@@ -10,7 +10,7 @@ import {
 } from '../../core/hooks/index.ts';
 import type { StepRetry, WorkflowContext } from './context.ts';
 import { type Workflow, WorkflowHandler } from './handler.ts';
-import { faultInNumbers } from './replay.ts';
+import { faultInNumbers, faultInOptions, RETRY_OPTIONS } from './replay.ts';
 
 export {
   type StepCall,
@@ -93,5 +93,6 @@ function faultIn<Topic extends TopicRef, Options>(definition: WorkflowDefinition
   if (typeof startOn !== 'string' || startOn === '') return 'needs startOn: the type of the event that starts a run';
   if (cancelOn !== undefined && (typeof cancelOn !== 'string' || cancelOn === startOn))
     return 'needs an event type for cancelOn that differs from startOn';
-  return keepMs > 0 ? faultInNumbers({ keepMs, ...retry }) : `needs a keepMs above 0, found ${keepMs}`;
+  if (!(keepMs > 0)) return `needs a keepMs above 0, found ${keepMs}`;
+  return faultInNumbers({ keepMs }) ?? faultInOptions(retry, RETRY_OPTIONS);
 }

@@ -70,7 +70,10 @@ function valueOrThrow(outcome: Outcome): unknown {
   return outcome.value;
 }
 
-const NUMBERS = ['ms', 'keepMs', 'attempts', 'delayMs', 'maxDelayMs', 'unavailableMs', 'timeoutMs'];
+export const RETRY_OPTIONS = ['attempts', 'delayMs', 'maxDelayMs', 'unavailableMs', 'timeoutMs'];
+const STEP_OPTIONS = [...RETRY_OPTIONS, 'undo'];
+const WAIT_OPTIONS = ['timeoutMs', 'schema'];
+const NUMBERS = [...RETRY_OPTIONS, 'ms', 'keepMs'];
 /** A thousand years: a timer's time must have a year of four digits. */
 const DURATION_MAX_MS = 1000 * 365 * 86_400_000;
 const NAME_MAX = 200;
@@ -87,6 +90,8 @@ export class Replay {
   readonly #counts = new Map<string, number>();
   /** How many requests there were when `run` last continued. */
   #earlier = 0;
+  /** Whether a wait has overlapped with another request. `run` may then hold a resolved promise, which wins a later race at once. */
+  #hasOverlapped = false;
   #onLate: ((text: string) => void) | null = null;
   readonly #reserved: readonly unknown[];
 
@@ -117,6 +122,7 @@ export class Replay {
   }
 
   settle(request: Request, outcome: Outcome): void {
+    this.#hasOverlapped ||= this.open.size > 1 && [...this.open.values()].some(({ kind }) => kind !== undefined);
     this.open.delete(idOf({ kind: request.kind, name: request.name }));
     this.#earlier = this.requests.length;
     request.promise.settle(outcome);
@@ -165,7 +171,8 @@ export class Replay {
   #notAwaited(): Outcome | null {
     const request = this.requests.find(
       ({ kind, promise }, at) =>
-        (kind === undefined || kind === 'sleep') && (!promise.isAwaited || at >= this.#earlier),
+        (kind === undefined || kind === 'sleep') &&
+        (!promise.isAwaited || (at >= this.#earlier && !this.#hasOverlapped)),
     );
     if (request === undefined) return null;
     const fix = 'put await before it, and use for...of or Promise.all instead of forEach';
@@ -176,12 +183,29 @@ export class Replay {
 function faultIn(name: unknown, details: Details, reserved: readonly unknown[]): string | null {
   if (typeof name !== 'string' || name === '' || name.length > NAME_MAX)
     return `needs a name of 1 to ${NAME_MAX} characters as its first argument`;
-  if (details.kind === undefined && typeof details.action !== 'function')
-    return 'needs a function as its second argument: write () => work(), not work()';
-  if (details.kind === 'waitFor' && reserved.includes(name))
-    return 'would wait forever, because that type is startOn or cancelOn: use another type';
-  if (details.kind === 'sleep' && details.ms === undefined) return 'needs a number of milliseconds';
-  return faultInNumbers('options' in details ? details.options : details);
+  switch (details.kind) {
+    case undefined:
+      if (typeof details.action === 'function') return faultInOptions(details.options, STEP_OPTIONS);
+      return 'needs a function as its second argument: write () => work(), not work()';
+    case 'waitFor':
+      if (!reserved.includes(name)) return faultInOptions(details.options, WAIT_OPTIONS);
+      return 'would wait forever, because that type is startOn or cancelOn: use another type';
+    case 'sleep':
+      return details.ms === undefined ? 'needs a number of milliseconds' : faultInNumbers(details);
+    case 'emit':
+      if (details.topic && typeof details.event?.type === 'string') return null;
+      return 'needs a topic and an event with a type: write emit(name, topic, { type, data })';
+  }
+}
+
+/** A misspelled option would otherwise show only in production, as a missing undo or a wait without end. */
+export function faultInOptions(options: unknown, known: readonly string[]): string | null {
+  if (typeof options !== 'object' || options === null) return 'needs an object for its options, as in { timeoutMs }';
+  const unknown = Object.keys(options).find((name) => !known.includes(name));
+  if (unknown !== undefined) return `has no option ${JSON.stringify(unknown)}: use ${known.join(', ')}`;
+  if ('undo' in options && options.undo !== undefined && typeof options.undo !== 'function')
+    return 'needs a function for undo: write () => work(), not work()';
+  return faultInNumbers(options);
 }
 
 /** A negative duration is over at once, so a deadline that has passed needs no special case. */

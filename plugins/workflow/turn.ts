@@ -64,6 +64,8 @@ export class Turn {
   #order = 0;
   /** How many of the replay's requests were looked through for emits. */
   #seen = 0;
+  /** The last request that the search for an undo has resolved without a result. */
+  #skipped: Request | undefined;
 
   constructor(run: WorkflowRun, replay: Replay, services: TurnServices) {
     this.#run = run;
@@ -96,12 +98,9 @@ export class Turn {
     const undo = record?.undo;
     if (record === undefined || undo === undefined) return;
     const { clock, retry, warn } = this.#services;
-    const options = (await this.#findStep(idOf(record)))?.options;
+    const options = (await this.#findStep(record))?.options;
     this.hasAttempted = true;
-    if (options?.undo === undefined) {
-      const error = 'run no longer reaches this step with an undo: deploy it again';
-      return void Object.assign(undo, { status: 'failed', error });
-    }
+    if (options?.undo === undefined) return void Object.assign(undo, { status: 'failed', error: this.#whyNoUndo() });
     const stepId = `${this.#run.id}:${idOf(record)}`;
     const id = `${this.#run.id}:undo:${record.nth ?? 1}:${record.name}`;
     this.#replay.running = `the undo of ${labelOf(record)}`;
@@ -123,9 +122,28 @@ export class Turn {
     }
   }
 
-  /** Replays without changing the run. Steps that a deploy has put in the way resolve with `undefined`, and don't run. */
-  async #findStep(id: string): Promise<StepRequest | undefined> {
+  /** Before a cancel: notes the undos that a deploy has added since the last replay. */
+  async noteUndos(): Promise<void> {
+    const last = this.#run.steps.findLast(({ kind }) => kind === undefined);
+    if (last !== undefined) await this.#findStep(last);
+    for (const request of this.#replay.requests) this.#noteUndo(request);
+  }
+
+  #noteUndo(request: Request): void {
+    if (request.kind !== undefined || request.options.undo === undefined || this.#run.undoing) return;
+    const record = this.#records.get(request.id)?.record;
+    if (record !== undefined && !record.hasUndo && this.room.take(undefined, GROWTH.undo)) record.hasUndo = true;
+  }
+
+  /** Replays without running a step. Those that a deploy has put in the way resolve with `undefined`. */
+  async #findStep(step: StepRecord): Promise<StepRequest | undefined> {
     const replay = this.#replay;
+    const id = idOf(step);
+    const { steps, error = '' } = this.#run;
+    // If such a step has failed the run, its error would end this replay too.
+    const fatal = steps
+      .slice(steps.indexOf(step) + 1)
+      .find((later) => later.status === 'failed' && error.includes(`${labelOf(later)} failed`));
     for (let skips = 0; skips < SKIPS_MAX; ) {
       await replay.rest();
       const found = replay.requests.slice(this.#seen).find((request) => request.id === id);
@@ -135,29 +153,36 @@ export class Turn {
         while (await this.#settleEarliest()) await replay.rest();
         return found;
       }
-      if (await this.#settleEarliest()) continue;
+      if (await this.#settleEarliest(fatal)) continue;
       const open = [...replay.open.values()];
       const skipped = open.find((request) => !this.#records.has(request.id)) ?? open[0];
       if (skipped === undefined) break;
       replay.settle(skipped, { value: undefined });
+      this.#skipped = skipped;
       skips += 1;
     }
     return undefined;
   }
 
+  #whyNoUndo(): string {
+    const { outcome } = this.#replay;
+    const missing = 'run no longer reaches this step with an undo';
+    if (outcome === null || 'value' in outcome) return `${missing}: deploy it again`;
+    const skipped = this.#skipped === undefined ? '' : `${labelOf(this.#skipped)} resolved with undefined, and `;
+    return `${missing} (${skipped}run threw: ${messageOf(outcome.error)}): deploy a run that reaches it`;
+  }
+
   /** Of the requests that have a result, settles the one that ended first. */
-  async #settleEarliest(): Promise<boolean> {
+  async #settleEarliest(except?: StepRecord): Promise<boolean> {
     let earliest: { request: Request; record: StepRecord; order: number } | undefined;
     for (const request of this.#replay.open.values()) {
       const found = this.#records.get(request.id);
-      if (found?.record.status !== 'done' && found?.record.status !== 'failed') continue;
+      if ((found?.record.status !== 'done' && found?.record.status !== 'failed') || found.record === except) continue;
       if (earliest === undefined || found.order < earliest.order) earliest = { request, ...found };
     }
     if (earliest === undefined) return false;
     const { request, record } = earliest;
-    if (request.kind === undefined && request.options.undo !== undefined && !record.hasUndo && !this.#run.undoing) {
-      if (this.room.take(undefined, GROWTH.undo)) record.hasUndo = true;
-    }
+    this.#noteUndo(request);
     this.#replay.settle(request, await outcomeOf(request, record));
     return true;
   }
@@ -229,20 +254,18 @@ export class Turn {
 
   /** Takes room for the value. @returns it as a replay will find it @throws Mistake */
   storable(value: unknown, what: string): unknown {
-    let stored: unknown;
-    try {
-      stored = asStored(value);
-    } catch (error) {
-      throw new Mistake(`${what} is not JSON (${Object(error).message}): return plain data, or nothing`);
-    }
-    if (this.room.take(stored)) return stored;
+    const stored = jsonOf(value, what, 'return plain data, or nothing');
+    if ('error' in stored) throw stored.error;
+    if (this.room.take(stored.value)) return stored.value;
     throw new Mistake(`${what} is too large, because ${TOO_LARGE}: store it elsewhere, and return its address`);
   }
 
-  #due({ atMs }: Firing): { readonly request: Request; readonly record: StepRecord }[] {
+  #due({ timer }: Firing): { readonly request: Request; readonly record: StepRecord }[] {
     const due = [...this.#replay.open.values()].flatMap((request) => {
       const record = this.#records.get(request.id)?.record;
-      return record?.dueAtMs !== undefined && record.dueAtMs <= atMs ? { request, record, atMs: record.dueAtMs } : [];
+      if (record?.dueAtMs === undefined) return [];
+      const atMs = record.dueAtMs;
+      return atMs <= timer.atMs || atMs === timer.data ? { request, record, atMs } : [];
     });
     return due.sort((a, b) => a.atMs - b.atMs);
   }
@@ -254,9 +277,10 @@ export class Turn {
     for (const request of requests) {
       if (request.kind !== 'emit' || this.#records.has(request.id)) continue;
       const { topic, event } = request;
+      const data = jsonOf(event.data, `the data of ${labelOf(request)}`, 'convert it first');
+      if ('error' in data) return data;
       if (typeof topic !== 'string') {
-        const data = JSON.parse(JSON.stringify({ data: event.data })).data;
-        const checked = await check(topic.schema, data, `the event of ${labelOf(request)}`);
+        const checked = await check(topic.schema, data.value, `the event of ${labelOf(request)}`);
         if ('error' in checked) return checked;
       }
       const record = this.#recordOf(request);
@@ -311,6 +335,14 @@ export class Turn {
   #end(record: StepRecord, status: 'done' | 'failed'): void {
     endStep(this.#run, record, status, this.#services.clock.now());
     this.#records.set(idOf(record), { record, order: this.#order++ });
+  }
+}
+
+function jsonOf(value: unknown, what: string, fix: string): Outcome {
+  try {
+    return { value: asStored(value) };
+  } catch (error) {
+    return { error: new Mistake(`${what} is not JSON (${Object(error).message}): ${fix}`) };
   }
 }
 

@@ -180,7 +180,7 @@ async function interrupted({ root, events }: Script, random: () => number): Prom
       replyLater: () => null,
     });
     const result = await (next === undefined
-      ? handler.onTimer({ key: 'k', atMs: nowMs }, handling)
+      ? handler.onTimer({ key: 'k', atMs: nowMs, data: undefined }, handling)
       : handler.handle({ specversion: '1.0', id: '1', source: '/', type: next.type, data: next.atMs }, handling));
     if (random() < 0.2) continue;
     if (next !== undefined) later.shift();

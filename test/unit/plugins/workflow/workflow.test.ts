@@ -247,6 +247,37 @@ t('an emit to an unknown topic is a dead letter that names the topic', async () 
   assert.match(letters().join(), /nowhere/);
 });
 
+t('a kept promise that has already resolved can win a race as run ends', async () => {
+  await open(async ({ waitFor, sleep, step }) => {
+    const approval = waitFor('go').then(({ data }) => data);
+    for (;;) {
+      const winner = await Promise.race([approval, sleep('pause', HOUR)]);
+      if (winner !== undefined) return winner;
+      await step('remind', ({ attempt }) => assert.is(attempt, 2));
+    }
+  });
+  await send('start');
+  await topology.advance(HOUR);
+  await send('go', 'yes');
+  assert.is(await result(), 'yes');
+});
+
+t("firing a run's timer early ends the wait that it was set for, and no later one", async () => {
+  await open(async ({ sleep }) => [await sleep('first', DAY), await sleep('second', HOUR)]);
+  await send('start');
+  const [{ name, data }] = (await topology.states('flow')[Symbol.asyncIterator]().next()).value.timers;
+  for (const _ of ['click', 'stale click']) {
+    await topology.setState('flow', 'k', { timers: { [name]: { afterMs: 0, data } } });
+    await topology.advance(1);
+    assert.equal(
+      (await state()).steps.map(({ status }) => status),
+      ['done', 'pending'],
+    );
+  }
+  await topology.advance(DAY);
+  assert.is((await state()).status, 'done');
+});
+
 const MISTAKES: readonly (readonly [RegExp, Run])[] = [
   [
     /step "x" failed: its result is not JSON \("m" is of type Map\): return plain/,
@@ -262,6 +293,16 @@ const MISTAKES: readonly (readonly [RegExp, Run])[] = [
   [
     /step "x" is called while another .*: give each/,
     (c) => Promise.all([1, 2].map(() => c.step('x', note('x')))).catch(() => {}),
+  ],
+  [/waitFor "x" has no option "timeout": use timeoutMs, schema/, (c) => c.waitFor('x', Object({ timeout: 5 }))],
+  [/waitFor "x" needs an object for its options/, (c) => c.waitFor('x', JSON.parse('5'))],
+  [/step "x" has no option "retries": use attempts, /, (c) => c.step('x', note('x'), Object({ retries: 5 }))],
+  [/step "x" needs a function for undo/, (c) => c.step('x', note('x'), Object({ undo: Promise.resolve() }))],
+  [/emit "x" needs a topic and an event with a type/, async (c) => c.emit('x', 'out', JSON.parse('{}'))],
+  [/emit "out" needs a topic and an event with a type/, async (c) => Object(c).emit('out', { type: 't' })],
+  [
+    /the data of emit "x" is not JSON \("n" is a bigint\)/,
+    async (c) => c.emit('x', 'out', { type: 't', data: { n: 1n } }),
   ],
   [/waitFor "cancel" would wait forever/, (c) => c.waitFor('cancel')],
   [/run awaits something other than step, sleep or waitFor: move it/, never],
@@ -316,6 +357,41 @@ t('a cancel finds the undos behind a step that a deploy has added, and does not 
   assert.equal([(await state()).status, calls], ['cancelled', ['a', 'b', 'undo b 2', 'undo a 1']]);
 });
 
+t('if a step that a deploy has added fails, the finished steps after it are undone', async () => {
+  await open(inTurn('a', 'b', 'wait'));
+  await send('start');
+  code = async (context) => {
+    await context.step('check', () => Promise.reject(new NonRetryableError('fraud')));
+    await inTurn('a', 'b', 'wait')(context);
+  };
+  assert.match(await failure(), /step "check" failed: fraud$/);
+  assert.equal([calls, letters()], [['a', 'b', 'undo b 2', 'undo a 1'], []]);
+});
+
+t('a cancel runs the undos that a deploy has added', async () => {
+  await open(async ({ step, waitFor }) => [await step('a', () => 1), await step('b', () => 2), await waitFor('go')]);
+  await send('start');
+  code = inTurn('a', 'new', 'b', 'wait');
+  await send('cancel');
+  assert.equal([(await state()).status, calls], ['cancelled', ['undo b 2', 'undo a 1']]);
+});
+
+t('after a deploy that lowers attempts, a step fails with its own error', async () => {
+  const trying = (attempts: number): Run => {
+    const options = { attempts, delayMs: HOUR, undo: note('undo') };
+    return ({ step }) => step('call', () => Promise.reject(new Error('no')), options);
+  };
+  await open(trying(9));
+  await send('start');
+  code = trying(1);
+  assert.match(await failure(), /step "call" failed: no$/);
+  assert.equal(calls, []);
+});
+
+const needing: Run = async (context) => {
+  const { score } = await context.step('new', () => ({ score: 1 }));
+  if (score > 0) await inTurn('a', 'b')(context);
+};
 const refusing: Run = async (context) => {
   await undoable(context, 'a');
   await context.step('b', () => 2, { undo: () => Promise.reject(new NonRetryableError('refused')) });
@@ -327,6 +403,7 @@ const hanging: Run = async (context) => [
 
 for (const [title, broken, cause] of [
   ['a deploy has removed', inTurn('a', 'wait'), 'run no longer reaches this step'],
+  ['an added step hides', needing, 'run no longer reaches .*step "new" resolved with undefined.*TypeError'],
   ['fails for good', refusing, 'refused'],
   ['hangs', hanging, '.*took longer'],
 ] as const) {
@@ -348,6 +425,17 @@ for (const [title, broken, cause] of [
     assert.equal(calls.slice(3), ['undo c 3', 'undo b 2', 'undo a 1']);
   });
 }
+
+t('a redrive skips an undo that was marked as done by hand', async () => {
+  await open(async (context) => [await refusing(context), await context.waitFor('go')]);
+  await send('start');
+  await send('cancel');
+  const run = await state();
+  Object(run.steps[1]).undo.status = 'done';
+  await topology.setState('flow', 'k', { state: run });
+  await topology.redrive('flow');
+  assert.equal([(await state()).status, calls], ['cancelled', ['a', 'undo a 1']]);
+});
 
 t('a definition without startOn is refused', () => {
   assert.throws(() => defineWorkflow({ name: 'flow', startOn: '', run: async () => {} }), /flow needs startOn/);
