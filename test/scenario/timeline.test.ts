@@ -1,13 +1,15 @@
 /** The timeline of a key: what is recorded, how it is paged, what comes from the present, and what it survives. */
 
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ENTRY_RECORD_MAX } from '../../core/events/timeline/entry.ts';
 import { defineHandler } from '../../core/hooks/index.ts';
+import { connectRuntime } from '../../runtime/app/client-door.ts';
 import { start, type TimelineEntry } from '../../runtime/app/index.ts';
 import { testTopology, VirtualClock } from '../../runtime/app/testing.ts';
 import { eventually } from '../support/eventually.ts';
+import { findFreePortRun } from '../support/free-ports.ts';
 import { assert, suite } from '../support/suite.ts';
 
 const timeline = suite('scenario/timeline');
@@ -182,6 +184,50 @@ timeline('entries survive a restart and a rename, and a reload turns recording o
       entries.map(({ pipeline, state }) => `${pipeline} ${state}`),
       ['baskets 1', 'mailer undefined', 'baskets 2'],
     );
+  } finally {
+    await runtime.close();
+    rmSync(dataDir, { recursive: true, force: true });
+  }
+});
+
+timeline('connectRuntime has the same entries, pages, filter and errors', async () => {
+  const [port, password] = [await findFreePortRun(1), 'a password'];
+  const ensemble = { replicas: 1, clientPort: 0, inMemory: true, ui: { port, password } };
+  const config = { ensemble, propagator: 'log', timeline: ON, pipelines: pipelinesWith() };
+  const runtime = await start({ config: config as object, log: () => undefined });
+  const remote = await connectRuntime(`http://127.0.0.1:${port}`, { password, log: () => undefined });
+  try {
+    for (const topic of ['items', 'mail', 'items']) await remote.request(topic, { type: 'flaky', partitionkey: 'ada' });
+    const all = await runtime.timeline('ada');
+    assert.is(all.length, 3);
+    assert.equal(await remote.timeline('ada'), all);
+    assert.equal(await remote.timeline('ada', { limit: 1, before: all[2]?.cursor }), [all[1]]);
+    assert.equal(await remote.timeline('ada', { pipeline: 'carts' }), [all[0], all[2]]);
+    assert.equal(await remote.timeline('nobody'), []);
+    for (const options of [{ limit: 0 }, { before: 'yesterday' }, { pipeline: 'nothing' }])
+      assert.instance(await remote.timeline('ada', options).catch((error) => error), RangeError);
+  } finally {
+    await remote.close();
+    await runtime.close();
+  }
+});
+
+timeline('a search for keys that meets damage in the store waits for its rebuild', async () => {
+  const dataDir = mkdtempSync(join(tmpdir(), 'threadkeeper-timeline-'));
+  const ensemble = { replicas: 1, clientPort: 0, dataDir };
+  const config = { ensemble, propagator: 'log', timeline: ON, pipelines: pipelinesWith() };
+  const run = () => start({ config: config as object, log: () => undefined });
+  let runtime = await run();
+  try {
+    const events = Array.from({ length: 2000 }, (_, index) => of(`customer-${1000 + index}`, 'sent')).flat();
+    await runtime.publish('mail', events);
+    await runtime.pipelines.drain('mailer');
+    await runtime.close();
+    const stores = readdirSync(join(dataDir, 'stores'), { recursive: true, encoding: 'utf8' });
+    for (const file of stores.map((name) => join(dataDir, 'stores', name)).filter((path) => statSync(path).isFile()))
+      writeFileSync(file, readFileSync(file, 'latin1').replaceAll('customer-2345', 'customer-234x'), 'latin1');
+    runtime = await run();
+    assert.equal(await runtime.pipelines.keysWithTimeline('customer-2345', 8), ['customer-2345']);
   } finally {
     await runtime.close();
     rmSync(dataDir, { recursive: true, force: true });

@@ -13,6 +13,7 @@ import {
 } from '../../../../core/events/timeline/entry.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import type { Pipeline } from '../pipeline.ts';
+import type { PipelineStore } from '../state/pipeline-store.ts';
 import type { TimelineClock } from './timeline-writer.ts';
 
 export const TIMELINE_LIMIT_MAX = 1000;
@@ -67,22 +68,26 @@ export async function timelineOf(
   return [...lastEntries(kept, { before, limit }), ...present.filter((entry) => !isCommitted(entry))];
 }
 
-/** Keys with entries that begin with `start`: up to `limit` of each pipeline. Skips from key to key. */
+/** Keys with entries that begin with `start`: up to `limit` of each pipeline. */
 export async function keysWithTimeline(
   start: string,
   limit: number,
   pipelines: readonly Pipeline[],
 ): Promise<readonly string[]> {
+  const stores = (await sinksOf(pipelines)).map(({ sink }) => sink.intake.store);
+  return (await Promise.all(stores.map((store) => store.query(() => keysIn(store, start, limit))))).flat();
+}
+
+/** Skips from key to key. */
+function keysIn(store: PipelineStore, start: string, limit: number): readonly string[] {
   const keys: string[] = [];
   const prefix = searchPrefix(start);
-  for (const { sink } of await sinksOf(pipelines)) {
-    for (let count = 0, from = prefix; count < limit; count += 1) {
-      const [note] = sink.intake.store.notes({ from, before: ABOVE_ENTRIES, limit: 1 });
-      if (note === undefined || !note.name.startsWith(prefix)) break;
-      const key = keyInName(note.name);
-      keys.push(key);
-      from = nameAbove(key, undefined);
-    }
+  for (let from = prefix; keys.length < limit; ) {
+    const [note] = store.notes({ from, before: ABOVE_ENTRIES, limit: 1 });
+    if (note === undefined || !note.name.startsWith(prefix)) break;
+    const key = keyInName(note.name);
+    keys.push(key);
+    from = nameAbove(key, undefined);
   }
   return keys;
 }
