@@ -7,6 +7,7 @@
  * A single kill or power cut can look the same, so it takes two such ends before an event is given up.
  */
 
+import { ringHash } from '../../kit/placement/hash-ring.ts';
 import type { PendingEvent } from './pending-event.ts';
 
 /** Starts that find the same work unfinished, after which it runs alone. */
@@ -55,7 +56,7 @@ export function hasSuspects({ starts }: StartRecord): boolean {
 
 /** How often the event has ended the process while it ran alone. */
 export function crashesOf({ crashed }: StartRecord, event: PendingEvent): number {
-  return crashed?.id === idOf(event) ? crashed.count : 0;
+  return crashed !== undefined && isIdOf(event, crashed.id) ? crashed.count : 0;
 }
 
 /** @param attempt  the number of its next attempt, crashes included */
@@ -63,7 +64,15 @@ export function isCause(crashes: number, attempt: number, attemptsMax: number): 
   return crashes >= CRASHES_MIN && attempt > attemptsMax;
 }
 
-/** Stays the same through restarts, also if the event moves to the index. */
+/**
+ * Stays the same through restarts, also if the event moves to the index. A timer's id contains its key, which no erase could remove from
+ * a znode, so only a hash is recorded.
+ */
 export function idOf({ delivery: { offset, event } }: PendingEvent): string {
-  return offset >= 0 ? String(offset) : `~${event.id}`.slice(0, ID_MAX);
+  return offset >= 0 ? String(offset) : `#${ringHash(event.id)}`;
+}
+
+/** Earlier releases recorded the event's id itself. */
+export function isIdOf(event: PendingEvent, id: string): boolean {
+  return id === idOf(event) || id === `~${event.delivery.event.id}`.slice(0, ID_MAX);
 }

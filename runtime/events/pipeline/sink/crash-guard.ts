@@ -12,6 +12,7 @@ import {
   hasSuspects,
   idOf,
   isCause,
+  isIdOf,
   recordStart,
   type StartRecord,
   withoutStarts,
@@ -151,7 +152,7 @@ export class CrashGuard {
     if (solo !== null && (solo.status === 'recording' || solo.event.isInProgress)) return 'wait';
     this.#endSoloRun();
     const cause = this.#causes.get(event.partition);
-    if (cause?.crashes.id === idOf(event)) {
+    if (cause !== undefined && isIdOf(event, cause.crashes.id)) {
       cause.event = event;
       return failureOf(cause.crashes);
     }

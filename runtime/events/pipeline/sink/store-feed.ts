@@ -25,6 +25,7 @@ import {
   type StoredRecords,
   type WaitingEntry,
 } from '../../../../core/events/state/stored-records.ts';
+import { ringHash } from '../../../../core/kit/placement/hash-ring.ts';
 import { momentOf, type Seams } from '../../shared/seams.ts';
 import { isCleared, type PipelineStore, removalOf, storedEventOf } from '../state/pipeline-store.ts';
 
@@ -33,7 +34,6 @@ const TAKE_MAX = 1024;
 /** Notes that expire one after another are removed together. */
 const EXPIRY_STEP_MS = 10_000;
 const WARNINGS_MAX = 10;
-const ID_KEY_MAX = 100;
 
 interface StoreFeedOptions {
   readonly store: PipelineStore;
@@ -141,7 +141,8 @@ export class StoreFeed {
     const [waiting, timer] = [queued?.id ?? first('delayed')?.name, first('timer')];
     return [
       ...(waiting === undefined ? [] : [`waiting ${waiting}`]),
-      ...(timer === undefined ? [] : [`timer ${timer.dueMs} ${timer.name.slice(0, ID_KEY_MAX)}`]),
+      // These ids go to a znode, from which no erase could remove the key.
+      ...(timer === undefined ? [] : [`timer ${timer.dueMs} ${ringHash(timer.name)}`]),
     ];
   }
 
