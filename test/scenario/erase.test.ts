@@ -1,11 +1,13 @@
 /** `runtime.erase`: a marked key goes down every path, and is erased under load. */
 
 import { randomBytes } from 'node:crypto';
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import kafkajs, { Kafka, logLevel, Partitioners } from 'kafkajs';
 import { type Configuration, type Runtime, start } from 'threadkeeper';
 import { connectRuntime } from 'threadkeeper/client';
+import { defineWorkflow } from 'threadkeeper/workflow';
+import { storeEvent } from '../../core/events/state/store-records.ts';
 import { LINKS_PREFIX } from '../../runtime/app/backup/folder.ts';
 import { verifyDirectory } from '../../runtime/app/verify-directory.ts';
 import { eventually } from '../support/eventually.ts';
@@ -284,43 +286,173 @@ t('the next start finishes an erase that a kill has interrupted; the command lin
   }
 });
 
-t('over Kafka it deletes the state, skips the backlog, writes tombstones, and says what stays', async () => {
-  const ensemble = { clientPort: 0, replicas: 1, inMemory: true };
-  const broker = await start({ config: { ensemble: { ...ensemble, kafkaPort: 0 } }, log: () => {} });
-  const brokers = [`127.0.0.1:${(await broker.status()).replicas[0]?.kafkaPort}`];
-  const dataDir = join(directory.path, 'kafka');
-  const runtime = await start({
-    config: {
-      ensemble: { clientPort: 0, replicas: 1, dataDir },
-      propagator: { use: 'kafka', options: { brokers } },
-      topics: { table: { cleanup: 'compact' } },
-      pipelines: [{ name: 'carts', topic: 'items', handler: customer }],
-    },
-    log: () => {},
-  });
+/** Starts these pipelines, runs `use`, and stops. */
+async function during(name: string, pipelines: readonly object[], use: (runtime: Runtime) => Promise<unknown>) {
+  const { config, dataDir } = shop(name);
+  const runtime = await start({ config: { ...config, pipelines } as object, log: () => {} });
+  await use(runtime).finally(() => runtime.stop());
+  return dataDir;
+}
+
+const CARTS = { name: 'carts', topic: 'items', handler: customer };
+
+t('a renamed pipeline loses the dead letters of all its names, and other keys can still be redriven', async () => {
   const mark = newMark();
-  const add = (data: string) => ({ type: 'add', partitionkey: mark, data });
+  for (const names of [{}, { name: 'baskets', formerly: 'carts' }, { name: 'bags', formerly: 'baskets' }]) {
+    await during('renamed', [{ ...CARTS, ...names }], async (runtime) => {
+      for (const partitionkey of ['bob', mark])
+        await assert.rejects(runtime.request('items', { type: 'fail', partitionkey }), /it fails/);
+    });
+  }
+  const dataDir = await during('renamed', [{ ...CARTS, name: 'bags' }], async (runtime) => {
+    await runtime.erase(mark);
+    assert.is((await runtime.pipelines.redrive({ pipeline: 'bags' })).redriven, 3);
+  });
+  assert.equal(filesWith(dataDir, mark), []);
+});
+
+t('it removes the older state that an earlier release left a key with', async () => {
+  const [merged, split] = [newMark(), newMark()];
+  const recordsOf = (key: string) =>
+    [0, 1].map((partition) => storeEvent({ type: 'key', partition, key, text: `[null,["${key}"]]` }, newMark()));
+  const dataDir = await during('older', [CARTS], async (runtime) => {
+    await runtime.request('items', { type: 'add', partitionkey: 'bob' });
+    await (await runtime.eventLog()).publish('carts.state', [merged, split].flatMap(recordsOf));
+  });
+  rmSync(join(dataDir, 'stores'), { recursive: true });
+  await during('older', [CARTS], async (runtime) => {
+    await runtime.erase(split);
+    await runtime.request('items', { type: 'add', partitionkey: merged });
+    assert.equal(await runtime.stateOf('carts', `${merged} (older state from partition 0)`), [merged]);
+    await runtime.erase(merged);
+  });
+  assert.equal([filesWith(dataDir, merged), filesWith(dataDir, split)], [[], []]);
+});
+
+t('a start that finds a timer overdue does not copy its key to a znode', async () => {
+  const mark = newMark();
+  await during('overdue', [CARTS], (runtime) =>
+    runtime.request('items', { type: 'loop', partitionkey: mark, data: 'loop' }),
+  );
+  assert.equal(filesWith(await during('overdue', [CARTS], (runtime) => runtime.erase(mark)), mark), []);
+});
+
+t(
+  'it removes finished and waiting runs of a workflow with their replies, so the same request starts afresh',
+  async () => {
+    const [done, waiting] = [newMark(), newMark()];
+    let steps = 0;
+    const workflow = defineWorkflow({
+      name: 'order',
+      startOn: 'placed',
+      async run({ data }, { key, step, waitFor }) {
+        const count = await step('count', () => ++steps);
+        if (data === 'wait') await waitFor('approved', { timeoutMs: HOUR_MS });
+        return `${key} ${count}`;
+      },
+    });
+    const pipelines = [{ name: 'orders', topic: 'items', handler: { use: workflow } }];
+    await during('runs', pipelines, async (runtime) => {
+      const place = () =>
+        runtime.request('items', { type: 'placed', id: 'once', partitionkey: done }, { onDuplicate: 'reply' });
+      assert.equal([await place(), await place()], [`${done} 1`, `${done} 1`]);
+      await runtime.publish('items', { type: 'placed', partitionkey: waiting, data: 'wait' });
+      await eventually(async () => JSON.stringify(await runtime.timeline(waiting)).includes('approved'));
+      await runtime.erase([done, waiting]);
+      const { dataDir } = shop('runs');
+      assert.equal([filesWith(dataDir, done), filesWith(dataDir, waiting)], [[], []]);
+      assert.is(await place(), `${done} 3`);
+    });
+  },
+);
+
+t('a continuous backup follows erases under load, and restores everything but the erased keys', async () => {
+  const backup = { to: join(directory.path, 'backup'), everyMs: 100, leaseMs: 1000 };
+  const { dataDir, config } = shop('backed-up', { backup });
+  const lines: string[] = [];
+  const run = () => start({ config, log: (_, line) => lines.push(line) });
+  const marks = [newMark(), newMark()];
+  let runtime = await run();
   try {
-    await runtime.request('items', add('old'));
-    await runtime.pipelines.pause('carts');
-    await runtime.publish('items', add('unread'));
-    const { left } = await runtime.erase(mark, { topics: ['table'] });
-    assert.equal(filesWith(dataDir, mark), []);
-    const withTombstones = left.flatMap(({ detail }) => /^topic (\S+) is external: it gets/.exec(detail)?.[1] ?? []);
-    assert.equal(withTombstones, ['table', 'carts.state']);
-    assert.ok(left.some(({ detail }) => detail === 'topic items is external: it keeps the records'));
-    const { events } = await (await (await broker.eventLog()).reader('table')).read(0, 0, 1 << 20);
-    assert.equal(
-      events.map(({ event }) => [event.partitionkey, event.data]),
-      [[mark, undefined]],
-    );
-    await runtime.pipelines.resume('carts');
-    await runtime.request('items', add('new'));
-    assert.equal(await runtime.stateOf('carts', mark), ['new']);
+    for (const key of ['bob', ...marks]) await useEveryPath(runtime, key, key);
+    const stopLoad = startLoad(runtime);
+    for (const mark of marks) {
+      const nowMs = Date.now();
+      await eventually(async () => ((await runtime.status()).backup?.safeAtMs ?? 0) > nowMs);
+      await runtime.erase(mark, { topics: ['mails'] });
+      assert.equal(filesWith(dataDir, mark), []);
+    }
+    const rounds = await stopLoad();
+    const history = await runtime.timeline('bob', { pipeline: 'sums' });
+    await runtime.stop();
+    rmSync(dataDir, { recursive: true });
+    runtime = await run();
+    await eventually(async () => (await runtime.stateOf<number[]>('carts', 'load-e'))?.at(-1) === rounds - 1);
+    assert.equal(await runtime.stateOf('carts', 'bob'), ['bob', 'bob', 'bob']);
+    const ended = (entries: typeof history) => entries.filter(({ cursor }) => cursor !== undefined);
+    assert.ok(ended(history).length > 0);
+    assert.equal(ended(await runtime.timeline('bob', { pipeline: 'sums' })), ended(history));
   } finally {
     await runtime.stop();
-    await broker.stop();
   }
+  assert.equal(
+    marks.flatMap((mark) => filesWith(dataDir, mark)),
+    [],
+  );
+  assert.equal(
+    lines.filter((line) => /backup.*(fail|lacks)|damage/.test(line)),
+    [],
+  );
+  assert.equal(verifyDirectory({ directory: dataDir, logDirectory: dataDir, onProgress: () => {} }).findings, []);
 });
+
+t(
+  'over Kafka it deletes the state, skips the backlog, discards dead letters, writes tombstones, and says what stays',
+  async () => {
+    const ensemble = { clientPort: 0, replicas: 1, inMemory: true };
+    const broker = await start({ config: { ensemble: { ...ensemble, kafkaPort: 0 } }, log: () => {} });
+    const brokers = [`127.0.0.1:${(await broker.status()).replicas[0]?.kafkaPort}`];
+    const dataDir = join(directory.path, 'kafka');
+    const runtime = await start({
+      config: {
+        ensemble: { clientPort: 0, replicas: 1, dataDir },
+        propagator: { use: 'kafka', options: { brokers } },
+        topics: { table: { cleanup: 'compact' } },
+        pipelines: [{ name: 'carts', topic: 'items', handler: customer }],
+      },
+      log: () => {},
+    });
+    const mark = newMark();
+    const add = (data: string) => ({ type: 'add', partitionkey: mark, data });
+    try {
+      await runtime.request('items', add('old'));
+      for (const partitionkey of [mark, 'bob', mark])
+        await assert.rejects(runtime.request('items', { type: 'fail', partitionkey }), /it fails/);
+      await runtime.pipelines.pause('carts');
+      await runtime.publish('items', add('unread'));
+      const { left } = await runtime.erase(mark, { topics: ['table'] });
+      assert.equal(filesWith(dataDir, mark), []);
+      const withTombstones = left.flatMap(({ detail }) => /^topic (\S+) is external: it gets/.exec(detail)?.[1] ?? []);
+      assert.equal(withTombstones, ['table', 'carts.state']);
+      assert.ok(left.some(({ detail }) => detail.startsWith('topic items is external: it keeps the records. Unread')));
+      const { events } = await (await (await broker.eventLog()).reader('table')).read(0, 0, 1 << 20);
+      assert.equal(
+        events.map(({ event }) => [event.partitionkey, event.data]),
+        [[mark, undefined]],
+      );
+      await runtime.pipelines.resume('carts');
+      await runtime.request('items', add('new'));
+      assert.equal(await runtime.stateOf('carts', mark), ['new']);
+      const { letters } = await runtime.pipelines.redrive({ pipeline: 'carts' });
+      assert.equal(
+        letters.map(({ event }) => Object(event).partitionkey),
+        ['bob'],
+      );
+    } finally {
+      await runtime.stop();
+      await broker.stop();
+    }
+  },
+);
 
 t.run();

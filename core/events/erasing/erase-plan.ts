@@ -38,6 +38,7 @@ export interface NotErased {
 export type ErasablePipeline = Parameters<typeof isReader>[0] & {
   readonly name: string;
   readonly storedName: string;
+  readonly formerNames: readonly string[];
   readonly topic: string;
   readonly to: string | null;
   readonly handling: { readonly deadLetter: { readonly topic: string } | null };
@@ -68,7 +69,8 @@ export function topicsToErase(
   others: readonly string[],
 ): ReadonlyMap<string, TopicContent> {
   const topics = new Map<string, TopicContent>();
-  const letters: TopicContent = { type: 'letters', pipelines: pipelines.map(({ storedName }) => storedName) };
+  const names = pipelines.flatMap(({ name, formerNames }) => [name, ...formerNames]);
+  const letters: TopicContent = { type: 'letters', pipelines: names };
   for (const { storedName, handling } of pipelines) {
     topics.set(deadLetterTopicOf(storedName), letters);
     if (handling.deadLetter !== null) topics.set(handling.deadLetter.topic, letters);

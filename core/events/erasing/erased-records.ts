@@ -12,7 +12,7 @@ import type { StoredRecords } from '../state/stored-records.ts';
 
 export type TopicContent =
   | { readonly type: 'events' }
-  /** Pipelines may share a topic of dead letters. These are stored names. */
+  /** Pipelines may share a topic of dead letters. A letter has the name that its pipeline had at the time. */
   | { readonly type: 'letters'; readonly pipelines: readonly string[] }
   /** Only an operator knows which of its entries belong to a key, so they are listed, by their keys in the topic. */
   | { readonly type: 'state'; readonly entries: readonly string[] };

@@ -585,7 +585,9 @@ export class Pipelines {
   }
 
   #erasePlace(local: LocalTopics) {
-    return { local, config: this.#config, running: this.#pipelines, services: this.#services };
+    const discardLetters = (pipeline: string, keys: ReadonlySet<string>) =>
+      this.#redrive({ pipeline, discards: true }, keys);
+    return { local, config: this.#config, running: this.#pipelines, services: this.#services, discardLetters };
   }
 
   /** Starts the pipelines, and finishes an erase that the last run has left. */
@@ -787,7 +789,7 @@ export class Pipelines {
     }
   }
 
-  async #redrive(options: RedriveOptions): Promise<RedriveReport> {
+  async #redrive(options: RedriveOptions, erased?: ReadonlySet<string>): Promise<RedriveReport> {
     const { letters, name, intake } = this.#named(options.pipeline);
     const services = logsFor(name, this.#services);
     const { storedName, formerNames } = this.#configOf(name);
@@ -796,6 +798,7 @@ export class Pipelines {
     return await redrive(options, {
       storedName,
       formerNames,
+      erased,
       intake,
       letters,
       topics,

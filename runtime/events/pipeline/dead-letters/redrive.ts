@@ -70,6 +70,8 @@ export interface RedriveReport {
 interface RedriveParts extends ResendParts {
   readonly formerNames: readonly string[];
   readonly letters: DeadLetters;
+  /** For an erase: only the letters of these keys match, and they are settled without writing anything. */
+  readonly erased?: ReadonlySet<string | null> | undefined;
   /** Creates the writer for transactions that settle the subscription's deliveries. */
   readonly writer: (subscription: Subscription | null) => TransactionWriter;
 }
@@ -178,6 +180,7 @@ class Redrive {
       if (this.#isFull) break;
       this.#counts.examined += 1;
       if (one === null || !names.includes(one.letter.pipeline) || !matches(filter, one.letter)) continue;
+      if (this.#parts.erased?.has(one.delivery?.key ?? null) === false) continue;
       this.#counts.matched += 1;
       if (this.#shown.length < this.#shownMax) this.#shown.push(one.letter);
       const isFit = this.#resender.canSend(one.letter);
@@ -194,7 +197,8 @@ class Redrive {
     for (let at = 0; at < found.length; ) {
       const slice = found.slice(at, at + (await this.#allowed(Math.min(this.#resender.batchMax, found.length - at))));
       const letters = slice.map(({ letter }) => letter);
-      await this.#resender.send(letters, { ...group, settles: slice.flatMap(({ delivery }) => delivery ?? []) });
+      const sent = this.#parts.erased === undefined ? letters : [];
+      await this.#resender.send(sent, { ...group, settles: slice.flatMap(({ delivery }) => delivery ?? []) });
       this.#parts.letters.remove(new Set(letters));
       this.#counts.redriven += slice.length;
       at += slice.length;

@@ -60,6 +60,7 @@ export interface ErasureOptions {
   readonly config: Config;
   readonly running: ReadonlyMap<string, Pipeline>;
   readonly services: Pick<PipelineServices, 'topics' | 'seams' | 'closing'>;
+  readonly discardLetters: (pipeline: string, keys: ReadonlySet<string>) => Promise<unknown>;
 }
 
 const ERASED_EVENT = 'threadkeeper.erased';
@@ -120,6 +121,7 @@ export class Erasure {
       throw error;
     });
     for (const { intake } of this.#sinks) await this.#wait(intake.store.mirror.purge());
+    await this.#wait(this.#discardExternalLetters());
     const result = await this.#eraseTopics(ends, 'erase');
     const copies = await local.copiesLeft(services.closing);
     local.writeIntent(null);
@@ -167,6 +169,14 @@ export class Erasure {
       const { propagator } = topics.named(name);
       for (let at = 0; at < tombstones.length; at += propagator.batchMax)
         await propagator.publish(topics.completeAll(tombstones.slice(at, at + propagator.batchMax), '/api'), closing);
+    }
+  }
+
+  /** Their records stay, and a redrive would bring the keys back. */
+  async #discardExternalLetters(): Promise<void> {
+    for (const { name, letters } of this.#pipelines) {
+      const topic = await letters.find();
+      if (topic?.propagator.external !== undefined) await this.#options.discardLetters(name, this.#keys);
     }
   }
 
@@ -262,7 +272,9 @@ export class Erasure {
       const until = hasTombstones
         ? 'it gets tombstones, and keeps the records until compaction'
         : 'it keeps the records';
-      return { kind: 'external', detail: `topic ${topic} is external: ${until}` };
+      const isRead = this.#configs.some((one) => isReader(one) && one.topic === topic);
+      const unread = isRead ? '. Unread ones are skipped only until the next restart' : '';
+      return { kind: 'external', detail: `topic ${topic} is external: ${until}${unread}` };
     });
     if (others.length > 0) left.push({ kind: 'topics', detail: `these topics are not covered: ${others.join(', ')}` });
     return left;
