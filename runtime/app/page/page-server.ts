@@ -257,6 +257,7 @@ class Page {
       const value = params[key];
       return typeof value === 'string' || typeof value === 'number' ? [`${key} ${value}`] : [];
     });
+    if (params.dryRun === true) subjects.push('dry run');
     const who = user === null ? address : `${JSON.stringify(user)} at ${address}`;
     this.#options.log('info', `page: ${[name, ...subjects].join(', ')}; by ${who}`);
   }

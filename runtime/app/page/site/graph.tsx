@@ -148,7 +148,7 @@ function topicNode(topic: string, { topics, damaged }: Dashboard): Node {
 }
 
 function pillSize(label: string): { readonly width: number; readonly height: number } {
-  return { width: Math.min(200, Math.max(104, 48 + 7.4 * label.length)), height: 44 };
+  return { width: Math.min(200, Math.max(104, 52 + 8 * label.length)), height: 44 };
 }
 
 function Pill({ icon, label, note }: { icon: 'generator' | 'topics'; label: string; note: string }): JSX.Element {

@@ -2,7 +2,8 @@
 
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { ask } from './api.js';
+import type { EraseResult } from '#core/events/erasing/erase-plan.js';
+import { ask, type Params } from './api.js';
 import { useAnswer } from './requests.js';
 import { Action, countText, Dialog, Loading, Problem, TextArea } from './widgets.js';
 
@@ -68,37 +69,54 @@ export function EditState({
   );
 }
 
-interface EraseReport {
-  readonly pipelines: readonly string[];
-  readonly topics: readonly { readonly topic: string; readonly records: number }[];
-  readonly left: readonly { readonly detail: string }[];
-}
-
-export function Erase({ name }: { readonly name: string }): JSX.Element {
+/** Customer 42 is not order 42, so you can leave out pipelines. */
+export function Erase({ name, all }: { readonly name: string; readonly all: readonly string[] }): JSX.Element {
+  const [spared, setSpared] = useState<readonly string[]>([]);
+  const params = { keys: [name], pipelines: all.filter((one) => !spared.includes(one)) };
+  const toggle = (one: string) => () =>
+    setSpared(spared.includes(one) ? spared.filter((other) => other !== one) : [...spared, one]);
   return (
-    <Repair label="Erase" confirm="Erase permanently" kind="danger" act={() => ask('erase', { keys: [name] })}>
-      <ErasePreview name={name} />
+    <Repair
+      label="Erase"
+      confirm="Erase permanently"
+      kind="danger"
+      act={() => ask('erase', params)}
+      onOpen={() => setSpared([])}
+    >
+      <p>
+        This removes the state, timers, events, dead letters and timeline of <b>{name}</b>. You cannot undo it.
+      </p>
+      {all.length > 1 && (
+        <fieldset>
+          <legend>Pipelines</legend>
+          {all.map((one) => (
+            <label key={one} class="check">
+              <input type="checkbox" checked={!spared.includes(one)} onChange={toggle(one)} /> {one}
+            </label>
+          ))}
+        </fieldset>
+      )}
+      <ErasePreview key={spared.join()} params={params} />
     </Repair>
   );
 }
 
-function ErasePreview({ name }: { readonly name: string }): JSX.Element {
-  const { answer, problem } = useAnswer<EraseReport>('erase', { keys: [name], dryRun: true });
+function ErasePreview({ params }: { readonly params: Params }): JSX.Element {
+  const { answer, problem } = useAnswer<EraseResult>('erase', { ...params, dryRun: true });
   if (answer === null) return problem === null ? <Loading /> : <Problem text={problem} />;
+  const found = answer.topics.filter(({ records }) => records > 0);
   return (
     <>
-      <p>
-        This removes the state, timers, events, dead letters and timeline of <b>{name}</b> from{' '}
-        {answer.pipelines.join(', ')}. You cannot undo it.
-      </p>
+      <h3>What it erases</h3>
       <ul>
-        {answer.topics.map(({ topic, records }) => (
+        {found.map(({ topic, records }) => (
           <li key={topic}>
             {countText(records, 'record')} in {topic}
           </li>
         ))}
+        {found.length === 0 && <li>No local topic has records of this key.</li>}
       </ul>
-      {answer.left.length > 0 && <h3>Not erased</h3>}
+      <h3>What stays</h3>
       <ul>
         {answer.left.map(({ detail }) => (
           <li key={detail}>{detail}</li>

@@ -227,6 +227,7 @@ function isObject(value: unknown): value is object {
 }
 
 function excerptOf(value: unknown): string {
-  const text = JSON.stringify(value);
+  // With spaces, a long value wraps between its fields.
+  const text = JSON.stringify(value, null, 1).replace(/\n */g, ' ');
   return text.length > 300 ? `${text.slice(0, 300)}…` : text;
 }

@@ -14,7 +14,7 @@ import { Timeline, titleOf } from './key-timeline.js';
 import type { ViewProps } from './main.js';
 import { useAnswer, usePieces } from './requests.js';
 import { linkTo } from './route.js';
-import { Badge, countText, distanceText, durationText, Field, Heading, Loading, Problem, When } from './widgets.js';
+import { Badge, countText, distanceText, durationText, Field, Heading, Loading, Problem } from './widgets.js';
 
 const LIVE = { everyMs: 1000 };
 const PAGE = 50;
@@ -39,6 +39,7 @@ function KeyScreen({ name: key, dashboard, params }: ViewProps & { readonly name
   if (report.answer === null || newest.answer === null || chosen.answer === null)
     return (report.problem ?? newest.problem ?? chosen.problem) === null ? <Loading /> : problem;
   const { parts, keepMs } = report.answer;
+  const names = parts.map((part) => part.pipeline);
   const cards = dashboard?.pipelines ?? [];
   const present = newest.answer.filter(({ cursor }) => cursor === undefined);
   const past = chosen.answer.filter(({ cursor }) => cursor !== undefined);
@@ -51,7 +52,7 @@ function KeyScreen({ name: key, dashboard, params }: ViewProps & { readonly name
   return (
     <div class="key-screen">
       <Heading title={key} badge={<Verdict present={present} parts={own} />}>
-        <Erase name={key} />
+        <Erase name={key} all={names} />
       </Heading>
       <p class="subtitle">
         {own.length === 0 ? 'No pipeline knows this key.' : `A key in ${countText(own.length, 'pipeline')}`}
@@ -63,9 +64,7 @@ function KeyScreen({ name: key, dashboard, params }: ViewProps & { readonly name
         <section aria-label="Timeline">
           <header>
             <h2>Timeline</h2>
-            {parts.length > 1 && (
-              <Field label="Show" value={only} onValue={setOnly} list={[ALL, ...parts.map((one) => one.pipeline)]} />
-            )}
+            {parts.length > 1 && <Field label="Show" value={only} onValue={setOnly} list={[ALL, ...names]} />}
           </header>
           <div class="card">
             <Timeline entries={chosen.answer} marked={params.event} isWhole={past.length < limit} />
@@ -192,6 +191,11 @@ function Letter({ name, pipeline, letter }: { name: string; pipeline: string; le
   const { id, type } = fieldsOf(letter);
   const { cause, attempts } = letter;
   const one = { pipeline, filter: { key: name, id: String(id) }, limit: 1 };
+  const redrive = async (): Promise<void> => {
+    const { redriven } = await ask<{ readonly redriven: number }>('letters.redrive', one);
+    if (redriven === 0)
+      throw new Error('Nothing was redriven: the dead letter is gone, or its event cannot be sent again.');
+  };
   const what = type === 'threadkeeper.timer' ? 'A timer' : String(type);
   const detail = cause.message.replace(`plugin ${cause.plugin} failed in ${cause.hook}: `, '');
   return (
@@ -201,7 +205,7 @@ function Letter({ name, pipeline, letter }: { name: string; pipeline: string; le
       title={`${what} failed after ${countText(attempts, 'attempt')}`}
       detail={detail}
     >
-      <Repair label="Redrive" act={() => ask('letters.redrive', one)}>
+      <Repair label="Redrive" act={redrive}>
         {pipeline} handles this event again, with the state that the key has now.
       </Repair>
       <Repair label="Discard" kind="danger" act={() => ask('letters.discard', one)}>
@@ -236,16 +240,16 @@ function Part({ name: key, part }: { readonly name: string; readonly part: KeyPa
               <Icon name="schedules" />
               <p>
                 <b>{name}</b>
-                <small>
-                  {distanceText(atMs)} · <When ms={atMs} />
-                </small>
+                <small title={new Date(atMs).toLocaleString()}>due {distanceText(atMs)}</small>
               </p>
-              <Repair label="Fire now" act={setTimer(name, { afterMs: 0, data })}>
-                Timer {name} fires now instead of {distanceText(atMs)}.
-              </Repair>
-              <Repair label="Cancel timer" kind="danger" act={setTimer(name, null)}>
-                Timer {name} will not fire.
-              </Repair>
+              <div class="actions">
+                <Repair label="Fire now" act={setTimer(name, { afterMs: 0, data })}>
+                  Timer {name} fires now instead of {distanceText(atMs)}.
+                </Repair>
+                <Repair label="Cancel timer" kind="danger" act={setTimer(name, null)}>
+                  Timer {name} will not fire.
+                </Repair>
+              </div>
             </li>
           ))}
         </ul>

@@ -239,7 +239,11 @@ function setState(
   const record = parseKeyRecord(text);
   if (ifState !== undefined && !isSameJson(ifState, record.state ?? null))
     return {
-      result: refusal(handling, 'conflict', `the state of key ${JSON.stringify(handling.key)} differs from ifState`),
+      result: refusal(
+        handling,
+        'conflict',
+        `the state of key ${JSON.stringify(handling.key)} has changed: it differs from ifState`,
+      ),
     };
   const called = { text, record, hasOnTimer: handler.onTimer !== undefined, nowMs: clock.now() };
   const checked = checkResult(change, handling, called, warn);
