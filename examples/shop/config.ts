@@ -5,15 +5,16 @@ import { mail, orders } from './topics.ts';
 
 export function shopConfig(options: { readonly paymentsUrl: string; readonly unpaidMs: number }) {
   const customers = { use: new URL('./customers.ts', import.meta.url).href, options };
+  const mailer = { use: new URL('./mailer.ts', import.meta.url).href, threads: 0 };
   return defineConfig({
     strict: true,
-    ensemble: { replicas: 1, clientPort: 0, dataDir: './data' },
+    ensemble: { replicas: 1, clientPort: 0, dataDir: './data', ui: { port: 0 } },
     propagator: 'log',
     timeline: { keepMs: 7 * 24 * 3_600_000 },
     topics: { [orders.name]: { partitions: 4 } },
     pipelines: [
       { name: 'customers', topic: orders.name, handler: customers },
-      { name: 'mail', topic: mail.name, handler: { use: 'log', threads: 0 } },
+      { name: 'mail', topic: mail.name, handler: mailer },
     ],
     znodes: { '/flags/discount': '0' },
   });

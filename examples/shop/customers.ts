@@ -22,7 +22,7 @@ export default defineHandler({
       discount = Percent.parse(flag.type === 'present' ? String(flag.data) : 0);
     });
     return {
-      async handle({ data }, { key, state = NEW_CUSTOMER, signal }) {
+      async handle({ data, partitionkey }, { key, state = NEW_CUSTOMER, signal }) {
         const { order } = data;
         const known = state.open.find((one) => one.order === order);
         if (data.action === 'place') {
@@ -40,6 +40,9 @@ export default defineHandler({
         return {
           state: { open: state.open.filter((one) => one !== known), paidCents: state.paidCents + known.cents },
           timers: { [order]: null },
+          events: [
+            { topic: mail, event: { type: 'receipt', partitionkey, data: { text: `Order ${order} is paid.` } } },
+          ],
           reply: { ...known, status: 'paid' },
         };
       },
@@ -47,7 +50,7 @@ export default defineHandler({
         const text = `Order ${order} was not paid in time, and is cancelled.`;
         return {
           state: { ...state, open: state.open.filter((one) => one.order !== order) },
-          events: [{ topic: mail, event: { type: 'cancelled', partitionkey: key, data: { to: key, text } } }],
+          events: [{ topic: mail, event: { type: 'cancellation', partitionkey: key, data: { text } } }],
         };
       },
     };

@@ -16,7 +16,10 @@ async function listen(server: Server, port: number): Promise<string> {
 
 const payments = flakyPaymentApi();
 const unpaidMs = Number(process.env.UNPAID_MS ?? 60_000);
-const runtime = await start({ config: shopConfig({ paymentsUrl: await listen(payments, 0), unpaidMs }) });
+const runtime = await start({
+  config: shopConfig({ paymentsUrl: await listen(payments, 0), unpaidMs }),
+  onReady: ({ page }) => console.log(`the support page is at ${page}`),
+});
 const web = shopServer(runtime);
 console.log(`the shop is at ${await listen(web, Number(process.env.PORT ?? 3000))}`);
 console.log(`its flags are at ${runtime.connectString}`);

@@ -15,9 +15,9 @@ beforeEach(async () => {
 afterEach(() => shop.close());
 
 const place = (order: string, cents: number) =>
-  shop.request(orders, { type: 'command', partitionkey: 'ada', data: { action: 'place', order, cents } });
+  shop.request(orders, { type: 'order.placed', partitionkey: 'ada', data: { action: 'place', order, cents } });
 const pay = (order: string) =>
-  shop.publish(orders, { type: 'command', partitionkey: 'ada', data: { action: 'pay', order } });
+  shop.publish(orders, { type: 'order.paid', partitionkey: 'ada', data: { action: 'pay', order } });
 
 test('an unpaid order is cancelled after half an hour, and the customer is told', async () => {
   assert.deepEqual(await place('tea', 500), { order: 'tea', status: 'open', cents: 500 });
@@ -25,7 +25,6 @@ test('an unpaid order is cancelled after half an hour, and the customer is told'
   assert.equal(shop.events(mail).length, 0);
   await shop.advance(1);
   assert.deepEqual(shop.events(mail)[0]?.event.data, {
-    to: 'ada',
     text: 'Order tea was not paid in time, and is cancelled.',
   });
   assert.deepEqual(await shop.stateOf('customers', 'ada'), { open: [], paidCents: 0 });
@@ -41,7 +40,8 @@ test('a payment outlasts an outage of ten minutes, counts once, and keeps its or
   status = 204;
   await shop.advance(60 * MINUTE);
   assert.deepEqual(await shop.stateOf('customers', 'ada'), { open: [], paidCents: 500 });
-  assert.deepEqual([shop.events(mail), shop.deadLetters()], [[], []]);
+  assert.deepEqual(await shop.stateOf('mail', 'ada'), { address: 'ada@example.org', sent: 1 });
+  assert.deepEqual(shop.deadLetters(), []);
 });
 
 test('a new discount applies to the next order', async () => {

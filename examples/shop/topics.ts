@@ -12,4 +12,4 @@ const Receipt = z.object({ order: z.string(), status: z.enum(['open', 'paid', 'u
 
 /** The key of an event is its customer. */
 export const orders = defineTopic('orders', Command, { reply: Receipt });
-export const mail = defineTopic('mail', z.object({ to: z.string(), text: z.string() }));
+export const mail = defineTopic('mail', z.union([z.object({ text: z.string() }), z.object({ address: z.string() })]));

@@ -11,7 +11,8 @@ export function browserSuite(name: string): Suite {
   const inner = suite(name);
   if (hasBrowser) return inner;
   inner('needs a browser', () => console.log(`${name}: skipped, there is no Chromium (apt-get install chromium)`));
-  return Object.assign(() => undefined, { before: inner.before, after: inner.after, run: () => inner.run() });
+  const nothing = () => Object.assign(() => undefined, { each: () => undefined });
+  return Object.assign(() => undefined, { before: nothing(), after: nothing(), run: () => inner.run() });
 }
 
 export interface Served {
@@ -42,6 +43,13 @@ export async function servePage(
     },
   });
   return { runtime, address };
+}
+
+/** Clicks a repair's button, and the one in its dialog. Resolves once the repair has succeeded. */
+export async function confirm(page: Page, name: string): Promise<void> {
+  await page.getByRole('button', { name, exact: true }).click();
+  await page.getByRole('dialog').getByRole('button', { name, exact: true }).click();
+  await page.getByRole('dialog').waitFor({ state: 'detached' });
 }
 
 /** Fails for serious obstacles to people who use a screen reader, a keyboard or high contrast. */

@@ -1,9 +1,10 @@
-/** `npm run screenshots`: takes the pictures for the docs, with the configuration of `npm start`. */
+/** `npm run screenshots`: takes the pictures for the docs, with the configuration of `npm start` and with examples/shop. */
 
 import { mkdirSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
+import type { Page } from 'playwright-core';
 import { start } from '../../runtime/app/index.ts';
-import { serveShop } from './key-shop.ts';
+import { failAdasMail, makeShop } from '../support/installed-shop.ts';
 import { Looking } from './looking.ts';
 
 const FOLDER = 'docs/images';
@@ -14,6 +15,14 @@ const PICTURES = {
   pipeline: 'pipelines?name=regions',
   events: 'topics?topic=earthquakes',
 };
+const DAY_MS = 86_400_000;
+const viewport = { width: 1360, height: 900 };
+
+async function save(page: Page, name: string): Promise<void> {
+  await page.screenshot({ path: `${FOLDER}/${name}.png` });
+  console.log(`wrote ${FOLDER}/${name}.png`);
+  await page.context().close();
+}
 
 let address = '';
 const runtime = await start({
@@ -23,24 +32,26 @@ const runtime = await start({
     address = page ?? '';
   },
 });
-await pause(1000 * SECONDS);
+const charted = pause(1000 * SECONDS);
+const shop = makeShop();
 const looking = await Looking.begin();
 try {
   mkdirSync(FOLDER, { recursive: true });
+  await shop.install();
+  const running = await shop.open(3 * DAY_MS);
+  await failAdasMail(running);
+  const ada = await looking.at(`${running.page}#/key?key=ada`, { viewport });
+  await ada.getByText('Redrive').waitFor();
+  await save(ada, 'key');
+  await charted;
   for (const [name, view] of Object.entries(PICTURES)) {
-    const page = await looking.at(`${address}#/${view}`, { viewport: { width: 1360, height: 900 } });
+    const page = await looking.at(`${address}#/${view}`, { viewport });
     await page.getByRole('table').first().waitFor();
     await page.waitForLoadState('networkidle');
-    await page.screenshot({ path: `${FOLDER}/${name}.png` });
-    console.log(`wrote ${FOLDER}/${name}.png`);
-    await page.context().close();
+    await save(page, name);
   }
-  const shop = await serveShop();
-  const page = await looking.at(`${shop.address}#/key?key=ada`, { viewport: { width: 1360, height: 900 } });
-  await page.getByText('Redrive').waitFor();
-  await page.screenshot({ path: `${FOLDER}/key.png` });
-  await shop.runtime.close();
 } finally {
+  await shop.remove();
   await looking.end();
   await runtime.close();
 }

@@ -1,12 +1,12 @@
 /** examples/shop, or another example project, as a new user has it: copied out of the checkout, and installed with this build. */
 
+import assert from 'node:assert';
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { eventually } from './eventually.ts';
-import { assert } from './suite.ts';
 import { makeTemporaryDirectory } from './temporary-directory.ts';
 
 const ROOT = resolve(import.meta.dirname, '../../..');
@@ -55,9 +55,10 @@ export function makeShop(example = 'shop') {
     await eventually(() => /flags are at \S+\n/.test(output) || !children.has(child));
     const [, url = '', flags = ''] = /shop is at (\S+)\nits flags are at (\S+)/.exec(output) ?? [];
     assert.ok(url !== '', output);
+    const [, page = ''] = /support page is at (\S+)/.exec(output) ?? [];
     const post = (path: string) => fetch(`${url}/customers/${path}`, { method: 'POST' });
     const receipt = async (path: string): Promise<unknown> => await (await post(path)).json();
-    return { child, url, flags, post, receipt, output: () => output };
+    return { child, url, flags, page, post, receipt, output: () => output };
   }
 
   async function remove(): Promise<void> {
@@ -66,6 +67,17 @@ export function makeShop(example = 'shop') {
   }
 
   return { project, run, add, pack, install, open, remove };
+}
+
+/** Ada mistypes her address, so the receipt for her first order fails. Her second order stays open. */
+export async function failAdasMail({ post }: { readonly post: (path: string) => Promise<Response> }): Promise<void> {
+  for (const path of [
+    'address?to=ada@example,org',
+    'orders/tea?cents=4200',
+    'orders/tea/payment',
+    'orders/cups?cents=1800',
+  ])
+    assert.ok((await post(`ada/${path}`)).ok, path);
 }
 
 /** @returns its exit code */
