@@ -1,5 +1,5 @@
 /**
- * A data directory of commit e07e445, after `kill -9`. Its pipeline `carts` has three partitions, and has left these keys:
+ * A data directory of commit e07e445, after `kill -9`, and after a clean stop that followed. Its pipeline `carts` has three partitions, and has left these keys:
  *
  *     ada, bob  a state, and a timer that is a dead letter, without a partition
  *     cy        a state and a timer
@@ -19,20 +19,23 @@ import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
-const FIXTURE = new URL('../../../test/fixtures/data-directory-version-4.json', import.meta.url);
-/** By path, deflated and in base 64. */
-const files: Readonly<Record<string, string>> = JSON.parse(readFileSync(FIXTURE, 'utf8'));
-
 const t = suite('faults/version 4 upgrade');
-const directory = makeTemporaryDirectory('version-4');
+let directory: ReturnType<typeof makeTemporaryDirectory>;
 let runtime: Runtime | null = null;
 
-t.after(async () => {
+t.before.each(() => {
+  directory = makeTemporaryDirectory('version-4');
+});
+
+t.after.each(async () => {
   await runtime?.close();
   directory.remove();
 });
 
-t('state, timers, waiting events and dead letters of version 4 all take effect, once', async () => {
+async function takesEffectOnce(fixture: string): Promise<void> {
+  const url = new URL(`../../../test/fixtures/${fixture}.json`, import.meta.url);
+  // By path, deflated and in base 64.
+  const files: Readonly<Record<string, string>> = JSON.parse(readFileSync(url, 'utf8'));
   for (const [path, content] of Object.entries(files)) {
     mkdirSync(dirname(join(directory.path, path)), { recursive: true });
     writeFileSync(join(directory.path, path), inflateRawSync(Buffer.from(content, 'base64')));
@@ -67,6 +70,12 @@ t('state, timers, waiting events and dead letters of version 4 all take effect, 
     pipelines.status().pipelines.every(({ stored, timers, handled }) => stored + timers === 0 && handled >= 9),
   );
   for (const [key, state] of Object.entries(wanted)) assert.equal(await opened.stateOf('carts', key), state, key);
-});
+}
+
+t('after kill -9, state, timers, waiting events and dead letters of version 4 all take effect, once', () =>
+  takesEffectOnce('data-directory-version-4'),
+);
+
+t('they do after a clean stop too', () => takesEffectOnce('data-directory-version-4-stopped'));
 
 t.run();

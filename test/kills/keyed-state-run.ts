@@ -60,13 +60,16 @@ export async function keyedStateRun(options: KeyedStateOptions): Promise<KeyedSt
     const replying = keepAsking(requestPort, workload, replies, asking.signal);
     for (const [index, kill] of plan.entries()) {
       // Enough that the kill meets running handlers, and too few to reach the one after the next.
-      allow(plan[index + 1]?.atEvents ?? events);
-      const { jobs } = await untilProgress(site, ({ jobs }) => jobs >= kill.atEvents);
+      const allowed = plan[index + 1]?.atEvents ?? events;
+      allow(allowed);
+      // Over Kafka, a key's events keep their order through a growth only if the pipeline has caught up.
+      const atEvents = over === 'kafka' && kill.kind === 'grow' ? allowed : kill.atEvents;
+      const { jobs } = await untilProgress(site, ({ jobs }) => jobs >= atEvents);
       await delay(kill.pauseMs);
       const repliedBefore = new Set(replies.keys());
       await site.kill(kill);
       // A restore undoes what was committed after its backup.
-      if (kill.kind === 'restore' && over === 'log') {
+      if (kill.kind === 'restore') {
         for (const n of replies.keys()) if (!repliedBefore.has(n)) replies.delete(n);
       }
       onKill?.(kill.kind, jobs);

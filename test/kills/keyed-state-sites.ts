@@ -3,7 +3,7 @@
  * partitions of Apache Kafka.
  */
 
-import { existsSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, existsSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Kafka, logLevel } from 'kafkajs';
@@ -27,7 +27,7 @@ export const PIPELINE = 'work';
 /** Requests keep coming, so this much time adds commits. */
 const SOME_COMMITS_MS = 700;
 
-/** `restore` puts a backup beside a newer store. Kafka has no backup of ours, so there it puts an older store beside the topic. */
+/** `restore` puts a backup beside a newer store. Over Kafka, the backup is a copy of the stopped broker and ensemble. */
 export type Mishap = KillKind | 'grow' | 'deleteStore' | 'flipBits' | 'restore';
 
 type Propagator = { readonly use: string; readonly options: Readonly<Record<string, unknown>> };
@@ -159,7 +159,11 @@ export async function overLog(directory: string, load: Load): Promise<Site> {
 
 /** `process` is SIGKILL and `start` is SIGTERM, each for one of the processes: its partitions move away, and some come back. */
 export async function overKafka(directory: string, load: Load): Promise<Site> {
-  const [kafka, servers] = await Promise.all([startApacheKafka(), startTestEnsemble({ replicas: 3 })]);
+  const [kafka, clientPort] = await Promise.all([startApacheKafka(), findFreePortRun(3)]);
+  const dataDir = join(directory, 'ensemble');
+  const startServers = () => startTestEnsemble({ replicas: 3, inMemory: false, dataDir, clientPort });
+  let servers = await startServers();
+  let client = servers.client();
   const ensemble = { connect: `${servers.connectString}/shared` };
   const propagator = { use: 'kafka', options: { brokers: kafka.address, partitions: PARTITIONS } };
   const file = join(directory, 'threadkeeper.json');
@@ -183,15 +187,34 @@ export async function overKafka(directory: string, load: Load): Promise<Site> {
     change(join(directory, name));
     await start(name);
   };
+  const stopAll = () =>
+    Promise.all([...running.values()].map((one) => one.signal('SIGTERM'))).then(() => running.clear());
+  const startAll = () => Promise.all(names.filter((name) => !running.has(name)).map(start)).then(() => {});
+  const copyCluster = async (way: 'save' | 'restore'): Promise<void> => {
+    const copy = (live: string, name: string): void => {
+      const [from, to] = way === 'save' ? [live, join(directory, name)] : [join(directory, name), live];
+      rmSync(to, { recursive: true, force: true });
+      cpSync(from, to, { recursive: true });
+    };
+    await stopAll();
+    await servers.close();
+    copy(dataDir, 'ensemble-backup');
+    await kafka.restart((brokerDir) => copy(brokerDir, 'kafka-backup'));
+    servers = await startServers();
+    client = servers.client();
+    await startAll();
+  };
   const kill = async ({ kind, draw }: PlannedKill<Mishap>): Promise<void> => {
     const name = names[Math.floor(draw * names.length)] ?? '';
-    if (kind === 'grow') return grow(kafka.address);
+    await startAll();
+    // The documented way: one process has all partitions while keys with pending timers move. The others return at the next kill.
+    if (kind === 'grow') return stopAll().then(() => grow(kafka.address).then(() => start(name)));
     if (kind === 'deleteStore') return whileStopped(name, deleteStores);
     if (kind === 'flipBits') return whileStopped(name, (folder) => flipBitsInStores(folder, draw));
     if (kind === 'restore') {
-      await whileStopped(name, (folder) => copyStores(folder, join(directory, 'older')));
-      await delay(4 * SOME_COMMITS_MS);
-      return whileStopped(name, (folder) => copyStores(join(directory, 'older'), folder));
+      await copyCluster('save');
+      await delay(10 * SOME_COMMITS_MS);
+      return copyCluster('restore');
     }
     if (kind === 'process' || kind === 'start') {
       await running.get(name)?.signal(kind === 'process' ? 'SIGKILL' : 'SIGTERM');
@@ -208,11 +231,13 @@ export async function overKafka(directory: string, load: Load): Promise<Site> {
     ensemble,
     propagator,
     root: '/shared',
-    client: servers.client(),
+    get client() {
+      return client;
+    },
     get output() {
       return [...running].map(([name, { stderr }]) => `${name}:\n${stderr.slice(-3000)}`).join('\n');
     },
-    start: async () => void (await Promise.all(names.map(start))),
+    start: startAll,
     kill,
     killProcesses,
     close: async () => {

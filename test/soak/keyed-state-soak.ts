@@ -11,7 +11,7 @@ export async function keyedStateSoak(over: 'log' | 'kafka', { events, seed }: So
   const rounds = Math.ceil(events / EVENTS_PER_ROUND);
   const ofLog = over === 'log' ? rounds : 0;
   const often = { process: 2 * rounds, handler: 3 * rounds };
-  const ofStore = { grow: ofLog, deleteStore: rounds, flipBits: rounds, restore: rounds };
+  const ofStore = { grow: rounds, deleteStore: rounds, flipBits: rounds, restore: rounds };
   const { faults, kills, seconds, fired, cancelled, delayed, replies } = await keyedStateRun({
     over,
     seed,

@@ -65,8 +65,11 @@ export interface ApacheKafka {
   readonly pid: number | undefined;
   /** Sends SIGKILL and waits until the process is gone. Its data stays. */
   kill(): Promise<void>;
-  /** Starts it again, after `kill` or as it runs, on the same port and data, and waits until it serves. */
-  restart(): Promise<void>;
+  /**
+   * Starts it again, after `kill` or as it runs, on the same port and data, and waits until it serves.
+   * @param meanwhile  gets its data directory while it is down
+   */
+  restart(meanwhile?: (dataDir: string) => void): Promise<void>;
   /** Runs one of Kafka's tools by its class, such as `org.apache.kafka.tools.consumer.group.ConsumerGroupCommand`. */
   tool(mainClass: string, options: readonly string[]): Promise<string>;
   /** Kills it and removes its data. Idempotent. */
@@ -209,8 +212,9 @@ class Broker implements ApacheKafka {
     await this.#end('SIGKILL');
   }
 
-  async restart(): Promise<void> {
+  async restart(meanwhile?: (dataDir: string) => void): Promise<void> {
     await this.#end('SIGTERM');
+    meanwhile?.(join(this.#directory.path, 'data'));
     await this.start();
   }
 
