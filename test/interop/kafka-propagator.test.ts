@@ -1,10 +1,13 @@
 /** The propagator `kafka` against Apache Kafka: the contract of all propagators, other programs on the same topics, and failures. */
 
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { Producer } from '@platformatic/kafka';
 import type { Delivery } from '../../core/events/contracts.ts';
 import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
+import { defineHandler } from '../../core/hooks/index.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
 import { type CheckedPropagator, propagatorChecks, withBench } from '../../runtime/app/testing/propagator-checks.ts';
+import { startTestEnsemble } from '../../runtime/app/testing.ts';
 import { type ApacheKafka, SHORT_SESSION, startApacheKafka } from '../support/apache-kafka.ts';
 import { eventually } from '../support/eventually.ts';
 import { testPlugin } from '../support/pipelines.ts';
@@ -214,6 +217,27 @@ kafka('a wrong password is an error with the next step, and is shown nowhere', a
 kafka('a topic that does not exist is named, where it may not be created', async () => {
   const failure = await begin('missing', propagatorAt(broker, { create: false })).catch((error: unknown) => error);
   assert.match(String(failure), /topic missing of Kafka at .*: the topic does not exist: create it/);
+});
+
+kafka('the wait for replies has its own connection, so it holds up no commit', async () => {
+  const [FETCH, END_TRANSACTION, channel] = [1, 26, 'tracing:plt:kafka:connections:api:start'];
+  const requests: { readonly connection: unknown; readonly apiKey: number }[] = [];
+  const record = (request: unknown): void => void requests.push(request as (typeof requests)[number]);
+  const connectionsOf = (key: number) => requests.flatMap((one) => (one.apiKey === key ? [one.connection] : []));
+  const servers = await startTestEnsemble({ replicas: 1 });
+  const handler = defineHandler({ name: 'echo', create: () => ({ handle: ({ data }) => ({ reply: data }) }) });
+  const pipelines = [{ name: 'echo', topic: 'echo', propagator: propagatorAt(broker), handler }];
+  const shared = await start({ config: { ensemble: { connect: servers.connectString }, pipelines }, log: () => {} });
+  subscribe(channel, record);
+  try {
+    assert.is(await shared.request('echo', { type: 'call', data: 7 }), 7);
+    await eventually(() => connectionsOf(END_TRANSACTION).length > 0);
+    assert.not(connectionsOf(END_TRANSACTION).some((one) => connectionsOf(FETCH).includes(one)));
+  } finally {
+    unsubscribe(channel, record);
+    await shared.close();
+    await servers.close();
+  }
 });
 
 function transactionIn(op: unknown): string {

@@ -75,6 +75,7 @@ export class KafkaCluster {
   readonly context: StepContext;
   readonly unpacking: Unpacking;
   readonly #client: Admin;
+  #waitingClient: Admin | null = null;
   readonly #brokers: string;
   readonly #closing = new AbortController();
   /** By transactional id, until something fails. */
@@ -128,6 +129,13 @@ export class KafkaCluster {
   }
 
   readonly call: Call = (name, node, request) => callBroker(this.#client, name, node, request);
+
+  /** For a fetch that waits for new events. A broker serves a connection's requests one by one, so it would hold up each step of a commit. */
+  readonly waitingCall: Call = async (name, node, request) => {
+    this.signal.throwIfAborted();
+    this.#waitingClient ??= this.clients.admin();
+    return await callBroker(this.#waitingClient, name, node, request);
+  };
 
   /** All brokers. */
   async nodes(): Promise<readonly number[]> {
@@ -222,6 +230,7 @@ export class KafkaCluster {
 
   /** The next request looks up leaders and coordinators again. */
   forgetLeaders(): void {
+    this.#waitingClient?.clearMetadata();
     this.#client.clearMetadata();
     this.#coordinators.clear();
   }
@@ -238,7 +247,7 @@ export class KafkaCluster {
 
   async close(): Promise<void> {
     this.#closing.abort(new Error(`topic ${this.topic} was closed`));
-    await this.#client.close();
+    await Promise.all([this.#client.close(), this.#waitingClient?.close()]);
   }
 }
 

@@ -28,7 +28,7 @@ export async function openCursor(cluster: KafkaCluster, options: CursorOptions):
   ): Promise<readonly ReadBatches[]> => {
     signal.throwIfAborted();
     const limits = { maxWaitMs, bytesMax, unpacking: cluster.unpacking };
-    const once = async () => await fetchBatches(cluster.call, await cluster.layout(), wanted, limits);
+    const once = async () => await fetchBatches(cluster.waitingCall, await cluster.layout(), wanted, limits);
     return cluster.withRetries(WHAT, once, { signal });
   };
   return {

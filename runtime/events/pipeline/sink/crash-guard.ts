@@ -81,6 +81,8 @@ export class CrashGuard {
   /** How many more suspects there can be: no more events than this were in flight. */
   #left = 0;
   #solo: SoloRun | null = null;
+  /** The last suspect that had to wait for other events to finish. */
+  #waiting: PendingEvent | null = null;
   /** The end of the last write. Never rejects. */
   #writing: Promise<unknown> = Promise.resolve();
   #stopTimer = (): void => {};
@@ -95,9 +97,9 @@ export class CrashGuard {
     return this.#suspects.size + this.#causes.size > 0 || this.#solo !== null;
   }
 
-  /** Whether a suspect runs, or is about to. */
+  /** Whether a suspect runs, or waits to run alone. */
   get hasSoloRun(): boolean {
-    return this.#solo !== null;
+    return this.#solo !== null || this.#waiting?.status === 'queued';
   }
 
   /** Call it before anything of these partitions starts. Never rejects. @returns those that have work left over, for `watch` */
@@ -159,7 +161,8 @@ export class CrashGuard {
     const suspects = this.#suspects.get(event.partition);
     if (suspects === undefined || !isLeftover(event, suspects)) return 'start';
     event.isAlone = true;
-    if (this.#options.scheduler.out > 0) return 'wait';
+    this.#waiting = this.#options.scheduler.out > 0 ? event : null;
+    if (this.#waiting !== null) return 'wait';
     const count = crashesOf(suspects.record, event);
     if (!this.#charged.has(event)) event.attempt += count;
     this.#charged.add(event);

@@ -351,7 +351,7 @@ export class Executor implements RunSource, CommitListener {
   #countDuplicate(): void {
     this.counts.duplicates += 1;
     if (this.counts.duplicates === 1)
-      this.#options.seams.log.warn(
+      this.#options.seams.log.info(
         'a request repeats an earlier one, and is not handled again. status counts such duplicates',
       );
   }

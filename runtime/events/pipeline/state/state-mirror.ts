@@ -337,7 +337,8 @@ export class StateMirror {
           next,
           atMs,
         };
-      if (this.#store.unsavedBytes > SAVE.atBytes) await this.#write();
+      // A start after a crash does not wait for a save.
+      if (this.#store.unsavedBytes > (isLoading ? SAVE.waitAtBytes : SAVE.atBytes)) await this.#write();
       if (this.loading !== null) this.loading.share = next / Math.max(1, end);
       if (this.loading === null || seams.clock.elapsedMs() - loggedMs < PROGRESS_MS) continue;
       loggedMs = seams.clock.elapsedMs();
