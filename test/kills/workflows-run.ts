@@ -16,6 +16,8 @@ import type { Fate, LedgerLine } from './soaked-order.ts';
 
 const FATES: readonly Fate[] = ['done', 'done', 'done', 'cancel', 'cancel', 'timeout', 'refused'];
 const CALLERS_MAX = 200;
+/** Node.js responds with 408 if it was suspended while it read a request. */
+const REPEATABLE = new Set([408, 429]);
 /** A soak in which no run ends for so long is stuck. */
 const STUCK_MS = 180_000;
 const REMOVED_UNDO = /the undo of step \\?"audit\\?" failed: run no longer reaches/;
@@ -78,7 +80,10 @@ export async function workflowsRun({ runs, kills, seed, brokers, onKill }: Workf
     void inTurn(async ({ key, fate, pauseMs }) => {
       const type = fate === 'cancel' ? 'cancelled' : 'approved';
       const second = fate === 'timeout' ? null : delay(pauseMs).then(() => post(key, type));
-      answers.set(key, (await Promise.all([post(key, 'placed', fate), second]))[0]);
+      const checked = second?.then(({ status, body }) => {
+        if (status >= 400) process.stderr.write(`${key}: event ${type} got ${status} ${body}\n`);
+      });
+      answers.set(key, (await Promise.all([post(key, 'placed', fate), checked]))[0]);
     });
     for (let kill = 1; kill <= kills; kill += 1) {
       await untilAnswered(((kill - 0.5) * runs) / (kills + 1));
@@ -137,7 +142,7 @@ async function postUntilAnswered(
     const answer = await fetch(`http://127.0.0.1:${port}/`, request)
       .then(async (response) => ({ status: response.status, body: await response.text() }))
       .catch(() => null);
-    if (answer !== null && answer.status < 500 && answer.status !== 429) return answer;
+    if (answer !== null && answer.status < 500 && !REPEATABLE.has(answer.status)) return answer;
     await delay(250);
   }
   return { status: 0, body: '' };

@@ -171,7 +171,7 @@ t('while the target is away no attempt is used, and the status and the log say w
   await rig.clock.advance(20_000);
   assert.equal([rig.status.handled, rig.status.stall, [...attempts]], [3, null, [1]]);
   assert.equal(rig.topology.lines, [
-    'p: it is not moving: its target is away, and events wait for it: UnavailableError: the database restarts',
+    'p: it is not moving: its target is unavailable, and events wait for it: UnavailableError: the database restarts',
     'p: it moves again',
   ]);
 });
