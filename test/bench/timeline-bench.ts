@@ -8,6 +8,7 @@ import type { BenchOptions } from './options.ts';
 
 const PER_KEY = 100;
 const LOOKUPS = 300;
+const KEEP_MS = 3_600_000;
 
 const counter = defineHandler({
   name: 'counter',
@@ -19,26 +20,41 @@ const counter = defineHandler({
 /** `--keys` is the larger number of entries. */
 export async function timelineBench({ directory, seconds, repeats, keys: entries }: BenchOptions): Promise<void> {
   for (const callers of [1, 100]) {
+    const rateWith = (keepMs: number): Promise<number> =>
+      withDirectory(directory, (dataDir) =>
+        withRuntime(dataDir, keepMs, (runtime) => requestRate(runtime, callers, seconds)),
+      );
     const [off, on]: [number[], number[]] = [[], []];
     for (let run = 0; run < repeats; run += 1) {
-      off.push(await withRuntime(directory, 0, (runtime) => requestRate(runtime, callers, seconds)));
-      on.push(await withRuntime(directory, 3_600_000, (runtime) => requestRate(runtime, callers, seconds)));
+      off.push(await rateWith(0));
+      on.push(await rateWith(KEEP_MS));
     }
     console.log(`requests per second, ${callers} at once: ${median(off).toFixed(0)} off, ${median(on).toFixed(0)} on`);
   }
   for (const count of [entries / 10, entries]) {
-    const ms = await withRuntime(directory, 3_600_000, (runtime) => lookupMs(runtime, Math.ceil(count / PER_KEY)));
-    console.log(`the last ${PER_KEY} entries of a key among ${count}: ${ms.toFixed(2)} ms (median)`);
+    const keys = Math.ceil(count / PER_KEY);
+    const [cold, warm] = await withDirectory(directory, async (dataDir) => {
+      await withRuntime(dataDir, KEEP_MS, (runtime) => fill(runtime, keys));
+      // The restart empties the cache. Otherwise the smaller size would come from memory, and the larger one from disk.
+      return await withRuntime(dataDir, KEEP_MS, (runtime) => lookupMs(runtime, keys));
+    });
+    console.log(
+      `the last ${PER_KEY} entries of a key among ${count}: ${cold} ms from disk, ${warm} ms again (medians)`,
+    );
   }
 }
 
-async function withRuntime(
-  parent: string,
-  keepMs: number,
-  use: (runtime: Runtime) => Promise<number>,
-): Promise<number> {
+async function withDirectory<Result>(parent: string, use: (dataDir: string) => Promise<Result>): Promise<Result> {
   mkdirSync(parent, { recursive: true });
   const dataDir = mkdtempSync(join(parent, 'timeline-'));
+  return await use(dataDir).finally(() => rmSync(dataDir, { recursive: true }));
+}
+
+async function withRuntime<Result>(
+  dataDir: string,
+  keepMs: number,
+  use: (runtime: Runtime) => Promise<Result>,
+): Promise<Result> {
   const runtime = await start({
     config: {
       ensemble: { replicas: 1, clientPort: 0, dataDir },
@@ -48,12 +64,7 @@ async function withRuntime(
     },
     log: () => undefined,
   });
-  try {
-    return await use(runtime);
-  } finally {
-    await runtime.close();
-    rmSync(dataDir, { recursive: true });
-  }
+  return await use(runtime).finally(() => runtime.close());
 }
 
 async function requestRate(runtime: Runtime, callers: number, seconds: number): Promise<number> {
@@ -72,18 +83,24 @@ async function requestRate(runtime: Runtime, callers: number, seconds: number): 
   return (sent - before) / seconds;
 }
 
-async function lookupMs(runtime: Runtime, keys: number): Promise<number> {
+async function fill(runtime: Runtime, keys: number): Promise<void> {
   const round = Array.from({ length: keys }, (_, index) => ({ type: 'add', partitionkey: `k${index}` }));
   for (let count = 0; count < PER_KEY; count += 1) await runtime.publish('counts', round);
   await runtime.pipelines.drain('counter', { withinMs: 3_600_000 });
-  const times: number[] = [];
-  for (let lookup = 0; lookup < LOOKUPS; lookup += 1) {
-    const startMs = performance.now();
-    const { length } = await runtime.timeline(`k${(lookup * 7919) % keys}`, { limit: PER_KEY });
-    times.push(performance.now() - startMs);
-    if (length !== PER_KEY) throw new Error(`expected ${PER_KEY} entries, found ${length}`);
+}
+
+/** @returns the median times of each key's first lookup, and of its second */
+async function lookupMs(runtime: Runtime, keys: number): Promise<string[]> {
+  const passes: number[][] = [[], []];
+  for (let lookup = 0; lookup < Math.min(LOOKUPS, keys); lookup += 1) {
+    for (const times of passes) {
+      const startMs = performance.now();
+      const { length } = await runtime.timeline(`k${(lookup * 7919) % keys}`, { limit: PER_KEY });
+      times.push(performance.now() - startMs);
+      if (length !== PER_KEY) throw new Error(`expected ${PER_KEY} entries, found ${length}`);
+    }
   }
-  return median(times);
+  return passes.map((times) => median(times).toFixed(2));
 }
 
 function median(values: readonly number[]): number {

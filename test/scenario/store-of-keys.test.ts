@@ -38,8 +38,12 @@ const handler = defineHandler<undefined, readonly string[]>({
   }),
 });
 
-async function restart(name: string, { topic = 'in', partitions = 4 } = {}): Promise<Runtime> {
+async function restart(
+  name: string,
+  { topic = 'in', partitions = 4, meanwhile = (): unknown => 0 } = {},
+): Promise<Runtime> {
   await runtime?.close();
+  meanwhile();
   lines = [];
   const ensemble = { clientPort: 0, replicas: 1, dataDir: join(directory.path, name) };
   const pipelines = [{ name: 'notes', topic, handler }];
@@ -87,6 +91,26 @@ t('timers and delayed events take effect after a change to a topic that lacks th
   for (const state of await sendAll(again, 'other', 'last'))
     assert.equal([...Object(state)].sort(), ['delayed', 'due', 'first']);
   assert.is(lines.filter((line) => line.includes('partition')).join(), '');
+});
+
+t('an event follows the overdue timer of its key, also behind thousands of other overdue timers', async () => {
+  const app = await restart('overdue', { partitions: 1 });
+  const keys = Array.from({ length: 3000 }, (_, index) => `key-${index}`);
+  await app.publish(
+    'in',
+    keys.map((partitionkey) => ({ type: 'armed', partitionkey, data: { due: { afterMs: HOUR_MS } } })),
+  );
+  await eventually(() => app.pipelines.status().pipelines[0]?.timers === keys.length);
+  const { now } = Date;
+  try {
+    const again = await restart('overdue', { partitions: 1, meanwhile: () => (Date.now = () => now() + 2 * HOUR_MS) });
+    // The first firing shows that the timers have their place among the events.
+    await eventually(() => again.pipelines.status().pipelines[0]?.handled !== 0);
+    assert.equal(await again.request('in', { type: 'late', partitionkey: 'key-2999' }), ['armed', 'due']);
+  } finally {
+    await runtime?.close();
+    Date.now = now;
+  }
 });
 
 t('of the two states that an earlier release left a key with, the newer stays, with the timers of both', async () => {

@@ -413,6 +413,7 @@ export class Intake {
     this.feed.step(now);
     const { kept, erased } = this.gate.split(this.#forThisPipeline(this.#stillAssigned(deliveries)));
     if (erased.length > 0) this.#dropErased(erased);
+    this.feed.takeTimersOf(kept, now);
     this.scheduler.offer(kept, now);
     this.#marks.onRead();
     this.#reader?.onChange();

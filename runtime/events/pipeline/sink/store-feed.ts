@@ -6,6 +6,7 @@
  * runs the record in another one.
  */
 
+import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { Moment } from '../../../../core/events/envelope/event-times.ts';
 import { PendingEvent, StatusCounts } from '../../../../core/events/scheduling/pending-event.ts';
 import { READY_MAX, type Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
@@ -129,6 +130,19 @@ export class StoreFeed {
     );
     this.#nextMs = Math.min(timersMs, delayedMs);
     this.#restore(due, now);
+  }
+
+  /** While overdue timers wait in the store for room, those of these keys are taken first, so that their events don't overtake them. */
+  takeTimersOf(deliveries: readonly Delivery[], { wallMs }: Moment): void {
+    const { scheduler, partitionOf } = this.#options;
+    if (this.#cursors.timer.nextMs > wallMs) return;
+    for (const { key } of deliveries) {
+      const stored = key === null || scheduler.timers.has(key) ? null : this.#read((records) => records.key(key), null);
+      if (stored === null) continue;
+      const [partition, dueMs] = [partitionOf(stored.partition), dueMsOf(stored.text)];
+      if (partition !== null && dueMs !== null && dueMs <= wallMs)
+        scheduler.timers.set({ partition, key: stored.key }, dueMs);
+    }
   }
 
   /** The ids of a partition's oldest work that is due, among its waiting events and its timers. */
