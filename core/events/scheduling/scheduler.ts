@@ -31,7 +31,7 @@ import { pendingOfKey, type UnfinishedEvent, type UnfinishedSelection, unfinishe
 export const READY_MAX = 4096;
 /** Due timers fill the ready list up to this length, so a new event never waits behind more of them. */
 const READY_TIMERS_MAX = 256;
-/** While more results than this wait for their commit, no timer starts. Events have their credits instead. */
+/** Timers and events from the index hold no credits. While this many of their results wait for a commit, nothing starts. */
 const COMMITTING_MAX = 4096;
 /** A larger step between the two clocks means that the wall clock was set. */
 const CLOCK_STEP_MS = 100;
@@ -274,6 +274,7 @@ export class Scheduler {
 
   /** The event that `takeRun` would start with; null if none may start. */
   peek(now: Moment): PendingEvent | null {
+    if (this.counts.committing - this.#counts.withCredit.committing >= COMMITTING_MAX) return null;
     for (;;) {
       while (this.timers.hasReleased && this.#ready.size < READY_TIMERS_MAX && this.#admitTimer(now));
       const queue = this.#ready.peek();
@@ -570,8 +571,7 @@ export class Scheduler {
 
   /** @returns whether a timer has joined its queue */
   #admitTimer(now: Moment): boolean {
-    const hasRoom = this.#settings.hasTimers && this.counts.committing < COMMITTING_MAX;
-    const timer = hasRoom ? this.timers.takeReleased() : null;
+    const timer = this.#settings.hasTimers ? this.timers.takeReleased() : null;
     if (timer !== null) this.#joinTimer(timer, now);
     return timer !== null;
   }

@@ -5,6 +5,7 @@ import type { Moment } from '../../../../../core/events/envelope/event-times.ts'
 import { type HandlingLimits, NO_LIMITS } from '../../../../../core/events/scheduling/handling-limits.ts';
 import { PendingEvent } from '../../../../../core/events/scheduling/pending-event.ts';
 import { Scheduler } from '../../../../../core/events/scheduling/scheduler.ts';
+import { AS_DELAYED } from '../../../../../core/events/state/store-records.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const t = suite('core/events/scheduling/scheduler');
@@ -303,6 +304,29 @@ t('after the clock is set back, a timer that comes due again needs a new mark', 
   const now = { elapsedMs: 10_000, wallMs: 2000 };
   scheduler.wake(now);
   assert.equal([scheduler.peek(now), scheduler.timers.needsMark(0)], [null, true]);
+});
+
+t('events from the index have no credits, and still wait while thousands of results are uncommitted', () => {
+  const scheduler = new Scheduler();
+  const waiting = Array.from({ length: 5000 }, (_, id) => ({
+    partition: 0,
+    delivery: delivery(id, `key-${id}`),
+    stored: { id, home: 0, as: AS_DELAYED, dueMs: 0, text: null, bytes: 1 },
+  }));
+  scheduler.restore(waiting, at(0));
+  const ended: PendingEvent[] = [];
+  const handleAll = (): void => {
+    for (scheduler.wake(at(0)); scheduler.peek(at(0)) !== null; scheduler.wake(at(0))) {
+      const event = first(scheduler);
+      scheduler.end(event);
+      ended.push(event);
+    }
+  };
+  handleAll();
+  assert.is(ended.length, 4096);
+  for (const event of ended) scheduler.finish(event);
+  handleAll();
+  assert.is(ended.length, 5000);
 });
 
 t.run();
