@@ -356,9 +356,11 @@ t(
       const place = () =>
         runtime.request('items', { type: 'placed', id: 'once', partitionkey: done }, { onDuplicate: 'reply' });
       assert.equal([await place(), await place()], [`${done} 1`, `${done} 1`]);
-      await runtime.publish('items', { type: 'placed', partitionkey: waiting, data: 'wait' });
+      const caller = runtime.request('items', { type: 'placed', partitionkey: waiting, data: 'wait' });
+      const refusal = caller.catch(({ reason, message }) => `${reason}: ${message}`);
       await eventually(async () => JSON.stringify(await runtime.timeline(waiting)).includes('approved'));
       await runtime.erase([done, waiting]);
+      assert.match(String(await refusal), /^cancelled: .*its key was erased/);
       const { dataDir } = shop('runs');
       assert.equal([filesWith(dataDir, done), filesWith(dataDir, waiting)], [[], []]);
       assert.is(await place(), `${done} 3`);

@@ -384,6 +384,7 @@ function repliesOf(
     needsTopic: (reply) => requests.needsTopic(reply),
     open,
     deliver: (reply) => requests.deliver(reply),
+    onErased: (keys) => requests.onErased(name, keys),
   };
 }
 

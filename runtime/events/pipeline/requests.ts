@@ -82,6 +82,7 @@ interface TimeoutOptions {
 
 interface PendingReply {
   readonly replier: CheckedPipeline;
+  readonly key: string | undefined;
   /** Its event is handled, and the reply may take days, so a stop does not wait for it. */
   isLater: boolean;
   readonly resolve: (value: unknown) => void;
@@ -141,7 +142,7 @@ export class Requests {
     const pipeline = replier.config.name;
     const fingerprint = onDuplicate === undefined ? null : fingerprintOf(topic, event);
     const id = fingerprint === null ? this.#ids.next() : repeatableReplyId(fingerprint, replier.config.storedName);
-    const pending: PendingReply = { replier, isLater: false, resolve: ignore, reject: ignore };
+    const pending: PendingReply = { replier, key: event.partitionkey, isLater: false, resolve: ignore, reject: ignore };
     const reply = new Promise<unknown>((resolve, reject) => Object.assign(pending, { resolve, reject }));
     const fail = pending.reject;
     this.#pending.set(id, this.#pending.get(id)?.concat(pending) ?? [pending]);
@@ -193,6 +194,14 @@ export class Requests {
           new RequestError(error.reason, `the request to ${name} ${REFUSED[error.reason]}: ${error.message}`),
         );
     }
+  }
+
+  /** The erase has removed the state that had the addresses of these keys' callers, so no later reply will come. */
+  onErased(replyTopic: string, keys: ReadonlySet<string | undefined>): void {
+    const isErased = ({ replier, key, isLater }: PendingReply): boolean =>
+      isLater && keys.has(key) && replyTopicOf(replier.config.storedName) === replyTopic;
+    for (const [id, callers] of this.#pending)
+      if (callers.some(isErased)) this.deliver({ id, error: { reason: 'cancelled', message: 'its key was erased' } });
   }
 
   /** Opens a pipeline's reply topic, unless it is already open. @throws any error from the propagator */

@@ -51,6 +51,8 @@ export interface Replies {
   open(): Promise<Topic | null>;
   /** Hands a committed reply to its caller, if that is in this process. */
   deliver(reply: Reply): void;
+  /** Rejects the requests with these keys that wait in this process for a later reply. */
+  onErased(keys: ReadonlySet<string>): void;
 }
 
 interface CommitterOptions {

@@ -364,6 +364,7 @@ export class Sink implements IntakeReader {
           return this.#change();
         },
       });
+      this.#options.replies.onErased(keys);
     } finally {
       this.#isErasingEntries = false;
       this.onChange();
