@@ -3,10 +3,14 @@
 import { randomBytes } from 'node:crypto';
 import fs from 'node:fs';
 import { join } from 'node:path';
+import { isHeld, readClaim } from '../../runtime/app/backup/continuous/claim.ts';
+import { FolderLocation } from '../../runtime/app/backup/continuous/folder-location.ts';
+import { Lease, readHead } from '../../runtime/app/backup/continuous/lease.ts';
 import { formatStatus } from '../../runtime/app/cli/status.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
 import { findingsOfProcess } from '../../runtime/app/page/health.ts';
 import { eventually } from '../support/eventually.ts';
+import { hangingFile } from '../support/hanging-file.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper, ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
@@ -301,6 +305,37 @@ t(
     assert.is((await idsIn(await open())).length, 4);
   },
 );
+
+async function stopUntilLeaseEnds(): Promise<void> {
+  await (await open()).stop();
+  await eventually(() => !isHeld(readClaim(at('data'), at('backup'))));
+}
+
+t('a directory continues its backup after a standby has taken the lease and died in its restore', async () => {
+  await stopUntilLeaseEnds();
+  const [location, dataDir] = [new FolderLocation(at('backup')), at('standby')];
+  fs.mkdirSync(dataDir);
+  const standby = new Lease({ location, dataDir, claim: readClaim(dataDir, location.name), leaseMs: 1000 });
+  assert.ok(await standby.take(await readHead(location)));
+  fs.writeFileSync(at('.threadkeeperrc.json'), JSON.stringify(configOf()));
+  const first = new ThreadkeeperProcess(['start'], { cwd: directory.path });
+  const hasContinued = async () => (await readHead(location))?.head.newest !== standby.head?.newest;
+  await eventually(async () => first.stderr.includes('exiting') || (await hasContinued()));
+  assert.is(await first.signal('SIGTERM'), 0, first.stderr);
+});
+
+t('a share that hangs holds up neither a start with data nor its stop', async () => {
+  await stopUntilLeaseEnds();
+  const resume = hangingFile(at('backup/head/1000000'));
+  let hasStopped = false;
+  const running = open().then(async (runtime) => {
+    await order(runtime, 'unsent');
+    hasStopped = await runtime.stop();
+  });
+  await eventually(() => hasStopped, { withinMs: 45_000 }).finally(resume);
+  await running;
+  assert.match(logged.join('\n'), /does not respond.*the backup lacks what came after/s);
+});
 
 t('SIGTERM ends a start that waits for the lease', async () => {
   await safe(await open({ leaseMs: 3_600_000 }));

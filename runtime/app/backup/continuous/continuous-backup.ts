@@ -21,6 +21,8 @@ import type { BackupWriter, WriterReport } from './writer.ts';
 const FIRST_AFTER_MS = 500;
 /** How long a stop waits for the last moment. */
 const STOP_MS_MAX = 10_000;
+/** How long a stop waits for the thread to end. One that waits for a hanging share cannot, but it runs no more code either. */
+const END_MS_MAX = 1000;
 /** The pause doubles with each failure in a row, up to this or `everyMs`. */
 const RETRY_MS_MAX = 10_000;
 /** A moment is late once it is this much older than `everyMs`. */
@@ -105,7 +107,8 @@ export class ContinuousBackup {
       clearTimeout(timer);
     }
     this.#closed.abort();
-    await Promise.all([this.#thread?.worker.terminate(), this.#sending]);
+    const ended = Promise.race([this.#thread?.worker.terminate(), pause(END_MS_MAX, null, { ref: false })]);
+    await Promise.all([ended, this.#sending]);
   }
 
   async #keepSending(): Promise<void> {

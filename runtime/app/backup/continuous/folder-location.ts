@@ -3,6 +3,9 @@
  *
  * Files have no conditional writes, so each version of the head is a file `head/<n>`, and the highest counts. A hard link creates it
  * with its content in one step, and fails if another writer was faster.
+ *
+ * A share that hangs blocks a thread of Node.js's pool for each operation, and the application needs those four threads for its
+ * syncs. So the operations on objects take turns. Those on the head don't wait for them, because the lease has a deadline.
  */
 
 import { randomUUID } from 'node:crypto';
@@ -20,26 +23,26 @@ const OWN_NAMES = /^(head|moments|blocks|\..*|lost\+found)$/;
 export class FolderLocation implements Location {
   readonly name: string;
   readonly traffic = { requests: 0, sentBytes: 0 };
+  #turn: Promise<unknown> = Promise.resolve();
 
   constructor(path: string) {
     this.name = path;
   }
 
   async get(name: string): Promise<Buffer | null> {
-    this.traffic.requests += 1;
-    return await fs.readFile(join(this.name, name)).catch(nullIfMissing);
+    return await this.#inTurn(() => this.#read(name));
   }
 
   async put(name: string, body: Buffer): Promise<void> {
-    await this.#write(name, body, fs.rename);
+    await this.#inTurn(() => this.#write(name, body, fs.rename));
   }
 
   async remove(name: string): Promise<void> {
-    await fs.rm(join(this.name, name), { force: true });
+    await this.#inTurn(() => this.#remove(name));
   }
 
   async *list(folder: string, after = ''): AsyncGenerator<string> {
-    const names = (await this.#namesIn(folder)).map((name) => `${folder}/${name}`);
+    const names = (await this.#inTurn(() => this.#namesIn(folder))).map((name) => `${folder}/${name}`);
     yield* names.filter((name) => name > after).sort();
   }
 
@@ -47,7 +50,7 @@ export class FolderLocation implements Location {
     for (;;) {
       const highest = await this.#highest();
       if (highest === 0) return await this.#checkEmpty();
-      const body = await this.get(`${HEAD}/${highest}`);
+      const body = await this.#read(`${HEAD}/${highest}`);
       // The time of a file may come from another machine's clock.
       if (body !== null) return { body, tag: String(highest), ageMs: 0 };
     }
@@ -68,7 +71,7 @@ export class FolderLocation implements Location {
     // A slow writer can create a number that was used and removed meanwhile.
     const numbers = await this.#numbers();
     if (numbers.some((number) => number > next)) return null;
-    for (const number of numbers) if (number < next) await this.remove(`${HEAD}/${number}`);
+    for (const number of numbers) if (number < next) await this.#remove(`${HEAD}/${number}`);
     return String(next);
   }
 
@@ -88,6 +91,21 @@ export class FolderLocation implements Location {
     if (others.length === 0) return null;
     const found = `${this.name} holds other files (${others.slice(0, 3).join(', ')}) and no continuous backup`;
     throw new BackupError(`${found}: choose a new or empty folder`);
+  }
+
+  #inTurn<Result>(operation: () => Promise<Result>): Promise<Result> {
+    const result = this.#turn.then(operation);
+    this.#turn = result.catch(() => undefined);
+    return result;
+  }
+
+  async #read(name: string): Promise<Buffer | null> {
+    this.traffic.requests += 1;
+    return await fs.readFile(join(this.name, name)).catch(nullIfMissing);
+  }
+
+  async #remove(name: string): Promise<void> {
+    await fs.rm(join(this.name, name), { force: true });
   }
 
   async #write(name: string, body: Buffer, place: (from: string, to: string) => Promise<void>): Promise<void> {

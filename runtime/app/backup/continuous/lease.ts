@@ -171,10 +171,23 @@ export class Lease {
       if (await this.#replace(this.#held, changeOf(this.#held.head))) return;
       // A write whose response was lost has changed the tag too.
       const found = await readHead(location);
-      if (found !== null && found.head.session !== this.#session) throw takenError(location, found.head);
+      if (found !== null && found.head.session !== this.#session) {
+        this.#noteLoss(found.head);
+        throw takenError(location, found.head);
+      }
       this.#held = found;
     }
     throw new UnreachableError(`the head of ${location.name} was removed, or refuses to change`);
+  }
+
+  /** A copy of this directory has its id, so the copy's next moment would pass for the one that this process has only tried. */
+  #noteLoss({ holder }: Head): void {
+    const number = holder === this.#claim.id ? numberOf(this.head?.newest ?? null) : this.#claim.number;
+    try {
+      this.save({ number, heldUntilMs: 0 });
+    } catch {
+      // A full disk must not hide the loss.
+    }
   }
 
   async #replace(found: Omit<FoundHead, 'ageMs'> | null, change: Partial<Head>): Promise<boolean> {

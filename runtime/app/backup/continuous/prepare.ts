@@ -14,11 +14,12 @@ import { messageOf } from '../../../../core/kit/errors.ts';
 import type { BackupSettings, EnsembleConfig } from '../../../ensemble/replica/ensemble-config.ts';
 import { checkDataDirectory } from '../../../ensemble/storage/data-directory.ts';
 import { lockDirectory } from '../../../ensemble/storage/directory-lock.ts';
-import { DataDirectoryError } from '../../../ensemble/storage/errors.ts';
+import { DataDirectoryError, DirectoryInUseError } from '../../../ensemble/storage/errors.ts';
 import { nodeFileSystem } from '../../../ensemble/storage/file-system.ts';
 import { VERSION_DIRECTORY } from '../../../ensemble/storage/replica-place.ts';
 import { monotonicMs, wallMs } from '../../../kit/clock.ts';
 import type { Log } from '../../../kit/logger.ts';
+import { raceAbort } from '../../../kit/race-abort.ts';
 import { placesOf } from '../../data-directories.ts';
 import { BackupError, PARTIAL_FOLDER, unfinishedStep } from '../folder.ts';
 import { CLAIM_FILE, type Claim, isHeld, readClaim } from './claim.ts';
@@ -45,14 +46,27 @@ export interface PrepareOptions {
 
 /** @throws DataDirectoryError with the cause, DirectoryInUseError, the signal's reason */
 export async function prepareBackup(options: PrepareOptions): Promise<ContinuousBackup> {
-  const { config, settings, log, signal } = options;
+  const { config, settings, log } = options;
   const { dataDir } = config;
   const env = Object.fromEntries(Object.entries(options.env).filter(([name]) => name.startsWith('AWS_')));
-  try {
-    const location = await openLocation({ ...settings, env, signal });
-    if (!hasData(dataDir)) await fill(location, options);
-    else if (!isHeld(readClaim(dataDir, settings.to))) await check(options);
+  return await withLocation(options, async (location) => {
+    if (hasData(dataDir)) await check(options, leaseTaker(options));
+    else await fill(location, options);
     return new ContinuousBackup({ settings, dataDir, env }, log);
+  });
+}
+
+/** For a guest: finds what would fail its takeover, and leaves the lease alone. @throws as `prepareBackup` */
+export async function checkBackup(options: PrepareOptions): Promise<void> {
+  await withLocation(options, () => check(options, async () => true));
+}
+
+async function withLocation<Result>(
+  { config: { dataDir }, settings, env, signal }: PrepareOptions,
+  use: (location: Location) => Promise<Result>,
+): Promise<Result> {
+  try {
+    return await use(await openLocation({ ...settings, env, signal }));
   } catch (cause) {
     signal?.throwIfAborted();
     if (!(cause instanceof BackupError) && !(cause instanceof Error && 'syscall' in cause)) throw cause;
@@ -72,19 +86,24 @@ function hasData(dataDir: string): boolean {
   );
 }
 
-async function check({ config, settings, env, log, signal }: PrepareOptions): Promise<void> {
-  const claim = readClaim(config.dataDir, settings.to);
-  const wait = leaseWaiter(settings.to, { log, signal });
+/** Deals with a lease that another directory has. @returns false to look again */
+type OnForeignLease = (location: Location, found: FoundHead, claim: Claim) => Promise<boolean>;
+
+async function check({ config, settings, env, log, signal }: PrepareOptions, onForeign: OnForeignLease): Promise<void> {
+  let claim = readClaim(config.dataDir, settings.to);
+  if (isHeld(claim)) return;
   for (;;) {
     const timeout = AbortSignal.timeout(CHECK_MS_MAX);
     const location = await openLocation({ ...settings, env, signal: timeout });
     try {
-      const found = await readHead(location);
+      const found = await raceAbort(readHead(location), timeout);
       if (found === null) return await location.checkConditions();
+      // After the head, because a running owner changes them in the opposite order.
+      claim = readClaim(config.dataDir, settings.to);
       checkCurrent(found.head, claim, settings.to);
-      if (await wait(found, claim)) return;
+      if (found.head.holder === claim.id || (await onForeign(location, found, claim))) return;
     } catch (error) {
-      if (error instanceof SupersededError || signal?.aborted === true) throw error;
+      if (error instanceof SupersededError || error instanceof DirectoryInUseError || signal?.aborted) throw error;
       const isOutage = timeout.aborted || error instanceof UnreachableError;
       // A backup that has never worked is a mistake in the configuration. One that has must not keep the application down.
       if (!isOutage && claim.safeAtMs === null) throw error;
@@ -92,6 +111,16 @@ async function check({ config, settings, env, log, signal }: PrepareOptions): Pr
       return log('warn', `starting without a check of the backup: ${cause}`);
     }
   }
+}
+
+/** The start takes the lease itself: the writer has not watched it expire, and would take its holder for a successor. */
+function leaseTaker({ config: { dataDir }, settings, log, signal }: PrepareOptions): OnForeignLease {
+  const wait = leaseWaiter(settings.to, { log, signal });
+  return async (location, found, claim) => {
+    if (!(await wait(found, claim))) return false;
+    const lock = lockDirectory(dataDir, { onLost: () => undefined, now: wallMs });
+    return await new Lease({ location, dataDir, claim, leaseMs: settings.leaseMs }).take(found).finally(lock.release);
+  };
 }
 
 /** @returns a function that tells whether the lease is free, and otherwise waits a little */

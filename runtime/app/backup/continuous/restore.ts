@@ -39,11 +39,12 @@ export async function findMoment(location: Location, { newest, cuts }: Committed
   for await (const name of location.list('moments', cut?.slice(0, -1))) {
     if (!isMomentName(name)) continue;
     if (timeOf(name) <= atMs && numberOf(name) < numberOf(newest)) found = name;
-    else if (found !== null) break;
-    else {
+    else if (found === null) {
       const [first, last, wanted] = [timeOf(name), timeOf(newest), atMs].map((ms) => new Date(ms).toISOString());
       throw new BackupError(`${location.name} has no moment at or before ${wanted}: it covers ${first} to ${last}`);
     }
+    // A machine that has lost the lease may have left a much later upload under the same number.
+    else if (numberOf(name) > numberOf(found)) break;
   }
   if (found === null) throw new DamagedObjectError(location, newest, 'missing');
   return found;

@@ -209,7 +209,7 @@ export class BackupWriter {
   }
 
   #removeIfDue({ cuts }: Head): void {
-    const cut = cuts.findLast((name) => timeOf(name) <= wallMs() - this.#keepMs);
+    const cut = lastExpired(cuts, this.#keepMs);
     if (cut === undefined || cut === this.#removedTo || monotonicMs() < this.#removeAtMs) return;
     this.#removeAtMs = Number.POSITIVE_INFINITY;
     removeBefore(this.#location, cut).then(
@@ -222,6 +222,13 @@ export class BackupWriter {
       },
     );
   }
+}
+
+/** A clock may have been wrong: an old time after a recent one does not count, and neither does a time in the future. */
+function lastExpired(cuts: readonly string[], keepMs: number): string | undefined {
+  const past = cuts.filter((cut) => timeOf(cut) <= wallMs());
+  const recent = past.findIndex((cut) => timeOf(cut) > wallMs() - keepMs);
+  return recent < 0 ? past.at(-1) : past[recent - 1];
 }
 
 /** The directory has everything, so a damaged backup is written again. */
