@@ -1,7 +1,17 @@
 /** `joinRuntime` and `start --join`: handovers, owners that die or freeze, and versions that cannot take over. */
 
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readdirSync, statSync, utimesSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  realpathSync,
+  renameSync,
+  statSync,
+  unlinkSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { request } from 'node:http';
 import { join } from 'node:path';
@@ -20,8 +30,10 @@ import {
   start,
 } from 'threadkeeper';
 import { definePlugin, fields } from 'threadkeeper/plugin';
+import { isHeld, readClaim } from '../../runtime/app/backup/continuous/claim.ts';
 import { AdminRequests } from '../../runtime/ensemble/admin/admin-requests.ts';
 import { openAdminServer } from '../../runtime/ensemble/admin/admin-server.ts';
+import { shortPathOf } from '../../runtime/ensemble/admin/admin-sockets.ts';
 import { lockDirectory } from '../../runtime/ensemble/storage/directory-lock.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePortRun } from '../support/free-ports.ts';
@@ -103,6 +115,13 @@ t('the newest guest takes over with its own code, in a directory whose path is t
   await third.stop();
   assert.is(await second.request('visits', VISIT), 2);
   await untilOwner(second);
+});
+
+t('calls reach the owner of a long path after the temp folder was cleaned', async () => {
+  dataDir = join(cwd, 'long'.repeat(30));
+  const owner = await joinHere(configOf(), { connectTimeoutMs: 10_000 });
+  unlinkSync(shortPathOf(realpathSync(join(dataDir, '.join'))));
+  assert.is(await owner.request('visits', VISIT), 1);
 });
 
 t('of processes that join at once with fixed ports, one is the owner', async () => {
@@ -316,6 +335,29 @@ t('a takeover continues the backup, and the last stop sends what a new disk need
   await guest.stop();
   dataDir = join(cwd, 'new-disk');
   assert.is(await (await joinHere(config())).request('visits', VISIT), 3);
+});
+
+t('a guest whose backup could not work is refused before it gets a turn', async () => {
+  const config = (backup: object) => configOf(undefined, { ensemble: { clientPort: 0, replicas: 1, dataDir, backup } });
+  await joinHere(config({ to: join(cwd, 'backup') }));
+  const bucket = config({ to: 's3://bucket/shop', endpoint: 'http://127.0.0.1:1' });
+  await assert.rejects(() => joinHere(bucket, { env: {} }), /set AWS_ACCESS_KEY_ID/);
+  await assert.rejects(() => joinHere(config({ to: join(cwd, 'unmounted/backup') })), /mount or create it/);
+});
+
+t('a guest takes over during an outage of the backup, also if the signal of its join has aborted since', async () => {
+  mkdirSync(join(cwd, 'share'));
+  const backup = { to: join(cwd, 'share/backup'), everyMs: 100, leaseMs: 1000 };
+  const config = configOf(undefined, { ensemble: { clientPort: 0, replicas: 1, dataDir, backup } });
+  const joining = new AbortController();
+  const [owner, guest] = [await joinHere(config), await joinHere(config, { signal: joining.signal })];
+  joining.abort();
+  await eventually(() => readClaim(dataDir, backup.to).safeAtMs !== null);
+  renameSync(join(cwd, 'share'), join(cwd, 'unmounted'));
+  await eventually(() => !isHeld(readClaim(dataDir, backup.to)));
+  await owner.stop();
+  await eventually(async () => (await roleOf(guest)) === 'owner' || lines.join().includes('cannot take over'));
+  assert.is(await roleOf(guest), 'owner', lines.join('\n'));
 });
 
 t('after a kill, a guest continues the backup under the same lease, and a waiting run outlives the disk', async () => {

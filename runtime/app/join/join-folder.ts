@@ -77,20 +77,22 @@ export class JoinFolder {
     return (await Promise.all(living)).filter(Boolean).length;
   }
 
-  #socketOf(name: string): string {
-    if (IS_WINDOWS) return shortPathOf(join(this.path, name));
-    if (Buffer.byteLength(this.path) <= FOLDER_BYTES_MAX) return join(this.path, name);
+  /** A long path is reached through a link in the temp folder, which may get cleaned at any time. @returns the path for sockets */
+  ensureShortPath(): string {
+    if (IS_WINDOWS || Buffer.byteLength(this.path) <= FOLDER_BYTES_MAX) return this.path;
+    // Also if the link exists: it is ours only if no other user can open that folder.
+    prepareSocketDirectory();
     const link = shortPathOf(this.path);
-    // Checked each time, because temp folders get cleaned.
-    if (!fs.existsSync(link)) {
-      prepareSocketDirectory();
-      try {
-        fs.symlinkSync(this.path, link);
-      } catch (error) {
-        if (systemCodeOf(error) !== 'EEXIST') throw error;
-      }
+    try {
+      fs.symlinkSync(this.path, link);
+    } catch (error) {
+      if (systemCodeOf(error) !== 'EEXIST') throw error;
     }
-    return join(link, name);
+    return link;
+  }
+
+  #socketOf(name: string): string {
+    return IS_WINDOWS ? shortPathOf(join(this.path, name)) : join(this.ensureShortPath(), name);
   }
 }
 

@@ -74,7 +74,8 @@ export class Succession {
     this.log = start.start.log ?? createLog('runtime');
     this.dataDir = this.#isShared ? dataDir : mkdtempSync(join(tmpdir(), 'threadkeeper-join-'));
     this.#folder = new JoinFolder(this.dataDir);
-    const owner = { dataDir: this.dataDir, socketPath: this.#folder.ownerSocket };
+    const restorePath = (): void => void this.#folder.ensureShortPath();
+    const owner = { dataDir: this.dataDir, socketPath: this.#folder.ownerSocket, restorePath };
     const warn = (text: string): void => this.log('warn', text);
     const url = new URL('http://localhost/');
     this.link = new HttpLink({ url, password: undefined, ca: undefined, connectTimeoutMs, warn, owner });
@@ -187,6 +188,7 @@ export class Succession {
     try {
       await this.link.call('runtime.hello', '{}', { signal });
       if (this.#start.start.pipelines !== false) await checkAgainstOwner(this.#start.loaded, this.link, signal);
+      await this.#checkBackup(signal);
       return true;
     } catch (error) {
       if (signal.aborted) return false;
@@ -196,6 +198,13 @@ export class Succession {
       this.log('warn', `waiting to join: ${error.message}`);
       return false;
     }
+  }
+
+  async #checkBackup(signal: AbortSignal): Promise<void> {
+    const { ensemble: config } = this.#start.loaded.config;
+    if (config.backup === null) return;
+    const { checkBackup } = await import('../backup/continuous/prepare.ts');
+    await checkBackup({ config, settings: config.backup, env: this.#start.start.env, log: this.log, signal });
   }
 
   async #warmUp(): Promise<void> {
@@ -236,7 +245,7 @@ export class Succession {
     }
   }
 
-  /** @returns null if another process was faster */
+  /** @returns null if another process was faster, or this one has left while it waited for its backup */
   async #open(): Promise<OpenedRuntime | null> {
     if (this.#holder() !== null) return null;
     const threads = this.#threads ?? new StandbyThreads({ count: 0, storage: 'files' });
@@ -244,7 +253,8 @@ export class Succession {
     const { loaded, start } = this.#start;
     if (this.#isAccepted) this.log('info', `taking over data directory ${this.dataDir}`);
     try {
-      const { runtime, begun } = await openLoaded(loaded, threads, start);
+      // The caller's signal is for the join, which may be long over.
+      const { runtime, begun } = await openLoaded(loaded, threads, { ...start, signal: this.leaving });
       const accepting = begun.then(async () => {
         await acceptGuests(runtime, this.#folder, this.log).catch(async (error: unknown) => {
           await runtime.close();
@@ -254,7 +264,7 @@ export class Succession {
       });
       return { runtime, begun: accepting };
     } catch (error) {
-      if (error instanceof DirectoryInUseError) return null;
+      if (error instanceof DirectoryInUseError || (this.leaving.aborted && error === this.leaving.reason)) return null;
       throw error;
     }
   }

@@ -53,7 +53,12 @@ export interface LinkOptions {
   readonly connectTimeoutMs: number;
   readonly warn: (text: string) => void;
   /** For `joinRuntime`: calls go to the owner's socket in this data directory, instead of the URL's host. */
-  readonly owner?: { readonly dataDir: string; readonly socketPath: string };
+  readonly owner?: {
+    readonly dataDir: string;
+    readonly socketPath: string;
+    /** Called after a failure to connect. */
+    restorePath(): void;
+  };
 }
 
 interface SendOptions {
@@ -353,6 +358,7 @@ export class HttpLink {
     else onceConnected(request, url, send);
     const [response]: http.IncomingMessage[] = await once(request, 'response').catch((error: unknown) => {
       if (call.isSent) this.#lost(error);
+      owner?.restorePath();
       const cause = messageOf(error) || Object(error).code;
       const hint = owner === undefined ? 'is ensemble.ui set there?' : 'no process has taken it over: see the log';
       throw new RuntimeConnectionError('UNREACHABLE', `cannot reach ${this.#origin} (${hint}): ${cause}`);
