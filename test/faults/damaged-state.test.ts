@@ -81,6 +81,17 @@ t('damaged state stops its pipeline, with the way out everywhere, until the loss
   assert.is(await shop.get('bob'), 'older');
 });
 
+t('a sound store is rebuilt once a start finds that its topic has lost records', async () => {
+  shop.flip(LOG, 'newer');
+  // Without it, the start checks the whole segment.
+  shop.remove(`${STATE}/segment-checkpoint`);
+  await shop.start({ adminPort: 0 });
+  await readyzSays(503, /state in keep\.state\/0: .*offsets 6 to 6 are lost/);
+  const waiting = shop.get('bob');
+  await accept();
+  assert.equal([await waiting, await shop.get('ada')], ['older', 'current']);
+});
+
 t('an accepted loss does not cover later damage next to it', async () => {
   shop.flip(LOG, 'outdated');
   shop.remove('data/stores');

@@ -223,8 +223,9 @@ started('--admin-port 0 finds free ports, the status shows them, and pipelines a
   await eventually(async () => {
     const families = parsePrometheusText(await (await fetch(`http://127.0.0.1:${adminPort}/metrics`)).text());
     assert.is(families.get('threadkeeper_replica_up')?.samples.size, 3);
-    const handled = families.get('threadkeeper_pipeline_handled_total')?.samples;
-    return handled?.get('threadkeeper_pipeline_handled_total{pipeline="quiet",topic="nothing"}') === 0;
+    return ['handled', 'cancelled', 'duplicates']
+      .map((count) => `threadkeeper_pipeline_${count}_total`)
+      .every((name) => families.get(name)?.samples.get(`${name}{pipeline="quiet",topic="nothing"}`) === 0);
   });
   await running.kill9();
 });

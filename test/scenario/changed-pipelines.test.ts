@@ -180,6 +180,18 @@ for (const side of ['log', 'kafka'] as const) {
   });
 }
 
+t('the catalog is still readable after operators with state have changed their topic', async () => {
+  const { configOf, restart, a, topic } = await newLife();
+  const on = (name: string) => configOf([{ name: a, topic: name, operators: ['dedupe'], handler: plain }]);
+  await restart(on(topic));
+  await ask(topic, 'first');
+  await eventually(async () => (await now().pipelines.lag(a)) === 0);
+  await restart(on('next'));
+  await restart(on('next'));
+  await ask('next', 'second');
+  assert.equal(handled, ['first', 'second']);
+});
+
 t('a topic with other partitions is refused while operators have state', async () => {
   const { configOf, restart, reload, a, topic } = await newLife();
   const operators = [{ use: 'dedupe', options: { withinMs: 3_600_000 } }];

@@ -1,8 +1,11 @@
 /** Two runtimes share a pipeline over `kafka`. Each can ask about any key, whichever of them has its partition. */
 
+import { Kafka, logLevel, Partitioners } from 'kafkajs';
+import { partitionOfKey } from '../../core/events/envelope/partitioner.ts';
 import { NonRetryableError } from '../../core/events/results/failure.ts';
 import { defineHandler } from '../../core/hooks/define.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
+import { scanTopic } from '../../runtime/events/topics/consume/topic-scan.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
 import { range } from '../support/handler-rig.ts';
@@ -15,11 +18,12 @@ const KEYS = range(12, (n) => `k${n}`);
 const PATIENCE = { withinMs: 60_000 };
 const log = (): void => {};
 const fired: string[] = [];
+let brokers: string;
 let server: Runtime;
 let first: Runtime;
 let second: Runtime;
 
-async function startWorker(worker: string, brokers: string): Promise<Runtime> {
+async function startWorker(worker: string): Promise<Runtime> {
   const use = defineHandler<undefined, { count: number; worker: string }>({
     name: 'counter',
     state: true,
@@ -42,6 +46,9 @@ const visit = (partitionkey: string) => ({ type: 'visit', partitionkey });
 const statesOf = (runtime: Runtime) => Promise.all(KEYS.map((key) => runtime.stateOf('visits', key)));
 const handled = (runtime: Runtime): number => runtime.pipelines.status().pipelines[0]?.handled ?? 0;
 
+const total = (count: 'handled' | 'delayed' | 'cancelled' | 'splitKeys'): number =>
+  [first, second].reduce((sum, one) => sum + (one.pipelines.status().pipelines[0]?.[count] ?? 0), 0);
+
 /** Visits every key once, and waits until that is committed. */
 async function visitAll(): Promise<void> {
   const before = handled(first) + handled(second);
@@ -49,15 +56,28 @@ async function visitAll(): Promise<void> {
   await eventually(() => handled(first) + handled(second) === before + KEYS.length, PATIENCE);
 }
 
-t.before(async () => {
-  const [kafkaPort = 0] = await findFreePorts(1);
-  server = await start({ config: { ensemble: { inMemory: true, clientPort: 0, replicas: 1, kafkaPort } }, log });
-  first = await startWorker('first', `127.0.0.1:${kafkaPort}`);
-  second = await startWorker('second', `127.0.0.1:${kafkaPort}`);
+async function untilShared(): Promise<void> {
   await eventually(async () => {
     await visitAll();
     return handled(first) > 0 && handled(second) > 0;
   }, PATIENCE);
+}
+
+/** Like a producer with another partitioner. */
+async function sendTo(partition: number, key: string): Promise<void> {
+  const kafka = new Kafka({ brokers: [brokers], logLevel: logLevel.NOTHING });
+  const producer = kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner });
+  await producer.connect();
+  await producer.send({ topic: 'in', messages: [{ key, value: '1', partition }] }).finally(() => producer.disconnect());
+}
+
+t.before(async () => {
+  const [kafkaPort = 0] = await findFreePorts(1);
+  server = await start({ config: { ensemble: { inMemory: true, clientPort: 0, replicas: 1, kafkaPort } }, log });
+  brokers = `127.0.0.1:${kafkaPort}`;
+  first = await startWorker('first');
+  second = await startWorker('second');
+  await untilShared();
 });
 
 t.after(async () => {
@@ -146,17 +166,58 @@ t('either sets the state of any key, and the other lists it', async () => {
   );
 });
 
+t('a cancel lasts until the partition of its event is read, also if another partitioner has chosen that', async () => {
+  await visitAll();
+  const states = await statesOf(first);
+  const [key = '', other = ''] = ['first', 'second'].map(
+    (worker) => KEYS[states.findIndex((state) => Object(state).worker === worker)],
+  );
+  const before = await first.stateOf('visits', key);
+  const topic = await (await server.eventLog()).openTopic('visits.state');
+  const isMarkRemoved = async (): Promise<boolean> => {
+    for await (const events of scanTopic(topic.partitions, new AbortController().signal))
+      if (events.some(({ partitionkey, data }) => partitionkey?.includes('/c/') && data === undefined)) return true;
+    return false;
+  };
+  await first.pipelines.pause('visits');
+  await eventually(() => second.pipelines.status().pipelines[0]?.state === 'paused', PATIENCE);
+  // It ends the pull that began before the pause.
+  await first.publish('in', [visit(other)]);
+  await eventually(() => second.pipelines.status().pipelines[0]?.inFlight === 1, PATIENCE);
+  await sendTo(partitionOfKey(other, 4), key);
+  await first.cancel('visits', { key });
+  await eventually(isMarkRemoved, PATIENCE);
+  await second.close();
+  await first.pipelines.resume('visits');
+  await first.request('in', visit(other), { timeoutMs: 60_000 });
+  await eventually(async () => (await first.pipelines.lag('visits')) === 0, PATIENCE);
+  const after = await first.stateOf('visits', key);
+  second = await startWorker('second');
+  await untilShared();
+  assert.equal(after, before);
+});
+
 t('either cancels the events of any key', async () => {
+  const before = total('cancelled');
   const notbefore = new Date(Date.now() + 3_600_000).toISOString();
-  const total = (count: 'delayed' | 'cancelled'): number =>
-    [first, second].reduce((sum, one) => sum + (one.pipelines.status().pipelines[0]?.[count] ?? 0), 0);
   await first.publish(
     'in',
     KEYS.map((key) => ({ ...visit(key), notbefore })),
   );
   await eventually(() => total('delayed') === KEYS.length, PATIENCE);
   for (const key of KEYS) await first.cancel('visits', { key });
-  await eventually(() => total('cancelled') === KEYS.length && total('delayed') === 0, PATIENCE);
+  await eventually(() => total('cancelled') === before + KEYS.length && total('delayed') === 0, PATIENCE);
+});
+
+t('a key that a producer sends to every partition takes its state along, and status counts its moves', async () => {
+  const counts = () =>
+    Promise.all([first, second].map(async (one) => Object(await one.stateOf('visits', 'nomad')).count));
+  assert.is(total('splitKeys'), 0);
+  for (const partition of [0, 1, 2, 3]) {
+    await sendTo(partition, 'nomad');
+    await eventually(async () => (await counts()).every((count) => count === partition + 1), PATIENCE);
+  }
+  await eventually(() => total('splitKeys') === 3, PATIENCE);
 });
 
 t('a timer waits for the backlog of its partition, which has the event that cancels it', async () => {

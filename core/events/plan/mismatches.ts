@@ -13,6 +13,8 @@ import type { CatalogChange, CatalogEntry, EarlierPlace, Leftovers, NameProblem 
 
 /** Events and dead letters are counted up to this number. */
 export const COUNTED_MAX = 10_000;
+/** Keys, timers and waiting events together are counted up to this number. */
+export const STORE_COUNTED_MAX = 100_000;
 
 export interface Mismatch {
   readonly code: 'renamed-pipeline' | 'left-behind' | 'state-by-partition' | 'shared-group';
@@ -153,36 +155,55 @@ const NOUNS = [
 export function listOf(counts: Partial<Leftovers>): string {
   const parts = NOUNS.flatMap(([key, noun, rest]) => {
     const count = counts[key] ?? 0;
-    const isCut = count >= COUNTED_MAX && (key === 'unhandled' || key === 'deadLetters');
+    const isCut = key === 'unhandled' || key === 'deadLetters' ? count >= COUNTED_MAX : isStoreCut(counts);
     return count === 0 ? [] : `${isCut ? 'at least ' : ''}${count} ${noun}${count === 1 ? '' : 's'}${rest}`;
   });
   return parts.length < 2 ? parts.join('') : `${parts.slice(0, -1).join(', ')} and ${parts.at(-1)}`;
 }
 
-/** Counts the content of a state topic, in which later events replace earlier ones. */
-export class StoreTally {
-  /** By key: the number of timers, doubled, plus 1 if it has state; -1 for a waiting event, -2 for an operator's entry. */
-  readonly #live = new Map<string | undefined, number>();
+function isStoreCut({ keys = 0, timers = 0, waiting = 0 }: Partial<Leftovers>): boolean {
+  return keys + timers + waiting >= STORE_COUNTED_MAX;
+}
 
-  add(event: CloudEvent): void {
-    const record = readStoreEvent(event);
-    if (record?.type === 'note') return;
-    if (event.data === undefined) this.#live.delete(event.partitionkey);
-    else if (record?.type !== 'key') this.#live.set(event.partitionkey, record === null ? -2 : -1);
-    else {
-      const { state, timers } = parseKeyRecord(record.text);
-      this.#live.set(event.partitionkey, 2 * timers.length + Number(state !== undefined));
-    }
-  }
+type StoreCounts = Required<Pick<Leftovers, 'keys' | 'operatorKeys' | 'timers' | 'waiting'>>;
+const OPERATOR_ENTRY: StoreCounts = { ...NO_STORE, keys: 1, operatorKeys: 1 };
+const WAITING_EVENT: StoreCounts = { ...NO_STORE, waiting: 1, operatorKeys: 0 };
 
-  get counts(): Pick<Leftovers, 'keys' | 'operatorKeys' | 'timers' | 'waiting'> {
-    let operatorKeys = 0;
-    const counts = { keys: 0, timers: 0, waiting: 0 };
-    for (const value of this.#live.values()) {
-      if (value === -2) operatorKeys += 1;
-      else if (value === -1) counts.waiting += 1;
-      else [counts.keys, counts.timers] = [counts.keys + (value & 1), counts.timers + (value >> 1)];
+/**
+ * Counts the content of a state topic, in which later events replace earlier ones. To bound memory and time, it stops when the counts
+ * reach `STORE_COUNTED_MAX`, although later events may delete some of what it has counted.
+ */
+export async function countStore(
+  scan: AsyncIterable<readonly CloudEvent[]>,
+): Promise<Pick<Leftovers, keyof StoreCounts>> {
+  const live = new Map<string | undefined, StoreCounts>();
+  const sum = { keys: 0, operatorKeys: 0, timers: 0, waiting: 0 };
+  const add = (counts: StoreCounts | undefined, sign: 1 | -1): void => {
+    for (const name of ['keys', 'operatorKeys', 'timers', 'waiting'] as const)
+      sum[name] += sign * (counts?.[name] ?? 0);
+  };
+  for await (const events of scan) {
+    for (const event of events) {
+      const counts = countsOf(event);
+      // Behind waiting events alone, operators may have entries, and these decide whether the topic can change.
+      if (isStoreCut(sum) && counts !== OPERATOR_ENTRY) continue;
+      add(live.get(event.partitionkey), -1);
+      add(counts, 1);
+      if (counts === undefined) live.delete(event.partitionkey);
+      else live.set(event.partitionkey, counts);
     }
-    return operatorKeys === 0 ? counts : { ...counts, keys: counts.keys + operatorKeys, operatorKeys };
+    if (isStoreCut(sum) && sum.keys + sum.timers > 0) break;
   }
+  const { operatorKeys, ...others } = sum;
+  return operatorKeys === 0 ? others : sum;
+}
+
+/** Undefined for a tombstone, and for what is not counted. */
+function countsOf(event: CloudEvent): StoreCounts | undefined {
+  const record = readStoreEvent(event);
+  if (event.data === undefined || record?.type === 'note') return undefined;
+  if (record?.type !== 'key') return record === null ? OPERATOR_ENTRY : WAITING_EVENT;
+  const { state, timers } = parseKeyRecord(record.text);
+  if (state === undefined && timers.length === 0) return undefined;
+  return { keys: Number(state !== undefined), operatorKeys: 0, timers: timers.length, waiting: 0 };
 }

@@ -24,10 +24,11 @@ export interface CancelMark extends CancelSelection {
   readonly name: string;
   readonly partition: number;
   readonly atMs: number;
+  readonly topic: string;
   /** What the offsets refer to: `Delivery.topicId`, or its end, without the cluster. */
   readonly topicId?: string | undefined;
   readonly ends: Readonly<Record<number, number>>;
-  /** The ids of redriven events, which have no offset. */
+  /** The ids of the events that it covers although they have no offset in that topic: see `hasOffset`. */
   readonly redriven: readonly string[];
 }
 
@@ -49,13 +50,26 @@ export function isSelected({ key, id }: CancelSelection, delivery: Delivery): bo
   return delivery.key === key && !isFiring(delivery) && (id === undefined || id === event.id || id === event.redriveof);
 }
 
+/** False for a redriven event, and if the topic has changed or moved between the event and the mark. */
+export function hasOffset(mark: CancelMark, { offset, topic, topicId }: Delivery): boolean {
+  return offset >= 0 && topic === mark.topic && topicId?.endsWith(mark.topicId ?? '') !== false;
+}
+
 export function covers(mark: CancelMark, delivery: Delivery): boolean {
   if (!isSelected(mark, delivery)) return false;
-  const { partition, offset, topicId, timeMs = Infinity, event } = delivery;
-  if (offset < 0) return mark.redriven.includes(event.id);
-  // The topic has moved, and its offsets have changed.
-  if (topicId?.endsWith(mark.topicId ?? '') === false) return timeMs < mark.atMs;
-  return offset < (mark.ends[partition] ?? 0);
+  const { partition, offset, timeMs = Infinity, event } = delivery;
+  if (hasOffset(mark, delivery)) return offset < (mark.ends[partition] ?? 0);
+  return mark.redriven.includes(event.id) || (offset >= 0 && timeMs < mark.atMs);
+}
+
+/** Where processes share a pipeline, each knows only how far its own partitions are read. So each partition gets a mark. */
+export function byPartition(mark: CancelMark): CancelMark[] {
+  return Object.entries(mark.ends).map(([partition, end]) => ({
+    ...mark,
+    name: `${mark.name}/${partition}`,
+    partition: Number(partition),
+    ends: { [partition]: end },
+  }));
 }
 
 export class CancelMarks {

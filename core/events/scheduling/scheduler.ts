@@ -561,11 +561,9 @@ export class Scheduler {
    */
   #admitTimersBefore({ partition, key, offset }: Delivery, now: Moment): void {
     this.timers.readTo(partition, offset);
-    if (this.timers.hasReleased) {
-      const own = key === null ? null : this.timers.takeReleasedOf(key);
-      if (own !== null) this.#joinTimer(own, now);
-      else this.#admitTimer(now);
-    }
+    const own = key === null || this.counts.overdue === 0 ? null : this.timers.takeDueBefore({ partition, key });
+    if (own !== null) this.#joinTimer(own, now);
+    else if (this.timers.hasReleased) this.#admitTimer(now);
     this.timers.readTo(partition, offset + 1);
   }
 
@@ -578,7 +576,10 @@ export class Scheduler {
 
   #joinTimer(timer: PendingTimer, now: Moment): void {
     const { partition, key } = timer;
-    timer.delivery = firingOf({ topic: this.#settings.topic, partition, key }, this.timers.clockOf(partition));
+    timer.delivery = firingOf(
+      { topic: this.#settings.topic, partition, key },
+      Math.max(timer.dueMs, this.timers.clockOf(partition)),
+    );
     timer.expiresAtMs = null;
     this.#join(timer, now);
   }
@@ -656,6 +657,8 @@ export class Scheduler {
 
   #isExpired(event: PendingEvent, { wallMs }: Moment): boolean {
     if (event.isCancelled) return true;
+    // It has failed for good, and only `onFailure` and its dead letter are left.
+    if (event.givenUp !== null) return false;
     if (event.expiresAtMs === undefined) event.expiresAtMs = timesOf(event.delivery.event).expiresAtMs;
     return event.expiresAtMs !== null && event.expiresAtMs <= wallMs && this.#settings.hasTimes;
   }

@@ -5,6 +5,9 @@
  * partition ends (`markEnd`). Once the partition is read up to there, the partition's clock moves to the time of that mark, and the
  * timers that were due by then join the queues of their keys.
  *
+ * After the topic has grown or changed, a key's events arrive in another partition than the one that set its timer. While such a timer
+ * is overdue, the timers of its partition wait for both clocks.
+ *
  * A key has one pending timer, for the earliest time in its committed record, and only once that is due: the others are in the store. Which of its timers fires, if any, is decided only when
  * it is next in the key's queue (E84).
  */
@@ -50,6 +53,10 @@ export interface OverdueTimers {
 }
 
 class PartitionTimers {
+  readonly partition: number;
+  /** The other partitions that its overdue timers wait for, and those whose timers wait for this one. */
+  readonly awaited = new Set<PartitionTimers>();
+  readonly waiters = new Set<PartitionTimers>();
   readonly overdue = new DueQueue<PendingTimer>();
   /** Where the partition ended at what time, oldest first. */
   readonly marks = new Fifo<{ atMs: number; readonly end: number }>();
@@ -60,9 +67,22 @@ class PartitionTimers {
   /** The time of the last mark, and the latest time at which a timer has come due. */
   markedMs = Number.NEGATIVE_INFINITY;
   latestDueMs = Number.NEGATIVE_INFINITY;
+
+  constructor(partition: number) {
+    this.partition = partition;
+  }
+
+  /** The partition whose clock releases its timers. */
+  get slowest(): PartitionTimers {
+    let slowest: PartitionTimers = this;
+    for (const other of this.awaited) if (other.clockMs < slowest.clockMs) slowest = other;
+    return slowest;
+  }
 }
 
 export class Timers {
+  /** Where the default partitioner puts the key now; null if that partition is not read here. */
+  partitionOfKey: (key: string) => number | null = () => null;
   readonly #counts: StatusCounts;
   readonly #due: DueQueue<PendingEvent>;
   readonly #byKey = new Map<string, PendingTimer>();
@@ -89,7 +109,8 @@ export class Timers {
   /** Null if no timer is overdue. */
   get overdue(): OverdueTimers | null {
     let earliest: OverdueTimers | null = null;
-    for (const [partition, { overdue, marks, next, clockMs }] of this.#partitions) {
+    for (const { overdue, slowest } of this.#partitions.values()) {
+      const { partition, marks, next, clockMs } = slowest;
       const dueMs = overdue.first?.dueMs ?? Infinity;
       if (dueMs >= (earliest?.dueMs ?? Infinity)) continue;
       const end = dueMs <= clockMs ? next : [...marks.items()].find(({ atMs }) => atMs >= dueMs)?.end;
@@ -148,7 +169,14 @@ export class Timers {
     this.#counts.move(timer, 'wake');
     timers.overdue.add(timer.dueMs, timer);
     timers.latestDueMs = Math.max(timers.latestDueMs, timer.dueMs);
-    this.#reschedule(timer.partition, timers);
+    const present = this.#of(this.partitionOfKey(timer.key) ?? timer.partition);
+    if (present !== timers) timers.awaited.add(present);
+    for (const other of timers.awaited) {
+      other.waiters.add(timers);
+      other.latestDueMs = Math.max(other.latestDueMs, timers.latestDueMs);
+      this.#reschedule(other);
+    }
+    this.#reschedule(timers);
   }
 
   onFinished(timer: PendingTimer): void {
@@ -177,13 +205,13 @@ export class Timers {
     for (let mark = marks.peek(); mark !== undefined && mark.end <= timers.next; mark = marks.peek()) {
       timers.clockMs = mark.atMs;
       marks.shift();
-      this.#reschedule(partition, timers);
+      for (const one of [timers, ...timers.waiters]) this.#reschedule(one);
     }
   }
 
   /** The partition's clock: a timer that was due by then may fire. */
   clockOf(partition: number): number {
-    return this.#of(partition).clockMs;
+    return this.#of(partition).slowest.clockMs;
   }
 
   /** Removes and returns the next timer that is ready to be queued, or null. */
@@ -195,17 +223,17 @@ export class Timers {
     return this.#take(timer, timers);
   }
 
-  /** Takes the key's timer if it may join its queue. */
-  takeReleasedOf(key: string): PendingTimer | null {
+  /** Takes the key's timer if it goes before the key's next delivery from this partition. */
+  takeDueBefore({ partition, key }: KeyAddress): PendingTimer | null {
     const timer = this.#byKey.get(key);
     if (timer?.status !== 'overdue') return null;
-    const timers = this.#of(timer.partition);
-    return timer.dueMs <= timers.clockMs ? this.#take(timer, timers) : null;
+    const clockMs = Math.max(this.#of(partition).clockMs, this.clockOf(timer.partition));
+    return timer.dueMs <= clockMs ? this.#take(timer, this.#of(timer.partition)) : null;
   }
 
   /** After the wall clock was set back, the marks lie in the future, and would cover events that are still to come. */
   forgetMarks(): void {
-    for (const [partition, timers] of this.#partitions) {
+    for (const timers of this.#partitions.values()) {
       timers.marks.drain();
       timers.clockMs = timers.markedMs = timers.latestDueMs = Number.NEGATIVE_INFINITY;
       for (const timer of [...timers.overdue.items]) {
@@ -213,7 +241,7 @@ export class Timers {
         this.#counts.move(timer, 'arm');
         this.#due.add(timer.dueMs, timer);
       }
-      this.#reschedule(partition, timers);
+      this.#reschedule(timers);
     }
   }
 
@@ -225,6 +253,10 @@ export class Timers {
       if (timer.partition !== partition) continue;
       if (timer.queue === null) this.#remove(timer);
       else this.#byKey.delete(timer.key);
+    }
+    for (const waiter of timers.waiters) {
+      waiter.awaited.delete(timers);
+      this.#reschedule(waiter);
     }
     this.#partitions.delete(partition);
     this.#behind.delete(partition);
@@ -240,22 +272,28 @@ export class Timers {
 
   #take(timer: PendingTimer, timers: PartitionTimers): PendingTimer {
     timers.overdue.remove(timer);
-    this.#reschedule(timer.partition, timers);
+    this.#reschedule(timers);
     return timer;
   }
 
-  #reschedule(partition: number, timers: PartitionTimers): void {
-    const { overdue, clockMs, latestDueMs } = timers;
-    if (overdue.size > 0 && latestDueMs > clockMs) this.#behind.add(partition);
+  #reschedule(timers: PartitionTimers): void {
+    const { partition, overdue, awaited, waiters, clockMs, latestDueMs } = timers;
+    if (overdue.size + waiters.size > 0 && latestDueMs > clockMs) this.#behind.add(partition);
     else this.#behind.delete(partition);
-    if ((overdue.first?.dueMs ?? Infinity) <= clockMs) this.#released.add(timers);
+    if ((overdue.first?.dueMs ?? Infinity) <= timers.slowest.clockMs) this.#released.add(timers);
     else this.#released.delete(timers);
+    if (overdue.size > 0) return;
+    for (const other of awaited) {
+      awaited.delete(other);
+      other.waiters.delete(timers);
+      this.#reschedule(other);
+    }
   }
 
   #of(partition: number): PartitionTimers {
     let timers = this.#partitions.get(partition);
     if (timers === undefined) {
-      timers = new PartitionTimers();
+      timers = new PartitionTimers(partition);
       this.#partitions.set(partition, timers);
     }
     return timers;

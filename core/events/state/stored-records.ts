@@ -136,12 +136,20 @@ export class StoredRecords {
     return text === null ? null : { partition, id, text };
   }
 
-  delayedOf(key: string | null): WaitingEntry[] {
+  /** Only those that match stay in memory: millions may have no key. */
+  delayedOf(key: string | null, matches: (entry: WaitingEntry) => boolean = () => true): WaitingEntry[] {
     const prefix = `x${JSON.stringify(key)}`;
-    return this.#store.keys(rangeOf(prefix)).flatMap((name) => {
-      const [partition = '', id = ''] = name.slice(prefix.length).split('/');
-      return this.delayed(Number(partition), idIn(id)) ?? [];
-    });
+    const found: WaitingEntry[] = [];
+    for (let from = prefix; ; ) {
+      const names = this.#store.keys({ ...rangeOf(prefix), from, limit: PAGE });
+      for (const name of names) {
+        const [partition = '', id = ''] = name.slice(prefix.length).split('/');
+        const entry = this.delayed(Number(partition), idIn(id));
+        if (entry !== null && matches(entry)) found.push(entry);
+      }
+      if (names.length < PAGE) return found;
+      from = `${names.at(-1)}\0`;
+    }
   }
 
   /** The delayed events of a partition that a seek has yet to be applied to. It visits all, once for each seek. */

@@ -29,7 +29,8 @@ export type CatalogReader = Pick<EventZnodes, 'read' | 'readMany' | 'children'>;
 const count = number({ min: 0, whole: true });
 const TOPIC = { topic: text(), propagator: text() };
 export const PLACE = { ...TOPIC, letters: optional(object(TOPIC)) };
-const COUNTS = { unhandled: count, keys: count, timers: count, waiting: count, deadLetters: count };
+const operatorKeys = number({ min: 0, whole: true, otherwise: 0 });
+const COUNTS = { unhandled: count, keys: count, operatorKeys, timers: count, waiting: count, deadLetters: count };
 const ENTRY = object({
   storedName: text(),
   name: text(),

@@ -10,7 +10,7 @@ import {
   type Place,
   type TopicPlace,
 } from '../../../core/events/plan/catalog.ts';
-import { COUNTED_MAX, NOTHING_LEFT, StoreTally } from '../../../core/events/plan/mismatches.ts';
+import { COUNTED_MAX, countStore, NOTHING_LEFT } from '../../../core/events/plan/mismatches.ts';
 import { deadLetterIn, deadLetterTopicOf } from '../../../core/events/results/dead-letter.ts';
 import { stateTopicOf } from '../../../core/events/state/state-log.ts';
 import { OWN_TOPICS_PATH, replyTopicOf } from '../../../core/events/topics/names.ts';
@@ -25,11 +25,7 @@ export async function countLeftovers(topics: StoredTopics, entry: CatalogEntry, 
     const { count: unhandled, hasRead } = await countUnsettled(znodes, topic, storedName);
     return { unhandled, hasRead, partitions: topic.partitions };
   });
-  const store = await topics.use({ ...place, topic: stateTopicOf(storedName) }, async (topic) => {
-    const tally = new StoreTally();
-    for await (const some of topic.scan()) for (const event of some) tally.add(event);
-    return tally.counts;
-  });
+  const store = await topics.use({ ...place, topic: stateTopicOf(storedName) }, (topic) => countStore(topic.scan()));
   // Pipelines can share a topic for their dead letters.
   const isOwn = ({ event }: Delivery): boolean => hasName(entry, deadLetterIn(event)?.pipeline ?? '');
   const dead = lettersOf(storedName, place);

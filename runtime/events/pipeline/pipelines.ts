@@ -387,16 +387,14 @@ export class Pipelines {
     const event = setEventOf(key, stateChangeOf(key, change, options));
     this.keysOf(pipeline);
     this.#checkNotHeld();
-    const { storedName, topic, to } = this.#configOf(pipeline);
-    // With `order: 'key'`, the handler is a pipeline of its own, after the operators.
-    const split = this.#checked.pipelines.find(
-      ({ config }) => to === handlerPipelineOf(storedName) && config.topic === to,
-    );
-    const setter = this.#setterOf(split?.config.name ?? pipeline);
+    const { topics, requests } = this.#services;
+    const config = this.#configOf(pipeline);
+    const { topic } = config;
+    const handling = requests.handlerNameOf(config);
+    const setter = this.#setterOf(handling);
     if (!this.admits(topic, 'request'))
       throw new RequestError('closed', 'the pipelines are stopping or closed, so the state was not set');
-    const { topics, requests } = this.#services;
-    const gate = this.#named(split?.config.name ?? pipeline).intake?.gate;
+    const gate = this.#named(handling).intake?.gate;
     const send = (request: EventInit): Promise<void> => {
       const write = (): Promise<void> => setter.send(topics.complete(request, '/api'));
       return gate?.pass(key, write) ?? write();
@@ -463,17 +461,13 @@ export class Pipelines {
   async cancel(pipeline: string, selection: CancelSelection): Promise<number> {
     checkSelection(selection);
     this.#checkNotHeld();
-    const { storedName, to } = this.#configOf(pipeline);
-    // With `order: 'key'`, the handler is a pipeline of its own, after the operators.
-    const split =
-      to === handlerPipelineOf(storedName) ? this.#checked.pipelines.filter(({ config }) => config.topic === to) : [];
+    const handling = this.#services.requests.handlerNameOf(this.#configOf(pipeline));
     let count = 0;
-    for (const name of [pipeline, ...split.map(({ config }) => config.name)])
-      count += await this.#cancelIn(name, selection);
+    for (const name of new Set([pipeline, handling])) count += await this.#cancelIn(name, selection);
     return count;
   }
 
-  /** During a reload, it waits for the new sink. */
+  /** It waits for the new sink during a reload, and for the store during a rebuild. */
   async #cancelIn(pipeline: string, selection: CancelSelection): Promise<number> {
     if (!isReader(this.#configOf(pipeline)))
       throw new RangeError(`pipeline ${pipeline} has neither a handler nor operators, so it has nothing to cancel`);

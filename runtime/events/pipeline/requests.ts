@@ -171,7 +171,7 @@ export class Requests {
   countFor(pipeline: string): number {
     const counts = this.#options
       .pipelines()
-      .filter(({ config }) => config.name === pipeline || this.#handlerNameOf(config) === pipeline)
+      .filter(({ config }) => config.name === pipeline || this.handlerNameOf(config) === pipeline)
       .map(({ config }) => this.#counts.get(config.name) ?? 0);
     return counts.reduce((sum, count) => sum + count, 0);
   }
@@ -213,7 +213,7 @@ export class Requests {
   }
 
   /** The pipeline that runs the handler: another one, if `order: 'key'` has split it off. */
-  #handlerNameOf({ name, storedName, to }: CheckedPipeline['config']): string {
+  handlerNameOf({ name, storedName, to }: CheckedPipeline['config']): string {
     if (to !== handlerPipelineOf(storedName)) return name;
     return this.#options.pipelines().find(({ config }) => config.topic === to)?.config.name ?? name;
   }
@@ -241,7 +241,7 @@ export class Requests {
   #hintFor(replier: CheckedPipeline['config'], event: CloudEvent | undefined, sentMs: number): string | null {
     if (event === undefined) return null;
     const { runningSince, seams } = this.#options;
-    const { slots, events } = runningSince(this.#handlerNameOf(replier), sentMs);
+    const { slots, events } = runningSince(this.handlerNameOf(replier), sentMs);
     const earlier = events.filter(({ id }) => id !== event.id);
     const sameKey = earlier.find(({ key }) => key !== null && key === keyOf(event));
     const blocker = sameKey ?? (earlier.length === slots ? earlier[0] : undefined);
@@ -265,14 +265,14 @@ export class Requests {
     if (this.#deliverEarlier(replier, id)) return;
     await send();
     // Its topic or its operators may drop it, and at a start the first reply was not loaded yet.
-    const { intake } = this.#options.sinkOf(this.#handlerNameOf(replier.config)) ?? {};
+    const { intake } = this.#options.sinkOf(this.handlerNameOf(replier.config)) ?? {};
     if (intake?.loadingSinceMs != null) await intake.loaded();
     this.#deliverEarlier(replier, id);
   }
 
   /** @returns whether the first request has been handled here */
   #deliverEarlier({ config }: CheckedPipeline, id: string): boolean {
-    const reply = this.#options.sinkOf(this.#handlerNameOf(config))?.earlierReply(id) ?? null;
+    const reply = this.#options.sinkOf(this.handlerNameOf(config))?.earlierReply(id) ?? null;
     if (reply !== null) this.deliver(reply);
     return reply !== null;
   }
@@ -320,7 +320,7 @@ export class Requests {
   async #refuseIfForgotten(refusal: Reply): Promise<void> {
     const [{ replier } = { replier: null }] = this.#pending.get(refusal.id) ?? [];
     if (replier === null) return;
-    for (const name of new Set([replier.config.name, this.#handlerNameOf(replier.config)])) {
+    for (const name of new Set([replier.config.name, this.handlerNameOf(replier.config)])) {
       const sink = this.#options.sinkOf(name);
       if (sink === undefined || (await sink.lag()) !== 0 || sink.inFlight + sink.setAside > 0) return;
     }

@@ -41,7 +41,7 @@ import {
   markDeleted,
   TopicInUseError,
 } from './admin/topic-deletion.ts';
-import { catchUp, checkGrowth, checkNoState, groupsOf, growTopic } from './admin/topic-growth.ts';
+import { catchUp, checkGrowth, groupsOf, growTopic, OperatorEntries } from './admin/topic-growth.ts';
 import { TopicUses } from './admin/topic-uses.ts';
 import { type KeptTopic, keepSettings, MorePartitionsError } from './admin/topic-znodes.ts';
 import { topicReader } from './consume/topic-reader.ts';
@@ -525,10 +525,14 @@ export class EventLog implements EventLogAccess {
     const earlier = (await groupsOf(this.#znodes, name)).map((group) => this.#groupOf(group, open));
     const groups = [...new Set([...joined, ...earlier])];
     const { clock, log } = this.#options.seams;
+    const entries = new Map(groups.map((group) => [group, new OperatorEntries()]));
+    // Before the pause, because a state topic may have millions of keys.
+    await this.#readEntries(entries);
     const resume = open.pauseWrites();
     try {
       if (groups.length > 0) await catchUp(open, groups, { clock, signal: this.#closing.signal });
-      for (const group of groups) await this.#checkNoState(group);
+      await this.#readEntries(entries);
+      for (const [group, its] of entries) its.checkNone(group);
       await growTopic(this.#znodes, { topic: name, settings, id, partitions });
       const grown = { settings: { ...settings, partitions }, id };
       open.addPartitions(await this.#partitionsOf(name, grown, () => open.settings, settings.partitions));
@@ -542,10 +546,12 @@ export class EventLog implements EventLogAccess {
     for (const group of this.#groupsOn(name)) group.onGrown();
   }
 
-  async #checkNoState({ name: pipeline, topic }: ConsumerGroup): Promise<void> {
-    const stateTopic = stateTopicOf(pipeline);
-    const state = stateTopic === topic ? null : await this.findTopic(stateTopic);
-    if (state !== null) await checkNoState({ topic, pipeline }, scanTopic(state.partitions, this.#closing.signal));
+  async #readEntries(entries: ReadonlyMap<ConsumerGroup, OperatorEntries>): Promise<void> {
+    for (const [{ name, topic }, its] of entries) {
+      const stateTopic = stateTopicOf(name);
+      const state = stateTopic === topic ? null : await this.findTopic(stateTopic);
+      if (state !== null) await its.read(state, this.#closing.signal);
+    }
   }
 
   /** After growth the last event of a key could be in two partitions. @throws TopicInUseError if a pipeline relies on it */

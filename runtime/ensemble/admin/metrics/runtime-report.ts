@@ -33,6 +33,8 @@ export interface RuntimeReport {
     readonly discarded?: Readonly<Record<string, number>>;
     readonly skipped: number;
     readonly expired: number;
+    readonly cancelled: number;
+    readonly duplicates: number;
     readonly fenced: number;
     readonly delayed: number;
     readonly parked: number;

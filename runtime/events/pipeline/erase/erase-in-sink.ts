@@ -62,7 +62,7 @@ export async function eraseInSink(keys: ReadonlySet<string>, parts: SinkParts): 
 /** @returns what to commit, by partition, because one that moves fails its whole commit */
 function drop(keys: ReadonlySet<string>, { intake, runner, onDropped }: SinkParts) {
   const { scheduler, store, feed } = intake;
-  for (const key of keys) feed.loadDelayedOf(key);
+  for (const key of keys) feed.loadDelayedOf(key, () => true);
   const { dropped, isBusy } = scheduler.dropKeys(keys);
   if (dropped.length > 0) {
     runner.recall();

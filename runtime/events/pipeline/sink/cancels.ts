@@ -7,13 +7,16 @@
 
 import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
 import {
+  byPartition,
   type CancelMark,
   type CancelSelection,
   cancelNoteName,
   covers,
+  hasOffset,
   isSelected,
 } from '../../../../core/events/scheduling/cancel-marks.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
+import type { Note } from '../../../../core/events/state/store-records.ts';
 import { momentOf, type Seams } from '../../shared/seams.ts';
 import { redrivesPath } from '../dead-letters/resend.ts';
 import type { HandlerRunner } from '../handler/handler-runner.ts';
@@ -65,34 +68,32 @@ export class Cancels {
 
   /**
    * @param onSettled  called once the mark and the events that were waiting are committed, or have failed to be
-   * @returns how many events the scheduler held
+   * @returns how many events the scheduler held; null if the store is not ready, and nothing was cancelled
    */
-  cancel({ key, id }: CancelSelection, ends: TopicEnds, onSettled: (isCommitted: boolean) => void): number {
+  cancel({ key, id }: CancelSelection, ends: TopicEnds, onSettled: (isCommitted: boolean) => void): number | null {
     const { intake, seams } = this.#options;
     const { marks } = intake.scheduler;
     if (marks.size >= MARKS_MAX)
       throw new RangeError(
         `${MARKS_MAX} cancels wait for events that the pipeline has not read: let it catch up first`,
       );
+    intake.feed.loadDelayedOf(key, (delivery) => isSelected({ key, id }, delivery));
+    if (!intake.store.mirror.isReady) return null;
     const atMs = seams.clock.now();
     const unique = `${atMs}-${Math.floor(seams.random() * 2 ** 48).toString(36)}`;
     const partition = key === null ? 0 : partitionOfKey(key, Math.max(1, Object.keys(ends.ends).length));
     const redriven: string[] = [];
-    const mark: CancelMark = { key, id, name: cancelNoteName(key, unique), partition, atMs, ...ends, redriven };
-    intake.feed.loadDelayedOf(key);
-    const stopped = this.stop(({ delivery }) =>
-      delivery.offset < 0 ? isSelected(mark, delivery) : covers(mark, delivery),
-    );
-    for (const { delivery } of stopped) if (delivery.offset < 0) redriven.push(delivery.event.id);
-    marks.add(mark);
+    const name = cancelNoteName(key, unique);
+    const mark: CancelMark = { key, id, name, partition, atMs, topic: intake.topic.name, ...ends, redriven };
+    const stopped = this.stop(({ delivery }) => (hasOffset(mark, delivery) ? covers : isSelected)(mark, delivery));
+    for (const { delivery } of stopped) if (!hasOffset(mark, delivery)) redriven.push(delivery.event.id);
+    const all = intake.store.isShared ? byPartition(mark) : [mark];
+    for (const one of all) marks.add(one);
     // The events that were waiting enter the committer's queue first.
     this.#options.onChange();
     const notice = { type: 'put', path: redrivesPath(intake.pipeline), data: unique } as const;
     const result = intake.hasAllPartitions ? {} : { znodes: [notice] };
-    this.#commit([{ partition, name: mark.name, text: JSON.stringify(mark), expiresMs: NEVER_MS }], {
-      result,
-      onSettled,
-    });
+    this.#commit(all.map(noteOf), { result, onSettled });
     const which = `${id === undefined ? 'the events' : `event ${JSON.stringify(id)}`} of key ${JSON.stringify(key)}`;
     seams.log.warn(`cancelled ${which}: ${stopped.length} were running or waiting`);
     return stopped.length;
@@ -124,9 +125,10 @@ export class Cancels {
     const stillOwns = intake.stillOwns(owned);
     const offsets = await Promise.all(owned.map(async (one) => [one, await subscription.offsetsOf?.(one)] as const));
     if (!isRunning() || !stillOwns() || intake.loadingSinceMs !== null || intake.arriving > 0) return;
-    const isPassed = ({ ends, topicId = '' }: CancelMark): boolean =>
+    if (!intake.store.mirror.isReady) return;
+    const isPassed = ({ ends, topic, topicId = '' }: CancelMark): boolean =>
       offsets.every(([partition, now]) => {
-        const hasMoved = now?.topicId?.endsWith(topicId) === false;
+        const hasMoved = topic !== intake.topic.name || now?.topicId?.endsWith(topicId) === false;
         return now !== undefined && now.unsettled >= (hasMoved ? now.end : (ends[partition] ?? 0));
       });
     const unfinished = new Set([...scheduler.cancelled].map(({ delivery }) => delivery.key));
@@ -146,4 +148,8 @@ export class Cancels {
   get #partitions(): readonly number[] {
     return Array.from({ length: this.#options.intake.topic.propagator.partitionCount?.() ?? 0 }, (_, index) => index);
   }
+}
+
+function noteOf(mark: CancelMark): Note {
+  return { partition: mark.partition, name: mark.name, text: JSON.stringify(mark), expiresMs: NEVER_MS };
 }

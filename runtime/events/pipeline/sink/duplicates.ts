@@ -38,7 +38,8 @@ export class Duplicates {
     const { fingerprint } = event.delivery;
     if (fingerprint === undefined) return false;
     const first = this.#claims.get(fingerprint);
-    if (first !== undefined && first.status !== 'done') return first !== event;
+    if (first !== undefined && first !== event && first.status !== 'done') return true;
+    // Also if it has the claim: a damaged store may have hidden the note then.
     if (this.#noteOf(replyNoteName(fingerprint)) !== null) return true;
     if (this.#claims.size >= this.#sweepAt) this.#sweep();
     this.#claims.set(fingerprint, event);

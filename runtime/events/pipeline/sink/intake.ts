@@ -13,6 +13,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { getHeapStatistics } from 'node:v8';
 import type { Delivery } from '../../../../core/events/contracts.ts';
+import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
 import { deliveryFor } from '../../../../core/events/results/redrive.ts';
 import { takeRequest } from '../../../../core/events/results/reply.ts';
 import { CANCEL_NOTES } from '../../../../core/events/scheduling/cancel-marks.ts';
@@ -115,6 +116,7 @@ export class Intake {
     const isArriving = (partition: number): boolean => this.#arriving.some((one) => one.partition === partition);
     const stillOwns = (partition: number) => this.stillOwns([partition]);
     this.#marks = new EndMarks({ ...common, timers: scheduler.timers, isArriving, stillOwns });
+    scheduler.timers.partitionOfKey = (key) => this.#partitionOfKey(key);
     this.feed = new StoreFeed({
       store,
       scheduler,
@@ -124,7 +126,7 @@ export class Intake {
       seams,
     });
     const onLoaded = (): void => {
-      // A cancel could not find the delayed events of its key during a rebuild.
+      // The delayed events that marks cover could not be found during a rebuild.
       this.#mayHaveRedrives ||= scheduler.marks.size > 0;
       if (this.#load() === null) onChange();
     };
@@ -197,6 +199,8 @@ export class Intake {
     this.#settings = settings;
     this.scheduler.configure({ ...settings, topic: this.topic.name, index });
     this.#reader = reader;
+    // Marks may have been loaded while no sink was attached.
+    if (this.scheduler.marks.size > 0) reader.onMarks();
     if (!isStarted) this.#start();
   }
 
@@ -265,6 +269,12 @@ export class Intake {
     const count = this.store.isShared ? null : (this.topic.propagator.partitionCount?.() ?? null);
     const isMissing = count !== null && home >= count && !this.subscription.assignments().has(home);
     return isMissing && loaded.has(home % count) ? home % count : null;
+  }
+
+  #partitionOfKey(key: string): number | null {
+    const count = this.topic.propagator.partitionCount?.() ?? 1;
+    const partition = count > 1 ? partitionOfKey(key, count) : 0;
+    return this.#loaded.has(partition) ? partition : null;
   }
 
   /** @returns a function that says whether none of these partitions has moved since */
@@ -339,18 +349,20 @@ export class Intake {
     const partitions = assigned === undefined ? stored : [...wanted.keys()];
     const oldestIn = (partition: number, nowMs: number): readonly string[] => this.feed.oldestIn(partition, nowMs);
     const leftovers = await guard?.recordStart(partitions, { offsets: await offsets, oldestIn }, this.settings);
-    await store.mirror.whenReady(() => {
+    // Not inside `whenReady`, which would restore the waiting events again if `#takeMarks` finds damage.
+    for (;;) {
+      await store.mirror.whenReady(() => {});
       signal.throwIfAborted();
       const arrived = new Map([...wanted].filter(([one, its]) => subscription.assignments?.().get(one) === its));
       const marks = store.notes(CANCEL_NOTES);
       const restore = this.feed.prepare((home) => this.partitionOf(home, arrived));
-      if (!store.mirror.isReady) return;
+      if (!store.mirror.isReady) continue;
       this.#wasLoaded = true;
       for (const [partition, assignment] of arrived) this.#loaded.set(partition, assignment);
       for (const partition of assigned === undefined ? stored : arrived.keys())
         guard?.watch(partition, leftovers?.get(partition));
-      this.#takeMarks(marks, restore);
-    });
+      return this.#takeMarks(marks, restore);
+    }
   }
 
   /** Another process may have redriven dead letters or cancelled events, or the store is being rebuilt. */
@@ -365,7 +377,8 @@ export class Intake {
     const { marks } = this.scheduler;
     for (const { text } of notes) marks.add(JSON.parse(text));
     restore();
-    for (const key of new Set(marks.all().map(({ key }) => key))) this.feed.loadDelayedOf(key);
+    for (const key of new Set(marks.all().map(({ key }) => key)))
+      this.feed.loadDelayedOf(key, (delivery) => marks.cover(delivery));
     if (notes.length > 0) this.#reader?.onMarks();
   }
 

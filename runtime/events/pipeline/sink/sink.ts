@@ -324,12 +324,13 @@ export class Sink implements IntakeReader {
     return count;
   }
 
-  /** @returns how many events it held, once the cancel is durable; null if it is not running, and has done nothing */
+  /** @returns how many events it held, once the cancel is durable; null if it cannot cancel now, and has done nothing */
   async cancel(selection: CancelSelection): Promise<number | null> {
     const ends = this.isRunning ? await this.#cancels.ends() : null;
     if (ends === null || !this.isRunning) return null;
     const outcomes: boolean[] = [];
     const count = this.#cancels.cancel(selection, ends, (isCommitted) => outcomes.push(isCommitted));
+    if (count === null) return null;
     await this.#until(() => outcomes.length > 0);
     if (outcomes[0] === true) return count;
     throw new Error(

@@ -224,18 +224,19 @@ export class StoreFeed {
     if (!this.#options.scheduler.unload(event)) this.#takenIn(home).add(id);
   }
 
-  /** Gives the scheduler a key's delayed events, also those that are not due, so that they can be cancelled. */
-  loadDelayedOf(key: string | null): void {
+  /** Gives the scheduler a key's delayed events that match, also those that are not due, so that they can be cancelled. */
+  loadDelayedOf(key: string | null, matches: (delivery: Delivery) => boolean): void {
     const { store, seams } = this.#options;
-    this.#restore(store.delayedOf(key), momentOf(seams.clock));
+    this.#restore(
+      store.delayedOf(key, ({ text }) => matches(deliveryIn(text))),
+      momentOf(seams.clock),
+    );
   }
 
   /** Copies of a key's delayed events that the scheduler does not have, the earliest first. */
   delayedOf(key: string): PendingEvent[] {
     const counts = new StatusCounts();
-    const entries = this.#options.store
-      .delayedOf(key)
-      .filter(({ partition, id }) => !this.#taken.get(partition)?.has(id));
+    const entries = this.#options.store.delayedOf(key, ({ partition, id }) => !this.#taken.get(partition)?.has(id));
     const events = entries.map((entry) => {
       const event = new PendingEvent(entry.partition, null);
       const stored = storedEventOf(entry);

@@ -113,9 +113,9 @@ export class PipelineStore {
     return this.mirror.read((records) => tombstonesIn(records, keys), []);
   }
 
-  /** The stored delayed events of a key. */
-  delayedOf(key: string | null): WaitingEntry[] {
-    return this.mirror.read((records) => records.delayedOf(key), []);
+  /** The stored delayed events of a key that match. */
+  delayedOf(key: string | null, matches?: (entry: WaitingEntry) => boolean): WaitingEntry[] {
+    return this.mirror.read((records) => records.delayedOf(key, matches), []);
   }
 
   /** @returns why the event cannot be stored, as a string */

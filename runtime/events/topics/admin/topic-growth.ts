@@ -12,7 +12,6 @@
  * of deduplication (SPEC G23).
  */
 
-import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { encodeOffset, parseGroup } from '../../../../core/events/groups/group-state.ts';
 import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
 import { readStateEvent } from '../../../../core/events/state/state-log.ts';
@@ -29,6 +28,7 @@ import { encodeTopic, TOPIC_PARTITIONS_MAX, type TopicContent } from '../../../.
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';
+import { scanPartition } from '../consume/topic-scan.ts';
 import type { ConsumerGroup } from '../groups/consumer-group.ts';
 import { PARTITIONS_MAX } from '../owners/owner-placement.ts';
 import type { TopicLog } from '../topic-log.ts';
@@ -66,26 +66,33 @@ export async function groupsOf(znodes: EventZnodes, topic: string): Promise<read
   return groups;
 }
 
-/** @param state  the events of the pipeline's state topic  @throws TopicInUseError if operators have entries there */
-export async function checkNoState(
-  { topic, pipeline }: { readonly topic: string; readonly pipeline: string },
-  state: AsyncIterable<readonly CloudEvent[]>,
-): Promise<void> {
-  const live = new Set<string | undefined>();
-  for await (const events of state) {
-    for (const event of events) {
-      const { partitionkey, data } = event;
-      if (readStateEvent(event) === null) continue;
-      if (data === undefined) live.delete(partitionkey);
-      else live.add(partitionkey);
+/** The entries that a pipeline's operators have in its state topic. Each `read` continues where the last one has ended. */
+export class OperatorEntries {
+  readonly #live = new Set<string | undefined>();
+  readonly #next = new Map<number, number>();
+
+  async read(state: TopicLog, signal: AbortSignal): Promise<void> {
+    for (const partition of state.partitions) {
+      for await (const { events, next } of scanPartition(partition, signal, this.#next.get(partition.index))) {
+        for (const { event } of events) {
+          if (readStateEvent(event) === null) continue;
+          if (event.data === undefined) this.#live.delete(event.partitionkey);
+          else this.#live.add(event.partitionkey);
+        }
+        this.#next.set(partition.index, next);
+      }
     }
   }
-  if (live.size === 0) return;
-  const why = `the operators of pipeline ${pipeline} keep state by partition (entries: ${live.size})`;
-  throw new TopicInUseError(
-    topic,
-    `cannot grow: ${why}; wait until they have none, or use a new pipeline on a new topic`,
-  );
+
+  /** @throws TopicInUseError if there are any */
+  checkNone({ topic, name }: ConsumerGroup): void {
+    if (this.#live.size === 0) return;
+    const why = `the operators of pipeline ${name} keep state by partition (entries: ${this.#live.size})`;
+    throw new TopicInUseError(
+      topic,
+      `cannot grow: ${why}; wait until they have none, or use a new pipeline on a new topic`,
+    );
+  }
 }
 
 /**

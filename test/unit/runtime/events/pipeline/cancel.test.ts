@@ -149,6 +149,31 @@ t('a cancel lasts through a rename', async () => {
   assert.equal(calls, ['deaf', 'after']);
 });
 
+t('with an id, it leaves the other delayed events in the store', async () => {
+  const options: RigOptions<unknown> = { handler: () => ({ handle: ({ id }) => void calls.push(id) }) };
+  const rig = await HandlerRig.start(options);
+  await rig.publish(
+    range(2500, (at) => `late${at}`),
+    rig.in(DAY),
+  );
+  await rig.topology.advance(1000);
+  const { storeBytes } = rig.status;
+  assert.is(await rig.topology.cancel('p', { key: null, id: 'late2400' }), 1);
+  assert.ok(rig.status.storeBytes < storeBytes);
+  await rig.topology.advance(DAY);
+  assert.is(calls.length, 2499);
+});
+
+t('it covers a delayed event from the topic that the pipeline read before, whatever its time says', async () => {
+  const rig = await HandlerRig.start(rigOf({}));
+  await rig.publish(['first:bob', 'second:bob']);
+  await rig.publish(['late:ada'], { ...rig.in(DAY), time: rig.in(DAY).notbefore });
+  await rig.restart(rigOf({ pipeline: { topic: 'other' } }));
+  assert.is(await rig.topology.cancel('p', { key: 'ada' }), 1);
+  await rig.topology.advance(2 * DAY);
+  assert.equal(calls, ['first', 'second']);
+});
+
 t('a mark is removed once its events are finished', async () => {
   const rig = await HandlerRig.start(rigOf({}));
   await rig.publish(['slow:ada']);

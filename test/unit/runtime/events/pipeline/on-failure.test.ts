@@ -184,4 +184,15 @@ t("a later reply must match the topic's reply schema", async () => {
   assert.match(topology.deadLetters()[0]?.cause.message ?? '', /the reply .*9/);
 });
 
+t('an event that expires during its last attempt still reaches onFailure, and keeps its dead letter', async () => {
+  const rig = await HandlerRig.start({
+    failures: true,
+    settings: { timeoutMs: 1000, retry: { attempts: 1 }, onExpired: 'drop' },
+    handler: () => ({ handle: never, onFailure: () => ({ events: emit('undone') }) }),
+  });
+  await rig.publish(['a:ada'], { expiresat: rig.in(500).notbefore });
+  await rig.topology.advance(60_000);
+  assert.equal([rig.emitted, rig.topology.deadLetters().length], [['undone'], 1]);
+});
+
 t.run();
