@@ -81,15 +81,16 @@ t('damaged state stops its pipeline, with the way out everywhere, until the loss
   assert.is(await shop.get('bob'), 'older');
 });
 
-t('a sound store is rebuilt once a start finds that its topic has lost records', async () => {
+t('a sound store is rebuilt once a read finds that its topic has lost records', async () => {
   shop.flip(LOG, 'newer');
-  // Without it, the start checks the whole segment.
-  shop.remove(`${STATE}/segment-checkpoint`);
   await shop.start({ adminPort: 0 });
+  // Saving the store after this commit reads the end of the topic.
+  await shop.runtime.publish('in', { type: 'set', partitionkey: 'di', data: 'new' });
   await readyzSays(503, /state in keep\.state\/0: .*offsets 6 to 6 are lost/);
-  const waiting = shop.get('bob');
+  // The rebuild waits at the loss, before cy.
+  await eventually(() => shop.runtime.pipelines.status().pipelines[0]?.keys === 2);
   await accept();
-  assert.equal([await waiting, await shop.get('ada')], ['older', 'current']);
+  assert.equal(await Promise.all(['bob', 'cy', 'di'].map((key) => shop.get(key))), ['older', 'last', 'new']);
 });
 
 t('an accepted loss does not cover later damage next to it', async () => {

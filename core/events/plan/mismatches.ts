@@ -173,29 +173,29 @@ const WAITING_EVENT: StoreCounts = { ...NO_STORE, waiting: 1, operatorKeys: 0 };
  * Counts the content of a state topic, in which later events replace earlier ones. To bound memory and time, it stops when the counts
  * reach `STORE_COUNTED_MAX`, although later events may delete some of what it has counted.
  */
-export async function countStore(
-  scan: AsyncIterable<readonly CloudEvent[]>,
-): Promise<Pick<Leftovers, keyof StoreCounts>> {
-  const live = new Map<string | undefined, StoreCounts>();
-  const sum = { keys: 0, operatorKeys: 0, timers: 0, waiting: 0 };
-  const add = (counts: StoreCounts | undefined, sign: 1 | -1): void => {
-    for (const name of ['keys', 'operatorKeys', 'timers', 'waiting'] as const)
-      sum[name] += sign * (counts?.[name] ?? 0);
-  };
-  for await (const events of scan) {
-    for (const event of events) {
-      const counts = countsOf(event);
-      // Behind waiting events alone, operators may have entries, and these decide whether the topic can change.
-      if (isStoreCut(sum) && counts !== OPERATOR_ENTRY) continue;
-      add(live.get(event.partitionkey), -1);
-      add(counts, 1);
-      if (counts === undefined) live.delete(event.partitionkey);
-      else live.set(event.partitionkey, counts);
-    }
-    if (isStoreCut(sum) && sum.keys + sum.timers > 0) break;
+export class StoreTally {
+  readonly #live = new Map<string | undefined, StoreCounts>();
+  readonly #sum = { keys: 0, operatorKeys: 0, timers: 0, waiting: 0 };
+
+  /** Behind waiting events alone, operators may have entries, and these decide whether the topic can change. */
+  get hasEnough(): boolean {
+    return isStoreCut(this.#sum) && this.#sum.keys + this.#sum.timers > 0;
   }
-  const { operatorKeys, ...others } = sum;
-  return operatorKeys === 0 ? others : sum;
+
+  get counts(): Pick<Leftovers, keyof StoreCounts> {
+    const { operatorKeys, ...others } = this.#sum;
+    return operatorKeys === 0 ? others : { ...others, operatorKeys };
+  }
+
+  add(event: CloudEvent): void {
+    const counts = countsOf(event);
+    if (isStoreCut(this.#sum) && counts !== OPERATOR_ENTRY) return;
+    const before = this.#live.get(event.partitionkey);
+    for (const name of ['keys', 'operatorKeys', 'timers', 'waiting'] as const)
+      this.#sum[name] += (counts?.[name] ?? 0) - (before?.[name] ?? 0);
+    if (counts === undefined) this.#live.delete(event.partitionkey);
+    else this.#live.set(event.partitionkey, counts);
+  }
 }
 
 /** Undefined for a tombstone, and for what is not counted. */

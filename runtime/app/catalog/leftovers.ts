@@ -1,6 +1,7 @@
 /** Counts what a pipeline has left in a place where it no longer reads, and deletes it. */
 
 import type { Delivery } from '../../../core/events/contracts.ts';
+import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import { parseOffset } from '../../../core/events/groups/group-state.ts';
 import {
   type CatalogEntry,
@@ -10,7 +11,7 @@ import {
   type Place,
   type TopicPlace,
 } from '../../../core/events/plan/catalog.ts';
-import { COUNTED_MAX, countStore, NOTHING_LEFT } from '../../../core/events/plan/mismatches.ts';
+import { COUNTED_MAX, NOTHING_LEFT, StoreTally } from '../../../core/events/plan/mismatches.ts';
 import { deadLetterIn, deadLetterTopicOf } from '../../../core/events/results/dead-letter.ts';
 import { stateTopicOf } from '../../../core/events/state/state-log.ts';
 import { OWN_TOPICS_PATH, replyTopicOf } from '../../../core/events/topics/names.ts';
@@ -33,6 +34,15 @@ export async function countLeftovers(topics: StoredTopics, entry: CatalogEntry, 
     ? await topics.use(dead, (topic) => countUnsettled(znodes, topic, `${storedName}.redrive`, isOwn))
     : null;
   return { ...NOTHING_LEFT, ...events, ...store, deadLetters: letters?.count ?? 0 };
+}
+
+export async function countStore(scan: AsyncIterable<readonly CloudEvent[]>): Promise<StoreTally['counts']> {
+  const tally = new StoreTally();
+  for await (const events of scan) {
+    for (const event of events) tally.add(event);
+    if (tally.hasEnough) break;
+  }
+  return tally.counts;
 }
 
 function lettersOf(storedName: string, { propagator, letters }: Place): TopicPlace {

@@ -1,9 +1,10 @@
 /** Counting what a pipeline has in its state topic. */
 
 import type { CloudEvent, EventInit } from '../../../../../core/events/envelope/envelope.ts';
-import { countStore, listOf, STORE_COUNTED_MAX } from '../../../../../core/events/plan/mismatches.ts';
+import { listOf, STORE_COUNTED_MAX } from '../../../../../core/events/plan/mismatches.ts';
 import { stateEvent } from '../../../../../core/events/state/state-log.ts';
 import { storeEvent } from '../../../../../core/events/state/store-records.ts';
+import { countStore } from '../../../../../runtime/app/catalog/leftovers.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const t = suite('core/events/plan/mismatches');
