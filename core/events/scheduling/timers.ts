@@ -30,6 +30,8 @@ export class PendingTimer extends PendingEvent {
   nextMs: number | null = null;
   /** The partition that has that record now. */
   nextPartition: number;
+  /** Its key's record when it was about to start. It can be given up while the store is being rebuilt. */
+  record: string | null | undefined = undefined;
 
   constructor({ partition, key }: KeyAddress) {
     super(partition, null);
@@ -216,7 +218,7 @@ export class Timers {
 
   /** Removes and returns the next timer that is ready to be queued, or null. */
   takeReleased(): PendingTimer | null {
-    const [timers] = this.#released;
+    const timers: PartitionTimers | undefined = this.#released.values().next().value;
     const timer = timers?.overdue.first;
     if (timers === undefined || timer === undefined) return null;
     if (this.#released.size > 1) this.#released.delete(timers);

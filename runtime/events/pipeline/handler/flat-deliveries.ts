@@ -5,7 +5,8 @@ import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 
 export interface FlatDeliveries {
   readonly topic: string;
-  readonly topicId: string;
+  /** Timers have none. */
+  readonly topicId: string | undefined;
   readonly events: readonly CloudEvent[];
   readonly keys: readonly (string | null)[];
   /** Empty if no delivery is a request. */
@@ -21,7 +22,7 @@ const DELIVERIES_MIN = 8;
 /** @returns null if there are few, they come from different topics, or one has other fields */
 export function flatten(deliveries: readonly Delivery[]): FlatDeliveries | null {
   const { topic, topicId } = deliveries[0] ?? {};
-  if (deliveries.length < DELIVERIES_MIN || topic === undefined || topicId === undefined) return null;
+  if (deliveries.length < DELIVERIES_MIN || topic === undefined) return null;
   const events: CloudEvent[] = [];
   const keys: (string | null)[] = [];
   const numbers = new Float64Array(NUMBERS * deliveries.length);
@@ -55,8 +56,8 @@ export function unflatten({ topic, topicId, events, keys, replyIds, numbers }: F
       offset,
       key,
       event,
-      topicId,
     };
+    if (topicId !== undefined) delivery.topicId = topicId;
     if (!Number.isNaN(timeMs)) delivery.timeMs = timeMs;
     if (!Number.isNaN(assignment)) delivery.assignment = assignment;
     const replyId = replyIds[index];

@@ -23,6 +23,7 @@ import { queueOf } from '../../../../core/events/scheduling/key-queue.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import { decideAfterFailure, type GivenUp, type Retry } from '../../../../core/events/scheduling/poison.ts';
 import type { ParkedSelection, Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
+import { PendingTimer } from '../../../../core/events/scheduling/timers.ts';
 import {
   keyRecordText,
   parseKeyRecord,
@@ -108,8 +109,6 @@ export class Executor implements RunSource, CommitListener {
   #now: Moment;
   /** Of the key that `peek` has found last. */
   #record: string | null = null;
-  /** As each timer found it. A timer can be given up while the store is being rebuilt. */
-  readonly #recordsOfTimers = new WeakMap<PendingEvent, string | null>();
   /** Elapsed time of the last success. */
   #succeededMs = Number.NEGATIVE_INFINITY;
 
@@ -137,7 +136,7 @@ export class Executor implements RunSource, CommitListener {
     for (;;) {
       const next = this.#scheduler.peek(this.#now);
       if (next === null || !this.#canRead(next)) return null;
-      if (next.isTimer && !this.#findTimer(next)) {
+      if (next instanceof PendingTimer && !this.#findTimer(next)) {
         this.#commit({ events: this.#scheduler.takeRun(1, this.#now), fate: 'cancelled', result: NOTHING });
         continue;
       }
@@ -222,11 +221,11 @@ export class Executor implements RunSource, CommitListener {
   }
 
   /** The events before a timer may have moved or cancelled it (E84). @returns whether one of the key's timers is still due */
-  #findTimer(firing: PendingEvent): boolean {
+  #findTimer(firing: PendingTimer): boolean {
     const delivery = timerDelivery(firing.delivery, this.#options.pipeline, this.#record);
     if (delivery?.event.id !== firing.delivery.event.id) firing.givenUp = null;
     if (delivery !== null) firing.delivery = delivery;
-    this.#recordsOfTimers.set(firing, this.#record);
+    firing.record = this.#record;
     return delivery !== null;
   }
 
@@ -551,7 +550,7 @@ export class Executor implements RunSource, CommitListener {
     const timer = timerIn(firing.delivery.event);
     if (timer === null || keys === null) return undefined;
     const latest = keys.latest(addressOf([firing]).key);
-    const record = this.#options.isStoreReady() ? latest : this.#recordsOfTimers.get(firing);
+    const record = this.#options.isStoreReady() ? latest : firing instanceof PendingTimer ? firing.record : undefined;
     return record === undefined ? undefined : keyRecordText(withoutTimer(parseKeyRecord(record), timer, how));
   }
 
