@@ -9,7 +9,7 @@ export default defineHandler<undefined, Counter>({
   create: () => ({
     handle({ data }, { state }) {
       const command = data as Command;
-      if (command.report) return { reply: progress() };
+      if (command.report) return { reply: progress(command) };
       if (command.forward) {
         const events = command.forward.map((next) => ({ type: 'command', partitionkey: next.key, data: next }));
         return { events: events.map((event) => ({ topic: 'commands', event })) };

@@ -10,7 +10,7 @@ export default defineWorkflow({
   startOn: 'command',
   async run({ data }, { step, waitFor, emit }) {
     const command = data as Command;
-    if (command.report) return progress();
+    if (command.report) return progress(command);
     for (const next of command.forward ?? [])
       emit('next', 'commands', { type: 'command', partitionkey: next.key, data: next });
     let sum = 0;

@@ -47,8 +47,10 @@ export function scenariosFor({ keys }: BenchOptions): readonly Scenario[] {
       run: (side, options) => onEmptyDirectory(side, options, (server) => idle(server, options)),
     },
     {
-      rows: { late: `${count(timersFor(keys))} timers due in one second, p99 late, ms` },
-      runsOnce: true,
+      rows: {
+        lateCold: `${count(timersFor(keys))} timers due in one second, the first of the process, p99 late, ms`,
+        late: `${count(timersFor(keys))} more timers due in one second, p99 late, ms`,
+      },
       run: (side, options) => onEmptyDirectory(side, options, (server) => timers(server, timersFor(keys))),
     },
     {
@@ -128,11 +130,16 @@ async function idle({ pids }: KeysServer, { warmup, seconds }: BenchOptions): Pr
 async function timers(server: KeysServer, count: number): Promise<Figures> {
   const trialMs = performance.now();
   await forward(server, count / 5, (at) => ({ key: `trial${at}`, add: 1 }));
-  const firstDueMs = Date.now() + Math.ceil((performance.now() - trialMs) * 7) + 2000;
-  await forward(server, count, (at) => ({ key: `k${at}`, dueMs: firstDueMs + Math.floor((at * 1000) / count) }));
-  if (Date.now() > firstDueMs) throw new Error('the first timers were due before the last were set');
-  await delay(firstDueMs + 1500 - Date.now());
-  return { late: (await progressUntil(server, ({ fired }) => fired >= count)).lateP99Ms };
+  const setUpMs = Math.ceil((performance.now() - trialMs) * 7) + 2000;
+  const burst = async (skip: number): Promise<number> => {
+    const firstDueMs = Date.now() + setUpMs;
+    const dueMsAt = (at: number): number => firstDueMs + Math.floor((at * 1000) / count);
+    await forward(server, count, (at) => ({ key: `k${skip + at}`, dueMs: dueMsAt(at) }));
+    if (Date.now() > firstDueMs) throw new Error('the first timers were due before the last were set');
+    await delay(firstDueMs + 1500 - Date.now());
+    return (await progressUntil(server, ({ fired }) => fired >= skip + count, skip)).lateP99Ms;
+  };
+  return { lateCold: await burst(0), late: await burst(count) };
 }
 
 async function restarts(side: KeysSide, { directory, keys, repeats }: BenchOptions): Promise<readonly Figures[]> {
@@ -226,9 +233,13 @@ async function forward(server: KeysServer, count: number, commandAt: (at: number
   await progressUntil(server, ({ added }) => added - before >= count);
 }
 
-async function progressUntil(server: KeysServer, isReached: (progress: Progress) => boolean): Promise<Progress> {
+async function progressUntil(
+  server: KeysServer,
+  isReached: (progress: Progress) => boolean,
+  skip = 0,
+): Promise<Progress> {
   for (; ; await delay(100)) {
-    const progress = (await server.call({ key: 'report', report: true })) as Progress;
+    const progress = (await server.call({ key: 'report', report: true, skip })) as Progress;
     if (isReached(progress)) return progress;
   }
 }

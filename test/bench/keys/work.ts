@@ -16,6 +16,8 @@ export interface Command {
   readonly waits?: true;
   /** The reply is the handler's `Progress`. */
   readonly report?: true;
+  /** For a report: how many of the first timers to leave out of its lateness. */
+  readonly skip?: number;
 }
 
 export interface Counter {
@@ -43,8 +45,8 @@ export function onFired(dueMs: number): void {
   lateMs.push(Date.now() - dueMs);
 }
 
-export function progress(): Progress {
-  return { added, fired: lateMs.length, lateP99Ms: percentile(lateMs, 0.99) };
+export function progress({ skip = 0 }: Command): Progress {
+  return { added, fired: lateMs.length, lateP99Ms: percentile(lateMs.slice(skip), 0.99) };
 }
 
 export function percentile(values: readonly number[], share: number): number {

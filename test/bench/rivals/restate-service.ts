@@ -26,7 +26,7 @@ const restate = createRequire(`${installDir}/`)('@restatedev/restate-sdk');
 const COUNTER = { name: 'counter' };
 
 async function run(context: Context, command: Command): Promise<unknown> {
-  if (command.report) return progress();
+  if (command.report) return progress(command);
   if (command.forward) {
     for (const next of command.forward) context.objectSendClient(COUNTER, next.key).run(next);
     return null;
