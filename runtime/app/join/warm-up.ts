@@ -42,6 +42,8 @@ export async function loadOwnerCode(): Promise<void> {
     import('../../client/bus-client.ts'),
     import('../../client/index.ts'),
     import('../../events/pipeline/pipelines.ts'),
+    import('../../events/pipeline/state/store-folders.ts'),
+    import('../../events/store/sqlite-engine.ts').then(({ preloadEngine }) => preloadEngine()),
     import('../../events/shared/client-znodes.ts'),
     import('../../events/shared/tree-access/client-tree.ts'),
     import('../../events/topics/open-event-log.ts'),

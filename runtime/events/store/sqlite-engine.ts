@@ -50,6 +50,15 @@ function connect(): Libsql.Database {
   }
 }
 
+/** For a process that waits to take over. */
+export function preloadEngine(): void {
+  try {
+    connect().close();
+  } catch {
+    // The first store that is opened reports it.
+  }
+}
+
 /** A damaged header or schema causes all sorts of errors, so every error of SQLite is damage unless it is the machine's fault. */
 function translate(cause: unknown): unknown {
   const { rawCode } = cause as { rawCode?: number };
