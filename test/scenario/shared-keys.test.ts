@@ -11,6 +11,7 @@ import { findFreePorts } from '../support/free-ports.ts';
 import { range } from '../support/handler-rig.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
+import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
 const t = suite('scenario/shared keys', { timeoutMs: 90_000 });
 
@@ -18,6 +19,7 @@ const KEYS = range(12, (n) => `k${n}`);
 const PATIENCE = { withinMs: 60_000 };
 const log = (): void => {};
 const fired: string[] = [];
+const stores = makeTemporaryDirectory('shared-keys');
 let brokers: string;
 let server: Runtime;
 let first: Runtime;
@@ -39,7 +41,8 @@ async function startWorker(worker: string): Promise<Runtime> {
   });
   const propagator = { use: 'kafka', options: { brokers, partitions: 4 } };
   const pipelines = [{ name: 'visits', topic: 'in', propagator, handler: { use, threads: 0 } }];
-  return await start({ config: { ensemble: { connect: server.connectString, name: 'shop' }, pipelines }, log });
+  const ensemble = { connect: server.connectString, name: 'shop', storeDir: stores.path };
+  return await start({ config: { ensemble, pipelines }, log });
 }
 
 const visit = (partitionkey: string) => ({ type: 'visit', partitionkey });
@@ -240,5 +243,7 @@ t('a timer waits for the backlog of its partition, which has the event that canc
   }, PATIENCE);
   assert.equal(fired, [kept]);
 });
+
+t.after(() => stores.remove());
 
 t.run();

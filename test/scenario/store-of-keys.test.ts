@@ -113,6 +113,15 @@ t('an event follows the overdue timer of its key, also behind thousands of other
   }
 });
 
+t('a directory with nothing but stores of keys starts empty, and takes no state from them', async () => {
+  await sendAll(await restart('source'), 'in', 'old');
+  const copy = () =>
+    cpSync(join(directory.path, 'source/stores'), join(directory.path, 'bare/stores'), { recursive: true });
+  const app = await restart('bare', { meanwhile: copy });
+  await sendAll(app, 'in', 'new');
+  await untilAll(app, ['new']);
+});
+
 t('of the two states that an earlier release left a key with, the newer stays, with the timers of both', async () => {
   const app = await restart('split');
   await app.request('in', { type: 'first', partitionkey: 'other' });

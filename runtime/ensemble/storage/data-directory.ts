@@ -126,9 +126,9 @@ function checkRoot(path: string, layout: DataDirectorySpec['layout']): void {
   }
 }
 
-/** What an unused data directory may contain: our locks, secret and claim on a backup, hidden files, lost+found, ZooKeeper's markers. */
+/** What an unused data directory may contain: our locks, secret, claim on a backup and stores of keys, hidden files, lost+found, ZooKeeper's markers. */
 const OWN_NAMES =
-  /^(\..*|threadkeeper\.(lock\..*|(session-secret|continuous)(\.tmp)?)|lost\+found|initialize|zookeeper_server\.pid|version-2\.damaged-\d+)$/;
+  /^(\..*|threadkeeper\.(lock\..*|(session-secret|continuous)(\.tmp)?)|stores|lost\+found|initialize|zookeeper_server\.pid|version-2\.damaged-\d+)$/;
 
 const REPLICA_NAME = /^(0|[1-9]\d{0,2})$/;
 
