@@ -276,6 +276,18 @@ t('the backup continues when the replica whose history it copies is killed, and 
   assert.equal(await idsIn(await openThree()), ['before-1', 'after-1', 'before-leader', 'after-leader']);
 });
 
+t('the backup continues after an election that no write follows', async () => {
+  const config = { ...configOf(), topics: {} };
+  const runtime = await start({ config, flags: { replicas: 3 }, cwd: directory.path, log: () => undefined });
+  runtimes.push(runtime);
+  // A session that moves is a write too, so only some of these elections are quiet.
+  for (let count = 0; count < 4; count += 1) {
+    await safe(runtime);
+    await runtime.killReplica('leader');
+  }
+  await safe(runtime);
+});
+
 t('a data directory that has lost all its topics does not become the newest moment', async () => {
   const first = await open();
   await order(first, 'only');

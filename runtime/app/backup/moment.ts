@@ -17,7 +17,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { quorumSize } from '../../../core/ensemble/zab/quorum.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { type PeerId, toPeerId } from '../../../core/kit/ids.ts';
-import { counterOf, epochOf, toZxid, type Zxid } from '../../../core/kit/zxid.ts';
+import { counterOf, epochOf, firstZxidOf, toZxid, type Zxid } from '../../../core/kit/zxid.ts';
 import type { Client } from '../../client/client.ts';
 import type { EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
 import type { PinnedPartition } from '../../ensemble/replica/link-service.ts';
@@ -343,14 +343,15 @@ function reasonToRetry(error: unknown): string {
 
 /**
  * The last txn that anybody can have seen; null if that is unknown. Only the leader knows it, and only while a quorum follows it: a
- * leader that has just ended may have committed more than its followers know.
+ * leader that has just ended may have committed more than its followers know. Until a new leader commits a txn, it is the first zxid
+ * of its epoch.
  * @param present  the voters that were at the rendezvous
  */
 export function committedZxid(present: readonly ReplicaPosition[], voterCount: number): Zxid | null {
   for (const { role } of present) {
-    if (role.state !== 'leading' || !role.active) continue;
-    const serving = present.filter((one) => one.role.epoch === role.epoch);
-    if (serving.length >= quorumSize(voterCount)) return toZxid(Math.max(...serving.map((one) => one.appliedZxid)));
+    if (role.state !== 'leading' || !role.active || role.epoch === null) continue;
+    const applied = present.filter((one) => one.role.epoch === role.epoch).map((one) => one.appliedZxid);
+    if (applied.length >= quorumSize(voterCount)) return toZxid(Math.max(firstZxidOf(role.epoch), ...applied));
   }
   return null;
 }
