@@ -100,4 +100,21 @@ t('a seek clears the delayed events, says so, and keeps state and timers', async
   assert.is(await runtime.stateOf('visits', 'ada'), 2);
 });
 
+t('a seek clears many delayed events a page at a time, and keeps those that are published meanwhile', async () => {
+  const { runtime, send } = await startCounter();
+  const lines: string[] = [];
+  console.error = (text) => void lines.push(String(text));
+  const status = () => runtime.pipelines.status().pipelines[0];
+  const notbefore = new Date(Date.now() + 3_600_000).toISOString();
+  const delay = (count: number) =>
+    runtime.publish('in', new Array(count).fill({ type: 'visit', partitionkey: 'ada', notbefore }));
+  await delay(3500);
+  await eventually(() => status()?.stored === 3500);
+  await (await runtime.eventLog()).seek('in', 'visits', 'end');
+  await eventually(() => lines.some((line) => /has cleared at least 1000 delayed/.test(line)));
+  await delay(1200);
+  await send('visit', 'ada');
+  await eventually(() => status()?.delayed === 1200 && status()?.stored === 1200);
+});
+
 t.run();

@@ -152,15 +152,16 @@ export class StoredRecords {
     }
   }
 
-  /** The delayed events of a partition that a seek has yet to be applied to. It visits all, once for each seek. */
-  *unseekedIn(partition: number, seek: number): Generator<WaitingEntry> {
-    if (seek === 0 || this.#store.get(`s${partition}`) === String(seek)) return;
-    for (let from = ''; ; ) {
-      const entries = this.due('delayed', partition, { from, limit: PAGE });
-      yield* entries.flatMap(({ name }) => this.delayed(partition, Number(name)) ?? []);
-      if (entries.length < PAGE) return;
-      from = `${entries.at(-1)?.at}\0`;
-    }
+  /**
+   * A page of the delayed events of a partition that a seek has yet to be applied to.
+   * @param from  '' for the first page
+   * @returns also where the next page begins; null after the last
+   */
+  unseekedIn(partition: number, seek: number, from: string): { entries: WaitingEntry[]; next: string | null } {
+    if (seek === 0 || this.#store.get(`s${partition}`) === String(seek)) return { entries: [], next: null };
+    const page = this.due('delayed', partition, { from, limit: PAGE });
+    const entries = page.flatMap(({ name }) => this.delayed(partition, Number(name)) ?? []);
+    return { entries, next: page.length < PAGE ? null : `${page.at(-1)?.at}\0` };
   }
 
   markSeeked(partition: number, seek: number): void {

@@ -463,9 +463,11 @@ export class Sink implements IntakeReader {
       const facts = { meanMs: runner.load.meanMs ?? 0, isOutage: this.#executor.outage !== null };
       this.#scheduler.index.relieve(now.elapsedMs, facts);
     }
+    // Before `run`: a wait that ends right after it would neither start a commit nor set the alarm.
+    const indexMs = this.#committer.index.waitMs();
     this.#committer.run();
     intake.pullIfRoom();
-    this.#setAlarm(this.#waitMs(now, isBlocked), now);
+    this.#setAlarm(this.#waitMs(now, indexMs, isBlocked), now);
     const isWaiting =
       intake.loadingSinceMs !== null ||
       !intake.store.mirror.isReady ||
@@ -486,12 +488,12 @@ export class Sink implements IntakeReader {
     return running < slots;
   }
 
-  #waitMs(now: Moment, isBlocked: boolean): number | null {
+  #waitMs(now: Moment, indexMs: number | null, isBlocked: boolean): number | null {
     const waitMs = Math.min(
       this.#scheduler.waitMs(now) ?? Infinity,
       this.intake.feed.waitMs(now) ?? Infinity,
       // At 0, the committer is already working on it.
-      this.#committer.index.waitMs() || Infinity,
+      indexMs || Infinity,
       isBlocked ? STUCK_MS : Infinity,
     );
     return waitMs === Infinity ? null : waitMs;

@@ -28,7 +28,8 @@ import {
 } from '../../../../core/events/state/stored-records.ts';
 import { ringHash } from '../../../../core/kit/placement/hash-ring.ts';
 import { momentOf, type Seams } from '../../shared/seams.ts';
-import { isCleared, type PipelineStore, removalOf, storedEventOf } from '../state/pipeline-store.ts';
+import { isCleared, type PipelineStore, storedEventOf } from '../state/pipeline-store.ts';
+import { SeekSweep } from './seek-sweep.ts';
 
 /** How many entries of a partition it takes at a time. It takes more timers once half of these have left. */
 const TAKE_MAX = 1024;
@@ -53,10 +54,7 @@ export class StoreFeed {
   readonly #cursors: Readonly<Record<DueKind, DueCursors>>;
   /** By home: the ids of the stored delayed events that the scheduler has. */
   readonly #taken = new Map<number, Set<number>>();
-  /** Waiting events that a seek has cleared, and that are still in the topic. */
-  #cleared: StoreRecord[] = [];
-  /** Those of them that are delayed. */
-  readonly #clearedDelayed = new WeakSet<StoreRecord>();
+  readonly #sweep: SeekSweep;
   #maySplit = false;
   /** Wall time at which it has more to give. */
   #nextMs = Infinity;
@@ -64,6 +62,7 @@ export class StoreFeed {
 
   constructor(options: StoreFeedOptions) {
     this.#options = options;
+    this.#sweep = new SeekSweep(options);
     const cursorsOf = (kind: DueKind): DueCursors =>
       new DueCursors((home, range) =>
         options.partitionOf(home) === null ? [] : this.#read((records) => records.due(kind, home, range), []),
@@ -92,7 +91,7 @@ export class StoreFeed {
       sum.delayed += Math.max(0, delayed - (this.#taken.get(home)?.size ?? 0));
       sum.bytes += bytes;
     }
-    for (const record of this.#cleared) if (this.#clearedDelayed.has(record) && sum.delayed > 0) sum.delayed -= 1;
+    sum.delayed = Math.max(0, sum.delayed - this.#sweep.delayedCount);
     return sum;
   }
 
@@ -168,32 +167,20 @@ export class StoreFeed {
   prepare(partitionOf: (home: number) => number | null): () => void {
     const { store, seekOf, scheduler, seams } = this.#options;
     const queued: { readonly partition: number; readonly stored: StoredEvent }[] = [];
-    const cleared: StoreRecord[] = [];
+    const sweeps: (() => void)[] = [];
     for (const home of Object.keys(store.mirror.counts.partitions).map(Number)) {
       const partition = partitionOf(home);
       if (partition === null) continue;
       const seek = seekOf(partition);
-      const before = cleared.length;
-      this.#read((records) => {
-        for (const entry of records.queued(home)) {
-          if (isCleared(entry, seek)) cleared.push(removalOf({ id: entry.id, home }));
-          else queued.push({ partition, stored: storedEventOf(entry) });
-        }
-        for (const entry of records.unseekedIn(home, seek)) {
-          if (!isCleared(entry, seek)) continue;
-          const removal = removalOf({ id: entry.id, home });
-          cleared.push(removal);
-          this.#clearedDelayed.add(removal);
-        }
-        if (cleared.length === before) records.markSeeked(home, seek);
-      }, undefined);
-      if (cleared.length > before && store.mirror.isReady)
-        seams.log.warn(
-          `a seek in partition ${partition} has cleared ${cleared.length - before} delayed or waiting events`,
-        );
+      const cleared: WaitingEntry[] = [];
+      for (const entry of this.#read((records) => records.queued(home), [])) {
+        if (isCleared(entry, seek)) cleared.push(entry);
+        else queued.push({ partition, stored: storedEventOf(entry) });
+      }
+      sweeps.push(this.#sweep.prepare(home, { partition, seek }, cleared));
     }
     return () => {
-      this.#cleared = this.#cleared.concat(cleared);
+      for (const startSweep of sweeps) startSweep();
       scheduler.restore(
         queued.sort((a, b) => a.stored.id - b.stored.id),
         momentOf(seams.clock),
@@ -207,7 +194,7 @@ export class StoreFeed {
     const homes = this.#homes();
     for (const cursors of Object.values(this.#cursors)) cursors.reset(homes);
     for (const home of this.#taken.keys()) if (!homes.includes(home)) this.#taken.delete(home);
-    this.#cleared = this.#cleared.filter(({ partition }) => homes.includes(partition));
+    this.#sweep.keep((home) => homes.includes(home));
     this.#expiryMs = this.#cursors.note.nextMs + EXPIRY_STEP_MS;
     this.#maySplit = true;
   }
@@ -215,7 +202,7 @@ export class StoreFeed {
   /** The partition's events have left the scheduler. */
   dropPartition(): void {
     for (const home of this.#taken.keys()) if (this.#options.partitionOf(home) === null) this.#taken.delete(home);
-    this.#cleared = this.#cleared.filter(({ partition }) => this.#options.partitionOf(partition) !== null);
+    this.#sweep.keep((home) => this.#options.partitionOf(home) !== null);
   }
 
   /** Call it right after a delayed event was committed to the store. */
@@ -277,14 +264,16 @@ export class StoreFeed {
   cleanUpWaitMs(): number | null {
     const { store, seams } = this.#options;
     if (!store.mirror.isReady) return null;
-    if (this.#cleared.length > 0 || (this.#maySplit && store.mirror.counts.splits > 0)) return 0;
-    return this.#expiryMs === Infinity ? null : Math.max(0, this.#expiryMs - momentOf(seams.clock).wallMs);
+    if (this.#maySplit && store.mirror.counts.splits > 0) return 0;
+    const expiryMs = this.#expiryMs === Infinity ? null : Math.max(0, this.#expiryMs - momentOf(seams.clock).wallMs);
+    return this.#sweep.waitMs() ?? expiryMs;
   }
 
   /** The next records to commit. Call it between commits, and call `onCleanedUp` afterwards. */
   takeCleanUp(max: number): readonly StoreRecord[] {
     const { seams } = this.#options;
-    if (this.#cleared.length > 0) return this.#cleared.slice(-max);
+    const cleared = this.#sweep.take(max);
+    if (cleared.length > 0) return cleared;
     const joined = this.#maySplit ? this.#joinedKeys(Math.ceil(max / 4)) : [];
     this.#maySplit = joined.length > 0;
     const nowMs = seams.clock.now();
@@ -301,8 +290,8 @@ export class StoreFeed {
   }
 
   onCleanedUp(records: readonly StoreRecord[], isCommitted: boolean): void {
-    if (!isCommitted) this.restart();
-    else if (records.length > 0 && this.#cleared.at(-1) === records.at(-1)) this.#cleared.length -= records.length;
+    if (isCommitted) this.#sweep.onCommitted(records);
+    else this.restart();
   }
 
   /** Committing a key's record removes its older ones. */
