@@ -26,6 +26,8 @@ const UNSAVED_BYTES = Math.min(24 * MIB, getHeapStatistics().heap_size_limit / 3
 const SAVE = { everyMs: 5000, atBytes: UNSAVED_BYTES, waitAtBytes: 3 * UNSAVED_BYTES };
 /** Compaction keeps tombstones for a day, here and by Kafka's default. */
 const TOMBSTONES_SAFE_MS = 12 * 3_600_000;
+/** A quiet process that shares the topic reads it this often. Otherwise its next read could not rule out missed tombstones. */
+const REFRESH_MS = 3_600_000;
 /** A process that is the only writer finds its anchor among so many offsets at the end. */
 const TAIL_OFFSETS = 16;
 const PROGRESS_MS = 5000;
@@ -99,6 +101,7 @@ export class StateMirror {
   readonly #commits = new Set<Promise<unknown>>();
   #saving: Promise<void> | null = null;
   #stopTimer: (() => void) | null = null;
+  #stopRefresh = (): void => {};
   #closed: Promise<void> | null = null;
   #onClosed = (): void => {};
 
@@ -208,6 +211,7 @@ export class StateMirror {
   async #close(): Promise<void> {
     this.#closing.abort(new Error(`pipeline ${this.#options.pipeline} was closed`));
     this.#stopTimer?.();
+    this.#stopRefresh();
     await this.#turn;
     if (!this.isOnDisk) return;
     if (this.isReady && this.#unreadId !== null) {
@@ -350,6 +354,7 @@ export class StateMirror {
     this.#takeovers -= takeovers;
     this.#position = { ...this.#position, atMs };
     if (this.#store.unsavedBytes > 0) this.#saveSoon();
+    if (isShared) this.#refreshLater();
   }
 
   #take(event: CloudEvent, { isNew, isLoading }: { readonly isNew: boolean; readonly isLoading: boolean }): void {
@@ -368,6 +373,13 @@ export class StateMirror {
     const save = (): void => void this.#save().catch(() => {}); // closed
     if (this.#store.unsavedBytes > SAVE.atBytes && this.isReady) save();
     else this.#stopTimer ??= startTimer(SAVE.everyMs, save);
+  }
+
+  #refreshLater(): void {
+    if (this.#closing.signal.aborted) return;
+    const { startTimer = systemTimer } = this.#options.seams;
+    this.#stopRefresh();
+    this.#stopRefresh = startTimer(REFRESH_MS, () => void this.#save().catch(() => {})); // closed
   }
 
   /** Waits out a full disk. @throws Error once it is closed */

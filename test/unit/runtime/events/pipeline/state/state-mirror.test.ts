@@ -1,0 +1,59 @@
+/** When a process that shares its pipeline has to rebuild its store. The topic is a list that another process appends to. */
+
+import type { CloudEvent } from '../../../../../../core/events/envelope/envelope.ts';
+import { storeEvent } from '../../../../../../core/events/state/store-records.ts';
+import type { ScanStart } from '../../../../../../core/hooks/steps.ts';
+import { VirtualClock } from '../../../../../../runtime/app/testing/virtual-clock.ts';
+import { type MirrorOptions, StateMirror } from '../../../../../../runtime/events/pipeline/state/state-mirror.ts';
+import { assert, suite } from '../../../../../support/suite.ts';
+
+const t = suite('events/pipeline/state/state-mirror');
+const DAY_MS = 86_400_000;
+
+function sharedMirror() {
+  const clock = new VirtualClock();
+  const log: { offset: number; event: CloudEvent }[] = [];
+  const warnings: string[] = [];
+  const topic = {
+    name: 'p.state',
+    hasOffsets: true,
+    own: { find: async () => ({}) },
+    async *scanFrom({ offset }: ScanStart) {
+      if (offset < log.length) yield { events: log.slice(offset), next: log.length, end: log.length };
+    },
+  };
+  const seams = {
+    clock,
+    random: () => 0.5,
+    log: { info: () => {}, warn: (text: string) => void warnings.push(text) },
+    startTimer: (ms: number, onTime: () => void) => clock.startTimer(ms, onTime),
+  };
+  const options = { pipeline: 'p', topic, directory: null, isShared: true, seams } as unknown as MirrorOptions;
+  const mirror = new StateMirror(options, { onRecord: () => {}, onDue: () => {}, onLoaded: () => {} });
+  const commitElsewhere = async (key: string): Promise<number> => {
+    const event = storeEvent({ type: 'key', partition: 0, key, text: '{"state":1}' }, key) as CloudEvent;
+    log.push({ offset: log.length, event });
+    await mirror.catchUp();
+    return mirror.counts.partitions[0]?.keys ?? 0;
+  };
+  return { clock, mirror, warnings, commitElsewhere };
+}
+
+t('a quiet weekend costs no rebuild', async () => {
+  const { clock, mirror, warnings, commitElsewhere } = sharedMirror();
+  await commitElsewhere('friday');
+  await clock.advance(2 * DAY_MS);
+  assert.equal([await commitElsewhere('monday'), warnings], [2, []]);
+  await mirror.close();
+});
+
+t('a process that was suspended for days rebuilds, because compaction may have removed deletions', async () => {
+  const { clock, mirror, warnings, commitElsewhere } = sharedMirror();
+  await commitElsewhere('friday');
+  clock.set(clock.now() + 2 * DAY_MS);
+  assert.is(await commitElsewhere('monday'), 2);
+  assert.match(warnings[0] ?? '', /rebuilding .* compaction may have removed deletions/);
+  await mirror.close();
+});
+
+t.run();
