@@ -9,6 +9,7 @@ import {
   RequestError,
   RuntimeConnectionError,
 } from 'threadkeeper/client';
+import { plainRecord, recordOf } from 'threadkeeper/plugin';
 import { eventually } from '../support/eventually.ts';
 import { findFreePortRun } from '../support/free-ports.ts';
 import counting from '../support/plugins/counting-handler.ts';
@@ -173,6 +174,48 @@ remotely('a wrong password and a process that stays away are told apart', async 
   await runtime.close();
   const away = await failureOf(connect({ connectTimeoutMs: 100 }));
   assert.ok(away instanceof RuntimeConnectionError && away.code === 'UNREACHABLE' && away.applied === 'no');
+});
+
+remotely('a plain record keeps its bytes when it is published, observed, consumed and forwarded', async () => {
+  const init = { key: Buffer.of(255), value: '{"n": 1.0}', headers: { tag: ['a', null] }, timestamp: 5, partition: 2 };
+  const observing = lastValueFrom(remote.events('payments').pipe(take(2), toArray()));
+  await remote.publish('payments', [plainRecord(init), { type: 'ordinary' }]);
+  const { key, value, headers } = recordOf(Object(plainRecord(init)));
+  const expected = { key, value, headers, textHeaders: { tag: 'a' }, timestamp: 5 };
+  const observed = (await observing).find(({ type }) => type !== 'ordinary');
+  assert.equal(recordOf(Object(observed)), expected);
+  for await (const { event, partition } of await remote.consumer('payments', { group: 'copy', from: 'start' })) {
+    if (event.type === 'ordinary') continue;
+    assert.equal([recordOf(event), partition], [expected, 2]);
+    await remote.publish('visits', event);
+    break;
+  }
+  for await (const { event } of await runtime.consumer('visits', { group: 'check', from: 'start' })) {
+    assert.equal(recordOf(event), expected);
+    break;
+  }
+});
+
+remotely('a request keeps the value and the headers of its plain record', async () => {
+  await remote.request('visits', plainRecord({ key: 'ada', value: '{"n": 1.0}', headers: { tag: 'a' } }));
+  for await (const { event } of await runtime.consumer('visits', { group: 'check', from: 'start' })) {
+    assert.equal([String(recordOf(event).value), recordOf(event).textHeaders.tag], ['{"n": 1.0}', 'a']);
+    break;
+  }
+});
+
+remotely('a record with an impossible timestamp is refused, and its topic keeps working', async () => {
+  const record = { topic: '', partition: -1, offset: -1, key: null, value: null, headers: [] };
+  const authorization = `Basic ${Buffer.from(`:${password}`).toString('base64')}`;
+  for (const timeMs of [Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER]) {
+    const response = await fetch(`http://127.0.0.1:${port}/api/runtime.publish`, {
+      method: 'POST',
+      headers: { authorization, 'content-type': 'application/json' },
+      body: JSON.stringify({ topic: 'payments', calls: [[{ type: 'record' }]], records: [[{ ...record, timeMs }]] }),
+    });
+    assert.match(await response.text(), /failure/);
+  }
+  await remote.publish('payments', paid(1));
 });
 
 remotely.run();

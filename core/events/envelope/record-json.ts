@@ -1,5 +1,5 @@
 /**
- * Converts an event's original record to JSON, for dead letters and other events that are nested in data.
+ * Converts an event's original record to JSON, for dead letters, other events that are nested in data, and remote calls.
  */
 
 import { carriedBy, carry, pack, type RecordLocation, unpack } from './carried-record.ts';
@@ -32,6 +32,17 @@ export function recordJsonOf(event: unknown): RecordJson | undefined {
 /** The event with its record again; the event itself if `json` is not what `recordJsonOf` returns. */
 export function withRecordJson<Event extends object>(event: Event, json: unknown): Event {
   return isRecordJson(json) ? carry({ ...event }, pack(recordIn(json), json, json.decoded ?? null)) : event;
+}
+
+/** The records of these events, by index; undefined if no event has one. */
+export function recordsJsonOf(events: readonly unknown[]): readonly (RecordJson | null)[] | undefined {
+  const records = events.map((event) => recordJsonOf(event) ?? null);
+  return records.some((record) => record !== null) ? records : undefined;
+}
+
+/** The events with their records again. @param json  what `recordsJsonOf` has returned */
+export function withRecordsJson<Event extends object>(events: readonly Event[], json: unknown): readonly Event[] {
+  return Array.isArray(json) ? events.map((event, at) => withRecordJson(event, json[at])) : events;
 }
 
 /** The event that the record was read as; null if `json` is not what `recordJsonOf` returns. */

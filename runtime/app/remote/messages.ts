@@ -2,6 +2,7 @@
 
 import type { Delivery } from '../../../core/events/contracts.ts';
 import { type CloudEvent, EventFormatError } from '../../../core/events/envelope/envelope.ts';
+import type { RecordJson } from '../../../core/events/envelope/record-json.ts';
 import { RequestError } from '../../../core/events/results/reply.ts';
 import type { FollowPosition } from '../../../core/hooks/followed-topic.ts';
 import { OwnerError } from '../../events/shared/owner-errors.ts';
@@ -30,8 +31,13 @@ export type Outcome<Value = unknown> = { readonly value?: Value } | { readonly f
 
 export type StreamPiece<Piece> = { readonly piece?: Piece } | { readonly failure: Failure };
 
+interface WithRecords {
+  /** The Kafka records that the piece's events carry, by index. Absent if none has one. */
+  readonly records?: readonly (RecordJson | null)[] | undefined;
+}
+
 /** The first one is sent once the subscription has begun. */
-export interface EventsPiece {
+export interface EventsPiece extends WithRecords {
   readonly events: readonly CloudEvent[];
   readonly gaps: readonly string[];
   /** Where to resume. Null: the topic is in memory, or its broker has not answered yet. */
@@ -44,7 +50,7 @@ export interface MemberStatus {
 }
 
 /** The first one is sent once the member has joined. Deliveries are numbered from 0 in the order of the stream. */
-export interface DeliveriesPiece extends MemberStatus {
+export interface DeliveriesPiece extends MemberStatus, WithRecords {
   readonly member: string;
   readonly deliveries: readonly Delivery[];
 }

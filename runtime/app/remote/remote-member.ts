@@ -5,6 +5,7 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Delivery } from '../../../core/events/contracts.ts';
+import { withRecordJson } from '../../../core/events/envelope/record-json.ts';
 import type { TopicPlace } from '../../../core/hooks/topic-access.ts';
 import type { ConsumerOptions, DeliverySource } from '../../events/topics/consume/consumer.ts';
 import { type HttpLink, RuntimeConnectionError } from './http-link.ts';
@@ -131,7 +132,7 @@ export class RemoteMember implements DeliverySource {
     await this.#leave(membership);
   }
 
-  #take({ member, deliveries, ...status }: DeliveriesPiece): void {
+  #take({ member, deliveries, records, ...status }: DeliveriesPiece): void {
     if (this.#membership?.id !== member) {
       if (member === this.#left) return;
       this.#membership = new Membership(member);
@@ -139,8 +140,9 @@ export class RemoteMember implements DeliverySource {
     }
     const membership = this.#membership;
     this.#status = status;
-    for (const sent of deliveries) {
-      const delivery = { ...sent, assignment: this.#joins * ASSIGNMENTS + (sent.assignment ?? 0) };
+    for (const [at, sent] of deliveries.entries()) {
+      const event = withRecordJson(sent.event, records?.[at]);
+      const delivery = { ...sent, event, assignment: this.#joins * ASSIGNMENTS + (sent.assignment ?? 0) };
       membership.out.set(placeOf(delivery), membership.received++);
       membership.queue.push(delivery);
     }

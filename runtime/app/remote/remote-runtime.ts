@@ -4,6 +4,7 @@
 
 import { randomUUID } from 'node:crypto';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
+import { recordJsonOf, withRecordsJson } from '../../../core/events/envelope/record-json.ts';
 import { checkKeys, type EraseOptions, type EraseResult } from '../../../core/events/erasing/erase-plan.ts';
 import {
   checkTimeout,
@@ -128,7 +129,8 @@ export class RemoteRuntime {
     const { isJoined } = this.#link;
     // A guest repeats the request for the next owner, and that must not handle it again.
     const once = isJoined ? { onDuplicate: 'reply', event: { ...written, id: written?.id ?? randomUUID() } } : {};
-    const body = JSON.stringify({ ...options, topic: topicName(topic), event: written, ...once });
+    const record = recordJsonOf(written);
+    const body = JSON.stringify({ ...options, topic: topicName(topic), event: written, record, ...once });
     const repeat = isJoined ? () => body : undefined;
     const outcome = await this.#link.request<Outcome>(body, { timeoutMs, signal, after, repeat });
     return await readReply(topic, valueIn(outcome));
@@ -152,7 +154,7 @@ export class RemoteRuntime {
         onPiece: (piece) => {
           if (hasMissed) subscriber.next('there was no connection, and no offset to resume from');
           [place, hasMissed] = [piece.place, false];
-          for (const item of [...piece.gaps, ...piece.events]) subscriber.next(item);
+          for (const item of [...piece.gaps, ...withRecordsJson(piece.events, piece.records)]) subscriber.next(item);
         },
       });
     });

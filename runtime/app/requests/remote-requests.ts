@@ -2,6 +2,7 @@
 
 import { randomUUID } from 'node:crypto';
 import { type CloudEvent, EventFormatError } from '../../../core/events/envelope/envelope.ts';
+import { recordsJsonOf, withRecordJson, withRecordsJson } from '../../../core/events/envelope/record-json.ts';
 import type { KeyChange } from '../../../core/events/state/key-record.ts';
 import { PAGE_KEYS_MAX } from '../../../core/events/state/state-pages.ts';
 import type { FollowedPiece, FollowPosition } from '../../../core/hooks/followed-topic.ts';
@@ -58,19 +59,23 @@ const stateChange = { key: text(), state: derived(json()), timers: derived(json(
 
 const REQUESTS: AdminRequestGroup<Runtime> = {
   'runtime.hello': answered({}, () => ({})),
-  'runtime.publish': answered({ topic, calls: list(json()), firstSentMs: optional(count()) }, (params, { host }) =>
-    publishCalls(host, params),
+  'runtime.publish': answered(
+    { topic, calls: list(json()), records: list(json()), firstSentMs: optional(count()) },
+    (params, { host }) => publishCalls(host, params),
   ),
   'runtime.request': answered(
     {
       topic,
       event: eventInit,
+      record: derived(json()),
       pipeline: derived(text()),
       timeoutMs: derived(number({ min: 0 })),
       onDuplicate: derived(oneOf(['reply'])),
     },
-    ({ topic: name, event, ...options }, { host, signal }) =>
-      host.isStopping ? STOPPING : outcomeOf(() => host.request(name, event, { ...options, signal })),
+    ({ topic: name, event, record, ...options }, { host, signal }) =>
+      host.isStopping
+        ? STOPPING
+        : outcomeOf(() => host.request(name, withRecordJson(event, record), { ...options, signal })),
   ),
   'runtime.cancel': answered(cancelSelection, ({ pipeline, ...selection }, { host }) =>
     host.isStopping ? STOPPING : outcomeOf(() => host.cancel(pipeline, selection)),
@@ -186,18 +191,27 @@ export const GUEST_REQUESTS: AdminRequestGroup<Runtime> = {
 interface PublishCalls {
   readonly topic: string;
   readonly calls: readonly unknown[];
+  /** For each call, the Kafka records of its events, or null. */
+  readonly records: readonly unknown[];
   /** Set if a guest repeats the calls, because the owner that got them has ended. */
   readonly firstSentMs: number | null;
 }
 
 /** @returns null for repeated calls if the topic cannot show what it has stored */
-async function publishCalls(host: Runtime, { topic: name, calls, firstSentMs }: PublishCalls) {
+async function publishCalls(host: Runtime, { topic: name, calls, records, firstSentMs }: PublishCalls) {
   if (!takesEvents(host, name)) return STOPPING;
   const missingOf = firstSentMs === null ? undefined : await missingSince(host, name, firstSentMs);
   if (!takesEvents(host, name)) return STOPPING;
   if (missingOf === null) return null;
-  const publish = async (call: unknown) => await host.publish(name, missingOf?.(eventsIn(call)) ?? eventsIn(call));
-  return await Promise.all(calls.map((call) => outcomeOf(() => publish(call))));
+  const publish = async (call: unknown, at: number): Promise<Outcome | null> => {
+    // A record may be stored without its event's id, so a repeat could store it twice.
+    if (missingOf !== undefined && Array.isArray(records[at])) return null;
+    return await outcomeOf(async () => {
+      const given = withRecordsJson(eventsIn(call), records[at]);
+      await host.publish(name, missingOf?.(given) ?? given);
+    });
+  };
+  return await Promise.all(calls.map(publish));
 }
 
 /** During a stop, the sender may be a running handler on a pool thread. Other events wait for the next process. */
@@ -248,7 +262,8 @@ async function* eventsOf(
     );
     for await (const some of batchesOf(items, signal)) {
       const gaps = some.filter((item) => typeof item === 'string');
-      yield { events: some.filter((item) => typeof item !== 'string'), gaps, place: null };
+      const seen = some.filter((item) => typeof item !== 'string');
+      yield { events: seen, records: recordsJsonOf(seen), gaps, place: null };
     }
     return;
   }
@@ -262,8 +277,8 @@ async function* eventsOf(
     pieces = external.follow(from, signal);
   }
   for await (const { deliveries, gaps, place: reached } of pieces) {
-    const decoded = await host.pipelines.decode(name, deliveries);
-    yield { events: decoded.map(({ event }) => event), gaps, place: reached };
+    const seen = (await host.pipelines.decode(name, deliveries)).map(({ event }) => event);
+    yield { events: seen, records: recordsJsonOf(seen), gaps, place: reached };
   }
 }
 
@@ -287,7 +302,8 @@ async function* deliveriesOf(
       pulled = await consumer.pull()
     ) {
       for (const delivery of pulled) out.set(sent++, delivery);
-      yield { member: id, partitions: consumer.partitions, lag: consumer.lag, deliveries: pulled };
+      const records = recordsJsonOf(pulled.map(({ event }) => event));
+      yield { member: id, partitions: consumer.partitions, lag: consumer.lag, deliveries: pulled, records };
     }
   } finally {
     await close();
