@@ -212,6 +212,10 @@ t(
     await eventually(() => seen.length >= 4);
     assert.equal(seen, ['stored', 'reused', 'missing', 'reused']);
     assert.is(await post('runtime.publish', { topic: 'hints', calls, firstSentMs }), null);
+    // A plain record is stored without its id.
+    const record = { topic: '', partition: -1, offset: -1, timeMs: null, key: null, value: null, headers: [] };
+    const mixed = { topic: 'notes', calls: [[note('plain')], [note('stored')]], records: [[record], null] };
+    assert.equal(await post('runtime.publish', { ...mixed, firstSentMs }), [null, {}]);
   },
 );
 
@@ -234,6 +238,31 @@ t('a write that cannot be repeated rejects with applied unknown when the owner d
   );
   assert.instance(failure, RuntimeConnectionError);
   assert.is(Object(failure).applied, 'unknown');
+});
+
+t('a running handler can call the runtime that it has joined while that stops', async () => {
+  let release = (): void => {};
+  const held = new Promise<void>((resolve) => (release = resolve));
+  const outcomes: unknown[] = [];
+  const calling = async () => {
+    outcomes.push('started');
+    await held;
+    await owner.publish('hints', { type: 'hint' });
+    await owner.setState('visits', 'ada', { state: 10 });
+    outcomes.push(await owner.cancel('visits', { key: 'bob' }), await owner.request('visits', VISIT));
+  };
+  const pipelines = [
+    { name: 'visits', topic: 'visits', handler: testPlugin('counting-handler') },
+    { name: 'calls', topic: 'calls', handler: calling },
+  ];
+  const owner = await joinHere(configOf(undefined, { pipelines }));
+  await owner.publish('calls', { type: 'call' });
+  await eventually(() => outcomes.length > 0);
+  const stopping = owner.stop();
+  const probe = { pipeline: 'visits', key: 'nobody' };
+  await eventually(async () => Object(await post('runtime.cancel', probe)).isStopping === true);
+  release();
+  assert.equal([await stopping, outcomes], [true, ['started', 0, 11]]);
 });
 
 t('a guest with a wrong configuration or a broken plugin is refused, and the owner continues', async () => {

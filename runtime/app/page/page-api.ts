@@ -13,6 +13,7 @@ import type { ServerResponse } from 'node:http';
 import { isOutcome, messageOf } from '../../../core/kit/errors.ts';
 import type { AdminRequests, RequestDescription } from '../../ensemble/admin/admin-requests.ts';
 import { readVersion } from '../../ensemble/admin/server-version.ts';
+import { CALLER_HEADER, THIS_PROCESS } from '../remote/messages.ts';
 import type { Runtime } from '../runtime.ts';
 
 /** Requests that change nothing. All others count as changes. */
@@ -107,7 +108,8 @@ export async function answerCall(
   { name, params, wantsEvents, onFull, signal }: ApiCall,
   { requests, host }: { readonly requests: AdminRequests<Runtime>; readonly host: Runtime },
 ): Promise<void> {
-  const answer = requests.answer(name, params, { host, signal });
+  const isOwnCall = response.req.headers[CALLER_HEADER] === THIS_PROCESS;
+  const answer = requests.answer(name, params, { host, signal, isOwnCall });
   if (answer.type === 'value') {
     const value = (await answer.value) ?? null;
     response.writeHead(200, { 'content-type': 'application/json' }).end(JSON.stringify(value));

@@ -16,7 +16,15 @@ import { messageOf } from '../../../core/kit/errors.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import { sharedAbort, withAnySignal } from '../../kit/shared-abort.ts';
-import { errorOf, HEARTBEAT_MS, JOIN_HEADER, JOIN_PROTOCOL, type StreamPiece } from './messages.ts';
+import {
+  CALLER_HEADER,
+  errorOf,
+  HEARTBEAT_MS,
+  JOIN_HEADER,
+  JOIN_PROTOCOL,
+  type StreamPiece,
+  THIS_PROCESS,
+} from './messages.ts';
 import { RequestBatches } from './request-batches.ts';
 
 const PAUSE_MS = { first: 50, max: 1000 };
@@ -343,7 +351,7 @@ export class HttpLink {
       headers: {
         'content-type': 'application/json',
         'content-length': Buffer.byteLength(call.body),
-        ...(owner === undefined ? {} : { [JOIN_HEADER]: JOIN_PROTOCOL }),
+        ...(owner === undefined ? {} : { [JOIN_HEADER]: JOIN_PROTOCOL, [CALLER_HEADER]: THIS_PROCESS }),
         ...(expects ? { expect: '100-continue' } : {}),
       },
     });

@@ -19,6 +19,9 @@ export const STOPPING = { ...STARTING, isStopping: true } as const;
 /** A guest of `joinRuntime` sends its protocol's number in this header. Raise it when older guests or owners would misread a call. */
 export const JOIN_HEADER = 'threadkeeper-join';
 export const JOIN_PROTOCOL = '1';
+/** A joined process names itself in this header, so that an owner knows its own calls. Process ids repeat across containers. */
+export const CALLER_HEADER = 'threadkeeper-caller';
+export const THIS_PROCESS = `${process.pid}-${performance.timeOrigin}`;
 
 /** An error's name, message and other fields. */
 export interface Failure {

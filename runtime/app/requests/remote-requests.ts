@@ -9,7 +9,7 @@ import type { FollowedPiece, FollowPosition } from '../../../core/hooks/followed
 import { derived, json, list, number, object, oneOf, optional, text, textLike } from '../../../core/kit/fields.ts';
 import { parseJson } from '../../../core/kit/json-text.ts';
 import { largeBytesOf } from '../../../core/kit/large-bytes.ts';
-import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
+import { type AdminContext, type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
 import {
   type ConsumerOptions,
   type DeliveryOf,
@@ -42,6 +42,8 @@ const WAITING_MAX = 100_000;
 const WAITING_BYTES_MAX = 64 << 20;
 const PIECE_MAX = 256;
 
+type Context = AdminContext<Runtime>;
+
 interface RemoteConsumer {
   readonly consumer: EventConsumer<DeliveryOf<string, 'manual'>>;
   /** Deliveries that are not acknowledged, by their number. */
@@ -61,7 +63,7 @@ const REQUESTS: AdminRequestGroup<Runtime> = {
   'runtime.hello': answered({}, () => ({})),
   'runtime.publish': answered(
     { topic, calls: list(json()), records: list(json()), firstSentMs: optional(count()) },
-    (params, { host }) => publishCalls(host, params),
+    publishCalls,
   ),
   'runtime.request': answered(
     {
@@ -72,13 +74,14 @@ const REQUESTS: AdminRequestGroup<Runtime> = {
       timeoutMs: derived(number({ min: 0 })),
       onDuplicate: derived(oneOf(['reply'])),
     },
-    ({ topic: name, event, record, ...options }, { host, signal }) =>
-      host.isStopping
-        ? STOPPING
-        : outcomeOf(() => host.request(name, withRecordJson(event, record), { ...options, signal })),
+    ({ topic: name, event, record, ...options }, context) => {
+      const { host, signal } = context;
+      if (!takesCall(context, name)) return STOPPING;
+      return outcomeOf(() => host.request(name, withRecordJson(event, record), { ...options, signal }));
+    },
   ),
-  'runtime.cancel': answered(cancelSelection, ({ pipeline, ...selection }, { host }) =>
-    host.isStopping ? STOPPING : outcomeOf(() => host.cancel(pipeline, selection)),
+  'runtime.cancel': answered(cancelSelection, ({ pipeline, ...selection }, context) =>
+    takesChange(context, pipeline) ? outcomeOf(() => context.host.cancel(pipeline, selection)) : STOPPING,
   ),
   'runtime.events': streamed(
     { topic, topicId: optional(text()), offsets: list(count()) },
@@ -122,8 +125,8 @@ const REQUESTS: AdminRequestGroup<Runtime> = {
     },
     ({ pipeline, ...request }, { host }) => outcomeOf(() => host.pipelines.keysOf(pipeline).entries(request)),
   ),
-  'runtime.setState': answered({ pipeline: text(), ...stateChange }, ({ pipeline, ...change }, { host }) =>
-    host.isStopping ? STOPPING : setState(host, pipeline, change),
+  'runtime.setState': answered({ pipeline: text(), ...stateChange }, ({ pipeline, ...change }, context) =>
+    takesChange(context, pipeline) ? setState(context.host, pipeline, change) : STOPPING,
   ),
   /** Each change succeeds or fails by itself. */
   'runtime.setStates': answered(
@@ -198,10 +201,11 @@ interface PublishCalls {
 }
 
 /** @returns null for repeated calls if the topic cannot show what it has stored */
-async function publishCalls(host: Runtime, { topic: name, calls, records, firstSentMs }: PublishCalls) {
-  if (!takesEvents(host, name)) return STOPPING;
+async function publishCalls({ topic: name, calls, records, firstSentMs }: PublishCalls, context: Context) {
+  const { host } = context;
+  if (!takesEvents(context, name)) return STOPPING;
   const missingOf = firstSentMs === null ? undefined : await missingSince(host, name, firstSentMs);
-  if (!takesEvents(host, name)) return STOPPING;
+  if (!takesEvents(context, name)) return STOPPING;
   if (missingOf === null) return null;
   const publish = async (call: unknown, at: number): Promise<Outcome | null> => {
     // A record may be stored without its event's id, so a repeat could store it twice.
@@ -215,10 +219,19 @@ async function publishCalls(host: Runtime, { topic: name, calls, records, firstS
 }
 
 /** During a stop, the sender may be a running handler on a pool thread. Other events wait for the next process. */
-function takesEvents({ isStopping, pipelines }: Runtime, name: string): boolean {
+function takesEvents({ host: { isStopping, pipelines }, isOwnCall }: Context, name: string): boolean {
   if (!isStopping) return true;
   const isHandling = pipelines.status().pipelines.some(({ running }) => running > 0);
-  return isHandling && !pipelines.isInMemory(name) && pipelines.admits(name, 'publish');
+  return isHandling && (isOwnCall === true || !pipelines.isInMemory(name)) && pipelines.admits(name, 'publish');
+}
+
+/** A stop leaves calls to the next process, except those that may come from a running handler: the stop waits for that handler. */
+function takesCall({ host, isOwnCall }: Context, name: string): boolean {
+  return !host.isStopping || (isOwnCall === true && host.pipelines.admits(name, 'request'));
+}
+
+function takesChange(context: Context, pipeline: string): boolean {
+  return takesCall(context, context.host.pipelines.config.pipelines.find(({ name }) => name === pipeline)?.topic ?? '');
 }
 
 async function* starting(): AsyncGenerator<typeof STARTING> {

@@ -11,11 +11,13 @@ import { problemOf } from '../../../core/kit/config-problems.ts';
 import { type Fields, type JsonSchema, object, type ValuesOf } from '../../../core/kit/fields.ts';
 import type { StandardIssue } from '../../../core/kit/standard-schema.ts';
 
-interface AdminContext<Host> {
+export interface AdminContext<Host> {
   /** The running process. */
   readonly host: Host;
   /** Aborted when the client disconnects or the process ends. */
   readonly signal: AbortSignal;
+  /** Whether the client is the running process itself. */
+  readonly isOwnCall?: boolean;
 }
 
 type AdminAnswer =
