@@ -2,7 +2,7 @@
 
 import { Kafka, logLevel, Partitioners } from 'kafkajs';
 import { partitionOfKey } from '../../core/events/envelope/partitioner.ts';
-import { NonRetryableError } from '../../core/events/results/failure.ts';
+import { NonRetryableError, RetryLaterError } from '../../core/events/results/failure.ts';
 import { defineHandler } from '../../core/hooks/define.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import { scanTopic } from '../../runtime/events/topics/consume/topic-scan.ts';
@@ -31,6 +31,8 @@ async function startWorker(worker: string): Promise<Runtime> {
     state: true,
     create: () => ({
       handle: ({ type, redriveof }, { state }) => {
+        if (type === 'busy')
+          throw redriveof === undefined ? new NonRetryableError('no') : new RetryLaterError('busy', 3_600_000);
         if (type === 'bad' && redriveof === undefined) throw new NonRetryableError('no');
         if (type === 'arm' || type === 'cancel') return { timers: { late: type === 'arm' ? { afterMs: 0 } : null } };
         const next = { count: (state?.count ?? 0) + 1, worker };
@@ -49,7 +51,7 @@ const visit = (partitionkey: string) => ({ type: 'visit', partitionkey });
 const statesOf = (runtime: Runtime) => Promise.all(KEYS.map((key) => runtime.stateOf('visits', key)));
 const handled = (runtime: Runtime): number => runtime.pipelines.status().pipelines[0]?.handled ?? 0;
 
-const total = (count: 'handled' | 'delayed' | 'cancelled' | 'splitKeys'): number =>
+const total = (count: 'handled' | 'delayed' | 'cancelled' | 'splitKeys' | 'retried'): number =>
   [first, second].reduce((sum, one) => sum + (one.pipelines.status().pipelines[0]?.[count] ?? 0), 0);
 
 /** Visits every key once, and waits until that is committed. */
@@ -210,6 +212,22 @@ t('either cancels the events of any key', async () => {
   await eventually(() => total('delayed') === KEYS.length, PATIENCE);
   for (const key of KEYS) await first.cancel('visits', { key });
   await eventually(() => total('cancelled') === before + KEYS.length && total('delayed') === 0, PATIENCE);
+});
+
+t('either cancels redriven events, whichever of them holds these', async () => {
+  const [cancelled, retried] = [total('cancelled'), total('retried')];
+  const letters = () => [first, second].flatMap((one) => one.pipelines.deadLetters());
+  // The second event of a key waits behind the first one's retry.
+  const events = [...KEYS, ...KEYS].map((partitionkey) => ({ type: 'busy', partitionkey }));
+  await first.publish('in', events);
+  await eventually(
+    () => letters().filter(({ event }) => Object(event).type === 'busy').length === events.length,
+    PATIENCE,
+  );
+  await first.pipelines.redrive({ pipeline: 'visits', filter: { type: 'busy' } });
+  await eventually(() => total('retried') === retried + KEYS.length, PATIENCE);
+  for (const key of KEYS) await first.cancel('visits', { key });
+  await eventually(() => total('cancelled') === cancelled + events.length);
 });
 
 t('a key that a producer sends to every partition takes its state along, and status counts its moves', async () => {

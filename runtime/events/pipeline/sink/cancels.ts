@@ -56,6 +56,8 @@ export class Cancels {
     if (subscription.offsetsOf === undefined)
       throw new RangeError(`the propagator of topic ${topic.name} has no offsetsOf, which cancel needs`);
     await intake.loaded();
+    // Another process may have redriven events.
+    if (intake.store.isShared) await intake.store.mirror.catchUp();
     const { external } = topic.propagator;
     if (external !== undefined && !intake.hasAllPartitions) {
       const end = await external.end();
@@ -78,6 +80,7 @@ export class Cancels {
         `${MARKS_MAX} cancels wait for events that the pipeline has not read: let it catch up first`,
       );
     intake.feed.loadDelayedOf(key, (delivery) => isSelected({ key, id }, delivery));
+    const stored = intake.hasAllPartitions ? [] : intake.store.redrivenOf(key);
     if (!intake.store.mirror.isReady) return null;
     const atMs = seams.clock.now();
     const unique = `${atMs}-${Math.floor(seams.random() * 2 ** 48).toString(36)}`;
@@ -86,7 +89,9 @@ export class Cancels {
     const name = cancelNoteName(key, unique);
     const mark: CancelMark = { key, id, name, partition, atMs, topic: intake.topic.name, ...ends, redriven };
     const stopped = this.stop(({ delivery }) => (hasOffset(mark, delivery) ? covers : isSelected)(mark, delivery));
-    for (const { delivery } of stopped) if (!hasOffset(mark, delivery)) redriven.push(delivery.event.id);
+    const known = [...stopped.map(({ delivery }) => delivery), ...stored.filter((one) => isSelected(mark, one))];
+    for (const id of new Set(known.filter((one) => !hasOffset(mark, one)).map(({ event }) => event.id)))
+      redriven.push(id);
     const all = intake.store.isShared ? byPartition(mark) : [mark];
     for (const one of all) marks.add(one);
     // The events that were waiting enter the committer's queue first.

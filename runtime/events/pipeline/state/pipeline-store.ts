@@ -12,6 +12,7 @@ import { isFiring } from '../../../../core/events/state/key-record.ts';
 import { KeyTable } from '../../../../core/events/state/key-table.ts';
 import {
   AS_DELAYED,
+  deliveryIn,
   headOf,
   type Note,
   type StoredEvent,
@@ -116,6 +117,16 @@ export class PipelineStore {
   /** The stored delayed events of a key that match. */
   delayedOf(key: string | null, matches?: (entry: WaitingEntry) => boolean): WaitingEntry[] {
     return this.mirror.read((records) => records.delayedOf(key, matches), []);
+  }
+
+  /** The unfinished redriven events of a key, in the partitions of all processes. */
+  redrivenOf(key: string | null): Delivery[] {
+    const isRedriven = ({ text }: WaitingEntry): boolean => headOf(text).seek === ANY_SEEK;
+    const homes = Object.keys(this.mirror.counts.partitions).map(Number);
+    const queued = this.mirror.read((records) => homes.flatMap((home) => records.queued(home).filter(isRedriven)), []);
+    return [...this.delayedOf(key, isRedriven), ...queued]
+      .map(({ text }) => deliveryIn(text))
+      .filter((delivery) => delivery.key === key);
   }
 
   /** @returns why the event cannot be stored, as a string */
