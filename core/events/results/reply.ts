@@ -29,6 +29,9 @@ export const FINGERPRINT_LENGTH = 22;
 const REPLY_EVENT = 'threadkeeper.reply';
 /** Tells the addresses from `replyLater` from a `to` that an older handler returns by chance. */
 const ADDRESS = 'threadkeeper-reply:';
+const ADDRESS_IN_JSON = new RegExp(String.raw`(?<!\\)"${ADDRESS}(?:[^"\\]|\\.)*"`, 'g');
+/** More might not fit into one transaction, and that would prevent the repair. The other callers time out. */
+const DROPPED_MAX = 500;
 
 const REFUSALS = [
   'dead-letter',
@@ -130,6 +133,17 @@ export function takeRequest(delivery: Delivery, replyTopic: string): Delivery {
 /** What `replyLater` returns. */
 export function replyAddress(replyId: string): string {
   return ADDRESS + replyId;
+}
+
+/** Rejects the requests whose addresses are in one JSON text and not in the other: nothing could reply to them any more. */
+export function repliesToDropped(
+  { before, after }: Readonly<Record<'before' | 'after', string>>,
+  message: string,
+): Reply[] {
+  const kept = new Set(after.match(ADDRESS_IN_JSON));
+  const dropped = [...new Set(before.match(ADDRESS_IN_JSON))].filter((json) => !kept.has(json));
+  const error = { reason: 'cancelled', message };
+  return laterReplies(dropped.slice(0, DROPPED_MAX).map((json) => ({ to: JSON.parse(json), error })));
 }
 
 export function isLaterReply(value: unknown): value is Readonly<Record<string, unknown>> & { readonly to: string } {

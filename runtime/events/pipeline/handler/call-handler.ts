@@ -15,7 +15,7 @@ import {
   type WarnOnce,
 } from '../../../../core/events/results/handler-result.ts';
 import { isDiscard } from '../../../../core/events/results/redrive.ts';
-import { refusal, replyAddress } from '../../../../core/events/results/reply.ts';
+import { refusal, repliesToDropped, replyAddress } from '../../../../core/events/results/reply.ts';
 import type { GivenUp } from '../../../../core/events/scheduling/poison.ts';
 import {
   isFiring,
@@ -247,7 +247,16 @@ function setState(
     };
   const called = { text, record, hasOnTimer: handler.onTimer !== undefined, nowMs: clock.now() };
   const checked = checkResult(change, handling, called, warn);
-  return andThen(checkState(schema, change.state ?? undefined, 'the new state'), () => checked);
+  return andThen(checkState(schema, change.state ?? undefined, 'the new state'), () => withoutCallers(checked, text));
+}
+
+/** Rejects the callers that waited for a later reply, and whose addresses `setState` has removed from the key's record. */
+function withoutCallers(checked: CheckedResult, before: string | null): CheckedResult {
+  const { result, record: after } = checked;
+  if (before === null || after === undefined) return checked;
+  const dropped = repliesToDropped({ before, after: after ?? '' }, "setState has removed it from its key's state");
+  if (dropped.length === 0) return checked;
+  return { ...checked, result: { ...result, replies: [...(result.replies ?? []), ...dropped] } };
 }
 
 /** @returns the schema's output */
