@@ -75,7 +75,7 @@ export class WorkflowHandler<Options> implements TypedHandler {
       this.#warn(call, `late ${event.type}`, `event ${JSON.stringify(event.type)} is ignored: the run has ended`);
       return {};
     }
-    if (event.type === cancelOn && run.status === 'running') return await this.#onCancel(call);
+    if (event.type === cancelOn && run.status === 'running') return await this.#onCancel(call, event);
     return await this.#onEvent(call, event);
   }
 
@@ -106,8 +106,9 @@ export class WorkflowHandler<Options> implements TypedHandler {
     }
     if (undo?.status === 'stuck') undo.status = 'pending';
     const firing = { timer, handling, failure: messageOf(error) };
-    const { result, hasAttempted } = await this.#fire({ key: timer.key, run }, firing);
-    return hasAttempted ? { ...result, handled: true } : {};
+    const { result, turn } = await this.#fire({ key: timer.key, run }, firing);
+    if (turn.hasAttempted) return { ...result, handled: true };
+    return turn.hasBlamedEmit ? { state: run } : {};
   }
 
   async #onStart(call: Call, event: CloudEvent, caller: string | null): Promise<Result> {
@@ -136,7 +137,14 @@ export class WorkflowHandler<Options> implements TypedHandler {
     return { ...result, replies: [...evicted, ...(result.replies ?? [])] };
   }
 
-  async #onCancel(call: Call): Promise<Result> {
+  async #onCancel(call: Call, event: CloudEvent): Promise<Result> {
+    const { run } = call;
+    // A cancel waits for the running step, and so for the emits that follow it.
+    if (run.steps.some(({ kind, dueAtMs }) => kind === 'emit' && dueAtMs !== undefined)) {
+      const { result } = await this.#advance(call, { event });
+      const isOver = run.status !== 'running' || run.undoing !== undefined;
+      return isOver ? result : { ...result, ...this.#cancel(call) };
+    }
     const { result } = await this.#withTurn(call, async (turn) => {
       await turn.noteUndos();
       return this.#cancel(call);
@@ -158,7 +166,7 @@ export class WorkflowHandler<Options> implements TypedHandler {
     );
   }
 
-  async #fire(call: Call, firing: Firing): Promise<{ result: Result; hasAttempted: boolean }> {
+  async #fire(call: Call, firing: Firing): Promise<{ result: Result; turn: Turn }> {
     if (call.run.undoing === undefined) return await this.#advance(call, firing);
     return await this.#withTurn(call, async (turn) => {
       await turn.undo(firing);
@@ -195,7 +203,7 @@ export class WorkflowHandler<Options> implements TypedHandler {
     const turn = new Turn(run, replay, { clock: this.#context.clock, retry, warn });
     replay.start((context) => this.#workflow.run({ ...event, data: checked.value }, context), key, this.#options);
     try {
-      return { result: await use(turn), hasAttempted: turn.hasAttempted };
+      return { result: await use(turn), turn };
     } finally {
       replay.close((text) => warn('closed', text));
     }

@@ -4,6 +4,8 @@
  * A step is first stored as pending, and runs from the timer that this commit sets. So each result is committed before a later step
  * starts, and a step that may have run is always on record. Time moves only with timers, which the runtime orders with the key's events:
  * an approval that waits in a backlog still beats its timeout.
+ *
+ * A turn runs steps or emits, never both. The runtime may refuse an event, and a result in the same commit would be lost with it.
  */
 
 import {
@@ -37,6 +39,10 @@ export interface TurnServices {
   warn(kind: string, text: string, error?: unknown): void;
 }
 
+interface Suspended {
+  readonly wakeAtMs: number;
+}
+
 /** How many steps without a result a replay may skip on its way to an undo. */
 const SKIPS_MAX = 1000;
 
@@ -56,6 +62,8 @@ export class Turn {
   readonly room: Room;
   /** Whether a step or an undo was attempted, or was blamed for the runtime's failure. */
   hasAttempted = false;
+  /** Whether an emit was blamed for the runtime's failure. */
+  hasBlamedEmit = false;
   readonly #run: WorkflowRun;
   readonly #replay: Replay;
   readonly #services: TurnServices;
@@ -79,16 +87,21 @@ export class Turn {
    * @param cause  the timer, or the event that has just joined the early ones
    * @returns how `run` has ended, or when it continues: Infinity if only an event can continue it
    */
-  async advance(cause: Firing | { readonly event: CloudEvent }): Promise<Outcome | { readonly wakeAtMs: number }> {
+  async advance(cause: Firing | { readonly event: CloudEvent }): Promise<Outcome | Suspended> {
     const replay = this.#replay;
     for (;;) {
       await replay.rest();
-      const failedEmit = this.#seen < replay.requests.length ? await this.#emit() : null;
-      const outcome = failedEmit ?? replay.outcome;
+      const ofEmit =
+        this.#seen < replay.requests.length ? await this.#emit('event' in cause ? undefined : cause.failure) : null;
+      const outcome = ofEmit ?? replay.outcome;
       if (outcome !== null) return outcome;
       if (await this.#settleEarliest()) continue;
       if (await this.#takeEarlyEvent('event' in cause ? cause.event : null)) continue;
-      if ('event' in cause || !(this.#endWait(cause) || (await this.#runSteps(cause)))) return this.#suspend();
+      if ('event' in cause) return this.#suspend();
+      if (this.#endWait(cause)) continue;
+      // The next turn continues from here, so the same steps run side by side.
+      if (this.events.length > 0 && this.#due(cause).length > 0) return { wakeAtMs: cause.timer.atMs };
+      if (!(await this.#runSteps(cause))) return this.#suspend();
     }
   }
 
@@ -270,29 +283,47 @@ export class Turn {
     return due.sort((a, b) => a.atMs - b.atMs);
   }
 
-  /** Collects the events that no earlier turn has emitted. @returns the run's failure, if an event is invalid */
-  async #emit(): Promise<Outcome | null> {
+  /**
+   * Collects the events that no earlier turn has emitted.
+   * @param failure  why the runtime has given up on this turn
+   * @returns the run's failure, if an event is invalid; when to continue, if an emit stays pending
+   */
+  async #emit(failure: string | undefined): Promise<Outcome | Suspended | null> {
     const requests = this.#replay.requests.slice(this.#seen);
     this.#seen += requests.length;
+    let suspended: Suspended | null = null;
     for (const request of requests) {
-      if (request.kind !== 'emit' || this.#records.has(request.id)) continue;
+      if (request.kind !== 'emit' || this.#records.get(request.id)?.record.status === 'done') continue;
       const { topic, event } = request;
       const data = jsonOf(event.data, `the data of ${labelOf(request)}`, 'convert it first');
-      if ('error' in data) return data;
+      if ('error' in data) return suspended ?? data;
       if (typeof topic !== 'string') {
         const checked = await check(topic.schema, data.value, `the event of ${labelOf(request)}`);
-        if ('error' in checked) return checked;
+        if ('error' in checked) return suspended ?? checked;
       }
       const record = this.#recordOf(request);
-      if (record === null) return tooManySteps(request);
+      if (record === null) return suspended ?? tooManySteps(request);
+      if (this.hasAttempted || failure !== undefined) {
+        suspended = { wakeAtMs: this.#services.clock.now() };
+        if (!this.hasAttempted) this.#blameEmit(record, topic, failure);
+        continue;
+      }
       this.#end(record, 'done');
       this.events.push({ topic, event });
     }
-    return null;
+    return suspended;
+  }
+
+  #blameEmit(record: StepRecord, topic: TopicRef, failure: string | undefined): void {
+    Object.assign(record, { error: this.room.take(failure) ? failure : '…', dueAtMs: undefined });
+    this.hasBlamedEmit = true;
+    const what = `${labelOf(record)} to topic ${typeof topic === 'string' ? topic : topic.name}`;
+    const text = `${what} is not committed: ${failure}. The run continues when you redrive its dead letter`;
+    this.#services.warn(`emit ${record.name}`, text);
   }
 
   /** Stores what `run` waits for. */
-  #suspend(): Outcome | { readonly wakeAtMs: number } {
+  #suspend(): Outcome | Suspended {
     const open = [...this.#replay.open.values()];
     if (open.length === 0) {
       const fix = 'move it into a step, because run is called again from the top';

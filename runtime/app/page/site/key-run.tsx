@@ -147,6 +147,7 @@ function StepRow({ step }: { readonly step: Step }): JSX.Element {
 function progressOf({ kind, status, startedAtMs, endedAtMs, dueAtMs, error, result }: Step): string {
   const due = dueAtMs === undefined ? null : distanceText(dueAtMs);
   if (status === 'pending' && kind === 'waitFor') return `Waits for this event${due ? `; times out ${due}` : ''}`;
+  if (status === 'pending' && kind === 'emit') return 'Not emitted yet';
   if (status === 'pending' && kind === 'sleep') return `Sleeps; wakes ${due}`;
   if (status === 'pending') return error !== undefined && due !== null ? `Next attempt ${due}` : 'Running';
   if (status === 'abandoned') return 'Abandoned';

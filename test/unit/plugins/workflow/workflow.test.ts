@@ -247,6 +247,79 @@ t('an emit to an unknown topic is a dead letter that names the topic', async () 
   assert.match(letters().join(), /nowhere/);
 });
 
+t('an emit that cannot be committed is named, and the step before it is neither repeated nor undone', async () => {
+  let topic = 'nowhere';
+  await open(async (context) => {
+    await undoable(context, 'charge');
+    context.emit('tell', topic, { type: 'told' });
+    await undoable(context, 'ship');
+  });
+  await send('start');
+  await topology.advance(HOUR);
+  assert.equal(calls, ['charge']);
+  assert.match(letters().join(), /no pipeline has the topic nowhere/);
+  assert.match(topology.lines.join('\n'), /run "k": emit "tell" to topic nowhere is not committed.*redrive/);
+  const { name, status, error } = Object((await state()).steps.at(-1));
+  assert.equal([name, status, /nowhere/.test(error)], ['tell', 'pending', true]);
+  topic = 'out';
+  await topology.redrive('flow');
+  await result();
+  assert.equal([calls, topology.events('out').length], [['charge', 'ship'], 1]);
+});
+
+t('a run whose emit cannot be committed can be cancelled', async () => {
+  await open(async (context) => {
+    await undoable(context, 'charge');
+    context.emit('tell', 'nowhere', { type: 'told' });
+  });
+  await send('start');
+  await topology.advance(HOUR);
+  await send('cancel');
+  assert.equal([(await state()).status, calls], ['cancelled', ['charge', 'undo charge 1']]);
+});
+
+t('a cancel that arrives during a step does not lose the emit after it', async () => {
+  for (const [hasMore, status] of [
+    [true, 'cancelled'],
+    [false, 'done'],
+  ] as const) {
+    await open(async ({ step, emit, sleep }) => {
+      await step('ship', () => topology.clock.wait(1000, new AbortController().signal));
+      emit('tell', 'out', { type: 'shipped' });
+      if (hasMore) await sleep('pause', DAY);
+    });
+    await send('start');
+    await send('cancel');
+    await topology.advance(HOUR);
+    assert.equal([(await state()).status, topology.events('out').length], [status, 1]);
+    await topology.close();
+  }
+});
+
+t('deleting a run rejects its callers and their repeats, and its timer does not disturb the next run', async () => {
+  await open(async ({ sleep }) => await sleep('pause', HOUR).then(() => topology.clock.elapsedMs()));
+  const once = () =>
+    topology
+      .request('in', { type: 'start', id: 'once', partitionkey: 'k' }, { onDuplicate: 'reply', timeoutMs: DAY })
+      .catch((error) => `${error.reason}: ${error.message}`);
+  const deleting = topology.clock
+    .wait(1000, new AbortController().signal)
+    .then(() => topology.setState('flow', 'k', { state: null }));
+  for (const outcome of [...(await Promise.all([result(), once()])), await once()])
+    assert.match(String(outcome), /^cancelled: .*setState/);
+  await deleting;
+  const startedMs = topology.clock.elapsedMs();
+  assert.ok(Number(await result()) >= startedMs + HOUR);
+});
+
+t('a repair that keeps the callers of a run leaves them waiting for its result', async () => {
+  await open(async ({ sleep }) => await sleep('pause', HOUR).then(() => 'done'));
+  const repairing = topology.clock
+    .wait(1000, new AbortController().signal)
+    .then(async () => await topology.setState('flow', 'k', { state: { ...(await state()), workflow: 'edited' } }));
+  assert.equal([await result(), await repairing], ['done', undefined]);
+});
+
 t('a kept promise that has already resolved can win a race as run ends', async () => {
   await open(async ({ waitFor, sleep, step }) => {
     const approval = waitFor('go').then(({ data }) => data);
