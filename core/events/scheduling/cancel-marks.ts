@@ -6,7 +6,7 @@
  */
 
 import type { Delivery } from '../contracts.ts';
-import { isFiring } from '../state/key-record.ts';
+import { timerIn } from '../state/key-record.ts';
 
 /** The names of all marks. */
 export const CANCEL_NOTES = { from: 'c/', before: 'c0', limit: Infinity } as const;
@@ -44,10 +44,11 @@ export function cancelNoteName(key: string | null, unique: string): string {
   return `${CANCEL_NOTES.from}${JSON.stringify(key)}/${unique}`;
 }
 
-/** Never selects a timer. A redriven event also answers to its first id. */
+/** Never selects a timer, nor its redrive. A redriven event also answers to its first id. */
 export function isSelected({ key, id }: CancelSelection, delivery: Delivery): boolean {
-  const { event } = delivery;
-  return delivery.key === key && !isFiring(delivery) && (id === undefined || id === event.id || id === event.redriveof);
+  const { event, offset } = delivery;
+  const isTimer = offset < 0 && timerIn(event) !== null;
+  return delivery.key === key && !isTimer && (id === undefined || id === event.id || id === event.redriveof);
 }
 
 /** False for a redriven event, and if the topic has changed or moved between the event and the mark. */

@@ -139,6 +139,23 @@ t('a running batch finishes, and the events behind it are cancelled', async () =
   }
 });
 
+t('it leaves a timer that was redriven, and waits behind a running event', async () => {
+  const failingOnce = (clock: Clock): Handler<string> => ({
+    ...handler(clock),
+    onTimer({ name }) {
+      if (calls.push(name) === 2) throw new Error('no bell');
+    },
+  });
+  const rig = await HandlerRig.start(rigOf({ handler: failingOnce }, { retry: { attempts: 1 } }));
+  await rig.publish(['timer:ada']);
+  await rig.topology.advance(1000);
+  await rig.publish(['deaf:ada']);
+  assert.is(await rig.topology.redrive('p'), 1);
+  await rig.topology.cancel('p', { key: 'ada' });
+  await rig.topology.advance(DAY);
+  assert.equal(calls, ['timer', 'ring', 'deaf', 'ring']);
+});
+
 t('a cancel lasts through a rename', async () => {
   const options = rigOf({ pipeline: { inFlightMax: 1 } }, { concurrency: 1 });
   const rig = await HandlerRig.start(options);
