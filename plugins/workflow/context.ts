@@ -76,7 +76,7 @@ export interface WorkflowContext<Options = undefined> {
     type: string,
     options: WaitOptions<Data>,
   ): Promise<(CloudEvent & { readonly data: Data }) | undefined>;
-  /** Publishes an event exactly once, with the run's next commit. */
+  /** Publishes an event exactly once, after the result of the step before it is committed. */
   emit<Topic extends TopicRef>(name: string, topic: Topic, event: EventInitOf<NoInfer<Topic>>): void;
 }
 

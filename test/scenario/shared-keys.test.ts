@@ -227,7 +227,7 @@ t('either cancels redriven events, whichever of them holds these', async () => {
   await first.pipelines.redrive({ pipeline: 'visits', filter: { type: 'busy' } });
   await eventually(() => total('retried') === retried + KEYS.length, PATIENCE);
   for (const key of KEYS) await first.cancel('visits', { key });
-  await eventually(() => total('cancelled') === cancelled + events.length);
+  await eventually(() => total('cancelled') === cancelled + events.length, PATIENCE);
 });
 
 t('a key that a producer sends to every partition takes its state along, and status counts its moves', async () => {

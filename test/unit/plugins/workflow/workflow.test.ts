@@ -267,6 +267,15 @@ t('an emit that cannot be committed is named, and the step before it is neither 
   assert.equal([calls, topology.events('out').length], [['charge', 'ship'], 1]);
 });
 
+t('a step that is due together with an emit runs once, after that emit is committed', async () => {
+  await open(async ({ sleep, emit, step }) => {
+    const telling = sleep('pause', 0).then(() => emit('tell', 'out', { type: 'told' }));
+    await Promise.all([telling, step('count', () => calls.push(`${topology.events('out').length} emitted`))]);
+  });
+  await result();
+  assert.equal(calls, ['1 emitted']);
+});
+
 t('a run whose emit cannot be committed can be cancelled', async () => {
   await open(async (context) => {
     await undoable(context, 'charge');
