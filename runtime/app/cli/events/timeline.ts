@@ -6,6 +6,7 @@ import { ExitCode } from '../exit-code.ts';
 import { formatTable, printable } from '../printing.ts';
 
 const STATE_SHOWN_MAX = 100;
+const CHANGES_SHOWN_MAX = 200;
 
 interface TimelineFlags extends AskFlags {
   readonly pipeline?: string;
@@ -19,24 +20,85 @@ export async function printTimeline(key: string, flags: TimelineFlags): Promise<
     const entries: TimelineEntry[] = [];
     for await (const entry of askStream(client, 'keys.timeline', { key, pipeline, before, limit })) entries.push(entry);
     const heads = ['time', 'pipeline', 'event', 'outcome', 'attempts', 'details'];
-    const rows = entries.map((entry) => cellsOf(entry).map(printable));
+    const rows = timelineRows(entries);
     console.log(json ? JSON.stringify(entries, null, 2) : formatTable(heads, rows));
     if (entries.length === 0 && before === undefined)
-      console.error('this key has no entries; they are recorded only if the configuration sets timeline.keepMs');
+      console.error('this key has no entries: check the key, and that the configuration sets timeline.keepMs');
     if (entries[limit - 1]?.cursor !== undefined)
       console.error(`for older entries, add --before ${entries[0]?.cursor}`);
     return ExitCode.ok;
   });
 }
 
-function cellsOf({ atMs, pipeline, event, outcome, attempts, reason, error, state, emitted }: TimelineEntry): string[] {
-  const text = JSON.stringify(state) ?? '';
+export function timelineRows(entries: readonly TimelineEntry[]): string[][] {
+  const lastStates = new Map<string, unknown>();
+  return entries.map((entry) => {
+    const { pipeline, state, isCut } = entry;
+    if (state === undefined) return cellsOf(entry, '').map(printable);
+    const before = isCut ? undefined : lastStates.get(pipeline);
+    lastStates.set(pipeline, isCut ? undefined : state);
+    return cellsOf(entry, describeState(state, before)).map(printable);
+  });
+}
+
+function cellsOf(entry: TimelineEntry, state: string): string[] {
+  const { atMs, pipeline, event, outcome, attempts, reason, error, emitted } = entry;
   const details = [
     reason,
     error && `error: ${error}`,
-    text && `state: ${text.slice(0, STATE_SHOWN_MAX)}${text.length > STATE_SHOWN_MAX ? '…' : ''}`,
+    state,
     emitted.length > 0 && `emitted to ${[...new Set(emitted.map(({ topic }) => topic))].join(', ')}`,
   ];
   const what = event.timer === undefined ? event.type : `timer ${event.timer}`;
   return [new Date(atMs).toISOString(), pipeline, what, outcome, String(attempts), details.filter(Boolean).join('; ')];
+}
+
+/** A long state, such as a workflow's run, begins the same way in every row, so its row shows what has changed. */
+function describeState(state: unknown, before: unknown): string {
+  const text = JSON.stringify(state);
+  if (text.length <= STATE_SHOWN_MAX || !isNested(state) || !isNested(before))
+    return `state: ${shorten(text, STATE_SHOWN_MAX)}`;
+  const changes = [...changesOf(state, before, '')];
+  if (changes.length === 0) return JSON.stringify(before) === text ? 'state: unchanged' : 'state: reordered';
+  // The row has its own time.
+  const others = changes.filter(({ path }) => !path.endsWith('AtMs'));
+  const shown = (others.length > 0 ? others : changes).map(({ path, value }) =>
+    value === undefined ? `${path} removed` : `${path}=${JSON.stringify(value)}`,
+  );
+  return `changed: ${shorten(shown.join(', '), CHANGES_SHOWN_MAX)}`;
+}
+
+function* changesOf(value: unknown, before: unknown, path: string): Generator<{ path: string; value: unknown }> {
+  if (JSON.stringify(value) === JSON.stringify(before)) return;
+  if (!isNested(value) || Object.keys(value).length === 0) return yield { path: path || 'state', value };
+  const [parts, oldParts] = [partsOf(value), partsOf(before)];
+  for (const key of new Set([...parts.keys(), ...oldParts.keys()])) {
+    // The path already has the name of a new item.
+    if (key === 'name' && before === undefined && path.endsWith(`[${nameOf(value)}]`)) continue;
+    const inner = path === '' || key.startsWith('[') ? `${path}${key}` : `${path}.${key}`;
+    yield* changesOf(parts.get(key), oldParts.get(key), inner);
+  }
+}
+
+/** An item of a list goes by its name if that is still free, so an item that only moves has not changed. */
+function partsOf(value: unknown): ReadonlyMap<string, unknown> {
+  if (!Array.isArray(value)) return new Map(isNested(value) ? Object.entries(value) : []);
+  const parts = new Map<string, unknown>();
+  for (const [index, item] of value.entries()) {
+    const name = nameOf(item);
+    parts.set(name === undefined || parts.has(`[${name}]`) ? `[${index}]` : `[${name}]`, item);
+  }
+  return parts;
+}
+
+function isNested(value: unknown): value is object {
+  return typeof value === 'object' && value !== null;
+}
+
+function nameOf(item: unknown): string | undefined {
+  return isNested(item) && 'name' in item && typeof item.name === 'string' ? item.name : undefined;
+}
+
+function shorten(text: string, lengthMax: number): string {
+  return text.length > lengthMax ? `${text.slice(0, lengthMax)}…` : text;
 }
