@@ -283,14 +283,9 @@ export class WorkflowHandler<Options> implements TypedHandler {
   }
 }
 
-/** @throws if another handler or `setState` has written the state */
+/** The runtime has checked the state with `RUN_SCHEMA`. */
 function runIn(state: unknown): WorkflowRun | null {
-  if (state === undefined) return null;
-  const run: WorkflowRun = Object(state);
-  if (typeof run.workflow === 'string' && Array.isArray(run.steps)) return run;
-  throw new NonRetryableError(
-    "the key's state is not a workflow's run: repair or delete it. If another handler wrote it, give the workflow its own pipeline",
-  );
+  return state === undefined ? null : Object(state);
 }
 
 function continueAt(atMs: number): Record<string, TimerSetting | null> {

@@ -11,6 +11,7 @@ import {
 import type { StepRetry, WorkflowContext } from './context.ts';
 import { type Workflow, WorkflowHandler } from './handler.ts';
 import { faultInNumbers, faultInOptions, RETRY_OPTIONS } from './replay.ts';
+import { RUN_SCHEMA } from './run-schema.ts';
 
 export {
   type StepCall,
@@ -80,7 +81,7 @@ export function defineWorkflow<Topic extends TopicRef = string, Options = undefi
   return defineHandler<Options>({
     name,
     concurrency,
-    state: true,
+    state: RUN_SCHEMA,
     failures: true,
     ...(options === undefined ? {} : { options }),
     create: (given, context) => new WorkflowHandler(workflow, given, context),

@@ -329,6 +329,23 @@ t('a repair that keeps the callers of a run leaves them waiting for its result',
   assert.equal([await result(), await repairing], ['done', undefined]);
 });
 
+t('a repair that leaves no valid run is refused, and names the field', async () => {
+  await open(async ({ sleep }) => await sleep('pause', HOUR).then(() => 'done'));
+  const repair = async (change: object): Promise<string> =>
+    String(await topology.setState('flow', 'k', { state: { ...(await state()), ...change } }).catch(String));
+  const repairing = topology.clock
+    .wait(1000, new AbortController().signal)
+    .then(async () => [
+      await repair({ workflow: undefined }),
+      await repair({ callers: null }),
+      await repair({ status: 'finished' }),
+      await repair({ steps: [{ name: 'a', status: 'done', undo: { status: 'skipped' } }] }),
+    ]);
+  assert.is(await result(), 'done');
+  const fields = (await repairing).map((problem) => /schema: ([\w.]+): /.exec(problem)?.[1]);
+  assert.equal(fields, ['workflow', 'callers', 'status', 'steps.0.undo.status']);
+});
+
 t('a kept promise that has already resolved can win a race as run ends', async () => {
   await open(async ({ waitFor, sleep, step }) => {
     const approval = waitFor('go').then(({ data }) => data);

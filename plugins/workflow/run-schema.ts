@@ -1,0 +1,76 @@
+/** Checks that a key's state is a run that the handler can continue, because `setState` or another handler may have written it. */
+
+import type { StandardSchema } from '../../core/hooks/index.ts';
+import type { WorkflowRun } from './run-state.ts';
+
+interface Issue {
+  readonly path: readonly PropertyKey[];
+  readonly message: string;
+}
+
+/** Unlike `fields`, a check copies nothing: it runs twice for each commit, on all the steps. */
+type Check = (value: unknown) => Issue | null;
+
+const is =
+  (expected: string, isValid: (value: unknown) => boolean): Check =>
+  (value) =>
+    isValid(value) ? null : { path: [], message: `expected ${expected}` };
+const oneOf = (...choices: readonly unknown[]) => is(`one of ${choices.join(', ')}`, (one) => choices.includes(one));
+const optional =
+  (check: Check): Check =>
+  (value) =>
+    value === undefined ? null : check(value);
+
+function object(shape: Readonly<Record<string, Check>>): Check {
+  const checks = Object.entries(shape).map(([name, check]) => ({ name, check }));
+  return (value) => {
+    for (const { name, check } of checks) {
+      const issue = check(Object(value)[name]);
+      if (issue !== null) return { ...issue, path: [name, ...issue.path] };
+    }
+    return null;
+  };
+}
+
+function list(check: Check): Check {
+  return (value) => {
+    if (!Array.isArray(value)) return { path: [], message: 'expected a list' };
+    const index = value.findIndex(check);
+    const issue = index < 0 ? null : check(value[index]);
+    return issue && { ...issue, path: [index, ...issue.path] };
+  };
+}
+
+const isString = (value: unknown): boolean => typeof value === 'string';
+const text = is('a string', isString);
+const time = is('milliseconds since 1970', Number.isFinite);
+const event = object({ type: text });
+
+const anyRun = object({
+  workflow: is("a workflow's name. If another handler wrote this state, give the workflow its own pipeline", isString),
+  status: oneOf('not-started', 'running', 'done', 'failed', 'cancelled'),
+  undoing: optional(oneOf('failed', 'cancelled')),
+  callers: list(text),
+  early: list(object({ atMs: time, event })),
+  steps: list(
+    object({
+      name: text,
+      status: oneOf('pending', 'done', 'failed', 'abandoned'),
+      dueAtMs: optional(time),
+      undo: optional(object({ status: oneOf('pending', 'done', 'failed', 'stuck'), dueAtMs: optional(time) })),
+    }),
+  ),
+});
+const runningRun = object({ id: text, event });
+
+export const RUN_SCHEMA: StandardSchema = {
+  '~standard': {
+    version: 1,
+    vendor: 'threadkeeper',
+    validate(value) {
+      const run: WorkflowRun = Object(value);
+      const issue = anyRun(run) ?? (run.status === 'running' ? runningRun(run) : null);
+      return issue === null ? { value } : { issues: [issue] };
+    },
+  },
+};
