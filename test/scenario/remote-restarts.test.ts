@@ -112,6 +112,21 @@ t('in a stop, an accepted request is answered or closed, a later one waits, and 
   assert.equal(seen.sort(), ['accepted', 'later', 'published']);
 });
 
+t('a request with an id and onDuplicate gets its reply from the next process', async () => {
+  const first = await runHere(() => ({ reply: 'first' }));
+  await connect();
+  await first.pipelines.pause('visits');
+  const reply = remote.request('visits', { type: 'visit', id: 'once' }, { onDuplicate: 'reply' });
+  await eventually(async () => (await first.pipelines.lag('visits')) === 1);
+  await first.stop();
+  let calls = 0;
+  const second = await runHere(() => ({ reply: ++calls }));
+  await second.pipelines.resume('visits');
+  assert.is(await reply, 1);
+  await second.close();
+  assert.is(calls, 1);
+});
+
 t('calls to a frozen process end: a request at its timeoutMs, the others at connectTimeoutMs', async () => {
   const running = await runProcess();
   await connect(2000);

@@ -126,12 +126,12 @@ export class RemoteRuntime {
     checkTimeout(timeoutMs);
     const after = this.#subscribed();
     const written = await writeEvent(topic, event);
-    const { isJoined } = this.#link;
-    // A guest repeats the request for the next owner, and that must not handle it again.
-    const once = isJoined ? { onDuplicate: 'reply', event: { ...written, id: written?.id ?? randomUUID() } } : {};
+    // Such a request is repeated for the next process, which must not handle it again.
+    const repeats = this.#link.isJoined || options.onDuplicate === 'reply';
+    const once = repeats ? { onDuplicate: 'reply', event: { ...written, id: written?.id ?? randomUUID() } } : {};
     const record = recordJsonOf(written);
     const body = JSON.stringify({ ...options, topic: topicName(topic), event: written, record, ...once });
-    const repeat = isJoined ? () => body : undefined;
+    const repeat = repeats ? () => body : undefined;
     const outcome = await this.#link.request<Outcome>(body, { timeoutMs, signal, after, repeat });
     return await readReply(topic, valueIn(outcome));
   }
