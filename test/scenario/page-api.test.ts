@@ -46,6 +46,7 @@ api('reads by GET, changes by POST, and logs who changed what', async () => {
   const params = encodeURIComponent(JSON.stringify({ path: '/greeting' }));
   const read = await (await ask(`api/znodes.read?params=${params}`)).text();
   assert.match(read, /hello/);
+  assert.match(await (await ask('api/znodes.read?path=/greeting')).text(), /as JSON in \?params=/);
   const refused = await ask('api/pipelines.pause?params={}');
   assert.is(refused.status, 403);
   const written = await post('znodes.write', JSON.stringify({ path: '/greeting', data: 'good evening', version: 0 }));

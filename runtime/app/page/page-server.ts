@@ -213,7 +213,13 @@ class Page {
     }
     const wantsEvents = (headers.accept ?? '').includes('text/event-stream');
     const onFull = (): void => this.#unread.countStream(response);
-    await answerCall(response, { name, params, wantsEvents, onFull, signal: gone.signal }, { requests, host });
+    const call = { name, params, wantsEvents, onFull, signal: gone.signal };
+    await answerCall(response, call, { requests, host }).catch((error: unknown) => {
+      // A query of other names is no error by itself: it may be there for a cache or a proxy.
+      const isMisplaced = method === 'GET' && url.search !== '' && !url.searchParams.has('params');
+      if (isMisplaced && error instanceof TypeError) error.message += '; send the parameters as JSON in ?params=';
+      throw error;
+    });
   }
 
   async #admit(head: PageHead): Promise<Admission> {
