@@ -311,6 +311,20 @@ t('a renamed pipeline loses the dead letters of all its names, and other keys ca
   assert.equal(filesWith(dataDir, mark), []);
 });
 
+t('it warns of replies without a key only if there are some, also right after a start', async () => {
+  const kindsLeft = async (runtime: Runtime) => (await runtime.erase('ada')).left.map(({ kind }) => kind);
+  const { config, dataDir } = shop('replies');
+  for (const [name, reply] of Object.entries({ keyed: { partitionkey: 'bob' }, keyless: {} })) {
+    const topics = { ...config.topics, 'carts.replies': { partitions: 1 } };
+    const ensemble = { ...config.ensemble, dataDir: join(dataDir, name) };
+    const writer = await start({ config: { ...config, ensemble, topics, pipelines: [] }, log: () => {} });
+    await writer.publish('carts.replies', { type: 'threadkeeper.reply', ...reply }).finally(() => writer.stop());
+    await during(`replies/${name}`, [CARTS], async (runtime) => {
+      assert.is((await kindsLeft(runtime)).includes('replies'), name === 'keyless', name);
+    });
+  }
+});
+
 t('it removes the older state that an earlier release left a key with', async () => {
   const [merged, split] = [newMark(), newMark()];
   const recordsOf = (key: string) =>

@@ -73,7 +73,11 @@ export interface PipelineServices {
   readonly seams: Seams;
   readonly topics: Topics;
   /** Opens one more topic with a pipeline's propagator, or finds it open. */
-  readonly openTopic: (pipeline: CheckedPipeline, name: string, purpose: 'letters' | 'state') => Promise<Topic>;
+  readonly openTopic: (
+    pipeline: CheckedPipeline,
+    name: string,
+    purpose: 'letters' | 'state' | 'replies',
+  ) => Promise<Topic>;
   readonly requests: Requests;
   /** The key states of the pipelines whose handler has state, by name. */
   readonly keyStates: Map<string, KeyStates>;

@@ -217,7 +217,7 @@ export class Pipelines {
       topics,
       requests: new Requests({
         pipelines: () => this.#checked.pipelines,
-        openTopic: (of, name) => openOwnTopic({ of, name, purpose: 'replies' }, this.#services, options.onPublished),
+        openTopic: (of, name) => this.#services.openTopic(of, name, 'replies'),
         topics,
         runningSince: (pipeline, sinceMs) => this.#runningSince(pipeline, sinceMs),
         sinkOf: (pipeline) => this.#pipelines.get(pipeline)?.stages.sink?.sink,
@@ -581,7 +581,8 @@ export class Pipelines {
   #erasePlace(local: LocalTopics) {
     const discardLetters = (pipeline: string, keys: ReadonlySet<string>) =>
       this.#redrive({ pipeline, discards: true }, keys);
-    return { local, config: this.#config, running: this.#pipelines, services: this.#services, discardLetters };
+    const { pipelines: checked } = this.#checked;
+    return { local, config: this.#config, checked, running: this.#pipelines, services: this.#services, discardLetters };
   }
 
   /** Starts the pipelines, and finishes an erase that the last run has left. */

@@ -22,6 +22,7 @@ import { isReader } from '../../../../core/events/plan/config-shape.ts';
 import { readStateEvent, stateTopicOf } from '../../../../core/events/state/state-log.ts';
 import { replyTopicOf } from '../../../../core/events/topics/names.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
+import type { CheckedPipeline } from '../config/check-pipelines.ts';
 import type { Config, PipelineConfig } from '../config/pipeline-config.ts';
 import type { PipelineServices } from '../make-pipeline.ts';
 import type { Pipeline } from '../pipeline.ts';
@@ -58,8 +59,9 @@ export interface ErasureOptions {
   readonly intent: EraseIntent;
   readonly local: LocalTopics;
   readonly config: Config;
+  readonly checked: readonly CheckedPipeline[];
   readonly running: ReadonlyMap<string, Pipeline>;
-  readonly services: Pick<PipelineServices, 'topics' | 'seams' | 'closing'>;
+  readonly services: Pick<PipelineServices, 'topics' | 'openTopic' | 'seams' | 'closing'>;
   readonly discardLetters: (pipeline: string, keys: ReadonlySet<string>) => Promise<unknown>;
 }
 
@@ -200,7 +202,7 @@ export class Erasure {
       topics.push({ topic, records: erased.records });
       left.push(...erased.left);
     }
-    left.push(...(await this.#keylessReplies()), ...this.#leftInPipelines(), ...this.#leftInTopics(names), COPIES);
+    left.push(...(await this.#keylessReplies(names)), ...this.#leftInPipelines(), ...this.#leftInTopics(names), COPIES);
     return { pipelines: this.#configs.map(({ name }) => name), topics, left };
   }
 
@@ -226,14 +228,15 @@ export class Erasure {
   }
 
   /** They are the oldest, so one read finds them. */
-  async #keylessReplies(): Promise<readonly NotErased[]> {
-    const { topics, closing } = this.#options.services;
+  async #keylessReplies(local: readonly string[]): Promise<readonly NotErased[]> {
+    const { intent, checked, services } = this.#options;
     const left: NotErased[] = [];
-    for (const topic of this.#configs.map(({ storedName }) => replyTopicOf(storedName))) {
-      const { propagator } = topics.get(topic) ?? {};
-      if (propagator?.external !== undefined) continue;
-      let hasKeyless = propagator === undefined && (await this.#options.local.names()).includes(topic);
-      for await (const events of propagator?.scan?.(closing) ?? []) {
+    for (const pipeline of checked.filter(({ config }) => intent.pipelines.includes(config.storedName))) {
+      const topic = replyTopicOf(pipeline.config.storedName);
+      if (!local.includes(topic) || this.#external().includes(topic)) continue;
+      const { propagator } = await services.openTopic(pipeline, topic, 'replies');
+      let hasKeyless = propagator.scan === undefined;
+      for await (const events of propagator.scan?.(services.closing) ?? []) {
         hasKeyless = events.some(({ partitionkey }) => partitionkey === undefined);
         if (events.length > 0) break;
       }
