@@ -40,9 +40,25 @@ const TABLE = 'records (id INTEGER PRIMARY KEY, text)';
 const BUSY = 5;
 const MACHINE_FAULTS = new Set(Object.values({ PERM: 3, NOMEM: 7, IOERR: 10, FULL: 13, CANTOPEN: 14 }));
 
+/**
+ * To tell glibc from musl, the library first asks for a diagnostic report. That blocks until every thread has responded, and looks up
+ * the host name of every socket. So it gets no report, and then finds the answer in the system's files.
+ */
+function loadLibrary(): typeof Libsql {
+  const { report } = process;
+  const { getReport } = report;
+  const restore = (): void => void Object.assign(report, { getReport });
+  Object.assign(report, { getReport: restore });
+  try {
+    return createRequire(import.meta.url)('libsql');
+  } finally {
+    restore();
+  }
+}
+
 function connect(): Libsql.Database {
   try {
-    const Database: typeof Libsql = createRequire(import.meta.url)('libsql');
+    const Database = loadLibrary();
     return new Database(':memory:');
   } catch (cause) {
     const [reason] = messageOf(cause).trim().split('\n');

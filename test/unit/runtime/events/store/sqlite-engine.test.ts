@@ -1,0 +1,30 @@
+/** Loading the engine, which a process does only once. */
+
+import { execFile } from 'node:child_process';
+import { promisify } from 'node:util';
+import { assert, suite } from '../../../../support/suite.ts';
+import { makeTemporaryDirectory } from '../../../../support/temporary-directory.ts';
+
+const t = suite('runtime/events/store/sqlite-engine');
+const ENGINE = new URL('../../../../../runtime/events/store/sqlite-engine.js', import.meta.url).href;
+
+t('it loads while another thread is blocked in a system call, and reports still work afterwards', async () => {
+  const place = makeTemporaryDirectory('engine');
+  // The thread reads a pipe until the main thread, which has loaded the engine by then, closes it.
+  const program = `
+    const { closeSync, openSync, writeSync } = require('node:fs');
+    require('node:child_process').execFileSync('mkfifo', ['pipe']);
+    import(${JSON.stringify(ENGINE)}).then(({ SqliteEngine }) => {
+      new (require('node:worker_threads').Worker)("require('node:fs').readFileSync('pipe', 'utf8')", { eval: true });
+      const pipe = openSync('pipe', 'w');
+      writeSync(pipe, Buffer.alloc(1 << 20));
+      const isEmpty = new SqliteEngine('.', 'write').isEmpty();
+      closeSync(pipe);
+      process.once('exit', () => console.log([isEmpty, 'header' in process.report.getReport()].join(' ')));
+    });`;
+  const options = { cwd: place.path, timeout: 25_000, killSignal: 'SIGKILL' } as const;
+  const { stdout } = await promisify(execFile)(process.execPath, ['-e', program], options).finally(place.remove);
+  assert.is(stdout, 'true true\n');
+});
+
+t.run();
