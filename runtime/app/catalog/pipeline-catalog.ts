@@ -36,7 +36,7 @@ import { sharedSignal } from '../../kit/shared-abort.ts';
 import { storeDirectoryOf } from '../data-directories.ts';
 import { type ConfigSections, entryOf } from '../live-config/config-entry.ts';
 import { APPLIED_PATH, ConfigHistory } from '../live-config/config-history.ts';
-import { PROCESSES_PATH } from '../processes/membership.ts';
+import { PROCESSES_PATH } from '../processes/process-facts.ts';
 import { CATALOG_PATH, pipelinesIn, readCatalog, writeCatalog } from './catalog-znodes.ts';
 import { type CatalogComparison, type Comparison, compareWithStored, type Inspector, wantedBy } from './comparison.ts';
 import type { StoredTopics, StoredTopicsOptions } from './stored-topics.ts';

@@ -35,7 +35,7 @@ import { type MoveProgress, type MoveReport, TopicCopy } from '../../events/move
 import type { Pipelines } from '../../events/pipeline/pipelines.ts';
 import { type CopyReport, copyRegistry } from '../../events/registry/copy-registry.ts';
 import { externalApi } from '../../events/registry/external-registry.ts';
-import { PROCESSES_PATH } from '../processes/membership.ts';
+import { PROCESSES_PATH } from '../processes/process-facts.ts';
 import { sidesOf, type TopicPlaces } from './topic-places.ts';
 
 const LOOK_EVERY_MS = 50;

@@ -16,14 +16,13 @@ import { unlessAbsent } from '../../client/requests/unless-absent.ts';
 import type { Pipelines } from '../../events/pipeline/pipelines.ts';
 import { sharedAbort, sharedSignal } from '../../kit/shared-abort.ts';
 import { ELECTIONS_PATH, GeneratorElections } from './generator-elections.ts';
-import { hasEnded, ownFacts, type ProcessFacts, parseFacts } from './process-facts.ts';
+import { hasEnded, ownFacts, PROCESSES_PATH, type ProcessFacts, parseFacts } from './process-facts.ts';
 import { answer, askAll, type ProcessStatus, QUESTION_PATH } from './process-reports.ts';
 
 /** How often a process checks whether others on its machine have ended. */
 const LOOK_MS = 500;
 /** How long the generators may take to stop when the process leaves. */
 const LEAVE_WITHIN_MS = 5000;
-export const PROCESSES_PATH = '/threadkeeper/processes';
 
 /** What a process shares with the others, once its pipelines are made. */
 export interface SharedWork {

@@ -5,6 +5,8 @@ import { hostname, networkInterfaces } from 'node:os';
 import type { GeneratorHost } from '../../../core/events/groups/generator-places.ts';
 import { readVersion } from '../../ensemble/admin/server-version.ts';
 
+export const PROCESSES_PATH = '/threadkeeper/processes';
+
 export interface ProcessFacts extends GeneratorHost {
   /** Unlike the name, it never changes and is never reused. */
   readonly id: string;

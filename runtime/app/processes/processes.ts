@@ -26,8 +26,8 @@ import { sharedAbort, sharedSignal } from '../../kit/shared-abort.ts';
 import { APPLIED_PATH } from '../live-config/config-history.ts';
 import type { LiveConfig } from '../live-config/live-config.ts';
 import { generatorName } from './generator-elections.ts';
-import { Membership, PROCESSES_PATH, type SharedWork, sessionEnd, takeName } from './membership.ts';
-import { machineName, makeProcessId } from './process-facts.ts';
+import { Membership, type SharedWork, sessionEnd, takeName } from './membership.ts';
+import { machineName, makeProcessId, PROCESSES_PATH } from './process-facts.ts';
 import { type ProcessReport, type ProcessStatus, QUESTION_PATH } from './process-reports.ts';
 
 /** After this time without a heartbeat, other processes take over. */
