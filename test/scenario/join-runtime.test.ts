@@ -101,6 +101,31 @@ t.after.each(async () => {
 
 t.after(() => directory.remove());
 
+t('a takeover starts no thread, because the guest has them ready', async () => {
+  const [owner, guest] = [await joinHere(), await joinHere()];
+  let started = 0;
+  const count = (): void => void started++;
+  process.on('worker', count);
+  endings.push(async () => process.off('worker', count));
+  await owner.stop();
+  await guest.request('visits', VISIT);
+  assert.is(started, 0);
+});
+
+t('after a takeover, handlers see the environment variables that were set while the guest waited', async () => {
+  const file = join(cwd, 'handler.mjs');
+  writeFileSync(
+    file,
+    `import { defineHandler } from '${import.meta.resolve('threadkeeper/plugin')}';
+     export default defineHandler({ name: 'env', create: () => ({ handle: () => ({ reply: process.env.SET_LATER }) }) });`,
+  );
+  const [owner, guest] = [await joinHere(configOf(file)), await joinHere(configOf(file))];
+  process.env.SET_LATER = 'yes';
+  endings.push(async () => delete process.env.SET_LATER);
+  await owner.stop();
+  assert.is(await guest.request('visits', VISIT), 'yes');
+});
+
 t('the newest guest takes over with its own code, in a directory whose path is too long for a socket', async () => {
   dataDir = join(cwd, 'long'.repeat(30));
   const version = (reply: number) => joinHere(configOf(() => ({ reply })));

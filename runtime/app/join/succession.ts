@@ -28,7 +28,7 @@ import { HttpLink, RuntimeConnectionError } from '../remote/http-link.ts';
 import { loadForStart, type OpenedRuntime, openLoaded, type StartOptions } from '../start-runtime.ts';
 import { connectTo, JoinFolder, type Ticket } from './join-folder.ts';
 import { acceptGuests } from './owner-socket.ts';
-import { checkAgainstOwner, checkPlugins, loadOwnerCode } from './warm-up.ts';
+import { checkAgainstOwner, checkPlugins, loadOwnerCode, startHandlerThreads } from './warm-up.ts';
 
 /** A handover is watched closely at first. */
 const POLL_MS = { first: 5, later: 100, firstFor: 3000 };
@@ -56,6 +56,7 @@ export class Succession {
   readonly #isShared: boolean;
   readonly #leaving = sharedAbort();
   #threads: StandbyThreads | null;
+  #endHandlerThreads: (() => Promise<unknown>) | null = null;
   #ticket: Ticket | null = null;
   #isWarm = false;
   #isAccepted = false;
@@ -122,7 +123,7 @@ export class Succession {
   async close(): Promise<void> {
     this.leave();
     this.link.close();
-    await this.#threads?.close();
+    await Promise.all([this.#threads?.close(), this.#endHandlerThreads?.()]);
     if (!this.#isShared) rmSync(this.dataDir, { recursive: true, force: true });
   }
 
@@ -215,6 +216,7 @@ export class Succession {
     }
     const count = this.#start.loaded.config.ensemble.servers.length;
     this.#threads ??= new StandbyThreads({ count, storage: 'files' });
+    if (this.#start.start.pipelines !== false) this.#endHandlerThreads = startHandlerThreads(this.#start.loaded);
   }
 
   /** A holder that is frozen, starting or in another container does not answer, and is asked again later. */

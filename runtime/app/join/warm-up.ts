@@ -4,12 +4,16 @@ import { refusalOf } from '../../../core/events/plan/mismatches.ts';
 import { ConfigError } from '../../../core/kit/errors.ts';
 import { readSecurity } from '../../ensemble/security/read-security.ts';
 import { checkPipelines } from '../../events/pipeline/config/check-pipelines.ts';
+import { startPoolsEarly } from '../../events/pipeline/handler/handler-pool.ts';
 import { mainThreadLoader } from '../../events/pipeline/plugins/plugin-loader.ts';
 import { schemasOf } from '../../events/pipeline/schemas/schemas.ts';
 import { SYSTEM_SEAMS } from '../../events/shared/seams.ts';
 import { type Comparison, wantedBy } from '../catalog/comparison.ts';
 import type { LoadedConfig } from '../config/load.ts';
 import type { HttpLink } from '../remote/http-link.ts';
+
+/** Each takes about 10 MiB, in every guest. */
+const HANDLER_THREADS_MAX = 4;
 
 /** Loads the plugins, but creates no step and runs no hook. @throws ConfigError, PluginError */
 export async function checkPlugins({ config, directory, file }: LoadedConfig): Promise<void> {
@@ -28,10 +32,23 @@ export async function checkAgainstOwner({ config, file }: LoadedConfig, link: Ht
   if (all.length > 0) throw new ConfigError(all);
 }
 
+/** Starts the threads of the first handlers. They load no plugin before the takeover. @returns a function that ends unused ones */
+export function startHandlerThreads({ config }: LoadedConfig): () => Promise<unknown> {
+  const handlers = config.pipelines.flatMap(({ handler }) => handler ?? []);
+  let count = 0;
+  return startPoolsEarly(
+    handlers.filter(({ threads }) => {
+      count += threads;
+      return count <= HANDLER_THREADS_MAX;
+    }),
+  );
+}
+
 /** A module that is missing here is only loaded later, while callers wait. */
 export async function loadOwnerCode(): Promise<void> {
   await Promise.all([
     import('../runtime.ts'),
+    import('../local-topics.ts'),
     import('../observe-runtime.ts'),
     import('../catalog/pipeline-catalog.ts'),
     import('../live-config/live-config.ts'),
@@ -41,6 +58,8 @@ export async function loadOwnerCode(): Promise<void> {
     import('../requests/table.ts'),
     import('../../client/bus-client.ts'),
     import('../../client/index.ts'),
+    import('../../kit/bus/control.ts'),
+    import('../../events/pipeline/observe.ts'),
     import('../../events/pipeline/pipelines.ts'),
     import('../../events/pipeline/state/store-folders.ts'),
     import('../../events/store/sqlite-engine.ts').then(({ preloadEngine }) => preloadEngine()),

@@ -52,6 +52,7 @@ import { DEAD_LETTERS_MAX } from './dead-letters/dead-letters.ts';
 import { type RedriveOptions, type RedriveReport, redrive } from './dead-letters/redrive.ts';
 import { endPipelines } from './end-pipelines.ts';
 import type { Erasure, LocalTopics } from './erase/erasure.ts';
+import { startPoolsEarly } from './handler/handler-pool.ts';
 import { logsFor, makePipeline, makeStages, type PipelineServices, writerOf } from './make-pipeline.ts';
 import { openOwnTopic, openTopics } from './open-topics.ts';
 import type { DiscardsByPipeline } from './operators/discards.ts';
@@ -747,8 +748,8 @@ export class Pipelines {
     const schemas = await schemasOf({ schemas: this.#config.schemas, directory, origin: this.#origin, services });
     await hooks.run('init', info);
     this.#checked = checked;
+    const endUnusedPools = startPoolsEarly(checked.pipelines.flatMap(({ config }) => config.handler ?? []));
     try {
-      for (const { handler } of checked.pipelines) handler?.pool.start();
       await services.pauses.load();
       await openTopics(checked, this.#services, this.#options.onPublished);
       for (const topic of this.#services.topics.all()) topic.setSchema(schemas.get(topic.name) ?? null);
@@ -757,7 +758,7 @@ export class Pipelines {
         this.#pipelines.set(made.name, made);
       }
     } finally {
-      await Promise.all(checked.pipelines.map(({ handler }) => handler?.pool.discard()));
+      await endUnusedPools();
     }
     // If a handler could not be loaded, events would use up their attempts.
     await Promise.all([...this.#pipelines.values()].map((pipeline) => pipeline.stages.sink?.ready()));

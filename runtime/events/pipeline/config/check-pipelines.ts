@@ -15,7 +15,7 @@ import { nearestName } from '../../../../core/kit/nearest-name.ts';
 import { namedLog } from '../../shared/pipeline-log.ts';
 import { type Seams, systemTimer } from '../../shared/seams.ts';
 import { loadCallContexts } from '../handler/call-contexts.ts';
-import { EarlyPool, poolHost } from '../handler/handler-pool.ts';
+import { poolHost, takePool } from '../handler/handler-pool.ts';
 import type { HandlerRunner } from '../handler/handler-runner.ts';
 import { InlineHost } from '../handler/inline-host.ts';
 import { type HandlerHost, SlotRunner } from '../handler/slot-runner.ts';
@@ -66,8 +66,6 @@ interface HandlerFactory {
   /** From the configuration, or else from the plugin. */
   readonly concurrency: number;
   readonly hasState: boolean;
-  /** Lets you start the threads ahead of `open`. */
-  readonly pool: Pick<EarlyPool, 'start' | 'discard'>;
   open(context: StepContext): Promise<HandlerRunner>;
 }
 
@@ -222,7 +220,6 @@ async function checkHandler(
       found: 'a function or another value that cannot be sent',
     });
   }
-  const pool = new EarlyPool(config);
   const openHost = async (context: StepContext, contextModules: readonly string[]): Promise<HandlerHost> => {
     const { pipeline, topic, log } = context;
     if (threads > 0) {
@@ -230,7 +227,7 @@ async function checkHandler(
       if (warning !== null) namedLog(log, `handler ${name}`).warn(warning);
       const place = { pipeline, topic, directory, concurrency, timeoutMs, memoryMiB, contextModules };
       return poolHost(
-        pool.take(),
+        takePool(config),
         { source, name, options: config.options, ...place },
         {
           log: namedLog(log, `handler ${name}`),
@@ -259,7 +256,7 @@ async function checkHandler(
     const log = namedLog(context.log, `handler ${name}`);
     return new SlotRunner({ ...config, ...facts, host, log, contextsOf, threads: Math.max(1, threads), startTimer });
   };
-  return { name, plugin, config, ...facts, open, pool };
+  return { name, plugin, config, ...facts, open };
 }
 
 /** Collects the problems of a ConfigError instead of throwing it. */

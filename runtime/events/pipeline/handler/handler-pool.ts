@@ -48,30 +48,37 @@ interface PoolParts {
 
 type ThreadPool = Piscina<HandlerTask, never>;
 
-/** A handler's threads. They need a fifth of a second to load our code, so a start lets them do that while it opens the topics. */
-export class EarlyPool {
-  readonly #config: HandlerConfig;
-  #started: ThreadPool | null = null;
+/** Pools that were started ahead of their handlers, by the handler's object in the configuration. */
+const early = new WeakMap<HandlerConfig, { readonly pool: ThreadPool; readonly env: string }>();
 
-  constructor(config: HandlerConfig) {
-    this.#config = config;
+/**
+ * Starts the handlers' threads, which need a fifth of a second to load our code. They can do that while a start opens the topics, or
+ * while a guest waits.
+ * @returns a function that ends those that were not taken
+ */
+export function startPoolsEarly(handlers: readonly HandlerConfig[]): () => Promise<unknown> {
+  const env = JSON.stringify(process.env);
+  for (const config of handlers.filter(({ threads }) => threads > 0)) {
+    const started = early.get(config);
+    // A thread has a copy of the variables, and a plugin's `init` may have set others since.
+    if (started?.env === env) continue;
+    if (started !== undefined) void endUnused(started.pool);
+    early.set(config, { pool: startPool(config), env });
   }
+  return () => Promise.all(handlers.map((config) => early.has(config) && endUnused(takePool(config))));
+}
 
-  start(): void {
-    if (this.#config.threads > 0) this.#started = startPool(this.#config);
-  }
+/** Node.js 20 and 22 can abort the process if a thread is terminated while `require` loads ES modules, as Piscina does. */
+async function endUnused(pool: Piscina): Promise<void> {
+  await Promise.allSettled(pool.threads.map(() => pool.run(null, { name: 'ping' })));
+  await pool.destroy();
+}
 
-  /** The threads that `start` has started, or else new ones. */
-  take(): ThreadPool {
-    const started = this.#started;
-    this.#started = null;
-    return started ?? startPool(this.#config);
-  }
-
-  /** Ends the threads, unless they were taken. */
-  async discard(): Promise<void> {
-    if (this.#started !== null) await this.take().destroy();
-  }
+/** The threads that were started early, or else new ones. */
+export function takePool(config: HandlerConfig): ThreadPool {
+  const pool = early.get(config)?.pool ?? startPool(config);
+  early.delete(config);
+  return pool;
 }
 
 /** The threads load our code at once, and the handler with their task. */

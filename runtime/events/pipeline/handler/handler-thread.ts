@@ -117,6 +117,9 @@ export default async function run({ origin, port, memory }: HandlerTask): Promis
   return await new Promise(() => {});
 }
 
+/** A task that ends as soon as the thread has loaded this module. */
+export function ping(): void {}
+
 interface HandlerThreadParts {
   readonly enter: EnterContexts | null;
   readonly origin: HandlerOrigin;
