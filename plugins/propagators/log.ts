@@ -91,7 +91,12 @@ async function open(
   if (eventLog === undefined)
     throw new Error('the log propagator needs the runtime with its ensemble: use memory here');
   const retention = purpose === 'letters' ? retentionOfLetters(settings) : {};
-  const opened = await eventLog.topic(topic, { ...settings, ...KEPT[purpose], ...retention }, { from, prefetchBytes });
+  const wanted = { ...settings, ...KEPT[purpose], ...retention };
+  const opened = await eventLog.topic(topic, wanted, { from, prefetchBytes }).catch((error: unknown) => {
+    if (purpose !== 'letters' || !(error instanceof RangeError)) throw error;
+    // A dead-letter topic inherits the options of its pipeline's topic, but does not grow with it.
+    return eventLog.topic(topic, { ...wanted, partitions: undefined }, { from, prefetchBytes });
+  });
   const subscribe = opened.subscribe.bind(opened);
   // In place, because a copy would lose the methods of a class.
   opened.subscribe = (...member) => {
