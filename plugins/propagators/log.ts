@@ -27,7 +27,7 @@ function setting<Value>(field: Field<Value>): Field<Value | undefined> {
 }
 
 const options = fields({
-  /** Number of partitions: 1 for a new topic. To add more to an existing topic, use `growTopic`. */
+  /** Number of partitions: 1 for a new topic. To add more to an existing topic, first run `threadkeeper events grow`. */
   partitions: setting(number({ ...count, max: TOPIC_PARTITIONS_MAX })),
   /** How partitions are assigned to replicas: by a hash `ring` (the default for a new topic), or by partition `modulo` replicas. */
   placement: setting(oneOf(['ring', 'modulo'])),

@@ -307,6 +307,13 @@ t('a guest with a wrong configuration or a broken plugin is refused, and the own
   assert.is(await owner.request('visits', VISIT), 2);
 });
 
+t('a guest that names more partitions than a topic has is refused before the takeover', async () => {
+  await joinHere();
+  const refusal = await failureOf(joinHere(configOf(undefined, { topics: { notes: { partitions: 4 } } })));
+  assert.instance(refusal, ConfigError);
+  assert.match(String(refusal), 'threadkeeper events grow notes --partitions 4');
+});
+
 t('after a failed takeover the next guest gets the turn, and the failed one tries again when it is alone', async () => {
   let isBroken = true;
   const fragile = definePlugin({

@@ -21,6 +21,7 @@ import { type Field, flag, number, object, optional, text } from '../../../core/
 import { readMoves } from '../../events/move/stored-moves.ts';
 import { type Config, plainName } from '../../events/pipeline/config/pipeline-config.ts';
 import { type CatalogReader, PLACE, readCatalog, type StoredCatalog } from './catalog-znodes.ts';
+import type { PartitionCount } from './partition-counts.ts';
 
 /** For `WantedPipeline`, when another process sends it. */
 export const WANTED_PIPELINE: Field<WantedPipeline> = object({
@@ -45,6 +46,8 @@ export interface Comparison {
   /** Names that are in use. They are errors, even without `strict`. */
   readonly problems: readonly NameProblem[];
   readonly mismatches: readonly Mismatch[];
+  /** For `partitionProblems`. A start does not read them, and a process of an older version sends none. */
+  readonly partitionCounts?: readonly PartitionCount[];
 }
 
 export interface CatalogComparison extends Comparison {

@@ -39,6 +39,7 @@ import { APPLIED_PATH, ConfigHistory } from '../live-config/config-history.ts';
 import { PROCESSES_PATH } from '../processes/process-facts.ts';
 import { CATALOG_PATH, pipelinesIn, readCatalog, writeCatalog } from './catalog-znodes.ts';
 import { type CatalogComparison, type Comparison, compareWithStored, type Inspector, wantedBy } from './comparison.ts';
+import { readPartitionCounts } from './partition-counts.ts';
 import type { StoredTopics, StoredTopicsOptions } from './stored-topics.ts';
 
 /** How long a start or a reload waits for Kafka to say what one pipeline has left. */
@@ -111,7 +112,7 @@ export class PipelineCatalog implements CatalogAccess {
   /** For `config lint`. */
   async compare(wanted: readonly WantedPipeline[]): Promise<Comparison> {
     const { problems, mismatches } = await this.#compare(wanted, this.#config);
-    return { problems, mismatches };
+    return { problems, mismatches, partitionCounts: await readPartitionCounts(this.#znodes) };
   }
 
   /** Reads topics with the propagators of this configuration, and of the running one. */

@@ -57,6 +57,7 @@ interface AdminResponses {
   'events.schemas': readonly Readonly<Record<string, unknown>>[];
   'events.produce': null;
   'events.groups': readonly GroupSummary[];
+  'events.grow': { readonly topic: string; readonly partitions: number };
   'events.seek': GroupSummary;
   'events.abortMove': readonly string[];
   'events.lag': readonly LagReport[];

@@ -1,6 +1,7 @@
 /** The options and help of `threadkeeper events …`. The commands are in events/ and are loaded when called. */
 
 import { type Command, InvalidArgumentError, Option } from 'commander';
+import { TOPIC_PARTITIONS_MAX } from '../../../core/events/topics/topic-settings.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { parseKafkaAddress } from '../../events/move/kafka-address.ts';
 import type { ReleaseMode } from '../../events/pipeline/sink/executor.ts';
@@ -58,6 +59,11 @@ function declareReading(events: Command, run: RunCommand): void {
   askingCommand(events, 'topics', 'list topics with their partitions and owners').action(
     run(async () => (await import('./events/topics.ts')).printTopics),
   );
+  askingCommand(events, 'grow', 'add partitions to a topic while it is in use; you cannot undo this')
+    .argument('<TOPIC>', 'a topic of the event log')
+    .requiredOption('--partitions <N>', 'the new total', wholeNumber({ min: 1, max: TOPIC_PARTITIONS_MAX }))
+    .addHelpText('after', examples('threadkeeper events grow orders --partitions 16'))
+    .action(run(async () => (await import('./events/topics.ts')).growTopic));
 }
 
 function declareSchemas(events: Command, run: RunCommand): void {

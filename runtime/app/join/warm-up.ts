@@ -9,6 +9,7 @@ import { mainThreadLoader } from '../../events/pipeline/plugins/plugin-loader.ts
 import { schemasOf } from '../../events/pipeline/schemas/schemas.ts';
 import { SYSTEM_SEAMS } from '../../events/shared/seams.ts';
 import { type Comparison, wantedBy } from '../catalog/comparison.ts';
+import { partitionProblems } from '../catalog/partition-counts.ts';
 import type { LoadedConfig } from '../config/load.ts';
 import type { HttpLink } from '../remote/http-link.ts';
 
@@ -26,9 +27,12 @@ export async function checkPlugins({ config, directory, file }: LoadedConfig): P
 /** Asks the owner whether the stored pipelines allow this configuration. @throws ConfigError, RuntimeConnectionError */
 export async function checkAgainstOwner({ config, file }: LoadedConfig, link: HttpLink, signal: AbortSignal) {
   const body = JSON.stringify({ pipelines: wantedBy(config) });
-  const { problems, mismatches } = await link.call<Comparison>('config.compare', body, { signal });
+  const { problems, mismatches, partitionCounts } = await link.call<Comparison>('config.compare', body, { signal });
   const refused = config.strict ? mismatches.map(refusalOf) : [];
-  const all = [...problems, ...refused].map((problem) => ({ origin: file ?? 'configuration', ...problem }));
+  const all = [...problems, ...partitionProblems(config, partitionCounts), ...refused].map((problem) => ({
+    origin: file ?? 'configuration',
+    ...problem,
+  }));
   if (all.length > 0) throw new ConfigError(all);
 }
 

@@ -114,6 +114,10 @@ export const EVENT_REQUESTS: AdminRequestGroup<Runtime> = {
   'events.produce': answered({ topic: text(), events }, (params, { host }) =>
     host.publish(params.topic, params.events),
   ),
+  'events.grow': answered({ topic: text(), partitions: count() }, async ({ topic, partitions }, { host }) => {
+    await (await host.eventLog()).growTopic(topic, partitions);
+    return { topic, partitions };
+  }),
   'events.groups': answered({ topic: text() }, ({ topic }, { host }) => groupsOf(host, topic)),
   'events.seek': answered({ topic: text(), group: text(), to: place, partition }, async (params, { host }) => {
     const { topic, to } = params;

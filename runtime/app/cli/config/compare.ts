@@ -17,6 +17,7 @@ import { type VerifiedReplica, verifyReplica } from '../../../ensemble/storage/v
 import { wallMs } from '../../../kit/clock.ts';
 import type { CatalogReader } from '../../catalog/catalog-znodes.ts';
 import { type Comparison, compareWithStored, wantedBy } from '../../catalog/comparison.ts';
+import { readPartitionCounts } from '../../catalog/partition-counts.ts';
 import type { LoadedConfig } from '../../config/load.ts';
 import { JOIN_FOLDER } from '../../join/join-folder.ts';
 import { ask } from '../asking.ts';
@@ -48,11 +49,9 @@ async function compareWithDirectory(loaded: LoadedConfig): Promise<Comparison> {
     return null;
   };
   const inspector = { leftovers: note, partitionsOf: note };
-  const found = await compareWithStored(wantedBy(loaded.config), {
-    znodes: readerOf(latestTree(ensemble)),
-    inspector,
-  });
-  return needsTopics ? await compareWithCopy(loaded) : found;
+  const znodes = readerOf(latestTree(ensemble));
+  const found = await compareWithStored(wantedBy(loaded.config), { znodes, inspector });
+  return needsTopics ? await compareWithCopy(loaded) : { ...found, partitionCounts: await readPartitionCounts(znodes) };
 }
 
 async function compareWithCopy(loaded: LoadedConfig): Promise<Comparison> {

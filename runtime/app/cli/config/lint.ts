@@ -11,6 +11,7 @@ import { readSecurity } from '../../../ensemble/security/read-security.ts';
 import { type Finding, lintPipelines, problemFinding } from '../../../events/pipeline/config/lint.ts';
 import { systemClock } from '../../../events/shared/seams.ts';
 import { exposuresOf } from '../../access/exposure.ts';
+import { partitionProblems } from '../../catalog/partition-counts.ts';
 import { clientOptionsOf } from '../../config/client-options.ts';
 import { kindOfFile } from '../../config/kind-of-file.ts';
 import { inspectConfig, type LoadedConfig, usablePart } from '../../config/load.ts';
@@ -79,10 +80,12 @@ async function lint(
 async function storedFindings(loaded: LoadedConfig, flags: ProcessFlags): Promise<readonly Finding[]> {
   const origin = loaded.file ?? 'default';
   try {
-    const { problems = [], mismatches = [] } = (await compareConfig(loaded, flags)) ?? {};
+    const { problems = [], mismatches = [], partitionCounts } = (await compareConfig(loaded, flags)) ?? {};
     const level = loaded.config.strict ? 'error' : 'warning';
     return [
-      ...problems.map((problem) => problemFinding({ origin, ...problem })),
+      ...[...problems, ...partitionProblems(loaded.config, partitionCounts)].map((problem) =>
+        problemFinding({ origin, ...problem }),
+      ),
       ...mismatches.map(
         (one): Finding => ({ level, code: one.code, origin, key: one.key, message: textOfMismatch(one) }),
       ),

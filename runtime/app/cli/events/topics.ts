@@ -1,4 +1,4 @@
-/** `threadkeeper events topics`, `groups`, `offsets`, `seek` and `lag`: topics, their consumer groups, and the groups' positions. */
+/** `threadkeeper events topics`, `grow`, `groups`, `offsets`, `seek` and `lag`: topics, their consumer groups, and the groups' positions. */
 
 import type { GroupSummary } from '../../../events/topics/admin/summaries.ts';
 import type { StartPosition } from '../../../events/topics/groups/place.ts';
@@ -30,6 +30,12 @@ function formatTopic({ topic, log, flow, count, movedTo }: TopicReport): readonl
   const events = `${count?.isExact === false ? '~' : ''}${count?.events ?? offsets}`;
   const owners = partitions.map(({ owner }) => owner ?? '-').join(',');
   return [topic, 'log', String(partitions.length), events, owners, here];
+}
+
+export async function growTopic(topic: string, flags: AskFlags & { readonly partitions: number }): Promise<number> {
+  const { partitions } = flags;
+  const done = `topic ${topic} has ${partitions} partitions: set "partitions": ${partitions} in the configuration for the next start`;
+  return await printAnswer(flags, { name: 'events.grow', params: { topic, partitions } }, () => done);
 }
 
 export async function printGroups(topic: string, flags: AskFlags): Promise<number> {
