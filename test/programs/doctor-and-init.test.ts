@@ -67,6 +67,14 @@ t('a port in use and a data directory that is a file fail by name', async () => 
   await new Promise((resolve) => server.close(resolve));
 });
 
+t('a backup folder fails until its share is mounted, and is not created', async () => {
+  configure({ replicas: 1, clientPort: 0, dataDir: './data', backup: { to: './share/shop' } });
+  assert.match((await doctor()).failures[0]?.found ?? '', 'mount or create it');
+  mkdirSync(join(directory.path, 'share'));
+  assert.equal((await doctor()).failures, []);
+  assert.equal(readdirSync(join(directory.path, 'share')), []);
+});
+
 for (const replicas of [1, 3]) {
   t(`the data directory of ${replicas} that run is told with the process that has it`, async () => {
     configure({ replicas, clientPort: 0, dataDir: './data' });

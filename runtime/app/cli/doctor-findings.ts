@@ -6,7 +6,7 @@
 export type Level = 'ok' | 'warn' | 'fail';
 
 export interface Finding {
-  /** One of `node`, `memory`, `files`, `clock`, `port`, `directory`. */
+  /** One of `node`, `memory`, `files`, `clock`, `port`, `directory`, `backup`. */
   readonly check: string;
   readonly level: Level;
   /** The state that was found. */

@@ -29,6 +29,8 @@ import { refuseIfInUse } from '../../ensemble/storage/directory-lock.ts';
 import { DataDirectoryError } from '../../ensemble/storage/errors.ts';
 import { readSessionSecret } from '../../ensemble/storage/session-secret.ts';
 import { preciseMs, wallMs } from '../../kit/clock.ts';
+import { FolderLocation } from '../backup/continuous/folder-location.ts';
+import { isBucket } from '../backup/continuous/open-location.ts';
 import { backupProblem, unfinishedStep } from '../backup/folder.ts';
 import { loadConfig } from '../config/load.ts';
 import { placesOf } from '../data-directories.ts';
@@ -81,7 +83,20 @@ async function examine(ensemble: EnsembleConfig): Promise<readonly Finding[]> {
     judgeClock(nowMs, directories),
     ...ports.map(judgePort),
     ...directories.map(judgeDirectory),
+    ...(await examineBackup(ensemble)),
   ];
+}
+
+/** Only a folder: the doctor connects to nothing. */
+async function examineBackup({ backup }: EnsembleConfig): Promise<readonly Finding[]> {
+  if (backup === null || isBucket(backup.to)) return [];
+  try {
+    await new FolderLocation(backup.to).readHead();
+    accessSync(nearestExisting(backup.to), constants.W_OK | constants.X_OK);
+    return [{ check: 'backup', level: 'ok', found: `${backup.to} can be used`, advice: null }];
+  } catch (error) {
+    return [{ check: 'backup', level: 'fail', found: messageOf(error), advice: null }];
+  }
 }
 
 function directoriesOf({ inMemory, servers }: EnsembleConfig): readonly string[] {
