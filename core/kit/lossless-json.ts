@@ -3,8 +3,13 @@
 /** Called with the name of a property that is a function. JSON leaves it out. */
 export type OnDropped = (name: string) => void;
 
+/** Ends the walk through a circular value. */
+const PLAIN_DEPTH_MAX = 32;
+
 /** @throws TypeError that names the value. @param what  for the message, in the plural */
 export function losslessJson(whole: unknown, what: string, onDropped?: OnDropped): string {
+  // A replacer makes `stringify` several times slower.
+  if (isPlain(whole, PLAIN_DEPTH_MAX)) return JSON.stringify(whole);
   return JSON.stringify(whole, function (this: Readonly<Record<string, unknown>>, name: string, value: unknown) {
     if (typeof value === 'function') onDropped?.(name);
     // `toJSON` has run by now, and has turned an invalid Date into null.
@@ -12,6 +17,16 @@ export function losslessJson(whole: unknown, what: string, onDropped?: OnDropped
     if (lost === null) return value;
     throw new TypeError(`${what} hold JSON, and ${/^\d*$/.test(name) ? 'a value' : name} is ${lost}`);
   });
+}
+
+/** True only for values in which the replacer would find nothing. */
+function isPlain(value: unknown, depth: number): boolean {
+  if (typeof value === 'number') return Number.isFinite(value);
+  if (typeof value !== 'object') return typeof value !== 'function';
+  if (value === null) return true;
+  const prototype = Object.getPrototypeOf(value);
+  if (depth === 0 || (prototype !== Object.prototype && prototype !== Array.prototype)) return false;
+  return (Array.isArray(value) ? value : Object.values(value)).every((part) => isPlain(part, depth - 1));
 }
 
 function lostIn(value: unknown): string | null {

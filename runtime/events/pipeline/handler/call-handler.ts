@@ -212,15 +212,16 @@ function callWithState(
     return after === text ? NO_EFFECT : { result: {}, record: after };
   }
   const hasOnTimer = handler.onTimer !== undefined;
-  // Parsed twice: what the handler does to its copy must not reach the record.
-  const { state: stored } = before.state === undefined ? before : parseKeyRecord(text);
-  return andThen(checkState(schema, stored, `the stored state of key ${JSON.stringify(key)}`), (state) => {
+  return andThen(checkState(schema, before.state, `the stored state of key ${JSON.stringify(key)}`), (state) => {
     const own = Object.assign(handling, { state });
     const value = callMethod(handler, own, timer === null ? null : merged(timer, { key, data: timer.data }));
     return whenReturned(value, (returned) => {
-      const called = { text, record: recordAfter(before, timer, handling, returned), hasOnTimer, nowMs: clock.now() };
+      const keepsState = Object(returned).state === undefined;
+      // Parsed again: what the handler has done to its copy must not reach the record.
+      const kept = keepsState && typeof before.state === 'object' ? parseKeyRecord(text) : before;
+      const called = { text, record: recordAfter(kept, timer, handling, returned), hasOnTimer, nowMs: clock.now() };
       const checked = withVerdict(checkResult(returned, handling, called, warn), handling, returned);
-      if (schema === true || checked.record === undefined || Object(returned).state === undefined) return checked;
+      if (schema === true || checked.record === undefined || keepsState) return checked;
       // As the next event will find it.
       return andThen(checkState(schema, parseKeyRecord(checked.record).state, 'the returned state'), () => checked);
     });
