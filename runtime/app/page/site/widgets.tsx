@@ -109,7 +109,7 @@ export function When({ ms }: { readonly ms: number | null }): JSX.Element {
   const isToday = time.toDateString() === new Date().toDateString();
   return (
     <time dateTime={time.toISOString()} title={time.toISOString()}>
-      {isToday ? time.toLocaleTimeString() : time.toLocaleString()}
+      {time[isToday ? 'toLocaleTimeString' : 'toLocaleString'](undefined, { hourCycle: 'h23' })}
     </time>
   );
 }
