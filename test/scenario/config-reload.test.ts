@@ -245,7 +245,7 @@ t(
     assert.equal([topic?.settings.retentionMs, topic?.settings.compression], [3_600_000, 'gzip']);
     await assert.rejects(
       apply(run, { pipelines: [pipeline({ partitions: 3 })] }),
-      /topic in: propagator\.options\.partitions: expected 2, as the topic has.*found 3/,
+      /topic in: propagator\.options\.partitions: expected 2, because a reload cannot change it.*found 3/,
     );
     await eventually(() => statusOf(run, 'p').handled === 300);
   },

@@ -174,7 +174,7 @@ function topicRefusal(topic: string, { old, propagator, changeable }: TopicChang
   }
   const [had, wants] = [partitionsOf(old), partitionsOf(propagator)];
   if (!isSame(had, wants)) {
-    const expected = `${String(had)}, as the topic has now, because keys would change partitions: choose another name for the topic`;
+    const expected = `${String(had)}, because a reload cannot change it: ${old.use === 'log' ? 'add partitions with "threadkeeper events grow", and ' : ''}restart with the new number`;
     return { key: `${key}.options.partitions`, expected, found: String(wants) };
   }
   if (changeable.has(propagator.use)) return null;

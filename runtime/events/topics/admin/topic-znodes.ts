@@ -56,7 +56,9 @@ export async function keepSettings(
   const kept = { settings: checkSettings(name, withNamed(before, wanted ?? {})), id: id ?? newId };
   const mismatch = `topic ${name} has ${before.partitions} partitions, not ${kept.settings.partitions}`;
   if (kept.settings.partitions > before.partitions)
-    throw new RangeError(`${mismatch}: keys would move between partitions; use growTopic once all events are consumed`);
+    throw new RangeError(
+      `${mismatch}: start with ${before.partitions}, and then run "threadkeeper events grow" or call growTopic`,
+    );
   if (kept.settings.partitions < before.partitions)
     throw new MorePartitionsError(`${mismatch}, and it cannot shrink: use its current count, or omit the option`);
   const data = encodeTopic(kept);

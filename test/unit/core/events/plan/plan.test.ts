@@ -120,9 +120,12 @@ t('another number of partitions is refused, even if it is only implied, and so i
   };
   assert.match(
     refusalOf(LOG, { use: 'log', options: { partitions: 4 } }),
-    /^topic a-topic: propagator\.options\.partitions: 3, as the topic has.*found 4$/,
+    /^topic a-topic: propagator\.options\.partitions: 3, because a reload cannot change it.*found 4$/,
   );
-  assert.match(refusalOf({ use: 'log', options: undefined }, LOG), /partitions: 1, as the topic has.*found 3$/);
+  assert.match(
+    refusalOf({ use: 'log', options: undefined }, LOG),
+    /partitions: 1, because a reload cannot change it.*found 3$/,
+  );
   assert.match(
     refusalOf(LOG, { use: 'memory', options: {} }),
     /propagator\.use: log, as the topic has now.*found memory$/,

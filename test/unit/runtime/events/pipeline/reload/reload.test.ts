@@ -220,7 +220,10 @@ t('an invalid configuration is refused before anything stops', async () => {
     /pipelines\[0\]\.handler\.options\.emmit: expected a known key/,
   );
   const partitions = { ...pipeline, propagator: { use: 'memory', options: { partitions: 2 } } };
-  await assert.rejects(reload(under, { pipelines: [partitions] }), /partitions: expected 1, as the topic has/);
+  await assert.rejects(
+    reload(under, { pipelines: [partitions] }),
+    /partitions: expected 1, because a reload cannot change it/,
+  );
   const capacity = { ...pipeline, propagator: { use: 'memory', options: { capacity: 2 } } };
   await assert.rejects(reload(under, { pipelines: [capacity] }), /memory accepts new ones only at a restart/);
   assert.is(feed.started.length, 1);

@@ -223,7 +223,7 @@ t('a pipeline that names the earlier number gets all partitions, and a warning',
   await log.openTopic('t', SETTINGS);
   await assert.rejects(
     log.openTopic('t', { ...SETTINGS, partitions: 3 }),
-    /use growTopic once all events are consumed/,
+    /start with \d+, and then run "threadkeeper events grow"/,
   );
   await log.growTopic('t', 3);
   await assert.rejects(log.openTopic('t', SETTINGS), /has 3 partitions, not 2.*it cannot shrink/);
