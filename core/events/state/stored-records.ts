@@ -94,6 +94,11 @@ export class StoredRecords {
     return this.#names('k', range).flatMap((key) => this.key(key) ?? []);
   }
 
+  /** Like `keys`, but reads no records. */
+  keyNames(range: KeyRange): string[] {
+    return this.#names('k', range);
+  }
+
   /** Keys that have more than one record. */
   splitKeys(limit: number): string[] {
     const names = this.counts.splits === 0 ? [] : this.#store.keys({ ...rangeOf('o'), limit });

@@ -110,24 +110,22 @@ export class KeyStates {
     });
   }
 
-  /** The committed records of the first keys that have the prefix and come after `after`, in key order. */
-  page({ prefix, after, limit }: PageRequest): Promise<readonly { readonly key: string; readonly text: string }[]> {
+  /** The first keys that have the prefix and come after `after`, in key order. It reads only the records that fit into the page. */
+  entries({ prefix, after, limit }: PageRequest): Promise<StatePage> {
     const from = after !== null && after >= prefix ? `${after}\0` : prefix;
-    return this.#query((records) => records.keys({ from, before: prefix + LAST, limit }));
-  }
-
-  /** Like `page`, but parsed, and with a bound on its size. */
-  async entries(request: PageRequest): Promise<StatePage> {
-    const records = await this.page(request);
-    const entries: KeyEntry[] = [];
-    let chars = 0;
-    for (const { key, text } of records) {
-      const { state, timers } = parseKeyRecord(text);
-      if (state !== undefined || timers.length > 0) entries.push({ key, state, timers });
-      chars += key.length + text.length;
-      if (chars > PAGE_CHARS_MAX) return { entries, next: key };
-    }
-    return { entries, next: records.length < request.limit ? null : (records.at(-1)?.key ?? null) };
+    return this.#query((records) => {
+      const keys = records.keyNames({ from, before: prefix + LAST, limit });
+      const entries: KeyEntry[] = [];
+      let chars = 0;
+      for (const key of keys) {
+        const text = records.key(key)?.text ?? null;
+        const { state, timers } = parseKeyRecord(text);
+        if (state !== undefined || timers.length > 0) entries.push({ key, state, timers });
+        chars += key.length + (text?.length ?? 0);
+        if (chars > PAGE_CHARS_MAX) return { entries, next: key };
+      }
+      return { entries, next: keys.length < limit ? null : (keys.at(-1) ?? null) };
+    });
   }
 
   /** Keys with a state, in their order. */
@@ -138,13 +136,10 @@ export class KeyStates {
     }
     const found: KeyState[] = [];
     for (let after: string | null = null; found.length < limit; ) {
-      const records = await this.page({ prefix: '', after, limit: PAGE });
-      for (const record of records) {
-        const { state } = parseKeyRecord(record.text);
-        if (state !== undefined) found.push({ key: record.key, state });
-      }
-      if (records.length < PAGE) break;
-      after = records.at(-1)?.key ?? null;
+      const { entries, next }: StatePage = await this.entries({ prefix: '', after, limit: PAGE });
+      for (const { key, state } of entries) if (state !== undefined) found.push({ key, state });
+      if (next === null) break;
+      after = next;
     }
     return found.slice(0, limit);
   }
