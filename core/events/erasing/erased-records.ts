@@ -7,7 +7,7 @@ import type { RecordView } from '../records/record-view.ts';
 import { deadLetterIn } from '../results/dead-letter.ts';
 import { keyOfReplyNote } from '../results/earlier-reply.ts';
 import { readStateEvent } from '../state/state-log.ts';
-import { deliveryIn, type NoteChange, readStoreEvent, type StoreRecord } from '../state/store-records.ts';
+import { deliveryIn, type Note, type NoteChange, readStoreEvent, type StoreRecord } from '../state/store-records.ts';
 import type { StoredRecords } from '../state/stored-records.ts';
 
 export type TopicContent =
@@ -69,7 +69,10 @@ const NAMED_BY_KEY = ['c', 't'];
 const KEY_IN_NAME = /^(\w+)\/("(?:[^"\\]|\\.)*")\//s;
 /** These are named by a hash, and have the key in their text. */
 const REPLY_NOTES = { from: 'r/', before: 'r0' };
-const PAGE = 1000;
+/** Small, because a reply can have 256 KiB. */
+const PAGE = 64;
+/** A busy key has millions of timeline entries, so an erase removes notes in rounds. */
+export const ROUND_NOTES_MAX = 50_000;
 
 function keyOfNote({ name, text }: Pick<NoteChange, 'name' | 'text'>): string | null {
   const [, kind = '', json = ''] = KEY_IN_NAME.exec(name) ?? [];
@@ -77,20 +80,44 @@ function keyOfNote({ name, text }: Pick<NoteChange, 'name' | 'text'>): string | 
   return text === null ? null : keyOfReplyNote({ name, text });
 }
 
-/** Tombstones for the key records and notes that a store has of these keys. It reads all notes of replies. */
-export function tombstonesIn(records: StoredRecords, keys: ReadonlySet<string>): readonly StoreRecord[] {
+/**
+ * Tombstones for the key records that a store has of these keys, and for their first `ROUND_NOTES_MAX` notes.
+ * @param isOwn  whether this process can commit for a partition
+ */
+export function tombstonesIn(
+  records: StoredRecords,
+  keys: ReadonlySet<string>,
+  isOwn: (partition: number) => boolean,
+): readonly StoreRecord[] {
   const found: StoreRecord[] = [];
+  const add = (record: StoreRecord): void => {
+    if (isOwn(record.partition) && isOfKeys(record, keys)) found.push({ ...record, text: null });
+  };
   for (const key of keys) {
     const older = records.keys({ from: `${key} (`, before: `${key} )`, limit: Infinity });
-    for (const entry of [records.key(key) ?? [], older].flat()) found.push({ type: 'key', ...entry });
-    for (const stem of NAMED_BY_KEY.map((kind) => `${kind}/${JSON.stringify(key)}`))
-      for (const note of records.notes({ from: `${stem}/`, before: `${stem}0`, limit: Infinity }))
-        found.push({ type: 'note', ...note });
+    for (const entry of [records.key(key) ?? [], older].flat()) add({ type: 'key', ...entry });
   }
-  for (let from: string | null = REPLY_NOTES.from; from !== null; ) {
-    const notes = records.notes({ ...REPLY_NOTES, from, limit: PAGE });
-    for (const note of notes) if (keys.has(keyOfNote(note) ?? '')) found.push({ type: 'note', ...note });
+  const max = found.length + ROUND_NOTES_MAX;
+  for (const note of candidateNotes(records, keys)) {
+    add({ type: 'note', ...note });
+    if (found.length === max) break;
+  }
+  return found;
+}
+
+/** The notes that are named by these keys, and then all notes of replies. */
+function* candidateNotes(records: StoredRecords, keys: ReadonlySet<string>): Generator<Note> {
+  for (const key of keys) {
+    for (const stem of NAMED_BY_KEY.map((kind) => `${kind}/${JSON.stringify(key)}`))
+      yield* notesIn(records, { from: `${stem}/`, before: `${stem}0` });
+  }
+  yield* notesIn(records, REPLY_NOTES);
+}
+
+function* notesIn(records: StoredRecords, range: { readonly from: string; readonly before: string }): Generator<Note> {
+  for (let from: string | null = range.from; from !== null; ) {
+    const notes = records.notes({ ...range, from, limit: PAGE });
+    yield* notes;
     from = notes.length < PAGE ? null : `${notes.at(-1)?.name}\0`;
   }
-  return found.filter((record) => isOfKeys(record, keys)).map((record) => ({ ...record, text: null }));
 }

@@ -1,6 +1,6 @@
 /**
  * One pipeline's part of an erase: drops the keys' events from the scheduler, and commits their offsets with tombstones for all that the
- * keys have stored. It repeats this until it finds nothing, because a commit that was on its way may add more.
+ * keys have stored. It repeats this until it finds nothing, because a round is bounded, and a commit that was on its way may add more.
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
@@ -69,8 +69,9 @@ function drop(keys: ReadonlySet<string>, { intake, runner, onDropped }: SinkPart
     runner.abort(({ status }) => status === 'revoked', 'its key was erased');
   }
   onDropped(dropped.map(({ delivery }) => delivery));
+  const isOwn = (home: number): boolean => intake.partitionOf(home) !== null;
   // A result that is still to be committed may write a note again.
-  const records = store.tombstonesOf(keys).filter(({ type }) => type === 'key' || !isBusy);
+  const records = store.tombstonesOf(keys, isOwn).filter(({ type }) => type === 'key' || !isBusy);
   const homes = records.flatMap(({ partition }) => intake.partitionOf(partition) ?? []);
   const erased = [...new Set([...dropped.map(({ partition }) => partition), ...homes])].map((partition): Erased => {
     const events = dropped.filter((event) => event.partition === partition);

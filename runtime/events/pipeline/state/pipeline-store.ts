@@ -109,9 +109,9 @@ export class PipelineStore {
     return this.mirror.read((records) => records.notes(range), []);
   }
 
-  /** Tombstones for the committed records and notes of these keys. */
-  tombstonesOf(keys: ReadonlySet<string>): readonly StoreRecord[] {
-    return this.mirror.read((records) => tombstonesIn(records, keys), []);
+  /** Tombstones for the committed records of these keys, and for one round of their notes. */
+  tombstonesOf(keys: ReadonlySet<string>, isOwn: (partition: number) => boolean): readonly StoreRecord[] {
+    return this.mirror.read((records) => tombstonesIn(records, keys, isOwn), []);
   }
 
   /** The stored delayed events of a key that match. */
