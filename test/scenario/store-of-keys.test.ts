@@ -5,7 +5,10 @@ import { join } from 'node:path';
 import { storeEvent } from '../../core/events/state/store-records.ts';
 import { defineHandler } from '../../core/hooks/define.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
+import { DiskStore } from '../../runtime/events/store/disk-store.ts';
+import { SqliteEngine } from '../../runtime/events/store/sqlite-engine.ts';
 import { eventually } from '../support/eventually.ts';
+import { filesWith } from '../support/marked-files.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
@@ -40,13 +43,13 @@ const handler = defineHandler<undefined, readonly string[]>({
 
 async function restart(
   name: string,
-  { topic = 'in', partitions = 4, meanwhile = (): unknown => 0 } = {},
+  { pipeline = 'notes', topic = 'in', partitions = 4, meanwhile = (): unknown => 0 } = {},
 ): Promise<Runtime> {
   await runtime?.close();
   meanwhile();
   lines = [];
   const ensemble = { clientPort: 0, replicas: 1, dataDir: join(directory.path, name) };
-  const pipelines = [{ name: 'notes', topic, handler }];
+  const pipelines = [{ name: pipeline, topic, handler }];
   const config = { ensemble, propagator: 'log', topics: { [topic]: { partitions } }, pipelines };
   runtime = await start({ log: () => {}, config });
   return runtime;
@@ -179,5 +182,58 @@ t(
     assert.ok(isRebuilt());
   },
 );
+
+t('a list of large states reads each of them once, and none beyond its page', async () => {
+  const app = await restart('large');
+  const state = ['x'.repeat(200_000)];
+  for (const key of KEYS) await app.setState('notes', key, { state });
+  const { get } = DiskStore.prototype;
+  const readsByEntry: number[] = [];
+  let reads = 0;
+  DiskStore.prototype.get = function (key) {
+    const value = get.call(this, key);
+    if (value !== null && value.length > 200_000) reads += 1;
+    return value;
+  };
+  try {
+    for await (const _ of app.states('notes')) readsByEntry.push(reads);
+  } finally {
+    DiskStore.prototype.get = get;
+  }
+  assert.equal(readsByEntry, [3, 3, 3, 6, 6, 6, 9, 9, 9, 12, 12, 12]);
+});
+
+t('while the store cannot be saved, the log says why, a stop finishes, and no state is lost', async () => {
+  const app = await restart('full');
+  const { write } = SqliteEngine.prototype;
+  SqliteEngine.prototype.write = () => Promise.reject(new Error('database or disk is full'));
+  try {
+    await sendAll(app, 'in', 'before');
+    const isReported = (line: string): boolean => /cannot update its store of keys.*disk is full/.test(line);
+    await eventually(() => lines.some(isReported), { withinMs: 15_000 });
+    await sendAll(app, 'in', 'during');
+    assert.ok(await app.stop());
+  } finally {
+    SqliteEngine.prototype.write = write;
+  }
+  await untilAll(await restart('full'), ['before', 'during']);
+});
+
+t('an erase also clears the store that a second process has left', async () => {
+  await sendAll(await restart('spare'), 'in', 'old');
+  const stores = join(directory.path, 'spare/stores');
+  const copy = () => cpSync(join(stores, 'notes'), join(stores, 'notes@2'), { recursive: true });
+  const app = await restart('spare', { meanwhile: copy });
+  await app.erase('key-7');
+  assert.equal([filesWith(stores, 'key-7'), await app.stateOf('notes', 'key-8')], [[], ['old']]);
+});
+
+t("an erase refuses a removed pipeline's state topic, but not a topic with a similar name", async () => {
+  await sendAll(await restart('removed', { topic: 'door.state' }), 'door.state', 'old');
+  const app = await restart('removed', { pipeline: 'other' });
+  await assert.rejects(() => app.erase('key-7', { topics: ['notes.state'] }), /removed pipeline.*events forget/);
+  const { topics } = await app.erase('key-7', { pipelines: [], topics: ['door.state'] });
+  assert.equal(topics, [{ topic: 'door.state', records: 1 }]);
+});
 
 t.run();

@@ -30,6 +30,7 @@ import type { ParkedSelection } from '../../../core/events/scheduling/scheduler.
 import type { UnfinishedEvent, UnfinishedSelection } from '../../../core/events/scheduling/unfinished.ts';
 import type { KeyChange } from '../../../core/events/state/key-record.ts';
 import { type SetStateOptions, setEventOf, stateChangeOf } from '../../../core/events/state/set-state.ts';
+import { stateTopicOf } from '../../../core/events/state/state-log.ts';
 import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
 import type { PluginHealth } from '../../../core/hooks/plugin-hooks.ts';
 import type { BrokerGroups, EventLogAccess, ExternalTopic, GeneratorInstances } from '../../../core/hooks/steps.ts';
@@ -56,6 +57,7 @@ import { startPoolsEarly } from './handler/handler-pool.ts';
 import { logsFor, makePipeline, makeStages, type PipelineServices, writerOf } from './make-pipeline.ts';
 import { openOwnTopic, openTopics } from './open-topics.ts';
 import type { DiscardsByPipeline } from './operators/discards.ts';
+import { ownTopicPath } from './own-topic.ts';
 import { Pauses } from './pauses.ts';
 import type { Pipeline } from './pipeline.ts';
 import type { ParkedEvent, PipelinesStatus, TopicStatus } from './pipeline-status.ts';
@@ -557,6 +559,7 @@ export class Pipelines {
       this.#closing.signal.throwIfAborted();
       const place = this.#erasePlace(localTopics);
       const intent = await intentOf(keys, options, place, (name) => this.#configOf(name));
+      await this.#refuseRemovedState(intent.topics);
       const erasure = new Erasure({ ...place, intent });
       if (options.dryRun === true) return await erasure.preview();
       await this.#recalling;
@@ -568,6 +571,17 @@ export class Pipelines {
       if (unfinished !== null) await this.#runErasure(new Erasure({ ...place, intent: unfinished }));
       return await this.#runErasure(erasure);
     });
+  }
+
+  /** Only a running pipeline can erase from its state topic and its store of keys. @throws RangeError */
+  async #refuseRemovedState(topics: readonly string[]): Promise<void> {
+    const inUse = this.#config.pipelines.map(({ storedName }) => stateTopicOf(storedName));
+    for (const topic of topics.filter((name) => name.endsWith(stateTopicOf('')) && !inUse.includes(name))) {
+      if ((await this.#services.znodes.read(ownTopicPath(topic))) === null) continue;
+      throw new RangeError(
+        `topic ${topic} holds the state of a removed pipeline: add the pipeline again, or delete its data with "threadkeeper events forget"`,
+      );
+    }
   }
 
   async #runErasure(erasure: Erasure): Promise<EraseResult> {

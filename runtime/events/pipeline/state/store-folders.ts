@@ -36,8 +36,25 @@ export async function openPipelineStore({ directory, pipeline, log }: StoreFolde
 
 /** Removes all stores of a pipeline that no longer runs. */
 export async function removePipelineStores(directory: string, pipeline: string): Promise<void> {
+  for (const folder of foldersOf(directory, pipeline)) await removeStore(folder);
+}
+
+/** Empties the stores of a pipeline that no process has open. A process that opens one later rebuilds it. */
+export async function clearUnusedStores(directory: string, pipeline: string): Promise<void> {
+  for (const folder of foldersOf(directory, pipeline)) {
+    try {
+      const store = await openStore({ directory: folder, cacheBytes: 0 });
+      await store.clear().finally(() => store.close());
+    } catch (error) {
+      if (error instanceof StoreDamageError || error instanceof StoreEngineError) await removeStore(folder);
+      else if (!(error instanceof StoreLockedError)) throw error;
+    }
+  }
+}
+
+function foldersOf(directory: string, pipeline: string): string[] {
   const names = existsSync(directory) ? readdirSync(directory) : [];
-  for (const name of names) if (name.replace(/@\d+$/, '') === pipeline) await removeStore(join(directory, name));
+  return names.filter((name) => name.replace(/@\d+$/, '') === pipeline).map((name) => join(directory, name));
 }
 
 /** A process on Kafka may have no folder that it can write to. */
