@@ -43,13 +43,13 @@ const handler = defineHandler<undefined, readonly string[]>({
 
 async function restart(
   name: string,
-  { pipeline = 'notes', topic = 'in', partitions = 4, meanwhile = (): unknown => 0 } = {},
+  { pipeline = 'notes', topic = 'in', partitions = 4, stateMiB = 1024, meanwhile = (): unknown => 0 } = {},
 ): Promise<Runtime> {
   await runtime?.close();
   meanwhile();
   lines = [];
   const ensemble = { clientPort: 0, replicas: 1, dataDir: join(directory.path, name) };
-  const pipelines = [{ name: pipeline, topic, handler }];
+  const pipelines = [{ name: pipeline, topic, handler: { use: handler, stateMiB } }];
   const config = { ensemble, propagator: 'log', topics: { [topic]: { partitions } }, pipelines };
   runtime = await start({ log: () => {}, config });
   return runtime;
@@ -234,6 +234,34 @@ t("an erase refuses a removed pipeline's state topic, but not a topic with a sim
   await assert.rejects(() => app.erase('key-7', { topics: ['notes.state'] }), /removed pipeline.*events forget/);
   const { topics } = await app.erase('key-7', { pipelines: [], topics: ['door.state'] });
   assert.equal(topics, [{ topic: 'door.state', records: 1 }]);
+});
+
+t('large delayed events that come due together enter memory only as stateMiB allows, in their order', async () => {
+  const options = { partitions: 1, stateMiB: 1 };
+  const app = await restart('burst', options);
+  const status = () => runtime?.pipelines.status().pipelines[0];
+  const { now } = Date;
+  const types = Array.from({ length: 100 }, (_, index) => `event-${index}`);
+  const notbefore = new Date(now() + HOUR_MS).toISOString();
+  const data = { never: { afterMs: HOUR_MS, data: 'x'.repeat(100_000) } };
+  for (const type of types) await app.publish('in', [{ type, partitionkey: 'ada', notbefore, data }]);
+  await eventually(() => status()?.stored === types.length);
+  try {
+    const again = await restart('burst', { ...options, meanwhile: () => (Date.now = () => now() + 2 * HOUR_MS) });
+    let bytesMax = 0;
+    await eventually(
+      () => {
+        bytesMax = Math.max(bytesMax, status()?.storeBytes ?? 0);
+        return status()?.handled === types.length;
+      },
+      { withinMs: 20_000 },
+    );
+    assert.ok(bytesMax < 2_000_000, `it held ${bytesMax} bytes`);
+    assert.equal(await again.stateOf('notes', 'ada'), types);
+  } finally {
+    await runtime?.close();
+    Date.now = now;
+  }
 });
 
 t.run();

@@ -45,18 +45,20 @@ export class DueCursors {
 
   /**
    * Visits the entries that are due, at most as many of each partition as it has room for.
+   * @param isFull  ends the visits of a partition early
    * @returns when there is more for the partitions that still have room
    */
   take(
     wallMs: number,
     roomOf: (partition: number) => number,
     visit: (partition: number, entry: DueEntry) => void,
+    isFull: (partition: number) => boolean = () => false,
   ): number {
     if (this.nextMs > wallMs) return this.nextMs;
     let [nextMs, nextWithRoomMs] = [Infinity, Infinity];
     for (const [partition, cursor] of this.#cursors) {
       const room = cursor.nextMs <= wallMs ? roomOf(partition) : 1;
-      if (cursor.nextMs <= wallMs && room > 0) this.#advance(partition, cursor, { wallMs, room }, visit);
+      if (cursor.nextMs <= wallMs && room > 0) this.#advance(partition, cursor, { wallMs, room }, visit, isFull);
       nextMs = Math.min(nextMs, cursor.nextMs);
       if (room > 0) nextWithRoomMs = Math.min(nextWithRoomMs, cursor.nextMs);
     }
@@ -70,12 +72,13 @@ export class DueCursors {
     cursor: Cursor,
     { wallMs, room }: { readonly wallMs: number; readonly room: number },
     visit: (partition: number, entry: DueEntry) => void,
+    isFull: (partition: number) => boolean,
   ): void {
     for (let [limit, left] = [4, room]; ; limit = Math.min(4 * limit, left + 1)) {
       const entries = this.#read(partition, { from: cursor.from, limit });
       for (const entry of entries) {
         cursor.nextMs = entry.dueMs;
-        if (entry.dueMs > wallMs || left === 0) return;
+        if (entry.dueMs > wallMs || left === 0 || isFull(partition)) return;
         cursor.from = `${entry.at}\0`;
         left -= 1;
         visit(partition, entry);

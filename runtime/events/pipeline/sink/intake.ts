@@ -122,7 +122,7 @@ export class Intake {
       scheduler,
       partitionOf: (home) => this.partitionOf(home),
       seekOf: (partition) => subscription.seekOf?.(partition) ?? 0,
-      hasRoom: () => this.storeRoom > 0,
+      roomBytes: () => this.storeRoom,
       seams,
     });
     const onLoaded = (): void => {

@@ -33,6 +33,8 @@ import { SeekSweep } from './seek-sweep.ts';
 
 /** How many entries of a partition it takes at a time. It takes more timers once half of these have left. */
 const TAKE_MAX = 1024;
+/** A partition may take this much of its delayed events even without room, so that it keeps moving. */
+const TAKE_BYTES_MIN = 256 * 1024;
 /** Notes that expire one after another are removed together. */
 const EXPIRY_STEP_MS = 10_000;
 const WARNINGS_MAX = 10;
@@ -43,7 +45,8 @@ interface StoreFeedOptions {
   /** The loaded partition that runs the records of a home; null if another process does, or none yet. */
   readonly partitionOf: (home: number) => number | null;
   readonly seekOf: (partition: number) => number;
-  readonly hasRoom: () => boolean;
+  /** What `stateMiB` leaves. */
+  readonly roomBytes: () => number;
   readonly seams: Seams;
 }
 
@@ -97,7 +100,7 @@ export class StoreFeed {
 
   /** Whether delayed events are due, and about to be taken. New deliveries would overtake them. */
   isOverdue(wallMs: number): boolean {
-    return this.#cursors.delayed.nextMs <= wallMs && this.#options.hasRoom();
+    return this.#cursors.delayed.nextMs <= wallMs && this.#options.roomBytes() > 0;
   }
 
   /** Milliseconds until `step` has something to do; null if nothing waits for a time. */
@@ -120,15 +123,32 @@ export class StoreFeed {
       (home) => (scheduler.timers.overdueIn(partitionOf(home) ?? home) > TAKE_MAX / 2 ? 0 : TAKE_MAX),
       (home, { name: key, dueMs }) => scheduler.timers.set({ partition: partitionOf(home) ?? home, key }, dueMs),
     );
-    const due: WaitingEntry[] = [];
-    const delayedMs = delayed.take(
-      now.wallMs,
-      (home) =>
-        scheduler.ready < READY_MAX && (this.#options.hasRoom() || !this.#taken.get(home)?.size) ? TAKE_MAX : 0,
-      (home, { name }) => due.push(...this.#read((records) => [records.delayed(home, Number(name)) ?? []].flat(), [])),
-    );
-    this.#nextMs = Math.min(timersMs, delayedMs);
+    const { due, nextMs } = this.#takeDelayed(now);
+    this.#nextMs = Math.min(timersMs, nextMs);
     this.#restore(due, now);
+  }
+
+  /** Events can be large, so each partition takes only its share of the room. */
+  #takeDelayed({ wallMs }: Moment): { readonly due: readonly WaitingEntry[]; readonly nextMs: number } {
+    const { scheduler, roomBytes } = this.#options;
+    const { delayed } = this.#cursors;
+    if (delayed.nextMs > wallMs) return { due: [], nextMs: delayed.nextMs };
+    const room = roomBytes();
+    const share = Math.max(TAKE_BYTES_MIN, room / this.#homes().length);
+    const due: WaitingEntry[] = [];
+    const bytesByHome = new Map<number, number>();
+    const nextMs = delayed.take(
+      wallMs,
+      (home) => (scheduler.ready < READY_MAX && (room > 0 || !this.#taken.get(home)?.size) ? TAKE_MAX : 0),
+      (home, { name }) => {
+        const entry = this.#read((records) => records.delayed(home, Number(name)), null);
+        if (entry === null) return;
+        due.push(entry);
+        bytesByHome.set(home, (bytesByHome.get(home) ?? 0) + entry.text.length);
+      },
+      (home) => (bytesByHome.get(home) ?? 0) >= share,
+    );
+    return { due, nextMs };
   }
 
   /** While overdue timers wait in the store for room, those of these keys are taken first, so that their events don't overtake them. */
