@@ -31,13 +31,17 @@ interface LocalTopicsOptions {
   readonly eventLog: (() => Promise<EventLog>) | null;
   /** Null if the process keeps no files. */
   readonly dataDir: string | null;
+  /** Where the stores of keys are, and where they were before `storeDir` was set. */
+  readonly storeDirs: readonly string[];
 }
 
 export class EventLogTopics implements LocalTopics {
   readonly #eventLog: LocalTopicsOptions['eventLog'];
   readonly #folder: string | null;
+  readonly #storeDirs: ReadonlySet<string>;
 
-  constructor({ eventLog, dataDir }: LocalTopicsOptions) {
+  constructor({ eventLog, dataDir, storeDirs }: LocalTopicsOptions) {
+    this.#storeDirs = new Set(storeDirs);
     this.#eventLog = eventLog;
     this.#folder = dataDir === null ? null : join(dataDir, EVENTS_FOLDER);
   }
@@ -60,6 +64,11 @@ export class EventLogTopics implements LocalTopics {
     const damaged = erased.flatMap((one) => one.damaged).map((path) => fileLeft(`${path} is damaged: ${advice}`));
     const putAside = partitions.flatMap(({ index }) => this.#putAsideIn(join(topic, String(index))));
     return { records: erased.reduce((sum, { records }) => sum + records, 0), left: [...damaged, ...putAside] };
+  }
+
+  async clearUnusedStores(storedName: string): Promise<void> {
+    const { clearUnusedStores } = await import('../events/pipeline/state/store-folders.ts');
+    for (const directory of this.#storeDirs) await clearUnusedStores(directory, storedName);
   }
 
   async copiesLeft(signal: AbortSignal): Promise<readonly NotErased[]> {

@@ -647,6 +647,9 @@ export class Runtime {
     const localTopics = new EventLogTopics({
       eventLog: this.hasEventLog ? () => this.eventLog() : null,
       dataDir: this.hasEventLog && !config.ensemble.inMemory ? config.ensemble.dataDir : null,
+      storeDirs: [config.ensemble, { ...config.ensemble, storeDir: null }].flatMap(
+        (one) => storeDirectoryOf(one) ?? [],
+      ),
     });
     return await startPipelines({
       ...(wantsPipelines ? { localTopics } : {}),

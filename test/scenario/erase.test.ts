@@ -311,6 +311,18 @@ t('a renamed pipeline loses the dead letters of all its names, and other keys ca
   assert.equal(filesWith(dataDir, mark), []);
 });
 
+t('it empties the stores that a changed storeDir or a removed handler has left', async () => {
+  for (const name of ['storeDir', 'handler']) {
+    const mark = newMark();
+    await during(name, [CARTS], (runtime) => runtime.request('items', { type: 'add', partitionkey: mark }));
+    const { config, dataDir } = shop(name, name === 'storeDir' ? { storeDir: join(directory.path, 'stores') } : {});
+    const pipelines = [name === 'storeDir' ? CARTS : { name: 'carts', topic: 'items' }];
+    const runtime = await start({ config: { ...config, pipelines }, log: () => {} });
+    await runtime.erase(mark, { topics: ['items'] }).finally(() => runtime.stop());
+    assert.equal(filesWith(dataDir, mark), [], name);
+  }
+});
+
 t('it warns of replies without a key only if there are some, also right after a start', async () => {
   const kindsLeft = async (runtime: Runtime) => (await runtime.erase('ada')).left.map(({ kind }) => kind);
   const { config, dataDir } = shop('replies');

@@ -88,6 +88,7 @@ export class MemoryEventLog implements EventLogAccess {
         }
         return { records, left: [] };
       },
+      clearUnusedStores: async () => {},
       copiesLeft: async () => [],
       readIntent: () => null,
       writeIntent: () => {},

@@ -48,6 +48,8 @@ export interface LocalTopics {
     topic: string,
     request: { readonly rule: EraseRule; readonly ends: readonly number[]; readonly isDryRun: boolean },
   ): Promise<{ readonly records: number; readonly left: readonly NotErased[] }>;
+  /** Empties a pipeline's stores of keys that no process has open. */
+  clearUnusedStores(storedName: string): Promise<void>;
   /** Waits for temporary copies of the topics' files to go. @returns those that stay */
   copiesLeft(signal: AbortSignal): Promise<readonly NotErased[]>;
   readIntent(): EraseIntent | null;
@@ -123,6 +125,7 @@ export class Erasure {
       throw error;
     });
     for (const { intake } of this.#sinks) await this.#wait(intake.store.mirror.purge());
+    for (const storedName of intent.pipelines) await local.clearUnusedStores(storedName);
     await this.#wait(this.#discardExternalLetters());
     const result = await this.#eraseTopics(ends, 'erase');
     const copies = await local.copiesLeft(services.closing);

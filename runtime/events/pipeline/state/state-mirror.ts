@@ -185,12 +185,10 @@ export class StateMirror {
     this.#saveSoon();
   }
 
-  /** Removes the bytes of deleted records from the store's files, and from stores that earlier processes have left. */
+  /** Removes the bytes of deleted records from the store's files. */
   async purge(): Promise<void> {
-    const { directory, pipeline } = this.#options;
     await this.catchUp();
     await this.#inTurn(async () => {
-      if (directory !== null) await (await import('./store-folders.ts')).clearUnusedStores(directory, pipeline);
       if (!this.isOnDisk || !this.isReady) return;
       await this.#write();
       await this.#store.purge();
