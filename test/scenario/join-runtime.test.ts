@@ -314,6 +314,33 @@ t('a guest that names more partitions than a topic has is refused before the tak
   assert.match(String(refusal), 'threadkeeper events grow notes --partitions 4');
 });
 
+t('a guest whose replicas or dataLogDir do not fit the files is refused before the takeover', async () => {
+  await (await joinHere()).request('visits', VISIT);
+  const refusalOf = async (change: object) =>
+    String(await failureOf(joinHere(configOf(undefined, { ensemble: { ...configOf().ensemble, ...change } }))));
+  assert.match(await refusalOf({ replicas: 3 }), 'it holds a single server, not an ensemble');
+  assert.match(await refusalOf({ dataLogDir: join(cwd, 'logs') }), 'txn logs belong in');
+});
+
+t('a guest with an incompatible schema is refused, and one with a compatible schema registers nothing', async () => {
+  const requiring = (...required: string[]) =>
+    configOf(undefined, { schemas: { visits: { schema: { type: 'object', required } } } });
+  await joinHere(requiring('page'));
+  const refusal = await failureOf(joinHere(requiring('page', 'user')));
+  assert.instance(refusal, ConfigError);
+  assert.match(String(refusal), 'not compatible with version 1');
+  await joinHere(requiring());
+  assert.is(await roleOf(await joinHere(requiring('page'))), 'guest');
+});
+
+t('a guest can bring the first schema, and can join an owner with a very large one', async () => {
+  const config = configOf(undefined, { schemas: { visits: { schema: { description: 'x'.repeat(70_000) } } } });
+  const [owner, guest] = [await joinHere(), await joinHere(config)];
+  await owner.stop();
+  await untilOwner(guest);
+  assert.is(await roleOf(await joinHere(config)), 'guest');
+});
+
 t('after a failed takeover the next guest gets the turn, and the failed one tries again when it is alone', async () => {
   let isBroken = true;
   const fragile = definePlugin({

@@ -28,7 +28,14 @@ import { HttpLink, RuntimeConnectionError } from '../remote/http-link.ts';
 import { loadForStart, type OpenedRuntime, openLoaded, type StartOptions } from '../start-runtime.ts';
 import { connectTo, JoinFolder, type Ticket } from './join-folder.ts';
 import { acceptGuests } from './owner-socket.ts';
-import { checkAgainstOwner, checkPlugins, loadOwnerCode, startHandlerThreads } from './warm-up.ts';
+import {
+  checkAgainstOwner,
+  checkDirectories,
+  checkPlugins,
+  checkSchemas,
+  loadOwnerCode,
+  startHandlerThreads,
+} from './warm-up.ts';
 
 /** A handover is watched closely at first. */
 const POLL_MS = { first: 5, later: 100, firstFor: 3000 };
@@ -188,7 +195,12 @@ export class Succession {
   async #greet(signal: AbortSignal): Promise<boolean> {
     try {
       await this.link.call('runtime.hello', '{}', { signal });
-      if (this.#start.start.pipelines !== false) await checkAgainstOwner(this.#start.loaded, this.link, signal);
+      const { loaded, start } = this.#start;
+      checkDirectories(loaded);
+      if (start.pipelines !== false) {
+        await checkAgainstOwner(loaded, this.link, signal);
+        await checkSchemas(loaded, this.link, signal);
+      }
       await this.#checkBackup(signal);
       return true;
     } catch (error) {

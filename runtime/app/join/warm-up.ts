@@ -3,15 +3,18 @@
 import { refusalOf } from '../../../core/events/plan/mismatches.ts';
 import { ConfigError } from '../../../core/kit/errors.ts';
 import { readSecurity } from '../../ensemble/security/read-security.ts';
+import { checkDataDirectory } from '../../ensemble/storage/data-directory.ts';
 import { checkPipelines } from '../../events/pipeline/config/check-pipelines.ts';
 import { startPoolsEarly } from '../../events/pipeline/handler/handler-pool.ts';
 import { mainThreadLoader } from '../../events/pipeline/plugins/plugin-loader.ts';
 import { schemasOf } from '../../events/pipeline/schemas/schemas.ts';
 import { SYSTEM_SEAMS } from '../../events/shared/seams.ts';
+import type { Znodes } from '../../events/shared/znodes.ts';
 import { type Comparison, wantedBy } from '../catalog/comparison.ts';
 import { partitionProblems } from '../catalog/partition-counts.ts';
 import type { LoadedConfig } from '../config/load.ts';
-import type { HttpLink } from '../remote/http-link.ts';
+import { placesOf } from '../data-directories.ts';
+import { type HttpLink, RuntimeConnectionError } from '../remote/http-link.ts';
 
 /** Each takes about 10 MiB, in every guest. */
 const HANDLER_THREADS_MAX = 4;
@@ -34,6 +37,61 @@ export async function checkAgainstOwner({ config, file }: LoadedConfig, link: Ht
     ...problem,
   }));
   if (all.length > 0) throw new ConfigError(all);
+}
+
+/** Checks that the replicas and their directories fit the owner's files. @throws DataDirectoryError, ForeignFileError */
+export function checkDirectories({ config }: LoadedConfig): void {
+  try {
+    for (const place of placesOf(config.ensemble)) checkDataDirectory(place);
+  } catch (error) {
+    // The owner may purge a file between the listing and the read.
+    if (Object(error).code !== 'ENOENT') throw error;
+  }
+}
+
+/** Compares the schemas with the owner's registry, and registers none. @throws ConfigError, RuntimeConnectionError */
+export async function checkSchemas({ config, directory, file }: LoadedConfig, link: HttpLink, signal: AbortSignal) {
+  const services = { znodes: ownerZnodes(link, signal), seams: SYSTEM_SEAMS, closing: signal };
+  try {
+    await schemasOf({
+      schemas: config.schemas,
+      directory,
+      origin: file ?? 'configuration',
+      services,
+      registers: false,
+    });
+  } catch (error) {
+    if (!(error instanceof ZnodeTooLarge)) throw error;
+  }
+}
+
+/** The owner sends only the first 64 KiB of a znode. The check is then left to the takeover. */
+class ZnodeTooLarge extends Error {}
+
+interface ZnodeResponse {
+  readonly data: string | null;
+  readonly stat: { readonly version: number };
+  readonly isCut: boolean;
+}
+
+/** Reads znodes that contain text. */
+function ownerZnodes(link: HttpLink, signal: AbortSignal): Znodes {
+  return {
+    async read(path) {
+      try {
+        const { data, stat, isCut } = await link.call<ZnodeResponse>('znodes.read', JSON.stringify({ path }), {
+          signal,
+        });
+        if (isCut) throw new ZnodeTooLarge(path);
+        return { data: Buffer.from(data ?? ''), version: stat.version };
+      } catch (error) {
+        // The link reports the 404 for a missing znode as a refusal.
+        if (error instanceof RuntimeConnectionError && error.code === 'REFUSED') return null;
+        throw error;
+      }
+    },
+    commit: () => Promise.reject(new Error("a guest's checks must not change znodes")),
+  };
 }
 
 /** Starts the threads of the first handlers. They load no plugin before the takeover. @returns a function that ends unused ones */
