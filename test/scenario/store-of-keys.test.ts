@@ -183,6 +183,29 @@ t(
   },
 );
 
+t('status shows a rebuild with its progress and cause, until it has finished', async () => {
+  const storesOf = (name: string): string => join(directory.path, name, 'stores');
+  for (const name of ['foreign', 'rebuilt']) await sendAll(await restart(name), 'in', name);
+  const { clear } = DiskStore.prototype;
+  let isHeld = true;
+  DiskStore.prototype.clear = async function () {
+    await eventually(() => !isHeld);
+    await clear.call(this);
+  };
+  try {
+    const meanwhile = () => cpSync(storesOf('foreign'), storesOf('rebuilt'), { recursive: true });
+    const app = await restart('rebuilt', { meanwhile });
+    const isShown = () => /rebuilding its store of keys \(0 %\): \w/.test(JSON.stringify(app.pipelines.status()));
+    await eventually(isShown);
+    isHeld = false;
+    await untilAll(app, ['rebuilt']);
+    await eventually(() => !isShown());
+  } finally {
+    isHeld = false;
+    DiskStore.prototype.clear = clear;
+  }
+});
+
 t('a list of large states reads each of them once, and none beyond its page', async () => {
   const app = await restart('large');
   const state = ['x'.repeat(200_000)];

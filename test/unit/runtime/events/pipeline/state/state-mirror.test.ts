@@ -36,7 +36,7 @@ function sharedMirror() {
     await mirror.catchUp();
     return mirror.counts.partitions[0]?.keys ?? 0;
   };
-  return { clock, mirror, warnings, commitElsewhere };
+  return { clock, log, topic, mirror, warnings, commitElsewhere };
 }
 
 t('a quiet weekend costs no rebuild', async () => {
@@ -53,6 +53,28 @@ t('a process that was suspended for days rebuilds, because compaction may have r
   clock.set(clock.now() + 2 * DAY_MS);
   assert.is(await commitElsewhere('monday'), 2);
   assert.match(warnings[0] ?? '', /rebuilding .* compaction may have removed deletions/);
+  await mirror.close();
+});
+
+t('a slow rebuild logs its progress at most every 5 s, and keeps the share for status up to date', async () => {
+  const { clock, log, topic, mirror, warnings, commitElsewhere } = sharedMirror();
+  for (const key of 'abcd') await commitElsewhere(key);
+  const shares: unknown[] = [];
+  topic.scanFrom = async function* ({ offset }) {
+    for (const record of log.slice(offset)) {
+      await clock.advance(3000);
+      yield { events: [record], next: record.offset + 1, end: log.length };
+      shares.push(mirror.loading?.share);
+    }
+  };
+  clock.set(clock.now() + 2 * DAY_MS);
+  await commitElsewhere('e');
+  assert.equal([shares, mirror.loading], [[0.2, 0.4, 0.6, 0.8, 1], null]);
+  assert.equal(warnings.slice(1), [
+    'its store of keys has 40 % of topic p.state',
+    'its store of keys has 80 % of topic p.state',
+    'its store of keys is rebuilt, after 15000 ms',
+  ]);
   await mirror.close();
 });
 
