@@ -15,6 +15,7 @@
 
 import type { KeyAddress } from '../scheduling/timers.ts';
 import type { KeyRange, OrderedStore } from '../store/ordered-store.ts';
+import { isEntryName } from '../timeline/entry.ts';
 import { dueMsOf, keyRecordText, parseKeyRecord } from './key-record.ts';
 import { AS_DELAYED, deliveryIn, headOf, type Note, type StoreRecord } from './store-records.ts';
 
@@ -108,7 +109,8 @@ export class StoredRecords {
   /** The record, after the tombstones for what it replaces in other partitions. So it can be committed. */
   withReplaced(record: StoreRecord, into: StoreRecord[]): void {
     if (record.type !== 'key') {
-      const { partition = record.partition } = (record.type === 'note' && this.note(record.name)) || {};
+      const mayExist = record.type === 'note' && (record.text === null || !isEntryName(record.name));
+      const { partition = record.partition } = (mayExist && this.note(record.name)) || {};
       if (partition !== record.partition) into.push({ ...record, partition, text: null });
       return void into.push(record);
     }
@@ -250,10 +252,13 @@ export class StoredRecords {
   }
 
   #applyNote({ partition, name, text, expiresMs }: Extract<StoreRecord, { type: 'note' }>): void {
-    const before = this.note(name);
-    if (text === null && before?.partition !== partition) return;
-    if (before !== null) this.#store.set(dueKey('note', before.partition, before.expiresMs, name), null);
-    this.#store.set(`n${name}`, text === null ? null : `${partition} ${expiresMs} ${text}`);
+    const value = text === null ? null : `${partition} ${expiresMs} ${text}`;
+    if (value === null || !this.#store.add(`n${name}`, value)) {
+      const before = this.note(name);
+      if (value === null && before?.partition !== partition) return;
+      if (before !== null) this.#store.set(dueKey('note', before.partition, before.expiresMs, name), null);
+      this.#store.set(`n${name}`, value);
+    }
     this.#countsOf(partition);
     if (text !== null) this.#addDue('note', partition, expiresMs, name);
   }
@@ -292,7 +297,7 @@ export class StoredRecords {
 
   #addDue(kind: DueKind, partition: number, dueMs: number, name: string): void {
     const at = dueKey(kind, partition, dueMs, name);
-    this.#store.set(at, '');
+    this.#store.add(at, '');
     this.onDue(kind, partition, at, Math.ceil(dueMs));
   }
 

@@ -37,7 +37,8 @@ interface Page {
 }
 
 const FORMAT = 6;
-const LEAF_ENTRIES = 32;
+/** A change rewrites its leaf, so scattered changes cost almost twice as much with 32. With 8, the tree gets too deep. */
+const LEAF_ENTRIES = 16;
 const BRANCH_ENTRIES = 64;
 /** A page with long keys splits earlier. */
 const PAGE_KEY_CHARS = 8192;
@@ -153,11 +154,23 @@ export class CheckedTree {
     const earlier = this.#changedValues.get(key);
     if (value === null) this.#remove(key);
     else {
-      if (earlier === undefined) this.#insert(key);
+      if (earlier === undefined) this.#open(key);
       this.#changedValues.set(key, value);
       this.changedBytes += entryBytes(key, value);
     }
     if (earlier !== undefined) this.changedBytes -= entryBytes(key, earlier);
+  }
+
+  add(key: string, value: string): boolean {
+    const path = this.#pathTo(key);
+    const [{ page: leaf, index }] = path;
+    if (leaf.keys[index] === key) return false;
+    this.#markChanged(path);
+    insertEntry(leaf, index, key, '');
+    leaf.sums[index] = this.#putValue(leaf, index, value);
+    this.changedBytes += entryBytes(key, value);
+    this.#split(path, key);
+    return true;
   }
 
   /** From now on, `read` must return these records. */
@@ -193,7 +206,7 @@ export class CheckedTree {
   }
 
   #checked(id: number, sum: number | null | undefined): string {
-    const text = this.#read(id);
+    const text = this.#records.get(id) ?? this.#read(id);
     if (text === undefined) throw new StoreDamageError(`record ${id} is missing`);
     if (checksum(text) !== sum) throw new StoreDamageError(`record ${id} fails its checksum`);
     return text;
@@ -263,7 +276,8 @@ export class CheckedTree {
     this.#records.set(id, null);
   }
 
-  #insert(key: string): void {
+  /** Gives the key an entry that the next save fills. */
+  #open(key: string): void {
     const path = this.#pathTo(key);
     const [{ page: leaf, index }] = path;
     this.#markChanged(path);
@@ -272,6 +286,12 @@ export class CheckedTree {
       return;
     }
     insertEntry(leaf, index, key, '');
+    this.#split(path, key);
+  }
+
+  #split(path: readonly [Step, ...Step[]], added: string): void {
+    // Measuring the other keys would load each of them from memory.
+    if (path[0].page.keys.length <= LEAF_ENTRIES && added.length <= PAGE_KEY_CHARS / LEAF_ENTRIES) return;
     for (const [level, { id, page }] of path.entries()) {
       if (!isOverfull(page)) return;
       const half = page.keys.length >> 1;
@@ -330,6 +350,11 @@ export class CheckedTree {
     const key = leaf.keys[index] as string;
     const value = this.#changedValues.get(key) as string;
     this.#cacheValue(key, value);
+    return this.#putValue(leaf, index, value);
+  }
+
+  /** Returns the value's checksum. */
+  #putValue(leaf: Page, index: number, value: string): number {
     if (value.length <= INLINE_CHARS) {
       this.#dropValue(leaf, index);
       leaf.refs[index] = value;

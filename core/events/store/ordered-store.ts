@@ -20,6 +20,8 @@ export interface OrderedStore {
   keys(range: KeyRange): string[];
   /** Null deletes the key. The empty string is a value, and the cheapest. */
   set(key: string, value: string | null): void;
+  /** A faster `set` for a new key that is not read soon. @returns false, and changes nothing, if the key exists */
+  add(key: string, value: string): boolean;
   /**
    * Takes all changes so far, and writes them atomically with the mark. It does not sync: after a power cut, the store is an earlier
    * save, or is found damaged. Reads and sets continue meanwhile, and calls queue. If it rejects, a later save writes its changes too.
@@ -97,6 +99,12 @@ class MemoryStore implements OrderedStore {
     const found: string[] = [];
     scanParts(this.#lowestKeys, range, found, (index) => scanKeys(this.#chunks[index] as string[], range, found));
     return found;
+  }
+
+  add(key: string, value: string): boolean {
+    const isNew = !this.#values.has(key);
+    if (isNew) this.set(key, value);
+    return isNew;
   }
 
   set(key: string, value: string | null): void {

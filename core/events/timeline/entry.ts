@@ -95,6 +95,11 @@ export function entryName(key: string, stamp: number): string {
   return timelinePrefix(key) + stamp.toString(36).padStart(STAMP_DIGITS, '0');
 }
 
+/** Such a note is written only once. */
+export function isEntryName(name: string): boolean {
+  return name.startsWith('t/');
+}
+
 export function keyInName(name: string): string {
   return JSON.parse(name.slice(2, -STAMP_DIGITS - 1));
 }
@@ -105,14 +110,13 @@ export function stampAfter(last: number, nowMs: number): number {
 }
 
 export function entryText({ atMs, outcome, attempts, event, error, emitted, record }: Ended): string {
-  const { topic, id, type, ...more } = event;
+  const { topic, id, type, partition, offset, timer, redriveOf } = event;
+  const more = { partition, offset, timer, redriveOf };
   const isCut = typeof record === 'string' && record.length > ENTRY_RECORD_MAX;
-  const details: Details = {
-    ...(error === undefined ? {} : { error: shortened(error) }),
-    ...(emitted.length === 0 ? {} : { emitted: emitted.slice(0, ENTRY_ITEMS_MAX) }),
-    ...(emitted.length > ENTRY_ITEMS_MAX ? { moreEmitted: emitted.length - ENTRY_ITEMS_MAX } : {}),
-    ...(isCut ? cutRecord(record) : {}),
-  };
+  const details: { -readonly [Name in keyof Details]: Details[Name] } = isCut ? cutRecord(record) : {};
+  if (error !== undefined) details.error = shortened(error);
+  if (emitted.length > 0) details.emitted = emitted.slice(0, ENTRY_ITEMS_MAX);
+  if (emitted.length > ENTRY_ITEMS_MAX) details.moreEmitted = emitted.length - ENTRY_ITEMS_MAX;
   const head = JSON.stringify([atMs, outcome, attempts, [topic, shortened(id), shortened(type), more], details]);
   // The record is JSON already.
   return record === undefined || isCut ? head : `${head.slice(0, -1)},${record}]`;

@@ -60,6 +60,10 @@ export class DiskStore implements OrderedStore {
     this.#tree.set(key, value);
   }
 
+  add(key: string, value: string): boolean {
+    return this.#tree.add(key, value);
+  }
+
   async save(mark: string): Promise<void> {
     const records = this.#tree.takeChanges(mark);
     const save = { records, mark, bytes: bytesOf(records) };

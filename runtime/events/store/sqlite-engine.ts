@@ -31,9 +31,12 @@ const NEXT_FILE = 'next.sqlite';
 /** How long a write may hold the event loop, and how many records a purge copies in about that time. */
 const TURN_MS = 4;
 const COPIES_PER_TURN = 2000;
+/** A call of the library costs more than a small row. */
+const ROWS_PER_PUT = 32;
 const CACHE_KIB = 1024;
 const WAL_LIMIT_BYTES = 16 * 1024 * 1024;
 const NO_LOCKS = process.platform === 'win32' ? 'win32-none' : 'unix-none';
+const PUT = 'INSERT OR REPLACE INTO store.records VALUES (?, ?)';
 const TABLE = 'records (id INTEGER PRIMARY KEY, text)';
 
 /** SQLite's primary result codes. */
@@ -91,7 +94,7 @@ export function removeFiles(directory: string): void {
   for (const name of [NEXT_FILE, STORE_FILE]) removeFile(resolve(directory, name));
 }
 
-type Statements = Readonly<Record<'read' | 'put' | 'remove', Libsql.Statement>>;
+type Statements = Readonly<Record<'read' | 'put' | 'putMany' | 'remove', Libsql.Statement>>;
 
 export class SqliteEngine implements Engine {
   readonly #path: string;
@@ -138,10 +141,11 @@ export class SqliteEngine implements Engine {
 
   async write(records: RecordChanges): Promise<void> {
     try {
-      const { put, remove } = this.#open();
+      const { put, putMany, remove } = this.#open();
       this.#writeFailure = null;
       this.#database.exec('BEGIN');
       let turnEndMs = 0;
+      const rows: unknown[] = [];
       // In order, so that each page of the file is written once.
       for (const id of Float64Array.from(records.keys()).sort()) {
         if (preciseMs() >= turnEndMs) {
@@ -151,8 +155,9 @@ export class SqliteEngine implements Engine {
         if (this.#writeFailure !== null) throw this.#writeFailure;
         const text = records.get(id);
         if (text === null) remove.run([id]);
-        else put.run([id, text]);
+        else if (rows.push(id, text) === 2 * ROWS_PER_PUT) putMany.run(rows.splice(0));
       }
+      while (rows.length > 0) put.run(rows.splice(0, 2));
       this.#database.exec('COMMIT');
     } catch (error) {
       this.#rollBack();
@@ -212,7 +217,8 @@ export class SqliteEngine implements Engine {
       this.#statements = {
         // As bytes: the library cuts a string at NUL, and aborts the process if damage has made it invalid UTF-8.
         read: database.prepare('SELECT CAST(text AS BLOB) FROM store.records WHERE id = ?').raw(),
-        put: database.prepare('INSERT OR REPLACE INTO store.records VALUES (?, ?)'),
+        put: database.prepare(PUT),
+        putMany: database.prepare(PUT + ', (?, ?)'.repeat(ROWS_PER_PUT - 1)),
         remove: database.prepare('DELETE FROM store.records WHERE id = ?'),
       };
       return this.#statements;

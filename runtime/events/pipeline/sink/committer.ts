@@ -313,7 +313,8 @@ export class Committer implements Commits {
     if (lost.length > 0) publishes.push(...(await letters.forTransaction(lost)));
     if (group.some(hasReplies)) publishes.push(...(await this.#repliesOf(group)));
     const records = this.#recordsOf(group);
-    for (const note of this.#notesOf(group, emission)) records.push({ type: 'note', ...note });
+    for (const { partition, name, text, expiresMs } of this.#notesOf(group, emission))
+      records.push({ type: 'note', partition, name, text, expiresMs });
     return { znodes, publishes, later: emission.later, records };
   }
 

@@ -21,7 +21,10 @@ function keyOf(prng: Prng): string {
 }
 
 function change(store: OrderedStore, model: Model, key: string, value: string | null): void {
-  store.set(key, value);
+  // About half of the new keys take the faster way.
+  const adds = value !== null && model.size % 2 === 0;
+  if (adds) assert.is(store.add(key, value), !model.has(key));
+  if (!adds || model.has(key)) store.set(key, value);
   if (value === null) model.delete(key);
   else model.set(key, value);
 }
@@ -193,8 +196,9 @@ stores('deleting every key leaves only the head and an empty root in the engine'
   const engine = new MapEngine();
   const store = engine.open(1e6);
   const prng = new Prng(1);
+  const model: Model = new Map();
   for (let round = 0; round < 3; round++) {
-    changeAtRandom(store, new Map(), prng, 4000);
+    changeAtRandom(store, model, prng, 4000);
     await store.save('');
   }
   for (const key of store.keys(ALL)) store.set(key, null);
