@@ -43,14 +43,17 @@ t('after any damage to any file, the store is an earlier save or reports damage,
     cpSync(directory, sound, { recursive: true });
     await store.close();
   }
-  const files = readdirSync(sound);
-  assert.is(files.length, 2);
+  // The log hides most pages of the file, so a closed store is damaged too.
+  const closed = join(root.path, 'closed');
+  cpSync(directory, closed, { recursive: true });
+  const files = [sound, closed].flatMap((source) => readdirSync(source).map((name) => ({ source, name })));
+  assert.is(files.length, 3);
   const outcomes = new Set<number | null>();
   for (const seed of seedsToPlay(3)) {
     const prng = new Prng(seed);
-    for (const [name, harm] of files.flatMap((name) => HARMS.map((harm) => [name, harm] as const))) {
+    for (const { source, name, harm } of files.flatMap((file) => HARMS.map((harm) => ({ ...file, harm })))) {
       await removeStore(directory);
-      cpSync(sound, directory, { recursive: true });
+      cpSync(source, directory, { recursive: true });
       harmFile(nodeFileSystem, join(directory, name), { harm, prng });
       const { problems } = verifyStore(directory);
       const round = await savedRound(directory).catch((error) => {
