@@ -69,7 +69,7 @@ async function hasSaid(run: ThreadkeeperProcess, text: string): Promise<void> {
 }
 
 function tells(run: ThreadkeeperProcess, line: RegExp): Promise<unknown> {
-  return eventually(() => assert.ok(line.test(run.stderr), `${line} is not in:\n${run.stderr}`));
+  return eventually(() => line.test(run.stderr)).catch(() => assert.match(run.stderr, line, run.stderr));
 }
 
 t(
