@@ -66,9 +66,12 @@ export class FileWatch {
     if (this.#isClosed) return;
     const files = this.#options.files();
     this.#watch([...files.keys()]);
-    const changed = [...files].flatMap(([file, read]) => (this.#hasChanged(file, read) ? file : []));
-    if (changed.length === 0) return;
-    await this.#options.changed(changed);
+    const scan = (): string[] => [...files].flatMap(([file, read]) => (this.#hasChanged(file, read) ? file : []));
+    const first = scan();
+    if (first.length === 0) return;
+    // An update in the middle of a scan may also have changed the files that were read before it.
+    const changed = new Set([...first, ...scan()]);
+    await this.#options.changed([...files.keys()].filter((file) => changed.has(file)));
     // `changed` may have added files, and others may have been edited meanwhile.
     this.#scheduleCheck();
   }
