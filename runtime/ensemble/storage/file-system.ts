@@ -152,11 +152,14 @@ const UNSYNCABLE = ['EACCES', 'EPERM', 'EINVAL', 'EROFS', 'ENOTSUP'];
 function makeDirectory(path: string, permissions?: number): void {
   const parent = dirname(path);
   if (parent === path) return;
-  if (!fs.existsSync(path)) {
-    makeDirectory(parent);
-    unless(['EEXIST'], () => fs.mkdirSync(path, permissions));
-  }
-  unless(UNSYNCABLE, () => nodeFileSystem.syncDirectorySync(parent));
+  if (!fs.existsSync(path)) makeDirectory(parent);
+  makeSubdirectory(path, permissions);
+}
+
+/** Like `makeDirectory`, but fails if the parent is missing. */
+export function makeSubdirectory(path: string, permissions?: number): void {
+  if (!fs.existsSync(path)) unless(['EEXIST'], () => fs.mkdirSync(path, permissions));
+  unless(UNSYNCABLE, () => nodeFileSystem.syncDirectorySync(dirname(path)));
 }
 
 function unless(harmless: readonly string[], call: () => void): void {

@@ -13,7 +13,7 @@ import fs from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { lacksHardLinks, systemCodeOf } from '../../../ensemble/storage/errors.ts';
-import { nodeFileSystem } from '../../../ensemble/storage/file-system.ts';
+import { makeSubdirectory, nodeFileSystem } from '../../../ensemble/storage/file-system.ts';
 import { BackupError } from '../folder.ts';
 import type { Location, StoredHead } from './location.ts';
 
@@ -115,8 +115,9 @@ export class FolderLocation implements Location {
     // It sorts next to its object, so that retention removes it if a crash leaves it.
     const temporary = `${path}.${randomUUID()}.tmp`;
     await this.#checkParent();
-    nodeFileSystem.makeDirectory(this.name, 0o700);
-    nodeFileSystem.makeDirectory(dirname(path), 0o700);
+    // Never the parent: if the share has just disappeared, the backup would continue on the local disk.
+    makeSubdirectory(this.name, 0o700);
+    makeSubdirectory(dirname(path), 0o700);
     try {
       await fs.writeFile(temporary, body, { mode: 0o600, flush: true });
       await place(temporary, path);

@@ -1,7 +1,8 @@
-/** A backup in a folder with a second writer, a wrong clock, and a share that hangs. */
+/** A backup in a folder with a second writer, a wrong clock, and a share that hangs or disappears. */
 
 import fs from 'node:fs';
 import { join } from 'node:path';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { isHeld, readClaim } from '../../../../../runtime/app/backup/continuous/claim.ts';
 import { FolderLocation } from '../../../../../runtime/app/backup/continuous/folder-location.ts';
 import { checkCurrent, Lease, readHead } from '../../../../../runtime/app/backup/continuous/lease.ts';
@@ -89,6 +90,22 @@ t('a folder that hangs leaves threads for the syncs of the application', async (
   } finally {
     resume();
     await Promise.all([looking, ...reads]);
+  }
+});
+
+t('a share that disappears at any point of a write is not created again on the local disk', async () => {
+  let hasFinished = false;
+  for (let turns = 0; !hasFinished; turns += 1 + (turns >> 2)) {
+    fs.mkdirSync(at('share'));
+    const write = new FolderLocation(at('share/backup')).put('blocks/1', Buffer.from('a'));
+    const isWritten = write.then(
+      () => true,
+      () => false,
+    );
+    for (let turn = 0; turn < turns; turn += 1) await nextTurn();
+    fs.renameSync(at('share'), at(`unmounted-${turns}`));
+    hasFinished = await isWritten;
+    assert.not.ok(fs.existsSync(at('share')), `after ${turns} turns`);
   }
 });
 
