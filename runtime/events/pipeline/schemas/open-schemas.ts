@@ -6,7 +6,7 @@
 
 import { readFile } from 'node:fs/promises';
 import { extname, resolve } from 'node:path';
-import { RegistryError } from '../../../../core/events/registry/registry-error.ts';
+import { REGISTRY_CODES, RegistryError } from '../../../../core/events/registry/registry-error.ts';
 import { fieldsOf } from '../../../../core/events/registry/registry-input.ts';
 import { EMPTY_REGISTRY, type SchemaSource } from '../../../../core/events/registry/registry-state.ts';
 import { isKeywords } from '../../../../core/events/schemas/schema-document.ts';
@@ -108,11 +108,28 @@ async function registerExternally(api: RegistryApi, subject: string, { given, re
   if (given !== null && registers)
     return Number(fieldsOf(await api('POST', `${subjectPath(subject)}/versions`, given.source)).id);
   // A wrong password or path fails the start. An unavailable registry is only waited for once an event needs it.
-  await api('GET', `${subjectPath(subject)}/versions`).catch((error: unknown) => {
+  const versions = await api('GET', `${subjectPath(subject)}/versions`).catch((error: unknown) => {
     if (!(error instanceof RegistryError)) return;
     if ([401, 403].includes(error.status) || error.errorCode === 404) throw error;
   });
+  if (given !== null && versions !== undefined) await checkExternally(api, subject, given.source);
   return null;
+}
+
+/** Only a clear no counts: a registry may accept the schema although it lacks or forbids these requests. @throws RegistryError */
+async function checkExternally(api: RegistryApi, subject: string, source: SchemaSource): Promise<void> {
+  const path = subjectPath(subject);
+  // A registry accepts a version that it has, even one that could not follow the latest. Rollbacks depend on that.
+  const isNew = await api('POST', path, source).then(
+    () => false,
+    (error: unknown) => error instanceof RegistryError && error.errorCode === REGISTRY_CODES.schemaNotFound,
+  );
+  if (!isNew) return;
+  const verdict = fieldsOf(await api('POST', `/compatibility${path}/versions?verbose=true`, source).catch(() => null));
+  if (verdict.is_compatible !== false) return;
+  const problem = `Schema being registered is incompatible with an earlier schema for subject "${subject}"`;
+  const reasons = [verdict.messages ?? []].flat().join('; ');
+  throw new RegistryError('incompatible', reasons === '' ? problem : `${problem}: ${reasons}`);
 }
 
 function isExternal(config: TopicSchemaConfig): config is TopicSchemaConfig & { readonly from: string } {
