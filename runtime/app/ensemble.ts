@@ -421,9 +421,9 @@ async function withFreeKafkaPorts({ config, log }: EnsembleOptions): Promise<Ens
   return config;
 }
 
-/** Checks all ports before anything is started or changed. */
-export async function requireFreePorts(config: EnsembleConfig): Promise<void> {
-  const wanted = ensemblePorts(config).filter(({ port }) => port !== 0);
+/** Checks the ports before anything is started or changed. */
+export async function requireFreePorts(config: EnsembleConfig, ports = ensemblePorts(config)): Promise<void> {
+  const wanted = ports.filter(({ port }) => port !== 0);
   const errors = await Promise.all(wanted.map(({ host, port }) => listenError(host, port)));
   const taken = wanted.flatMap(({ key, host, port }, index) => {
     const error = errors[index] ?? null;

@@ -3,7 +3,7 @@
  *
  *     .join/owner                  the owner's socket, with the HTTP API
  *     .join/guest-<time>-<random>  a socket for each guest that wants to take over; the time orders them
- *     .join/threadkeeper.lock.<n>  held during a takeover
+ *     .join/threadkeeper.lock.<n>  held during a takeover, and while a guest checks new ports
  *
  * The kernel accepts connections for a frozen process, and refuses them for a dead one, in any container. So a socket shows
  * whether its process exists, without a timeout.

@@ -24,6 +24,7 @@ import { createLog, type Log, setLogFormat } from '../../kit/logger.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import { sharedAbort } from '../../kit/shared-abort.ts';
 import { useOfDirectories } from '../data-directories.ts';
+import { requireFreePorts } from '../ensemble.ts';
 import { HttpLink, RuntimeConnectionError } from '../remote/http-link.ts';
 import { loadForStart, type OpenedRuntime, openLoaded, type StartOptions } from '../start-runtime.ts';
 import { connectTo, JoinFolder, type Ticket } from './join-folder.ts';
@@ -32,8 +33,10 @@ import {
   checkAgainstOwner,
   checkDirectories,
   checkPlugins,
+  checkPropagators,
   checkSchemas,
   loadOwnerCode,
+  newPorts,
   startHandlerThreads,
 } from './warm-up.ts';
 
@@ -197,7 +200,9 @@ export class Succession {
       await this.link.call('runtime.hello', '{}', { signal });
       const { loaded, start } = this.#start;
       checkDirectories(loaded);
+      await this.#checkPorts(signal);
       if (start.pipelines !== false) {
+        await checkPropagators(loaded, this.link, signal);
         await checkAgainstOwner(loaded, this.link, signal);
         await checkSchemas(loaded, this.link, signal);
       }
@@ -210,6 +215,22 @@ export class Succession {
         throw new DataDirectoryError(this.dataDir, error.message.replace(/^.*? refuses: /, ''));
       this.log('warn', `waiting to join: ${error.message}`);
       return false;
+    }
+  }
+
+  /** The check listens on each new port for a moment, so it must not overlap with a takeover or with another guest's check. */
+  async #checkPorts(signal: AbortSignal): Promise<void> {
+    const { loaded } = this.#start;
+    while ((await newPorts(loaded, this.link, signal)).length > 0) {
+      const turn = this.#lockTurn();
+      try {
+        // Asks again, because another guest may have taken over, with these ports, just before the lock.
+        if (turn !== null)
+          return await requireFreePorts(loaded.config.ensemble, await newPorts(loaded, this.link, signal));
+      } finally {
+        turn?.release();
+      }
+      await pause(POLL_MS.later, null, { signal });
     }
   }
 

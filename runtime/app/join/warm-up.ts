@@ -2,6 +2,7 @@
 
 import { refusalOf } from '../../../core/events/plan/mismatches.ts';
 import { ConfigError } from '../../../core/kit/errors.ts';
+import { ensemblePorts } from '../../ensemble/replica/ensemble-ports.ts';
 import { readSecurity } from '../../ensemble/security/read-security.ts';
 import { checkDataDirectory } from '../../ensemble/storage/data-directory.ts';
 import { checkPipelines } from '../../events/pipeline/config/check-pipelines.ts';
@@ -49,24 +50,44 @@ export function checkDirectories({ config }: LoadedConfig): void {
   }
 }
 
-/** Compares the schemas with the owner's registry, and registers none. @throws ConfigError, RuntimeConnectionError */
-export async function checkSchemas({ config, directory, file }: LoadedConfig, link: HttpLink, signal: AbortSignal) {
-  const services = { znodes: ownerZnodes(link, signal), seams: SYSTEM_SEAMS, closing: signal };
-  try {
-    await schemasOf({
-      schemas: config.schemas,
-      directory,
-      origin: file ?? 'configuration',
-      services,
-      registers: false,
-    });
-  } catch (error) {
-    if (!(error instanceof ZnodeTooLarge)) throw error;
-  }
+/**
+ * The ports that a takeover needs, and that the owner's end will not free. Hosts are not compared, because their addresses may
+ * overlap. Empty for an owner that cannot list its ports.
+ */
+export async function newPorts({ config: { ensemble } }: LoadedConfig, link: HttpLink, signal: AbortSignal) {
+  const owned = await link.call<readonly number[]>('join.ports', '{}', { signal }).catch(nullIfMissing);
+  if (owned === null) return [];
+  return ensemblePorts(ensemble).filter(
+    ({ key, port }) => port !== 0 && !owned.includes(port) && !(key === 'kafkaPort' && ensemble.kafkaPortFallback),
+  );
 }
 
-/** The owner sends only the first 64 KiB of a znode. The check is then left to the takeover. */
+/** Compares the propagators with what `events move` has stored. @throws ConfigError, RuntimeConnectionError */
+export async function checkPropagators({ config, file }: LoadedConfig, link: HttpLink, signal: AbortSignal) {
+  const { checkMoves } = await import('../moves/topic-places.ts');
+  const [znodes, origin] = [ownerZnodes(link, signal), file ?? 'the configuration'];
+  await checkMoves(config, { znodes, origin, at: 'start' }).catch(skipIfTooLarge);
+}
+
+/** Compares the schemas with their registries, and registers none. @throws ConfigError, RuntimeConnectionError */
+export async function checkSchemas({ config, directory, file }: LoadedConfig, link: HttpLink, signal: AbortSignal) {
+  const services = { znodes: ownerZnodes(link, signal), seams: SYSTEM_SEAMS, closing: signal };
+  const origin = file ?? 'configuration';
+  await schemasOf({ schemas: config.schemas, directory, origin, services, registers: false }).catch(skipIfTooLarge);
+}
+
+/** An owner of an earlier version sends only the first 64 KiB of a znode. The check is then left to the takeover. */
 class ZnodeTooLarge extends Error {}
+
+function skipIfTooLarge(error: unknown): void {
+  if (!(error instanceof ZnodeTooLarge)) throw error;
+}
+
+/** The link reports the 404 for a missing znode or an unknown request as a refusal. */
+function nullIfMissing(error: unknown): null {
+  if (error instanceof RuntimeConnectionError && error.code === 'REFUSED') return null;
+  throw error;
+}
 
 interface ZnodeResponse {
   readonly data: string | null;
@@ -78,17 +99,13 @@ interface ZnodeResponse {
 function ownerZnodes(link: HttpLink, signal: AbortSignal): Znodes {
   return {
     async read(path) {
-      try {
-        const { data, stat, isCut } = await link.call<ZnodeResponse>('znodes.read', JSON.stringify({ path }), {
-          signal,
-        });
-        if (isCut) throw new ZnodeTooLarge(path);
-        return { data: Buffer.from(data ?? ''), version: stat.version };
-      } catch (error) {
-        // The link reports the 404 for a missing znode as a refusal.
-        if (error instanceof RuntimeConnectionError && error.code === 'REFUSED') return null;
-        throw error;
-      }
+      const ask = <Answer>(name: string) =>
+        link.call<Answer>(name, JSON.stringify({ path }), { signal }).catch(nullIfMissing);
+      const found = await ask<ZnodeResponse>('znodes.read');
+      if (found === null) return null;
+      const data = found.isCut ? await ask<string>('join.znode') : (found.data ?? '');
+      if (data === null) throw new ZnodeTooLarge(path);
+      return { data: Buffer.from(data), version: found.stat.version };
     },
     commit: () => Promise.reject(new Error("a guest's checks must not change znodes")),
   };
@@ -109,6 +126,7 @@ export function startHandlerThreads({ config }: LoadedConfig): () => Promise<unk
 /** A module that is missing here is only loaded later, while callers wait. */
 export async function loadOwnerCode(): Promise<void> {
   await Promise.all([
+    import('./check-requests.ts'),
     import('../runtime.ts'),
     import('../local-topics.ts'),
     import('../observe-runtime.ts'),

@@ -75,24 +75,9 @@ export class TopicPlaces {
     };
   }
 
-  /** Call it before any topic is opened. A start may name a closed side, and is then held. @throws ConfigError */
+  /** Call it before any topic is opened. @throws ConfigError */
   async check(config: Config, at: 'start' | 'reload'): Promise<void> {
-    const sides = sidesOf(config);
-    if (sides.size === 0) return;
-    const moves = await this.read();
-    const unfinished = unfinishedTopics(moves, sides);
-    const held = at === 'start' ? [] : heldTopics(moves, sides);
-    const refuse = (expected: string, found: string): never => {
-      throw new ConfigError([{ origin: this.origin, key: 'propagator', expected, found }]);
-    };
-    if (unfinished.length > 0) {
-      const remedy = 'start with it, and repeat events move --all or run events move --abort';
-      refuse(
-        `the old value, because the last copy of ${listed(unfinished)} has not finished: ${remedy}`,
-        'the new value',
-      );
-    }
-    if (held.length > 0) refuse(`the side that events move has taken ${listed(held)} to`, 'the old side');
+    await checkMoves(config, { znodes: this.#znodes, origin: this.origin, at });
   }
 
   /** Call it once the pipelines have a new configuration. At a start, call it before events flow. */
@@ -170,6 +155,32 @@ export class TopicPlaces {
       });
     }
   }
+}
+
+interface MovesCheck {
+  readonly znodes: Pick<EventZnodes, 'read'>;
+  readonly origin: string;
+  readonly at: 'start' | 'reload';
+}
+
+/** Compares the propagators with the stored moves. A start may name a closed side, and is then held. @throws ConfigError */
+export async function checkMoves(config: Config, { znodes, origin, at }: MovesCheck): Promise<void> {
+  const sides = sidesOf(config);
+  if (sides.size === 0) return;
+  const moves = await readMoves(znodes);
+  const unfinished = unfinishedTopics(moves, sides);
+  const held = at === 'start' ? [] : heldTopics(moves, sides);
+  const refuse = (expected: string, found: string): never => {
+    throw new ConfigError([{ origin, key: 'propagator', expected, found }]);
+  };
+  if (unfinished.length > 0) {
+    const remedy = 'start with it, and repeat events move --all or run events move --abort';
+    refuse(
+      `the old value, because the last copy of ${listed(unfinished)} has not finished: ${remedy}`,
+      'the new value',
+    );
+  }
+  if (held.length > 0) refuse(`the side that events move has taken ${listed(held)} to`, 'the old side');
 }
 
 /** With the topics that pipelines create for themselves. */

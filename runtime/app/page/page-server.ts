@@ -233,11 +233,13 @@ class Page {
   /** Once: where plugins have registered module hooks, each `import()` costs a round trip to the hooks' thread. */
   async load(): Promise<AdminRequests<Runtime>> {
     if (this.#requests !== null) return this.#requests;
-    const [{ adminRequests, GUEST_REQUESTS }, { dashboardRequests }] = await Promise.all([
+    const [{ adminRequests, GUEST_REQUESTS }, { dashboardRequests }, { CHECK_REQUESTS }] = await Promise.all([
       import('../requests/table.ts'),
       import('./dashboard.ts'),
+      import('../join/check-requests.ts'),
     ]);
-    this.#requests = adminRequests(this.#sampler === null ? GUEST_REQUESTS : dashboardRequests(this.#sampler));
+    const more = this.#sampler === null ? [GUEST_REQUESTS, CHECK_REQUESTS] : [dashboardRequests(this.#sampler)];
+    this.#requests = adminRequests(...more);
     return this.#requests;
   }
 

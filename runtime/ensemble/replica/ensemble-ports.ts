@@ -7,7 +7,7 @@ import type { EnsembleMember } from '../../../core/ensemble/server/ensemble-conf
 import type { PeerId } from '../../../core/kit/ids.ts';
 import type { EnsembleConfig } from './ensemble-config.ts';
 
-interface EnsemblePort {
+export interface EnsemblePort {
   /** The setting that it comes from. */
   readonly key: 'clientPort' | 'secureClientPort' | 'adminPort' | 'metricsPort' | 'kafkaPort' | 'registryPort' | 'ui';
   /** For messages: `client port of replica 1`. */
