@@ -2,6 +2,7 @@
 
 import { appendFileSync, readFileSync, truncateSync, writeFileSync } from 'node:fs';
 import { LogTopic } from '../../runtime/events/move/log-topic.ts';
+import { OwnerLink } from '../../runtime/events/topics/owners/owner-link.ts';
 import { SEGMENT, Shop } from '../support/damaged-shop.ts';
 import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -142,6 +143,25 @@ t('events move reads past a loss only once it is accepted', async () => {
   assert.equal(await offsets(), [0, 1, 3, 4]);
   await shop.stop();
   assert.match((await shop.verify()).stdout, /^note .*\n.*offsets 2 to 2 are lost\n +the loss was accepted/);
+});
+
+// As when compaction removes an accepted loss, or the process is out of file descriptors for a moment.
+t('a read skips nothing if its failure has ended before it asks for the cause', async () => {
+  await shop.start();
+  const [partition] = (await (await shop.runtime.eventLog()).openTopic('in')).partitions;
+  const segment = `data/events/in/0/${SEGMENT}`;
+  const place = readFileSync(shop.at(segment)).indexOf('older');
+  const whole = await partition?.read(2, 1);
+  const { explain } = OwnerLink.prototype;
+  OwnerLink.prototype.explain = function (handle, from) {
+    OwnerLink.prototype.explain = explain;
+    shop.flip(segment, place);
+    return this.explain(handle, from);
+  };
+  shop.flip(segment, place);
+  await partition?.uncache();
+  assert.equal(await partition?.read(2, 1), whole);
+  assert.is(OwnerLink.prototype.explain, explain, 'the first fetch has failed');
 });
 
 t('a backup of data format 4, whose manifest has no end offsets, verifies, is protected and is continued', async () => {

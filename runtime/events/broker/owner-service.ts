@@ -186,7 +186,7 @@ export class OwnerService {
       const { next, problem, isAccepted = false } = log.read(from, { bytesMax: 1, isolation: 'committed' });
       this.#answer(id, (writer) => {
         writer.writeLong(next);
-        writer.writeString(problem ?? '');
+        writer.writeString(problem);
         writer.writeBoolean(isAccepted);
       });
     } catch (error) {

@@ -335,7 +335,10 @@ export class Partition {
       const answer = await this.#fetch(link, start, bytesMax);
       const { errorCode, records, abortedTransactions } = answer;
       if (errorCode === KafkaErrorCode.corruptMessage) {
-        return { bytes: Buffer.alloc(0), aborted: [], ...(await link.explain(handle, start)) };
+        const damage = await link.explain(handle, start);
+        // The first batch is readable by now: compaction has removed the damage, or a system error has passed.
+        if (damage.problem === null) return await this.read(start, 1);
+        return { bytes: Buffer.alloc(0), aborted: [], ...damage };
       }
       // Events that were removed meanwhile are an error here; the next attempt knows the new start.
       this.#checkLeads(link, errorCode);

@@ -132,18 +132,18 @@ export class OwnerLink {
     this.#listeners.delete(handle);
   }
 
-  /** For a fetch that failed with CORRUPT_MESSAGE. @returns the damage, and where to continue */
+  /** For a fetch that failed with CORRUPT_MESSAGE. @returns the damage, or null if it is gone, and where to continue */
   explain(
     handle: number,
     from: number,
-  ): Promise<{ readonly next: number; readonly problem: string; readonly isAccepted: boolean }> {
+  ): Promise<{ readonly next: number; readonly problem: string | null; readonly isAccepted: boolean }> {
     const write = (writer: JuteWriter): void => {
       writer.writeInt(handle);
       writer.writeLong(from);
     };
     const read = (reader: JuteReader) => ({
       next: reader.readLong(),
-      problem: reader.readString() ?? '',
+      problem: reader.readString(),
       isAccepted: reader.readBoolean(),
     });
     return this.#tell(LinkFrame.explain, write, read);
