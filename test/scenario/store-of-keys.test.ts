@@ -287,4 +287,38 @@ t('large delayed events that come due together enter memory only as stateMiB all
   }
 });
 
+for (const [isRemoved, title] of [
+  [false, 'catches up, if the topic still has every later record'],
+  [true, 'is rebuilt, if a later tombstone is gone'],
+] as const) {
+  t(`a store that is days behind ${title}`, async () => {
+    const name = `behind-${isRemoved}`;
+    const [stores, saved] = [join(directory.path, name, 'stores'), join(directory.path, `${name}-saved`)];
+    const first = await restart(name);
+    for (const key of ['ada', 'bob']) await first.setState('notes', key, { state: ['old'] });
+    // A new store is certain to have read the whole topic.
+    await (await restart(name, { meanwhile: () => rmSync(stores, { recursive: true }) })).stateOf('notes', 'ada');
+    const second = await restart(name, { meanwhile: () => cpSync(stores, saved, { recursive: true }) });
+    await (isRemoved ? second.erase('ada') : second.setState('notes', 'ada', { state: null }));
+    await second.setState('notes', 'bob', { state: ['new'] });
+    const { now } = Date;
+    const meanwhile = (): void => {
+      rmSync(stores, { recursive: true });
+      cpSync(saved, stores, { recursive: true });
+      Date.now = () => now() + 48 * HOUR_MS;
+    };
+    try {
+      const app = await restart(name, { meanwhile });
+      assert.equal([await app.stateOf('notes', 'ada'), await app.stateOf('notes', 'bob')], [undefined, ['new']]);
+      assert.is(
+        lines.some((line) => line.includes('rebuilding its store of keys')),
+        isRemoved,
+      );
+    } finally {
+      await runtime?.close();
+      Date.now = now;
+    }
+  });
+}
+
 t.run();

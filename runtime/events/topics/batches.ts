@@ -77,6 +77,19 @@ export function endOfBatches(bytes: Buffer): number | null {
   return end;
 }
 
+/** Whether each offset of the range still has its record. Markers and aborted records count, so only a removal leaves a gap. */
+export function hasAllOffsets(
+  bytes: Buffer,
+  { from, next }: { readonly from: number; readonly next: number },
+): boolean {
+  let reached = from;
+  for (const { header } of batchesIn(bytes)) {
+    if (header.baseOffset > reached || header.recordCount <= header.lastOffsetDelta) return false;
+    reached = nextOffsetOf(header);
+  }
+  return reached >= next;
+}
+
 /** Null if there are no batches. */
 export function firstOffsetIn(bytes: Buffer): number | null {
   return bytes.length === 0 ? null : readBatchHeader(bytes, 0).baseOffset;

@@ -24,7 +24,7 @@ const MIB = 1024 * 1024;
 const UNSAVED_BYTES = Math.min(24 * MIB, getHeapStatistics().heap_size_limit / 32);
 /** A crash repeats this much of the topic. A save costs as much for one change of a page as for many. */
 const SAVE = { everyMs: 5000, atBytes: UNSAVED_BYTES, waitAtBytes: 3 * UNSAVED_BYTES };
-/** Compaction keeps tombstones for a day, here and by Kafka's default. */
+/** Compaction keeps tombstones for a day, here and by Kafka's default. A store that is further behind accepts no gaps. */
 const TOMBSTONES_SAFE_MS = 12 * 3_600_000;
 /** A quiet process that shares the topic reads it this often. Otherwise its next read could not rule out missed tombstones. */
 const REFRESH_MS = 3_600_000;
@@ -308,10 +308,11 @@ export class StateMirror {
     const isOnlyWriter = !isLoading && !isShared && topic.hasOffsets;
     let expected = isLoading || !topic.hasOffsets ? anchor : null;
     const unreadId = this.#unreadId;
+    const isStale = !isOnlyWriter && (reached > 0 || unreadId !== null) && atMs - readMs > TOMBSTONES_SAFE_MS;
     let loggedMs = seams.clock.elapsedMs();
     const takeovers = this.#takeovers;
     const offset = expected?.offset ?? (isOnlyWriter ? -TAIL_OFFSETS : reached);
-    for await (const { events, next, end, losses = '' } of topic.scanFrom(
+    for await (const { events, next, end, losses = '', isGapless } of topic.scanFrom(
       { offset, isTakeover: takeovers > 0 },
       signal,
     )) {
@@ -319,7 +320,7 @@ export class StateMirror {
       if ((isLoading || this.problem !== null) && anchor !== null && losses !== '' && losses !== this.#losses)
         throw new OutdatedStore('the topic has lost records');
       if (isLoading) this.#losses = losses;
-      if (!isOnlyWriter && reached > 0 && end > reached && atMs - readMs > TOMBSTONES_SAFE_MS)
+      if (isStale && end > reached && isGapless !== true)
         throw new OutdatedStore('compaction may have removed deletions since it last read the topic');
       // A commit of ours may come before these records, and has to be applied first.
       if (this.#commits.size > 0) await Promise.allSettled(this.#commits);
@@ -339,7 +340,8 @@ export class StateMirror {
         this.#position = {
           anchor: last ? { offset: last.offset, id: last.event.id } : this.#position.anchor,
           next,
-          atMs,
+          // If this read is interrupted, the next one has to check the rest for gaps.
+          atMs: isStale ? readMs : atMs,
         };
       // A start after a crash does not wait for a save.
       if (this.#store.unsavedBytes > (isLoading ? SAVE.waitAtBytes : SAVE.atBytes)) await this.#write();

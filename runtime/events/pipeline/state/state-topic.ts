@@ -4,8 +4,9 @@
  */
 
 import { type LoggedChange, readStateEvent } from '../../../../core/events/state/state-log.ts';
-import type { ScannedEvents, ScanStart } from '../../../../core/hooks/steps.ts';
+import type { ScanStart } from '../../../../core/hooks/steps.ts';
 import { retry } from '../../../kit/retry.ts';
+import type { ScannedChunk } from '../../shared/scanned-chunk.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { OwnTopic } from '../own-topic.ts';
 import type { Topics } from '../topics.ts';
@@ -33,7 +34,7 @@ export class StateTopic {
    * Reads everything from an offset that was committed before the call. If the propagator cannot, an event's offset is its position in
    * a scan. Call it once the topic is open.
    */
-  async *scanFrom(start: ScanStart, signal: AbortSignal): AsyncGenerator<ScannedEvents> {
+  async *scanFrom(start: ScanStart, signal: AbortSignal): AsyncGenerator<ScannedChunk> {
     const { offset } = start;
     const propagator = this.own.current?.propagator;
     const chunks = (await propagator?.scanFrom?.(start, signal)) ?? null;

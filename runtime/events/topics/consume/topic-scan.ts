@@ -8,7 +8,8 @@
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { ScannedEvents } from '../../../../core/hooks/steps.ts';
 import { lossAdvice } from '../../shared/loss-advice.ts';
-import { decodedBytes, PIECE_BYTES_MAX, readEvents } from '../batches.ts';
+import type { ScannedChunk } from '../../shared/scanned-chunk.ts';
+import { decodedBytes, hasAllOffsets, PIECE_BYTES_MAX, readEvents } from '../batches.ts';
 import type { Partition, ReadReply } from '../partition.ts';
 
 /** Bytes of one fetch, unless a single batch is larger. */
@@ -28,14 +29,15 @@ export async function* scanPartition(
   partition: Partition,
   signal: AbortSignal,
   start = 0,
-): AsyncGenerator<ScannedEvents> {
+): AsyncGenerator<ScannedChunk> {
   for await (const { reply, from, end } of readPartition(partition, signal, start)) {
     if (reply.problem !== null && reply.isAccepted !== true) {
       partition.scanProblem = `${reply.problem}: ${lossAdvice(partition.topic)}`;
       throw unreadable(partition, partition.scanProblem);
     }
     const losses = partition.losses.map(({ first, next }) => `${first}-${next}`).join();
-    for (const piece of piecesOf(partition, reply, { from, end })) yield { ...piece, losses };
+    const isGapless = hasAllOffsets(reply.bytes, { from, next: reply.next });
+    for (const piece of piecesOf(partition, reply, { from, end })) yield { ...piece, losses, isGapless };
   }
   partition.scanProblem = null;
 }

@@ -78,4 +78,21 @@ t('a slow rebuild logs its progress at most every 5 s, and keeps the share for s
   await mirror.close();
 });
 
+t('a catch-up after days that is interrupted still rebuilds when it finds a gap later', async () => {
+  const { clock, log, topic, mirror, warnings, commitElsewhere } = sharedMirror();
+  await commitElsewhere('friday');
+  const { scanFrom } = topic;
+  topic.scanFrom = async function* () {
+    topic.scanFrom = scanFrom;
+    yield { events: [], next: 1, end: log.length, isGapless: true };
+    throw new Error('interrupted');
+  };
+  clock.set(clock.now() + 2 * DAY_MS);
+  const caughtUp = commitElsewhere('monday');
+  await clock.advance(60_000);
+  await caughtUp;
+  assert.match(warnings.join(), /interrupted.*rebuilding .* compaction may have removed deletions/);
+  await mirror.close();
+});
+
 t.run();

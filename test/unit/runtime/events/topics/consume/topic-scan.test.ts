@@ -7,7 +7,8 @@ import { FencedError } from '../../../../../../core/events/results/failure.ts';
 import { TOPIC_DEFAULTS } from '../../../../../../core/events/topics/topic-settings.ts';
 import { nodeFileSystem } from '../../../../../../runtime/ensemble/storage/file-system.ts';
 import { memoryFileSystem } from '../../../../../../runtime/events/storage/segments/memory-file-system.ts';
-import { scanTopic } from '../../../../../../runtime/events/topics/consume/topic-scan.ts';
+import { hasAllOffsets } from '../../../../../../runtime/events/topics/batches.ts';
+import { scanPartition, scanTopic } from '../../../../../../runtime/events/topics/consume/topic-scan.ts';
 import type { TopicLog } from '../../../../../../runtime/events/topics/topic-log.ts';
 import { damageLog } from '../../../../../support/damaged-log.ts';
 import { EventLogWorld } from '../../../../../support/event-log-world.ts';
@@ -118,6 +119,24 @@ t('a transaction that guards a partition holds only while it is the member’s, 
   await eventually(() => second.assignments().size === 1);
   const [lost = -1] = second.assignments().keys();
   await assert.rejects(first.progress([], [lost]), FencedError);
+});
+
+t('an aborted transaction is no gap, but a missing batch is, wherever it was', async () => {
+  const topic = await begin().log.openTopic('t', TOPIC_DEFAULTS);
+  const partition = topic.partition(0);
+  const batches: Buffer[] = [];
+  for (const offset of [0, 1, 2]) {
+    await topic.publish([event(`e${offset}`)], signal);
+    batches.push(Buffer.from((await partition.read(offset, 1 << 20))?.bytes ?? []));
+  }
+  const without = (missing: number) => Buffer.concat(batches.filter((_, offset) => offset !== missing));
+  assert.equal(
+    [-1, 0, 1, 2].map((missing) => hasAllOffsets(without(missing), { from: 0, next: 3 })),
+    [true, false, false, false],
+  );
+  (await topic.prepare([event('aborted')], signal)).aborted();
+  await eventually(async () => (await partition.visibleEnd()) === 5);
+  for await (const { isGapless } of scanPartition(partition, signal)) assert.ok(isGapless);
 });
 
 t.run();
