@@ -343,8 +343,9 @@ export class StateMirror {
           // If this read is interrupted, the next one has to check the rest for gaps.
           atMs: isStale ? readMs : atMs,
         };
-      // A start after a crash does not wait for a save.
-      if (this.#store.unsavedBytes > (isLoading ? SAVE.waitAtBytes : SAVE.atBytes)) await this.#write();
+      // A start does not wait for a save, nor do the partitions that arrive once the store has loaded.
+      if (this.#store.unsavedBytes > (isLoading || takeovers > 0 ? SAVE.waitAtBytes : SAVE.atBytes))
+        await this.#write();
       if (this.loading !== null) this.loading.share = next / Math.max(1, end);
       if (this.loading === null || seams.clock.elapsedMs() - loggedMs < PROGRESS_MS) continue;
       loggedMs = seams.clock.elapsedMs();

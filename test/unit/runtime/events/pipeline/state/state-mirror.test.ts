@@ -2,6 +2,7 @@
 
 import type { CloudEvent } from '../../../../../../core/events/envelope/envelope.ts';
 import { storeEvent } from '../../../../../../core/events/state/store-records.ts';
+import { memoryStore, type OrderedStore } from '../../../../../../core/events/store/ordered-store.ts';
 import type { ScanStart } from '../../../../../../core/hooks/steps.ts';
 import { VirtualClock } from '../../../../../../runtime/app/testing/virtual-clock.ts';
 import { type MirrorOptions, StateMirror } from '../../../../../../runtime/events/pipeline/state/state-mirror.ts';
@@ -93,6 +94,28 @@ t('a catch-up after days that is interrupted still rebuilds when it finds a gap 
   await caughtUp;
   assert.match(warnings.join(), /interrupted.*rebuilding .* compaction may have removed deletions/);
   await mirror.close();
+});
+
+t('partitions that arrive after a rebuild do not wait for its last save', async () => {
+  const { log, mirror, commitElsewhere } = sharedMirror();
+  const stores: OrderedStore = Object.getPrototypeOf(memoryStore());
+  const { set, save } = stores;
+  let saves = 0;
+  stores.save = async () => void saves++;
+  stores.set = function (key, value) {
+    set.call(Object.assign(this, { unsavedBytes: 25 << 20 }), key, value);
+  };
+  try {
+    await commitElsewhere('ada');
+    log.push(...log.map(({ event }) => ({ offset: 1, event })));
+    await mirror.catchUp('takeover');
+    assert.is(saves, 0);
+    await commitElsewhere('bob');
+    assert.is(saves, 1);
+  } finally {
+    Object.assign(stores, { set, save });
+    await mirror.close();
+  }
 });
 
 t.run();
