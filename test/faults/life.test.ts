@@ -143,7 +143,6 @@ class Life {
       await this.#settle();
       await this.#app.call('grow', topic, partitions + 1);
     }
-    // A reload cannot change the number.
     this.#shape = { ...this.#shape, partitions: partitions + 1 };
     await this.#restart(this.#shape);
     await this.#publish();

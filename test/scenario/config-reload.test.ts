@@ -412,4 +412,23 @@ t('a znode that is no configuration is told by its path, and stops neither the s
   assert.is((await apply(run, content(2))).number, 2);
 });
 
+t('a reload accepts the number of partitions that a topic has grown to, and no other', async () => {
+  const handler = { use: testPlugin('idle-handler'), threads: 0, deadLetter: { topic: 'failed' } };
+  const having = (partitions: number) => ({
+    pipelines: [{ name: 'p', topic: 'in', propagator: { use: 'log', options: { partitions } }, handler }],
+  });
+  const run = await begin(having(2));
+  await (await run.eventLog()).growTopic('in', 4);
+  await assert.rejects(apply(run, having(3)), /partitions: expected 4, .*found 3/);
+  await assert.rejects(apply(run, having(5)), /partitions: expected 4, .*events grow.*found 5/);
+  assert.equal((await apply(run, having(4))).untouched, ['p']);
+  const counts = Object.fromEntries((await run.topics()).map(({ topic, settings }) => [topic, settings.partitions]));
+  assert.equal([counts.in, counts.failed], [4, 2]);
+  await run.publish(
+    'in',
+    [...'abcdefgh'].map((partitionkey) => ({ type: 'x', partitionkey })),
+  );
+  await eventually(() => statusOf(run, 'p').handled === 8);
+});
+
 t.run();

@@ -46,7 +46,7 @@ export interface ConfigShape extends FlowShape {
   readonly schemas: Readonly<Record<string, unknown>>;
 }
 
-interface NeededTopic {
+export interface NeededTopic {
   readonly name: string;
   /** The pipeline that opens it; null if it is only declared. */
   readonly pipeline: PipelineShape | null;

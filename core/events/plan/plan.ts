@@ -7,7 +7,15 @@
  * that can be replaced separately: the source (its generator) and the sink (operators and handler).
  */
 
-import { type ConfigShape, inFlowOrder, type PipelineShape, type StepShape, topicsOf } from './config-shape.ts';
+import {
+  type ConfigShape,
+  inFlowOrder,
+  type NeededTopic,
+  neededTopics,
+  type PipelineShape,
+  type StepShape,
+  topicsOf,
+} from './config-shape.ts';
 import { differences, isPlain, isSame } from './differences.ts';
 
 export type PlanStep =
@@ -63,6 +71,8 @@ interface PlanInput {
   readonly changeable: ReadonlySet<string>;
   /** Generators, operators and handlers, by `use`, whose code has changed. */
   readonly edited: ReadonlySet<string>;
+  /** How many partitions an open topic has now. It may have grown since it was configured. */
+  readonly partitionCountOf?: (topic: string) => number | null;
 }
 
 /** How a plan names the code of a plugin among the keys that differ. */
@@ -140,18 +150,19 @@ interface TopicSteps {
   readonly closing: readonly PlanStep[];
 }
 
-function topicSteps({ running, wanted, changeable }: PlanInput): TopicSteps {
+function topicSteps({ running, wanted, changeable, partitionCountOf }: PlanInput): TopicSteps {
   const before = topicsOf(running);
-  const after = topicsOf(wanted);
+  const after = new Map(neededTopics(wanted).map((needed) => [needed.name, needed]));
   const refusals: PlanRefusal[] = [];
   const steps: PlanStep[] = [];
   for (const topic of [...after.keys()].sort()) {
     const old = before.get(topic);
-    const propagator = after.get(topic);
+    const { propagator, purpose = 'events' } = after.get(topic) ?? {};
     if (propagator === undefined || isSame(withoutCode(old), withoutCode(propagator))) continue;
     if (old === undefined) steps.push({ type: 'open-topic', topic });
     else {
-      const refusal = topicRefusal(topic, { old, propagator, changeable });
+      const count = partitionCountOf?.(topic) ?? null;
+      const refusal = topicRefusal(topic, { old, propagator, purpose, count, changeable });
       if (refusal !== null) refusals.push(refusal);
       steps.push({ type: 'change-topic', topic, keys: differences(old.options, propagator.options, 'options') });
     }
@@ -163,18 +174,24 @@ function topicSteps({ running, wanted, changeable }: PlanInput): TopicSteps {
 interface TopicChange {
   readonly old: StepShape;
   readonly propagator: StepShape;
+  readonly purpose: NeededTopic['purpose'];
+  readonly count: number | null;
   readonly changeable: ReadonlySet<string>;
 }
 
-function topicRefusal(topic: string, { old, propagator, changeable }: TopicChange): PlanRefusal | null {
+function topicRefusal(topic: string, { old, propagator, purpose, count, changeable }: TopicChange): PlanRefusal | null {
   const key = `topic ${topic}: propagator`;
   if (old.use !== propagator.use) {
     const expected = `${old.use}, as the topic has now: choose another name for the topic, or restart`;
     return { key: `${key}.use`, expected, found: propagator.use };
   }
   const [had, wants] = [partitionsOf(old), partitionsOf(propagator)];
-  if (!isSame(had, wants)) {
-    const expected = `${String(had)}, because a reload cannot change it: ${old.use === 'log' ? 'add partitions with "threadkeeper events grow", and ' : ''}restart with the new number`;
+  const isLog = old.use === 'log';
+  // A dead-letter topic inherits the option from its pipeline's topic, but does not grow with it.
+  const fits = isLog && (wants === count || purpose === 'letters');
+  if (!isSame(had, wants) && !fits) {
+    const fix = isLog ? 'to add partitions, first run "threadkeeper events grow"' : 'restart with the new number';
+    const expected = `${String(isLog ? (count ?? had) : had)}, because a reload cannot change it: ${fix}`;
     return { key: `${key}.options.partitions`, expected, found: String(wants) };
   }
   if (changeable.has(propagator.use)) return null;

@@ -702,8 +702,8 @@ export class Pipelines {
   /** Returns what a reload would do, without changing anything. @throws ConfigError or PluginError, like `reload` */
   async plan(config: Config, origin = this.#origin): Promise<Plan> {
     const { planReload } = await import('./reload/plan-reload.ts');
-    const { seams, directory, znodes } = this.#services;
-    const place = { origin, directory, seams, znodes };
+    const { seams, directory, znodes, topics } = this.#services;
+    const place = { origin, directory, seams, znodes, partitionCountOf: topics.partitionCountOf };
     const wanted = await this.#catalog.withStoredNames(config, origin);
     const plan = await planReload({ running: this.#config, wanted, loaded: this.#loader, ...place });
     const { refusals, warnings } = await this.#catalog.check(wanted, 'reload');

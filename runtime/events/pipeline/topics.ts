@@ -69,6 +69,9 @@ export class Topics {
     return this.#byName.get(name);
   }
 
+  /** Null if the topic is not open, or its propagator cannot tell. */
+  readonly partitionCountOf = (name: string): number | null => this.get(name)?.propagator.partitionCount?.() ?? null;
+
   /** @throws RangeError for an unknown topic */
   named(name: string): Topic {
     const topic = this.#byName.get(name);

@@ -23,11 +23,12 @@ interface PlanReloadOptions {
   readonly znodes: Znodes;
   /** The loader of the running pipelines. */
   readonly loaded: PluginLoader;
+  readonly partitionCountOf: (topic: string) => number | null;
 }
 
 /** @throws ConfigError, PluginError for everything that a start would refuse */
 export async function planReload({ running, wanted, ...place }: PlanReloadOptions): Promise<Plan> {
-  const { origin, directory, seams, znodes, loaded } = place;
+  const { origin, directory, seams, znodes, loaded, partitionCountOf } = place;
   const loader = mainThreadLoader(directory, seams);
   const checked = await checkPipelines({ config: wanted, loader, origin, directory, seams });
   const services = znodes === null ? null : { znodes, seams, closing: NEVER };
@@ -37,7 +38,7 @@ export async function planReload({ running, wanted, ...place }: PlanReloadOption
     edited.filter((plugin) => !loaded.isLasting(plugin)),
     checked.pipelines,
   );
-  const todo = plan({ running, wanted, changeable: changeableOf(checked), edited: restarted });
+  const todo = plan({ running, wanted, changeable: changeableOf(checked), edited: restarted, partitionCountOf });
   const lasting = edited.filter((plugin) => loaded.isLasting(plugin));
   const stays = lasting.map((plugin) => codeOf(loader.plugins.get(plugin)?.specifier ?? plugin));
   return { ...todo, restart: [...todo.restart, ...stays] };

@@ -101,7 +101,8 @@ export class Reload {
     const before = new Map(loader.plugins);
     const checked = await this.#check();
     const edited = usesOf(editedPlugins(before, loader.plugins), checked.pipelines);
-    const todo = plan({ running: config, wanted, changeable: changeableOf(checked), edited });
+    const { partitionCountOf } = services.topics;
+    const todo = plan({ running: config, wanted, changeable: changeableOf(checked), edited, partitionCountOf });
     if (todo.refusals.length > 0) throw new ConfigError(todo.refusals.map((refusal) => this.#problem(refusal)));
     await this.#openSchemas(false);
     const info = { pipelines: checked.pipelines.map(({ config: { name } }) => name) };
