@@ -113,7 +113,8 @@ export class Turn {
     const { clock, retry, warn } = this.#services;
     const options = (await this.#findStep(record))?.options;
     this.hasAttempted = true;
-    if (options?.undo === undefined) return void Object.assign(undo, { status: 'failed', error: this.#whyNoUndo() });
+    if (options?.undo === undefined)
+      return void Object.assign(undo, { status: 'failed', error: this.#whyNoUndo(record) });
     const stepId = `${this.#run.id}:${idOf(record)}`;
     const id = `${this.#run.id}:undo:${record.nth ?? 1}:${record.name}`;
     this.#replay.running = `the undo of ${labelOf(record)}`;
@@ -177,12 +178,21 @@ export class Turn {
     return undefined;
   }
 
-  #whyNoUndo(): string {
+  #whyNoUndo(step: StepRecord): string {
     const { outcome } = this.#replay;
     const missing = 'run no longer reaches this step with an undo';
-    if (outcome === null || 'value' in outcome) return `${missing}: deploy it again`;
+    if (outcome === null || 'value' in outcome || this.#hasPassed(step)) return `${missing}: deploy it again`;
     const skipped = this.#skipped === undefined ? '' : `${labelOf(this.#skipped)} resolved with undefined, and `;
     return `${missing} (${skipped}run threw: ${messageOf(outcome.error)}): deploy a run that reaches it`;
+  }
+
+  /** Whether the replay has reached this step, or all the others and so its position. What `run` throws then has not hidden the undo. */
+  #hasPassed(step: StepRecord): boolean {
+    const { steps } = this.#run;
+    const reached = new Set(this.#replay.requests.map(({ id }) => id));
+    if (reached.has(idOf(step))) return true;
+    const hasSuccessor = step.status === 'done' && step !== steps.at(-1);
+    return hasSuccessor && steps.every((other) => other === step || reached.has(idOf(other)));
   }
 
   /** Of the requests that have a result, settles the one that ended first. */

@@ -487,6 +487,23 @@ t('after a deploy that lowers attempts, a step fails with its own error', async 
   assert.equal(calls, []);
 });
 
+for (const dropped of ['step', 'undo']) {
+  for (const end of ['cancel', 'go']) {
+    t(`the error for a dropped ${dropped} does not blame the code after it, when "${end}" ends the run`, async () => {
+      await open(inTurn('a', 'b', 'wait'));
+      await send('start');
+      code = async (context) => {
+        await undoable(context, 'a');
+        if (dropped === 'undo') await context.step('b', () => 2);
+        await context.waitFor('go');
+        throw new NonRetryableError('not approved');
+      };
+      await send(end);
+      assert.match(await failure(), /step "b" failed: run no longer reaches this step with an undo: deploy it again/);
+    });
+  }
+}
+
 const needing: Run = async (context) => {
   const { score } = await context.step('new', () => ({ score: 1 }));
   if (score > 0) await inTurn('a', 'b')(context);
