@@ -105,9 +105,13 @@ export class PartitionFiles {
 
   /** Removes the index files first: if a crash comes in between, they are rebuilt. */
   removeSegment(baseOffset: number): void {
-    for (const kind of ['index', 'timeindex', 'txnindex', 'log'] as const) {
-      this.files.remove(this.pathOf(baseOffset, kind));
-    }
+    this.removeIndex(baseOffset);
+    for (const kind of ['txnindex', 'log'] as const) this.files.remove(this.pathOf(baseOffset, kind));
+  }
+
+  /** The next reader of the segment rebuilds it. */
+  removeIndex(baseOffset: number): void {
+    for (const kind of ['index', 'timeindex'] as const) this.files.remove(this.pathOf(baseOffset, kind));
   }
 
   /** All files with an offset in their name, ascending. */

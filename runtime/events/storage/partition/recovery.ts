@@ -211,6 +211,8 @@ class Recovery {
       await nextTurn();
     }
     if (facts !== null) return new Segment(place, facts);
+    // An interrupted compaction has left the index of a longer file.
+    if (limit !== null) quietly(() => place.files.removeIndex(baseOffset));
     return new Segment(place, { ...seen, endOffset: limit ?? seen.endOffset }, index);
   }
 

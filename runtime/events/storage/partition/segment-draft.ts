@@ -72,7 +72,7 @@ export class SegmentDraft {
   /** Gives the file its name, which is not durable yet. @throws a system error */
   place(): Segment {
     const { files } = this.#place;
-    for (const kind of ['index', 'timeindex'] as const) files.files.remove(files.pathOf(this.#facts.baseOffset, kind));
+    files.removeIndex(this.#facts.baseOffset);
     files.files.rename(this.#temporary, this.#path);
     this.#close();
     const segment = new Segment(

@@ -1,4 +1,5 @@
 import type { PartitionLog } from '../../../../../../runtime/events/storage/partition/partition-log.ts';
+import { verifyPartition } from '../../../../../../runtime/events/storage/partition/verify-partition.ts';
 import { compressBatch } from '../../../../../../runtime/events/storage/records/batch-compression.ts';
 import { memoryFileSystem } from '../../../../../../runtime/events/storage/segments/memory-file-system.ts';
 import { batch, contentOf, openLog, store, TIME_MS, type Word } from '../../../../../support/partition-records.ts';
@@ -204,5 +205,25 @@ clean(
     await next.close();
   },
 );
+
+clean('a stop at any slice of a compaction that joins segments leaves nothing for verify to report', async () => {
+  const joining = { ...COMPACT, indexIntervalBytes: 1, segmentBytesMax: 10_000 };
+  for (let slices = 1, hasMore = true; hasMore; slices++) {
+    const files = memoryFileSystem();
+    const first = await openLog({ files, settings: { ...joining, segmentBytesMax: 250 } });
+    for (const key of 'abcdecfghi') await store(first, batch([word(key, '1')]));
+    await first.close();
+    const log = await openLog({ files, settings: joining });
+    for (let slice = 0; slice < slices; slice++) {
+      ({ hasMore } = log.clean());
+      await new Promise((resolve) => setImmediate(resolve));
+    }
+    await log.close();
+    const findings = () => verifyPartition(files, { directory: '/log', topicId: 'topic', topic: 't', forceSync: true });
+    assert.equal([slices, ...findings()], [slices]);
+    await (await openLog({ files, settings: joining, epoch: 2 })).close();
+    assert.equal([slices, ...findings()], [slices]);
+  }
+});
 
 clean.run();
