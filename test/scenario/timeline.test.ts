@@ -150,6 +150,18 @@ timeline('a large state is cut and marked, and entries go after keepMs', async (
   await topology.close();
 });
 
+timeline('more entries than one commit can remove all leave the store after keepMs, and later ones stay', async () => {
+  const topology = await testTopology({ propagator: 'log', timeline: ON, pipelines: pipelinesWith() });
+  await topology.publish('mail', Array.from({ length: 5000 }, (_, index) => of(`old-${index}`, 'sent')).flat());
+  await topology.advance(HOUR_MS);
+  await topology.publish('mail', of('recent', 'sent'));
+  await topology.advance(ON.keepMs - HOUR_MS / 2);
+  const removed = topology.events('mailer.state').flatMap(({ event }) => (event.data ? [] : `${event.partitionkey}`));
+  const countOf = (key: string): number => new Set(removed.filter((name) => name.includes(key))).size;
+  assert.equal([countOf('old-'), countOf('recent')], [5000, 0]);
+  await topology.close();
+});
+
 timeline('events that pass through operators have entries, with what was emitted for their key', async () => {
   const pipelines = [{ name: 'copy', topic: 'in', operators: [{ use: 'sample', options: { rate: 1 } }], to: 'out' }];
   const topology = await testTopology({ propagator: 'log', timeline: ON, pipelines });

@@ -8,6 +8,7 @@
  *     n<name>                    <partition> <expiresMs> <text>
  *     s<partition>               the seek whose cleared events are gone
  *     T, W, N <partition>/<time>/<key, id or name>         timers, delayed events and notes, by time
+ *     N<partition>/<time>/<group>                          the names of timeline entries that expire together, each after a newline
  *
  * Applying the topic's records again, from any earlier offset to its end, gives the same content.
  * Every method throws the store's `StoreDamageError`.
@@ -15,7 +16,7 @@
 
 import type { KeyAddress } from '../scheduling/timers.ts';
 import type { KeyRange, OrderedStore } from '../store/ordered-store.ts';
-import { isEntryName } from '../timeline/entry.ts';
+import { groupOfEntry, isEntryName } from '../timeline/entry.ts';
 import { dueMsOf, keyRecordText, parseKeyRecord } from './key-record.ts';
 import { AS_DELAYED, deliveryIn, headOf, type Note, type StoreRecord } from './store-records.ts';
 
@@ -31,7 +32,7 @@ export interface DueEntry {
   /** Its position in the index. */
   readonly at: string;
   readonly dueMs: number;
-  /** The key of a timer, the id of a delayed event, or the name of a note. */
+  /** The key of a timer, the id of a delayed event, or the name of a note or of a group of them. */
   readonly name: string;
 }
 
@@ -190,6 +191,12 @@ export class StoredRecords {
     return this.#names('n', range).flatMap((name) => this.note(name) ?? []);
   }
 
+  /** The names of the notes that an entry of their index stands for. It is due again if only some of them are removed. */
+  expiring({ at, name }: DueEntry): string[] {
+    const names = isEntryName(name) && this.#store.get(at);
+    return names ? names.split('\n').slice(1) : [name];
+  }
+
   /** A partition's entries from a position on, the earliest first. */
   due(
     kind: DueKind,
@@ -256,11 +263,29 @@ export class StoredRecords {
     if (value === null || !this.#store.add(`n${name}`, value)) {
       const before = this.note(name);
       if (value === null && before?.partition !== partition) return;
-      if (before !== null) this.#store.set(dueKey('note', before.partition, before.expiresMs, name), null);
+      if (before !== null) this.#removeExpiry(before);
       this.#store.set(`n${name}`, value);
     }
     this.#countsOf(partition);
-    if (text !== null) this.#addDue('note', partition, expiresMs, name);
+    if (text !== null) this.#addExpiry(partition, expiresMs, name);
+  }
+
+  /** Timeline entries share index entries, which saves about a fifth of their cost. */
+  #addExpiry(partition: number, expiresMs: number, name: string): void {
+    if (!isEntryName(name)) return this.#addDue('note', partition, expiresMs, name);
+    const at = dueKey('note', partition, expiresMs, groupOfEntry(name));
+    this.#store.set(at, `${this.#store.get(at) ?? ''}\n${name}`);
+    this.onDue('note', partition, at, Math.ceil(expiresMs));
+  }
+
+  #removeExpiry({ partition, expiresMs, name }: Note): void {
+    const at = dueKey('note', partition, expiresMs, groupOfEntry(name));
+    const names = (isEntryName(name) && this.#store.get(at)) || '';
+    const others = names.replace(`\n${name}`, '');
+    // Timeline entries from a store with layout 6 are in no group either.
+    if (others === names) return this.#store.set(dueKey('note', partition, expiresMs, name), null);
+    this.#store.set(at, others || null);
+    if (others !== '') this.onDue('note', partition, at, Math.ceil(expiresMs));
   }
 
   #home(key: string): StoredKey | null {

@@ -36,7 +36,9 @@ interface Page {
   bytes: number;
 }
 
-const FORMAT = 6;
+/** Of the store alone: a release that does not know it rebuilds the store from the topic. */
+const LAYOUT = 7;
+const READABLE_LAYOUTS = [6, LAYOUT];
 /** A change rewrites its leaf, so scattered changes cost almost twice as much with 32. With 8, the tree gets too deep. */
 const LEAF_ENTRIES = 16;
 const BRANCH_ENTRIES = 64;
@@ -69,12 +71,13 @@ export function parseHead(text: string): Head {
   const body = text.slice(text.indexOf(' ') + 1);
   if (text !== `${checksum(body)} ${body}`) throw new StoreDamageError('the head record fails its checksum');
   const { format, ...head } = JSON.parse(body);
-  if (format !== FORMAT) throw new StoreDamageError(`the store has format ${format}, and this release reads ${FORMAT}`);
+  if (!READABLE_LAYOUTS.includes(format))
+    throw new StoreDamageError(`the store has layout ${format}, which this release cannot read`);
   return head;
 }
 
 function formatHead(head: Head): string {
-  const body = JSON.stringify({ format: FORMAT, ...head });
+  const body = JSON.stringify({ format: LAYOUT, ...head });
   return `${checksum(body)} ${body}`;
 }
 

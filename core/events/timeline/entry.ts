@@ -100,6 +100,11 @@ export function isEntryName(name: string): boolean {
   return name.startsWith('t/');
 }
 
+/** A name that up to 36² entries with neighbouring stamps share, whatever their keys. No entry has it. */
+export function groupOfEntry(name: string): string {
+  return `t/${name.slice(-STAMP_DIGITS, -2)}`;
+}
+
 export function keyInName(name: string): string {
   return JSON.parse(name.slice(2, -STAMP_DIGITS - 1));
 }

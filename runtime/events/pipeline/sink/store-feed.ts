@@ -303,7 +303,11 @@ export class StoreFeed {
     note.take(
       nowMs,
       () => max - expired.length,
-      (partition, { name }) => expired.push({ type: 'note', partition, name, text: null, expiresMs: 0 }),
+      (partition, entry) => {
+        for (const name of this.#read((records) => records.expiring(entry), []).slice(0, max - expired.length))
+          expired.push({ type: 'note', partition, name, text: null, expiresMs: 0 });
+      },
+      () => expired.length >= max,
     );
     this.#expiryMs = note.nextMs + (note.nextMs > nowMs ? EXPIRY_STEP_MS : 0);
     return expired;

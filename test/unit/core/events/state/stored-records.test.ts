@@ -3,6 +3,7 @@ import { StateTable } from '../../../../../core/events/state/state-table.ts';
 import type { StoreRecord } from '../../../../../core/events/state/store-records.ts';
 import { StoredRecords } from '../../../../../core/events/state/stored-records.ts';
 import { memoryStore, type OrderedStore } from '../../../../../core/events/store/ordered-store.ts';
+import { entryName } from '../../../../../core/events/timeline/entry.ts';
 import { seededChance } from '../../../../../runtime/app/testing/seeded-chance.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
@@ -45,6 +46,33 @@ t('reading the topic again from any offset, or only what compaction leaves, give
     const fresh = new StoredRecords(rebuilt);
     for (const record of topic) if (last.get(idOf(record)) === record && record.text !== null) fresh.apply(record);
     assert.equal(contentOf(rebuilt), content, `seed ${seed}`);
+  }
+});
+
+t('the index by time has each timeline entry once, also one of layout 6, and keeps no trace of a removed one', () => {
+  for (let seed = 1; seed <= 50; seed += 1) {
+    const chance = seededChance(seed);
+    const store = memoryStore();
+    const records = new StoredRecords(store);
+    const notes = Array.from({ length: 12 }, (_, index) => {
+      const name = entryName(['a', 'a"/\n$&', ''][index % 3] ?? '', 300 * index);
+      return { type: 'note', partition: 0, name, expiresMs: index >> 3 } as const;
+    });
+    const kept = new Set<string>();
+    for (const { name, expiresMs } of notes.filter(() => chance() < 0.3)) {
+      store.set(`n${name}`, `0 ${expiresMs} x`);
+      store.set(`N0/00000000000000${expiresMs}/${name}`, '');
+      kept.add(name);
+    }
+    for (const note of [...notes, ...notes, ...notes].filter(() => chance() < 0.7)) {
+      const text = chance() < 0.4 ? null : 'x';
+      records.apply({ ...note, text });
+      kept[text === null ? 'delete' : 'add'](note.name);
+      const indexed = records.due('note', 0, { limit: Infinity }).flatMap((entry) => records.expiring(entry));
+      assert.equal(indexed.sort(), [...kept].sort(), `seed ${seed}`);
+    }
+    for (const note of notes) records.apply({ ...note, text: null });
+    assert.equal(contentOf(store), [], `seed ${seed}`);
   }
 });
 
