@@ -1,7 +1,10 @@
 /** `npm run bench -- timeline`: what the timeline costs a request, and how long a key's last 100 entries take among many. */
 
+import { fork } from 'node:child_process';
+import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { defineHandler } from '../../core/hooks/index.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
@@ -11,6 +14,8 @@ import { showSpread, spreadOf } from './spread.ts';
 const PER_KEY = 100;
 const LOOKUPS = 300;
 const KEEP_MS = 3_600_000;
+const TURN_MS = 250;
+const WARM_UP_SECONDS = 8;
 
 const counter = defineHandler({
   name: 'counter',
@@ -20,29 +25,33 @@ const counter = defineHandler({
 });
 
 /** The defaults, and the cheapest request, in which the timeline has its largest share. */
-const DEFAULTS = { replicas: 3, handler: fileURLToPath(new URL('./keys/counter.js', import.meta.url)) };
-const CHEAPEST = { replicas: 1, handler: counter };
 const LOADS = [
-  { title: 'defaults, one caller', setup: DEFAULTS, callers: 1 },
-  { title: 'defaults, 64 callers', setup: DEFAULTS, callers: 64 },
-  { title: 'one replica, inline handler, 100 callers', setup: CHEAPEST, callers: 100 },
+  { title: 'defaults, one caller', isCheapest: false, callers: 1 },
+  { title: 'defaults, 64 callers', isCheapest: false, callers: 64 },
+  { title: 'one replica, inline handler, 100 callers', isCheapest: true, callers: 100 },
 ];
 
-type Setup = (typeof DEFAULTS | typeof CHEAPEST) & { readonly keepMs: number };
+interface Setup {
+  readonly dataDir: string;
+  readonly isCheapest: boolean;
+  readonly keepMs: number;
+}
 
-/** `--keys` is the larger number of entries. The store is saved every 5 seconds, so use a multiple of that for `--seconds`. */
+export type Side = Setup & { readonly callers: number };
+
+/** `--keys` is the larger number of entries. An entry costs more once timelines are long, so use 30 or more for `--seconds`. */
 export async function timelineBench({ directory, seconds, repeats, keys: entries }: BenchOptions): Promise<void> {
-  for (const { title, setup, callers } of LOADS) {
-    const rateWith = (keepMs: number): Promise<number> =>
-      withDirectory(directory, (dataDir) =>
-        withRuntime(dataDir, { ...setup, keepMs }, (runtime) => requestRate(runtime, callers, seconds)),
-      );
-    const [off, on]: [number[], number[]] = [[], []];
+  for (const { title, ...load } of LOADS) {
+    const runs: { off: number; on: number; loss: number }[] = [];
     for (let run = 0; run < repeats; run += 1) {
-      off.push(await rateWith(0));
-      on.push(await rateWith(KEEP_MS));
+      const [off = 0, on = 0] = await withDirectory(directory, (parent) => {
+        const sides = [0, KEEP_MS].map((keepMs) => ({ ...load, keepMs, dataDir: join(parent, String(keepMs)) }));
+        return requestRates(sides, seconds);
+      });
+      runs.push({ off, on, loss: 100 * (1 - on / off) });
     }
-    console.log(`requests per second, ${title}: ${showSpread(spreadOf(off))} off, ${showSpread(spreadOf(on))} on`);
+    const show = (name: 'off' | 'on' | 'loss'): string => showSpread(spreadOf(runs.map((run) => run[name])));
+    console.log(`requests per second, ${title}: ${show('off')} off, ${show('on')} on, ${show('loss')} % less`);
   }
   await withEntries(directory, entries / 10, (few) =>
     withEntries(directory, entries, (many) => printLookups([few, many])),
@@ -55,12 +64,11 @@ interface Filled {
 }
 
 function withEntries(directory: string, count: number, use: (filled: Filled) => Promise<void>): Promise<void> {
-  const setup = { ...CHEAPEST, keepMs: KEEP_MS };
   const keys = Math.ceil(count / PER_KEY);
   return withDirectory(directory, async (dataDir) => {
-    await withRuntime(dataDir, setup, (runtime) => fill(runtime, keys));
+    await withRuntime(dataDir, (runtime) => fill(runtime, keys));
     // The restart empties the cache. Otherwise the smaller size would come from memory, and the larger one from disk.
-    await withRuntime(dataDir, setup, (runtime) => use({ runtime, keys }));
+    await withRuntime(dataDir, (runtime) => use({ runtime, keys }));
   });
 }
 
@@ -70,37 +78,48 @@ async function withDirectory<Result>(parent: string, use: (dataDir: string) => P
   return await use(dataDir).finally(() => rmSync(dataDir, { recursive: true }));
 }
 
-async function withRuntime<Result>(
-  dataDir: string,
-  { replicas, handler, keepMs }: Setup,
-  use: (runtime: Runtime) => Promise<Result>,
-): Promise<Result> {
-  const runtime = await start({
+async function withRuntime(dataDir: string, use: (runtime: Runtime) => Promise<void>): Promise<void> {
+  const runtime = await startCounter({ dataDir, isCheapest: true, keepMs: KEEP_MS });
+  await use(runtime).finally(() => runtime.close());
+}
+
+export function startCounter({ dataDir, isCheapest, keepMs }: Setup): Promise<Runtime> {
+  const handler = isCheapest ? counter : fileURLToPath(new URL('./keys/counter.js', import.meta.url));
+  return start({
     config: {
-      ensemble: { replicas, clientPort: 0, dataDir },
+      ensemble: { replicas: isCheapest ? 1 : 3, clientPort: 0, dataDir },
       propagator: 'log',
       timeline: { keepMs },
       pipelines: [{ name: 'counter', topic: 'counts', handler }],
     },
     log: () => undefined,
   });
-  return await use(runtime).finally(() => runtime.close());
 }
 
-async function requestRate(runtime: Runtime, callers: number, seconds: number): Promise<number> {
-  let sent = 0;
-  const callFor = async (ms: number): Promise<void> => {
-    const endMs = performance.now() + ms;
-    const call = async (): Promise<void> => {
-      while (performance.now() < endMs)
-        await runtime.request('counts', { type: 'add', partitionkey: `k${sent++ % 10_000}`, data: { add: 1 } });
-    };
-    await Promise.all(Array.from({ length: callers }, call));
+/** A shared machine's speed drifts by more than the timeline costs. So the sides take short turns, and are frozen in between. */
+async function requestRates(sides: readonly Side[], seconds: number): Promise<readonly number[]> {
+  const children = sides.map((side) => fork(new URL('./timeline-side.js', import.meta.url), [JSON.stringify(side)]));
+  const exits = children.map((child) => once(child, 'exit'));
+  const counts = children.map(() => 0);
+  for (const [index, child] of children.entries()) child.on('message', (sent) => (counts[index] = Number(sent)));
+  const runFor = async (ms: number): Promise<readonly number[]> => {
+    for (let ranMs = 0; ranMs < ms; ranMs += TURN_MS) {
+      for (const child of children) {
+        if (!child.kill('SIGCONT')) throw new Error('a side of the benchmark has exited');
+        await pause(TURN_MS);
+        child.kill('SIGSTOP');
+      }
+    }
+    return [...counts];
   };
-  await callFor(500 * seconds);
-  const before = sent;
-  await callFor(1000 * seconds);
-  return (sent - before) / seconds;
+  try {
+    await Promise.all(children.map((child, index) => Promise.race([once(child, 'message'), exits[index]])));
+    const before = await runFor(1000 * WARM_UP_SECONDS);
+    return (await runFor(1000 * seconds)).map((count, index) => (count - (before[index] ?? 0)) / seconds);
+  } finally {
+    for (const child of children) child.kill('SIGKILL');
+    await Promise.all(exits);
+  }
 }
 
 async function fill(runtime: Runtime, keys: number): Promise<void> {
