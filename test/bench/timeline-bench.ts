@@ -105,7 +105,7 @@ async function requestRates(sides: readonly Side[], seconds: number): Promise<re
   const runFor = async (ms: number): Promise<readonly number[]> => {
     for (let ranMs = 0; ranMs < ms; ranMs += TURN_MS) {
       for (const child of children) {
-        if (!child.kill('SIGCONT')) throw new Error('a side of the benchmark has exited');
+        if (!child.kill('SIGCONT')) throw new Error(`a side has exited with ${child.exitCode ?? child.signalCode}`);
         await pause(TURN_MS);
         child.kill('SIGSTOP');
       }
