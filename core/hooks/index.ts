@@ -51,9 +51,6 @@ export { isMissing, keyAt, numberAt, partOf } from '../events/envelope/parts.ts'
 export { eventOfRecord, type OutgoingRecord, recordToWrite } from '../events/envelope/passed-record.ts';
 export { type DeliveredRecord, type PlainRecordInit, plainRecord, recordOf } from '../events/envelope/plain-record.ts';
 export { traceOf, withTraceOf } from '../events/envelope/trace-context.ts';
-export { FencedError, NonRetryableError, RetryLaterError, UnavailableError } from '../events/results/failure.ts';
-export { RequestError, type RequestOptions } from '../events/results/reply.ts';
-export type { ZnodeOp } from '../events/results/znode-op.ts';
 export {
   EventClock,
   type EventClockRules,
@@ -62,8 +59,11 @@ export {
   timeKey,
   timeOfKey,
   watermark,
-} from '../events/state/event-clock.ts';
-export type { StateStore } from '../events/state/state-table.ts';
+} from '../events/operators/event-clock.ts';
+export type { StateStore } from '../events/operators/state-table.ts';
+export { FencedError, NonRetryableError, RetryLaterError, UnavailableError } from '../events/results/failure.ts';
+export { RequestError, type RequestOptions } from '../events/results/reply.ts';
+export type { ZnodeOp } from '../events/results/znode-op.ts';
 export { TOPIC_DEFAULTS, TOPIC_PARTITIONS_MAX, type TopicSettings } from '../events/topics/topic-settings.ts';
 export { CompactedError } from '../kit/errors.ts';
 export { EvictingBudget } from '../kit/evicting-budget.ts';

@@ -11,8 +11,8 @@
 
 import type { CloudEvent, EventInit } from '../events/envelope/envelope.ts';
 import { withTraceOf } from '../events/envelope/trace-context.ts';
-import type { PartitionState } from '../events/state/partition-state.ts';
-import { NO_STATE } from '../events/state/state-table.ts';
+import type { PartitionState } from '../events/operators/partition-state.ts';
+import { NO_STATE } from '../events/operators/state-table.ts';
 import type { Discard, Operator, OperatorOutput, OperatorScope } from './operator.ts';
 
 export const OUTPUTS_MAX = 4096;

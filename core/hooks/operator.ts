@@ -7,7 +7,7 @@
  */
 
 import type { CloudEvent, EventInit } from '../events/envelope/envelope.ts';
-import type { StateStore } from '../events/state/state-table.ts';
+import type { StateStore } from '../events/operators/state-table.ts';
 
 /** Turns each event into zero or more outputs, and can keep state. */
 export interface Operator {

@@ -9,7 +9,7 @@
 
 export type { DeadLetter } from '../../core/events/contracts.ts';
 export { type CloudEvent, EventFormatError, type EventInit } from '../../core/events/envelope/envelope.ts';
-export type { EraseOptions, EraseResult, NotErased } from '../../core/events/erasing/erase-plan.ts';
+export type { EraseOptions, EraseResult, NotErased } from '../../core/events/erase/erase-plan.ts';
 export { NonRetryableError, RetryLaterError, UnavailableError } from '../../core/events/results/failure.ts';
 export type { RedriveFilter } from '../../core/events/results/redrive.ts';
 export { RequestError, type RequestOptions } from '../../core/events/results/reply.ts';
@@ -33,9 +33,9 @@ export type { LocalClient } from '../client/local/local-client.ts';
 export type { SupervisedReplica } from '../ensemble/replica/supervised-replica.ts';
 export { DirectoryInUseError } from '../ensemble/storage/errors.ts';
 export type { RedriveOptions, RedriveReport } from '../events/pipeline/dead-letters/redrive.ts';
-export type { ParkedEvent, PipelineStatus, PipelinesStatus } from '../events/pipeline/pipeline-status.ts';
+export type { TimelineOptions } from '../events/pipeline/keys/timelines.ts';
 export type { Pipelines, ReleaseOptions } from '../events/pipeline/pipelines.ts';
-export type { TimelineOptions } from '../events/pipeline/timeline/timelines.ts';
+export type { ParkedEvent, PipelineStatus, PipelinesStatus } from '../events/pipeline/status/pipeline-status.ts';
 export { PublishRefusedError } from '../events/shared/publish-refused-error.ts';
 export type { ConsumerOptions, DeliveryOf, EventConsumer } from '../events/topics/consume/consumer.ts';
 export {

@@ -7,12 +7,12 @@
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import type { NotErased } from '../../core/events/erasing/erase-plan.ts';
+import type { NotErased } from '../../core/events/erase/erase-plan.ts';
 import { JOURNAL_EXTENSION, JOURNAL_FOLDER } from '../../core/events/log/journal-record.ts';
 import { TOPICS_PATH } from '../../core/events/topics/names.ts';
 import { messageOf } from '../../core/kit/errors.ts';
 import { nodeFileSystem as files, readSmallFile, replaceFile } from '../ensemble/storage/file-system.ts';
-import type { EraseIntent, LocalTopics } from '../events/pipeline/erase/erasure.ts';
+import type { EraseIntent, LocalTopics } from '../events/pipeline/maintenance/erase.ts';
 import type { EventLog } from '../events/topics/event-log.ts';
 import type { Partition } from '../events/topics/partition.ts';
 import { LINKS_PREFIX } from './backup/folder.ts';

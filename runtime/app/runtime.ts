@@ -7,7 +7,7 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Observable } from 'rxjs';
-import type { EraseOptions, EraseResult } from '../../core/events/erasing/erase-plan.ts';
+import type { EraseOptions, EraseResult } from '../../core/events/erase/erase-plan.ts';
 import type { WantedPipeline } from '../../core/events/plan/catalog.ts';
 import { isReader } from '../../core/events/plan/config-shape.ts';
 import type { Mismatch } from '../../core/events/plan/mismatches.ts';
@@ -38,10 +38,10 @@ import type { SupervisedReplica } from '../ensemble/replica/supervised-replica.t
 import type { ReplicaStatus } from '../ensemble/replica/thread-messages.ts';
 import type { KafkaController } from '../events/kafka-api/controller/kafka-controller.ts';
 import type { Config } from '../events/pipeline/config/pipeline-config.ts';
-import type { PipelinesStatus } from '../events/pipeline/pipeline-status.ts';
+import type { TimelineOptions } from '../events/pipeline/keys/timelines.ts';
 import type { Pipelines } from '../events/pipeline/pipelines.ts';
 import { listStates } from '../events/pipeline/state/list-states.ts';
-import type { TimelineOptions } from '../events/pipeline/timeline/timelines.ts';
+import type { PipelinesStatus } from '../events/pipeline/status/pipeline-status.ts';
 import type { RegistryServer } from '../events/registry/registry-server.ts';
 import type { ZnodesWithChildren } from '../events/shared/event-znodes.ts';
 import type { ConsumerOptions, DeliveryOf, EventConsumer } from '../events/topics/consume/consumer.ts';
@@ -62,7 +62,7 @@ import { storeDirectoryOf } from './data-directories.ts';
 import type { Ensemble, EnsembleState, ReplicaConnections } from './ensemble.ts';
 import { jsonWarnings } from './json-warnings.ts';
 import type { LiveConfig } from './live-config/live-config.ts';
-import type { TopicPlaces } from './moves/topic-places.ts';
+import type { TopicPlaces } from './move/topic-places.ts';
 import type { ExternalTopics, OpenExternalTopic } from './observers/external-topics.ts';
 import type { LogObservers } from './observers/log-observers.ts';
 import type { EventsOptions } from './observers/typed-events.ts';
@@ -620,7 +620,7 @@ export class Runtime {
     const [{ startPipelines }, { clientTree }, { TopicPlaces }, { EventLogTopics }] = await Promise.all([
       import('../events/pipeline/pipelines.ts'),
       import('../events/shared/tree-access/client-tree.ts'),
-      import('./moves/topic-places.ts'),
+      import('./move/topic-places.ts'),
       import('./local-topics.ts'),
       // `close` needs this module; loading it then could fail for lack of file descriptors.
       import('../kit/bus/control.ts'),

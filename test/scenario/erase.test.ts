@@ -7,7 +7,7 @@ import kafkajs, { Kafka, logLevel, Partitioners } from 'kafkajs';
 import { type Configuration, type Runtime, start } from 'threadkeeper';
 import { connectRuntime } from 'threadkeeper/client';
 import { defineWorkflow } from 'threadkeeper/workflow';
-import { storeEvent } from '../../core/events/state/store-records.ts';
+import { storeEvent } from '../../core/events/state/record-format.ts';
 import { LINKS_PREFIX } from '../../runtime/app/backup/folder.ts';
 import { verifyDirectory } from '../../runtime/app/verify-directory.ts';
 import { eventually } from '../support/eventually.ts';

@@ -1,6 +1,6 @@
 /** `states` and `setState`, on a runtime in memory and on the event log, with the handler on the main thread and on the pool. */
 
-import { connectRuntime } from '../../runtime/app/client-door.ts';
+import { connectRuntime } from '../../runtime/app/client.ts';
 import { type KeyEntry, RequestError, type Runtime, start } from '../../runtime/app/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';

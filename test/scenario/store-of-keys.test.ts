@@ -2,7 +2,7 @@
 
 import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { storeEvent } from '../../core/events/state/store-records.ts';
+import { storeEvent } from '../../core/events/state/record-format.ts';
 import { defineHandler } from '../../core/hooks/define.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import { DiskStore } from '../../runtime/events/store/disk-store.ts';

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ENTRY_RECORD_MAX } from '../../core/events/timeline/entry.ts';
 import { defineHandler } from '../../core/hooks/index.ts';
-import { connectRuntime } from '../../runtime/app/client-door.ts';
+import { connectRuntime } from '../../runtime/app/client.ts';
 import { start, type TimelineEntry } from '../../runtime/app/index.ts';
 import { testTopology, VirtualClock } from '../../runtime/app/testing.ts';
 import { eventually } from '../support/eventually.ts';

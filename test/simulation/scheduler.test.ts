@@ -9,7 +9,7 @@ import type { Moment } from '../../core/events/envelope/event-times.ts';
 import type { ToStore } from '../../core/events/scheduling/index-plan.ts';
 import type { PendingEvent } from '../../core/events/scheduling/pending-event.ts';
 import { Scheduler } from '../../core/events/scheduling/scheduler.ts';
-import { headOf, waitingText } from '../../core/events/state/store-records.ts';
+import { headOf, waitingText } from '../../core/events/state/record-format.ts';
 import { seededChance } from '../../runtime/app/testing/seeded-chance.ts';
 import { seedsToPlay } from '../support/seeds.ts';
 import { assert, suite } from '../support/suite.ts';

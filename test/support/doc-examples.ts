@@ -5,7 +5,7 @@
  */
 
 import { fileURLToPath } from 'node:url';
-import { readDoor } from './doc-examples/read-door.ts';
+import { readDoor } from './doc-examples/read-entry-point.ts';
 import { type ExampleNames, runExample } from './doc-examples/run-example.ts';
 import { assert, suite } from './suite.ts';
 

@@ -48,7 +48,7 @@ export class EventLogWorld {
           new OwnerService({ link, directory, files, nowMs: Date.now, warn, journal: `${replica}.${randomUUID()}` });
           return openPortLink(port1);
         },
-        openDoor: () => null,
+        openListener: () => null,
       },
       seams: { clock, random: Math.random, log: { info: warn, warn } },
       run: 'test',

@@ -1,7 +1,7 @@
 /** One operator on a table of its own, to be fed event by event on a clock that stands where the test puts it. */
 
 import type { CloudEvent, EventInit } from '../../core/events/envelope/envelope.ts';
-import { StateTable } from '../../core/events/state/state-table.ts';
+import { StateTable } from '../../core/events/operators/state-table.ts';
 import type { Plugin } from '../../core/hooks/define.ts';
 import type { Operator, OperatorOutput } from '../../core/hooks/operator.ts';
 import { HookTable } from '../../core/hooks/plugin-hooks.ts';

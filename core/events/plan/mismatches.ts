@@ -5,10 +5,10 @@
  */
 
 import type { CloudEvent } from '../envelope/envelope.ts';
+import { stateTopicOf } from '../operators/state-log.ts';
 import { deadLetterTopicOf } from '../results/dead-letter.ts';
 import { parseKeyRecord } from '../state/key-record.ts';
-import { stateTopicOf } from '../state/state-log.ts';
-import { readStoreEvent } from '../state/store-records.ts';
+import { readStoreEvent } from '../state/record-format.ts';
 import type { CatalogChange, CatalogEntry, EarlierPlace, Leftovers, NameProblem } from './catalog.ts';
 
 /** Events and dead letters are counted up to this number. */

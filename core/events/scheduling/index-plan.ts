@@ -8,7 +8,7 @@
  */
 
 import { Fifo } from '../../kit/fifo.ts';
-import { AS_DELAYED } from '../state/store-records.ts';
+import { AS_DELAYED } from '../state/record-format.ts';
 import { type KeyQueue, queueOf } from './key-queue.ts';
 import type { PendingEvent } from './pending-event.ts';
 

@@ -13,7 +13,7 @@
 
 import { InvariantViolation, invariant } from '../../kit/assert.ts';
 import type { Delivery } from '../contracts.ts';
-import { deliveryIn, type StoredEvent } from '../state/store-records.ts';
+import { deliveryIn, type StoredEvent } from '../state/record-format.ts';
 import type { DueItem } from './due-queue.ts';
 import type { GivenUp, Outage } from './poison.ts';
 

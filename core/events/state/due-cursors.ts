@@ -5,7 +5,7 @@
  * entry can be taken twice, and the caller has to recognize it.
  */
 
-import type { DueEntry } from './stored-records.ts';
+import type { DueEntry } from './key-store.ts';
 
 interface Cursor {
   from: string;

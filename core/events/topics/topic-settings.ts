@@ -40,7 +40,7 @@ export interface TopicSettings {
   readonly dedupeCount: number;
   /**
    * Kafka topic configs that have no equivalent setting, by their Kafka names. Clients can read them back (see
-   * core/events/kafka/door/configs.ts). If omitted, the topic keeps the ones that it has.
+   * core/events/kafka/connection/configs.ts). If omitted, the topic keeps the ones that it has.
    */
   readonly kafkaConfigs?: Readonly<Record<string, string>>;
 }

@@ -3,6 +3,7 @@
 import type { Delivery } from '../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import { parseOffset } from '../../../core/events/groups/group-state.ts';
+import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
 import {
   type CatalogEntry,
   hasName,
@@ -13,7 +14,6 @@ import {
 } from '../../../core/events/plan/catalog.ts';
 import { COUNTED_MAX, NOTHING_LEFT, StoreTally } from '../../../core/events/plan/mismatches.ts';
 import { deadLetterIn, deadLetterTopicOf } from '../../../core/events/results/dead-letter.ts';
-import { stateTopicOf } from '../../../core/events/state/state-log.ts';
 import { OWN_TOPICS_PATH, replyTopicOf } from '../../../core/events/topics/names.ts';
 import type { EventZnodes } from '../../events/shared/event-znodes.ts';
 import type { StoredTopic, StoredTopics } from './stored-topics.ts';

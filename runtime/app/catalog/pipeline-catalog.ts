@@ -25,9 +25,9 @@ import {
 } from '../../../core/events/plan/mismatches.ts';
 import { ConfigError, messageOf } from '../../../core/kit/errors.ts';
 import { changeMoves } from '../../events/move/stored-moves.ts';
-import { ADMITTED, type Admission, type CatalogAccess } from '../../events/pipeline/catalog-access.ts';
 import { type Config, withStoredNames } from '../../events/pipeline/config/pipeline-config.ts';
-import { Pauses } from '../../events/pipeline/pauses.ts';
+import { ADMITTED, type Admission, type CatalogAccess } from '../../events/pipeline/lifecycle/catalog-access.ts';
+import { Pauses } from '../../events/pipeline/lifecycle/pauses.ts';
 import { EventZnodes } from '../../events/shared/event-znodes.ts';
 import { type Seams, SYSTEM_SEAMS } from '../../events/shared/seams.ts';
 import type { Log } from '../../kit/logger.ts';

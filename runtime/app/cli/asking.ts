@@ -2,7 +2,7 @@
  * Asks a running process through its local socket. Each failure is one message on stderr, and an exit code for scripts.
  */
 
-import type { EraseResult } from '../../../core/events/erasing/erase-plan.ts';
+import type { EraseResult } from '../../../core/events/erase/erase-plan.ts';
 import type { StatePage } from '../../../core/events/state/state-pages.ts';
 import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
@@ -16,8 +16,8 @@ import {
 import type { ProcessName } from '../../ensemble/admin/admin-protocol.ts';
 import type { FinishedMove } from '../../events/move/move-by-address.ts';
 import type { MoveProgress } from '../../events/move/move-topic.ts';
-import type { ParkedEvent, PipelineStatus } from '../../events/pipeline/pipeline-status.ts';
 import type { KeyState, TimerOfKey } from '../../events/pipeline/state/key-states.ts';
+import type { ParkedEvent, PipelineStatus } from '../../events/pipeline/status/pipeline-status.ts';
 import type { CopyReport } from '../../events/registry/copy-registry.ts';
 import type { LossReport } from '../../events/topics/admin/losses.ts';
 import type { GroupSummary } from '../../events/topics/admin/summaries.ts';
@@ -26,7 +26,7 @@ import type { Comparison } from '../catalog/comparison.ts';
 import type { Forgotten } from '../catalog/pipeline-catalog.ts';
 import type { EntryHead } from '../live-config/config-entry.ts';
 import type { AppliedConfig, ConfigPlan } from '../live-config/live-config.ts';
-import type { AllMoved, AllProgress } from '../moves/move-commands.ts';
+import type { AllMoved, AllProgress } from '../move/move-commands.ts';
 import type { Outcome } from '../remote/messages.ts';
 import type { BackupPiece } from '../requests/backup-requests.ts';
 import type { LagReport, TopicReport } from '../requests/event-requests.ts';

@@ -2,7 +2,7 @@
 
 import { textOfMismatch } from '../../../core/events/plan/mismatches.ts';
 import { epochOf, toZxid, type Zxid } from '../../../core/kit/zxid.ts';
-import type { PipelineStatus } from '../../events/pipeline/pipeline-status.ts';
+import type { PipelineStatus } from '../../events/pipeline/status/pipeline-status.ts';
 import { lossAdvice } from '../../events/shared/loss-advice.ts';
 import { describeConnection } from '../connection.ts';
 import { type CombinedFlow, combineFlows, discardLines, stallLines } from '../processes/combined-flows.ts';

@@ -5,11 +5,11 @@
  * Pipelines may share a topic, each as its own consumer group. They then share its propagator (topics.ts).
  */
 
+import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
 import { handlerPipelineOf, topicsOf } from '../../../core/events/plan/config-shape.ts';
 import { isPlain } from '../../../core/events/plan/differences.ts';
 import { type HandlingLimits, type Limits, NO_LIMITS } from '../../../core/events/scheduling/handling-limits.ts';
 import { EVENT_RETRY_SETTINGS } from '../../../core/events/scheduling/poison.ts';
-import { stateTopicOf } from '../../../core/events/state/state-log.ts';
 import { replyTopicOf } from '../../../core/events/topics/names.ts';
 import type { ConfigProblem } from '../../../core/kit/errors.ts';
 import { complete, type Written } from '../../../core/kit/fields.ts';

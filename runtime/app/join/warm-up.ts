@@ -64,7 +64,7 @@ export async function newPorts({ config: { ensemble } }: LoadedConfig, link: Htt
 
 /** Compares the propagators with what `events move` has stored. @throws ConfigError, RuntimeConnectionError */
 export async function checkPropagators({ config, file }: LoadedConfig, link: HttpLink, signal: AbortSignal) {
-  const { checkMoves } = await import('../moves/topic-places.ts');
+  const { checkMoves } = await import('../move/topic-places.ts');
   const [znodes, origin] = [ownerZnodes(link, signal), file ?? 'the configuration'];
   await checkMoves(config, { znodes, origin, at: 'start' }).catch(skipIfTooLarge);
 }
@@ -132,14 +132,14 @@ export async function loadOwnerCode(): Promise<void> {
     import('../observe-runtime.ts'),
     import('../catalog/pipeline-catalog.ts'),
     import('../live-config/live-config.ts'),
-    import('../moves/topic-places.ts'),
+    import('../move/topic-places.ts'),
     import('../page/dashboard.ts'),
     import('../page/page-server.ts'),
     import('../requests/table.ts'),
     import('../../client/bus-client.ts'),
     import('../../client/index.ts'),
     import('../../kit/bus/control.ts'),
-    import('../../events/pipeline/observe.ts'),
+    import('../../events/pipeline/topics/observe.ts'),
     import('../../events/pipeline/pipelines.ts'),
     import('../../events/pipeline/state/store-folders.ts'),
     import('../../events/store/sqlite-engine.ts').then(({ preloadEngine }) => preloadEngine()),

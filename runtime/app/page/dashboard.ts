@@ -1,11 +1,11 @@
 /** The requests that only the page's port has, because they need its history: the dashboard, and the data of the charts. */
 
+import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
 import { outputsOf, sideOutputsOf } from '../../../core/events/plan/config-shape.ts';
-import { stateTopicOf } from '../../../core/events/state/state-log.ts';
 import { optional, text } from '../../../core/kit/fields.ts';
 import { type AdminRequestGroup, answered } from '../../ensemble/admin/admin-requests.ts';
 import type { PipelineConfig } from '../../events/pipeline/config/pipeline-config.ts';
-import type { PipelineStatus, TopicStatus } from '../../events/pipeline/pipeline-status.ts';
+import type { PipelineStatus, TopicStatus } from '../../events/pipeline/status/pipeline-status.ts';
 import { monotonicMs, wallMs } from '../../kit/clock.ts';
 import { outlineOf, type PipelineOutline } from '../requests/process-requests.ts';
 import type { Runtime, RuntimeStatus } from '../runtime.ts';

@@ -2,7 +2,7 @@
 
 import type { FailureCause } from '../../../core/events/contracts.ts';
 import type { Stall } from '../../../core/events/scheduling/stall.ts';
-import type { PipelineStatus } from '../../events/pipeline/pipeline-status.ts';
+import type { PipelineStatus } from '../../events/pipeline/status/pipeline-status.ts';
 import { describeConnection } from '../connection.ts';
 import type { RuntimeStatus } from '../runtime.ts';
 import type { FlowSeries } from './flow-history.ts';

@@ -1,6 +1,6 @@
 /** Combines the status of the same pipelines in several processes: adds the counts, and names the process that runs each generator. */
 
-import type { PipelineStatus } from '../../events/pipeline/pipeline-status.ts';
+import type { PipelineStatus } from '../../events/pipeline/status/pipeline-status.ts';
 import type { ProcessStatus } from './process-reports.ts';
 
 const COUNTS = [

@@ -10,7 +10,7 @@ import { isOutcome } from '../../../core/kit/errors.ts';
 import type { Client } from '../../client/client.ts';
 import { ChildrenCache } from '../../client/recipes/children-cache.ts';
 import { persist } from '../../client/recipes/persist.ts';
-import type { PipelinesStatus } from '../../events/pipeline/pipeline-status.ts';
+import type { PipelinesStatus } from '../../events/pipeline/status/pipeline-status.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import type { ConfigCondition } from '../live-config/live-config.ts';
 import { type ProcessFacts, parseObject } from './process-facts.ts';

@@ -13,9 +13,9 @@
 
 import type { Neighbours } from '../../../core/hooks/steps.ts';
 import type { ClientOptions, ObservableClient } from '../../client/index.ts';
-import { PAUSED_PATH } from '../../events/pipeline/pauses.ts';
+import type { SharingNames } from '../../events/pipeline/config/sharing.ts';
+import { PAUSED_PATH } from '../../events/pipeline/lifecycle/pauses.ts';
 import type { Pipelines } from '../../events/pipeline/pipelines.ts';
-import type { SharingNames } from '../../events/pipeline/sharing.ts';
 import { seedZnodes } from '../../events/shared/client-znodes.ts';
 import { SYSTEM_SEAMS } from '../../events/shared/seams.ts';
 import { wallMs } from '../../kit/clock.ts';

@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import { recordJsonOf, withRecordsJson } from '../../../core/events/envelope/record-json.ts';
-import { checkKeys, type EraseOptions, type EraseResult } from '../../../core/events/erasing/erase-plan.ts';
+import { checkKeys, type EraseOptions, type EraseResult } from '../../../core/events/erase/erase-plan.ts';
 import {
   checkTimeout,
   REQUEST_TIMEOUT_MS,
@@ -27,8 +27,8 @@ import {
   writeEvent,
   writeEvents,
 } from '../../../core/hooks/topic-definition.ts';
+import type { TimelineOptions } from '../../events/pipeline/keys/timelines.ts';
 import { listStates } from '../../events/pipeline/state/list-states.ts';
-import type { TimelineOptions } from '../../events/pipeline/timeline/timelines.ts';
 import {
   type ConsumerOptions,
   checkConsumerOptions,

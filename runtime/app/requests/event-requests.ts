@@ -8,7 +8,7 @@ import { fieldsOf } from '../../../core/events/registry/registry-input.ts';
 import { derived, type Field, flag, list, number, oneOf, optional, text } from '../../../core/kit/fields.ts';
 import { parseTime } from '../../../core/kit/written-time.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
-import type { TopicStatus } from '../../events/pipeline/pipeline-status.ts';
+import type { TopicStatus } from '../../events/pipeline/status/pipeline-status.ts';
 import { membersOfGroup } from '../../events/topics/admin/group-members.ts';
 import type { GroupSummary, TopicSummary } from '../../events/topics/admin/summaries.ts';
 import { type SearchOptions, searchTopic } from '../../events/topics/consume/topic-search.ts';
@@ -133,13 +133,13 @@ export const EVENT_REQUESTS: AdminRequestGroup<Runtime> = {
   'events.move': streamed(
     { topic: text(), direction: oneOf(['to', 'from']), address: text() },
     async function* (move, { host, signal }) {
-      yield* (await import('../moves/move-commands.ts')).moveOne(move, await moveContext(host, signal));
+      yield* (await import('../move/move-commands.ts')).moveOne(move, await moveContext(host, signal));
     },
   ),
   'events.moveAll': streamed(
     { direction: oneOf(['to', 'from']), address: text(), registry: optional(text()) },
     async function* (move, { host, signal }) {
-      yield* (await import('../moves/move-commands.ts')).moveAll(move, await moveContext(host, signal));
+      yield* (await import('../move/move-commands.ts')).moveAll(move, await moveContext(host, signal));
     },
   ),
   'events.abortMove': answered({}, async (_, { host: { places, pipelines } }) => {

@@ -6,7 +6,7 @@ import type { KeyChange, KeyTimer } from '../../../core/events/state/key-record.
 import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
 import { derived, json, number, text } from '../../../core/kit/fields.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
-import { TIMELINE_LIMIT_MAX } from '../../events/pipeline/timeline/timelines.ts';
+import { TIMELINE_LIMIT_MAX } from '../../events/pipeline/keys/timelines.ts';
 import type { Runtime } from '../runtime.ts';
 
 const TIMERS_MAX = 100;

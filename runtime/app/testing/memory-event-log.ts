@@ -8,7 +8,7 @@
  */
 
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
-import { eventSelector } from '../../../core/events/erasing/erased-records.ts';
+import { eventSelector } from '../../../core/events/erase/erased-records.ts';
 import { DedupeWindow } from '../../../core/events/topics/dedupe-window.ts';
 import {
   type NamedSettings,
@@ -18,7 +18,7 @@ import {
 } from '../../../core/events/topics/topic-settings.ts';
 import type { Clock, EventLogAccess, PluginLog, Propagator, TopicReading } from '../../../core/hooks/steps.ts';
 import type { RecordedEvent, RecordedEvents, TopicPlace, TopicReader } from '../../../core/hooks/topic-access.ts';
-import type { LocalTopics } from '../../events/pipeline/erase/erasure.ts';
+import type { LocalTopics } from '../../events/pipeline/maintenance/erase.ts';
 import { segmentSettingsOf } from '../../events/storage/partition/segment-settings.ts';
 import { encodeEvents, eventFault, readEvents } from '../../events/topics/batches.ts';
 import { PUBLISH_EVENTS_MAX } from '../../events/topics/topic-log.ts';

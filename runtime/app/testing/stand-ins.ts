@@ -6,7 +6,7 @@
  * knows is left out.
  */
 
-import { changeTopicConfigs, topicConfigFault } from '../../../core/events/kafka/door/configs.ts';
+import { changeTopicConfigs, topicConfigFault } from '../../../core/events/kafka/connection/configs.ts';
 import { type StepShape, topicsOf } from '../../../core/events/plan/config-shape.ts';
 import { TOPIC_DEFAULTS, type TopicSettings } from '../../../core/events/topics/topic-settings.ts';
 import type { Plugin } from '../../../core/hooks/define.ts';

@@ -3,7 +3,7 @@
  */
 
 import { plainRecord } from '../../../core/events/envelope/plain-record.ts';
-import { changeTopicConfigs, topicConfigFault } from '../../../core/events/kafka/door/configs.ts';
+import { changeTopicConfigs, topicConfigFault } from '../../../core/events/kafka/connection/configs.ts';
 import { TOPIC_DEFAULTS } from '../../../core/events/topics/topic-settings.ts';
 import { connectByBus } from '../../client/bus-client.ts';
 import { ObservableClient } from '../../client/index.ts';

@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
 import type { DeadLetter } from '../../../core/events/contracts.ts';
 import type { CloudEvent, EventInit } from '../../../core/events/envelope/envelope.ts';
-import type { EraseOptions, EraseResult } from '../../../core/events/erasing/erase-plan.ts';
+import type { EraseOptions, EraseResult } from '../../../core/events/erase/erase-plan.ts';
 import type { RequestOptions } from '../../../core/events/results/reply.ts';
 import type { CancelSelection } from '../../../core/events/scheduling/cancel-marks.ts';
 import type { KeyChange } from '../../../core/events/state/key-record.ts';
@@ -29,10 +29,10 @@ import {
   writeEvents,
 } from '../../../core/hooks/topic-definition.ts';
 import type { Config } from '../../events/pipeline/config/pipeline-config.ts';
-import type { PipelinesStatus } from '../../events/pipeline/pipeline-status.ts';
+import type { TimelineOptions } from '../../events/pipeline/keys/timelines.ts';
 import { type Pipelines, startPipelines } from '../../events/pipeline/pipelines.ts';
 import { listStates } from '../../events/pipeline/state/list-states.ts';
-import type { TimelineOptions } from '../../events/pipeline/timeline/timelines.ts';
+import type { PipelinesStatus } from '../../events/pipeline/status/pipeline-status.ts';
 import { parentsOf } from '../../events/shared/znodes.ts';
 import { withoutSettings } from '../config/environment.ts';
 import { loadConfig } from '../config/load.ts';
@@ -472,7 +472,7 @@ export class TestTopology {
    */
   async erase(keys: string | readonly string[], options: EraseOptions = {}): Promise<EraseResult> {
     // The clock must not run while the code loads.
-    await import('../../events/pipeline/erase/erasure.ts');
+    await import('../../events/pipeline/maintenance/erase.ts');
     return await this.#advanceUntilSettled(this.#parts.pipelines.erase(keys, options));
   }
 

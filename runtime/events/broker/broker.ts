@@ -8,7 +8,7 @@
  * the partition has to be opened again, with the next epoch.
  */
 
-import { type EraseRule, recordSelector } from '../../../core/events/erasing/erased-records.ts';
+import { type EraseRule, recordSelector } from '../../../core/events/erase/erased-records.ts';
 import type { RequestOf } from '../../../core/events/kafka/api.ts';
 import type { apis } from '../../../core/events/kafka/apis.ts';
 import { JOURNAL_FOLDER } from '../../../core/events/log/journal-record.ts';

@@ -9,8 +9,8 @@ import { openPortLink } from '../../kit/bus/port-link.ts';
 import { wallMs } from '../../kit/clock.ts';
 import type { Log } from '../../kit/logger.ts';
 import type { Broker } from './broker.ts';
-import type { KafkaDoor } from './kafka-door.ts';
-import { openDoor } from './open-door.ts';
+import type { KafkaService } from './kafka-service.ts';
+import { openListener } from './open-listener.ts';
 import { OwnerService } from './owner-service.ts';
 import { PartitionPins } from './partition-pins.ts';
 
@@ -19,7 +19,7 @@ class PartitionOwners implements LinkService {
   readonly #replica: number;
   readonly #services: OwnerService[] = [];
   readonly #pins = new PartitionPins();
-  #door: Promise<KafkaDoor | null> | null = null;
+  #door: Promise<KafkaService | null> | null = null;
 
   constructor(log: Log, replica: number) {
     this.#replica = replica;
@@ -30,7 +30,7 @@ class PartitionOwners implements LinkService {
     const log = this.#log;
     if (kafka !== null) {
       const owner = (): Broker | null => this.#services.at(-1)?.broker ?? null;
-      this.#door = openDoor(port, { port: kafka, owner, log });
+      this.#door = openListener(port, { port: kafka, owner, log });
       return;
     }
     const warn = (text: string): void => log('warn', text);

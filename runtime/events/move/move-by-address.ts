@@ -1,6 +1,6 @@
 /** Opens both sides of topics that move to or from one Kafka cluster, and closes them whatever happens. */
 
-import { stateTopicOf } from '../../../core/events/state/state-log.ts';
+import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
 import { parseCopied } from '../../../core/events/topics/copied-from.ts';
 import { copiedPath, OWN_TOPICS_PATH } from '../../../core/events/topics/names.ts';
 import type { NamedSettings } from '../../../core/events/topics/topic-settings.ts';

@@ -21,7 +21,8 @@
 import type { Observable } from 'rxjs';
 import type { DeadLetter, Delivery } from '../../../core/events/contracts.ts';
 import { type CloudEvent, EventFormatError, type EventInit } from '../../../core/events/envelope/envelope.ts';
-import type { EraseOptions, EraseResult } from '../../../core/events/erasing/erase-plan.ts';
+import type { EraseOptions, EraseResult } from '../../../core/events/erase/erase-plan.ts';
+import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
 import { handlerPipelineOf, inFlowOrder, isReader } from '../../../core/events/plan/config-shape.ts';
 import type { Plan } from '../../../core/events/plan/plan.ts';
 import { RequestError, type RequestOptions } from '../../../core/events/results/reply.ts';
@@ -30,7 +31,6 @@ import type { ParkedSelection } from '../../../core/events/scheduling/scheduler.
 import type { UnfinishedEvent, UnfinishedSelection } from '../../../core/events/scheduling/unfinished.ts';
 import type { KeyChange } from '../../../core/events/state/key-record.ts';
 import { type SetStateOptions, setEventOf, stateChangeOf } from '../../../core/events/state/set-state.ts';
-import { stateTopicOf } from '../../../core/events/state/state-log.ts';
 import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
 import type { PluginHealth } from '../../../core/hooks/plugin-hooks.ts';
 import type { BrokerGroups, EventLogAccess, ExternalTopic, GeneratorInstances } from '../../../core/hooks/steps.ts';
@@ -41,7 +41,6 @@ import { sharedAbort, sharedSignal } from '../../kit/shared-abort.ts';
 import type { RegistryApi } from '../registry/registry-api.ts';
 import { momentOf, type Seams, SYSTEM_SEAMS } from '../shared/seams.ts';
 import type { Znodes } from '../shared/znodes.ts';
-import { type Admission, admitted, type CatalogAccess, NO_CATALOG } from './catalog-access.ts';
 import {
   type CheckedConfig,
   type CheckedPipeline,
@@ -49,31 +48,32 @@ import {
   type WrapHandler,
 } from './config/check-pipelines.ts';
 import type { Config, PipelineConfig } from './config/pipeline-config.ts';
+import { type GeneratorLease, runsHere, type SharingNames } from './config/sharing.ts';
 import { DEAD_LETTERS_MAX } from './dead-letters/dead-letters.ts';
 import { type RedriveOptions, type RedriveReport, redrive } from './dead-letters/redrive.ts';
-import { endPipelines } from './end-pipelines.ts';
-import type { Erasure, LocalTopics } from './erase/erasure.ts';
 import { startPoolsEarly } from './handler/handler-pool.ts';
-import { logsFor, makePipeline, makeStages, type PipelineServices, writerOf } from './make-pipeline.ts';
-import { openOwnTopic, openTopics } from './open-topics.ts';
+import { Requests, type RunningEvents } from './keys/requests.ts';
+import { StateSetter } from './keys/state-setter.ts';
+import { keysWithTimeline, type TimelineOptions, timelineOf } from './keys/timelines.ts';
+import { type Admission, admitted, type CatalogAccess, NO_CATALOG } from './lifecycle/catalog-access.ts';
+import { endPipelines } from './lifecycle/end-pipelines.ts';
+import { logsFor, makePipeline, makeStages, type PipelineServices, writerOf } from './lifecycle/make-pipeline.ts';
+import { openOwnTopic, openTopics } from './lifecycle/open-topics.ts';
+import { Pauses } from './lifecycle/pauses.ts';
+import type { Pipeline } from './lifecycle/pipeline.ts';
+import type { Erasure, LocalTopics } from './maintenance/erase.ts';
 import type { DiscardsByPipeline } from './operators/discards.ts';
-import { ownTopicPath } from './own-topic.ts';
-import { Pauses } from './pauses.ts';
-import type { Pipeline } from './pipeline.ts';
-import type { ParkedEvent, PipelinesStatus, TopicStatus } from './pipeline-status.ts';
 import { mainThreadLoader, type PluginLoader } from './plugins/plugin-loader.ts';
 import { watchStrayRejections } from './plugins/stray-rejections.ts';
 import type { ReloadOptions, ReloadOutcome } from './reload/reload.ts';
-import { Requests, type RunningEvents } from './requests.ts';
 import { schemasOf } from './schemas/schemas.ts';
 import type { TopicSchema } from './schemas/topic-schema.ts';
-import { type GeneratorLease, runsHere, type SharingNames } from './sharing.ts';
 import type { ReleaseMode } from './sink/executor.ts';
 import type { KeyStates } from './state/key-states.ts';
-import { StateSetter } from './state-setter.ts';
-import { keysWithTimeline, type TimelineOptions, timelineOf } from './timeline/timelines.ts';
-import type { Topic } from './topic.ts';
-import { Topics } from './topics.ts';
+import type { ParkedEvent, PipelinesStatus, TopicStatus } from './status/pipeline-status.ts';
+import { ownTopicPath } from './topics/own-topic.ts';
+import type { Topic } from './topics/topic.ts';
+import { Topics } from './topics/topics.ts';
 
 /** @param signal  cancels all waits */
 export type OpenBrokerGroups = (seams: Seams, signal: AbortSignal) => Promise<BrokerGroups>;
@@ -130,7 +130,7 @@ export interface HoldOptions {
   readonly signal: AbortSignal;
 }
 
-type ObserveFeed = typeof import('./observe.ts').observeFeed;
+type ObserveFeed = typeof import('./topics/observe.ts').observeFeed;
 
 /**
  * Starts the pipelines. Resolves when events flow.
@@ -144,7 +144,7 @@ export async function startPipelines(options: PipelinesOptions): Promise<Pipelin
   const loader = mainThreadLoader(directory, seams);
   const [checked, { observeFeed }] = await Promise.all([
     checkPipelines({ config, loader, origin, directory, seams, wrapHandler }),
-    import('./observe.ts'),
+    import('./topics/observe.ts'),
   ]);
   const admission = admitted(await catalog.check(config, 'start'), origin);
   const pipelines = new Pipelines({ ...options, config }, seams, loader, observeFeed);
@@ -554,7 +554,7 @@ export class Pipelines {
   async erase(keys: string | readonly string[], options: EraseOptions = {}): Promise<EraseResult> {
     const { localTopics } = this.#options;
     if (localTopics === undefined) throw new RangeError('the runtime was started without pipelines');
-    const { Erasure, intentOf } = await import('./erase/erasure.ts');
+    const { Erasure, intentOf } = await import('./maintenance/erase.ts');
     return await this.#inTurn(async () => {
       this.#closing.signal.throwIfAborted();
       const place = this.#erasePlace(localTopics);
@@ -605,7 +605,7 @@ export class Pipelines {
     const { localTopics: local } = this.#options;
     const intent = local?.readIntent() ?? null;
     if (local === undefined || intent === null) return start();
-    const { Erasure } = await import('./erase/erasure.ts');
+    const { Erasure } = await import('./maintenance/erase.ts');
     const { log } = this.#services.seams;
     log.info('finishing the erase that the last run began');
     const finish = (): Promise<EraseResult> => {

@@ -6,8 +6,8 @@
 
 import type { Api, RequestOf, ResponseOf } from '../../../core/events/kafka/api.ts';
 import { type ApiName, apis } from '../../../core/events/kafka/apis.ts';
-import { boundRequest } from '../../../core/events/kafka/door/request-bounds.ts';
-import type { LongAnswer } from '../../../core/events/kafka/door/request-lane.ts';
+import { boundRequest } from '../../../core/events/kafka/connection/request-bounds.ts';
+import type { LongAnswer } from '../../../core/events/kafka/connection/request-lane.ts';
 import { KafkaErrorCode } from '../../../core/events/kafka/error-code.ts';
 import type { Fields, WrittenOf } from '../../../core/events/kafka/field.ts';
 import {

@@ -13,7 +13,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { type CloudEvent, completeEvent, type EventInit } from '../../../core/events/envelope/envelope.ts';
 import type { GroupPosition } from '../../../core/events/groups/offset-tracker.ts';
 import { isLogClosed, isLogStale, type TopicMoves } from '../../../core/events/move/topic-moves.ts';
-import { stateTopicOf } from '../../../core/events/state/state-log.ts';
+import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
 import { duplicateWarning } from '../../../core/events/topics/dedupe-window.ts';
 import { checkName, groupRootPath, partitionPath, TOPICS_PATH } from '../../../core/events/topics/names.ts';
 import { encodeOwner, parseOwner, UNOWNED } from '../../../core/events/topics/partition-owner.ts';

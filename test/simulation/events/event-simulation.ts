@@ -253,7 +253,7 @@ class EventWorld {
         owners.set(replica, { service, link: far });
         return near;
       },
-      openDoor: () => null,
+      openListener: () => null,
     };
   }
 

@@ -7,7 +7,7 @@
 
 import { Script } from 'node:vm';
 import { assert } from '../suite.ts';
-import type { DocExample } from './read-door.ts';
+import type { DocExample } from './read-entry-point.ts';
 
 export interface ExampleNames {
   /** What the example may use by name. */

@@ -18,7 +18,7 @@ const good = [
   'runtime/kit/bus/port-link.ts node:worker_threads',
   'runtime/client/client.ts ../ensemble/net/sockets.ts',
   'runtime/events/pipeline/pipelines.ts ../../../core/hooks/index.ts',
-  'runtime/events/pipeline/observe.ts rxjs',
+  'runtime/events/pipeline/topics/observe.ts rxjs',
   'runtime/app/cli/main.ts ../index.ts',
   'runtime/app/cli/main.ts commander',
   'plugins/handlers/log.ts ../../core/hooks/index.ts',

@@ -1,6 +1,6 @@
 /** `threadkeeper events erase`: shows what is stored under keys, and erases it after confirmation. */
 
-import type { EraseResult } from '../../../../core/events/erasing/erase-plan.ts';
+import type { EraseResult } from '../../../../core/events/erase/erase-plan.ts';
 import { type AskFlags, ask, asking } from '../asking.ts';
 import { confirm } from '../confirm.ts';
 import { ExitCode } from '../exit-code.ts';

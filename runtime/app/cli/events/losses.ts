@@ -1,6 +1,6 @@
 /** `threadkeeper events losses`: says what damage may have cost a topic, and accepts that with `--accept`. */
 
-import { stateTopicOf } from '../../../../core/events/state/state-log.ts';
+import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import type { FoundLoss, LossReport } from '../../../events/topics/admin/losses.ts';
 import { type AskFlags, printAnswer } from '../asking.ts';
 import { printable } from '../printing.ts';
@@ -43,7 +43,7 @@ function effectLines({ topic, keys }: LossReport): readonly string[] {
   ];
 }
 
-/** See core/events/state/store-records.ts. */
+/** See core/events/state/record-format.ts. */
 function describeKey(name: string): string {
   return name.replace(/^(?:k\/\d+\/|(w)\/(\d+)\/\d+$)/, (_, waiting, partition) =>
     waiting === undefined ? '' : `(a waiting event of partition ${partition})`,

@@ -3,7 +3,7 @@
 import { parseKafkaAddress } from '../../../events/move/kafka-address.ts';
 import type { FinishedMove, MoveRequest } from '../../../events/move/move-by-address.ts';
 import type { MoveProgress, MoveReport } from '../../../events/move/move-topic.ts';
-import type { AllMoved } from '../../moves/move-commands.ts';
+import type { AllMoved } from '../../move/move-commands.ts';
 import { type AskFlags, ask, asking, askStream } from '../asking.ts';
 import { ExitCode } from '../exit-code.ts';
 import { formatTable } from '../printing.ts';

@@ -3,8 +3,8 @@
  * behind poison events, and cancels events.
  */
 
-import type { ParkedEvent, PipelineStatus } from '../../../events/pipeline/pipeline-status.ts';
 import type { ReleaseMode } from '../../../events/pipeline/sink/executor.ts';
+import type { ParkedEvent, PipelineStatus } from '../../../events/pipeline/status/pipeline-status.ts';
 import { type AskFlags, ask, asking, askStream, printAnswer } from '../asking.ts';
 import { ExitCode } from '../exit-code.ts';
 import { formatTable, printable } from '../printing.ts';

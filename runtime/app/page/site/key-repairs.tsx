@@ -2,7 +2,7 @@
 
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { EraseResult } from '#core/events/erasing/erase-plan.js';
+import type { EraseResult } from '#core/events/erase/erase-plan.js';
 import { ask, type Params } from './api.js';
 import { useAnswer } from './requests.js';
 import { Action, countText, Dialog, Loading, Problem, TextArea } from './widgets.js';

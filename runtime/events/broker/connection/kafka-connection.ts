@@ -17,14 +17,14 @@ import {
   answerApiVersions,
   describeGreeting,
   refuseApiVersions,
-} from '../../../../core/events/kafka/door/api-versions.ts';
+} from '../../../../core/events/kafka/connection/api-versions.ts';
 import {
   AnswerFrames,
   type LongAnswer,
   PRODUCE,
   RequestLane,
   type Started,
-} from '../../../../core/events/kafka/door/request-lane.ts';
+} from '../../../../core/events/kafka/connection/request-lane.ts';
 import { KafkaErrorCode } from '../../../../core/events/kafka/error-code.ts';
 import { KafkaFormatError } from '../../../../core/events/kafka/frame-reader.ts';
 import { decodeRequest, decodeRequestHeader, encodeResponse } from '../../../../core/events/kafka/frames.ts';

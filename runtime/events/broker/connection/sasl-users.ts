@@ -13,7 +13,7 @@ import {
   ScramExchange,
   type ScramKeys,
   scramKeys,
-} from '../../../../core/events/kafka/door/sasl.ts';
+} from '../../../../core/events/kafka/connection/sasl.ts';
 import type { KafkaMechanism } from '../../../ensemble/security/kafka-settings.ts';
 
 interface SaslStep {

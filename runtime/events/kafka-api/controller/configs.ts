@@ -14,7 +14,7 @@ import {
   topicConfigFault,
   topicConfigs,
   wordsOf,
-} from '../../../../core/events/kafka/door/configs.ts';
+} from '../../../../core/events/kafka/connection/configs.ts';
 import { KafkaError, KafkaErrorCode } from '../../../../core/events/kafka/error-code.ts';
 import type { TopicSettings } from '../../../../core/events/topics/topic-settings.ts';
 import type { ApiHandlers } from '../../shared/api-handlers.ts';

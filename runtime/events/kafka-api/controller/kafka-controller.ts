@@ -133,7 +133,7 @@ export class KafkaController implements Cluster {
       const endpoint = endpoints.find(({ broker }) => broker === replica);
       if (endpoint === undefined || this.#doors.has(replica)) continue;
       const port = this.#ports.get(replica) ?? endpoint.port;
-      const link = hosts.openDoor(replica, { ...endpoint, port, clusterId, relayed: this.#relayed });
+      const link = hosts.openListener(replica, { ...endpoint, port, clusterId, relayed: this.#relayed });
       if (link !== null) this.#serveDoor(replica, link);
     }
   }

@@ -2,7 +2,7 @@
 
 import type { RequestOf, ResponseOf } from '../../../../core/events/kafka/api.ts';
 import type { apis } from '../../../../core/events/kafka/apis.ts';
-import { changeTopicConfigs, topicConfigs } from '../../../../core/events/kafka/door/configs.ts';
+import { changeTopicConfigs, topicConfigs } from '../../../../core/events/kafka/connection/configs.ts';
 import { KafkaError, KafkaErrorCode } from '../../../../core/events/kafka/error-code.ts';
 import { NO_ID } from '../../../../core/events/kafka/field.ts';
 import { TOPIC_PARTITIONS_MAX, type TopicSettings } from '../../../../core/events/topics/topic-settings.ts';

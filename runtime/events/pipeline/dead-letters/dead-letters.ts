@@ -19,9 +19,9 @@ import { CauseLog } from '../../shared/pipeline-log.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { TopicEvents } from '../effects/transaction.ts';
 import type { StepName } from '../handler/outcome.ts';
-import type { OwnTopic } from '../own-topic.ts';
-import { publishWithRetries, type Topic } from '../topic.ts';
-import type { Topics } from '../topics.ts';
+import type { OwnTopic } from '../topics/own-topic.ts';
+import { publishWithRetries, type Topic } from '../topics/topic.ts';
+import type { Topics } from '../topics/topics.ts';
 
 export const DEAD_LETTERS_MAX = 1000;
 

@@ -18,7 +18,7 @@ import { TokenBucket } from '../../../../core/events/scheduling/handling-limits.
 import type { Subscription } from '../../../../core/hooks/steps.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
 import type { TransactionWriter } from '../effects/transaction-writer.ts';
-import type { Topic } from '../topic.ts';
+import type { Topic } from '../topics/topic.ts';
 import type { DeadLetters } from './dead-letters.ts';
 import { Resender, type ResendParts } from './resend.ts';
 

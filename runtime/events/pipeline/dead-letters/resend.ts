@@ -17,8 +17,8 @@ import type { TopicEvents } from '../effects/transaction.ts';
 import type { TransactionWriter } from '../effects/transaction-writer.ts';
 import type { Intake } from '../sink/intake.ts';
 import type { Encoded } from '../state/pipeline-store.ts';
-import type { Topic } from '../topic.ts';
-import type { Topics } from '../topics.ts';
+import type { Topic } from '../topics/topic.ts';
+import type { Topics } from '../topics/topics.ts';
 
 /** Earlier releases gave the dead letter of a timer no partition, so its hook has to tell. */
 const OF_PIPELINE = /^(handler|operator)/;

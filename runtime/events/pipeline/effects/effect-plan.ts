@@ -6,8 +6,8 @@
  */
 
 import type { CombineFields, ZnodeEffect } from '../../../../core/events/contracts.ts';
+import { applyFields, CombineError, mergeFields, parseObject } from '../../../../core/events/operators/combine.ts';
 import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
-import { applyFields, CombineError, mergeFields, parseObject } from '../../../../core/events/state/combine.ts';
 import { parentsOf } from '../../shared/znodes.ts';
 
 /** What should happen to one znode. */

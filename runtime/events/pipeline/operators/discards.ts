@@ -5,7 +5,7 @@
 
 import type { ChainDiscard } from '../../../../core/hooks/operator-chain.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
-import type { PipelineStatus } from '../pipeline-status.ts';
+import type { PipelineStatus } from '../status/pipeline-status.ts';
 
 /** Causes become labels of metrics. Beyond this many in one pipeline, new ones count as `other`. */
 const CAUSES_MAX = 32;

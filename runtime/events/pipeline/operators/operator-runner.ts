@@ -14,12 +14,12 @@
 
 import type { Delivery, EmittedEvent } from '../../../../core/events/contracts.ts';
 import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
+import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
+import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
 import { asRequest, type Reply } from '../../../../core/events/results/reply.ts';
 import { NO_LIMITS } from '../../../../core/events/scheduling/handling-limits.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
-import type { PartitionState } from '../../../../core/events/state/partition-state.ts';
-import { stateTopicOf } from '../../../../core/events/state/state-log.ts';
 import { replyTopicOf } from '../../../../core/events/topics/names.ts';
 import {
   type ChainDiscard,
@@ -36,7 +36,7 @@ import type { EntryOwners, HandlerRunner, RunnerLoad, RunSource } from '../handl
 import type { DoneOutcome, Outcome } from '../handler/outcome.ts';
 import { changesOf, OperatorStates } from '../state/operator-states.ts';
 import type { StateTopic } from '../state/state-topic.ts';
-import type { Topics } from '../topics.ts';
+import type { Topics } from '../topics/topics.ts';
 import { Discards, type DiscardsByPipeline } from './discards.ts';
 import { HandlerStage, pastOperators, type StageResult } from './handler-stage.ts';
 import { TickGate } from './tick-gate.ts';

@@ -10,13 +10,12 @@
  * end.
  */
 
+import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { type Plan, type PlanStep, plan } from '../../../../core/events/plan/plan.ts';
 import { deadLetterTopicOf } from '../../../../core/events/results/dead-letter.ts';
-import { stateTopicOf } from '../../../../core/events/state/state-log.ts';
 import { replyTopicOf } from '../../../../core/events/topics/names.ts';
 import { ConfigError, type ConfigProblem } from '../../../../core/kit/errors.ts';
 import { sharedSignal } from '../../../kit/shared-abort.ts';
-import { admitted, type CatalogAccess } from '../catalog-access.ts';
 import {
   type CheckedConfig,
   type CheckedPipeline,
@@ -24,9 +23,10 @@ import {
   type WrapHandler,
 } from '../config/check-pipelines.ts';
 import type { Config } from '../config/pipeline-config.ts';
-import { emptyPipeline, type PipelineServices } from '../make-pipeline.ts';
-import { contextOfTopic, type OnPublished, openTopics } from '../open-topics.ts';
-import type { Pipeline } from '../pipeline.ts';
+import { admitted, type CatalogAccess } from '../lifecycle/catalog-access.ts';
+import { emptyPipeline, type PipelineServices } from '../lifecycle/make-pipeline.ts';
+import { contextOfTopic, type OnPublished, openTopics } from '../lifecycle/open-topics.ts';
+import type { Pipeline } from '../lifecycle/pipeline.ts';
 import type { PluginLoader } from '../plugins/plugin-loader.ts';
 import { schemasOf } from '../schemas/schemas.ts';
 import { PipelineReplacement } from './pipeline-replacement.ts';

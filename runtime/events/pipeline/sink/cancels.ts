@@ -16,7 +16,7 @@ import {
   isSelected,
 } from '../../../../core/events/scheduling/cancel-marks.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
-import type { Note } from '../../../../core/events/state/store-records.ts';
+import type { Note } from '../../../../core/events/state/record-format.ts';
 import { momentOf, type Seams } from '../../shared/seams.ts';
 import { redrivesPath } from '../dead-letters/resend.ts';
 import type { HandlerRunner } from '../handler/handler-runner.ts';

@@ -5,7 +5,7 @@ import type { RepliedResult } from '../../../../core/events/results/reply.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { GivenUp } from '../../../../core/events/scheduling/poison.ts';
 import type { KeyAddress } from '../../../../core/events/scheduling/timers.ts';
-import type { NoteChange, StoreRecord } from '../../../../core/events/state/store-records.ts';
+import type { NoteChange, StoreRecord } from '../../../../core/events/state/record-format.ts';
 import type { DoneOutcome } from '../handler/outcome.ts';
 
 /** Events that end together, and what is committed for them. */

@@ -17,7 +17,7 @@ import {
 } from '../../../../core/events/results/earlier-reply.ts';
 import { fingerprintIn, type RepliedResult, type Reply } from '../../../../core/events/results/reply.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
-import type { Note } from '../../../../core/events/state/store-records.ts';
+import type { Note } from '../../../../core/events/state/record-format.ts';
 import type { Commit } from './commit.ts';
 
 const SWEEP_MIN = 1024;

@@ -31,7 +31,7 @@ import {
   timerIn,
   withoutTimer,
 } from '../../../../core/events/state/key-record.ts';
-import type { KeyTable } from '../../../../core/events/state/key-table.ts';
+import type { UncommittedKeys } from '../../../../core/events/state/uncommitted-keys.ts';
 import { CauseLog } from '../../shared/pipeline-log.ts';
 import { momentOf, type Seams } from '../../shared/seams.ts';
 import type { HandlingConfig } from '../config/pipeline-config.ts';
@@ -75,7 +75,7 @@ interface ExecutorOptions {
   readonly runner: HandlerRunner;
   readonly commits: Commits;
   /** The state and timers of keys. Null if the handler has none. */
-  readonly keys: KeyTable | null;
+  readonly keys: UncommittedKeys | null;
   /** False while the store is rebuilt, and right after a read has found it damaged. That read has returned nothing. */
   readonly isStoreReady: () => boolean;
   /** Null if nothing survives a crash. */

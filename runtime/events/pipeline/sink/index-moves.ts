@@ -7,7 +7,7 @@
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import type { ToStore } from '../../../../core/events/scheduling/index-plan.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
-import { AS_DELAYED, type StoreRecord } from '../../../../core/events/state/store-records.ts';
+import { AS_DELAYED, type StoreRecord } from '../../../../core/events/state/record-format.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { TransactionWriter } from '../effects/transaction-writer.ts';
 import type { Encoded } from '../state/pipeline-store.ts';

@@ -3,8 +3,8 @@
  * it reads the next page of a partition only after the last one is removed.
  */
 
-import type { StoreRecord } from '../../../../core/events/state/store-records.ts';
-import type { WaitingEntry } from '../../../../core/events/state/stored-records.ts';
+import type { WaitingEntry } from '../../../../core/events/state/key-store.ts';
+import type { StoreRecord } from '../../../../core/events/state/record-format.ts';
 import type { Seams } from '../../shared/seams.ts';
 import { isCleared, type PipelineStore, removalOf } from '../state/pipeline-store.ts';
 

@@ -14,18 +14,18 @@ import type { UnfinishedEvent } from '../../../../core/events/scheduling/unfinis
 import { DueCursors } from '../../../../core/events/state/due-cursors.ts';
 import { dueMsOf } from '../../../../core/events/state/key-record.ts';
 import {
+  type DueKind,
+  type KeyStore,
+  olderKeyOf,
+  type PartitionCounts,
+  type WaitingEntry,
+} from '../../../../core/events/state/key-store.ts';
+import {
   AS_DELAYED,
   deliveryIn,
   type StoredEvent,
   type StoreRecord,
-} from '../../../../core/events/state/store-records.ts';
-import {
-  type DueKind,
-  olderKeyOf,
-  type PartitionCounts,
-  type StoredRecords,
-  type WaitingEntry,
-} from '../../../../core/events/state/stored-records.ts';
+} from '../../../../core/events/state/record-format.ts';
 import { ringHash } from '../../../../core/kit/placement/hash-ring.ts';
 import { momentOf, type Seams } from '../../shared/seams.ts';
 import { isCleared, type PipelineStore, storedEventOf } from '../state/pipeline-store.ts';
@@ -257,7 +257,7 @@ export class StoreFeed {
 
   /** The earliest delayed events that the scheduler does not have. */
   delayed(limit: number): UnfinishedEvent[] {
-    const entriesOf = (records: StoredRecords, home: number): WaitingEntry[] =>
+    const entriesOf = (records: KeyStore, home: number): WaitingEntry[] =>
       records
         .due('delayed', home, { limit: limit + (this.#taken.get(home)?.size ?? 0) })
         .filter(({ name }) => !this.#taken.get(home)?.has(Number(name)))
@@ -385,7 +385,7 @@ export class StoreFeed {
       .filter((home) => partitionOf(home) !== null);
   }
 
-  #read<Result>(use: (records: StoredRecords) => Result, otherwise: Result): Result {
+  #read<Result>(use: (records: KeyStore) => Result, otherwise: Result): Result {
     return this.#options.store.mirror.read(use, otherwise);
   }
 }

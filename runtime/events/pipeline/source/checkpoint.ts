@@ -11,9 +11,9 @@ import type { GeneratedBatch } from '../../../../core/events/scheduling/overflow
 import { retry } from '../../../kit/retry.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { Znodes } from '../../shared/znodes.ts';
+import { fenceOf, type GeneratorLease } from '../config/sharing.ts';
 import type { TransactionWriter } from '../effects/transaction-writer.ts';
-import { fenceOf, type GeneratorLease } from '../sharing.ts';
-import { publishWithRetries, type RemoveUnacceptable, type Topic } from '../topic.ts';
+import { publishWithRetries, type RemoveUnacceptable, type Topic } from '../topics/topic.ts';
 
 const CHECKPOINT_BYTES_MAX = 64 * 1024;
 

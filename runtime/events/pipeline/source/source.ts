@@ -27,8 +27,8 @@ import { PluginError } from '../../../../core/kit/errors.ts';
 import { isRetryable } from '../../../kit/retry.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
 import type { Seams } from '../../shared/seams.ts';
-import type { PipelineStatus } from '../pipeline-status.ts';
-import type { RemoveUnacceptable, Topic } from '../topic.ts';
+import type { PipelineStatus } from '../status/pipeline-status.ts';
+import type { RemoveUnacceptable, Topic } from '../topics/topic.ts';
 import type { Checkpoint } from './checkpoint.ts';
 import { ReadAhead } from './read-ahead.ts';
 

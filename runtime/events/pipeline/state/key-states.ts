@@ -5,8 +5,8 @@
  */
 
 import { type KeyTimer, parseKeyRecord } from '../../../../core/events/state/key-record.ts';
+import type { KeyStore } from '../../../../core/events/state/key-store.ts';
 import type { KeyEntry, PageRequest, StatePage } from '../../../../core/events/state/state-pages.ts';
-import type { StoredRecords } from '../../../../core/events/state/stored-records.ts';
 import { Observable } from '../../../kit/rxjs.ts';
 import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
 import type { PipelineStore } from './pipeline-store.ts';
@@ -173,7 +173,7 @@ export class KeyStates {
   }
 
   /** A reload may replace the store meanwhile. */
-  async #query<Result>(use: (records: StoredRecords) => Result): Promise<Result> {
+  async #query<Result>(use: (records: KeyStore) => Result): Promise<Result> {
     for (;;) {
       const store = this.#store;
       try {

@@ -10,8 +10,8 @@
 
 import { getHeapStatistics } from 'node:v8';
 import type { EmittedEvent } from '../../../../core/events/contracts.ts';
-import { PartitionState } from '../../../../core/events/state/partition-state.ts';
-import { stateEvent } from '../../../../core/events/state/state-log.ts';
+import { PartitionState } from '../../../../core/events/operators/partition-state.ts';
+import { stateEvent } from '../../../../core/events/operators/state-log.ts';
 import type { Subscription } from '../../../../core/hooks/steps.ts';
 import type { StateTopic } from './state-topic.ts';
 

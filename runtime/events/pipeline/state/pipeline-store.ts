@@ -6,10 +6,10 @@
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
-import { tombstonesIn } from '../../../../core/events/erasing/erased-records.ts';
+import { tombstonesIn } from '../../../../core/events/erase/erased-records.ts';
 import type { ToStore } from '../../../../core/events/scheduling/index-plan.ts';
 import { isFiring } from '../../../../core/events/state/key-record.ts';
-import { KeyTable } from '../../../../core/events/state/key-table.ts';
+import type { WaitingEntry } from '../../../../core/events/state/key-store.ts';
 import {
   AS_DELAYED,
   deliveryIn,
@@ -21,8 +21,8 @@ import {
   type WaitingEvent,
   type WaitingHead,
   waitingText,
-} from '../../../../core/events/state/store-records.ts';
-import type { WaitingEntry } from '../../../../core/events/state/stored-records.ts';
+} from '../../../../core/events/state/record-format.ts';
+import { UncommittedKeys } from '../../../../core/events/state/uncommitted-keys.ts';
 import type { KeyRange } from '../../../../core/events/store/ordered-store.ts';
 import { type MirrorListener, type MirrorOptions, StateMirror } from './state-mirror.ts';
 import type { StateTopic } from './state-topic.ts';
@@ -54,7 +54,7 @@ export class PipelineStore {
   readonly kind: StoreKind;
   readonly topic: StateTopic;
   readonly mirror: StateMirror;
-  readonly keys = new KeyTable((key) => this.mirror.read((records) => records.key(key)?.text ?? null, null));
+  readonly keys = new UncommittedKeys((key) => this.mirror.read((records) => records.key(key)?.text ?? null, null));
   readonly #options: PipelineStoreOptions;
   readonly #listeners = new Set<Partial<MirrorListener>>();
   #nextId = 0;

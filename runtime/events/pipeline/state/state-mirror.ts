@@ -9,15 +9,15 @@
 
 import { getHeapStatistics } from 'node:v8';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
-import { readStoreEvent, type StoreRecord, storeEvent } from '../../../../core/events/state/store-records.ts';
-import { noRecords, type RecordCounts, StoredRecords } from '../../../../core/events/state/stored-records.ts';
+import { KeyStore, noRecords, type RecordCounts } from '../../../../core/events/state/key-store.ts';
+import { readStoreEvent, type StoreRecord, storeEvent } from '../../../../core/events/state/record-format.ts';
 import { memoryStore, type OrderedStore, StoreDamageError } from '../../../../core/events/store/ordered-store.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { retry } from '../../../kit/retry.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { type Seams, systemTimer } from '../../shared/seams.ts';
 import type { TopicEvents } from '../effects/transaction.ts';
-import type { Topics } from '../topics.ts';
+import type { Topics } from '../topics/topics.ts';
 import type { StateTopic } from './state-topic.ts';
 
 const MIB = 1024 * 1024;
@@ -65,7 +65,7 @@ export interface MirrorOptions {
 export interface MirrorListener {
   /** A record was committed, here or by another process. */
   onRecord(record: StoreRecord): void;
-  onDue: StoredRecords['onDue'];
+  onDue: KeyStore['onDue'];
   /** The store has been opened or rebuilt, and is ready. */
   onLoaded(): void;
 }
@@ -84,7 +84,7 @@ export class StateMirror {
   readonly #listener: MirrorListener;
   readonly #closing = sharedAbort();
   #store: OrderedStore = memoryStore();
-  #records: StoredRecords;
+  #records: KeyStore;
   #status: 'unopened' | 'absent' | 'loading' | 'ready';
   #isDamaged = false;
   /** Calls of `catchUp` for partitions that have arrived, which no read has served yet. */
@@ -121,7 +121,7 @@ export class StateMirror {
   }
 
   /** Returns `otherwise` if the store is not ready, or turns out to be damaged. */
-  read<Result>(use: (records: StoredRecords) => Result, otherwise: Result): Result {
+  read<Result>(use: (records: KeyStore) => Result, otherwise: Result): Result {
     if (!this.isReady) return otherwise;
     try {
       return use(this.#records);
@@ -433,8 +433,8 @@ export class StateMirror {
     return topics.complete(storeEvent(record, this.#idPrefix + this.#idCount), `/pipelines/${pipeline}`);
   }
 
-  #recordsOf(counts: RecordCounts): StoredRecords {
-    const records = new StoredRecords(this.#store, counts);
+  #recordsOf(counts: RecordCounts): KeyStore {
+    const records = new KeyStore(this.#store, counts);
     records.onDue = (kind, partition, at, dueMs) => this.isReady && this.#listener.onDue(kind, partition, at, dueMs);
     return records;
   }

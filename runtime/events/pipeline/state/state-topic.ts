@@ -3,13 +3,13 @@
  * its operators.
  */
 
-import { type LoggedChange, readStateEvent } from '../../../../core/events/state/state-log.ts';
+import { type LoggedChange, readStateEvent } from '../../../../core/events/operators/state-log.ts';
 import type { ScanStart } from '../../../../core/hooks/steps.ts';
 import { retry } from '../../../kit/retry.ts';
 import type { ScannedChunk } from '../../shared/scanned-chunk.ts';
 import type { Seams } from '../../shared/seams.ts';
-import type { OwnTopic } from '../own-topic.ts';
-import type { Topics } from '../topics.ts';
+import type { OwnTopic } from '../topics/own-topic.ts';
+import type { Topics } from '../topics/topics.ts';
 
 export class StateTopic {
   readonly own: OwnTopic;

@@ -3,13 +3,13 @@
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { keyOf } from '../../../../core/events/envelope/envelope.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
-import type { Note } from '../../../../core/events/state/store-records.ts';
+import type { Note } from '../../../../core/events/state/record-format.ts';
 import { type Ended, entryName, entryText, stampAfter } from '../../../../core/events/timeline/entry.ts';
 import { timelineEventOf } from '../../../../core/events/timeline/present.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import type { Commit } from '../sink/commit.ts';
 import type { PipelineStore } from '../state/pipeline-store.ts';
-import type { Emission } from '../topics.ts';
+import type { Emission } from '../topics/topics.ts';
 
 /** What the pipelines of a process share. With one stamp for all, an emitted event's entry always follows its cause. */
 export interface TimelineClock {

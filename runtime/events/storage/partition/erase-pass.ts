@@ -6,7 +6,7 @@
  * For the same reason, the tombstones after a damaged segment stay.
  */
 
-import type { RecordSelector } from '../../../../core/events/erasing/erased-records.ts';
+import type { RecordSelector } from '../../../../core/events/erase/erased-records.ts';
 import type { RecordView } from '../../../../core/events/records/record-view.ts';
 import type { FoundBatch } from './batch-scan.ts';
 import { batchWith, CHUNK_BYTES, type CleaningOptions, RewritePass, recordsOf, type Slices } from './rewrite-pass.ts';

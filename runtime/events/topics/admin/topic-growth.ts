@@ -13,8 +13,8 @@
  */
 
 import { encodeOffset, parseGroup } from '../../../../core/events/groups/group-state.ts';
+import { readStateEvent } from '../../../../core/events/operators/state-log.ts';
 import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
-import { readStateEvent } from '../../../../core/events/state/state-log.ts';
 import {
   GROUPS_PATH,
   groupOfZnode,

@@ -9,8 +9,8 @@ import { openPortLink } from '../../../kit/bus/port-link.ts';
 import { wallMs } from '../../../kit/clock.ts';
 import type { Log } from '../../../kit/logger.ts';
 import type { Broker } from '../../broker/broker.ts';
-import type { DoorOptions, KafkaDoor } from '../../broker/kafka-door.ts';
-import { DOOR_LINK, openDoor } from '../../broker/open-door.ts';
+import type { DoorOptions, KafkaService } from '../../broker/kafka-service.ts';
+import { DOOR_LINK, openListener } from '../../broker/open-listener.ts';
 import { OwnerService } from '../../broker/owner-service.ts';
 import { memoryFileSystem } from '../../storage/segments/memory-file-system.ts';
 import { liveOf, type OwnerEnsemble, type OwnerHosts } from './owner-hosts.ts';
@@ -24,7 +24,7 @@ export interface MemoryParts extends Pick<DoorOptions, 'intercept'> {
 export function memoryHosts(ensemble: OwnerEnsemble, log: Log, parts: MemoryParts = {}): OwnerHosts {
   const { files = memoryFileSystem(), intercept } = parts;
   const services = new Map<number, OwnerService>();
-  const doors = new Map<number, Promise<KafkaDoor | null>>();
+  const doors = new Map<number, Promise<KafkaService | null>>();
   // A replica that looks for a leader still has its memory.
   const endDead = (): void => {
     const alive = new Set(ensemble.state.replicas.filter(({ isAlive }) => isAlive).map(({ id }) => id));
@@ -50,11 +50,11 @@ export function memoryHosts(ensemble: OwnerEnsemble, log: Log, parts: MemoryPart
       services.set(replica, service);
       return openPortLink(port1);
     },
-    openDoor(replica, port) {
+    openListener(replica, port) {
       if (!liveOf(ensemble).includes(replica)) return null;
       const owner = (): Broker | null => services.get(replica)?.broker ?? null;
       const { port1, port2 } = makeLinkPorts();
-      doors.set(replica, openDoor(port2, { port, owner, log, intercept }));
+      doors.set(replica, openListener(port2, { port, owner, log, intercept }));
       return openPortLink(port1, DOOR_LINK);
     },
   };

@@ -9,7 +9,7 @@ import type { MessagePort } from 'node:worker_threads';
 import type { KafkaPort } from '../../../ensemble/security/kafka-port.ts';
 import type { Link } from '../../../kit/bus/message-bus.ts';
 import { openPortLink } from '../../../kit/bus/port-link.ts';
-import { DOOR_LINK } from '../../broker/open-door.ts';
+import { DOOR_LINK } from '../../broker/open-listener.ts';
 
 export interface OwnerHosts {
   /** Replicas that can own partitions now. */
@@ -25,7 +25,7 @@ export interface OwnerHosts {
    */
   connect(replica: number): Link | null;
   /** Opens a replica's Kafka port. @returns the link to it, or null if the thread is not running */
-  openDoor(replica: number, port: KafkaPort): Link | null;
+  openListener(replica: number, port: KafkaPort): Link | null;
 }
 
 /** The part of an ensemble that matters here. */
@@ -49,7 +49,7 @@ export function threadHosts(ensemble: OwnerEnsemble): OwnerHosts {
       const port = ensemble.openOwnerPort(replica);
       return port === null ? null : openPortLink(port);
     },
-    openDoor: (replica, kafka) => {
+    openListener: (replica, kafka) => {
       const port = ensemble.openOwnerPort(replica, kafka);
       return port === null ? null : openPortLink(port, DOOR_LINK);
     },

@@ -1,8 +1,8 @@
 import type { CombineFields } from '../../../../core/events/contracts.ts';
 import { Partitioner, partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
 import { readYielded } from '../../../../core/events/envelope/yielded.ts';
+import { applyFields, CombineError, mergeFields, parseObject } from '../../../../core/events/operators/combine.ts';
 import { checkBatchResult } from '../../../../core/events/results/handler-result.ts';
-import { applyFields, CombineError, mergeFields, parseObject } from '../../../../core/events/state/combine.ts';
 import { assert, suite } from '../../../support/suite.ts';
 
 const parseHandlerResult = (value: unknown) => checkBatchResult(value, [], () => {}).result;

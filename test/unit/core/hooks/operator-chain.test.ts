@@ -1,5 +1,5 @@
 import { type CloudEvent, completeEvent } from '../../../../core/events/envelope/envelope.ts';
-import { PartitionState } from '../../../../core/events/state/partition-state.ts';
+import { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import type { Operator, OperatorOutput } from '../../../../core/hooks/operator.ts';
 import { type ChainOutput, OperatorChain, OperatorError, OUTPUTS_MAX } from '../../../../core/hooks/operator-chain.ts';
 import { assert, suite } from '../../../support/suite.ts';

@@ -1,9 +1,9 @@
 /** Counting what a pipeline has in its state topic. */
 
 import type { CloudEvent, EventInit } from '../../../../../core/events/envelope/envelope.ts';
+import { stateEvent } from '../../../../../core/events/operators/state-log.ts';
 import { listOf, STORE_COUNTED_MAX } from '../../../../../core/events/plan/mismatches.ts';
-import { stateEvent } from '../../../../../core/events/state/state-log.ts';
-import { storeEvent } from '../../../../../core/events/state/store-records.ts';
+import { storeEvent } from '../../../../../core/events/state/record-format.ts';
 import { countStore } from '../../../../../runtime/app/catalog/leftovers.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 

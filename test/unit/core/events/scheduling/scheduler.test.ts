@@ -5,7 +5,7 @@ import type { Moment } from '../../../../../core/events/envelope/event-times.ts'
 import { type HandlingLimits, NO_LIMITS } from '../../../../../core/events/scheduling/handling-limits.ts';
 import { PendingEvent } from '../../../../../core/events/scheduling/pending-event.ts';
 import { Scheduler } from '../../../../../core/events/scheduling/scheduler.ts';
-import { AS_DELAYED } from '../../../../../core/events/state/store-records.ts';
+import { AS_DELAYED } from '../../../../../core/events/state/record-format.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const t = suite('core/events/scheduling/scheduler');

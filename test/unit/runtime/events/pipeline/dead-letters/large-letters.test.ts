@@ -7,8 +7,8 @@ import { redrivenEvent } from '../../../../../../core/events/results/redrive.ts'
 import { HookTable } from '../../../../../../core/hooks/plugin-hooks.ts';
 import memory from '../../../../../../plugins/propagators/memory.ts';
 import { DeadLetters } from '../../../../../../runtime/events/pipeline/dead-letters/dead-letters.ts';
-import { Topic } from '../../../../../../runtime/events/pipeline/topic.ts';
-import { Topics } from '../../../../../../runtime/events/pipeline/topics.ts';
+import { Topic } from '../../../../../../runtime/events/pipeline/topics/topic.ts';
+import { Topics } from '../../../../../../runtime/events/pipeline/topics/topics.ts';
 import { SYSTEM_SEAMS } from '../../../../../../runtime/events/shared/seams.ts';
 import { makeBench, makePropagator } from '../../../../../support/plugin-bench.ts';
 import { assert, suite } from '../../../../../support/suite.ts';

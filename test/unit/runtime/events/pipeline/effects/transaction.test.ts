@@ -7,7 +7,7 @@ import { type ModelSubscription, ModelTopic } from '../../../../../../runtime/ap
 import { MapZnodes } from '../../../../../../runtime/app/testing.ts';
 import { joinOps, openPart } from '../../../../../../runtime/events/pipeline/effects/transaction.ts';
 import { TransactionWriter } from '../../../../../../runtime/events/pipeline/effects/transaction-writer.ts';
-import { Topic } from '../../../../../../runtime/events/pipeline/topic.ts';
+import { Topic } from '../../../../../../runtime/events/pipeline/topics/topic.ts';
 import { seedsToPlay } from '../../../../../support/seeds.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
 

@@ -3,8 +3,8 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { EventInit } from '../../../../../../core/events/envelope/envelope.ts';
 import { VirtualClock } from '../../../../../../runtime/app/testing.ts';
-import type { PipelineStatus } from '../../../../../../runtime/events/pipeline/pipeline-status.ts';
 import type { Pipelines } from '../../../../../../runtime/events/pipeline/pipelines.ts';
+import type { PipelineStatus } from '../../../../../../runtime/events/pipeline/status/pipeline-status.ts';
 import { eventually } from '../../../../../support/eventually.ts';
 import { startTestPipelines, testPlugin } from '../../../../../support/pipelines.ts';
 import { orders, resetOrders } from '../../../../../support/plugins/counting-operator.ts';

@@ -5,8 +5,8 @@ import type { CloudEvent, EventInit } from '../../../../../../core/events/envelo
 import { NonRetryableError } from '../../../../../../core/events/results/failure.ts';
 import type { MapZnodes } from '../../../../../../runtime/app/testing.ts';
 import { VirtualClock } from '../../../../../../runtime/app/testing.ts';
-import type { PipelineStatus } from '../../../../../../runtime/events/pipeline/pipeline-status.ts';
 import type { Pipelines } from '../../../../../../runtime/events/pipeline/pipelines.ts';
+import type { PipelineStatus } from '../../../../../../runtime/events/pipeline/status/pipeline-status.ts';
 import { eventually } from '../../../../../support/eventually.ts';
 import { startTestPipelines, testPlugin } from '../../../../../support/pipelines.ts';
 import { idsIn, newWorld, world } from '../../../../../support/plugins/model-propagator.ts';

@@ -2,8 +2,8 @@
 
 import { loadConfig } from '../../../../../../runtime/app/config/load.ts';
 import { MapZnodes } from '../../../../../../runtime/app/testing.ts';
+import type { GeneratorLease } from '../../../../../../runtime/events/pipeline/config/sharing.ts';
 import { type Pipelines, startPipelines } from '../../../../../../runtime/events/pipeline/pipelines.ts';
-import type { GeneratorLease } from '../../../../../../runtime/events/pipeline/sharing.ts';
 import { SYSTEM_SEAMS } from '../../../../../../runtime/events/shared/seams.ts';
 import { eventually } from '../../../../../support/eventually.ts';
 import { testPlugin } from '../../../../../support/pipelines.ts';

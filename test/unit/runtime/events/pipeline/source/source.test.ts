@@ -2,7 +2,7 @@
 
 import { type EventInit, UndecodedEvent } from '../../../../../../core/events/envelope/envelope.ts';
 import { MapZnodes } from '../../../../../../runtime/app/testing.ts';
-import type { PipelineStatus } from '../../../../../../runtime/events/pipeline/pipeline-status.ts';
+import type { PipelineStatus } from '../../../../../../runtime/events/pipeline/status/pipeline-status.ts';
 import { eventually } from '../../../../../support/eventually.ts';
 import { type PipelinesUnderTest, startTestPipelines, testPlugin } from '../../../../../support/pipelines.ts';
 import { idsIn, newWorld, world } from '../../../../../support/plugins/model-propagator.ts';

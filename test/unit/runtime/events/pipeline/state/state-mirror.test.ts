@@ -1,7 +1,7 @@
 /** When a process that shares its pipeline has to rebuild its store. The topic is a list that another process appends to. */
 
 import type { CloudEvent } from '../../../../../../core/events/envelope/envelope.ts';
-import { storeEvent } from '../../../../../../core/events/state/store-records.ts';
+import { storeEvent } from '../../../../../../core/events/state/record-format.ts';
 import { memoryStore, type OrderedStore } from '../../../../../../core/events/store/ordered-store.ts';
 import type { ScanStart } from '../../../../../../core/hooks/steps.ts';
 import { VirtualClock } from '../../../../../../runtime/app/testing/virtual-clock.ts';

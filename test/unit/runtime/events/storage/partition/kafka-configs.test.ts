@@ -1,6 +1,6 @@
 /** What Kafka's topic configs promise about data holds in a partition. */
 
-import { changeTopicConfigs } from '../../../../../../core/events/kafka/door/configs.ts';
+import { changeTopicConfigs } from '../../../../../../core/events/kafka/connection/configs.ts';
 import { TOPIC_DEFAULTS } from '../../../../../../core/events/topics/topic-settings.ts';
 import type { PartitionLog } from '../../../../../../runtime/events/storage/partition/partition-log.ts';
 import { segmentSettingsOf } from '../../../../../../runtime/events/storage/partition/segment-settings.ts';

@@ -1,8 +1,8 @@
 /** More partitions: what a group reads across the change, when it is refused, and what becomes of one that is cut short. */
 
 import type { CloudEvent } from '../../../../../../core/events/envelope/envelope.ts';
-import { stateEvent } from '../../../../../../core/events/state/state-log.ts';
-import { storeEvent } from '../../../../../../core/events/state/store-records.ts';
+import { stateEvent } from '../../../../../../core/events/operators/state-log.ts';
+import { storeEvent } from '../../../../../../core/events/state/record-format.ts';
 import { TOPIC_DEFAULTS } from '../../../../../../core/events/topics/topic-settings.ts';
 import { MapZnodes } from '../../../../../../runtime/app/testing.ts';
 import { systemClock } from '../../../../../../runtime/events/shared/seams.ts';

@@ -1,0 +1,123 @@
+/** Decides which records of a topic belong to the keys of an erase. A rule is plain data, because it travels to a partition's owner. */
+
+import type { CloudEvent } from '../envelope/envelope.ts';
+import { keyText } from '../envelope/kafka-binding.ts';
+import { readStateEvent } from '../operators/state-log.ts';
+import { eventIn, type RecordOrigin } from '../records/event-reader.ts';
+import type { RecordView } from '../records/record-view.ts';
+import { deadLetterIn } from '../results/dead-letter.ts';
+import { keyOfReplyNote } from '../results/earlier-reply.ts';
+import type { KeyStore } from '../state/key-store.ts';
+import { deliveryIn, type Note, type NoteChange, readStoreEvent, type StoreRecord } from '../state/record-format.ts';
+
+export type TopicContent =
+  | { readonly type: 'events' }
+  /** Pipelines may share a topic of dead letters. A letter has the name that its pipeline had at the time. */
+  | { readonly type: 'letters'; readonly pipelines: readonly string[] }
+  /** Only an operator knows which of its entries belong to a key, so they are listed, by their keys in the topic. */
+  | { readonly type: 'state'; readonly entries: readonly string[] };
+
+export interface EraseRule {
+  readonly keys: readonly string[];
+  readonly content: TopicContent;
+}
+
+export type RecordSelector = (record: RecordView, isAborted: boolean) => boolean;
+
+export function recordSelector(rule: EraseRule, origin: RecordOrigin): RecordSelector {
+  const isErased = eventSelector(rule);
+  const keys = new Set(rule.keys);
+  return (record, isAborted) => {
+    // Most records need no decoding. One without a key may still have it in its CloudEvent.
+    if (rule.content.type !== 'state' && record.keySize > 0 && !keys.has(keyText(record.key))) return false;
+    return isErased(eventIn(record, origin), isAborted);
+  };
+}
+
+export function eventSelector({ keys, content }: EraseRule): (event: CloudEvent, isAborted?: boolean) => boolean {
+  const erased = new Set<string | null | undefined>(keys);
+  if (content.type === 'events') return (event) => erased.has(event.partitionkey);
+  if (content.type === 'letters')
+    return (event) => erased.has(event.partitionkey) && content.pipelines.includes(deadLetterIn(event)?.pipeline ?? '');
+  const entries = new Set(content.entries);
+  return (event, isAborted) => {
+    const stored = readStoreEvent(event);
+    if (stored !== null) return isOfKeys(stored, erased);
+    if (entries.has(event.partitionkey ?? '')) return true;
+    // Aborted entries are not listed. No reader ever sees them, so a guess does no harm.
+    const name = isAborted === true ? readStateEvent(event)?.key : undefined;
+    return name !== undefined && keys.some((key) => name.includes(key));
+  };
+}
+
+/** The older of a key's two states is kept under a name of its own: see `olderKeyOf`. */
+const OLDER_STATE = / \(older state from partition \d+\)$/;
+
+function isOfKeys(record: StoreRecord, keys: ReadonlySet<unknown>): boolean {
+  return keys.has(keyOfStored(record)) || (record.type === 'key' && keys.has(record.key.replace(OLDER_STATE, '')));
+}
+
+/** The key that a record of a pipeline's store belongs to. Null if it has none, like the tombstone of a waiting event. */
+function keyOfStored(record: StoreRecord): string | null {
+  if (record.type === 'key') return record.key;
+  if (record.type === 'note') return keyOfNote(record);
+  return record.text === null ? null : deliveryIn(record.text).key;
+}
+
+/** The kinds of notes whose names begin with `<kind>/<the key as JSON>/`: the marks of cancels, and timeline entries. */
+const NAMED_BY_KEY = ['c', 't'];
+const KEY_IN_NAME = /^(\w+)\/("(?:[^"\\]|\\.)*")\//s;
+/** These are named by a hash, and have the key in their text. */
+const REPLY_NOTES = { from: 'r/', before: 'r0' };
+/** Small, because a reply can have 256 KiB. */
+const PAGE = 64;
+/** A busy key has millions of timeline entries, so an erase removes notes in rounds. */
+export const ROUND_NOTES_MAX = 50_000;
+
+function keyOfNote({ name, text }: Pick<NoteChange, 'name' | 'text'>): string | null {
+  const [, kind = '', json = ''] = KEY_IN_NAME.exec(name) ?? [];
+  if (NAMED_BY_KEY.includes(kind)) return JSON.parse(json);
+  return text === null ? null : keyOfReplyNote({ name, text });
+}
+
+/**
+ * Tombstones for the key records that a store has of these keys, and for their first `ROUND_NOTES_MAX` notes.
+ * @param isOwn  whether this process can commit for a partition
+ */
+export function tombstonesIn(
+  records: KeyStore,
+  keys: ReadonlySet<string>,
+  isOwn: (partition: number) => boolean,
+): readonly StoreRecord[] {
+  const found: StoreRecord[] = [];
+  const add = (record: StoreRecord): void => {
+    if (isOwn(record.partition) && isOfKeys(record, keys)) found.push({ ...record, text: null });
+  };
+  for (const key of keys) {
+    const older = records.keys({ from: `${key} (`, before: `${key} )`, limit: Infinity });
+    for (const entry of [records.key(key) ?? [], older].flat()) add({ type: 'key', ...entry });
+  }
+  const max = found.length + ROUND_NOTES_MAX;
+  for (const note of candidateNotes(records, keys)) {
+    add({ type: 'note', ...note });
+    if (found.length === max) break;
+  }
+  return found;
+}
+
+/** The notes that are named by these keys, and then all notes of replies. */
+function* candidateNotes(records: KeyStore, keys: ReadonlySet<string>): Generator<Note> {
+  for (const key of keys) {
+    for (const stem of NAMED_BY_KEY.map((kind) => `${kind}/${JSON.stringify(key)}`))
+      yield* notesIn(records, { from: `${stem}/`, before: `${stem}0` });
+  }
+  yield* notesIn(records, REPLY_NOTES);
+}
+
+function* notesIn(records: KeyStore, range: { readonly from: string; readonly before: string }): Generator<Note> {
+  for (let from: string | null = range.from; from !== null; ) {
+    const notes = records.notes({ ...range, from, limit: PAGE });
+    yield* notes;
+    from = notes.length < PAGE ? null : `${notes.at(-1)?.name}\0`;
+  }
+}

@@ -1,0 +1,377 @@
+/**
+ * The present content of `<pipeline>.state` in an ordered store: state by key, and whatever has a time by that time.
+ *
+ *     k<key>                     <partition> <record>      the key's one home
+ *     o<JSON key><partition>     <record>                  an older record of the key, from another partition
+ *     q<partition>/<id>          a waiting event in the queue of its key
+ *     w<partition>/<id>          a delayed event, and x<JSON key><partition>/<id> to find it by key
+ *     n<name>                    <partition> <expiresMs> <text>
+ *     s<partition>               the seek whose cleared events are gone
+ *     T, W, N <partition>/<time>/<key, id or name>         timers, delayed events and notes, by time
+ *     N<partition>/<time>/<group>                          the names of timeline entries that expire together, each after a newline
+ *
+ * Applying the topic's records again, from any earlier offset to its end, gives the same content.
+ * Every method throws the store's `StoreDamageError`.
+ */
+
+import type { KeyAddress } from '../scheduling/timers.ts';
+import type { KeyRange, OrderedStore } from '../store/ordered-store.ts';
+import { groupOfEntry, isEntryName } from '../timeline/entry.ts';
+import { dueMsOf, keyRecordText, parseKeyRecord } from './key-record.ts';
+import { AS_DELAYED, deliveryIn, headOf, type Note, type StoreRecord } from './record-format.ts';
+
+/** What an entry costs beside its characters. */
+const ENTRY_BYTES = 160;
+const PAGE = 1000;
+const TIME_DIGITS = 15;
+
+export type DueKind = 'timer' | 'delayed' | 'note';
+const DUE_PREFIX = { timer: 'T', delayed: 'W', note: 'N' } as const;
+
+export interface DueEntry {
+  /** Its position in the index. */
+  readonly at: string;
+  readonly dueMs: number;
+  /** The key of a timer, the id of a delayed event, or the name of a note or of a group of them. */
+  readonly name: string;
+}
+
+export interface StoredKey extends KeyAddress {
+  readonly text: string;
+}
+
+export interface WaitingEntry {
+  readonly partition: number;
+  readonly id: number;
+  readonly text: string;
+}
+
+export interface PartitionCounts {
+  keys: number;
+  /** Keys that have timers. */
+  timers: number;
+  delayed: number;
+  bytes: number;
+}
+
+/** What is saved with the store. */
+export interface RecordCounts {
+  readonly partitions: Record<number, PartitionCounts>;
+  /** Older records of keys. */
+  splits: number;
+  /** Above the id of every waiting event. */
+  nextId: number;
+}
+
+export function noRecords(): RecordCounts {
+  return { partitions: {}, splits: 0, nextId: 0 };
+}
+
+/** The key under which an operator finds the older of a key's two states. */
+export function olderKeyOf({ key, partition }: KeyAddress): string {
+  return `${key} (older state from partition ${partition})`;
+}
+
+export class KeyStore {
+  readonly counts: RecordCounts;
+  /** Called for each entry that is put into an index by time, or stays there. */
+  onDue: (kind: DueKind, partition: number, at: string, dueMs: number) => void = () => {};
+  readonly #store: OrderedStore;
+
+  constructor(store: OrderedStore, counts: RecordCounts = noRecords()) {
+    this.#store = store;
+    this.counts = counts;
+  }
+
+  // Keys
+
+  /** The key's record. If it has several, this has the newest state and the timers of all. */
+  key(key: string): StoredKey | null {
+    const home = this.#home(key);
+    const older = home === null ? [] : this.#olderOf(key);
+    return home === null || older.length === 0 ? home : { ...home, text: older.reduce(withTimersOf, home.text) };
+  }
+
+  keys(range: KeyRange): StoredKey[] {
+    return this.#names('k', range).flatMap((key) => this.key(key) ?? []);
+  }
+
+  /** Like `keys`, but reads no records. */
+  keyNames(range: KeyRange): string[] {
+    return this.#names('k', range);
+  }
+
+  /** Keys that have more than one record. */
+  splitKeys(limit: number): string[] {
+    const names = this.counts.splits === 0 ? [] : this.#store.keys({ ...rangeOf('o'), limit });
+    return [...new Set(names.map((name): string => JSON.parse(name.slice(1, name.lastIndexOf('"') + 1))))];
+  }
+
+  /** The record, after the tombstones for what it replaces in other partitions. So it can be committed. */
+  withReplaced(record: StoreRecord, into: StoreRecord[]): void {
+    if (record.type !== 'key') {
+      const mayExist = record.type === 'note' && (record.text === null || !isEntryName(record.name));
+      const { partition = record.partition } = (mayExist && this.note(record.name)) || {};
+      if (partition !== record.partition) into.push({ ...record, partition, text: null });
+      return void into.push(record);
+    }
+    const { key, partition } = record;
+    const [home, older] = [this.#home(key), this.#olderOf(key)];
+    for (const one of older) {
+      const text = keyRecordText({ state: parseKeyRecord(one.text).state, timers: [], dead: [] });
+      into.push({ type: 'key', ...one, text: null });
+      if (text !== null) into.push({ type: 'key', partition, key: olderKeyOf(one), text });
+    }
+    const left = home !== null && home.partition !== partition ? home : undefined;
+    if (left !== undefined) into.push({ type: 'key', ...left, text: null });
+    const replaced = older[0] ?? left;
+    into.push(
+      replaced === undefined
+        ? record
+        : { ...record, replaces: { partition: replaced.partition, isOlder: older.length > 0 } },
+    );
+  }
+
+  // Waiting events
+
+  /** The events that wait in the queues of their keys, by ascending id. */
+  queued(partition: number): WaitingEntry[] {
+    return this.#waitingIn(`q${partition}/`, partition);
+  }
+
+  delayed(partition: number, id: number): WaitingEntry | null {
+    const text = this.#store.get(`w${partition}/${idText(id)}`);
+    return text === null ? null : { partition, id, text };
+  }
+
+  /** Only those that match stay in memory: millions may have no key. */
+  delayedOf(key: string | null, matches: (entry: WaitingEntry) => boolean = () => true): WaitingEntry[] {
+    const prefix = `x${JSON.stringify(key)}`;
+    const found: WaitingEntry[] = [];
+    for (let from = prefix; ; ) {
+      const names = this.#store.keys({ ...rangeOf(prefix), from, limit: PAGE });
+      for (const name of names) {
+        const [partition = '', id = ''] = name.slice(prefix.length).split('/');
+        const entry = this.delayed(Number(partition), idIn(id));
+        if (entry !== null && matches(entry)) found.push(entry);
+      }
+      if (names.length < PAGE) return found;
+      from = `${names.at(-1)}\0`;
+    }
+  }
+
+  /**
+   * A page of the delayed events of a partition that a seek has yet to be applied to.
+   * @param from  '' for the first page
+   * @returns also where the next page begins; null after the last
+   */
+  unseekedIn(partition: number, seek: number, from: string): { entries: WaitingEntry[]; next: string | null } {
+    if (seek === 0 || this.#store.get(`s${partition}`) === String(seek)) return { entries: [], next: null };
+    const page = this.due('delayed', partition, { from, limit: PAGE });
+    const entries = page.flatMap(({ name }) => this.delayed(partition, Number(name)) ?? []);
+    return { entries, next: page.length < PAGE ? null : `${page.at(-1)?.at}\0` };
+  }
+
+  markSeeked(partition: number, seek: number): void {
+    if (seek !== 0) this.#store.set(`s${partition}`, String(seek));
+  }
+
+  // Notes
+
+  note(name: string): Note | null {
+    const value = this.#store.get(`n${name}`);
+    if (value === null) return null;
+    const first = value.indexOf(' ');
+    const second = value.indexOf(' ', first + 1);
+    const [partition, expiresMs] = [Number(value.slice(0, first)), Number(value.slice(first + 1, second))];
+    return { partition, name, text: value.slice(second + 1), expiresMs };
+  }
+
+  notes(range: KeyRange): Note[] {
+    return this.#names('n', range).flatMap((name) => this.note(name) ?? []);
+  }
+
+  /** The names of the notes that an entry of their index stands for. It is due again if only some of them are removed. */
+  expiring({ at, name }: DueEntry): string[] {
+    const names = isEntryName(name) && this.#store.get(at);
+    return names ? names.split('\n').slice(1) : [name];
+  }
+
+  /** A partition's entries from a position on, the earliest first. */
+  due(
+    kind: DueKind,
+    partition: number,
+    { from = '', limit }: { readonly from?: string; readonly limit: number },
+  ): DueEntry[] {
+    const prefix = `${DUE_PREFIX[kind]}${partition}/`;
+    const range = rangeOf(prefix);
+    return this.#store.keys({ ...range, from: from > prefix ? from : prefix, limit }).map((at) => {
+      const name = at.slice(prefix.length + TIME_DIGITS + 1);
+      const dueMs = Number(at.slice(prefix.length, prefix.length + TIME_DIGITS));
+      return { at, dueMs, name: kind === 'delayed' ? String(idIn(name)) : name };
+    });
+  }
+
+  /** Takes a committed record. */
+  apply(record: StoreRecord): void {
+    if (record.type === 'key') this.#applyKey(record);
+    else if (record.type === 'waiting') this.#applyWaiting(record);
+    else this.#applyNote(record);
+  }
+
+  #applyKey({ key, partition, text }: Extract<StoreRecord, { type: 'key' }>): void {
+    const home = this.#home(key);
+    if (this.counts.splits > 0) this.#setOlder({ key, partition }, null);
+    if (home !== null && home.partition !== partition) {
+      if (text === null) return;
+      this.#setOlder(home, home.text);
+    }
+    const next = text === null ? (this.#olderOf(key).at(-1) ?? null) : { key, partition, text };
+    if (next !== null && text === null) this.#setOlder(next, null);
+    const [before, after] = [dueMsOf(home?.text ?? null), dueMsOf(next?.text ?? null)];
+    if (home !== null && before !== null && (before !== after || home.partition !== next?.partition))
+      this.#store.set(dueKey('timer', home.partition, before, key), null);
+    if (next !== null && after !== null) this.#addDue('timer', next.partition, after, key);
+    if (home !== null) this.#countKey(home, before, -1);
+    if (next !== null) this.#countKey(next, after, 1);
+    if (home !== null || next !== null) this.#store.set(`k${key}`, next && `${next.partition} ${next.text}`);
+  }
+
+  #applyWaiting({ partition, id, text }: Extract<StoreRecord, { type: 'waiting' }>): void {
+    const place = `${partition}/${idText(id)}`;
+    const before = this.#store.get(`w${place}`);
+    const counts = this.#countsOf(partition);
+    const isDelayed = text !== null && headOf(text).as === AS_DELAYED;
+    this.counts.nextId = Math.max(this.counts.nextId, id + 1);
+    if (before !== null) {
+      this.#store.set(dueKey('delayed', partition, headOf(before).dueMs, idText(id)), null);
+      this.#store.set(`x${JSON.stringify(deliveryIn(before).key)}${place}`, null);
+      this.#store.set(`w${place}`, null);
+      counts.delayed -= 1;
+      counts.bytes -= ENTRY_BYTES + before.length;
+    }
+    if (!isDelayed) return this.#store.set(`q${place}`, text);
+    this.#store.set(`w${place}`, text);
+    this.#store.set(`x${JSON.stringify(deliveryIn(text).key)}${place}`, '');
+    this.#addDue('delayed', partition, headOf(text).dueMs, idText(id));
+    counts.delayed += 1;
+    counts.bytes += ENTRY_BYTES + text.length;
+  }
+
+  #applyNote({ partition, name, text, expiresMs }: Extract<StoreRecord, { type: 'note' }>): void {
+    const value = text === null ? null : `${partition} ${expiresMs} ${text}`;
+    if (value === null || !this.#store.add(`n${name}`, value)) {
+      const before = this.note(name);
+      if (value === null && before?.partition !== partition) return;
+      if (before !== null) this.#removeExpiry(before);
+      this.#store.set(`n${name}`, value);
+    }
+    this.#countsOf(partition);
+    if (text !== null) this.#addExpiry(partition, expiresMs, name);
+  }
+
+  /** Timeline entries share index entries, which saves about a fifth of their cost. */
+  #addExpiry(partition: number, expiresMs: number, name: string): void {
+    if (!isEntryName(name)) return this.#addDue('note', partition, expiresMs, name);
+    const at = dueKey('note', partition, expiresMs, groupOfEntry(name));
+    this.#store.set(at, `${this.#store.get(at) ?? ''}\n${name}`);
+    this.onDue('note', partition, at, Math.ceil(expiresMs));
+  }
+
+  #removeExpiry({ partition, expiresMs, name }: Note): void {
+    const at = dueKey('note', partition, expiresMs, groupOfEntry(name));
+    const names = (isEntryName(name) && this.#store.get(at)) || '';
+    const others = names.replace(`\n${name}`, '');
+    // Timeline entries from a store with layout 6 are in no group either.
+    if (others === names) return this.#store.set(dueKey('note', partition, expiresMs, name), null);
+    this.#store.set(at, others || null);
+    if (others !== '') this.onDue('note', partition, at, Math.ceil(expiresMs));
+  }
+
+  #home(key: string): StoredKey | null {
+    const value = this.#store.get(`k${key}`);
+    if (value === null) return null;
+    const space = value.indexOf(' ');
+    return { key, partition: Number(value.slice(0, space)), text: value.slice(space + 1) };
+  }
+
+  #olderOf(key: string): readonly StoredKey[] {
+    if (this.counts.splits === 0) return NONE;
+    const prefix = `o${JSON.stringify(key)}`;
+    return this.#store
+      .keys(rangeOf(prefix))
+      .map((name) => ({ key, partition: Number(name.slice(prefix.length)), text: this.#store.get(name) ?? '' }));
+  }
+
+  #setOlder({ key, partition }: KeyAddress, text: string | null): void {
+    const name = `o${JSON.stringify(key)}${partition}`;
+    this.counts.splits += Number(text !== null) - Number(this.#store.get(name) !== null);
+    this.#store.set(name, text);
+  }
+
+  #waitingIn(prefix: string, partition: number): WaitingEntry[] {
+    return this.#store
+      .keys(rangeOf(prefix))
+      .map((name) => ({ partition, id: idIn(name.slice(prefix.length)), text: this.#store.get(name) ?? '' }));
+  }
+
+  #names(prefix: string, range: KeyRange): string[] {
+    const names = this.#store.keys({ ...range, from: prefix + range.from, before: prefix + range.before });
+    return names.map((name) => name.slice(prefix.length));
+  }
+
+  #addDue(kind: DueKind, partition: number, dueMs: number, name: string): void {
+    const at = dueKey(kind, partition, dueMs, name);
+    this.#store.add(at, '');
+    this.onDue(kind, partition, at, Math.ceil(dueMs));
+  }
+
+  #countKey({ key, partition, text }: StoredKey, dueMs: number | null, sign: 1 | -1): void {
+    const counts = this.#countsOf(partition);
+    counts.keys += sign;
+    counts.bytes += sign * keyBytes(key, text);
+    if (dueMs !== null) counts.timers += sign;
+  }
+
+  #countsOf(partition: number): PartitionCounts {
+    this.counts.partitions[partition] ??= { keys: 0, timers: 0, delayed: 0, bytes: 0 };
+    return this.counts.partitions[partition];
+  }
+}
+
+const NONE: readonly StoredKey[] = [];
+
+export function keyBytes(key: string, text: string | null): number {
+  return text === null ? 0 : ENTRY_BYTES + key.length + text.length;
+}
+
+/** All names with a prefix that ends in an ASCII character. */
+function rangeOf(prefix: string): KeyRange {
+  const before = prefix.slice(0, -1) + String.fromCharCode(prefix.charCodeAt(prefix.length - 1) + 1);
+  return { from: prefix, before, limit: Infinity };
+}
+
+function dueKey(kind: DueKind, partition: number, dueMs: number, name: string): string {
+  const time = Math.min(10 ** TIME_DIGITS - 1, Math.max(0, Math.ceil(dueMs)));
+  return `${DUE_PREFIX[kind]}${partition}/${String(time).padStart(TIME_DIGITS, '0')}/${name}`;
+}
+
+/** In the order of the numbers. Redriven events have negative ids. */
+function idText(id: number): string {
+  return (id < 0 ? '-' : '0') + (id < 0 ? id + 2 ** 53 : id).toString(36).padStart(11, '0');
+}
+
+function idIn(text: string): number {
+  return Number.parseInt(text.slice(1), 36) - (text[0] === '-' ? 2 ** 53 : 0);
+}
+
+/** Of two timers with one name, that of the newer record stays. The result may be larger than a handler can return. */
+function withTimersOf(newer: string, { text }: StoredKey): string {
+  const [own, older] = [parseKeyRecord(newer), parseKeyRecord(text)];
+  const names = new Set([...own.timers, ...own.dead].map(({ name }) => name));
+  const timers = [...own.timers, ...older.timers.filter(({ name }) => !names.has(name))].sort(
+    (a, b) => a.atMs - b.atMs,
+  );
+  const dead = [...own.dead, ...older.dead.filter(({ name }) => !names.has(name))];
+  return keyRecordText({ state: own.state, timers, dead }, undefined, Infinity) ?? newer;
+}

@@ -1,0 +1,355 @@
+/**
+ * The requests of this process that wait for their replies.
+ *
+ * The process that commits a reply hands it over directly, after the state is visible. If the caller may be in another process, the
+ * transaction also writes the reply to the pipeline's reply topic. We read that topic only where several processes share the pipeline.
+ *
+ * With `onDuplicate: 'reply'`, a request and its duplicates wait for the same `replyid`. A duplicate whose first request this
+ * process has handled is answered here, and never published. sink/duplicates.ts finds the others.
+ */
+
+import { createHash } from 'node:crypto';
+import { type CloudEvent, type EventInit, keyOf } from '../../../../core/events/envelope/envelope.ts';
+import { handlerPipelineOf } from '../../../../core/events/plan/config-shape.ts';
+import {
+  asRequest,
+  checkTimeout,
+  FINGERPRINT_LENGTH,
+  fingerprintIn,
+  REQUEST_TIMEOUT_MS,
+  type Reply,
+  RequestError,
+  type RequestOptions,
+  readReply,
+  repeatableReplyId,
+} from '../../../../core/events/results/reply.ts';
+import type { UnfinishedEvent } from '../../../../core/events/scheduling/unfinished.ts';
+import { replyTopicOf } from '../../../../core/events/topics/names.ts';
+import type { TopicCursor } from '../../../../core/hooks/steps.ts';
+import { CountedIds } from '../../../../core/kit/counted-ids.ts';
+import { type Seams, systemTimer } from '../../shared/seams.ts';
+import type { CheckedPipeline } from '../config/check-pipelines.ts';
+import type { Sink } from '../sink/sink.ts';
+import type { Topic } from '../topics/topic.ts';
+import type { Topics } from '../topics/topics.ts';
+
+/** After this long, a request that still waits behind a running event gets a hint. */
+const SLOW_MS = 5000;
+
+const REFUSED = {
+  'dead-letter': 'became a dead letter',
+  skipped: 'was skipped',
+  expired: 'was not handled in time',
+  filtered: 'did not reach the handler',
+  duplicate: 'is a duplicate',
+  failed: 'failed',
+  cancelled: 'was cancelled',
+  conflict: 'was refused',
+} as const;
+
+export interface RunningEvents {
+  readonly slots: number;
+  readonly events: readonly UnfinishedEvent[];
+}
+
+interface RequestsOptions {
+  readonly pipelines: () => readonly CheckedPipeline[];
+  readonly openTopic: (pipeline: CheckedPipeline, name: string) => Promise<Topic>;
+  readonly topics: Topics;
+  /** The events that have been running since an elapsed time. */
+  readonly runningSince: (pipeline: string, sinceMs: number) => RunningEvents;
+  readonly sinkOf: (pipeline: string) => Sink | undefined;
+  /** Whether other processes run the same pipelines. */
+  readonly isShared: boolean;
+  readonly run: string;
+  readonly seams: Seams;
+  readonly signal: AbortSignal;
+}
+
+interface SendRequestOptions extends RequestOptions {
+  readonly topic: string;
+  /** Publishes the event, with the attributes of a request. */
+  readonly send: (event: EventInit) => Promise<void>;
+  /** The event as `send` has published it. Absent if the sender cannot be a handler. */
+  readonly sent?: () => CloudEvent | undefined;
+}
+
+interface TimeoutOptions {
+  readonly timeoutMs: number;
+  readonly sent: SendRequestOptions['sent'];
+  readonly fail: (error: RequestError) => void;
+}
+
+interface PendingReply {
+  readonly replier: CheckedPipeline;
+  readonly key: string | undefined;
+  /** Its event is handled, and the reply may take days, so a stop does not wait for it. */
+  isLater: boolean;
+  readonly resolve: (value: unknown) => void;
+  readonly reject: (error: unknown) => void;
+}
+
+export class Requests {
+  readonly #options: RequestsOptions;
+  readonly #idPrefix: string;
+  readonly #ids: CountedIds;
+  readonly #pending = new Map<string, PendingReply[]>();
+  /** The number of pending replies, by pipeline. */
+  readonly #counts = new Map<string, number>();
+  /** The pipelines whose log has the hint about a handler that waits for itself. */
+  readonly #hinted = new Set<string>();
+  readonly #opening = new Map<string, Promise<Topic>>();
+  /** By reply topic: resolves once it is followed. */
+  readonly #following = new WeakMap<Topic, Promise<void>>();
+
+  constructor(options: RequestsOptions) {
+    this.#options = options;
+    this.#idPrefix = `${options.run}-${options.seams.clock.now().toString(36)}-`;
+    this.#ids = new CountedIds(this.#idPrefix);
+    options.signal.addEventListener('abort', () => this.#onClose(), { once: true });
+  }
+
+  /**
+   * The pipeline that replies for a topic.
+   * @param preferred  chosen if several pipelines qualify
+   * @throws RangeError if no pipeline qualifies, or the choice is ambiguous
+   */
+  replierOf(topic: string, wanted: string | undefined, preferred?: string): CheckedPipeline {
+    const all = this.#options.pipelines();
+    const handling = all.filter(
+      ({ config: { storedName, topic: own, to }, handler }) =>
+        own === topic && (handler !== null || to === handlerPipelineOf(storedName)),
+    );
+    const named = handling.find(({ config }) => config.name === (wanted ?? preferred));
+    const found = named ?? (wanted === undefined && handling.length === 1 ? handling[0] : undefined);
+    if (found !== undefined) return found;
+    const names = handling.map(({ config }) => config.name).join(', ');
+    if (handling.length === 0) throw new RangeError(`no pipeline handles topic ${topic}, so nothing can reply`);
+    if (wanted !== undefined) throw new RangeError(`pipeline ${wanted} does not handle topic ${topic} (${names} do)`);
+    throw new RangeError(`several pipelines handle topic ${topic} (${names}): choose one with the option pipeline`);
+  }
+
+  /** @throws RequestError; RangeError for invalid options; any error from `send` */
+  async ask(event: EventInit, options: SendRequestOptions): Promise<unknown> {
+    const { topic, send, sent, pipeline: wanted, timeoutMs = REQUEST_TIMEOUT_MS, signal, onDuplicate } = options;
+    checkTimeout(timeoutMs);
+    if (onDuplicate !== undefined && onDuplicate !== 'reply')
+      throw new RangeError(`expected 'reply' as onDuplicate, found ${JSON.stringify(onDuplicate)}`);
+    if (Array.isArray(event)) throw new TypeError('a request is one event, not a list');
+    if (this.#options.signal.aborted) throw new RequestError('closed', 'the pipelines are closed');
+    signal?.throwIfAborted();
+    const replier = this.replierOf(topic, wanted);
+    const pipeline = replier.config.name;
+    const fingerprint = onDuplicate === undefined ? null : fingerprintOf(topic, event);
+    const id = fingerprint === null ? this.#ids.next() : repeatableReplyId(fingerprint, replier.config.storedName);
+    const pending: PendingReply = { replier, key: event.partitionkey, isLater: false, resolve: ignore, reject: ignore };
+    const reply = new Promise<unknown>((resolve, reject) => Object.assign(pending, { resolve, reject }));
+    const fail = pending.reject;
+    this.#pending.set(id, this.#pending.get(id)?.concat(pending) ?? [pending]);
+    // Only the owner of a partition has its notes, so duplicates must meet there.
+    const needsKey = fingerprint !== null && this.#options.isShared && event.partitionkey === undefined;
+    const request = needsKey ? { ...event, partitionkey: fingerprint } : event;
+    const onAbort = (): void => fail(signal?.reason);
+    const stopTimer = this.#startTimeout(replier, { timeoutMs, sent, fail });
+    this.#count(pipeline, 1);
+    signal?.addEventListener('abort', onAbort, { once: true });
+    this.#options.topics.named(topic).onDuplicates = this.#onDuplicates;
+    this.#send(replier, id, () => send(asRequest(request, replyTopicOf(replier.config.storedName), id))).catch(fail);
+    try {
+      return await reply;
+    } finally {
+      stopTimer();
+      signal?.removeEventListener('abort', onAbort);
+      if (!pending.isLater) this.#count(pipeline, -1);
+      const others = this.#pending.get(id)?.filter((one) => one !== pending) ?? [];
+      if (others.length > 0) this.#pending.set(id, others);
+      else this.#pending.delete(id);
+    }
+  }
+
+  /** How many requests wait for a pipeline, or for the one that it was split from. */
+  countFor(pipeline: string): number {
+    const counts = this.#options
+      .pipelines()
+      .filter(({ config }) => config.name === pipeline || this.handlerNameOf(config) === pipeline)
+      .map(({ config }) => this.#counts.get(config.name) ?? 0);
+    return counts.reduce((sum, count) => sum + count, 0);
+  }
+
+  /** Whether a caller may read this reply from the topic. Writing it there costs two syncs. */
+  needsTopic({ id }: Reply): boolean {
+    return this.#options.isShared || (!id.startsWith(this.#idPrefix) && fingerprintIn(id) === undefined);
+  }
+
+  /** Takes a committed reply. Ignores those that nobody here waits for. */
+  deliver({ id, json, error, isLater }: Reply): void {
+    for (const pending of this.#pending.get(id) ?? []) {
+      const { name } = pending.replier.config;
+      if (isLater) {
+        if (!pending.isLater) this.#count(name, -1);
+        pending.isLater = true;
+      } else if (error === undefined) pending.resolve(json === undefined ? undefined : JSON.parse(json));
+      else
+        pending.reject(
+          new RequestError(error.reason, `the request to ${name} ${REFUSED[error.reason]}: ${error.message}`),
+        );
+    }
+  }
+
+  /** The erase has removed the state that had the addresses of these keys' callers, so no later reply will come. */
+  onErased(replyTopic: string, keys: ReadonlySet<string | undefined>): void {
+    const isErased = ({ replier, key, isLater }: PendingReply): boolean =>
+      isLater && keys.has(key) && replyTopicOf(replier.config.storedName) === replyTopic;
+    for (const [id, callers] of this.#pending)
+      if (callers.some(isErased)) this.deliver({ id, error: { reason: 'cancelled', message: 'its key was erased' } });
+  }
+
+  /** Opens a pipeline's reply topic, unless it is already open. @throws any error from the propagator */
+  async topicOf(pipeline: CheckedPipeline): Promise<Topic> {
+    const name = replyTopicFor(pipeline);
+    const opening = this.#opening.get(name) ?? this.#options.openTopic(pipeline, name);
+    this.#opening.set(name, opening);
+    return await opening.finally(() => this.#opening.delete(name));
+  }
+
+  /** The pipeline that runs the handler: another one, if `order: 'key'` has split it off. */
+  handlerNameOf({ name, storedName, to }: CheckedPipeline['config']): string {
+    if (to !== handlerPipelineOf(storedName)) return name;
+    return this.#options.pipelines().find(({ config }) => config.topic === to)?.config.name ?? name;
+  }
+
+  #count(pipeline: string, change: number): void {
+    this.#counts.set(pipeline, (this.#counts.get(pipeline) ?? 0) + change);
+  }
+
+  /** One timer, which first looks for a handler that waits for itself: before the handler's own timeout hides the cause. */
+  #startTimeout({ config, handler }: CheckedPipeline, { timeoutMs, sent, fail }: TimeoutOptions): () => void {
+    const { startTimer = systemTimer, clock } = this.#options.seams;
+    const sentMs = clock.elapsedMs();
+    const slowMs = Math.min(timeoutMs, SLOW_MS, Math.ceil((handler?.config.timeoutMs ?? Infinity) / 2));
+    let stop = startTimer(slowMs, () => {
+      const hint = this.#hintFor(config, sent?.(), sentMs);
+      const message = `pipeline ${config.name} did not reply within ${timeoutMs} ms; it may still handle the event`;
+      const timeOut = (): void => fail(new RequestError('timeout', hint === null ? message : `${message}. It ${hint}`));
+      if (slowMs === timeoutMs) timeOut();
+      else stop = startTimer(timeoutMs - slowMs, timeOut);
+    });
+    return () => stop();
+  }
+
+  /** Only the handler knows whether it sent the request, so this goes by what has been running since then. */
+  #hintFor(replier: CheckedPipeline['config'], event: CloudEvent | undefined, sentMs: number): string | null {
+    if (event === undefined) return null;
+    const { runningSince, seams } = this.#options;
+    const { slots, events } = runningSince(this.handlerNameOf(replier), sentMs);
+    const earlier = events.filter(({ id }) => id !== event.id);
+    const sameKey = earlier.find(({ key }) => key !== null && key === keyOf(event));
+    const blocker = sameKey ?? (earlier.length === slots ? earlier[0] : undefined);
+    if (blocker === undefined) return null;
+    const held = sameKey === undefined ? 'the last free slot' : `its key ${JSON.stringify(sameKey.key)}`;
+    const wayOut = sameKey === undefined ? 'raise concurrency, or return the event' : 'return the event';
+    const hint =
+      `waits for event ${blocker.id}, which holds ${held}. If that event's handler sent the request, ` +
+      `it waits for itself: ${wayOut} in \`events\` instead`;
+    if (!this.#hinted.has(replier.name)) seams.log.warn(`${replier.name}: a request ${hint}`);
+    this.#hinted.add(replier.name);
+    return hint;
+  }
+
+  async #send(replier: CheckedPipeline, id: string, send: () => Promise<void>): Promise<void> {
+    const { isShared, topics } = this.#options;
+    // Before the request is sent, or its reply could pass unseen.
+    if (isShared && topics.named(replier.config.topic).propagator.cursor !== undefined)
+      await this.#follow(await this.topicOf(replier));
+    if (fingerprintIn(id) === undefined) return await send();
+    if (this.#deliverEarlier(replier, id)) return;
+    await send();
+    // Its topic or its operators may drop it, and at a start the first reply was not loaded yet.
+    const { intake } = this.#options.sinkOf(this.handlerNameOf(replier.config)) ?? {};
+    if (intake?.loadingSinceMs != null) await intake.loaded();
+    this.#deliverEarlier(replier, id);
+  }
+
+  /** @returns whether the first request has been handled here */
+  #deliverEarlier({ config }: CheckedPipeline, id: string): boolean {
+    const reply = this.#options.sinkOf(this.handlerNameOf(config))?.earlierReply(id) ?? null;
+    if (reply !== null) this.deliver(reply);
+    return reply !== null;
+  }
+
+  #follow(topic: Topic): Promise<void> {
+    const known = this.#following.get(topic);
+    if (known !== undefined) return known;
+    const { signal, seams, topics } = this.#options;
+    const opening = topic.propagator.cursor?.('end', signal) ?? Promise.resolve(null);
+    opening
+      .then((cursor) => cursor && this.#read(cursor))
+      .catch((error: unknown) => {
+        this.#following.delete(topic);
+        if (!signal.aborted && topics.get(topic.name) === topic)
+          seams.log.warn(`cannot read replies from topic ${topic.name}; the next request tries again: ${error}`);
+      });
+    const following = opening.then(() => {});
+    this.#following.set(topic, following);
+    return following;
+  }
+
+  async #read(cursor: TopicCursor): Promise<never> {
+    const { signal } = this.#options;
+    for (;;) {
+      await cursor.untilMore(signal);
+      for await (const events of cursor.rest(signal)) {
+        for (const event of events) {
+          const reply = this.#pending.has(String(event.replyid)) ? readReply(event) : null;
+          if (reply !== null) this.deliver(reply);
+        }
+      }
+    }
+  }
+
+  readonly #onDuplicates = (events: readonly CloudEvent[]): void => {
+    for (const { replyid, id, source } of events) {
+      const message = `its topic already has event ${id} from ${source}`;
+      const refusal = { id: String(replyid), error: { reason: 'duplicate', message } } as const;
+      if (fingerprintIn(refusal.id) === undefined) this.deliver(refusal);
+      else void this.#refuseIfForgotten(refusal);
+    }
+  };
+
+  /** The first event may not have been such a request, or its reply has expired. That is certain only once the pipeline is idle. */
+  async #refuseIfForgotten(refusal: Reply): Promise<void> {
+    const [{ replier } = { replier: null }] = this.#pending.get(refusal.id) ?? [];
+    if (replier === null) return;
+    for (const name of new Set([replier.config.name, this.handlerNameOf(replier.config)])) {
+      const sink = this.#options.sinkOf(name);
+      if (sink === undefined || (await sink.lag()) !== 0 || sink.inFlight + sink.setAside > 0) return;
+    }
+    if (!this.#deliverEarlier(replier, refusal.id) && this.#pending.get(refusal.id)?.length === 1)
+      this.deliver(refusal);
+  }
+
+  #onClose(): void {
+    for (const { replier, reject } of [...this.#pending.values()].flat()) {
+      const message = `pipeline ${replier.config.name} was closed before it replied; it may still handle the event`;
+      reject(new RequestError('closed', message));
+    }
+  }
+}
+
+function ignore(): void {}
+
+/** Null for an event without an id, which gets a new one and so has no duplicates. */
+function fingerprintOf(topic: string, { source = '/api', id }: EventInit): string | null {
+  if (id === undefined || id === null) return null;
+  return createHash('sha256')
+    .update(JSON.stringify([topic, source, id]))
+    .digest('base64url')
+    .slice(0, FINGERPRINT_LENGTH);
+}
+
+/** The handler of `order: 'key'` replies in the name of the pipeline that it was split from. */
+export function replyTopicFor({ config: { storedName: name, topic }, handler }: CheckedPipeline): string {
+  const written = name.slice(0, name.lastIndexOf('.'));
+  const isSplit = handler?.config.order === 'key' && topic === name && handlerPipelineOf(written) === name;
+  return replyTopicOf(isSplit ? written : name);
+}

@@ -1,0 +1,69 @@
+/**
+ * The paused pipelines, in a znode, so that a pause survives restarts and reloads, and applies to all processes that share the pipelines.
+ * While this process writes a change, it ignores the znode, which still has the old state.
+ */
+
+import { setTimeout as pause } from 'node:timers/promises';
+import { retry } from '../../../kit/retry.ts';
+import type { Seams } from '../../shared/seams.ts';
+import { jsonIn, updateJson, type Znodes } from '../../shared/znodes.ts';
+
+export const PAUSED_PATH = '/threadkeeper/paused';
+const CLOSE_MS = 1000;
+
+interface PausesOptions {
+  readonly znodes: Znodes;
+  readonly time: Seams;
+  readonly signal: AbortSignal;
+}
+
+export class Pauses {
+  readonly #options: PausesOptions;
+  /** By stored name. */
+  #paused: ReadonlySet<string> = new Set();
+  #writes = 0;
+  /** The last write. */
+  #written: Promise<void> = Promise.resolve();
+
+  constructor(options: PausesOptions) {
+    this.#options = options;
+  }
+
+  has(storedName: string): boolean {
+    return this.#paused.has(storedName);
+  }
+
+  /** Waits while the ensemble is unavailable. */
+  async load(): Promise<void> {
+    this.follow((await retry(() => this.#options.znodes.read(PAUSED_PATH), this.#options))?.data ?? null);
+  }
+
+  /** Takes the data of the znode. */
+  follow(data: Uint8Array | null): void {
+    if (this.#writes === 0) this.#paused = namesIn(jsonIn(data));
+  }
+
+  /** A pipeline was paused or resumed here. Resolves once that is durable. */
+  change(storedName: string, isPaused: boolean): Promise<void> {
+    if (this.has(storedName) === isPaused) return this.#writes > 0 ? this.#written : Promise.resolve();
+    const changed = (paused: ReadonlySet<string>): readonly string[] =>
+      [...paused].filter((name) => name !== storedName).concat(isPaused ? storedName : []);
+    this.#paused = new Set(changed(this.#paused));
+    this.#writes += 1;
+    this.#written = this.#written
+      .catch(() => {}) // its caller has the error
+      .then(() => updateJson({ ...this.#options, path: PAUSED_PATH }, (value) => changed(namesIn(value)).toSorted()))
+      .finally(() => (this.#writes -= 1));
+    return this.#written;
+  }
+
+  /** A program may close right after a pause, without waiting for it. Gives that write a moment. */
+  async untilWritten(): Promise<void> {
+    if (this.#writes > 0)
+      await Promise.race([this.#written.catch(() => {}), pause(CLOSE_MS, undefined, { ref: false })]);
+  }
+}
+
+function namesIn(value: unknown): ReadonlySet<string> {
+  return new Set(Array.isArray(value) ? value.map(String) : []);
+}

@@ -1,0 +1,128 @@
+/** What pipelines report for `threadkeeper status`, metrics and programs. Plain data; counters start with the process. */
+
+import type { ParkedKey } from '../../../../core/events/scheduling/scheduler.ts';
+import type { LateTimers, Stall } from '../../../../core/events/scheduling/stall.ts';
+import type { GeneratorState } from '../../../ensemble/admin/metrics/runtime-report.ts';
+
+/**
+ * `paused`    takes no new events; running handlers finish
+ * `draining`  the generator is paused; published events are being handled
+ * `drained`   the generator is paused; all published events are handled
+ */
+export type FlowState = 'running' | 'paused' | 'draining' | 'drained' | 'closed';
+
+/** A pipeline's current workload. */
+export interface SinkStatus {
+  /** Events in flight, excluding parked and delayed ones. */
+  readonly inFlight: number;
+  /**
+   * How many events can run concurrently (`slots`), and how many are `running`. With `handleBatch` or only operators,
+   * these count batches.
+   */
+  readonly slots: number;
+  readonly running: number;
+  /** Events waiting for a retry. */
+  readonly retrying: number;
+  /** Events that are not due yet. */
+  readonly delayed: number;
+  /** `parked` counts poison events and the events blocked behind them. `parkedKeys` counts only the poison events. */
+  readonly parked: number;
+  readonly parkedKeys: number;
+  readonly stoppedPartitions: readonly number[];
+  /** Events in the index of waiting events. */
+  readonly stored: number;
+  /** `keys` counts the keys that have state or timers. `timers` counts those that have timers. */
+  readonly keys: number;
+  readonly timers: number;
+  /** Keys that were found with two states, or that changed their partition while processes share the pipeline. Absent if none. */
+  readonly splitKeys?: number;
+  /** Timers that are more than a second late, and why. Null if there are none. */
+  readonly lateTimers: LateTimers | null;
+  /** The estimated memory used by waiting events, and by state and timers unless they are on disk. `stateMiB` limits it. */
+  readonly storeBytes: number;
+  /** How long the oldest due event has been in this process, or null if no event is due. */
+  readonly oldestMs: number | null;
+  /** The mean duration of recent handler calls. Null before the first call. */
+  readonly handlerMs: number | null;
+  /** Why the pipeline is stalled. Null if it is making progress, paused or idle. */
+  readonly stall: Stall | null;
+}
+
+export type SinkCounts = Pick<
+  PipelineStatus,
+  | 'handled'
+  | 'retried'
+  | 'skipped'
+  | 'expired'
+  | 'cancelled'
+  | 'duplicates'
+  | 'fenced'
+  | 'threadRestarts'
+  | 'calls'
+  | 'callsMs'
+>;
+
+/** The status and the counts of one pipeline. */
+export interface PipelineStatus extends SinkStatus {
+  readonly name: string;
+  readonly topic: string;
+  readonly state: FlowState;
+  readonly generator: GeneratorState;
+  /** Why the generator is degraded, failing or failed, or null if it is not. */
+  readonly generatorProblem: string | null;
+  readonly generated: number;
+  /** Generated events dropped by the overflow policy. */
+  readonly dropped: number;
+  /** Generated events waiting for space in the topic, up to `overflowMax`. */
+  readonly waiting: number;
+  /** Events and timers whose results are committed. */
+  readonly handled: number;
+  readonly retried: number;
+  readonly deadLetters: number;
+  /**
+   * Events that operators could not use, by cause: `late`, `too-early`, `no-key`, or a cause of your own operator. They do not count as
+   * handled. Absent without operators.
+   */
+  readonly discarded?: Readonly<Record<string, number>>;
+  /** Poison events dropped without a dead letter. */
+  readonly skipped: number;
+  /** Events that expired before they started. */
+  readonly expired: number;
+  /** Events that `cancel` has dropped. */
+  readonly cancelled: number;
+  /** Requests with `onDuplicate: 'reply'` that reached the topic again, and were not handled. */
+  readonly duplicates: number;
+  /** Events whose effects were discarded because their partition moved to another member while they were handled. */
+  readonly fenced: number;
+  /** The number of finished handler calls, and their total duration. */
+  readonly calls: number;
+  readonly callsMs: number;
+  /** Handler threads that exited and were replaced. */
+  readonly threadRestarts: number;
+}
+
+export interface TopicStatus {
+  readonly name: string;
+  readonly guarantee: 'at-most-once' | 'at-least-once';
+  /** Whether events that a handler emits to this topic are part of the handler's transaction. */
+  readonly transactional: boolean;
+  readonly published: number;
+  /** Events that `dedupeMs` dropped as duplicates. */
+  readonly dropped: number;
+  /** Why the topic's events are waiting for the schema registry. Absent if they are not. */
+  readonly registryProblem?: string;
+  /** Why writes to it wait, such as a broker's refusal. Absent: they do not. */
+  readonly writeProblem?: string;
+}
+
+/** The status of all pipelines and topics, as plain data. */
+export interface PipelinesStatus {
+  readonly pipelines: readonly PipelineStatus[];
+  readonly topics: readonly TopicStatus[];
+}
+
+/** A poison event that blocks others, with its pipeline and topic. */
+export interface ParkedEvent extends ParkedKey {
+  readonly pipeline: string;
+  readonly topic: string;
+}

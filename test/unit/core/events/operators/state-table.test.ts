@@ -1,0 +1,68 @@
+import { type StateMark, StateTable } from '../../../../../core/events/operators/state-table.ts';
+import { assert, suite } from '../../../../support/suite.ts';
+
+const state = suite('events/state-table');
+
+function contents(table: StateTable): Readonly<Record<string, unknown>> {
+  return Object.fromEntries(table.range('', '\uffff'));
+}
+
+state('changes can be undone to a mark or to the last commit, and rebuild the table elsewhere', () => {
+  let random = 3;
+  const pick = (below: number): number => {
+    random = (Math.imul(random, 1664525) + 1013904223) >>> 0;
+    return Math.floor((random / 2 ** 32) * below);
+  };
+  const table = new StateTable();
+  const follower = new StateTable();
+  let committed = contents(table);
+  let marks: { readonly mark: StateMark; readonly at: Readonly<Record<string, unknown>> }[] = [];
+  for (let step = 0; step < 5000; step += 1) {
+    const key = `k${pick(12)}`;
+    switch (pick(8)) {
+      case 0:
+        for (const change of table.changes()) follower.restore(change);
+        table.commit();
+        committed = contents(table);
+        marks = [];
+        assert.equal(contents(follower), committed);
+        break;
+      case 1:
+        table.rollback();
+        marks = [];
+        assert.equal(contents(table), committed);
+        break;
+      case 2:
+        marks.push({ mark: table.mark(), at: contents(table) });
+        break;
+      case 3: {
+        // Later marks are no longer valid.
+        const to = marks.splice(pick(marks.length))[0];
+        if (to === undefined) break;
+        table.undoTo(to.mark);
+        assert.equal(contents(table), to.at);
+        break;
+      }
+      case 4:
+        table.delete(key);
+        assert.is(table.get(key), undefined);
+        break;
+      default:
+        table.put(key, step);
+        assert.is(table.get(key), step);
+    }
+  }
+});
+
+state('a full table refuses new keys, and still accepts changes of existing ones', () => {
+  const table = new StateTable(2);
+  table.put('a', 1);
+  table.put('b', 1);
+  assert.throws(() => table.put('c', 1), /the state is full \(2 entries\): no room for "c"/);
+  table.put('a', 2);
+  table.delete('b');
+  table.put('c', 1);
+  assert.equal(contents(table), { a: 2, c: 1 });
+});
+
+state.run();
