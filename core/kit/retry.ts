@@ -51,6 +51,13 @@ export const RECONNECTION: RetryPolicy = Object.freeze({
  */
 export function nextDelayMs(policy: RetryPolicy, attempts: number, chance: number): number | null {
   if (attempts >= policy.attempts) return null;
-  const full = Math.min(policy.maxDelayMs, policy.delayMs * 2 ** (attempts - 1));
-  return Math.round(full * (1 - policy.jitter * chance));
+  return Math.round(backoffMs(policy, attempts) * (1 - policy.jitter * chance));
+}
+
+/** The delay without jitter: `delayMs` after the first failure, and twice as long after each further one. */
+export function backoffMs(
+  { delayMs, maxDelayMs }: Pick<RetryPolicy, 'delayMs' | 'maxDelayMs'>,
+  failures: number,
+): number {
+  return Math.min(maxDelayMs, delayMs * 2 ** (failures - 1));
 }

@@ -52,7 +52,6 @@ import { type GeneratorLease, runsHere, type SharingNames } from './config/shari
 import { DEAD_LETTERS_MAX } from './dead-letters/dead-letters.ts';
 import { type RedriveOptions, type RedriveReport, redrive } from './dead-letters/redrive.ts';
 import { startPoolsEarly } from './handler/handler-pool.ts';
-import { Requests, type RunningEvents } from './keys/requests.ts';
 import { StateSetter } from './keys/state-setter.ts';
 import { keysWithTimeline, type TimelineOptions, timelineOf } from './keys/timelines.ts';
 import { type Admission, admitted, type CatalogAccess, NO_CATALOG } from './lifecycle/catalog-access.ts';
@@ -66,6 +65,7 @@ import type { DiscardsByPipeline } from './operators/discards.ts';
 import { mainThreadLoader, type PluginLoader } from './plugins/plugin-loader.ts';
 import { watchStrayRejections } from './plugins/stray-rejections.ts';
 import type { ReloadOptions, ReloadOutcome } from './reload/reload.ts';
+import { Requests, type RunningEvents } from './requests/requests.ts';
 import { schemasOf } from './schemas/schemas.ts';
 import type { TopicSchema } from './schemas/topic-schema.ts';
 import type { ReleaseMode } from './sink/executor.ts';

@@ -5,6 +5,7 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { retry } from '../../../kit/retry.ts';
+import { SerialQueue } from '../../../kit/serial-queue.ts';
 import type { Seams } from '../../shared/seams.ts';
 import { jsonIn, updateJson, type Znodes } from '../../shared/znodes.ts';
 
@@ -21,7 +22,7 @@ export class Pauses {
   readonly #options: PausesOptions;
   /** By stored name. */
   #paused: ReadonlySet<string> = new Set();
-  #writes = 0;
+  readonly #writes = new SerialQueue();
   /** The last write. */
   #written: Promise<void> = Promise.resolve();
 
@@ -40,27 +41,24 @@ export class Pauses {
 
   /** Takes the data of the znode. */
   follow(data: Uint8Array | null): void {
-    if (this.#writes === 0) this.#paused = namesIn(jsonIn(data));
+    if (this.#writes.size === 0) this.#paused = namesIn(jsonIn(data));
   }
 
   /** A pipeline was paused or resumed here. Resolves once that is durable. */
   change(storedName: string, isPaused: boolean): Promise<void> {
-    if (this.has(storedName) === isPaused) return this.#writes > 0 ? this.#written : Promise.resolve();
+    if (this.has(storedName) === isPaused) return this.#writes.size > 0 ? this.#written : Promise.resolve();
     const changed = (paused: ReadonlySet<string>): readonly string[] =>
       [...paused].filter((name) => name !== storedName).concat(isPaused ? storedName : []);
     this.#paused = new Set(changed(this.#paused));
-    this.#writes += 1;
-    this.#written = this.#written
-      .catch(() => {}) // its caller has the error
-      .then(() => updateJson({ ...this.#options, path: PAUSED_PATH }, (value) => changed(namesIn(value)).toSorted()))
-      .finally(() => (this.#writes -= 1));
+    this.#written = this.#writes.run(() =>
+      updateJson({ ...this.#options, path: PAUSED_PATH }, (value) => changed(namesIn(value)).toSorted()),
+    );
     return this.#written;
   }
 
   /** A program may close right after a pause, without waiting for it. Gives that write a moment. */
   async untilWritten(): Promise<void> {
-    if (this.#writes > 0)
-      await Promise.race([this.#written.catch(() => {}), pause(CLOSE_MS, undefined, { ref: false })]);
+    if (this.#writes.size > 0) await Promise.race([this.#writes.settled(), pause(CLOSE_MS, undefined, { ref: false })]);
   }
 }
 

@@ -21,6 +21,7 @@ import type { EraseRule, TopicContent } from '../../../../core/events/erase/eras
 import { readStateEvent, stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { isReader } from '../../../../core/events/plan/config-shape.ts';
 import { replyTopicOf } from '../../../../core/events/topics/names.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import type { CheckedPipeline } from '../config/check-pipelines.ts';
 import type { Config, PipelineConfig } from '../config/pipeline-config.ts';
@@ -299,7 +300,7 @@ export class Erasure {
   #isCompacted(topic: string): boolean {
     const { topics, pipelines } = this.#options.config;
     const { propagator } = topics[topic] ?? pipelines.find((one) => one.topic === topic) ?? {};
-    const policy = Object(propagator?.options).settings?.['cleanup.policy'];
+    const policy = propertiesOf(propertiesOf(propagator?.options).settings)['cleanup.policy'];
     return this.#topics.get(topic)?.type === 'events' && String(policy).includes('compact');
   }
 
