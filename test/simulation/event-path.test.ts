@@ -1,16 +1,20 @@
 /**
  * The scheduler with all parts around it, under a seeded world on a virtual clock: a backlog, timers, long backoffs, dead letters and
- * their redrives, pauses, reloads, rebalances, orderly stops, kills, and events that end the process. Checks E23, E38 and E84 to E89 of core/SPEC.md.
+ * their redrives, pauses, reloads, rebalances, orderly stops, kills, events that end the process, cancels, `setState`, erases,
+ * `onFailure` and a damaged store. Checks E23, E38, E84 to E89, E131, E132, E150 and E160 of core/SPEC.md.
  */
 
+import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
 import { NonRetryableError } from '../../core/events/results/failure.ts';
 import type { Clock, Handler, Handling } from '../../core/hooks/steps.ts';
 import { seededChance } from '../../runtime/app/testing/seeded-chance.ts';
 import { PathRig } from '../support/path-rig.ts';
 import { seedsToPlay } from '../support/seeds.ts';
+import { damageRead, endDamage } from '../support/store-damage.ts';
 import { assert, suite } from '../support/suite.ts';
 
 const t = suite('simulation/event path');
+t.after.each(endDamage);
 t.after.each(() => PathRig.closeAll());
 
 const KEYS = ['a', 'b', 'c', 'd', 'e', 'f'];
@@ -21,8 +25,20 @@ const ATTEMPTS = 5;
 const DEATHS_MAX = 2 + ATTEMPTS;
 
 /** What an event does. A timer does what the event that set it says. */
-type Kind = 'note' | 'arm' | 'arm flaky' | 'arm bad' | 'cancel' | 'flaky' | 'bad' | 'killer' | 'close';
-const KINDS: readonly Kind[] = ['note', 'note', 'note', 'arm', 'arm', 'arm flaky', 'arm bad', 'cancel', 'flaky', 'bad'];
+type Kind = 'note' | 'arm' | 'arm flaky' | 'arm bad' | 'cancel' | 'flaky' | 'bad' | 'rescued' | 'killer' | 'close';
+const KINDS: readonly Kind[] = [
+  'note',
+  'note',
+  'note',
+  'arm',
+  'arm',
+  'arm flaky',
+  'arm bad',
+  'cancel',
+  'flaky',
+  'bad',
+  'rescued',
+];
 
 interface Account {
   readonly seen: readonly string[];
@@ -37,6 +53,12 @@ interface Sent {
   readonly atMs: number;
 }
 
+/** The others return by a redrive. */
+const keepsOrder = ({ kind }: Sent): boolean => kind !== 'bad' && kind !== 'killer';
+
+/** What the seeds have reached, so that no invariant holds only because nothing happened. */
+const reached = new Set<string>();
+
 class World {
   readonly #seed: number;
   readonly #chance: () => number;
@@ -45,6 +67,13 @@ class World {
   /** By event or timer: its last failure. */
   readonly #failures = new Map<string, { readonly atMs: number; readonly attempt: number }>();
   readonly #problems: string[] = [];
+  /** Events that a cancel or an erase has covered. They never start again. */
+  readonly #covered = new Set<string>();
+  /** What no state may have at the end, and what it may lack: a cancel leaves dead letters alone, but not their redrives. */
+  readonly #dropped = new Map<string, 'surely' | 'perhaps'>();
+  /** What `setState` has added to the states. */
+  readonly #added: Pick<Sent, 'id' | 'key'>[] = [];
+  #isKillerErased = false;
   #isPaused = false;
   #deaths = 0;
   /** Whether the causes of all failures are fixed. */
@@ -57,6 +86,7 @@ class World {
     this.#rig = new PathRig({
       handler: (clock) => this.#handler(clock),
       hasState: true,
+      declares: { failures: true },
       settings: { retry, concurrency: 2 },
       pipeline: { inFlightMax: 8 },
       topic: { partitions: 2 },
@@ -72,9 +102,11 @@ class World {
         await this.#send(step === 20 && left === 1 ? 'killer' : this.#pick(KINDS));
       await this.#pass(this.#chance() * 600);
       await this.#disturb();
+      if (this.#seed % 3 !== 0 && this.#isSafe) await this.#repair();
     }
     await this.#setPaused(false);
     await this.#pass(200_000);
+    endDamage();
     await this.#checkEnd();
   }
 
@@ -82,10 +114,12 @@ class World {
     return {
       handle: async ({ id, type, redriveof = id }, handling) => {
         const [kind, own] = [type as Kind, String(redriveof)];
+        this.#check(!this.#covered.has(id), `E131: ${id} starts after its cancel or erase`);
         if (kind === 'killer' && !this.#isFixed && !this.#rig.isDead) this.#onDeath();
         if (kind === 'killer' && !this.#isFixed) await this.#rig.die();
         await this.#work(clock, handling, { id, isFlaky: kind === 'flaky', isBad: kind === 'bad' });
         const { seen, armedBy } = handling.state ?? { seen: [], armedBy: null };
+        if (kind === 'rescued') throw new NonRetryableError('rescue me');
         if (kind === 'close') return { state: null };
         const state = { seen: [...seen, own], armedBy };
         if (kind === 'cancel') return { state: { ...state, armedBy: null }, timers: { t: null } };
@@ -93,11 +127,16 @@ class World {
         const timer = { afterMs: this.#chance() * 2000, data: { id: own, kind } };
         return { state: { ...state, armedBy: own }, timers: { t: timer } };
       },
+      onFailure: ({ event }, { state = { seen: [], armedBy: null } }) => {
+        if (event?.type !== 'rescued') return {};
+        reached.add('onFailure');
+        return { handled: true, state: { ...state, seen: [...state.seen, event.id] } };
+      },
       onTimer: async ({ key, atMs, data }, handling) => {
         const { id, kind } = Object(data);
         const { seen, armedBy } = handling.state ?? { seen: [], armedBy: null };
         const isMissing = (one: Sent): boolean =>
-          one.key === key && one.atMs < atMs && one.kind !== 'bad' && one.kind !== 'killer' && !seen.includes(one.id);
+          one.key === key && one.atMs < atMs && keepsOrder(one) && !this.#dropped.has(one.id) && !seen.includes(one.id);
         this.#check(!this.#sent.some(isMissing), `E86: the timer of ${id} overtook ${this.#sent.find(isMissing)?.id}`);
         this.#check(armedBy === id, `E84: the timer of ${id} was cancelled, or has fired before`);
         await this.#work(clock, handling, {
@@ -143,9 +182,13 @@ class World {
     }
   }
 
-  /** What has failed in the same moment may not have been stored. */
   #onDeath(): void {
     this.#deaths += 1;
+    this.#forgetUnstored();
+  }
+
+  /** What has failed in the same moment may not have been stored. */
+  #forgetUnstored(): void {
     for (const [id, { atMs }] of this.#failures) if (atMs === this.#rig.clock.now()) this.#failures.delete(id);
   }
 
@@ -157,8 +200,7 @@ class World {
   async #disturb(): Promise<void> {
     const rig = this.#rig;
     const luck = this.#chance();
-    // The stop and the reload would wait for a process that has ended.
-    const isSafe = !this.#sent.some(({ kind }) => kind === 'killer') || this.#isKillerSetAside;
+    const isSafe = this.#isSafe;
     if (luck < 0.06) await rig.restart(this.#chance() * 3000);
     else if (luck < 0.1 && isSafe)
       await rig.during(rig.pipelines.stop()).then(() => rig.restart(this.#chance() * 3000));
@@ -168,6 +210,73 @@ class World {
     else if (luck < 0.33) await rig.reassign();
     await this.#revive();
     this.#check((rig.status.state === 'paused') === this.#isPaused, `E88: its state is ${rig.status.state}`);
+  }
+
+  async #repair(): Promise<void> {
+    const [luck, key] = [this.#chance(), this.#pick(KEYS)];
+    const own = this.#sent.filter((one) => one.key === key);
+    if (luck < 0.05) await this.#cancel(key, own);
+    else if (luck < 0.12) for (const last of own.slice(-1)) await this.#cancel(key, [last], last.id);
+    else if (luck < 0.27) await this.#setState(key);
+    else if (luck < 0.31) await this.#erase(key, own);
+    else if (luck < 0.41) {
+      damageRead(Math.ceil(this.#chance() * 20), () => {
+        reached.add('damage');
+        this.#forgetUnstored();
+      });
+    }
+  }
+
+  async #cancel(key: string, covered: readonly Sent[], id?: string): Promise<void> {
+    const open = covered.filter((one) => !this.#dropped.has(one.id));
+    for (const one of open) this.#dropped.set(one.id, 'perhaps');
+    if ((await this.#rig.during(this.#rig.pipelines.cancel('p', { key, ...(id && { id }) }))) > 0)
+      reached.add('cancel');
+    for (const one of covered) this.#covered.add(one.id);
+    const seen = (await this.#stateOf(key))?.seen ?? [];
+    for (const one of open) {
+      if (seen.includes(one.id) || one.kind === 'killer') this.#dropped.delete(one.id);
+      else if (keepsOrder(one)) this.#dropped.set(one.id, 'surely');
+    }
+  }
+
+  /** If `ifState` let a stale state through, the events in between would be missing at the end. */
+  async #setState(key: string): Promise<void> {
+    const id = `set ${this.#added.length}`;
+    const before = await this.#stateOf(key);
+    const state = { seen: [...(before?.seen ?? []), id], armedBy: before?.armedBy ?? null };
+    const outcome = await this.#rig
+      .during(this.#rig.pipelines.setState('p', key, { state }, { ifState: before ?? null }))
+      .then(
+        () => 'set',
+        ({ reason, message }) => (reason === 'conflict' ? reason : message),
+      );
+    this.#check((this.#isPaused ? /paused/ : /^(set|conflict)$/).test(outcome), `setState of ${key}: ${outcome}`);
+    reached.add(outcome);
+    this.#added.push({ id, key });
+    if (outcome !== 'set') this.#dropped.set(id, 'surely');
+  }
+
+  async #erase(key: string, own: readonly Sent[]): Promise<void> {
+    const { pipelines } = this.#rig;
+    await this.#rig.during(pipelines.erase(key));
+    reached.add('erase');
+    this.#isKillerErased ||= own.some(({ kind }) => kind === 'killer');
+    for (const { id } of [...own, ...this.#added.filter((one) => one.key === key)]) {
+      this.#covered.add(id);
+      this.#dropped.set(id, 'surely');
+    }
+    const hasLetters = pipelines.deadLetters('p').some(({ event }) => (event as CloudEvent).partitionkey === key);
+    this.#check(!hasLetters && (await this.#stateOf(key)) === undefined, `E150: ${key} is left after its erase`);
+  }
+
+  async #stateOf(key: string): Promise<Account | undefined> {
+    return (await this.#rig.during(this.#rig.pipelines.keysOf('p').stateOf(key))) as Account | undefined;
+  }
+
+  /** An operation would wait for a process that the killer has ended. */
+  get #isSafe(): boolean {
+    return !this.#sent.some(({ kind }) => kind === 'killer') || this.#isKillerSetAside || this.#isKillerErased;
   }
 
   get #isKillerSetAside(): boolean {
@@ -192,28 +301,17 @@ class World {
     const rig = this.#rig;
     const { letters } = await rig.during(rig.pipelines.redrive({ pipeline: 'p', dryRun: true, shownMax: 1000 }));
     const blamed = letters.filter(({ cause }) => !/: bad$/.test(cause.message)).map(({ event }) => Object(event).type);
-    this.#check(blamed.join() === 'killer', `E87: these were blamed for the crashes: ${blamed}`);
+    this.#check(
+      blamed.join() === (this.#isKillerErased ? '' : 'killer'),
+      `E87: these were blamed for the crashes: ${blamed}`,
+    );
     this.#check(this.#deaths <= 3 * DEATHS_MAX, `E87: the killer has ended ${this.#deaths} processes`);
     this.#isFixed = true;
     await rig.during(rig.pipelines.redrive({ pipeline: 'p', discards: true, filter: { type: 'threadkeeper.timer' } }));
     await rig.during(rig.pipelines.redrive({ pipeline: 'p' }));
     await this.#pass(60_000);
     for (const key of KEYS) {
-      const { seen = [] }: Partial<Account> = Object(await rig.pipelines.keysOf('p').stateOf(key));
-      const own = this.#sent.filter((one) => one.key === key);
-      const inOrder = own.filter(({ kind }) => kind !== 'bad' && kind !== 'killer').map(({ id }) => id);
-      this.#check(
-        seen.toSorted().join() ===
-          own
-            .map(({ id }) => id)
-            .sort()
-            .join(),
-        `E80: key ${key} has seen ${seen}`,
-      );
-      this.#check(
-        seen.filter((id) => inOrder.includes(id)).join() === inOrder.join(),
-        `E23: key ${key} has seen ${seen}`,
-      );
+      this.#checkSeen(key, (await this.#stateOf(key))?.seen ?? []);
       await this.#send('close', key);
     }
     await this.#pass(1000);
@@ -224,6 +322,20 @@ class World {
     );
     this.#check(rig.published.length === this.#sent.length, 'E89: a redrive has reached the topic');
     assert.equal(this.#problems.slice(0, 3), []);
+  }
+
+  #checkSeen(key: string, seen: readonly string[]): void {
+    const counts = ({ id }: Pick<Sent, 'id'>): boolean =>
+      !this.#dropped.has(id) || (this.#dropped.get(id) === 'perhaps' && seen.includes(id));
+    const idsOf = (list: readonly Pick<Sent, 'id' | 'key'>[]) =>
+      list.filter((one) => one.key === key && counts(one)).map(({ id }) => id);
+    const all = idsOf([...this.#sent, ...this.#added]);
+    const inOrder = idsOf(this.#sent.filter(keepsOrder));
+    this.#check(seen.toSorted().join() === all.toSorted().join(), `E80: key ${key} has seen ${seen}, not ${all}`);
+    this.#check(
+      seen.filter((id) => inOrder.includes(id)).join() === inOrder.join(),
+      `E23: key ${key} has seen ${seen}`,
+    );
   }
 
   #pick<Item>(items: readonly Item[]): Item {
@@ -237,12 +349,15 @@ class World {
 }
 
 t(
-  'timers keep their place in time, waits survive, a killer is set aside, and dead letters stay in their pipeline',
+  'timers keep their place in time, waits survive, a killer is set aside, dead letters stay in their pipeline, and repairs lose nothing',
   async () => {
-    for (const seed of seedsToPlay(6)) {
+    const seeds = seedsToPlay(6);
+    for (const seed of seeds) {
       await new World(seed).play();
       await PathRig.closeAll();
     }
+    const missed = ['cancel', 'set', 'conflict', 'erase', 'onFailure', 'damage'].filter((what) => !reached.has(what));
+    if (seeds.length >= 6) assert.equal(missed, []);
   },
 );
 

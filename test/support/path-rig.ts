@@ -19,6 +19,8 @@ import { assert } from './suite.ts';
 export interface PathOptions<State> {
   readonly handler: (clock: Clock) => Handler<State>;
   readonly hasState?: boolean;
+  /** What else the handler declares. */
+  readonly declares?: { readonly failures?: true };
   /** Settings of the handler, of the pipeline, of its topic, and at the top level. */
   readonly settings?: Readonly<Record<string, unknown>>;
   readonly pipeline?: Readonly<Record<string, unknown>>;
@@ -97,6 +99,7 @@ export class PathRig<State = unknown> {
       ...(await this.#config()),
       znodes,
       eventLog: { reader: (name) => eventLog.reader(name), topic: (...asked) => this.#watch(eventLog.topic(...asked)) },
+      localTopics: eventLog.localTopics(),
       seams: { clock, random: seededChance(this.#lives), log, startTimer: (ms, ring) => clock.startTimer(ms, ring) },
       onPublished: (topic, events) => void (topic === 'in' && this.published.push(...events)),
     });
@@ -143,10 +146,11 @@ export class PathRig<State = unknown> {
   }
 
   async #config() {
-    const { handler, hasState = false, settings, pipeline, topic, config } = this.options;
+    const { handler, hasState = false, declares, settings, pipeline, topic, config } = this.options;
     const use = defineHandler<undefined, State>({
       name: `rig-${this.#lives}`,
       ...(hasState && { state: true }),
+      ...declares,
       create: (_, { clock }) => handler(clock),
     });
     const retry = { attempts: 3, delayMs: 100, jitter: 0 };
