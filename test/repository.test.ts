@@ -15,7 +15,7 @@ import {
   sourceOfCompiled,
 } from './support/source-graph.ts';
 import { assert, suite } from './support/suite.ts';
-import { findTestFiles, ON_REQUEST, SOAK } from './support/test-files.ts';
+import { findTestFiles, ON_REQUEST, SLOW_FILES, SOAK } from './support/test-files.ts';
 
 const root = fileURLToPath(new URL('../..', import.meta.url));
 const files = listProjectFiles(root);
@@ -209,7 +209,7 @@ repository('no any, no skipped test and no other word that has no place in our c
 });
 
 repository('every test file is run, by npm test, by a stage of .ci/run or by a soak', () => {
-  const run = [...findTestFiles(root, []), ...findTestFiles(root, [...ON_REQUEST, SOAK])].map(
+  const run = [...findTestFiles(root, []), ...findTestFiles(root, [...ON_REQUEST, ...SLOW_FILES, SOAK])].map(
     ({ name }) => `test/${name}`,
   );
   const looksLikeTest = files.filter((path) => /[.-](test|spec)\.[cm]?[jt]sx?$/.test(path));
@@ -229,7 +229,8 @@ repository('every test file is run, by npm test, by a stage of .ci/run or by a s
   assert.match(ci, /^tests 'npm test' npm test --ignore-scripts$/m);
   const [, more = ''] = /^tests 'all others.*' npm run test:rest --ignore-scripts -- (.+) \\$/m.exec(ci) ?? [];
   const rest = `${packageJson.scripts['test:rest']} ${more}`.split(' ');
-  assertNone(ON_REQUEST.filter((folder) => !rest.includes(folder)));
+  assertNone([...ON_REQUEST, '--slow'].filter((part) => !rest.includes(part)));
+  assertNone(SLOW_FILES.filter((name) => !files.includes(`test/${name}`)));
   const choices = [...ci.matchAll(/^on_new(?:er_lines|est_line)=\(\n([^)]+)\n\)$/gm)];
   assert.is(choices.length, 2);
   const chosen = choices.flatMap(([, choice = '']) =>

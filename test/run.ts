@@ -1,14 +1,15 @@
 /**
- * The test runner: `node dist/test/run.js [--jobs N] [--on NODE=PART,PART …] [part of a path …]`.
+ * The test runner: `node dist/test/run.js [--jobs N] [--slow] [--on NODE=PART,PART …] [part of a path …]`.
  *
  * Runs a few processes at a time, prints a line for each file and the whole output of those that failed, and closes with
  * `N passed, N failed, N skipped`. Without a part of a path it runs what `npm test` runs (support/test-files.ts). A part that no
- * file has fails the run, and so does a run in which no test passed. `--on` adds the files of these parts once more, on the Node.js whose program it names.
+ * file has fails the run, and so does a run in which no test passed. `--slow` adds the files of support/slow-tests.ts.
+ * `--on` adds the files of these parts once more, on the Node.js whose program it names.
  */
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { findTestFiles, groupFiles, type TestFile } from './support/test-files.ts';
+import { findTestFiles, groupFiles, SLOW_FILES, type TestFile } from './support/test-files.ts';
 import { type FileResult, killRunning, runTestFiles } from './support/test-process.ts';
 
 /** Tests wait for timers, disks and other processes: with two a core, a tenth of the processor is idle. Three slow each other down. */
@@ -21,6 +22,7 @@ const root = fileURLToPath(new URL('../..', import.meta.url));
 const { values, positionals: filters } = parseArgs({
   allowPositionals: true,
   options: {
+    slow: { type: 'boolean', default: false },
     on: { type: 'string', multiple: true, default: [] },
     jobs: { type: 'string', default: String(Math.min(JOBS_MAX, Math.ceil(JOBS_A_CORE * availableParallelism()))) },
   },
@@ -40,7 +42,7 @@ for (const signal of ['SIGINT', 'SIGTERM'] as const) {
 }
 
 const files = [
-  ...findKnown(filters),
+  ...findKnown(values.slow ? [...filters, ...SLOW_FILES] : filters),
   ...values.on.flatMap((text) => {
     const [node = '', parts = ''] = text.split('=');
     return findKnown(parts.split(',')).map((file) => ({ ...file, node }));

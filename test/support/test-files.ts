@@ -2,15 +2,17 @@
  * Finds the test files of a run: each test/…/*.test.ts with the compiled file that stands for it under dist/. Sources lead:
  * an output without a source is left over from another branch and never runs; a source without an output is a failure.
  *
- * `npm test` is everything but the folders of `ON_REQUEST`, which are for `npm run test:rest` and .ci/run, and `SOAK`.
+ * `npm test` is everything but the folders of `ON_REQUEST` and the files of `SLOW`, which are for `npm run test:rest` and .ci/run, and `SOAK`.
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, sep } from 'node:path';
+import { SLOW } from './slow-tests.ts';
 
 /**
  * Run only where a filter asks for them: faults break threads, processes and disks for minutes; programs start one process for
  * each command; the others install packages, or need a browser, Apache ZooKeeper, Java and Python. */
 export const ON_REQUEST = ['faults/', 'install/', 'interop/', 'page/', 'programs/'];
+export const SLOW_FILES = SLOW.map((name) => `${name}.test.ts`);
 /** Long tests that `npm run soak -- interop` runs, and CI does not. */
 export const SOAK = 'soak/';
 /** A test that hangs is ended by its suite; this is for a file whose event loop does. */
@@ -103,7 +105,7 @@ export function findTestFiles(root: string, filters: readonly string[]): TestFil
     if (!name.endsWith('.test.ts')) continue;
     const wanted =
       filters.length === 0
-        ? ![...ON_REQUEST, SOAK].some((folder) => name.startsWith(folder))
+        ? ![...ON_REQUEST, SOAK, ...SLOW_FILES].some((start) => name.startsWith(start))
         : filters.some((part) => name.includes(part));
     if (!wanted) continue;
     const compiled = join(root, 'dist', 'test', name.replace(/\.ts$/, '.js'));
