@@ -136,12 +136,12 @@ class World {
   #store(one: ToStore): void {
     const { event: pending, as, dueMs } = one;
     if (pending.status === 'revoked' || pending.status === 'done')
-      return this.#scheduler.index.markNotStored(pending, 'later');
+      return this.#scheduler.index.onNotStored(pending, 'later');
     const id = pending.stored !== null && pending.stored.as > 0 ? pending.stored.id : this.#nextId++;
     const text = waitingText({ dueMs, as, seek: 0 }, pending.delivery);
     this.#release(pending);
     this.#index.set(id, { partition: pending.partition, text });
-    this.#scheduler.markStored(pending, { id, home: 0, as, dueMs, text, bytes: text.length });
+    this.#scheduler.onStored(pending, { id, home: 0, as, dueMs, text, bytes: text.length });
   }
 
   #finish(pending: PendingEvent): void {

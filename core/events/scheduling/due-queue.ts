@@ -8,14 +8,14 @@
 /** The queue writes these fields. An item can be in only one queue. */
 export interface DueItem {
   dueMs: number;
-  turn: number;
+  order: number;
   /** -1 while it is in no queue. */
-  heapIndex: number;
+  heapPosition: number;
 }
 
 export class DueQueue<Item extends DueItem> {
   #heap: Item[] = [];
-  #turn = 0;
+  #order = 0;
 
   get size(): number {
     return this.#heap.length;
@@ -34,22 +34,22 @@ export class DueQueue<Item extends DueItem> {
   /** Adds the item, or moves it if it is in the queue. */
   add(dueMs: number, item: Item): void {
     this.remove(item);
-    this.#turn += 1;
+    this.#order += 1;
     item.dueMs = dueMs;
-    item.turn = this.#turn;
+    item.order = this.#order;
     this.#heap.push(item);
     this.#rise(item, this.#heap.length - 1);
   }
 
   /** Does nothing if the item is not in the queue. */
   remove(item: Item): void {
-    const at = item.heapIndex;
+    const at = item.heapPosition;
     if (at < 0) return;
-    item.heapIndex = -1;
+    item.heapPosition = -1;
     const last = this.#heap.pop();
     if (last === undefined || last === item) return;
     this.#rise(last, at);
-    this.#sink(last, last.heapIndex);
+    this.#sink(last, last.heapPosition);
   }
 
   /** Removes the first item if it is due by then. */
@@ -65,7 +65,7 @@ export class DueQueue<Item extends DueItem> {
     while (at > 0) {
       const parent = this.#heap[(at - 1) >>> 1];
       if (parent === undefined || !isBefore(item, parent)) break;
-      const free = parent.heapIndex;
+      const free = parent.heapPosition;
       this.#put(parent, at);
       at = free;
     }
@@ -79,7 +79,7 @@ export class DueQueue<Item extends DueItem> {
       const right = this.#heap[2 * at + 2];
       const child = left !== undefined && right !== undefined && isBefore(right, left) ? right : left;
       if (child === undefined || !isBefore(child, item)) break;
-      const free = child.heapIndex;
+      const free = child.heapPosition;
       this.#put(child, at);
       at = free;
     }
@@ -88,10 +88,10 @@ export class DueQueue<Item extends DueItem> {
 
   #put(item: Item, at: number): void {
     this.#heap[at] = item;
-    item.heapIndex = at;
+    item.heapPosition = at;
   }
 }
 
 function isBefore(a: DueItem, b: DueItem): boolean {
-  return a.dueMs < b.dueMs || (a.dueMs === b.dueMs && a.turn < b.turn);
+  return a.dueMs < b.dueMs || (a.dueMs === b.dueMs && a.order < b.order);
 }

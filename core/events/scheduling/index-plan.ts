@@ -75,7 +75,7 @@ export class IndexPlan {
 
   /**
    * Picks the long queues that will not give their credits back soon.
-   * @param isOutage  whether nothing succeeds at the moment: the backlog then stays in its topic
+   * @param isOutage  whether nothing succeeds now: the backlog then stays in its topic
    */
   relieve(elapsedMs: number, { meanMs, isOutage }: { readonly meanMs: number; readonly isOutage: boolean }): void {
     if (this.policy !== 'all') return;
@@ -86,7 +86,7 @@ export class IndexPlan {
     }
   }
 
-  /** The next events to store, at most `max`; each queue's in order. Answer each with `Scheduler.markStored` or `markNotStored`. */
+  /** The next events to store, at most `max`; each queue's in order. Answer each with `Scheduler.onStored` or `onNotStored`. */
   take(max: number): readonly ToStore[] {
     const taken: ToStore[] = [];
     for (const queue of this.#wanted) {
@@ -104,7 +104,7 @@ export class IndexPlan {
   }
 
   /** The index did not take the event. @param again  whether to offer it again later */
-  markNotStored(event: PendingEvent, again: 'later' | 'never'): void {
+  onNotStored(event: PendingEvent, again: 'later' | 'never'): void {
     event.isStoring = false;
     if (event.status === 'done' || again === 'never') return;
     if (event.status === 'delayed') this.wantDelayed(event);

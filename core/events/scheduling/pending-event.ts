@@ -40,7 +40,7 @@ export type Status =
   | 'committing'
   /** Running or committing, on top of a result that was refused. Its own result is discarded, and it runs again. */
   | 'stale'
-  /** Running or committing, but its partition has moved. Its result is discarded, and the new owner gets it. */
+  /** Running or committing, but its partition has moved. Its result is discarded, and its new member gets it. */
   | 'revoked'
   | 'done';
 
@@ -91,13 +91,13 @@ const TRANSITIONS: Readonly<Record<Status, Readonly<Partial<Record<Input, Status
 /** A row of the table, linked to the next ones. Looking statuses up by their names would take longer than the rest of the scheduler. */
 interface Row {
   readonly status: Status;
-  readonly index: number;
+  readonly number: number;
   readonly next: Map<string, Row>;
 }
 
 const STATUSES = Object.keys(TRANSITIONS) as readonly Status[];
 const ROWS = Object.fromEntries(
-  STATUSES.map((status, index) => [status, { status, index, next: new Map() }]),
+  STATUSES.map((status, number) => [status, { status, number, next: new Map() }]),
 ) as Readonly<Record<Status, Row>>;
 for (const status of STATUSES) {
   for (const [input, to] of Object.entries(TRANSITIONS[status])) ROWS[status].next.set(input, ROWS[to]);
@@ -134,8 +134,8 @@ export class PendingEvent implements DueItem {
   queue: object | null = null;
   /** While it is in a due queue: when its wait ends, in wall time. */
   dueMs = 0;
-  turn = 0;
-  heapIndex = -1;
+  order = 0;
+  heapPosition = -1;
   #delivery: Delivery | null;
 
   /** @param delivery  null for a stored event, or a timer that is not due */
@@ -193,16 +193,16 @@ export class PendingEvent implements DueItem {
 
 /** A number for each status, which you read by its name. */
 class Tally {
-  readonly byIndex = new Float64Array(STATUSES.length);
+  readonly byRow = new Float64Array(STATUSES.length);
 
-  add({ index }: Row, more: number): void {
-    this.byIndex[index] = (this.byIndex[index] ?? 0) + more;
+  add({ number }: Row, more: number): void {
+    this.byRow[number] = (this.byRow[number] ?? 0) + more;
   }
 }
-for (const { status, index } of Object.values(ROWS)) {
+for (const { status, number } of Object.values(ROWS)) {
   Object.defineProperty(Tally.prototype, status, {
     get(this: Tally) {
-      return this.byIndex[index];
+      return this.byRow[number];
     },
   });
 }

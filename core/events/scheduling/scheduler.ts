@@ -444,7 +444,7 @@ export class Scheduler {
   }
 
   /** The index has the event now, and its offset is committed. */
-  markStored(event: PendingEvent, stored: StoredEvent): void {
+  onStored(event: PendingEvent, stored: StoredEvent): void {
     event.isStoring = false;
     if (event.status === 'done') return;
     const queue = event.queue === null ? null : queueOf(event);
@@ -556,7 +556,7 @@ export class Scheduler {
   }
 
   /**
-   * The delivery's own key's timer goes first if it came due before the delivery was stored. One other timer takes its turn, so
+   * The delivery's own key's timer goes first if it came due before the delivery was stored. One other timer joins too, so
    * that a backlog of events cannot starve the timers.
    */
   #admitTimersBefore({ partition, key, offset }: Delivery, now: Moment): void {

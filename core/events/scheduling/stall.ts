@@ -95,7 +95,7 @@ function noRoom({ counts: { retrying, delayed, parked }, indexProblem }: StallFa
   };
 }
 
-/** Timers that are due, and have not had their turn yet. */
+/** Timers that are due, and have not fired yet. */
 export interface LateTimers {
   /** The number of keys with such a timer. */
   readonly keys: number;
@@ -113,7 +113,7 @@ export interface LateTimers {
   readonly detail: string;
 }
 
-/** A partition needs a moment to report its end. */
+/** A partition needs some time to report its end. */
 const LATE_MIN_MS = 1000;
 
 /** Returns null if no timer is a second late. */

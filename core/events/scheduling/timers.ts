@@ -91,7 +91,7 @@ export class Timers {
   readonly #partitions = new Map<number, PartitionTimers>();
   /** Partitions with overdue timers that wait for a mark, or for the events before it. */
   readonly #behind = new Set<number>();
-  /** Partitions with overdue timers that may join their queues. They take turns. */
+  /** Partitions with overdue timers that may join their queues. They alternate. */
   readonly #released = new Set<PartitionTimers>();
 
   constructor(counts: StatusCounts, due: DueQueue<PendingEvent>) {

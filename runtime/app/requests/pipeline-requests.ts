@@ -10,7 +10,7 @@ import {
   type RedriveOptions,
   type RedriveReport,
 } from '../../events/pipeline/dead-letters/redrive.ts';
-import { RELEASE_MODES } from '../../events/pipeline/sink/executor.ts';
+import { RELEASE_MODES } from '../../events/pipeline/executor/executor.ts';
 import type { KeyState, TimerOfKey } from '../../events/pipeline/state/key-states.ts';
 import type { ParkedEvent, PipelineStatus } from '../../events/pipeline/status/pipeline-status.ts';
 import type { Runtime } from '../runtime.ts';

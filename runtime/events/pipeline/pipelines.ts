@@ -6,10 +6,10 @@
  *     source.ts             runs the generator, and completes and checks its events
  *     checkpoint.ts         publishes them together with the generator's checkpoint
  *     topic.ts              gives them to the propagator, and shows them to observers
- *     sink/intake.ts        pulls as many as it has credits for, and gives them to the scheduler (core/events/scheduling)
- *     sink/executor.ts      starts it, and decides what follows from the outcome: a commit, a retry, or a dead letter
+ *     intake/intake.ts        pulls as many as it has credits for, and gives them to the scheduler (core/events/scheduling)
+ *     executor/executor.ts      starts it, and decides what follows from the outcome: a commit, a retry, or a dead letter
  *     handler/              slot-runner.ts sends it to a thread, and slots.ts calls the handler
- *     sink/committer.ts     commits effects, emitted events (topics.ts), state and offsets in one marked-transaction.ts
+ *     commit/committer.ts     commits effects, emitted events (topics.ts), state and offsets in one marked-transaction.ts
  *
  * Start: load plugins, check, hooks `init`, create topics, sources and sinks, hooks `start`, let events flow.
  * Reload: replace what differs, stage by stage, while the rest keeps running (reload/).
@@ -51,6 +51,7 @@ import type { Config, PipelineConfig } from './config/pipeline-config.ts';
 import { type GeneratorLease, runsHere, type SharingNames } from './config/sharing.ts';
 import { DEAD_LETTERS_MAX } from './dead-letters/dead-letters.ts';
 import { type RedriveOptions, type RedriveReport, redrive } from './dead-letters/redrive.ts';
+import type { ReleaseMode } from './executor/executor.ts';
 import { startPoolsEarly } from './handler/handler-pool.ts';
 import { StateSetter } from './keys/state-setter.ts';
 import { keysWithTimeline, type TimelineOptions, timelineOf } from './keys/timelines.ts';
@@ -68,7 +69,6 @@ import type { ReloadOptions, ReloadOutcome } from './reload/reload.ts';
 import { Requests, type RunningEvents } from './requests/requests.ts';
 import { schemasOf } from './schemas/schemas.ts';
 import type { TopicSchema } from './schemas/topic-schema.ts';
-import type { ReleaseMode } from './sink/executor.ts';
 import type { KeyStates } from './state/key-states.ts';
 import type { ParkedEvent, PipelinesStatus, TopicStatus } from './status/pipeline-status.ts';
 import { ownTopicPath } from './topics/own-topic.ts';

@@ -3,7 +3,7 @@
  * behind poison events, and cancels events.
  */
 
-import type { ReleaseMode } from '../../../events/pipeline/sink/executor.ts';
+import type { ReleaseMode } from '../../../events/pipeline/executor/executor.ts';
 import type { ParkedEvent, PipelineStatus } from '../../../events/pipeline/status/pipeline-status.ts';
 import { type AskFlags, ask, asking, askStream, printAnswer } from '../asking.ts';
 import { ExitCode } from '../exit-code.ts';

@@ -15,7 +15,7 @@ import type { Subscription } from '../../../../core/hooks/steps.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { TopicEvents } from '../effects/transaction.ts';
 import type { TransactionWriter } from '../effects/transaction-writer.ts';
-import type { Intake } from '../sink/intake.ts';
+import type { Intake } from '../intake/intake.ts';
 import type { Encoded } from '../state/pipeline-store.ts';
 import type { Topic } from '../topics/topic.ts';
 import type { Topics } from '../topics/topics.ts';

@@ -13,7 +13,7 @@ import type { Seams } from '../../shared/seams.ts';
 import type { Znodes } from '../../shared/znodes.ts';
 import { foldEffects } from './effect-plan.ts';
 import { MarkedTransaction, type TransactionGround } from './marked-transaction.ts';
-import { type Marks, NO_MARKS, openPart } from './transaction.ts';
+import { NO_WRITES, openPart, type TopicWrites } from './transaction.ts';
 import { ZnodeCache } from './znode-cache.ts';
 
 interface TransactionWriterOptions {
@@ -58,12 +58,12 @@ export class TransactionWriter {
   }
 
   /**
-   * Resolves once all effects and marks are applied. Rejects if they cannot be (an invalid path, a znode that does not
+   * Resolves once all effects and writes are applied. Rejects if they cannot be (an invalid path, a znode that does not
    * hold a JSON object, fenced deliveries). Also rejects if the writer closes first, and the outcome is then unknown.
    */
-  apply(effects: readonly ZnodeEffect[], marks: Marks = NO_MARKS): Promise<void> {
-    if (effects.length === 0 && marks.publishes.length === 0 && marks.settles.length === 0) return Promise.resolve();
-    const applied = this.#last.then(() => this.#write(effects, marks));
+  apply(effects: readonly ZnodeEffect[], writes: TopicWrites = NO_WRITES): Promise<void> {
+    if (effects.length === 0 && writes.publishes.length === 0 && writes.settles.length === 0) return Promise.resolve();
+    const applied = this.#last.then(() => this.#write(effects, writes));
     this.#last = applied.catch(() => {}); // the caller gets the error
     return applied;
   }
@@ -73,14 +73,14 @@ export class TransactionWriter {
     this.#closing.abort(new Error(`pipeline ${this.#ground.pipeline} was closed`));
   }
 
-  async #write(effects: readonly ZnodeEffect[], marks: Marks): Promise<void> {
+  async #write(effects: readonly ZnodeEffect[], writes: TopicWrites): Promise<void> {
     const { signal } = this.#closing;
     signal.throwIfAborted();
     this.#sequence += 1;
     await new MarkedTransaction(this.#ground, {
       number: JSON.stringify({ run: this.#run, commit: this.#sequence }),
       changes: foldEffects(effects),
-      openPart: () => openPart({ marks, subscription: this.#subscription, fence: this.#fence, signal }),
+      openPart: () => openPart({ writes, subscription: this.#subscription, fence: this.#fence, signal }),
     }).run();
   }
 }

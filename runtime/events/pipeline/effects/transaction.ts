@@ -26,7 +26,7 @@ export interface TopicEvents {
 }
 
 /** What a transaction publishes and settles. */
-export interface Marks {
+export interface TopicWrites {
   readonly publishes: readonly TopicEvents[];
   /** Deliveries to settle. Empty if the subscription has no `progress`. */
   readonly settles: readonly Delivery[];
@@ -39,10 +39,10 @@ export interface Marks {
   readonly isCurrent?: () => boolean;
 }
 
-export const NO_MARKS: Marks = Object.freeze({ publishes: [], settles: [] });
+export const NO_WRITES: TopicWrites = Object.freeze({ publishes: [], settles: [] });
 
 interface PartRequest {
-  readonly marks: Marks;
+  readonly writes: TopicWrites;
   readonly subscription: Subscription | null;
   /** An op that fails once another process may do the same work; throws a FencedError when that is known. Default: none. */
   readonly fence?: (() => ZnodeOp) | null;
@@ -50,9 +50,9 @@ interface PartRequest {
 }
 
 /** @throws FencedError for a duplicate delivery, or a lost hold; any error of the propagators. Nothing stays prepared then */
-export async function openPart({ marks, subscription, fence = null, signal }: PartRequest): Promise<TransactionPart> {
+export async function openPart({ writes, subscription, fence = null, signal }: PartRequest): Promise<TransactionPart> {
   const parts: TransactionPart[] = fence === null ? [] : [{ ops: [fence()], committed() {}, aborted() {} }];
-  const { publishes, settles, guards = [], isCurrent } = marks;
+  const { publishes, settles, guards = [], isCurrent } = writes;
   rejectDuplicates(settles);
   try {
     for (const { topic, events } of byTopic(publishes)) parts.push(await topic.prepare(events, signal));

@@ -4,10 +4,10 @@
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
+import type { Commits, Erased } from '../commit/commit.ts';
+import type { Executor } from '../executor/executor.ts';
 import type { HandlerRunner } from '../handler/handler-runner.ts';
-import type { Commits, Erased } from '../sink/commit.ts';
-import type { Executor } from '../sink/executor.ts';
-import type { Intake } from '../sink/intake.ts';
+import type { Intake } from '../intake/intake.ts';
 import { removalOf } from '../state/pipeline-store.ts';
 
 /** Tombstones in one commit, unless the topic takes fewer at once. */

@@ -33,13 +33,13 @@ export interface HandlerRunner {
   tick?: (() => Promise<DoneOutcome | null>) | undefined;
   /** Like `tick`, but deletes some of the keys' entries. Null if it has no more. Only operators have it. */
   erase?(keys: ReadonlySet<string>): Promise<DoneOutcome | null>;
-  readonly entryOwners?: EntryOwners;
+  readonly entryKeyFinders?: EntryKeyFinders;
   /** Ends running events. Idempotent. */
   close(): Promise<void>;
 }
 
 /** The `keyOfEntry` of each operator with state, by its name in the change log. Null if it has none. */
-export type EntryOwners = ReadonlyMap<string, ((name: string) => string | null) | null>;
+export type EntryKeyFinders = ReadonlyMap<string, ((name: string) => string | null) | null>;
 
 export interface RunnerLoad {
   /** How many events, or batches, can run at once, and how many do. */

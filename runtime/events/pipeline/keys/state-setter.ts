@@ -12,7 +12,7 @@ import type { Seams } from '../../shared/seams.ts';
 import { redrivesPath } from '../dead-letters/resend.ts';
 import type { TopicEvents } from '../effects/transaction.ts';
 import type { TransactionWriter } from '../effects/transaction-writer.ts';
-import type { Intake } from '../sink/intake.ts';
+import type { Intake } from '../intake/intake.ts';
 import type { Encoded } from '../state/pipeline-store.ts';
 
 const BATCH_CHARS_MAX = 1 << 20;

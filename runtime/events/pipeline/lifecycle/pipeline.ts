@@ -11,8 +11,8 @@
 import type { ParkedSelection } from '../../../../core/events/scheduling/scheduler.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import type { DeadLetters } from '../dead-letters/dead-letters.ts';
-import type { ReleaseMode } from '../sink/executor.ts';
-import type { Intake } from '../sink/intake.ts';
+import type { ReleaseMode } from '../executor/executor.ts';
+import type { Intake } from '../intake/intake.ts';
 import type { Sink } from '../sink/sink.ts';
 import type { Source } from '../source/source.ts';
 import type { OperatorStates } from '../state/operator-states.ts';

@@ -214,7 +214,7 @@ export class Erasure {
   async #operatorEntries(topic: string, left: NotErased[]): Promise<readonly string[]> {
     const { running, services } = this.#options;
     const { name = '' } = this.#configs.find(({ storedName }) => stateTopicOf(storedName) === topic) ?? {};
-    const owners = running.get(name)?.stages.sink?.sink.entryOwners;
+    const owners = running.get(name)?.stages.sink?.sink.entryKeyFinders;
     if (owners === undefined) return [];
     const [entries, removed] = [new Set<string>(), new Set<string>()];
     for await (const events of services.topics.get(topic)?.propagator.scan?.(services.closing) ?? []) {
@@ -256,7 +256,7 @@ export class Erasure {
       const sink = stages.sink?.sink;
       if (sink?.intake.topic.propagator.partitionCount !== undefined && !sink.intake.hasAllPartitions)
         left.push({ kind: 'process', detail: `other processes run partitions of pipeline ${name}: erase there too` });
-      for (const [operator, keyOfEntry] of sink?.entryOwners ?? []) {
+      for (const [operator, keyOfEntry] of sink?.entryKeyFinders ?? []) {
         const detail = `operator ${operator} of pipeline ${name} keeps its state, because it has no keyOfEntry`;
         if (keyOfEntry === null) left.push({ kind: 'operator', detail });
       }

@@ -13,11 +13,11 @@ import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { RepliedResult } from '../../../../core/events/results/reply.ts';
 import { Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
 import { momentOf, type Seams } from '../../shared/seams.ts';
+import type { Commit } from '../commit/commit.ts';
 import type { HandlerConfig } from '../config/pipeline-config.ts';
+import { Executor } from '../executor/executor.ts';
 import type { HandlerRunner, RunnerLoad } from '../handler/handler-runner.ts';
 import { joined, type StepName } from '../handler/outcome.ts';
-import type { Commit } from '../sink/commit.ts';
-import { Executor } from '../sink/executor.ts';
 
 interface HandlerStageOptions {
   readonly pipeline: string;

@@ -32,7 +32,7 @@ import type { StepContext, Subscription } from '../../../../core/hooks/steps.ts'
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import type { Seams } from '../../shared/seams.ts';
 import { type CheckedPipeline, makeStep } from '../config/check-pipelines.ts';
-import type { EntryOwners, HandlerRunner, RunnerLoad, RunSource } from '../handler/handler-runner.ts';
+import type { EntryKeyFinders, HandlerRunner, RunnerLoad, RunSource } from '../handler/handler-runner.ts';
 import type { DoneOutcome, Outcome } from '../handler/outcome.ts';
 import { changesOf, OperatorStates } from '../state/operator-states.ts';
 import type { StateTopic } from '../state/state-topic.ts';
@@ -49,7 +49,7 @@ interface OperatorRunnerOptions {
   readonly storedName: string;
   readonly topic: string;
   readonly chain: OperatorChain;
-  readonly entryOwners: EntryOwners;
+  readonly entryKeyFinders: EntryKeyFinders;
   readonly subscription: Subscription;
   readonly states: OperatorStates;
   readonly changeLog: StateTopic | null;
@@ -120,8 +120,8 @@ class OperatorRunner implements HandlerRunner {
     return this.#options.states;
   }
 
-  get entryOwners(): EntryOwners {
-    return this.#options.entryOwners;
+  get entryKeyFinders(): EntryKeyFinders {
+    return this.#options.entryKeyFinders;
   }
 
   async ready(): Promise<void> {
@@ -433,7 +433,7 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     storedName,
     topic,
     chain: new OperatorChain(links, (event) => topics.complete(event, `/pipelines/${storedName}`)),
-    entryOwners: entryOwnersOf(links),
+    entryKeyFinders: entryKeyFindersOf(links),
     subscription,
     states:
       changeLog === null && parts.states
@@ -459,7 +459,7 @@ async function makeStage({ checked, context }: OperatorParts, seams: Seams, sign
   return new HandlerStage({ pipeline: config.name, step, handler: settings, runner, seams, signal });
 }
 
-function entryOwnersOf(links: readonly ChainLink[]): EntryOwners {
+function entryKeyFindersOf(links: readonly ChainLink[]): EntryKeyFinders {
   const names = loggedNames(links);
   return new Map(
     links.flatMap(({ operator, isStateless }, at) =>

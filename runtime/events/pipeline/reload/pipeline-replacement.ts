@@ -16,9 +16,9 @@ import { isSame } from '../../../../core/events/plan/differences.ts';
 import { type PipelineChange, type Stage, withoutCode } from '../../../../core/events/plan/plan.ts';
 import type { CheckedPipeline } from '../config/check-pipelines.ts';
 import type { LettersTopic } from '../dead-letters/dead-letters.ts';
+import type { Intake } from '../intake/intake.ts';
 import { joinGroup, lettersTopicOf, makeStages, type PipelineServices } from '../lifecycle/make-pipeline.ts';
 import type { Pipeline, Stages } from '../lifecycle/pipeline.ts';
-import type { Intake } from '../sink/intake.ts';
 import type { OperatorStates } from '../state/operator-states.ts';
 import type { Topic } from '../topics/topic.ts';
 

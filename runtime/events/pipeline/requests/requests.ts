@@ -5,7 +5,7 @@
  * transaction also writes the reply to the pipeline's reply topic. We read that topic only where several processes share the pipeline.
  *
  * With `onDuplicate: 'reply'`, a request and its duplicates wait for the same `replyid`. A duplicate whose first request this
- * process has handled is answered here, and never published. sink/duplicates.ts finds the others.
+ * process has handled is answered here, and never published. duplicates/duplicates.ts finds the others.
  */
 
 import { createHash } from 'node:crypto';

@@ -24,21 +24,21 @@ import { presentEntries } from '../../../../core/events/timeline/present.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { momentOf, type Seams } from '../../shared/seams.ts';
+import { Cancels } from '../cancels/cancels.ts';
+import { Committer, type Replies } from '../commit/committer.ts';
 import type { HandlingConfig } from '../config/pipeline-config.ts';
 import type { DeadLetters } from '../dead-letters/dead-letters.ts';
+import { Duplicates } from '../duplicates/duplicates.ts';
 import type { TransactionWriter } from '../effects/transaction-writer.ts';
 import { eraseInSink } from '../erase/erase-in-sink.ts';
-import type { EntryOwners, HandlerRunner } from '../handler/handler-runner.ts';
+import { Executor, type ReleaseMode } from '../executor/executor.ts';
+import type { EntryKeyFinders, HandlerRunner } from '../handler/handler-runner.ts';
 import type { StepName } from '../handler/outcome.ts';
+import type { Intake, IntakeReader } from '../intake/intake.ts';
 import type { SinkCounts, SinkStatus } from '../status/pipeline-status.ts';
 import type { TimelineWriter } from '../timeline/timeline-writer.ts';
 import type { Topics } from '../topics/topics.ts';
-import { Cancels } from './cancels.ts';
-import { Committer, type Replies } from './committer.ts';
-import { Duplicates } from './duplicates.ts';
-import { Executor, type ReleaseMode } from './executor.ts';
 import { FlowMonitor } from './flow-monitor.ts';
-import type { Intake, IntakeReader } from './intake.ts';
 
 /** An alarm set for later than this fires early and checks again: delayed events wait for wall time, and the clock may be set. */
 const ALARM_MAX_MS = 60_000;
@@ -226,7 +226,7 @@ export class Sink implements IntakeReader {
     };
   }
 
-  /** Null unless timers are due and wait for their turn. */
+  /** Null unless timers are due and have not fired. */
   lateTimers(): LateTimers | null {
     const { seams, hasState } = this.#options;
     if (this.#scheduler.counts.overdue === 0) return null;
@@ -343,8 +343,8 @@ export class Sink implements IntakeReader {
     return this.#duplicates.replyTo(replyId);
   }
 
-  get entryOwners(): EntryOwners | undefined {
-    return this.#options.runner.entryOwners;
+  get entryKeyFinders(): EntryKeyFinders | undefined {
+    return this.#options.runner.entryKeyFinders;
   }
 
   /** Ends the events of these keys, and deletes their records. Close the intake's gate first. Resolves early on closing. */

@@ -7,7 +7,7 @@ import type { Note } from '../../../../core/events/state/record-format.ts';
 import { type Ended, entryName, entryText, stampAfter } from '../../../../core/events/timeline/entry.ts';
 import { timelineEventOf } from '../../../../core/events/timeline/present.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
-import type { Commit } from '../sink/commit.ts';
+import type { Commit } from '../commit/commit.ts';
 import type { PipelineStore } from '../state/pipeline-store.ts';
 import type { Emission } from '../topics/topics.ts';
 

@@ -5,7 +5,7 @@ import { assert, suite } from '../../../../support/suite.ts';
 const due = suite('core/events/scheduling/due-queue');
 
 function item(): DueItem {
-  return { dueMs: 0, turn: 0, heapIndex: -1 };
+  return { dueMs: 0, order: 0, heapPosition: -1 };
 }
 
 due('items come out when they are due, and those of one time in the order in which they were added', () => {

@@ -64,7 +64,7 @@ const retryAt = (atMs: number) => ({ atMs, attempt: 2, isAlone: false, outage: n
 function store(scheduler: Scheduler): number[] {
   const wanted = scheduler.index.take(100);
   for (const [id, { event, as, dueMs }] of wanted.entries())
-    scheduler.markStored(event, { id, home: 0, as, dueMs, text: null, bytes: 10 });
+    scheduler.onStored(event, { id, home: 0, as, dueMs, text: null, bytes: 10 });
   return offsets(wanted.map(({ event }) => event));
 }
 

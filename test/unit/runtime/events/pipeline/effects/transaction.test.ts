@@ -237,7 +237,7 @@ transaction('topics are prepared in the order of their names, whichever is emitt
     },
   });
   const publishes = ['b', 'a', 'b'].map((name) => ({ topic: named(name), events: [event(1)] }));
-  await openPart({ marks: { publishes, settles: [] }, subscription: null, signal });
+  await openPart({ writes: { publishes, settles: [] }, subscription: null, signal });
   assert.equal(order, ['a', 'b']);
 });
 
@@ -256,7 +256,7 @@ transaction('if one topic cannot prepare, those before it are aborted', async ()
   };
   const bad = { name: 'b', batchMax: 10, prepare: () => Promise.reject(new Error('disk full')) };
   const publishes = [good, bad].map((topic) => ({ topic, events: [event(1)] }));
-  await assert.rejects(openPart({ marks: { publishes, settles: [] }, subscription: null, signal }), /disk full/);
+  await assert.rejects(openPart({ writes: { publishes, settles: [] }, subscription: null, signal }), /disk full/);
   assert.is(aborted, 1);
 });
 

@@ -34,14 +34,14 @@ import {
 import type { UncommittedKeys } from '../../../../core/events/state/uncommitted-keys.ts';
 import { CauseLog } from '../../shared/pipeline-log.ts';
 import { momentOf, type Seams } from '../../shared/seams.ts';
+import { addressOf, type Commit, type CommitListener, type Commits } from '../commit/commit.ts';
 import type { HandlingConfig } from '../config/pipeline-config.ts';
 import { letterOf } from '../dead-letters/dead-letters.ts';
+import type { Duplicates } from '../duplicates/duplicates.ts';
 import type { HandlerRunner, Run, RunSource } from '../handler/handler-runner.ts';
 import type { DoneOutcome, FailedOutcome, Outcome, StepName } from '../handler/outcome.ts';
+import type { CrashGuard } from '../intake/crash-guard.ts';
 import type { TimelineWriter } from '../timeline/timeline-writer.ts';
-import { addressOf, type Commit, type CommitListener, type Commits } from './commit.ts';
-import type { CrashGuard } from './crash-guard.ts';
-import type { Duplicates } from './duplicates.ts';
 
 const NOTHING = Object.freeze({});
 
@@ -86,7 +86,7 @@ interface ExecutorOptions {
   /** The hooks `handling` and `handled`. */
   readonly observers: { readonly starting: Observer; readonly handled: Observer } | null;
   readonly seams: Seams;
-  /** Something has ended or become free, outside a call from the owner. */
+  /** Something has ended or become free, outside a call from the sink. */
   readonly onChange: () => void;
 }
 

@@ -1,5 +1,5 @@
 /**
- * The committer's turn for the index of waiting events: one transaction writes their records and commits their offsets (E80).
+ * Moves events to the index of waiting events: one transaction writes their records and commits their offsets (E80).
  *
  * Whatever cannot move stays where it is, with its credit, and `problem` says why.
  */
@@ -10,8 +10,8 @@ import type { PendingEvent } from '../../../../core/events/scheduling/pending-ev
 import { AS_DELAYED, type StoreRecord } from '../../../../core/events/state/record-format.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { TransactionWriter } from '../effects/transaction-writer.ts';
+import type { Intake } from '../intake/intake.ts';
 import type { Encoded } from '../state/pipeline-store.ts';
-import type { Intake } from './intake.ts';
 
 const EVENTS_MAX = 2000;
 const BYTES_MAX = 4 << 20;
@@ -72,7 +72,7 @@ export class IndexMoves {
       if (store.kind === 'memory') this.#warnOfLoss([...moves.values()]);
     } catch (error) {
       feed.onCleanedUp(cleared, false);
-      for (const event of moves.keys()) scheduler.index.markNotStored(event, 'later');
+      for (const event of moves.keys()) scheduler.index.onNotStored(event, 'later');
       this.#againAtMs = seams.clock.elapsedMs() + AGAIN_MS;
       if (!(error instanceof FencedError) && !signal.aborted)
         this.#report('refused', `topic ${store.topic.name} refuses them: ${String(error)}`);
@@ -97,7 +97,7 @@ export class IndexMoves {
         else if (settles.length > 0) await intake.subscription.settle(settles);
         // Before the store has them, or the feed could take a second copy.
         for (const [event, { stored }] of moves) {
-          scheduler.markStored(event, stored);
+          scheduler.onStored(event, stored);
           feed.onStored(event, stored);
         }
       },
@@ -115,13 +115,13 @@ export class IndexMoves {
     for (const one of wanted) {
       const { event } = one;
       if (isFull || bytes > BYTES_MAX || cut.has(event.queue)) {
-        scheduler.index.markNotStored(event, cut.has(event.queue) ? 'never' : 'later');
+        scheduler.index.onNotStored(event, cut.has(event.queue) ? 'never' : 'later');
         continue;
       }
       const encoded = store.encode(one, subscription.seekOf?.(event.partition) ?? 0);
       if (typeof encoded === 'string') {
         if (event.queue !== null) cut.add(event.queue);
-        scheduler.index.markNotStored(event, 'never');
+        scheduler.index.onNotStored(event, 'never');
         this.#report('unfit', `event ${event.partition}/${event.delivery.offset} cannot be stored: ${encoded}`);
         continue;
       }
@@ -129,7 +129,7 @@ export class IndexMoves {
       // A delayed event takes no memory once it is on disk.
       if (one.as !== AS_DELAYED || !store.mirror.isOnDisk) kept += encoded.stored.bytes;
       isFull = kept > 0 && kept > storeRoom;
-      if (isFull) scheduler.index.markNotStored(event, 'later');
+      if (isFull) scheduler.index.onNotStored(event, 'later');
       else moves.set(event, encoded);
     }
     if (!isFull) return moves;

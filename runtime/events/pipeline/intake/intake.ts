@@ -23,11 +23,11 @@ import type { Subscription } from '../../../../core/hooks/steps.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { momentOf, type Seams } from '../../shared/seams.ts';
-import { KeyGate } from '../erase/key-gate.ts';
 import type { PipelineStore } from '../state/pipeline-store.ts';
 import type { Topic } from '../topics/topic.ts';
 import { CrashGuard, type CrashGuardPlace } from './crash-guard.ts';
 import { EndMarks } from './end-marks.ts';
+import { KeyGate } from './key-gate.ts';
 import { StoreFeed } from './store-feed.ts';
 
 /** After this many pulls the event loop gets a turn, in case neither propagator nor handler ever waits. */

@@ -26,17 +26,17 @@ import { pauseAfter } from '../../../kit/retry.ts';
 import { CauseLog } from '../../shared/pipeline-log.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { DeadLetters } from '../dead-letters/dead-letters.ts';
+import type { Duplicates } from '../duplicates/duplicates.ts';
 import type { TopicEvents } from '../effects/transaction.ts';
 import type { TransactionWriter } from '../effects/transaction-writer.ts';
 import type { StepName } from '../handler/outcome.ts';
+import type { Intake } from '../intake/intake.ts';
 import { removalOf } from '../state/pipeline-store.ts';
 import type { TimelineWriter } from '../timeline/timeline-writer.ts';
 import type { Topic } from '../topics/topic.ts';
 import { type Emission, NO_EMISSION, type TopicEvent, type Topics } from '../topics/topics.ts';
 import { addressOf, type Commit, type CommitListener, type Commits } from './commit.ts';
-import type { Duplicates } from './duplicates.ts';
 import { IndexMoves } from './index-moves.ts';
-import type { Intake } from './intake.ts';
 
 /** The limit per transaction, unless a single commit has more. All effects on one znode become one write. */
 const GROUP_ZNODES_MAX = 500;
@@ -155,7 +155,7 @@ export class Committer implements Commits {
     return (this.#queue.size > 0 || this.index.waitMs() === 0) && !this.#options.signal.aborted;
   }
 
-  /** Results and moves to the index take turns, so an event is never stored and finished at the same time. */
+  /** Results and moves to the index alternate, so an event is never stored and finished at the same time. */
   async #run(): Promise<void> {
     const { seams, onChange, intake } = this.#options;
     while (this.#hasWork) {

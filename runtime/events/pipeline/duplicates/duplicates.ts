@@ -18,7 +18,7 @@ import {
 import { fingerprintIn, type RepliedResult, type Reply } from '../../../../core/events/results/reply.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { Note } from '../../../../core/events/state/record-format.ts';
-import type { Commit } from './commit.ts';
+import type { Commit } from '../commit/commit.ts';
 
 const SWEEP_MIN = 1024;
 

@@ -18,10 +18,10 @@ import {
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { Note } from '../../../../core/events/state/record-format.ts';
 import { momentOf, type Seams } from '../../shared/seams.ts';
+import type { Commit, Commits } from '../commit/commit.ts';
 import { redrivesPath } from '../dead-letters/resend.ts';
 import type { HandlerRunner } from '../handler/handler-runner.ts';
-import type { Commit, Commits } from './commit.ts';
-import type { Intake } from './intake.ts';
+import type { Intake } from '../intake/intake.ts';
 
 /** A pipeline that reads nothing, such as a paused one, keeps all its marks in memory. */
 const MARKS_MAX = 100_000;
