@@ -11,10 +11,22 @@ import { getHeapStatistics } from 'node:v8';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { KeyStore, noRecords, type RecordCounts } from '../../../../core/events/state/key-store.ts';
 import { readStoreEvent, type StoreRecord, storeEvent } from '../../../../core/events/state/record-format.ts';
+import {
+  type Anchor,
+  NEW_STORE,
+  NO_FINDINGS,
+  progressOf,
+  reasonToRebuild,
+  type StorePosition,
+  startOffsetOf,
+  type TopicFindings,
+  type TopicRead,
+} from '../../../../core/events/state/store-trust.ts';
 import { memoryStore, type OrderedStore, StoreDamageError } from '../../../../core/events/store/ordered-store.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { retry } from '../../../kit/retry.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
+import type { ScannedChunk } from '../../shared/scanned-chunk.ts';
 import { type Seams, systemTimer } from '../../shared/seams.ts';
 import type { TopicEvents } from '../effects/transaction.ts';
 import type { Topics } from '../topics/topics.ts';
@@ -24,31 +36,15 @@ const MIB = 1024 * 1024;
 const UNSAVED_BYTES = Math.min(24 * MIB, getHeapStatistics().heap_size_limit / 32);
 /** A crash repeats this much of the topic. A save costs as much for one change of a page as for many. */
 const SAVE = { everyMs: 5000, atBytes: UNSAVED_BYTES, waitAtBytes: 3 * UNSAVED_BYTES };
-/** Compaction keeps tombstones for a day, here and by Kafka's default. A store that is further behind accepts no gaps. */
-const TOMBSTONES_SAFE_MS = 12 * 3_600_000;
 /** A quiet process that shares the topic reads it this often. Otherwise its next read could not rule out missed tombstones. */
 const REFRESH_MS = 3_600_000;
-/** A process that is the only writer finds its anchor among so many offsets at the end. */
-const TAIL_OFFSETS = 16;
 const PROGRESS_MS = 5000;
 const CLOSE_MS = 1000;
 
-interface Position {
-  readonly anchor: { readonly offset: number; readonly id: string } | null;
-  /** The offset after all that was read, and the wall time of that. */
-  readonly next: number;
-  readonly atMs: number;
-}
-
-interface Mark extends Position {
-  /** The last event of the last commit, if that is after the anchor. */
-  readonly unreadId: string | null;
-  /** What the topic had lost when the store was loaded. */
-  readonly losses: string;
+/** What is saved with the store. */
+interface Saved extends StorePosition {
   readonly counts: RecordCounts;
 }
-
-const START: Position = { anchor: null, next: 0, atMs: 0 };
 
 export interface MirrorOptions {
   readonly pipeline: string;
@@ -89,12 +85,11 @@ export class StateMirror {
   #isDamaged = false;
   /** Calls of `catchUp` for partitions that have arrived, which no read has served yet. */
   #takeovers = 0;
-  #position = START;
-  #losses = '';
-  #unreadId: string | null = null;
+  #position = NEW_STORE;
   /** Begins the ids of the events that were applied directly. */
   #idPrefix = '';
   #idCount = 0;
+  #loggedMs = 0;
   /** The end of the last read of the topic, and one that has not begun. The first never rejects. */
   #turn: Promise<unknown> = Promise.resolve();
   #nextRead: Promise<void> | null = null;
@@ -169,7 +164,7 @@ export class StateMirror {
     } while (!this.isReady);
     const events = topic === undefined ? [] : records.map((record) => this.#eventOf(record));
     const commit = write(topic === undefined ? [] : [{ topic, events }]).then(() => {
-      this.#unreadId = events.at(-1)?.id ?? null;
+      this.#move({ unreadId: events.at(-1)?.id ?? null });
       this.apply(records);
     });
     this.#commits.add(commit);
@@ -214,7 +209,7 @@ export class StateMirror {
     this.#stopRefresh();
     await this.#turn;
     if (!this.isOnDisk) return;
-    if (this.isReady && this.#unreadId !== null) {
+    if (this.isReady && this.#position.unreadId !== null) {
       const late = AbortSignal.timeout(CLOSE_MS);
       const isLate = new Promise((resolve) => late.addEventListener('abort', resolve));
       await Promise.race([this.#readOn(late), isLate]).catch(() => {}); // the next start reads the rest
@@ -291,81 +286,67 @@ export class StateMirror {
     this.#isDamaged = false;
   }
 
-  #continueAt(mark: Mark | null): void {
-    this.#position = mark ?? START;
-    this.#losses = mark?.losses ?? '';
-    this.#unreadId = mark?.unreadId ?? null;
-    this.#records = this.#recordsOf(mark?.counts ?? noRecords());
+  #continueAt(saved: Saved | null): void {
+    this.#position = { ...NEW_STORE, ...saved };
+    this.#records = this.#recordsOf(saved?.counts ?? noRecords());
+  }
+
+  #move(change: Partial<StorePosition>): void {
+    this.#position = { ...this.#position, ...change };
   }
 
   /** Reads the topic from the position to its end. @throws OutdatedStore, StoreDamageError, or any error from the propagator */
   async #readOn(signal: AbortSignal): Promise<void> {
     const { topic, isShared, seams } = this.#options;
     if (topic === null) return;
-    const atMs = seams.clock.now();
-    const { anchor, next: reached, atMs: readMs } = this.#position;
-    const isLoading = !this.isReady;
-    const isOnlyWriter = !isLoading && !isShared && topic.hasOffsets;
-    let expected = isLoading || !topic.hasOffsets ? anchor : null;
-    const unreadId = this.#unreadId;
-    const isStale = !isOnlyWriter && (reached > 0 || unreadId !== null) && atMs - readMs > TOMBSTONES_SAFE_MS;
-    let loggedMs = seams.clock.elapsedMs();
+    const purpose = !this.isReady ? 'load' : !topic.hasOffsets ? 'rescan' : isShared ? 'follow' : 'anchor';
+    const read: TopicRead = { purpose, from: this.#position, nowMs: seams.clock.now(), isRetry: this.problem !== null };
     const takeovers = this.#takeovers;
-    const offset = expected?.offset ?? (isOnlyWriter ? -TAIL_OFFSETS : reached);
-    for await (const { events, next, end, losses = '', isGapless } of topic.scanFrom(
-      { offset, isTakeover: takeovers > 0 },
-      signal,
-    )) {
-      // A running pipeline keeps its sound store, unless it has had to wait for the loss to be accepted.
-      if ((isLoading || this.problem !== null) && anchor !== null && losses !== '' && losses !== this.#losses)
-        throw new OutdatedStore('the topic has lost records');
-      if (isLoading) this.#losses = losses;
-      if (isStale && end > reached && isGapless !== true)
-        throw new OutdatedStore('compaction may have removed deletions since it last read the topic');
+    // A start does not wait for a save, nor do the partitions that arrive once the store has loaded.
+    const saveAtBytes = purpose === 'load' || takeovers > 0 ? SAVE.waitAtBytes : SAVE.atBytes;
+    let found = NO_FINDINGS;
+    for await (const chunk of topic.scanFrom({ offset: startOffsetOf(read), isTakeover: takeovers > 0 }, signal)) {
+      const { events, next, end, losses = '', isGapless = false } = chunk;
+      found = { ...found, first: found.first ?? anchorOf(events[0]), end, losses, isGapless };
+      requireTrust(read, found);
       // A commit of ours may come before these records, and has to be applied first.
       if (this.#commits.size > 0) await Promise.allSettled(this.#commits);
       signal.throwIfAborted();
-      if (!isLoading && !this.isReady) return;
-      const [first, last] = [events[0], events.at(-1)];
-      if (
-        expected !== null &&
-        first !== undefined &&
-        (first.offset !== expected.offset || first.event.id !== expected.id)
-      )
-        break;
-      if (first !== undefined) expected = null;
-      for (const { offset, event } of events)
-        this.#take(event, { isNew: offset >= reached && !isOnlyWriter, isLoading });
-      if (expected === null)
-        this.#position = {
-          anchor: last ? { offset: last.offset, id: last.event.id } : this.#position.anchor,
-          next,
-          // If this read is interrupted, the next one has to check the rest for gaps.
-          atMs: isStale ? readMs : atMs,
-        };
-      // A start does not wait for a save, nor do the partitions that arrive once the store has loaded.
-      if (this.#store.unsavedBytes > (isLoading || takeovers > 0 ? SAVE.waitAtBytes : SAVE.atBytes))
-        await this.#write();
-      if (this.loading !== null) this.loading.share = next / Math.max(1, end);
-      if (this.loading === null || seams.clock.elapsedMs() - loggedMs < PROGRESS_MS) continue;
-      loggedMs = seams.clock.elapsedMs();
-      seams.log.warn(`its store of keys has ${Math.floor(100 * this.loading.share)} % of topic ${topic.name}`);
+      if (purpose !== 'load' && !this.isReady) return;
+      this.#take(chunk, read);
+      this.#move(progressOf(read, found, { last: anchorOf(events.at(-1)), next }));
+      if (this.#store.unsavedBytes > saveAtBytes) await this.#write();
+      this.#reportProgress(next / Math.max(1, end));
     }
-    if (expected !== null || (isLoading && this.#unreadId !== null))
-      throw new OutdatedStore('the topic does not have its last commit, as after a restore, a move or an erase');
-    if (isOnlyWriter && this.#position.anchor !== anchor && this.#unreadId === unreadId) this.#unreadId = null;
+    const { anchor, unreadId } = this.#position;
+    requireTrust(read, { ...found, isComplete: true, hasLastCommit: unreadId === null });
+    if (purpose === 'anchor' && anchor !== read.from.anchor && unreadId === read.from.unreadId)
+      this.#move({ unreadId: null });
     this.#takeovers -= takeovers;
-    this.#position = { ...this.#position, atMs };
+    this.#move({ atMs: read.nowMs });
     if (this.#store.unsavedBytes > 0) this.#saveSoon();
     if (isShared) this.#refreshLater();
   }
 
-  #take(event: CloudEvent, { isNew, isLoading }: { readonly isNew: boolean; readonly isLoading: boolean }): void {
-    if (event.id === this.#unreadId) this.#unreadId = null;
-    const record = isNew && !event.id.startsWith(this.#idPrefix) ? readStoreEvent(event) : null;
-    if (record === null) return;
-    this.#records.apply(record);
-    if (!isLoading) this.#listener.onRecord(record);
+  #take({ events, losses = '' }: ScannedChunk, { purpose, from }: TopicRead): void {
+    if (purpose === 'load') this.#move({ losses });
+    for (const { offset, event } of events) {
+      if (event.id === this.#position.unreadId) this.#move({ unreadId: null });
+      const isNew = offset >= from.next && purpose !== 'anchor' && !event.id.startsWith(this.#idPrefix);
+      const record = isNew ? readStoreEvent(event) : null;
+      if (record === null) continue;
+      this.#records.apply(record);
+      if (purpose !== 'load') this.#listener.onRecord(record);
+    }
+  }
+
+  #reportProgress(share: number): void {
+    const { seams, topic } = this.#options;
+    if (this.loading === null) return;
+    this.loading.share = share;
+    if (seams.clock.elapsedMs() - Math.max(this.#loggedMs, this.loading.sinceMs) < PROGRESS_MS) return;
+    this.#loggedMs = seams.clock.elapsedMs();
+    seams.log.warn(`its store of keys has ${Math.floor(100 * share)} % of topic ${topic?.name}`);
   }
 
   // Saving
@@ -402,9 +383,7 @@ export class StateMirror {
   }
 
   #write(): Promise<void> {
-    const { anchor, next, atMs } = this.#position;
-    const mark: Mark = { anchor, next, atMs, unreadId: this.#unreadId, losses: this.#losses, counts: this.counts };
-    return this.#store.save(JSON.stringify(mark));
+    return this.#store.save(JSON.stringify({ ...this.#position, counts: this.counts } satisfies Saved));
   }
 
   /** Waiting is better than working with a part of the state. */
@@ -438,4 +417,13 @@ export class StateMirror {
     records.onDue = (kind, partition, at, dueMs) => this.isReady && this.#listener.onDue(kind, partition, at, dueMs);
     return records;
   }
+}
+
+function requireTrust(read: TopicRead, found: TopicFindings): void {
+  const reason = reasonToRebuild(read, found);
+  if (reason !== null) throw new OutdatedStore(reason);
+}
+
+function anchorOf(one: ScannedChunk['events'][number] | undefined): Anchor | null {
+  return one === undefined ? null : { offset: one.offset, id: one.event.id };
 }

@@ -1,0 +1,124 @@
+/**
+ * Decides whether a store of keys is still a copy of its topic, or has to be rebuilt (E160).
+ *
+ * A store is saved with an anchor, the last record that it has read. Offsets alone prove nothing, because a restore and `fsync: false`
+ * reuse them. `CASES` lists every reason to distrust a store.
+ */
+
+/** Compaction keeps tombstones for a day, here and by Kafka's default. A store that is further behind accepts no gaps. */
+const TOMBSTONES_SAFE_MS = 12 * 3_600_000;
+/** A process that is the only writer finds its anchor among so many offsets at the end. */
+const TAIL_OFFSETS = 16;
+
+export interface Anchor {
+  readonly offset: number;
+  readonly id: string;
+}
+
+/** What a store knows of its topic. It is saved with the store. */
+export interface StorePosition {
+  readonly anchor: Anchor | null;
+  /** The offset after all that was read, and the wall time of that read. */
+  readonly next: number;
+  readonly atMs: number;
+  /** The last event of the last commit, if that is after the anchor. */
+  readonly unreadId: string | null;
+  /** What the topic had lost when the store was loaded. */
+  readonly losses: string;
+}
+
+export const NEW_STORE: StorePosition = { anchor: null, next: 0, atMs: 0, unreadId: null, losses: '' };
+
+/** One read of the topic, up to its end. */
+export interface TopicRead {
+  /**
+   * - `load`: the store has just been opened.
+   * - `follow`: other processes may have written records.
+   * - `rescan`: like `follow`, for a propagator without offsets. Compaction moves its records.
+   * - `anchor`: this process has applied every record itself, and only needs a new anchor.
+   */
+  readonly purpose: 'load' | 'follow' | 'rescan' | 'anchor';
+  readonly from: StorePosition;
+  readonly nowMs: number;
+  /** Whether the read before it has failed, as it does until a loss is accepted. */
+  readonly isRetry: boolean;
+}
+
+/** What a read has found so far. */
+export interface TopicFindings {
+  readonly first: Anchor | null;
+  /** The offset at which the topic ends. */
+  readonly end: number;
+  readonly losses: string;
+  /** Whether the topic still has every record from the read's start on. */
+  readonly isGapless: boolean;
+  readonly hasLastCommit: boolean;
+  readonly isComplete: boolean;
+}
+
+export const NO_FINDINGS: TopicFindings = {
+  first: null,
+  end: 0,
+  losses: '',
+  isGapless: true,
+  hasLastCommit: false,
+  isComplete: false,
+};
+
+const NO_LAST_COMMIT = 'the topic does not have its last commit, as after a restore, a move or an erase';
+
+const CASES: readonly { readonly reason: string; applies(read: TopicRead, found: TopicFindings): boolean }[] = [
+  {
+    reason: 'the topic has lost records',
+    // A running pipeline keeps its sound store, unless it has had to wait for the loss to be accepted.
+    applies: ({ purpose, isRetry, from }, { losses }) =>
+      (purpose === 'load' || isRetry) && from.anchor !== null && losses !== '' && losses !== from.losses,
+  },
+  {
+    reason: 'compaction may have removed deletions since it last read the topic',
+    applies: (read, { end, isGapless }) => isFarBehind(read) && end > read.from.next && !isGapless,
+  },
+  {
+    reason: NO_LAST_COMMIT,
+    applies(read, { first, isComplete }) {
+      const anchor = expectedBy(read);
+      if (anchor === null) return false;
+      return first === null ? isComplete : first.offset !== anchor.offset || first.id !== anchor.id;
+    },
+  },
+  {
+    reason: NO_LAST_COMMIT,
+    applies: ({ purpose }, { isComplete, hasLastCommit }) => purpose === 'load' && isComplete && !hasLastCommit,
+  },
+];
+
+/** Ask before each chunk is applied, and at the end. @returns why the store has to be rebuilt; null if it is trusted so far */
+export function reasonToRebuild(read: TopicRead, found: TopicFindings): string | null {
+  return CASES.find(({ applies }) => applies(read, found))?.reason ?? null;
+}
+
+/** A negative offset counts from the topic's end. */
+export function startOffsetOf(read: TopicRead): number {
+  return expectedBy(read)?.offset ?? (read.purpose === 'anchor' ? -TAIL_OFFSETS : read.from.next);
+}
+
+/** How the position changes with a chunk. It stays until the read has found the old anchor. */
+export function progressOf(
+  read: TopicRead,
+  { first }: TopicFindings,
+  { last, next }: { readonly last: Anchor | null; readonly next: number },
+): Partial<StorePosition> {
+  if (first === null && expectedBy(read) !== null) return {};
+  // If this read is interrupted, the next one has to check the rest for gaps.
+  const atMs = isFarBehind(read) ? read.from.atMs : read.nowMs;
+  return last === null ? { next, atMs } : { anchor: last, next, atMs };
+}
+
+/** The record that the read has to begin with. */
+function expectedBy({ purpose, from }: TopicRead): Anchor | null {
+  return purpose === 'load' || purpose === 'rescan' ? from.anchor : null;
+}
+
+function isFarBehind({ purpose, from, nowMs }: TopicRead): boolean {
+  return purpose !== 'anchor' && (from.next > 0 || from.unreadId !== null) && nowMs - from.atMs > TOMBSTONES_SAFE_MS;
+}
