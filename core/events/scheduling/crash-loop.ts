@@ -2,16 +2,18 @@
  * Finds the event that ends the whole process, as an out-of-memory kill or a crash in an addon does (E87).
  *
  * Such an attempt reports nothing, and recording every attempt would cost a sync each. So only starts are recorded, and only for a
- * partition that has work left over. If two processes in a row end before the oldest of that work is finished, the leftover events
- * are suspects: each runs alone, and is recorded first. A process that ends then has used up one of that event's attempts.
+ * partition that has work left over. A clean stop removes the record, so a record that the next start finds proves a crash.
+ * Leftover work alone proves nothing: a deploy leaves some too.
+ *
+ * After two such crashes in a row, with the oldest work still unfinished, the leftover events are suspects: each runs alone, and is
+ * recorded first. A process that ends then has used up one of that event's attempts.
  * A single kill or power cut can look the same, so it takes two such ends before an event is given up.
  */
 
 import { ringHash } from '../../kit/placement/hash-ring.ts';
 import type { PendingEvent } from './pending-event.ts';
 
-/** Starts that find the same work unfinished, after which it runs alone. */
-const STARTS_MAX = 2;
+/** One crash can have any cause. It takes this many to suspect events, and as many again to blame one. */
 const CRASHES_MIN = 2;
 const ID_MAX = 200;
 
@@ -19,7 +21,7 @@ const ID_MAX = 200;
 export interface StartRecord {
   /** Ids of its oldest unfinished work: at most one each of the topic, the index and the timers. */
   readonly oldest: readonly string[];
-  /** How many starts in a row have found some of that. */
+  /** How many starts in a row have found some of that. All but the last have ended in a crash. */
   readonly starts: number;
   /** The suspect that is running. */
   readonly running?: string | undefined;
@@ -39,7 +41,7 @@ export function recordStart(before: StartRecord | undefined, oldest: readonly st
   const { running: id, crashed, parked } = before ?? {};
   if (id !== undefined) {
     const count = id === crashed?.id ? crashed.count + 1 : 1;
-    return { oldest, starts: STARTS_MAX, crashed: { id, count }, parked };
+    return { oldest, starts: CRASHES_MIN + 1, crashed: { id, count }, parked };
   }
   const isStuck = before?.oldest.some((one) => oldest.includes(one)) === true;
   return isStuck ? { ...before, oldest, starts: before.starts + 1 } : { oldest, starts: 1, parked };
@@ -51,7 +53,7 @@ export function withoutStarts(record: StartRecord | undefined): StartRecord | un
 }
 
 export function hasSuspects({ starts }: StartRecord): boolean {
-  return starts >= STARTS_MAX;
+  return starts - 1 >= CRASHES_MIN;
 }
 
 /** How often the event has ended the process while it ran alone. */

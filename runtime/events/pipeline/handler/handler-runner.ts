@@ -27,7 +27,7 @@ export interface HandlerRunner {
   feed(source: RunSource): void;
   /** Returns the events that it has taken and not started. */
   recall(): void;
-  /** Aborts the signals of the running events that match. */
+  /** Aborts the signals of the running events that match. What their calls return then is discarded. */
   abort(matches: (event: PendingEvent) => boolean, reason: string): void;
   /** Runs time-based work, and returns null if nothing was due. Called regularly, while nothing else is uncommitted. */
   tick?: (() => Promise<DoneOutcome | null>) | undefined;

@@ -162,6 +162,11 @@ export class SentRuns {
     } else if (entry.type === 'failed') {
       const lingering = entry.lingers ? { lingering: new Promise<void>((resolve) => (run.release = resolve)) } : {};
       outcomes.push({ status: 'failed', events: this.#take(row, run, count), failure: entry.failure, ...lingering });
+    } else if (entry.type === 'aborted') {
+      const events = this.#take(row, run, count);
+      // The committer discards the results of revoked events, and counts them as fenced.
+      const isRevoked = events.every(({ status }) => status === 'revoked');
+      outcomes.push(isRevoked ? { status: 'done', events, result: {} } : { status: 'returned', events });
     }
     const events = this.#take(row, run, run.events.length);
     if (events.length > 0) outcomes.push({ status: 'returned', events });

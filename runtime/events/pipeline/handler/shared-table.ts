@@ -47,7 +47,8 @@ export type SlotEntry =
     }
   /** The rest of the run is returned. @param lingers  the call still runs, and keeps its row until it is `released` */
   | { readonly type: 'failed'; readonly row: number; readonly failure: Failure; readonly lingers: boolean }
-  | { readonly type: 'returned' | 'released'; readonly row: number };
+  /** `aborted`: the call has returned after its signal was aborted, so its result is left out. */
+  | { readonly type: 'returned' | 'aborted' | 'released'; readonly row: number };
 
 export interface SlotReport {
   readonly entries: readonly SlotEntry[];

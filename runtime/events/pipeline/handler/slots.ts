@@ -4,7 +4,7 @@
  * In: runs, each the next events of one key, or one batch. Out: reports, with everything that ended in the same turn. An event
  * that has waited is reported before another starts, so that a neighbor which blocks the thread cannot make it run twice.
  * A timeout aborts the event's signal and fails it at once. Its slot stays taken until the call ends, for one more timeout at
- * most.
+ * most. What a call returns after any abort is discarded: many libraries end early without an error then.
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
@@ -237,7 +237,7 @@ export class Slots {
       this.#fill();
     };
     called.then(
-      (result) => end((nowMs) => this.#succeed(run, result, nowMs)),
+      (result) => end((nowMs) => (signal.isAborted ? this.#discard(run, nowMs) : this.#succeed(run, result, nowMs))),
       (error: unknown) => end((nowMs) => this.#fail(run, error, nowMs)),
     );
   }
@@ -279,6 +279,14 @@ export class Slots {
 
   #fail(run: SlotRun, error: unknown, nowMs: number): number {
     this.#add({ type: 'failed', row: run.row, failure: failureOf(error), lingers: false }, nowMs);
+    this.#options.table.finish(run.row, run.at + 1, run.plain);
+    run.at = run.deliveries.length;
+    return nowMs;
+  }
+
+  /** The aborted event and the rest of its run go back, without using up an attempt. */
+  #discard(run: SlotRun, nowMs: number): number {
+    this.#add({ type: 'aborted', row: run.row }, nowMs);
     this.#options.table.finish(run.row, run.at + 1, run.plain);
     run.at = run.deliveries.length;
     return nowMs;

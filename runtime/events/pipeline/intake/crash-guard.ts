@@ -86,6 +86,7 @@ export class CrashGuard {
   /** The end of the last write. Never rejects. */
   #writing: Promise<unknown> = Promise.resolve();
   #stopTimer = (): void => {};
+  #isStopping = false;
 
   constructor(options: CrashGuardOptions) {
     this.#options = options;
@@ -114,17 +115,19 @@ export class CrashGuard {
       .map((partition) => [partition, [...oldestOf(offsets.get(partition)), ...oldestIn(partition, atMs)]] as const)
       .filter(([, oldest]) => oldest.length > 0);
     const leftovers = new Map<number, Leftovers>();
-    if (oldestIds.length === 0) return leftovers;
+    if (oldestIds.length === 0 || this.#isStopping) return leftovers;
+    // This process may load a partition twice, and has not ended in between.
+    const again = new Set(this.#recorded);
+    // Before the write, so that a stop or a rebalance during it leaves nothing that looks like a crash.
+    for (const [partition] of oldestIds) this.#recorded.add(partition);
     await this.#update((records) => {
       for (const [partition, oldest] of oldestIds) {
-        // This process may load a partition twice, and has not ended in between.
-        const before = this.#recorded.has(partition) ? withoutStarts(records[partition]) : records[partition];
+        const before = again.has(partition) ? withoutStarts(records[partition]) : records[partition];
         const record = recordStart(before, oldest);
         records[partition] = record;
         leftovers.set(partition, { record, atMs, end: offsets.get(partition)?.end ?? Infinity });
       }
     });
-    for (const partition of leftovers.keys()) this.#recorded.add(partition);
     if ([...leftovers.values()].some(({ record }) => hasSuspects(record))) {
       this.#left = inFlightMax;
       seams.log.warn(
@@ -200,6 +203,7 @@ export class CrashGuard {
 
   /** The process is stopping in order. Never rejects. */
   async onCleanStop(): Promise<void> {
+    this.#isStopping = true;
     await this.#forget([...this.#recorded]);
     await this.#writing;
   }

@@ -189,7 +189,7 @@ for (const isTimer of [false, true]) {
     await rig.publish(['next:k']);
     assert.equal(
       calls.filter((call) => call.startsWith('huge')),
-      ['huge 1', 'huge 1', 'huge 1', 'huge 2', 'huge 3'],
+      ['huge 1', 'huge 1', 'huge 1', 'huge 1', 'huge 2', 'huge 3'],
     );
     assert.ok(
       ['before 1', 'after 1', 'next 1'].every((call) => calls.includes(call)),
@@ -207,7 +207,7 @@ t('kills cost a slow event no last attempt, and orderly stops make no suspects',
   const handler = (clock: Clock): Handler => ({ handle: (_, { signal }) => clock.wait(5000, signal) });
   const rig = await PathRig.start({ handler, settings: { retry: { attempts: 1 } } });
   await rig.publish(['slow']);
-  for (let kills = 0; kills < 3; kills += 1) await rig.restart(10);
+  for (let kills = 0; kills < 4; kills += 1) await rig.restart(10);
   await rig.clock.advance(6000);
   assert.equal([rig.status.handled, rig.status.deadLetters], [1, 0]);
   rig.lines.length = 0;
