@@ -226,7 +226,7 @@ function completePipeline(given: PipelineValues, propagator: StepConfig): Pipeli
 function handlerOf({ name, handler: given }: PipelineValues, batchMax: HandlingValues): HandlerConfig | null {
   const step = stepOf(given, `${name}/handler`);
   if (step === null || given === null || given === undefined) return null;
-  const { concurrency, order, timeoutMs, memoryMiB } = complete(HANDLER_SETTINGS, given);
+  const { concurrency, order, timeoutMs, memoryMiB, idleMs } = complete(HANDLER_SETTINGS, given);
   return {
     ...step,
     ...handlingOf({ ...batchMax, ...given }),
@@ -235,6 +235,7 @@ function handlerOf({ name, handler: given }: PipelineValues, batchMax: HandlingV
     order,
     timeoutMs,
     memoryMiB,
+    idleMs,
     limits: limitsOf(given.limits),
   };
 }

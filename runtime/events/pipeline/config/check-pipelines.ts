@@ -15,7 +15,7 @@ import { nearestName } from '../../../../core/kit/nearest-name.ts';
 import { namedLog } from '../../shared/pipeline-log.ts';
 import { type Seams, systemTimer } from '../../shared/seams.ts';
 import { loadCallContexts } from '../handler/call-contexts.ts';
-import { poolHost, takePool } from '../handler/handler-pool.ts';
+import { poolHost } from '../handler/handler-pool.ts';
 import type { HandlerRunner } from '../handler/handler-runner.ts';
 import { InlineHost } from '../handler/inline-host.ts';
 import { type HandlerHost, SlotRunner } from '../handler/slot-runner.ts';
@@ -227,7 +227,7 @@ async function checkHandler(
       if (warning !== null) namedLog(log, `handler ${name}`).warn(warning);
       const place = { pipeline, topic, directory, concurrency, timeoutMs, memoryMiB, contextModules };
       return poolHost(
-        takePool(config),
+        config,
         { source, name, options: config.options, ...place },
         {
           log: namedLog(log, `handler ${name}`),
@@ -254,7 +254,8 @@ async function checkHandler(
       contexts.map(({ module }) => module),
     );
     const log = namedLog(context.log, `handler ${name}`);
-    return new SlotRunner({ ...config, ...facts, host, log, contextsOf, threads: Math.max(1, threads), startTimer });
+    const inline = threads > 0 ? {} : { threads: 1, idleMs: null };
+    return new SlotRunner({ ...config, ...facts, ...inline, host, log, contextsOf, startTimer });
   };
   return { name, plugin, config, ...facts, open };
 }

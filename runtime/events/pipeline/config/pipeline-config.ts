@@ -99,6 +99,8 @@ export const HANDLER_SETTINGS = {
   timeoutMs: whole(1, 2 ** 31 - 1, 30_000),
   /** JavaScript heap limit per thread. `--max-old-space-size` overrides it, and the log then says so. */
   memoryMiB: whole(16, 65_536, 256),
+  /** After this long without work, the handler is closed and its threads end. The next event starts them again. `null`: they stay. */
+  idleMs: optional(number({ min: 1, max: 2 ** 31 - 1, whole: true })),
   /** Concurrency and rate limits across all keys. `perKey` sets the same limits for each key. */
   limits: derived(written({ ...LIMIT_SETTINGS, perKey: derived(written(LIMIT_SETTINGS)) })),
   ...HANDLING_SETTINGS,
@@ -191,7 +193,7 @@ export interface HandlingConfig extends Omit<ValuesOf<typeof HANDLING_SETTINGS>,
   readonly limits: HandlingLimits;
 }
 
-type PoolKeys = 'threads' | 'concurrency' | 'order' | 'timeoutMs' | 'memoryMiB';
+type PoolKeys = 'threads' | 'concurrency' | 'order' | 'timeoutMs' | 'memoryMiB' | 'idleMs';
 export interface HandlerConfig extends StepConfig, HandlingConfig, Pick<ValuesOf<typeof HANDLER_SETTINGS>, PoolKeys> {}
 
 type FlowKeys = 'name' | 'formerly' | 'topic' | 'to' | 'inFlightMax' | 'overflow' | 'overflowMax' | 'overflowBytesMax';

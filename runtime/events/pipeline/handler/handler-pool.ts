@@ -16,6 +16,7 @@ import { packRecords, unpackRecords } from '../../../../core/events/envelope/car
 import type { Failure } from '../../../../core/events/results/failure.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import type { WatchZnode } from '../../../../core/hooks/tree-access.ts';
+import { SerialQueue } from '../../../kit/serial-queue.ts';
 import type { HandlerConfig } from '../config/pipeline-config.ts';
 import { flatten } from './flat-deliveries.ts';
 import {
@@ -53,12 +54,14 @@ const early = new WeakMap<HandlerConfig, { readonly pool: ThreadPool; readonly e
 
 /**
  * Starts the handlers' threads, which need a fifth of a second to load our code. They can do that while a start opens the topics, or
- * while a guest waits.
+ * while a guest waits. Of the handlers with `idleMs`, only the first gets threads: a shared one would cost it as much.
  * @returns a function that ends those that were not taken
  */
 export function startPoolsEarly(handlers: readonly HandlerConfig[]): () => Promise<unknown> {
   const env = JSON.stringify(process.env);
-  for (const config of handlers.filter(({ threads }) => threads > 0)) {
+  const pooled = handlers.filter(({ threads }) => threads > 0);
+  const first = pooled.find(({ idleMs }) => idleMs !== null);
+  for (const config of pooled.filter((one) => one.idleMs === null || one === first)) {
     const started = early.get(config);
     // A thread has a copy of the variables, and a plugin's `init` may have set others since.
     if (started?.env === env) continue;
@@ -75,14 +78,14 @@ async function endUnused(pool: Piscina): Promise<void> {
 }
 
 /** The threads that were started early, or else new ones. */
-export function takePool(config: HandlerConfig): ThreadPool {
+function takePool(config: HandlerConfig): ThreadPool {
   const pool = early.get(config)?.pool ?? startPool(config);
   early.delete(config);
   return pool;
 }
 
 /** The threads load our code at once, and the handler with their task. */
-function startPool({ threads, memoryMiB }: HandlerConfig): ThreadPool {
+function startPool({ threads, memoryMiB }: Pick<HandlerConfig, 'threads' | 'memoryMiB'>): ThreadPool {
   // `import` would first scan its files for their exports, which more than doubles the time.
   const { Piscina }: typeof import('piscina') = createRequire(import.meta.url)('piscina');
   const pool: ThreadPool = new Piscina({
@@ -98,24 +101,71 @@ function startPool({ threads, memoryMiB }: HandlerConfig): ThreadPool {
   return pool.on('error', () => undefined);
 }
 
-/** Runs a handler on a pool, and destroys the pool when it closes. */
-export function poolHost(
-  pool: ThreadPool,
-  origin: HandlerOrigin,
-  { log, watch }: Pick<PoolParts, 'log' | 'watch'>,
-): HandlerHost {
-  const parts: PoolParts = { pool, origin, log, watch, shortages: 0, isClosed: false };
-  pool.on('error', (error: unknown) => {
-    if (!parts.isClosed) log.warn(`an idle handler thread ended: ${describe(error, origin)}`);
-  });
+type HandlerServices = Pick<PoolParts, 'log' | 'watch'>;
+
+/** Runs a handler on a pool of its own, which lasts until the host closes. */
+export function poolHost(config: HandlerConfig, origin: HandlerOrigin, services: HandlerServices): HandlerHost {
+  const open = (): PoolParts => {
+    const opened: PoolParts = { pool: takePool(config), origin, ...services, shortages: 0, isClosed: false };
+    opened.pool.on('error', (error: unknown) => {
+      if (!opened.isClosed) services.log.warn(`an idle handler thread ended: ${describe(error, origin)}`);
+    });
+    return opened;
+  };
+  let parts = config.idleMs === null || early.has(config) ? open() : null;
+  let wasClosed = false;
   return {
-    start: (table, events) => new PoolThread(parts, table, events),
-    close: async () => {
-      parts.isClosed = true;
-      await pool.destroy();
+    start(table, events) {
+      parts ??= open();
+      return new PoolThread(parts, table, events);
+    },
+    tryLoad: async () => (parts === null ? await trials.run(origin, services, () => wasClosed) : null),
+    async close() {
+      const closing = parts;
+      [parts, wasClosed] = [null, true];
+      if (closing === null) return;
+      closing.isClosed = true;
+      await closing.pool.destroy();
     },
   };
 }
+
+/**
+ * One thread on which handlers are created and closed again, one after another, so that a start finds their errors. It handles no
+ * event, and ends after the last of them. A failure here may be an earlier handler's fault, so the handler's own thread decides.
+ */
+class TrialThread {
+  readonly #queue = new SerialQueue();
+  #pool: Piscina | null = null;
+  #waiting = 0;
+
+  /** Resolves with null if the handler did not load. */
+  run(origin: HandlerOrigin, services: HandlerServices, isObsolete: () => boolean): Promise<'event' | 'batch' | null> {
+    this.#waiting += 1;
+    return this.#queue.run(async () => {
+      const unit = isObsolete() ? null : await this.#load(origin, services).catch(() => null);
+      this.#waiting -= 1;
+      if (unit === null || this.#waiting === 0) {
+        await this.#pool?.destroy();
+        this.#pool = null;
+      }
+      return unit;
+    });
+  }
+
+  async #load(origin: HandlerOrigin, { log, watch }: HandlerServices): Promise<'event' | 'batch'> {
+    this.#pool ??= startPool({ threads: 1, memoryMiB: origin.memoryMiB });
+    const { port1, port2: port } = new MessageChannel();
+    port1.on('message', (message: ThreadMessage) => {
+      if (message.type === 'watches') serveWatches(message.port, watch);
+      if (message.type === 'lines') for (const { level, text, stack } of message.lines) log[level](text, stack);
+    });
+    const signal = AbortSignal.timeout(LOAD_TIMEOUT_MS);
+    return await this.#pool.run({ origin, port }, { name: 'tryLoad', transferList: [port], signal });
+  }
+}
+
+const trials = new TrialThread();
 
 class PoolThread implements HandlerThread {
   readonly #parts: PoolParts;

@@ -15,7 +15,6 @@ import {
 } from '../../../../core/events/envelope/carried-record.ts';
 import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
-import type { WatchZnode } from '../../../../core/hooks/tree-access.ts';
 import { noteLargeGarbage } from '../../../kit/large-garbage.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { CauseLog, logPluginErrors } from '../../shared/pipeline-log.ts';
@@ -23,7 +22,7 @@ import { systemClock, systemTimer } from '../../shared/seams.ts';
 import { checkOptions } from '../plugins/check-options.ts';
 import { PluginLoader, type PluginSource } from '../plugins/plugin-loader.ts';
 import { type EnterContexts, loadCallContexts } from './call-contexts.ts';
-import type { LoadedHandler } from './call-handler.ts';
+import { type LoadedHandler, unitOf } from './call-handler.ts';
 import { unflatten } from './flat-deliveries.ts';
 import { emittedIn, SharedTable, type SlotMessage, type SlotReport } from './shared-table.ts';
 import { Slots } from './slots.ts';
@@ -101,10 +100,7 @@ export default async function run({ origin, port, memory }: HandlerTask): Promis
     strays.warn('a promise was rejected, and nothing awaited it', { plugin: '', hook: '', message, stack });
   });
   try {
-    const watch = relayedWatch((own) =>
-      port.postMessage({ type: 'watches', port: own } satisfies ThreadMessage, [own]),
-    );
-    const loaded = await loadHandler(origin, outbox.log, watch);
+    const loaded = await loadHandler(origin, outbox.log, port);
     // After the handler, which may set up what these modules look for.
     const enter = await loadCallContexts(origin.contextModules ?? [], outbox.log);
     serve(loaded, { origin, enter, port, outbox, table: new SharedTable(memory) });
@@ -115,6 +111,15 @@ export default async function run({ origin, port, memory }: HandlerTask): Promis
     outbox.send({ type: 'not loaded', error: message });
   }
   return await new Promise(() => {});
+}
+
+/** A task that creates a handler and closes it again. Rejects if either fails. */
+export async function tryLoad({ origin, port }: Omit<HandlerTask, 'memory'>): Promise<'event' | 'batch'> {
+  const outbox = new Outbox(port);
+  const loaded = await loadHandler(origin, outbox.log, port);
+  await loaded.handler.close?.();
+  outbox.send({ type: 'closed', failure: null });
+  return unitOf(loaded);
 }
 
 /** A task that ends as soon as the thread has loaded this module. */
@@ -161,7 +166,7 @@ function serve(loaded: LoadedHandler, { origin, enter, port, outbox, table }: Ha
   });
 }
 
-async function loadHandler(origin: HandlerOrigin, log: PluginLog, relayed: WatchZnode): Promise<LoadedHandler> {
+async function loadHandler(origin: HandlerOrigin, log: PluginLog, port: MessagePort): Promise<LoadedHandler> {
   const { source, name, options, pipeline, topic, directory } = origin;
   const loader = new PluginLoader({ directory, thread: 'handler', log, report: logPluginErrors(log) });
   await loader.loadSource(name, source);
@@ -172,6 +177,9 @@ async function loadHandler(origin: HandlerOrigin, log: PluginLog, relayed: Watch
   // A pool thread is ended from outside: this signal is never aborted.
   const { signal } = sharedAbort();
   const context = { pipeline, topic, directory, log, clock: systemClock, signal, checkpoint: null };
+  const relayed = relayedWatch((own) =>
+    port.postMessage({ type: 'watches', port: own } satisfies ThreadMessage, [own]),
+  );
   const handler = await new HandlerWatches(relayed, context).load((watch) =>
     recipe.create(checked, { ...context, watch }),
   );

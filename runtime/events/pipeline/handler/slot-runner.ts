@@ -4,6 +4,7 @@
  * A message to a thread and back takes longer than many handlers. So a thread gets the work of the next few milliseconds in
  * advance, by the handler's recent duration: hundreds of instant events, or none that wait. If the guess was wrong and another
  * thread is idle, the events that have not started are taken back. A thread that ends is replaced when there is work for it.
+ * With `idleMs`, the threads also end when they have had no work for that long.
  */
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
@@ -50,12 +51,17 @@ export interface ThreadEvents {
 /** Where a handler runs: on pool threads, or on this one. */
 export interface HandlerHost {
   start(table: SharedTable, events: ThreadEvents): HandlerThread;
+  /** Loads the handler without keeping a thread for it. Null: start its threads instead. */
+  tryLoad?(): Promise<'event' | 'batch' | null>;
+  /** A host of a runner with `idleMs` can be started again afterwards. */
   close(): Promise<void>;
 }
 
 export interface SlotRunnerOptions {
   readonly host: HandlerHost;
   readonly threads: number;
+  /** Default null: the threads stay. */
+  readonly idleMs?: number | null;
   readonly concurrency: number;
   readonly batchMax: number;
   readonly hasState: boolean;
@@ -85,6 +91,9 @@ export class SlotRunner implements HandlerRunner {
   #onOutcomes: (outcomes: readonly Outcome[]) => void = () => {};
   #ready: Promise<void> | null = null;
   #stopStealing: (() => void) | null = null;
+  #stopIdleTimer = (): void => {};
+  /** Set while idle threads end. New work waits, because the handler may hold something that only one may have. */
+  #ending: Promise<void> | null = null;
   #isClosed = false;
 
   constructor(options: SlotRunnerOptions) {
@@ -112,9 +121,7 @@ export class SlotRunner implements HandlerRunner {
   }
 
   ready(): Promise<void> {
-    this.#ready ??= Promise.all(this.#workers.map((worker) => this.#start(worker))).then((ends) => {
-      for (const end of ends) if (end !== null) throw new Error(end.message);
-    });
+    this.#ready ??= this.#load();
     return this.#ready;
   }
 
@@ -123,6 +130,7 @@ export class SlotRunner implements HandlerRunner {
   }
 
   feed(source: RunSource): void {
+    if (this.#ending !== null) return;
     const { batchMax } = this.#options;
     const runMax = Math.max(1, Math.min(batchMax, this.#aheadOf(1)));
     const ahead = Math.min(AHEAD_BATCHES * (batchMax - 1), this.#aheadOf(this.#slots));
@@ -156,8 +164,48 @@ export class SlotRunner implements HandlerRunner {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#stopStealing?.();
+    this.#stopIdleTimer();
+    await (this.#ending ?? this.#endThreads());
+  }
+
+  async #load(): Promise<void> {
+    const { host, idleMs = null } = this.#options;
+    const unit = idleMs === null ? null : ((await host.tryLoad?.()) ?? null);
+    if (unit !== null) this.unit = unit;
+    if (unit !== null || this.#isClosed) return;
+    const ends = await Promise.all(this.#workers.map((worker) => this.#start(worker)));
+    for (const end of ends) if (end !== null) throw new Error(end.message);
+    this.#restartIdleTimer();
+  }
+
+  async #endThreads(): Promise<void> {
     await Promise.all(this.#workers.map((worker) => this.#closeHandler(worker)));
     await this.#options.host.close();
+  }
+
+  #restartIdleTimer(): void {
+    const { idleMs = null, startTimer } = this.#options;
+    if (idleMs === null || this.#isClosed || this.#ending !== null) return;
+    this.#stopIdleTimer();
+    this.#stopIdleTimer = startTimer(idleMs, () => {
+      if (this.#isBusy) this.#restartIdleTimer();
+      else this.#ending = this.#endIdleThreads();
+    });
+  }
+
+  get #isBusy(): boolean {
+    return this.#workers.some(({ sent }) => sent.runs > 0);
+  }
+
+  async #endIdleThreads(): Promise<void> {
+    await this.#endThreads();
+    for (const worker of this.#workers) this.#forgetThread(worker);
+    this.#ending = null;
+    if (!this.#isClosed) this.#onOutcomes([]);
+  }
+
+  #forgetThread(worker: Worker): void {
+    Object.assign(worker, { sent: this.#newSentRuns(), thread: null, overMemoryLimit: null });
   }
 
   /** Real time bounds it, so that a test on a virtual clock can end too. */
@@ -220,7 +268,7 @@ export class SlotRunner implements HandlerRunner {
         },
         onEnd: (why) => {
           resolve(why);
-          Object.assign(worker, { sent: this.#newSentRuns(), thread: null, overMemoryLimit: null });
+          this.#forgetThread(worker);
           this.#totals.restarts += 1;
           this.#tell(sent.end(why, this.unit));
         },
@@ -291,6 +339,7 @@ export class SlotRunner implements HandlerRunner {
   }
 
   #tell(outcomes: readonly Outcome[]): void {
+    this.#restartIdleTimer();
     if (!this.#isClosed) this.#onOutcomes(outcomes);
   }
 
