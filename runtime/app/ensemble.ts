@@ -145,7 +145,7 @@ export class Ensemble {
     return this.#options.config;
   }
 
-  /** The client ports, in replica order. */
+  /** The client ports, in replica order. Empty with `clientPort: null`. */
   get clientPorts(): readonly number[] {
     return this.#clientPorts;
   }
@@ -157,7 +157,7 @@ export class Ensemble {
 
   /** `host:port,…` of all replicas, for any ZooKeeper client. */
   get connectString(): string {
-    const { servers } = this.#options.config;
+    const servers = this.#options.config.servers.filter(({ clientPort }) => clientPort !== null);
     return this.#clientPorts.map((port, index) => `${reachableHost(servers[index]?.host)}:${port}`).join(',');
   }
 
@@ -176,7 +176,7 @@ export class Ensemble {
   async started(sinceMs: number): Promise<void> {
     await this.#ready;
     const { replicas } = this.supervisor;
-    this.#clientPorts = replicas.map(({ clientPort }) => clientPort ?? 0);
+    this.#clientPorts = replicas.flatMap(({ clientPort }) => clientPort ?? []);
     this.#secureClientPorts = replicas.flatMap(({ secureClientPort }) => secureClientPort ?? []);
     this.#startMs = monotonicMs() - sinceMs;
   }

@@ -137,7 +137,9 @@ async function openHere({
   });
   const ensemble = await startEnsemble({ config: loaded.config.ensemble, log, threads });
   const { connectString, clientPorts, secureClientPorts, startMs } = ensemble;
-  const address = { port: clientPorts[0] ?? 0, host: loaded.config.ensemble.servers[0]?.host ?? '' };
+  const { dataDir, servers } = loaded.config.ensemble;
+  const port = ensemble.state.replicas[0]?.clientPort ?? null;
+  const address = port === null ? { dataDir } : { port, host: servers[0]?.host ?? '' };
   const page = await startRequests(address, loaded.config.ensemble, log);
   try {
     const { znodes, plugins, topics, pipelines } = loaded.config;

@@ -2,6 +2,7 @@
 
 import { chmodSync, mkdirSync, readdirSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { eventually } from '../support/eventually.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory, type TemporaryDirectory } from '../support/temporary-directory.ts';
@@ -54,6 +55,21 @@ t('a runtime that a program started answers commands until it is closed', async 
     await runtime.close();
   }
   assert.equal(readdirSync(socketDirectory()), []);
+});
+
+t('a runtime without a client port opens none, also after a crash, and commands find it from its folder', async () => {
+  const cwd = project('a', { ensemble: { replicas: 1, clientPort: null } });
+  const runtime = await start({ cwd });
+  try {
+    assert.is((await runThreadkeeper(['debug', 'kill', '1'], { cwd })).exitCode, 0);
+    await eventually(() => runtime.state.leader !== null);
+    await runtime.client().create('/a');
+    assert.equal([runtime.clientPorts, runtime.connectString, runtime.state.replicas[0]?.clientPort], [[], '', null]);
+    const other = await runThreadkeeper(['status'], { cwd: project('b', { ensemble: { clientPort: null } }) });
+    assert.match(other.stderr, 'no threadkeeper running with the data directory');
+  } finally {
+    await runtime.close();
+  }
 });
 
 t('of two processes with the same port, a command reaches the configured one, or none', async () => {

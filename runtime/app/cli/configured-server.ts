@@ -3,7 +3,7 @@
 import { ConfigError } from '../../../core/kit/errors.ts';
 import type { ClientOptions } from '../../client/options.ts';
 import type { ProcessName } from '../../ensemble/admin/admin-protocol.ts';
-import { ENSEMBLE_DEFAULTS, type EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
+import { CLIENT_PORT, ENSEMBLE_DEFAULTS, type EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
 import { clientOptionsOf } from '../config/client-options.ts';
 import { inspectConfig } from '../config/load.ts';
 
@@ -27,7 +27,7 @@ export async function configuredServer(): Promise<Server> {
   const { host = ENSEMBLE_DEFAULTS.host, clientPort = 0 } = first ?? {};
   const isLocal = host === ENSEMBLE_DEFAULTS.host || WILDCARDS.includes(host) || clientPort === 0;
   return {
-    connectString: `${isLocal ? 'localhost' : host}:${clientPort || ENSEMBLE_DEFAULTS.clientPort}`,
+    connectString: `${isLocal ? 'localhost' : host}:${clientPort || CLIENT_PORT}`,
     options: {},
   };
 }
@@ -39,8 +39,9 @@ export async function configuredProcess(): Promise<ProcessName> {
 
 export function processOf(ensemble: EnsembleConfig | null): ProcessName {
   if (ensemble?.connect != null) return { connect: ensemble.connect };
+  if (ensemble?.servers[0]?.clientPort === null) return { dataDir: ensemble.dataDir };
   const { host = ENSEMBLE_DEFAULTS.host, clientPort = 0 } = ensemble?.servers[0] ?? {};
-  return { port: clientPort || ENSEMBLE_DEFAULTS.clientPort, host };
+  return { port: clientPort || CLIENT_PORT, host };
 }
 
 /** Other problems of the file, such as a variable that this shell lacks, must not send a command to the default port. */

@@ -26,9 +26,10 @@ export function readySummary(ready: Ready, { config, hasColors }: SummaryOptions
   const { connectString, clientPorts } = ready;
   const [port = null] = clientPorts;
   const style = (code: number, text: string): string => (hasColors ? `\u001b[${code}m${text}\u001b[0m` : text);
-  const page = port === null ? 'readyz' : 'commands';
+  const isConnected = port === null && connectString !== '';
+  const page = isConnected ? 'readyz' : 'commands';
   const rows: readonly SummaryLine[] = [
-    ...(port === null ? [['ZooKeeper', `connected to ${connectString}`] as const] : replicaRows(ready, ensemble)),
+    ...(isConnected ? [['ZooKeeper', `connected to ${connectString}`] as const] : replicaRows(ready, ensemble)),
     ...(ready.page === null ? [] : [['page', ready.page] as const]),
     ...(ensemble.adminPort === null || ensemble.adminPort === 0
       ? []
@@ -37,13 +38,15 @@ export function readySummary(ready: Ready, { config, hasColors }: SummaryOptions
   ];
   const server = port === null ? connectString : `localhost:${port}`;
   const option = port === null || port === 2181 ? '' : ` --client-port ${port}`;
+  const commands = [...(server === '' ? [] : [`cli -server ${server} ls /`]), `status${option}`];
   return [
     `${style(32, 'ready')} in ${ready.ms} ms`,
     '',
     ...rows.map(([head, text]) => `  ${style(2, head.padEnd(10))} ${printable(text)}`),
     '',
-    `  ${style(2, 'try'.padEnd(10))} npx threadkeeper cli -server ${server} ls /`,
-    `  ${' '.repeat(10)} npx threadkeeper status${option}`,
+    ...commands.map(
+      (command, index) => `  ${index === 0 ? style(2, 'try'.padEnd(10)) : ' '.repeat(10)} npx threadkeeper ${command}`,
+    ),
     `  ${style(2, 'stop'.padEnd(10))} Ctrl-C`,
     '',
   ].join('\n');
@@ -56,7 +59,12 @@ function replicaRows(
   const count = clientPorts.length;
   const replicas = `${count} replica${count === 1 ? '' : 's'}`;
   return [
-    ['ZooKeeper', `${replicas} on ${ensemble.host}, port${count === 1 ? '' : 's'} ${clientPorts.join(', ')}`],
+    [
+      'ZooKeeper',
+      count === 0
+        ? 'no client port'
+        : `${replicas} on ${ensemble.host}, port${count === 1 ? '' : 's'} ${clientPorts.join(', ')}`,
+    ],
     ...(secureClientPorts.length === 0 ? [] : [['TLS', `ports ${secureClientPorts.join(', ')}`] as const]),
     ...(kafkaPorts.length === 0 ? [] : [['Kafka', `ports ${kafkaPorts.join(', ')}`] as const]),
     ...(registryUrl === undefined ? [] : [['schemas', registryUrl] as const]),

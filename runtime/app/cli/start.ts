@@ -124,7 +124,7 @@ async function printReady(ready: Ready, config: Config): Promise<void> {
 export function readyLine(ready: Ready): string {
   const { clientPorts, secureClientPorts, kafkaPorts, connectString, startMs, ms, page, registryUrl } = ready;
   const secure = secureClientPorts.length === 0 ? '' : ` securePorts=${secureClientPorts.join(',')}`;
-  const connected = clientPorts.length === 0 ? ` connected=${connectString}` : '';
+  const connected = clientPorts.length === 0 && connectString !== '' ? ` connected=${connectString}` : '';
   const ui = page === null ? '' : ` page=${page}`;
   const kafka = kafkaPorts.length === 0 ? '' : ` kafkaPorts=${kafkaPorts.join(',')}`;
   const registry = registryUrl === undefined ? '' : ` registry=${registryUrl}`;

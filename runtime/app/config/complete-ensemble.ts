@@ -16,6 +16,7 @@ import {
   UI_SETTINGS,
   type UiSettings,
 } from '../../ensemble/replica/ensemble-config.ts';
+import { portAt } from '../../ensemble/replica/ensemble-ports.ts';
 import { readMyId } from '../../ensemble/storage/my-id.ts';
 import { variableOf } from './environment.ts';
 
@@ -119,7 +120,7 @@ function completeServer(server: ServerValues, index: number, rules: Rules): Serv
     role: server.role ?? 'participant',
     host,
     ...((server.advertised ?? isNamed) ? { advertised: true } : {}),
-    clientPort: own.clientPort ?? (rules.clientPort === 0 ? 0 : rules.clientPort + index),
+    clientPort: own.clientPort === undefined ? portAt(rules.clientPort, index) : own.clientPort,
     dataDir: own.dataDir === undefined ? folder(rules.dataDir) : resolve(directory, own.dataDir),
     dataLogDir: logs === null ? null : resolve(directory, logs),
     ...(own.secureClientPort === undefined ? {} : { secureClientPort: own.secureClientPort }),

@@ -75,7 +75,7 @@ function typedValue({ key, field }: { readonly key: string; readonly field: Fiel
   if (kind === 'boolean') return FLAG_WORDS.get(text.toLowerCase()) ?? text;
   // A file or a password may really be called `null`.
   const isNull = text === 'null' && field.isPath !== true && field.isSecret !== true;
-  if (isNull && field.otherwise?.value === null) return null;
+  if (isNull && field.read(null, [], []) === null) return null;
   if (kind === 'string') return text;
   if (text.startsWith('[') || text.startsWith('{')) return structureOf(text);
   return /^-?\d+(\.\d+)?$/.test(text) ? Number(text) : text;

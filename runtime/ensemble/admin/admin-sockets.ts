@@ -8,23 +8,29 @@
  */
 
 import { createHash } from 'node:crypto';
-import { lstatSync, mkdirSync, readdirSync, readlinkSync, unlinkSync } from 'node:fs';
+import { existsSync, lstatSync, mkdirSync, readdirSync, readlinkSync, realpathSync, unlinkSync } from 'node:fs';
 import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32 } from '../../../core/kit/crc32.ts';
 import { userName } from '../../kit/user-name.ts';
 
-/** What a runtime is known by: the client port and host of its first replica, or without replicas the ensemble that it connects to. */
-export type ProcessAddress = { readonly port: number; readonly host: string } | { readonly connect: string };
+/**
+ * What a runtime is known by: the client port and host of its first replica, without that port its data directory, or without replicas
+ * the ensemble that it connects to.
+ */
+export type ProcessAddress =
+  | { readonly port: number; readonly host: string }
+  | { readonly dataDir: string }
+  | { readonly connect: string };
 
 /** The process that a command means. A number is a client port on any host. */
 export type ProcessName = number | ProcessAddress | { readonly pid: number };
 
 export interface AdminSocket {
   readonly path: string;
-  /** 0: the process has no replicas. */
+  /** 0: the process has no client port. */
   readonly port: number;
-  /** A checksum of its host or connect string. */
+  /** A checksum of its host, data directory or connect string. */
   readonly address: string;
   /** null: the process is in another pid namespace. */
   readonly pid: number | null;
@@ -41,8 +47,8 @@ const UNSPECIFIC = [...WILDCARDS, '127.0.0.1', 'localhost'];
 
 /** @param serial  tells apart several runtimes of one process */
 export function socketPathOf(address: ProcessAddress, serial: number): string {
-  const [port, text] = 'connect' in address ? [0, address.connect] : [address.port, address.host];
-  return pathOf([network(), port, checksum(text), pidSpace(), process.pid, serial].join('-'));
+  const port = 'port' in address ? address.port : 0;
+  return pathOf([network(), port, checksum(textOf(address)), pidSpace(), process.pid, serial].join('-'));
 }
 
 /** A name in this user's socket directory that stands for a longer path. On Windows, it names a pipe. */
@@ -86,13 +92,20 @@ export function isRunning({ pid }: AdminSocket): boolean {
 export function mayMean(name: ProcessName, socket: AdminSocket): boolean {
   if (typeof name === 'number') return socket.port === name;
   if ('pid' in name) return socket.pid === name.pid;
-  if ('connect' in name) return socket.port === 0 && socket.pid !== null && socket.address === checksum(name.connect);
+  if (!('port' in name)) return socket.port === 0 && socket.pid !== null && socket.address === checksum(textOf(name));
   return socket.port === name.port && (UNSPECIFIC.includes(name.host) || listensOn(name.host, socket));
 }
 
 /** Whether the process serves its client port on this host. */
 export function listensOn(host: string, { address }: AdminSocket): boolean {
   return [host, ...WILDCARDS].some((one) => checksum(one) === address);
+}
+
+function textOf(address: ProcessAddress): string {
+  if ('port' in address) return address.host;
+  if ('connect' in address) return address.connect;
+  // Each release of a deploy may reach the directory through a link of its own.
+  return existsSync(address.dataDir) ? realpathSync(address.dataDir) : address.dataDir;
 }
 
 function socketNames(): readonly string[] {

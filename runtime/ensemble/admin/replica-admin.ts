@@ -39,7 +39,7 @@ export class ReplicaAdmin {
 
   constructor(options: ReplicaAdminOptions) {
     this.#options = options;
-    this.#ports = { client: options.data.clientPort, secureClient: null, admin: null, metrics: null };
+    this.#ports = { client: options.data.clientPort ?? 0, secureClient: null, admin: null, metrics: null };
   }
 
   /** Opens the HTTP ports. @throws the system's error when a port is not available */

@@ -11,6 +11,7 @@ import { addressOf, listen, peerOf, plainAddress } from './sockets.ts';
 import type { TlsTerminator, TlsTerminatorOptions } from './tls-termination.ts';
 
 export interface ClientPorts {
+  /** 0: none. */
   readonly port: number;
   /** For TLS; null: none. */
   readonly securePort: number | null;
@@ -35,12 +36,15 @@ export async function openClientPorts(
   const common = { accept, keepAlive, backlog };
   const tlsOptions = (mode: TlsTerminatorOptions['mode']): TlsTerminatorOptions | null =>
     tls === null ? null : { settings: tls, mode, log, onAuthFailed };
-  const plain = await ClientPort.listen({
-    ...common,
-    host,
-    port: clientPort,
-    tls: clientPortUnification ? tlsOptions('detect') : null,
-  });
+  const plain =
+    clientPort === null
+      ? null
+      : await ClientPort.listen({
+          ...common,
+          host,
+          port: clientPort,
+          tls: clientPortUnification ? tlsOptions('detect') : null,
+        });
   const secure =
     secureClientPort === null
       ? null
@@ -51,10 +55,10 @@ export async function openClientPorts(
           tls: tlsOptions('tls'),
         });
   return {
-    port: plain.port,
+    port: plain?.port ?? 0,
     securePort: secure?.port ?? null,
     async close() {
-      await Promise.all([plain.close(), secure?.close()]);
+      await Promise.all([plain?.close(), secure?.close()]);
     },
   };
 }

@@ -30,6 +30,8 @@ import { ACCESS_SETTINGS, TLS_SETTINGS } from '../security/security-config.ts';
 import { SERVER_ID_MAX } from '../storage/my-id.ts';
 import { STORAGE_SETTINGS } from '../storage/storage-settings.ts';
 
+/** ZooKeeper's usual one. */
+export const CLIENT_PORT = 2181;
 const INT_MAX = 2 ** 31 - 1; // the longest timer of Node.js, and the largest int of Java
 
 const whole = (min: number, max: number, otherwise: number) => number({ min, max, whole: true, otherwise });
@@ -44,8 +46,8 @@ export const SERVER_SETTINGS = {
   role: oneOf(['participant', 'observer'], 'participant'),
   /** Address to listen on. Default: `host` of the ensemble. */
   host: derived(host()),
-  /** Port for clients. 0: any free port. Default: `clientPort` of the ensemble + i - 1. */
-  clientPort: derived(port()),
+  /** Port for clients. 0: any free port. `null`: none. Default: `clientPort` of the ensemble + i - 1. */
+  clientPort: derived(optional(port())),
   /**
    * List this address in `/zookeeper/config`, where some clients look up the servers (Curator does by default). Default:
    * on if `host` of the server or the ensemble is set to an address.
@@ -102,8 +104,12 @@ export const MEMBER_SETTINGS = {
   replicas: whole(1, 15, 3),
   /** Settings for individual servers, each identified by its `id`. Default: 1 to `replicas`. */
   servers: derived(list(written(SERVER_SETTINGS))),
-  /** Port for clients: replica i listens on `clientPort` + i - 1. 0: any free port for each. */
-  clientPort: zoo('clientPort', number({ min: 0, max: 65_535, whole: true, otherwise: 2181 }), { isTogether: true }),
+  /** Port for clients: replica i listens on `clientPort` + i - 1. 0: any free port for each. `null`: none. */
+  clientPort: zoo<number | null>(
+    'clientPort',
+    { ...optional(port()), otherwise: { value: CLIENT_PORT } },
+    { isTogether: true },
+  ),
   /** Address to listen on. The default accepts connections from this machine only. */
   host: zoo('clientPortAddress', host('127.0.0.1'), { isTogether: true }),
   /** Maximum number of connections waiting to be accepted. -1: the Node.js default of 511. */

@@ -81,7 +81,7 @@ interface MemberAddress {
   readonly role: EnsembleMember['role'];
   /** The address to listen on. */
   readonly host: string;
-  /** null: not known yet. */
+  /** null: not known yet. 0: none. */
   readonly port: number | null;
   /** Whether this address is advertised to clients. Default true. */
   readonly isAdvertised?: boolean;
@@ -94,7 +94,7 @@ export function ensembleMembers(addresses: readonly MemberAddress[]): readonly E
     if (port === null) return null;
     // A replica that listens on all addresses is listed under the machine's name, as people write it in a zoo.cfg.
     const name = EVERY_INTERFACE.has(host) ? hostname() : host;
-    members.push({ id, role, host: name, clientHost: isAdvertised ? host : null, clientPort: port });
+    members.push({ id, role, host: name, clientHost: isAdvertised && port !== 0 ? host : null, clientPort: port });
   }
   return members;
 }

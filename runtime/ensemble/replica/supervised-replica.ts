@@ -20,7 +20,7 @@ export interface SupervisorOptions {
     readonly isVoter: boolean;
     readonly host: string;
     readonly isAdvertised: boolean;
-    readonly clientPort: number;
+    readonly clientPort: number | null;
     /** The TLS client port, or null. */
     readonly secureClientPort: number | null;
     readonly admin: AdminPorts;
@@ -46,7 +46,7 @@ export interface SupervisorOptions {
 export interface SupervisedReplica {
   readonly id: PeerId;
   readonly role: RoleReport;
-  /** Null until the port is open. */
+  /** Null until the port is open, and always null without one. */
   readonly clientPort: number | null;
   /** The TLS client port. Null until it is open, and always null without TLS. */
   readonly secureClientPort: number | null;
@@ -60,7 +60,7 @@ export interface SupervisedReplica {
 export interface ReplicaSlot
   extends Omit<SupervisorOptions['replicas'][number], 'clientPort' | 'secureClientPort' | 'admin'> {
   readonly index: number;
-  readonly wantedPort: number;
+  readonly wantedPort: number | null;
   readonly wantedSecurePort: number | null;
   readonly restarts: RestartPolicy;
   worker: ReplicaWorker | null;
@@ -71,6 +71,7 @@ export interface ReplicaSlot
   /** The log already says that it hangs and is still needed. */
   isHangingLogged: boolean;
   role: RoleReport;
+  /** Null until the thread has opened its ports. 0: it has no client port. */
   port: number | null;
   securePort: number | null;
   /** With the ports that the first thread got, which later ones use again. */

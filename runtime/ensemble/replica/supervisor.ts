@@ -87,7 +87,7 @@ export class Supervisor {
     return this.#slots.map(({ id, role, port, securePort, admin, worker }) => ({
       id,
       role,
-      clientPort: port,
+      clientPort: port || null,
       secureClientPort: securePort,
       adminPort: port === null ? null : admin.adminPort,
       metricsPort: port === null ? null : admin.metricsPort,
@@ -236,7 +236,7 @@ export class Supervisor {
       settings,
       host: slot.host,
       sessionSecret,
-      clientPort: slot.port ?? slot.wantedPort,
+      clientPort: slot.port || slot.wantedPort,
       secureClientPort: slot.securePort ?? slot.wantedSecurePort,
       admin: slot.admin,
       reportsProcess: slot.index === 0,

@@ -54,8 +54,8 @@ export interface ReplicaThreadData {
   readonly host: string;
   /** See the setting `sessionPasswords`. The same for all replicas and all their threads. */
   readonly sessionSecret: SessionSecret | null;
-  /** 0: any free port. */
-  readonly clientPort: number;
+  /** 0: any free port. Null: none. */
+  readonly clientPort: number | null;
   /** The TLS client port: 0 for any free port, or null for none. */
   readonly secureClientPort: number | null;
   readonly admin: AdminPorts;
