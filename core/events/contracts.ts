@@ -73,6 +73,11 @@ export type CombineFields = Readonly<Record<string, Combination>>;
 export interface EmittedEvent {
   readonly topic: string;
   readonly event: EventInit;
+  /**
+   * What the event's id is derived from, instead of the event or timer that is being handled. It must be unique in the pipeline. Set it
+   * in `handleBatch`, whose batches differ when they run again.
+   */
+  readonly idFrom?: string | undefined;
 }
 
 /** A handler's result. It is applied atomically and only once, even if a response from the ensemble is lost. */

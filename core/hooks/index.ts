@@ -22,6 +22,7 @@ export type {
   ZnodeEffect,
 } from '../events/contracts.ts';
 export type { RawRecord, RecordHeader, RecordLocation } from '../events/envelope/carried-record.ts';
+export { emitIdOf } from '../events/envelope/emit-id.ts';
 export {
   type CloudEvent,
   EventFormatError,

@@ -28,7 +28,9 @@ import {
 } from './topic-definition.ts';
 
 interface Emitting {
-  readonly events?: readonly { readonly topic: TopicRef; readonly event: EventInit }[] | undefined;
+  readonly events?:
+    | readonly { readonly topic: TopicRef; readonly event: EventInit; readonly idFrom?: string | undefined }[]
+    | undefined;
 }
 
 /** What `handle` and `onTimer` may return. */
@@ -139,7 +141,9 @@ export function withTopicNames(result: unknown): Maybe<unknown> {
   if (!isRecord(result) || !Array.isArray(result.events) || !result.events.some(isTyped)) return result;
   const emitted: readonly unknown[] = result.events;
   const named = (one: unknown): Maybe<unknown> =>
-    isTyped(one) ? andThen(writeEvent(one.topic, one.event), (event) => ({ topic: one.topic.name, event })) : one;
+    isTyped(one)
+      ? andThen(writeEvent(one.topic, one.event), (event) => ({ ...one, topic: one.topic.name, event }))
+      : one;
   return refusing('an emitted event', () => andThen(mapInTurn(emitted, named), (events) => ({ ...result, events })));
 }
 

@@ -58,7 +58,7 @@ export async function check(schema: StandardSchema | undefined, value: unknown, 
 }
 
 export class Turn {
-  readonly events: { readonly topic: TopicRef; readonly event: EventInit }[] = [];
+  readonly events: { readonly topic: TopicRef; readonly event: EventInit; readonly idFrom: string }[] = [];
   readonly room: Room;
   /** Whether a step or an undo was attempted, or was blamed for the runtime's failure. */
   hasAttempted = false;
@@ -319,7 +319,7 @@ export class Turn {
         continue;
       }
       this.#end(record, 'done');
-      this.events.push({ topic, event });
+      this.events.push({ topic, event, idFrom: `${this.#run.id}:${request.id}` });
     }
     return suspended;
   }

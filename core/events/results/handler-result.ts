@@ -38,6 +38,8 @@ export interface CalledKey {
   readonly record: KeyRecord;
   readonly hasOnTimer: boolean;
   readonly nowMs: number;
+  /** Identifies the call. */
+  readonly cause?: () => string;
 }
 
 /** @throws TypeError or RangeError that names the location and what was expected */
@@ -50,7 +52,7 @@ export function checkResult(
   const given = fieldsOf(returned, key !== null, warn);
   const result = withReplies(effectsIn(given, delivery.event), delivery, given);
   if (key === null) return { result };
-  const after = withChange(key.record, given, key.nowMs);
+  const after = withChange(key.record, given, key.nowMs, key.cause);
   if (after.timers.length > 0 && !key.hasOnTimer)
     throw new NonRetryableError('the handler sets a timer, but has no onTimer');
   const record = keyRecordText(after, (name) =>
@@ -96,7 +98,7 @@ function effectsIn({ znodes, events }: Readonly<Record<string, unknown>>, origin
   result.events =
     origin?.traceparent === undefined
       ? copies
-      : copies.map(({ topic, event }) => ({ topic, event: withTraceOf(origin, event) }));
+      : copies.map((one) => ({ ...one, event: withTraceOf(origin, one.event) }));
   return result;
 }
 
@@ -149,7 +151,7 @@ function parseCombination(value: unknown, at: string): Combination {
 
 function parseEmitted(value: unknown, index: number): EmittedEvent {
   const at = `events[${index}]`;
-  const { topic, event } = recordOf(value, at);
+  const { topic, event, idFrom } = recordOf(value, at);
   if (typeof topic !== 'string' || topic === '') throw new TypeError(`${at}.topic: expected the name of a topic`);
   const given = recordOf(event, `${at}.event`);
   const { type } = given;
@@ -157,7 +159,10 @@ function parseEmitted(value: unknown, index: number): EmittedEvent {
     throw new EventFormatError([`${at}.event.type: expected a string, found ${show(type)}`]);
   // Use the plain spread if it has `type`: a field after it makes V8 create a shape for each event.
   const own = { ...given };
-  return { topic, event: own.type === type ? (own as EventInit) : { ...own, type } };
+  const emitted = { topic, event: own.type === type ? (own as EventInit) : { ...own, type } };
+  if (idFrom === undefined) return emitted;
+  if (typeof idFrom !== 'string') throw new TypeError(`${at}.idFrom: expected a string, found ${show(idFrom)}`);
+  return { idFrom, ...emitted };
 }
 
 function recordOf(value: unknown, at: string): Readonly<Record<string, unknown>> {

@@ -2,6 +2,7 @@
  * What a handler remembers of one key: its state and its timers, and how a result changes them.
  *
  *     [dueMs, state, timers, dead]     dueMs: of the earliest timer, or null; parts that are empty are left out at the end
+ *     [name, atMs, data]               a timer; with [atMs, setBy] in place of atMs if the call that has set it is known
  *
  * A record is one JSON string. So it crosses threads and reaches its topic as it is, and a handler that changes its
  * `state` in place changes nothing. Null means a key without state and timers.
@@ -32,6 +33,8 @@ export interface KeyRecord {
   readonly timers: readonly KeyTimer[];
   /** Timers that became dead letters, and were neither set nor cancelled since. A redrive sets them again. */
   readonly dead: readonly KeyTimer[];
+  /** By a timer's name, the call that has set it. What the timer emits derives its id from that. */
+  readonly setBy?: ReadonlyMap<string, string> | undefined;
 }
 
 /** The parts of a handler's result that concern its key. */
@@ -42,28 +45,30 @@ export interface KeyChange {
 
 const EMPTY: KeyRecord = Object.freeze({ state: undefined, timers: [], dead: [] });
 
-type TimerTuple = readonly [name: string, atMs: number, data?: unknown];
+type TimerTuple = readonly [name: string, atMs: number | readonly [atMs: number, setBy: string], data?: unknown];
 
 export function parseKeyRecord(text: string | null): KeyRecord {
   if (text === null) return EMPTY;
   const [, state, timers = [], dead = []]: [unknown, unknown, TimerTuple[]?, TimerTuple[]?] = JSON.parse(text);
-  return { state: state ?? undefined, timers: timers.map(timerOf), dead: dead.map(timerOf) };
+  const record = { state: state ?? undefined, timers: timers.map(timerOf), dead: dead.map(timerOf) };
+  const setBy = timers.flatMap(([name, at]) => (typeof at === 'number' ? [] : [[name, at[1]] as const]));
+  return setBy.length === 0 ? record : Object.assign(record, { setBy: new Map(setBy) });
 }
 
 /** @throws RangeError if it is too large; TypeError for a value that JSON cannot express */
-export function keyRecordText(
-  { state, timers, dead }: KeyRecord,
-  onDropped?: OnDropped,
-  max = KEY_RECORD_MAX,
-): string | null {
+export function keyRecordText(record: KeyRecord, onDropped?: OnDropped, max = KEY_RECORD_MAX): string | null {
+  const { state, timers, dead, setBy } = record;
   if (state === undefined && timers.length + dead.length === 0) return null;
-  const parts = [timers[0]?.atMs ?? null, state ?? null, timers.map(rowOf), dead.map(rowOf)];
+  const rows = timers.map((timer) => rowOf(timer, setBy?.get(timer.name)));
+  const parts = [timers[0]?.atMs ?? null, state ?? null, rows, dead.map((timer) => rowOf(timer))];
   const text = losslessJson(
     parts.slice(0, dead.length > 0 ? 4 : timers.length > 0 ? 3 : 2),
     'state and timers',
     onDropped,
   );
   if (text.length <= max) return text;
+  // The limit is all the handler's. Its timers are then identified by their times.
+  if (setBy !== undefined) return keyRecordText({ ...record, setBy: undefined }, onDropped, max);
   throw new RangeError(`the state and timers of one key take ${text.length} characters, more than ${KEY_RECORD_MAX}`);
 }
 
@@ -72,21 +77,34 @@ export function dueMsOf(text: string | null): number | null {
   return text === null || text[1] === 'n' ? null : Number(text.slice(1, text.indexOf(',')));
 }
 
-/** @throws TypeError that names an invalid timer */
-export function withChange(record: KeyRecord, { state, timers: settings }: KeyChange, nowMs: number): KeyRecord {
+/** @param cause  identifies the call @throws TypeError that names an invalid timer */
+export function withChange(
+  record: KeyRecord,
+  { state, timers: settings }: KeyChange,
+  nowMs: number,
+  cause?: () => string,
+): KeyRecord {
   if (typeof state === 'function' || typeof state === 'symbol')
     throw new TypeError(`state and timers hold JSON, and the state is a ${typeof state}`);
   const kept = state === undefined ? record.state : (state ?? undefined);
   if (settings === undefined) return { ...record, state: kept };
   if (!isRecord(settings)) throw new TypeError('timers: expected an object with a setting or null for each name');
   let { timers, dead } = record;
+  const setBy = new Map(record.setBy);
+  let call: string | undefined;
   for (const [name, setting] of Object.entries(settings)) {
     if (setting === undefined) continue;
     timers = without(timers, name);
     dead = without(dead, name);
-    if (setting !== null) timers = withTimer(timers, parseTimer(name, setting, nowMs));
+    if (setting === null) continue;
+    const timer = parseTimer(name, setting, nowMs);
+    timers = withTimer(timers, timer);
+    // Naming a timer's time again changes nothing, and needs no write.
+    if ('at' in setting && record.timers.some((one) => one.name === name && one.atMs === timer.atMs)) continue;
+    call ??= cause?.();
+    if (call !== undefined) setBy.set(name, call);
   }
-  return { state: kept, timers, dead };
+  return setBy.size === 0 ? { state: kept, timers, dead } : { state: kept, timers, dead, setBy };
 }
 
 /** The timer has fired, or was given up. @param how  `dead`: a redrive may set it again */
@@ -176,10 +194,12 @@ function without(timers: readonly KeyTimer[], name: string): readonly KeyTimer[]
   return timers.filter((timer) => timer.name !== name);
 }
 
-function timerOf([name, atMs, data]: TimerTuple): KeyTimer {
+function timerOf([name, at, data]: TimerTuple): KeyTimer {
+  const atMs = typeof at === 'number' ? at : at[0];
   return data === undefined ? { name, atMs } : { name, atMs, data };
 }
 
-function rowOf({ name, atMs, data }: KeyTimer): TimerTuple {
-  return data === undefined ? [name, atMs] : [name, atMs, data];
+function rowOf({ name, atMs, data }: KeyTimer, setBy?: string): TimerTuple {
+  const at = setBy === undefined ? atMs : ([atMs, setBy] as const);
+  return data === undefined ? [name, at] : [name, at, data];
 }

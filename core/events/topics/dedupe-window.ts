@@ -6,6 +6,7 @@
  * Times come with the events.
  */
 
+import { emitIdOf, hasDerivedId } from '../envelope/emit-id.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
 
 interface WindowBounds {
@@ -19,9 +20,17 @@ interface DedupeEntry<Value> {
 }
 
 /** Identifies an event: duplicates have the same identity. */
-export function identityOf({ source, id }: CloudEvent): string {
+export function identityOf(event: CloudEvent): string {
+  const { source, id, time } = event;
   // Unambiguous even if source or id contain line feeds: the length says where the source ends.
-  return `${source.length}\n${source}\n${id}`;
+  const identity = `${source.length}\n${source}\n${id}`;
+  // A handler derives the same ids after a seek, and those events are wanted, also where they are forwarded.
+  return hasDerivedId(event) ? `${time} ${identity}` : identity;
+}
+
+/** For an event in a transaction: whether it has just got its id, and so is no duplicate. */
+export function isNewlyEmitted(event: CloudEvent, topic: string): boolean {
+  return emitIdOf(event, topic) === event.id;
 }
 
 export class DedupeWindow<Value> {

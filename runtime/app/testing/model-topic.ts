@@ -12,7 +12,7 @@ import { Partitioner, partitionOfKey, partitionWantedBy } from '../../../core/ev
 import { combinePlaces, type GroupPosition, type OffsetRange } from '../../../core/events/groups/offset-tracker.ts';
 import { FencedError } from '../../../core/events/results/failure.ts';
 import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';
-import { type DedupeWindow, identityOf } from '../../../core/events/topics/dedupe-window.ts';
+import { type DedupeWindow, identityOf, isNewlyEmitted } from '../../../core/events/topics/dedupe-window.ts';
 import type { Clock, PartitionOffsets, Propagator, Subscription, TransactionPart } from '../../../core/hooks/steps.ts';
 import type { Repeat } from '../../client/requests/exactly-once.ts';
 import { commitOnce, parentsOf } from '../../events/shared/znodes.ts';
@@ -278,7 +278,7 @@ export class ModelTopic implements Propagator {
     for (const event of events) {
       const partition = this.#partitionOfEvent(event);
       const [entries = [], window] = [this.disk[partition], dedupe?.windows[partition]];
-      if (dedupe !== undefined && window !== undefined) {
+      if (dedupe !== undefined && window !== undefined && !isNewlyEmitted(event, this.topic)) {
         const [identity, nowMs] = [identityOf(event), dedupe.clock.now()];
         if (window.find(identity, nowMs) !== null) {
           appended.duplicates.push(event);

@@ -163,7 +163,7 @@ export class TopicLog implements Propagator {
       await this.#options.budget.take(bytes, signal);
       taken = bytes;
       if (this.#looksForRepetitions) await this.#windowsReady(routed);
-      const { shares, pending } = this.#admit(routed);
+      const { shares, pending } = this.#admit(routed, 'publish');
       const [refused, awaited] = await Promise.all([this.#publishShares(shares), Promise.allSettled(pending)]);
       const others = awaited.flatMap((outcome) => (outcome.status === 'rejected' ? [outcome.reason] : []));
       if (refused.size > 0 || others.length > 0) {
@@ -290,10 +290,13 @@ export class TopicLog implements Propagator {
   /**
    * Drops duplicates. It runs synchronously with the send, so one of two concurrent equal events always comes first.
    */
-  #admit(routed: readonly Share[]): { readonly shares: readonly Share[]; readonly pending: readonly Promise<void>[] } {
+  #admit(
+    routed: readonly Share[],
+    by: 'publish' | 'transaction',
+  ): { readonly shares: readonly Share[]; readonly pending: readonly Promise<void>[] } {
     if (!this.#looksForRepetitions) return { shares: routed, pending: [] };
     const admitted = routed.map((share) => {
-      const admission = this.#repetitionsOf(share.partition.index).admit(share.events);
+      const admission = this.#repetitionsOf(share.partition.index).admit(share.events, by);
       this.#repeated += share.events.length - admission.fresh.length;
       return { admission, ...share, events: admission.fresh };
     });
@@ -317,7 +320,7 @@ export class TopicLog implements Propagator {
     for (;;) {
       const pending = routed.flatMap(({ partition, events }) => this.#repetitionsOf(partition.index).pendingOf(events));
       // Synchronous with the check, so that no other call can begin with the same event in between.
-      if (pending.length === 0) return this.#admit(routed).shares;
+      if (pending.length === 0) return this.#admit(routed, 'transaction').shares;
       await Promise.allSettled(pending);
     }
   }

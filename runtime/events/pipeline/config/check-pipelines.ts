@@ -240,7 +240,14 @@ async function checkHandler(
       watches.load((watch) => recipe.create(options, { ...own, watch }));
     const handler = wrapHandler(pipelineName, await makeStep({ ...step, recipe: { create } }, 'handler', context));
     const enter = await loadCallContexts(contextModules, log);
-    return new InlineHost({ loaded: { handler, state, clock }, enter, concurrency, timeoutMs, startTimer, watches });
+    return new InlineHost({
+      loaded: { pipeline, handler, state, clock },
+      enter,
+      concurrency,
+      timeoutMs,
+      startTimer,
+      watches,
+    });
   };
   const facts = { concurrency, hasState: state !== null, hasOnFailure: recipe.failures === true };
   const open = async (context: StepContext): Promise<HandlerRunner> => {

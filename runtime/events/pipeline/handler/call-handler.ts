@@ -33,8 +33,11 @@ import { andThen, type Maybe } from '../../../../core/hooks/topic-definition.ts'
 import { withTopicNames } from '../../../../core/hooks/typed-handler.ts';
 import { merged } from '../../../../core/kit/merged.ts';
 import type { StandardResult, StandardSchema } from '../../../../core/kit/standard-schema.ts';
+import { causeOf, deriveId, withDerivedIds } from './causes.ts';
 
 export interface LoadedHandler {
+  /** The stored name of its pipeline. Without one, emitted events get no ids. */
+  readonly pipeline?: string;
   readonly handler: Handler;
   /** As its plugin declares it; null: it has neither state nor timers. */
   readonly state: StandardSchema | true | null;
@@ -151,7 +154,9 @@ export function callBatch(loaded: LoadedHandler, handlings: readonly Call[], war
     return callEvent(loaded, first, null, warn);
   const events = handlings.map(({ event }) => event);
   return whenReturned(loaded.handler.handleBatch?.(events, handlings), (value) =>
-    checkBatchResult(value, handlings, warn),
+    withIds(checkBatchResult(value, handlings, warn), loaded, () =>
+      deriveId(handlings.map((one) => causeOf(one, null))),
+    ),
   );
 }
 
@@ -163,12 +168,24 @@ export function callEvent(
   warn: WarnOnce,
 ): Maybe<CheckedResult> {
   if (isSet(handling)) return setState(loaded, handling, record, warn);
-  if (loaded.state !== null) return callWithState(loaded, handling, record, warn);
+  const named = (checked: CheckedResult): CheckedResult => withIds(checked, loaded, () => callIdOf(handling, record));
+  if (loaded.state !== null) return andThen(callWithState(loaded, handling, record, warn), named);
   const value = callMethod(loaded.handler, handling, null);
   if (value === undefined && handling.replyId === undefined && handling.lastFailure === undefined) return NO_EFFECT;
   return whenReturned(value, (returned) =>
-    withVerdict(checkResult(returned, handling, null, warn), handling, returned),
+    named(withVerdict(checkResult(returned, handling, null, warn), handling, returned)),
   );
+}
+
+function withIds(checked: CheckedResult, { pipeline }: LoadedHandler, cause: () => string): CheckedResult {
+  const { result } = checked;
+  if (result.events === undefined || pipeline === undefined) return checked;
+  return { ...checked, result: { ...result, events: withDerivedIds(result.events, { pipeline, cause }) } };
+}
+
+function callIdOf(handling: Call, record: string | null): string {
+  const cause = causeOf(handling, record);
+  return handling.lastFailure === undefined ? cause : deriveId(cause, 'onFailure');
 }
 
 const NO_EFFECT: CheckedResult = Object.freeze({ result: Object.freeze({}) });
@@ -223,7 +240,13 @@ function callWithState(
       const keepsState = Object(returned).state === undefined;
       // Parsed again: what the handler has done to its copy must not reach the record.
       const kept = keepsState && typeof before.state === 'object' ? parseKeyRecord(text) : before;
-      const called = { text, record: recordAfter(kept, timer, handling, returned), hasOnTimer, nowMs: clock.now() };
+      const called = {
+        text,
+        record: recordAfter(kept, timer, handling, returned),
+        hasOnTimer,
+        nowMs: clock.now(),
+        cause: () => callIdOf(handling, text),
+      };
       const checked = withVerdict(checkResult(returned, handling, called, warn), handling, returned);
       if (schema === true || checked.record === undefined || keepsState) return checked;
       // As the next event will find it.
@@ -250,7 +273,13 @@ function setState(
         `the state of key ${JSON.stringify(handling.key)} has changed: it differs from ifState`,
       ),
     };
-  const called = { text, record, hasOnTimer: handler.onTimer !== undefined, nowMs: clock.now() };
+  const called = {
+    text,
+    record,
+    hasOnTimer: handler.onTimer !== undefined,
+    nowMs: clock.now(),
+    cause: () => callIdOf(handling, text),
+  };
   const checked = checkResult(change, handling, called, warn);
   return andThen(checkState(schema, change.state ?? undefined, 'the new state'), () => withoutCallers(checked, text));
 }

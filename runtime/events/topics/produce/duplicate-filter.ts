@@ -7,7 +7,7 @@
  */
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
-import { DedupeWindow, identityOf } from '../../../../core/events/topics/dedupe-window.ts';
+import { DedupeWindow, identityOf, isNewlyEmitted } from '../../../../core/events/topics/dedupe-window.ts';
 import type { TopicSettings } from '../../../../core/events/topics/topic-settings.ts';
 import type { Clock } from '../../../../core/hooks/steps.ts';
 import { readEvents } from '../batches.ts';
@@ -85,13 +85,14 @@ export class DuplicateFilter {
   }
 
   /** Adds the new ones to the window. */
-  admit(events: readonly CloudEvent[]): Admission {
+  admit(events: readonly CloudEvent[], by: 'publish' | 'transaction'): Admission {
     const elapsedMs = this.#clock.elapsedMs();
     const pending = this.pendingOf(events);
     const fate = new SendOutcome();
     const fresh = events.filter((event) => {
       const identity = identityOf(event);
-      if (this.#window.find(identity, elapsedMs) !== null) return false;
+      if (this.#window.find(identity, elapsedMs) !== null)
+        return by === 'transaction' && isNewlyEmitted(event, this.#partition.topic);
       this.#window.add(identity, elapsedMs, fate);
       return true;
     });
