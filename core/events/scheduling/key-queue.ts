@@ -51,7 +51,7 @@ export class KeyQueue {
     else this.last.next = event;
     this.last = event;
     this.cursor ??= event;
-    this.mayHaveSet ||= event.isSet;
+    this.mayHaveSet ||= event.kind === 'set';
     this.length += 1;
     if (event.hasCredit) this.credits += 1;
   }
@@ -60,7 +60,7 @@ export class KeyQueue {
   promoteSet(): boolean {
     const { first } = this;
     let event = first;
-    while (event !== null && !event.isSet) event = event.next;
+    while (event !== null && event.kind !== 'set') event = event.next;
     this.mayHaveSet = event !== null;
     if (first === null || event === null || event === first) return false;
     this.remove(event);

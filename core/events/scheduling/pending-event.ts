@@ -17,6 +17,13 @@ import { deliveryIn, type StoredEvent } from '../state/record-format.ts';
 import type { DueItem } from './due-queue.ts';
 import type { GivenUp, Outage } from './poison.ts';
 
+/**
+ * What waits in a key's queue. Only an `event` can have an offset and a credit, and start together with others.
+ * - `timer`: fires the earliest timer of its key. It is a `PendingTimer`.
+ * - `set`: a `setState`, which passes events that are stuck.
+ */
+export type WorkKind = 'event' | 'timer' | 'set';
+
 export type Status =
   | 'new'
   /** An event whose `notbefore` has not come. */
@@ -105,6 +112,8 @@ for (const status of STATUSES) {
 
 export class PendingEvent implements DueItem {
   readonly partition: number;
+  /** Work from the index counts as an `event` until it joins its queue, because only then is its text read. */
+  kind: WorkKind = 'event';
   /** Only `StatusCounts.move` changes it. */
   row = ROWS.new;
   /** The number of its current or next attempt, starting at 1. */
@@ -115,8 +124,6 @@ export class PendingEvent implements DueItem {
   givenUp: GivenUp | null = null;
   /** It never starts again. */
   isCancelled = false;
-  /** It is a `setState`. Known once it has joined its queue. */
-  isSet = false;
   /** It shared a failure with others, so it runs by itself. */
   isAlone = false;
   /** Its record in the index of waiting events; null while it is in its topic. Only `StatusCounts.store` changes it. */
@@ -160,19 +167,14 @@ export class PendingEvent implements DueItem {
     this.#delivery = delivery;
   }
 
-  /** A timer fires the earliest timer of its key, and has no offset. */
-  get isTimer(): boolean {
-    return false;
-  }
-
   /** Whether it starts without the events behind it. */
   get isSolitary(): boolean {
-    return this.isAlone || this.attempt > 1 || this.isTimer || this.isSet || this.givenUp !== null;
+    return this.isAlone || this.attempt > 1 || this.kind !== 'event' || this.givenUp !== null;
   }
 
   /** Whether its offset is not committed yet. Only such events count towards `inFlightMax`. */
   get hasCredit(): boolean {
-    return this.stored === null && !this.isTimer;
+    return this.stored === null && this.kind === 'event';
   }
 
   /** Whether the runner or the committer has it. */
@@ -187,7 +189,8 @@ export class PendingEvent implements DueItem {
 
   /** While a stored event waits, only its text stays in memory, which is a third of the size. A timer's text may be older. */
   shrink(): void {
-    if (this.stored !== null && this.stored.text !== null && !this.isInProgress && !this.isTimer) this.#delivery = null;
+    if (this.stored !== null && this.stored.text !== null && !this.isInProgress && this.kind !== 'timer')
+      this.#delivery = null;
   }
 }
 

@@ -427,7 +427,7 @@ export class Scheduler {
     const held = [...this.#queues.all().flatMap((queue) => queue.events()), ...delayed];
     const stopped: PendingEvent[] = [];
     for (const event of held) {
-      const isMatch = !event.isTimer && !event.isCancelled && matches(event);
+      const isMatch = event.kind !== 'timer' && !event.isCancelled && matches(event);
       event.shrink();
       if (!isMatch) continue;
       event.isCancelled = true;
@@ -586,7 +586,7 @@ export class Scheduler {
 
   #join(event: PendingEvent, now: Moment): KeyQueue {
     const queue = this.#queues.open(this.#keyOf(event), now.elapsedMs);
-    event.isSet = isSet(event.delivery);
+    if (event.stored !== null && isSet(event.delivery)) event.kind = 'set';
     this.#counts.move(event, 'join');
     this.#append(queue, event, now);
     if (queue.isBlocked) this.#counts.move(event, 'block');
@@ -648,7 +648,7 @@ export class Scheduler {
   }
 
   #cancelIfMarked(event: PendingEvent, now: Moment): boolean {
-    if (this.marks.size === 0 || event.isTimer || !this.marks.cover(event.delivery)) return false;
+    if (this.marks.size === 0 || event.kind === 'timer' || !this.marks.cover(event.delivery)) return false;
     event.isCancelled = true;
     this.cancelled.add(event);
     this.#expire(event, now);
@@ -678,8 +678,8 @@ export class Scheduler {
     return false;
   }
 
-  #isStopped({ partition, isSet: mayPass }: PendingEvent): boolean {
-    return this.#stopped.size > 0 && !mayPass && this.#stopped.has(partition);
+  #isStopped({ partition, kind }: PendingEvent): boolean {
+    return this.#stopped.size > 0 && kind !== 'set' && this.#stopped.has(partition);
   }
 
   /** Starts the event that `peek` has found, and those after it, which it adds to `taken`: at most `max` in all. */
@@ -775,7 +775,7 @@ export class Scheduler {
     const { first } = queue;
     if (first === null || first !== queue.cursor || queue.active > 0) return;
     const isStuck = first.status === 'parked' || first.status === 'retrying' || this.#isStopped(first);
-    const isNext = first.isSet || (isStuck && queue.promoteSet());
+    const isNext = first.kind === 'set' || (isStuck && queue.promoteSet());
     if (isNext && queue.isBlocked) this.#unblock(queue);
   }
 

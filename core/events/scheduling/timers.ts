@@ -35,12 +35,9 @@ export class PendingTimer extends PendingEvent {
 
   constructor({ partition, key }: KeyAddress) {
     super(partition, null);
+    this.kind = 'timer';
     this.key = key;
     this.nextPartition = partition;
-  }
-
-  override get isTimer(): boolean {
-    return true;
   }
 }
 

@@ -16,12 +16,12 @@ import {
   isSelected,
 } from '../../../../core/events/scheduling/cancel-marks.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
-import type { Note } from '../../../../core/events/state/record-format.ts';
+import type { Note, NoteChange } from '../../../../core/events/state/record-format.ts';
 import { momentOf, type Seams } from '../../shared/seams.ts';
-import type { Commit, Commits } from '../commit/commit.ts';
+import type { Commit, Commits, RecordWriter } from '../commit/commit.ts';
 import { redrivesPath } from '../dead-letters/resend.ts';
 import type { HandlerRunner } from '../handler/handler-runner.ts';
-import type { Intake } from '../intake/intake.ts';
+import type { Intake, PartitionView } from '../intake/intake.ts';
 
 /** A pipeline that reads nothing, such as a paused one, keeps all its marks in memory. */
 const MARKS_MAX = 100_000;
@@ -33,8 +33,8 @@ const NEVER_MS = 253_402_300_799_999;
 export type TopicEnds = Pick<CancelMark, 'topicId' | 'ends'>;
 
 interface CancelsOptions {
-  readonly intake: Intake;
-  readonly runner: HandlerRunner;
+  readonly intake: PartitionView & Pick<Intake, 'pipeline' | 'scheduler' | 'store' | 'feed' | 'isUpToDate'>;
+  readonly runner: Pick<HandlerRunner, 'unit' | 'recall' | 'abort'>;
   readonly commits: Commits;
   readonly seams: Seams;
   readonly isRunning: () => boolean;
@@ -129,7 +129,7 @@ export class Cancels {
     const owned = [...(subscription.assignments?.().keys() ?? this.#partitions)];
     const stillOwns = intake.stillOwns(owned);
     const offsets = await Promise.all(owned.map(async (one) => [one, await subscription.offsetsOf?.(one)] as const));
-    if (!isRunning() || !stillOwns() || intake.loadingSinceMs !== null || intake.arriving > 0) return;
+    if (!isRunning() || !stillOwns() || !intake.isUpToDate) return;
     if (!intake.store.mirror.isReady) return;
     const isPassed = ({ ends, topic, topicId = '' }: CancelMark): boolean =>
       offsets.every(([partition, now]) => {
@@ -145,8 +145,14 @@ export class Cancels {
     while (removals.length > 0) this.#commit(removals.splice(0, SWEEP_MAX), { result: {} });
   }
 
-  #commit(notes: NonNullable<Commit['notes']>, rest: Pick<Commit, 'result' | 'onSettled'>): void {
-    this.#options.commits.add({ events: [], fate: 'handled', notes, ...rest });
+  #commit(notes: readonly NoteChange[], rest: Pick<Commit, 'result' | 'onSettled'>): void {
+    const writer: RecordWriter = {
+      countOf: () => notes.length,
+      addRecords(_, draft) {
+        for (const note of notes) draft.add({ type: 'note', ...note });
+      },
+    };
+    this.#options.commits.add({ type: 'records', what: 'a cancel', events: [], writer, isRetried: false, ...rest });
     this.#options.onChange();
   }
 

@@ -19,24 +19,30 @@ import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import { type Reply, replyEvent } from '../../../../core/events/results/reply.ts';
 import { keyBytes } from '../../../../core/events/state/key-store.ts';
-import type { NoteChange, StoreRecord } from '../../../../core/events/state/record-format.ts';
+import type { StoreRecord } from '../../../../core/events/state/record-format.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { Fifo } from '../../../../core/kit/fifo.ts';
 import { pauseAfter } from '../../../kit/retry.ts';
 import { CauseLog } from '../../shared/pipeline-log.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { DeadLetters } from '../dead-letters/dead-letters.ts';
-import type { Duplicates } from '../duplicates/duplicates.ts';
 import type { TopicEvents } from '../effects/transaction.ts';
 import type { TransactionWriter } from '../effects/transaction-writer.ts';
 import type { StepName } from '../handler/outcome.ts';
 import type { Intake } from '../intake/intake.ts';
-import { removalOf } from '../state/pipeline-store.ts';
-import type { TimelineWriter } from '../timeline/timeline-writer.ts';
 import type { Topic } from '../topics/topic.ts';
-import { type Emission, NO_EMISSION, type TopicEvent, type Topics } from '../topics/topics.ts';
-import { addressOf, type Commit, type CommitListener, type Commits } from './commit.ts';
-import { IndexMoves } from './index-moves.ts';
+import { NO_EMISSION, type TopicEvent, type Topics } from '../topics/topics.ts';
+import {
+  addressOf,
+  batchOf,
+  type Commit,
+  type CommitListener,
+  type CommitPart,
+  type Commits,
+  lettersOf,
+} from './commit.ts';
+import { Draft } from './draft.ts';
+import { type IndexIntake, IndexMoves } from './index-moves.ts';
 
 /** The limit per transaction, unless a single commit has more. All effects on one znode become one write. */
 const GROUP_ZNODES_MAX = 500;
@@ -58,13 +64,12 @@ export interface Replies {
 interface CommitterOptions {
   readonly pipeline: string;
   readonly step: StepName;
-  readonly intake: Intake;
+  readonly intake: IndexIntake & Pick<Intake, 'dropReassigned'>;
   readonly writer: TransactionWriter;
   readonly topics: Topics;
   readonly letters: DeadLetters;
   readonly replies: Replies;
-  readonly duplicates: Duplicates;
-  readonly timeline: TimelineWriter;
+  readonly parts: readonly CommitPart[];
   readonly listener: () => CommitListener;
   readonly seams: Seams;
   /** Aborted when the sink closes. */
@@ -76,9 +81,7 @@ interface CommitterOptions {
 interface Composed {
   readonly znodes: ZnodeEffect[];
   readonly publishes: TopicEvents[];
-  /** Events for topics without transactions, in the order of the commits. */
-  readonly later: readonly TopicEvent[];
-  readonly records: readonly StoreRecord[];
+  readonly draft: Draft;
 }
 
 export class Committer implements Commits {
@@ -126,6 +129,7 @@ export class Committer implements Commits {
   }
 
   add(commit: Commit): void {
+    for (const part of this.#options.parts) part.onAdded?.(commit);
     this.#queue.push(commit);
   }
 
@@ -174,7 +178,7 @@ export class Committer implements Commits {
 
   /** As many commits as fit into one transaction. */
   #takeGroup(): readonly Commit[] {
-    const { topics, letters, intake, replies } = this.#options;
+    const { topics, letters, intake, replies, parts } = this.#options;
     const group: Commit[] = [];
     const rooms = new Map<string, number>();
     const fits = (topic: string, count: number): boolean => {
@@ -185,12 +189,13 @@ export class Committer implements Commits {
     };
     const paths = new Set<string>();
     for (let next = this.#queue.peek(); next !== undefined; next = this.#queue.peek()) {
-      const { result, letters: lost } = next;
+      const { result } = next;
       for (const { path } of result.znodes ?? []) paths.add(path);
-      const entries = this.#options.timeline.isOn ? next.events.length : 0;
-      let isFitting = paths.size <= GROUP_ZNODES_MAX && fits(intake.store.topic.name, storeChangesOf(next) + entries);
+      let records = next.type === 'records' ? next.writer.countOf(next) : 0;
+      for (const part of parts) records += part.countOf(next);
+      let isFitting = paths.size <= GROUP_ZNODES_MAX && fits(intake.store.topic.name, records);
       for (const { topic } of result.events ?? []) isFitting &&= fits(topic, 1);
-      if (lost !== undefined && letters.place !== null) isFitting &&= fits(letters.place.name, lost.length);
+      if (letters.place !== null) isFitting &&= fits(letters.place.name, lettersOf(next).length);
       if (result.replies !== undefined) isFitting &&= fits(replies.topic, result.replies.length);
       if (!isFitting && group.length > 0) break;
       group.push(next);
@@ -225,26 +230,29 @@ export class Committer implements Commits {
     const rest: Commit[] = [];
     for (const commit of group.slice(firstDiscarded)) {
       if (this.#options.signal.aborted) return;
-      if (isDiscarded(commit) && (commit.staged === undefined || rest.length === 0))
-        this.#options.listener().onDiscarded(commit);
+      if (isDiscarded(commit) && (batchOf(commit)?.staged === undefined || rest.length === 0))
+        this.#options.listener().onDiscarded(this.#undo(commit));
       else rest.push(commit);
     }
     await this.#commit(rest);
   }
 
-  /** An event that is given up has no attempt left to fail, so its commit is tried for as long as the pipeline lives. */
+  #undo(commit: Commit): Commit {
+    for (const part of this.#options.parts) part.onUndone?.(commit);
+    return commit;
+  }
+
   #refuse(commit: Commit, error: unknown): void {
     const { seams, signal, letters, step, listener } = this.#options;
-    if (commit.fate === 'handled' || commit.givenUp !== undefined || error instanceof FencedError)
-      return listener().onRefused(commit, error);
+    if (!isRetried(commit) || error instanceof FencedError) return listener().onRefused(this.#undo(commit), error);
     const refusals = (this.#refusals.get(commit) ?? 0) + 1;
     this.#refusals.set(commit, refusals);
     const what =
-      commit.fate === 'dead-letter' ? `topic ${letters.topic?.name} refuses a dead letter` : 'a commit is refused';
+      lettersOf(commit).length > 0 ? `topic ${letters.topic?.name} refuses a dead letter` : 'a commit is refused';
     if (refusals === 1) this.#causes.warn(`${what}, and is tried again`, { ...step, message: String(error) });
     pauseAfter(refusals, seams, signal).then(
       () => {
-        this.add(commit);
+        this.#queue.push(commit);
         this.run();
       },
       () => {}, // closed
@@ -254,18 +262,17 @@ export class Committer implements Commits {
   async #apply(group: readonly Commit[]): Promise<void> {
     const { writer, intake } = this.#options;
     const { kind, mirror } = intake.store;
-    const { znodes, publishes, later, records } = await this.#composeWhole(group);
+    const { znodes, publishes, draft } = await this.#composeWhole(group);
+    const records = draft.records();
     const isStored = records.length > 0 && (await this.#canStore(records));
     // If there is nothing else to commit, the propagator may commit offsets in its own, cheaper way.
     const hasEffects =
       znodes.length > 0 || publishes.length > 0 || (isStored && kind === 'durable') || group.some(hasReplies);
     const hasOffsets = hasEffects && intake.subscription.progress !== undefined;
-    const [settles, guards] = [[] as Delivery[], new Set<number>()];
-    for (const { events, staged, erased } of hasOffsets ? group : []) {
-      for (const delivery of erased?.settles ?? []) settles.push(delivery);
-      if (erased !== undefined) guards.add(erased.partition);
-      for (const partition of staged?.partitions ?? []) guards.add(partition);
-      for (const event of events) {
+    const [settles, guards] = hasOffsets ? [draft.settles, draft.guards] : [[], new Set<number>()];
+    for (const commit of hasOffsets ? group : []) {
+      for (const partition of batchOf(commit)?.staged?.partitions ?? []) guards.add(partition);
+      for (const event of commit.events) {
         if (event.hasCredit) settles.push(event.delivery);
         else guards.add(event.partition);
       }
@@ -283,7 +290,8 @@ export class Committer implements Commits {
       this.#publishes = [];
     }
     if (!isStored && records.length > 0) mirror.apply(records);
-    this.#conclude(group, later, hasOffsets);
+    if (!hasOffsets) this.settle(draft.settles);
+    this.#conclude(group, draft.emission.later, hasOffsets);
   }
 
   /** It reads the store, so it starts over if that was being rebuilt meanwhile. */
@@ -299,31 +307,25 @@ export class Committer implements Commits {
 
   /** @throws Error if something can never be committed */
   async #compose(group: readonly Commit[]): Promise<Composed> {
-    const { topics, letters, pipeline } = this.#options;
+    const { topics, letters, pipeline, parts, intake, seams } = this.#options;
     const [znodes, emitted, lost]: [ZnodeEffect[], EmittedEvent[], DeadLetter[]] = [[], [], []];
     this.#requireRoom(group);
-    for (const { result, letters: its } of group) {
-      for (const effect of result.znodes ?? []) znodes.push(effect);
-      for (const event of result.events ?? []) emitted.push(event);
-      for (const letter of its ?? []) lost.push(letter);
+    for (const commit of group) {
+      for (const effect of commit.result.znodes ?? []) znodes.push(effect);
+      for (const event of commit.result.events ?? []) emitted.push(event);
+      for (const letter of lettersOf(commit)) lost.push(letter);
     }
     const emission = emitted.length === 0 ? NO_EMISSION : await topics.emissionOf(emitted, pipeline);
     if (typeof emission === 'string') throw new Error(emission);
     const publishes = [...emission.publishes];
     if (lost.length > 0) publishes.push(...(await letters.forTransaction(lost)));
     if (group.some(hasReplies)) publishes.push(...(await this.#repliesOf(group)));
-    const records = this.#recordsOf(group);
-    for (const { partition, name, text, expiresMs } of this.#notesOf(group, emission))
-      records.push({ type: 'note', partition, name, text, expiresMs });
-    return { znodes, publishes, later: emission.later, records };
-  }
-
-  /** Everything before the group is committed, so these may build on the store's notes. */
-  #notesOf(group: readonly Commit[], emission: Emission): readonly NoteChange[] {
-    const { duplicates, timeline, seams } = this.#options;
-    const notes: NoteChange[] = [...duplicates.notesOf(group, seams.clock.now()), ...timeline.notesOf(group, emission)];
-    for (const commit of group) if (commit.notes !== undefined) notes.push(...commit.notes);
-    return notes;
+    const draft = new Draft(intake.store, emission, seams.clock.now());
+    for (const commit of group) {
+      if (commit.type === 'records') commit.writer.addRecords(commit, draft);
+      for (const part of parts) part.addRecords(commit, draft);
+    }
+    return { znodes, publishes, draft };
   }
 
   /** A cluster that forbids creating topics must not stop a pipeline that has no state. */
@@ -354,35 +356,16 @@ export class Committer implements Commits {
     return [{ topic, events: topics.completeAll(events, `/pipelines/${pipeline}`) }];
   }
 
-  /** If a key has several records, only the last is written. */
-  #recordsOf(group: readonly Commit[]): StoreRecord[] {
-    const isDurable = this.#options.intake.store.kind === 'durable';
-    const changes: StoreRecord[] = [];
-    const records = new Map<string, StoreRecord>();
-    for (const { events, record, erased } of group) {
-      for (const tombstone of erased?.tombstones ?? []) {
-        if (tombstone.type === 'key') records.set(tombstone.key, tombstone);
-        else changes.push(tombstone);
-      }
-      for (const { stored } of events) if (stored !== null && isDurable) changes.push(removalOf(stored));
-      if (record === undefined) continue;
-      const { partition, key } = addressOf(events);
-      records.set(key, { type: 'key', partition, key, text: record });
-    }
-    for (const record of records.values()) changes.push(record);
-    return changes;
-  }
-
   /** Only a store in memory can be full. */
   #requireRoom(group: readonly Commit[]): void {
     const { intake } = this.#options;
     const { mirror, keys } = intake.store;
     if (mirror.isOnDisk) return;
     let growth = 0;
-    for (const { events, record, fate } of group) {
-      if (record === undefined || fate !== 'handled') continue;
-      const { key } = addressOf(events);
-      growth += keyBytes(key, record) - keyBytes(key, keys.committed(key));
+    for (const commit of group) {
+      if (commit.type !== 'handled' || commit.record === undefined) continue;
+      const { key } = addressOf(commit.events);
+      growth += keyBytes(key, commit.record) - keyBytes(key, keys.committed(key));
     }
     if (growth > 0 && growth > intake.storeRoom)
       throw new RangeError(`state and waiting events have reached ${intake.storeLimit}: raise it, or delete state`);
@@ -390,19 +373,18 @@ export class Committer implements Commits {
 
   /** The transaction is committed. Commits that have nothing to follow it end now. */
   #conclude(group: readonly Commit[], later: readonly TopicEvent[], hasOffsets: boolean): void {
-    const { intake, letters, topics } = this.#options;
+    const { intake, letters, topics, parts } = this.#options;
     const areLettersIn = letters.topic?.canPrepare === true;
     const done: Commit[] = [];
     let at = 0;
     for (const commit of group) {
-      const { events, result, record } = commit;
-      commit.staged?.committed();
-      if (record !== undefined) intake.store.keys.settle(addressOf(events).key);
-      for (const one of commit.erased?.tombstones ?? []) if (one.type === 'key') intake.store.keys.settle(one.key);
-      if (areLettersIn) for (const letter of commit.letters ?? []) letters.add(letter);
+      const { events, result } = commit;
+      batchOf(commit)?.staged?.committed();
+      for (const part of parts) part.onCommitted?.(commit);
+      if (areLettersIn) for (const letter of lettersOf(commit)) letters.add(letter);
       const outside = later.length === 0 ? [] : result.events?.filter(({ topic }) => !topics.get(topic)?.canPrepare);
       const own = later.slice(at, at + (outside?.length ?? 0));
-      const lost = areLettersIn ? [] : (commit.letters ?? []);
+      const lost = areLettersIn ? [] : lettersOf(commit);
       at += own.length;
       const queue = intake.settings.by === 'partition' ? this : events[0]?.queue;
       if (own.length + lost.length === 0 && !this.#tails.has(queue)) done.push(commit);
@@ -421,7 +403,6 @@ export class Committer implements Commits {
     if (!hasOffsets) {
       const unsettled: Delivery[] = [];
       for (const { events } of commits) for (const one of events) if (one.hasCredit) unsettled.push(one.delivery);
-      for (const { erased } of commits) unsettled.push(...(erased?.settles ?? []));
       this.settle(unsettled);
     }
     listener().onCommitted(commits);
@@ -473,11 +454,8 @@ function isDiscarded({ events }: Commit): boolean {
   return false;
 }
 
-/** At most: a reply may change a note. */
-function storeChangesOf({ events, record, notes, result, erased }: Commit): number {
-  let count = (record === undefined ? 0 : 1) + (notes?.length ?? 0) + (result.replies?.length ?? 0);
-  count += erased?.tombstones.length ?? 0;
-  for (const { stored, delivery } of events)
-    count += Number(stored !== null) + Number(delivery.fingerprint !== undefined);
-  return count;
+/** Whatever has no attempt left to fail is tried for as long as the pipeline lives. */
+function isRetried(commit: Commit): boolean {
+  if (commit.type === 'records') return commit.isRetried;
+  return commit.type === 'dropped' || (commit.type === 'given-up' && !commit.hasResult);
 }

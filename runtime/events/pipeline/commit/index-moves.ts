@@ -10,7 +10,7 @@ import type { PendingEvent } from '../../../../core/events/scheduling/pending-ev
 import { AS_DELAYED, type StoreRecord } from '../../../../core/events/state/record-format.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { TransactionWriter } from '../effects/transaction-writer.ts';
-import type { Intake } from '../intake/intake.ts';
+import type { Intake, PartitionView, StoreView } from '../intake/intake.ts';
 import type { Encoded } from '../state/pipeline-store.ts';
 
 const EVENTS_MAX = 2000;
@@ -18,8 +18,10 @@ const BYTES_MAX = 4 << 20;
 /** After a refusal, or when the index is full. */
 const AGAIN_MS = 1000;
 
+export type IndexIntake = StoreView & PartitionView & Pick<Intake, 'scheduler' | 'feed' | 'settings'>;
+
 interface IndexMovesOptions {
-  readonly intake: Intake;
+  readonly intake: IndexIntake;
   readonly writer: TransactionWriter;
   readonly seams: Seams;
   readonly signal: AbortSignal;

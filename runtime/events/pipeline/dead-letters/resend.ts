@@ -15,10 +15,12 @@ import type { Subscription } from '../../../../core/hooks/steps.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { TopicEvents } from '../effects/transaction.ts';
 import type { TransactionWriter } from '../effects/transaction-writer.ts';
-import type { Intake } from '../intake/intake.ts';
+import type { Intake, StoreView } from '../intake/intake.ts';
 import type { Encoded } from '../state/pipeline-store.ts';
 import type { Topic } from '../topics/topic.ts';
 import type { Topics } from '../topics/topics.ts';
+
+type RedriveIntake = StoreView & Pick<Intake, 'topic' | 'settings' | 'isStarted' | 'takeRedriven'>;
 
 /** Earlier releases gave the dead letter of a timer no partition, so its hook has to tell. */
 const OF_PIPELINE = /^(handler|operator)/;
@@ -31,7 +33,7 @@ export function redrivesPath(storedName: string): string {
 export interface ResendParts {
   readonly storedName: string;
   /** Null if the pipeline does not read its topic. */
-  readonly intake: Intake | null;
+  readonly intake: RedriveIntake | null;
   readonly topics: Topics;
   readonly seams: Seams;
   /** Aborted when the pipelines close. */
@@ -138,14 +140,14 @@ export class Resender {
   }
 
   /** Null if the letter's event does not go to an index. */
-  #intakeFor(letter: DeadLetter): Intake | null {
+  #intakeFor(letter: DeadLetter): RedriveIntake | null {
     const { intake } = this.#parts;
     const isOwn = hasFailedHere(letter) && (this.#discards || (this.#to ?? letter.topic) === letter.topic);
     return isOwn && intake?.isStarted === true && intake.store.kind !== 'none' ? intake : null;
   }
 
   /** Null if the index cannot take it. */
-  async #encode(event: CloudEvent, letter: DeadLetter, intake: Intake): Promise<Encoded | null> {
+  async #encode(event: CloudEvent, letter: DeadLetter, intake: RedriveIntake): Promise<Encoded | null> {
     const { store, topic } = intake;
     if (intake.storeRoom <= 0 && !this.#discards) {
       throw new RangeError(

@@ -18,11 +18,12 @@ import {
 import { fingerprintIn, type RepliedResult, type Reply } from '../../../../core/events/results/reply.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { Note } from '../../../../core/events/state/record-format.ts';
-import type { Commit } from '../commit/commit.ts';
+import type { Commit, CommitPart } from '../commit/commit.ts';
+import type { Draft } from '../commit/draft.ts';
 
 const SWEEP_MIN = 1024;
 
-export class Duplicates {
+export class Duplicates implements CommitPart {
   readonly #noteOf: (name: string) => Note | null;
   /** By fingerprint. A finished event holds no claim, and stays until the next sweep at most. */
   readonly #claims = new Map<string, PendingEvent>();
@@ -59,41 +60,37 @@ export class Duplicates {
     return reply === null ? {} : { replies: [reply] };
   }
 
-  /** The notes to commit with these results. Everything before them must be committed. */
-  notesOf(commits: readonly Commit[], nowMs: number): readonly Note[] {
-    const notes = new Map<string, Note>();
-    const write = (
-      name: string,
-      { partition, key }: Pick<Delivery, 'partition' | 'key'>,
-      reply: Reply | null,
-      keepMs: number,
-    ) => notes.set(name, { partition, name, text: replyNoteText(key, reply), expiresMs: nowMs + keepMs });
-    for (const { events, fate, result } of commits) {
-      if (fate === 'duplicate') continue;
-      for (const { delivery } of events) {
-        const { fingerprint, replyId: id } = delivery;
-        if (fingerprint === undefined) continue;
-        // Without a reply below, operators have passed it on to the pipeline of their handler.
-        write(replyNoteName(fingerprint), delivery, id === undefined ? null : { id, isLater: true }, REPLY_KEEP_MS);
-      }
-      for (const reply of result.replies ?? []) {
-        const fingerprint = fingerprintIn(reply.id);
-        if (fingerprint === undefined) continue;
-        const name = replyNoteName(fingerprint);
-        const note = notes.get(name) ?? this.#noteOf(name);
-        // The first reply counts.
-        if (note === null || earlierReply(reply.id, note.text).isLater !== true) continue;
-        const place = { partition: note.partition, key: keyOfReplyNote(note) };
-        write(name, place, reply, reply.isLater ? WAITING_KEEP_MS : REPLY_KEEP_MS);
-      }
-    }
-    return [...notes.values()];
+  countOf({ events, result }: Commit): number {
+    let count = result.replies?.length ?? 0;
+    for (const { delivery } of events) if (delivery.fingerprint !== undefined) count += 1;
+    return count;
   }
 
-  /** Call it once the event is finished. */
-  release(event: PendingEvent): void {
-    const { fingerprint } = event.delivery;
-    if (fingerprint !== undefined && this.#claims.get(fingerprint) === event) this.#claims.delete(fingerprint);
+  addRecords(commit: Commit, draft: Draft): void {
+    if (commit.type === 'dropped' && commit.reason === 'duplicate') return;
+    for (const { delivery } of commit.events) {
+      const { fingerprint, replyId: id, partition, key } = delivery;
+      if (fingerprint === undefined) continue;
+      // Without a reply below, operators have passed it on to the pipeline of their handler.
+      const text = replyNoteText(key, id === undefined ? null : { id, isLater: true });
+      const expiresMs = draft.nowMs + REPLY_KEEP_MS;
+      draft.add({ type: 'note', partition, name: replyNoteName(fingerprint), text, expiresMs });
+    }
+    for (const reply of commit.result.replies ?? []) {
+      const fingerprint = fingerprintIn(reply.id);
+      const note = fingerprint === undefined ? null : draft.noteOf(replyNoteName(fingerprint));
+      // The first reply counts.
+      if (note === null || earlierReply(reply.id, note.text).isLater !== true) continue;
+      const expiresMs = draft.nowMs + (reply.isLater ? WAITING_KEEP_MS : REPLY_KEEP_MS);
+      draft.add({ type: 'note', ...note, text: replyNoteText(keyOfReplyNote(note), reply), expiresMs });
+    }
+  }
+
+  onCommitted({ events }: Commit): void {
+    for (const event of events) {
+      const { fingerprint } = event.delivery;
+      if (fingerprint !== undefined && this.#claims.get(fingerprint) === event) this.#claims.delete(fingerprint);
+    }
   }
 
   /** Events of a partition that has moved end without a commit. */

@@ -8,6 +8,7 @@
 import type { ZnodeEffect } from '../../../../core/events/contracts.ts';
 import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
 import type { Subscription } from '../../../../core/hooks/steps.ts';
+import { SerialQueue } from '../../../kit/serial-queue.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { Znodes } from '../../shared/znodes.ts';
@@ -37,8 +38,7 @@ export class TransactionWriter {
   readonly #fence: (() => ZnodeOp) | null;
   readonly #ground: TransactionGround;
   readonly #closing = sharedAbort();
-  /** The end of the last transaction. Never rejects. */
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #queue = new SerialQueue();
   #sequence = 0;
 
   constructor(options: TransactionWriterOptions) {
@@ -63,9 +63,7 @@ export class TransactionWriter {
    */
   apply(effects: readonly ZnodeEffect[], writes: TopicWrites = NO_WRITES): Promise<void> {
     if (effects.length === 0 && writes.publishes.length === 0 && writes.settles.length === 0) return Promise.resolve();
-    const applied = this.#last.then(() => this.#write(effects, writes));
-    this.#last = applied.catch(() => {}); // the caller gets the error
-    return applied;
+    return this.#queue.run(() => this.#write(effects, writes));
   }
 
   /** Stops waiting for the ensemble; everything that is not applied is rejected. Idempotent. */

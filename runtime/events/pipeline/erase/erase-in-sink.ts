@@ -4,7 +4,8 @@
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
-import type { Commits, Erased } from '../commit/commit.ts';
+import type { StoreRecord } from '../../../../core/events/state/record-format.ts';
+import type { Commits, RecordsCommit, RecordWriter } from '../commit/commit.ts';
 import type { Executor } from '../executor/executor.ts';
 import type { HandlerRunner } from '../handler/handler-runner.ts';
 import type { Intake } from '../intake/intake.ts';
@@ -15,10 +16,17 @@ const TOMBSTONES_MAX = 500;
 /** Refused commits. A partition that moves causes one. */
 const REFUSALS_MAX = 10;
 
+/** The offsets of the events that the scheduler has dropped, and tombstones, for the partition that runs them. */
+interface Erased {
+  readonly partition: number;
+  readonly settles: readonly Delivery[];
+  readonly tombstones: readonly StoreRecord[];
+}
+
 interface SinkParts {
-  readonly intake: Intake;
-  readonly runner: HandlerRunner;
-  readonly executor: Executor;
+  readonly intake: Pick<Intake, 'scheduler' | 'store' | 'feed' | 'partitionOf' | 'loaded'>;
+  readonly runner: Pick<HandlerRunner, 'recall' | 'abort' | 'erase'>;
+  readonly executor: Pick<Executor, 'commitResult'>;
   readonly commits: Commits;
   readonly signal: AbortSignal;
   readonly onDropped: (deliveries: readonly Delivery[]) => void;
@@ -42,7 +50,12 @@ export async function eraseInSink(keys: ReadonlySet<string>, parts: SinkParts): 
     const { erased, isBusy } = drop(keys, parts);
     for (const part of partsOf(erased, intake.store.topic.own.current?.batchMax ?? Infinity)) {
       pending += 1;
-      commits.add({ events: [], fate: 'cancelled', result: {}, erased: part, onSettled });
+      commits.add(
+        commitOf(part, (isCommitted) => {
+          for (const one of part.tombstones) if (one.type === 'key') intake.store.keys.settle(one.key);
+          onSettled(isCommitted);
+        }),
+      );
     }
     const outcome = isBusy || pending > 0 ? null : await runner.erase?.(keys);
     if (outcome != null) {
@@ -84,6 +97,18 @@ function drop(keys: ReadonlySet<string>, { intake, runner, onDropped }: SinkPart
     return { partition, settles, tombstones: [...waiting, ...own] };
   });
   return { erased, isBusy };
+}
+
+function commitOf({ partition, settles, tombstones }: Erased, onSettled: RecordsCommit['onSettled']): RecordsCommit {
+  const writer: RecordWriter = {
+    countOf: () => tombstones.length,
+    addRecords(_, draft) {
+      draft.guards.add(partition);
+      draft.settles.push(...settles);
+      for (const tombstone of tombstones) draft.add(tombstone);
+    },
+  };
+  return { type: 'records', what: 'an erase', events: [], result: {}, writer, isRetried: true, onSettled };
 }
 
 function* partsOf(erased: readonly Erased[], batchMax: number): Generator<Erased> {

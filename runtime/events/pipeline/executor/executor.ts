@@ -34,7 +34,14 @@ import {
 import type { UncommittedKeys } from '../../../../core/events/state/uncommitted-keys.ts';
 import { CauseLog } from '../../shared/pipeline-log.ts';
 import { momentOf, type Seams } from '../../shared/seams.ts';
-import { addressOf, type Commit, type CommitListener, type Commits } from '../commit/commit.ts';
+import {
+  addressOf,
+  batchOf,
+  type Commit,
+  type CommitListener,
+  type Commits,
+  type DroppedCommit,
+} from '../commit/commit.ts';
 import type { HandlingConfig } from '../config/pipeline-config.ts';
 import { letterOf } from '../dead-letters/dead-letters.ts';
 import type { Duplicates } from '../duplicates/duplicates.ts';
@@ -75,14 +82,14 @@ interface ExecutorOptions {
   readonly runner: HandlerRunner;
   readonly commits: Commits;
   /** The state and timers of keys. Null if the handler has none. */
-  readonly keys: UncommittedKeys | null;
+  readonly keys: Pick<UncommittedKeys, 'latest'> | null;
   /** False while the store is rebuilt, and right after a read has found it damaged. That read has returned nothing. */
   readonly isStoreReady: () => boolean;
   /** Null if nothing survives a crash. */
   readonly guard: CrashGuard | null;
   /** Null after operators, whose pipeline has dropped the duplicates. */
-  readonly duplicates: Duplicates | null;
-  readonly timeline?: TimelineWriter;
+  readonly duplicates: Pick<Duplicates, 'isDuplicate' | 'resultOf'> | null;
+  readonly timeline?: Pick<TimelineWriter, 'isOn' | 'onFailed'>;
   /** The hooks `handling` and `handled`. */
   readonly observers: { readonly starting: Observer; readonly handled: Observer } | null;
   readonly seams: Seams;
@@ -137,7 +144,7 @@ export class Executor implements RunSource, CommitListener {
       const next = this.#scheduler.peek(this.#now);
       if (next === null || !this.#canRead(next)) return null;
       if (next instanceof PendingTimer && !this.#findTimer(next)) {
-        this.#commit({ events: this.#scheduler.takeRun(1, this.#now), fate: 'cancelled', result: NOTHING });
+        this.#drop(this.#scheduler.takeRun(1, this.#now), 'obsolete');
         continue;
       }
       if (this.#isDuplicate(next)) {
@@ -194,11 +201,16 @@ export class Executor implements RunSource, CommitListener {
     return event.delivery.fingerprint !== undefined && this.#options.duplicates?.isDuplicate(event) === true;
   }
 
+  #drop(events: readonly PendingEvent[], reason: DroppedCommit['reason'], result: Commit['result'] = NOTHING): void {
+    this.#commit({ type: 'dropped', events, reason, result });
+  }
+
   #dropDuplicate(event: PendingEvent): void {
     const { duplicates } = this.#options;
     this.#commit({
+      type: 'dropped',
       events: [event],
-      fate: 'duplicate',
+      reason: 'duplicate',
       // Read at the commit: by then the first one's reply may have passed, before this caller began to listen.
       get result() {
         return duplicates?.resultOf(event.delivery) ?? NOTHING;
@@ -214,7 +226,7 @@ export class Executor implements RunSource, CommitListener {
     if (events.length > 0) this.activeMs = this.#now.elapsedMs;
     if (this.#starting === null) return events;
     for (const event of events) {
-      if (!this.#announced.has(event) && !event.isSet) this.#starting.push(event.delivery.event);
+      if (!this.#announced.has(event) && event.kind !== 'set') this.#starting.push(event.delivery.event);
       this.#announced.add(event);
     }
     return events;
@@ -239,8 +251,7 @@ export class Executor implements RunSource, CommitListener {
         continue;
       }
       if (event.isCancelled) {
-        const result = refusal(delivery, 'cancelled', `event ${delivery.event.id} is not handled`);
-        this.#commit({ events: [event], fate: 'cancelled', result });
+        this.#drop([event], 'cancelled', refusal(delivery, 'cancelled', `event ${delivery.event.id} is not handled`));
         continue;
       }
       if (delivery.schemaFault !== undefined) {
@@ -252,8 +263,7 @@ export class Executor implements RunSource, CommitListener {
       }
       this.counts.expired += 1;
       const message = `it expired at ${delivery.event.expiresat}, before ${new Date(seams.clock.now()).toISOString()}`;
-      if (policy.onExpired === 'drop')
-        this.#commit({ events: [event], fate: 'expired', result: refusal(delivery, 'expired', message) });
+      if (policy.onExpired === 'drop') this.#drop([event], 'expired', refusal(delivery, 'expired', message));
       else {
         const letter = this.#letterOf(event, { message });
         this.#giveUp(event, { fate: 'dead-letter', letter, message }, { reason: 'expired' });
@@ -296,7 +306,7 @@ export class Executor implements RunSource, CommitListener {
     for (const event of events) {
       const hasNote = event.delivery.fingerprint !== undefined || (isRecorded && event.delivery.key !== null);
       if (hasNote || !this.#scheduler.isPlain(event))
-        this.#commit({ events: [event], fate: 'handled', result: NOTHING });
+        this.#commit({ type: 'handled', events: [event], result: NOTHING, record: undefined });
       else {
         settled.push(event.delivery);
         this.#scheduler.finish(event);
@@ -307,23 +317,18 @@ export class Executor implements RunSource, CommitListener {
   }
 
   /** @param onSettled  for the result of an operator's tick, which has no events */
-  commitResult(
-    { events, result, record, staged, letters, skipped, unhandled }: DoneOutcome,
-    onSettled?: Commit['onSettled'],
-  ): void {
+  commitResult({ events, result, record, batch }: DoneOutcome, onSettled?: Commit['onSettled']): void {
+    if (events[0]?.kind === 'set' && result.replies?.[0]?.error !== undefined)
+      return this.#drop(events, 'rejected', result);
     const { unit, order } = this.#options.runner;
     // A batch is committed before its keys continue.
     const release = unit === 'batch' && order === 'key' ? this.#hold(events) : onSettled;
-    const fate = events[0]?.isSet === true && result.replies?.[0]?.error !== undefined ? 'cancelled' : 'handled';
-    this.#commit({ events, fate, result, record, staged, letters, skipped, unhandled, onSettled: release });
+    this.#commit({ type: 'handled', events, result, record, batch, onSettled: release });
   }
 
   /** The key's next event starts now, on the state that this one leaves. */
   #commit(commit: Commit): void {
-    const { events, record } = commit;
-    if (record !== undefined && events[0]?.isDiscarded === false)
-      this.#options.keys?.stage(addressOf(events).key, record);
-    for (const event of events) {
+    for (const event of commit.events) {
       event.givenUp = null;
       this.#scheduler.end(event);
     }
@@ -332,24 +337,25 @@ export class Executor implements RunSource, CommitListener {
 
   onCommitted(commits: readonly Commit[]): void {
     const handled: Delivery[] = [];
-    for (const { events, fate, skipped = 0, unhandled = 0 } of commits) {
-      this.counts.handled -= unhandled;
-      this.counts.skipped += skipped + (fate === 'skipped' ? events.length : 0);
-      for (const event of events) {
-        if (fate === 'handled' && !event.isSet) handled.push(event.delivery);
-        else if (fate === 'cancelled' && !event.isTimer) this.counts.cancelled += 1;
+    for (const commit of commits) {
+      this.#count(commit);
+      for (const event of commit.events) {
+        if (commit.type === 'handled' && event.kind !== 'set') handled.push(event.delivery);
         this.#scheduler.finish(event);
-        this.#options.duplicates?.release(event);
       }
-      if (fate === 'duplicate') this.#countDuplicate();
     }
     this.#countHandled(handled);
     for (const { onSettled } of commits) onSettled?.(true);
   }
 
-  #countDuplicate(): void {
-    this.counts.duplicates += 1;
-    if (this.counts.duplicates === 1)
+  #count(commit: Commit): void {
+    const { counts } = this;
+    counts.handled -= batchOf(commit)?.unhandled ?? 0;
+    counts.skipped += batchOf(commit)?.skipped ?? 0;
+    if (commit.type === 'given-up' && commit.givenUp.fate === 'skipped') counts.skipped += 1;
+    if (commit.type !== 'dropped') return;
+    if (commit.reason === 'cancelled' || commit.reason === 'rejected') counts.cancelled += 1;
+    if (commit.reason === 'duplicate' && ++counts.duplicates === 1)
       this.#options.seams.log.info(
         'a request repeats an earlier one, and is not handled again. status counts such duplicates',
       );
@@ -366,11 +372,11 @@ export class Executor implements RunSource, CommitListener {
     this.#undo(commit, isFenced ? 'fenced' : 'refused');
     const failure = failureOf(error);
     if (isFenced) this.#onFenced(commit.events);
-    else if (commit.givenUp !== undefined) this.#onFailureFailed(commit.events, commit.givenUp, failure);
+    else if ('givenUp' in commit) this.#onFailureFailed(commit.events, commit.givenUp, failure);
     else if (commit.events.length > 0) this.#fail(commit.events, failure);
     else
       this.#options.seams.log.warn(
-        `the result of a ${commit.notes ? 'cancel' : 'timed action'} was refused: ${failure.message}`,
+        `the result of ${commit.type === 'records' ? commit.what : 'a timed action'} was refused: ${failure.message}`,
         failure.stack,
       );
     commit.onSettled?.(false);
@@ -380,16 +386,15 @@ export class Executor implements RunSource, CommitListener {
   onDiscarded(commit: Commit): void {
     const revoked = commit.events.filter(({ status }) => status === 'revoked').length;
     this.#undo(commit, revoked > 0 ? 'fenced' : 'refused');
-    if (commit.fate === 'handled') this.counts.fenced += revoked;
+    if (commit.type === 'handled') this.counts.fenced += revoked;
     this.#putBack(commit.events);
     commit.onSettled?.(false);
   }
 
   /** Discards what the commit has staged, and everything that builds on it (E83). */
-  #undo({ events, staged }: Commit, why: 'refused' | 'fenced'): void {
-    staged?.aborted(why);
-    if (events.length > 0) this.#options.keys?.discard(addressOf(events).key);
-    this.#scheduler.invalidateAfter(events);
+  #undo(commit: Commit, why: 'refused' | 'fenced'): void {
+    batchOf(commit)?.staged?.aborted(why);
+    this.#scheduler.invalidateAfter(commit.events);
   }
 
   // 4. Failure: retry, park, dead-letter or skip
@@ -402,13 +407,9 @@ export class Executor implements RunSource, CommitListener {
         this.#scheduler.putBack(event);
         continue;
       }
-      if (event.isSet) {
+      if (event.kind === 'set') {
         // Its caller gets the error, and decides what to do.
-        this.#commit({
-          events: [event],
-          fate: 'cancelled',
-          result: refusal(event.delivery, 'failed', failure.message),
-        });
+        this.#drop([event], 'rejected', refusal(event.delivery, 'failed', failure.message));
         continue;
       }
       if (event.givenUp !== null) {
@@ -465,7 +466,7 @@ export class Executor implements RunSource, CommitListener {
     const { key, partition, offset } = event.delivery;
     this.#scheduler.park(event, { scope: how === 'park' ? 'key' : 'partition', letter });
     const what = how === 'stop' ? `partition ${partition} is stopped` : `key ${JSON.stringify(key)} is parked`;
-    const which = offset < 0 ? JSON.stringify(Object(letter.event).id) : `${partition}/${offset}`;
+    const which = offset < 0 ? JSON.stringify(event.delivery.event.id) : `${partition}/${offset}`;
     this.#causes.warn(`${what} behind event ${which}, until it is released`, letter.cause);
   }
 
@@ -485,8 +486,8 @@ export class Executor implements RunSource, CommitListener {
     const [event] = events;
     if (event?.givenUp == null) return this.#putBack(events);
     const { givenUp } = event;
-    if (isHandled) this.#commit({ events, fate: 'handled', result, record, givenUp });
-    else this.#giveUp(event, givenUp, {}, { result, record, givenUp });
+    if (isHandled) this.#commit({ type: 'handled', events, result, record, givenUp });
+    else this.#giveUp(event, givenUp, {}, { result, record });
   }
 
   /** It threw, timed out, or returned what cannot be committed. It is not tried again. */
@@ -507,19 +508,19 @@ export class Executor implements RunSource, CommitListener {
    */
   #giveUp(
     event: PendingEvent,
-    { fate, letter, message }: GivenUp,
-    { reason = fate, onSettled }: GiveUpOptions = {},
-    ofOnFailure?: Pick<Commit, 'result' | 'record' | 'givenUp'>,
+    givenUp: GivenUp,
+    { reason = givenUp.fate, onSettled }: GiveUpOptions = {},
+    ofOnFailure?: Pick<DoneOutcome, 'result' | 'record'>,
   ): void {
     const release = this.#hold([event]);
-    const hasTimer = event.isTimer && ofOnFailure === undefined;
+    const hasResult = ofOnFailure !== undefined;
     this.#commit({
-      record: hasTimer ? this.#withoutTimer(event, fate === 'skipped' ? 'gone' : 'dead') : undefined,
-      ...ofOnFailure,
+      type: 'given-up',
       events: [event],
-      fate,
-      result: refusal(event.delivery, reason, message, ofOnFailure?.result),
-      letters: fate === 'skipped' ? undefined : [letter],
+      result: refusal(event.delivery, reason, givenUp.message, ofOnFailure?.result),
+      record: hasResult ? ofOnFailure.record : this.#withoutTimer(event, givenUp.fate === 'skipped' ? 'gone' : 'dead'),
+      givenUp,
+      hasResult,
       onSettled: () => {
         release();
         onSettled?.();
@@ -547,7 +548,7 @@ export class Executor implements RunSource, CommitListener {
   /** The key's record once the timer that is given up is gone. */
   #withoutTimer(firing: PendingEvent, how: 'gone' | 'dead'): string | null | undefined {
     const { keys } = this.#options;
-    const timer = timerIn(firing.delivery.event);
+    const timer = firing.kind === 'timer' ? timerIn(firing.delivery.event) : null;
     if (timer === null || keys === null) return undefined;
     const latest = keys.latest(addressOf([firing]).key);
     const record = this.#options.isStoreReady() ? latest : firing instanceof PendingTimer ? firing.record : undefined;

@@ -22,7 +22,12 @@ export interface DoneOutcome {
   readonly record?: string | null | undefined;
   /** Only for a result of `onFailure`: whether it has dealt with the failure. */
   readonly isHandled?: boolean | undefined;
-  /** Operator state that is committed or rolled back with the result. */
+  readonly batch?: OperatorBatch;
+}
+
+/** What operators add to the result of a batch. */
+export interface OperatorBatch {
+  /** Their state, which is committed or rolled back with the result. */
   readonly staged?: StagedState;
   /** Dead letters of events that operators derived from these; written in the same transaction. */
   readonly letters?: readonly DeadLetter[];

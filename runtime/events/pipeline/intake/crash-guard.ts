@@ -301,8 +301,8 @@ function failureOf({ count }: Crashes): Failure {
   return { message: `the process ended ${count} times while this event ran alone`, retryable: false };
 }
 
-function isLeftover({ isTimer, stored, delivery }: PendingEvent, { atMs, end }: Leftovers): boolean {
-  const dueMs = isTimer ? timerIn(delivery.event)?.atMs : stored?.dueMs;
+function isLeftover({ kind, stored, delivery }: PendingEvent, { atMs, end }: Leftovers): boolean {
+  const dueMs = kind === 'timer' ? timerIn(delivery.event)?.atMs : stored?.dueMs;
   return delivery.offset < end && (dueMs ?? 0) <= atMs;
 }
 

@@ -8,10 +8,11 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Timers } from '../../../../core/events/scheduling/timers.ts';
 import type { Subscription } from '../../../../core/hooks/steps.ts';
+import { backoffMs } from '../../../../core/kit/retry.ts';
 import type { Seams } from '../../shared/seams.ts';
 
 /** The pause before a partition is asked again doubles within these, while nothing is read. */
-const PAUSE_MS = { min: 10, max: 1000 };
+const PAUSES = { delayMs: 10, maxDelayMs: 1000 };
 
 interface EndMarksOptions {
   readonly subscription: Subscription;
@@ -29,7 +30,7 @@ export class EndMarks {
   readonly #asking = new Set<number>();
   /** Partitions that did not respond. They are asked again only after the pause. */
   readonly #failed = new Set<number>();
-  #pauseMs = PAUSE_MS.min;
+  #pauses = 0;
   #pause: AbortController | null = null;
 
   constructor(options: EndMarksOptions) {
@@ -48,21 +49,21 @@ export class EndMarks {
 
   /** Deliveries have arrived, so the end may be near. */
   onRead(): void {
-    if (this.#pauseMs > 2 * PAUSE_MS.min) {
+    if (this.#pauses > 1) {
       this.#pause?.abort(null);
       this.#pause = null;
     }
-    this.#pauseMs = PAUSE_MS.min;
+    this.#pauses = 0;
   }
 
   #askAgainLater(): void {
     const { seams, timers, signal, onChange } = this.#options;
     if (this.#pause !== null || signal.aborted) return;
     this.#pause = new AbortController();
-    seams.clock.wait(this.#pauseMs, this.#pause.signal).then(
+    seams.clock.wait(backoffMs(PAUSES, this.#pauses + 1), this.#pause.signal).then(
       () => {
         this.#pause = null;
-        this.#pauseMs = Math.min(PAUSE_MS.max, 2 * this.#pauseMs);
+        this.#pauses += 1;
         this.#failed.clear();
         for (const partition of [...timers.behind]) void this.#mark(partition);
         onChange();

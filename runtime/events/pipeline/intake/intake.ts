@@ -74,6 +74,14 @@ export interface IntakeReader {
   onMarks(): void;
 }
 
+/** The store, and the room that is left in it. */
+export type StoreView = Pick<Intake, 'store' | 'storeRoom' | 'storeLimit'>;
+/** The topic, and which of its partitions this member has. */
+export type PartitionView = Pick<
+  Intake,
+  'topic' | 'subscription' | 'partitionOf' | 'stillOwns' | 'hasAllPartitions' | 'loaded'
+>;
+
 export class Intake {
   readonly scheduler = new Scheduler();
   readonly gate = new KeyGate();
@@ -183,6 +191,11 @@ export class Intake {
   /** Whether nothing will arrive unless the propagator gets more, or the sink makes room. */
   get isAtRest(): boolean {
     return this.#isPulling || this.#room === 0 || this.#pullProblem !== null;
+  }
+
+  /** Whether the scheduler has everything that was loaded or pulled. */
+  get isUpToDate(): boolean {
+    return this.loadingSinceMs === null && this.#arriving.length === 0;
   }
 
   /** Whether it has loaded all partitions of the topic. */

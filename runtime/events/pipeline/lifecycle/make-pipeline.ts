@@ -351,7 +351,7 @@ async function makeSink(
     topics,
     letters,
     replies: repliesOf(checked, topic, services),
-    timeline: new TimelineWriter(services.timeline, store, seams.clock),
+    timeline: new TimelineWriter(services.timeline, store),
     hooks,
     seams,
   });

@@ -13,7 +13,7 @@ import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { RepliedResult } from '../../../../core/events/results/reply.ts';
 import { Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
 import { momentOf, type Seams } from '../../shared/seams.ts';
-import type { Commit } from '../commit/commit.ts';
+import { type Commit, lettersOf } from '../commit/commit.ts';
 import type { HandlerConfig } from '../config/pipeline-config.ts';
 import { Executor } from '../executor/executor.ts';
 import type { HandlerRunner, RunnerLoad } from '../handler/handler-runner.ts';
@@ -151,8 +151,8 @@ export class HandlerStage {
 }
 
 function resultOf(commits: readonly Commit[]): StageResult {
-  const givenUp = commits.filter(({ fate }) => fate !== 'handled');
-  const letters = givenUp.flatMap(({ letters = [] }) => letters);
+  const givenUp = commits.filter(({ type }) => type !== 'handled');
+  const letters = givenUp.flatMap(lettersOf);
   return {
     result: joined(commits.map(({ result }) => result)),
     letters: letters.map((letter) => ({ ...letter, event: { ...Object(letter.event), [PAST]: true } })),

@@ -325,10 +325,12 @@ class OperatorRunner implements HandlerRunner {
       status: 'done',
       events,
       result: { ...result, events: published, replies: [...output.replies, ...(result.replies ?? [])] },
-      staged: this.#staged([...states.values()], output.discards),
-      unhandled: output.unhandled.size,
-      letters,
-      skipped,
+      batch: {
+        staged: this.#staged([...states.values()], output.discards),
+        unhandled: output.unhandled.size,
+        letters,
+        skipped,
+      },
     };
   }
 

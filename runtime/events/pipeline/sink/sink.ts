@@ -26,6 +26,7 @@ import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { momentOf, type Seams } from '../../shared/seams.ts';
 import { Cancels } from '../cancels/cancels.ts';
 import { Committer, type Replies } from '../commit/committer.ts';
+import { keyRecords } from '../commit/key-records.ts';
 import type { HandlingConfig } from '../config/pipeline-config.ts';
 import type { DeadLetters } from '../dead-letters/dead-letters.ts';
 import { Duplicates } from '../duplicates/duplicates.ts';
@@ -107,7 +108,8 @@ export class Sink implements IntakeReader {
     this.#scheduler = scheduler;
     const duplicates = new Duplicates((name) => store.noteOf(name));
     this.#duplicates = duplicates;
-    this.#committer = new Committer({ ...options, duplicates, listener: () => this.#executor, signal, onChange });
+    const parts = [keyRecords(store), duplicates, options.timeline];
+    this.#committer = new Committer({ ...options, parts, listener: () => this.#executor, signal, onChange });
     const isRunning = (): boolean => this.isRunning;
     this.#cancels = new Cancels({ intake, runner, commits: this.#committer, seams, isRunning, onChange });
     this.#executor = new Executor({

@@ -3,11 +3,10 @@
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { keyOf } from '../../../../core/events/envelope/envelope.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
-import type { Note } from '../../../../core/events/state/record-format.ts';
 import { type Ended, entryName, entryText, stampAfter } from '../../../../core/events/timeline/entry.ts';
 import { timelineEventOf } from '../../../../core/events/timeline/present.ts';
-import type { Clock } from '../../../../core/hooks/steps.ts';
-import type { Commit } from '../commit/commit.ts';
+import { type Commit, type CommitPart, lettersOf, recordOf } from '../commit/commit.ts';
+import type { Draft } from '../commit/draft.ts';
 import type { PipelineStore } from '../state/pipeline-store.ts';
 import type { Emission } from '../topics/topics.ts';
 
@@ -18,16 +17,15 @@ export interface TimelineClock {
   lastStamp: number;
 }
 
-export class TimelineWriter {
+export class TimelineWriter implements CommitPart {
   readonly #shared: TimelineClock;
   readonly #store: PipelineStore;
-  readonly #clock: Clock;
+  readonly #emitted = new WeakMap<Draft, (topic: string) => Ended['emitted']>();
   readonly #errors = new WeakMap<PendingEvent, string>();
 
-  constructor(shared: TimelineClock, store: PipelineStore, clock: Clock) {
+  constructor(shared: TimelineClock, store: PipelineStore) {
     this.#shared = shared;
     this.#store = store;
-    this.#clock = clock;
   }
 
   get isOn(): boolean {
@@ -39,51 +37,46 @@ export class TimelineWriter {
     if (this.isOn) this.#errors.set(event, message);
   }
 
-  notesOf(group: readonly Commit[], emission: Emission): readonly Note[] {
-    const notes: Note[] = [];
-    if (!this.isOn) return notes;
-    const shared = this.#shared;
-    const atMs = Math.floor(this.#clock.now());
-    const expiresMs = atMs + shared.keepMs();
-    const partitions = new Set<number>();
-    const nextEmitted = emittedIn(emission);
-    for (const commit of group) {
-      // Operators write their state as emitted events.
-      const emitted = (commit.result.events ?? []).flatMap(({ topic }) =>
-        topic === this.#store.topic.name ? [] : nextEmitted(topic),
-      );
-      const emittedBy = causesOf(emitted, commit.events);
-      for (const pending of commit.events) {
-        const { partition, key } = pending.delivery;
-        const ended = key === null ? null : this.#endOf(pending, commit, { atMs, emitted: emittedBy(pending) });
-        if (key === null || ended === null) continue;
-        if (!partitions.has(partition)) shared.lastStamp = Math.max(shared.lastStamp, this.#storedStamp(partition));
-        partitions.add(partition);
-        shared.lastStamp = stampAfter(shared.lastStamp, atMs);
-        notes.push({ partition, name: entryName(key, shared.lastStamp), text: entryText(ended), expiresMs });
-      }
-    }
-    // The clock of the next process may be behind this one.
-    for (const partition of partitions)
-      notes.push({ partition, name: clockName(partition), text: String(shared.lastStamp), expiresMs });
-    return notes;
+  countOf({ events }: Commit): number {
+    return this.isOn ? events.length : 0;
   }
 
-  #storedStamp(partition: number): number {
-    return Number(this.#store.noteOf(clockName(partition))?.text ?? 0);
+  addRecords(commit: Commit, draft: Draft): void {
+    if (!this.isOn) return;
+    const shared = this.#shared;
+    const atMs = Math.floor(draft.nowMs);
+    const expiresMs = atMs + shared.keepMs();
+    const emittedBy = causesOf(this.#emittedOf(commit, draft), commit.events);
+    for (const pending of commit.events) {
+      const { partition, key } = pending.delivery;
+      const ended = key === null ? null : this.#endOf(pending, commit, { atMs, emitted: emittedBy(pending) });
+      if (key === null || ended === null) continue;
+      // The clock of the next process may be behind this one.
+      const name = clockName(partition);
+      const stamp = stampAfter(Math.max(shared.lastStamp, Number(draft.noteOf(name)?.text ?? 0)), atMs);
+      shared.lastStamp = stamp;
+      draft.add({ type: 'note', partition, name: entryName(key, stamp), text: entryText(ended), expiresMs });
+      draft.add({ type: 'note', partition, name, text: String(stamp), expiresMs });
+    }
+  }
+
+  #emittedOf({ result: { events } }: Commit, draft: Draft): Ended['emitted'] {
+    if (events === undefined) return [];
+    const next = this.#emitted.get(draft) ?? emittedIn(draft.emission);
+    this.#emitted.set(draft, next);
+    // Operators write their state as emitted events.
+    return events.flatMap(({ topic }) => (topic === this.#store.topic.name ? [] : next(topic)));
   }
 
   /** Null if nothing has happened to the key. */
   #endOf(pending: PendingEvent, commit: Commit, { atMs, emitted }: Pick<Ended, 'atMs' | 'emitted'>): Ended | null {
-    const { fate, record, letters, givenUp } = commit;
-    const { delivery, isTimer, isSet } = pending;
-    // A timer that was moved, and a `setState` that was refused, end as cancelled.
-    if (fate === 'duplicate' || (fate === 'cancelled' && (isTimer || isSet))) return null;
-    const outcome = isSet ? 'set' : fate;
+    const { delivery } = pending;
+    const outcome = outcomeOf(commit, pending);
+    if (outcome === null) return null;
     // Operators finish a batch as a whole, and give up its events one by one.
-    const letter = letters?.find(
+    const letter = lettersOf(commit).find(
       ({ partition, offset }) =>
-        fate === 'dead-letter' || (partition === delivery.partition && offset === delivery.offset),
+        commit.type === 'given-up' || (partition === delivery.partition && offset === delivery.offset),
     );
     const hasStarted = outcome === 'handled' || outcome === 'skipped';
     return {
@@ -91,11 +84,17 @@ export class TimelineWriter {
       event: timelineEventOf(delivery),
       outcome: letter === undefined ? outcome : 'dead-letter',
       attempts: letter?.attempts ?? (hasStarted ? pending.attempt : pending.attempt - 1),
-      error: givenUp?.message ?? this.#errors.get(pending) ?? letter?.cause.message,
+      error: ('givenUp' in commit ? commit.givenUp.message : this.#errors.get(pending)) ?? letter?.cause.message,
       emitted,
-      record,
+      record: recordOf(commit),
     };
   }
+}
+
+function outcomeOf(commit: Commit, { kind }: PendingEvent): Ended['outcome'] | null {
+  if (commit.type === 'given-up') return commit.givenUp.fate;
+  if (commit.type !== 'dropped') return kind === 'set' ? 'set' : 'handled';
+  return kind === 'event' && (commit.reason === 'expired' || commit.reason === 'cancelled') ? commit.reason : null;
 }
 
 function clockName(partition: number): string {
