@@ -8,7 +8,7 @@ import type { RecordView } from '../records/record-view.ts';
 import { deadLetterIn } from '../results/dead-letter.ts';
 import { keyOfReplyNote } from '../results/earlier-reply.ts';
 import type { KeyStore } from '../state/key-store.ts';
-import { deliveryIn, type Note, type NoteChange, readStoreEvent, type StoreRecord } from '../state/record-format.ts';
+import { deliveryIn, KEY_NOTE_KINDS, keyInNoteName, keyNoteRange, type Note, type NoteChange, readStoreEvent, type StoreRecord } from '../state/record-format.ts';
 
 export type TopicContent =
   | { readonly type: 'events' }
@@ -64,10 +64,7 @@ function keyOfStored(record: StoreRecord): string | null {
   return record.text === null ? null : deliveryIn(record.text).key;
 }
 
-/** The kinds of notes whose names begin with `<kind>/<the key as JSON>/`: the marks of cancels, and timeline entries. */
-const NAMED_BY_KEY = ['c', 't'];
-const KEY_IN_NAME = /^(\w+)\/("(?:[^"\\]|\\.)*")\//s;
-/** These are named by a hash, and have the key in their text. */
+/** Notes of replies are named by a hash, and have the key in their text. */
 const REPLY_NOTES = { from: 'r/', before: 'r0' };
 /** Small, because a reply can have 256 KiB. */
 const PAGE = 64;
@@ -75,9 +72,7 @@ const PAGE = 64;
 export const ROUND_NOTES_MAX = 50_000;
 
 function keyOfNote({ name, text }: Pick<NoteChange, 'name' | 'text'>): string | null {
-  const [, kind = '', json = ''] = KEY_IN_NAME.exec(name) ?? [];
-  if (NAMED_BY_KEY.includes(kind)) return JSON.parse(json);
-  return text === null ? null : keyOfReplyNote({ name, text });
+  return keyInNoteName(name) ?? (text === null ? null : keyOfReplyNote({ name, text }));
 }
 
 /**
@@ -108,15 +103,14 @@ export function tombstonesIn(
 /** The notes that are named by these keys, and then all notes of replies. */
 function* candidateNotes(records: KeyStore, keys: ReadonlySet<string>): Generator<Note> {
   for (const key of keys) {
-    for (const stem of NAMED_BY_KEY.map((kind) => `${kind}/${JSON.stringify(key)}`))
-      yield* notesIn(records, { from: `${stem}/`, before: `${stem}0` });
+    for (const kind of KEY_NOTE_KINDS) yield* notesIn(records, keyNoteRange(kind, key));
   }
   yield* notesIn(records, REPLY_NOTES);
 }
 
 function* notesIn(records: KeyStore, range: { readonly from: string; readonly before: string }): Generator<Note> {
   for (let from: string | null = range.from; from !== null; ) {
-    const notes = records.notes({ ...range, from, limit: PAGE });
+    const notes = records.noteNames({ ...range, from, limit: PAGE }).flatMap((name) => records.noteHead(name) ?? []);
     yield* notes;
     from = notes.length < PAGE ? null : `${notes.at(-1)?.name}\0`;
   }

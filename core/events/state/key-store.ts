@@ -15,10 +15,11 @@
  */
 
 import type { KeyAddress } from '../scheduling/timers.ts';
+import { isLarge, noteRecords, pieceNamesOf } from './large-notes.ts';
 import type { KeyRange, OrderedStore } from '../store/ordered-store.ts';
 import { groupOfEntry, isEntryName } from '../timeline/entry.ts';
 import { dueMsOf, keyRecordText, parseKeyRecord } from './key-record.ts';
-import { AS_DELAYED, deliveryIn, headOf, type Note, type StoreRecord } from './record-format.ts';
+import { AS_DELAYED, deliveryIn, headOf, NEVER, type Note, type StoreRecord } from './record-format.ts';
 
 /** What an entry costs beside its characters. */
 const ENTRY_BYTES = 160;
@@ -107,14 +108,20 @@ export class KeyStore {
     return [...new Set(names.map((name): string => JSON.parse(name.slice(1, name.lastIndexOf('"') + 1))))];
   }
 
-  /** The record, after the tombstones for what it replaces in other partitions. So it can be committed. */
-  withReplaced(record: StoreRecord, into: StoreRecord[]): void {
-    if (record.type !== 'key') {
-      const mayExist = record.type === 'note' && (record.text === null || !isEntryName(record.name));
-      const { partition = record.partition } = (mayExist && this.note(record.name)) || {};
-      if (partition !== record.partition) into.push({ ...record, partition, text: null });
-      return void into.push(record);
+  /** What to commit for these records: with tombstones for what they replace, and with large notes in pieces. */
+  toCommit(wanted: readonly StoreRecord[]): StoreRecord[] {
+    const records: StoreRecord[] = [];
+    const lastNote = (name: string) => wanted.findLast((one) => one.type === 'note' && one.name === name);
+    for (const record of wanted) {
+      if (record.type === 'key') this.#withReplaced(record, records);
+      else if (record.type === 'waiting' || (record.text !== null && isEntryName(record.name))) records.push(record);
+      // Nothing would remove the pieces of a note that the same commit replaces.
+      else if (!isLarge(record) || lastNote(record.name) === record) records.push(...noteRecords(record, this.noteHead(record.name)));
     }
+    return records;
+  }
+
+  #withReplaced(record: Extract<StoreRecord, { type: 'key' }>, into: StoreRecord[]): void {
     const { key, partition } = record;
     const [home, older] = [this.#home(key), this.#olderOf(key)];
     for (const one of older) {
@@ -179,6 +186,14 @@ export class KeyStore {
   // Notes
 
   note(name: string): Note | null {
+    const head = this.noteHead(name);
+    const pieces = head === null ? [] : pieceNamesOf(head);
+    if (head === null || pieces.length === 0) return head;
+    return { ...head, text: pieces.map((piece) => this.noteHead(piece)?.text).join('') };
+  }
+
+  /** Like `note`, but does not read the text of a large one. */
+  noteHead(name: string): Note | null {
     const value = this.#store.get(`n${name}`);
     if (value === null) return null;
     const first = value.indexOf(' ');
@@ -189,6 +204,10 @@ export class KeyStore {
 
   notes(range: KeyRange): Note[] {
     return this.#names('n', range).flatMap((name) => this.note(name) ?? []);
+  }
+
+  noteNames(range: KeyRange): string[] {
+    return this.#names('n', range);
   }
 
   /** The names of the notes that an entry of their index stands for. It is due again if only some of them are removed. */
@@ -261,13 +280,13 @@ export class KeyStore {
   #applyNote({ partition, name, text, expiresMs }: Extract<StoreRecord, { type: 'note' }>): void {
     const value = text === null ? null : `${partition} ${expiresMs} ${text}`;
     if (value === null || !this.#store.add(`n${name}`, value)) {
-      const before = this.note(name);
+      const before = this.noteHead(name);
       if (value === null && before?.partition !== partition) return;
-      if (before !== null) this.#removeExpiry(before);
+      if (before !== null && before.expiresMs !== NEVER) this.#removeExpiry(before);
       this.#store.set(`n${name}`, value);
     }
     this.#countsOf(partition);
-    if (text !== null) this.#addExpiry(partition, expiresMs, name);
+    if (text !== null && expiresMs !== NEVER) this.#addExpiry(partition, expiresMs, name);
   }
 
   /** Timeline entries share index entries, which saves about a fifth of their cost. */

@@ -51,13 +51,31 @@ export interface WaitingEvent {
   readonly delivery?: Delivery;
 }
 
-/** A small record of the runtime's own, committed with a result. Its name is unique in the pipeline, and begins with its kind. */
+/** A record of the runtime's own, committed with a result. Its name is unique in the pipeline, and begins with its kind. */
 export interface Note {
   readonly partition: number;
   readonly name: string;
   readonly text: string;
-  /** In wall time. */
+  /** In wall time, or `NEVER`. */
   readonly expiresMs: number;
+}
+
+/** The `expiresMs` of a note that stays until it is removed. */
+export const NEVER = Infinity;
+
+/** The kinds of notes that belong to a key, and are erased with it in this order: cancels and the timeline. */
+export const KEY_NOTE_KINDS = ['c', 't'] as const;
+const KEY_IN_NAME = /^(?:\+[\d.]+\/)?\w+\/("(?:[^"\\]|\\.)*")\//s;
+
+/** The names of a key's notes of one kind. Each begins with `from`. Such a note may be large: see large-notes.ts. */
+export function keyNoteRange(kind: (typeof KEY_NOTE_KINDS)[number], key: string): { readonly from: string; readonly before: string } {
+  const stem = `${kind}/${JSON.stringify(key)}`;
+  return { from: `${stem}/`, before: `${stem}0` };
+}
+
+/** Null unless it is the name of such a note, or of one of its pieces. */
+export function keyInNoteName(name: string): string | null {
+  return JSON.parse(KEY_IN_NAME.exec(name)?.[1] ?? 'null');
 }
 
 /** A null text removes the note. */

@@ -154,14 +154,7 @@ export class StateMirror {
     const topic = await this.#options.topic?.own.create();
     if (this.#status === 'absent') await this.catchUp();
     while (this.#store.unsavedBytes > SAVE.waitAtBytes && this.isReady) await this.#save();
-    const records: StoreRecord[] = [];
-    do {
-      if (!this.isReady) await this.catchUp();
-      records.length = 0;
-      this.read((stored) => {
-        for (const record of wanted) stored.withReplaced(record, records);
-      }, undefined);
-    } while (!this.isReady);
+    const records = await this.whenReady(() => this.read((stored) => stored.toCommit(wanted), []));
     const events = topic === undefined ? [] : records.map((record) => this.#eventOf(record));
     const commit = write(topic === undefined ? [] : [{ topic, events }]).then(() => {
       this.#move({ unreadId: events.at(-1)?.id ?? null });
