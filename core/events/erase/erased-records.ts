@@ -8,7 +8,16 @@ import type { RecordView } from '../records/record-view.ts';
 import { deadLetterIn } from '../results/dead-letter.ts';
 import { keyOfReplyNote } from '../results/earlier-reply.ts';
 import type { KeyStore } from '../state/key-store.ts';
-import { deliveryIn, KEY_NOTE_KINDS, keyInNoteName, keyNoteRange, type Note, type NoteChange, readStoreEvent, type StoreRecord } from '../state/record-format.ts';
+import {
+  deliveryIn,
+  KEY_NOTE_KINDS,
+  keyInNoteName,
+  keyNoteRange,
+  type Note,
+  type NoteChange,
+  readStoreEvent,
+  type StoreRecord,
+} from '../state/record-format.ts';
 
 export type TopicContent =
   | { readonly type: 'events' }
@@ -110,7 +119,9 @@ function* candidateNotes(records: KeyStore, keys: ReadonlySet<string>): Generato
 
 function* notesIn(records: KeyStore, range: { readonly from: string; readonly before: string }): Generator<Note> {
   for (let from: string | null = range.from; from !== null; ) {
-    const notes = records.noteNames({ ...range, from, limit: PAGE }).flatMap((name) => records.noteHead(name) ?? []);
+    const notes: Note[] = records
+      .noteNames({ ...range, from, limit: PAGE })
+      .flatMap((name) => records.noteHead(name) ?? []);
     yield* notes;
     from = notes.length < PAGE ? null : `${notes.at(-1)?.name}\0`;
   }

@@ -14,12 +14,19 @@
  * Every method throws the store's `StoreDamageError`.
  */
 
-import type { KeyAddress } from '../scheduling/timers.ts';
-import { isLarge, noteRecords, pieceNamesOf } from './large-notes.ts';
 import type { KeyRange, OrderedStore } from '../store/ordered-store.ts';
-import { groupOfEntry, isEntryName } from '../timeline/entry.ts';
 import { dueMsOf, keyRecordText, parseKeyRecord } from './key-record.ts';
-import { AS_DELAYED, deliveryIn, headOf, NEVER, type Note, type StoreRecord } from './record-format.ts';
+import { isLarge, noteRecords, pieceNamesOf } from './large-notes.ts';
+import {
+  AS_DELAYED,
+  deliveryIn,
+  headOf,
+  isTimelineNote,
+  NEVER,
+  type Note,
+  type StoreRecord,
+  timelineGroupOf,
+} from './record-format.ts';
 
 /** What an entry costs beside its characters. */
 const ENTRY_BYTES = 160;
@@ -37,7 +44,9 @@ export interface DueEntry {
   readonly name: string;
 }
 
-export interface StoredKey extends KeyAddress {
+export interface StoredKey {
+  readonly key: string;
+  readonly partition: number;
   readonly text: string;
 }
 
@@ -69,7 +78,7 @@ export function noRecords(): RecordCounts {
 }
 
 /** The key under which an operator finds the older of a key's two states. */
-export function olderKeyOf({ key, partition }: KeyAddress): string {
+export function olderKeyOf({ key, partition }: Omit<StoredKey, 'text'>): string {
   return `${key} (older state from partition ${partition})`;
 }
 
@@ -114,9 +123,10 @@ export class KeyStore {
     const lastNote = (name: string) => wanted.findLast((one) => one.type === 'note' && one.name === name);
     for (const record of wanted) {
       if (record.type === 'key') this.#withReplaced(record, records);
-      else if (record.type === 'waiting' || (record.text !== null && isEntryName(record.name))) records.push(record);
+      else if (record.type === 'waiting' || (record.text !== null && isTimelineNote(record.name))) records.push(record);
       // Nothing would remove the pieces of a note that the same commit replaces.
-      else if (!isLarge(record) || lastNote(record.name) === record) records.push(...noteRecords(record, this.noteHead(record.name)));
+      else if (!isLarge(record) || lastNote(record.name) === record)
+        records.push(...noteRecords(record, this.noteHead(record.name)));
     }
     return records;
   }
@@ -212,7 +222,7 @@ export class KeyStore {
 
   /** The names of the notes that an entry of their index stands for. It is due again if only some of them are removed. */
   expiring({ at, name }: DueEntry): string[] {
-    const names = isEntryName(name) && this.#store.get(at);
+    const names = isTimelineNote(name) && this.#store.get(at);
     return names ? names.split('\n').slice(1) : [name];
   }
 
@@ -291,15 +301,15 @@ export class KeyStore {
 
   /** Timeline entries share index entries, which saves about a fifth of their cost. */
   #addExpiry(partition: number, expiresMs: number, name: string): void {
-    if (!isEntryName(name)) return this.#addDue('note', partition, expiresMs, name);
-    const at = dueKey('note', partition, expiresMs, groupOfEntry(name));
+    if (!isTimelineNote(name)) return this.#addDue('note', partition, expiresMs, name);
+    const at = dueKey('note', partition, expiresMs, timelineGroupOf(name));
     this.#store.set(at, `${this.#store.get(at) ?? ''}\n${name}`);
     this.onDue('note', partition, at, Math.ceil(expiresMs));
   }
 
   #removeExpiry({ partition, expiresMs, name }: Note): void {
-    const at = dueKey('note', partition, expiresMs, groupOfEntry(name));
-    const names = (isEntryName(name) && this.#store.get(at)) || '';
+    const at = dueKey('note', partition, expiresMs, timelineGroupOf(name));
+    const names = (isTimelineNote(name) && this.#store.get(at)) || '';
     const others = names.replace(`\n${name}`, '');
     // Timeline entries from a store with layout 6 are in no group either.
     if (others === names) return this.#store.set(dueKey('note', partition, expiresMs, name), null);
@@ -322,7 +332,7 @@ export class KeyStore {
       .map((name) => ({ key, partition: Number(name.slice(prefix.length)), text: this.#store.get(name) ?? '' }));
   }
 
-  #setOlder({ key, partition }: KeyAddress, text: string | null): void {
+  #setOlder({ key, partition }: Omit<StoredKey, 'text'>, text: string | null): void {
     const name = `o${JSON.stringify(key)}${partition}`;
     this.counts.splits += Number(text !== null) - Number(this.#store.get(name) !== null);
     this.#store.set(name, text);

@@ -33,7 +33,10 @@ export function noteRecords<Change extends NoteChange>(note: Change, stored: Not
   if (isLarge(note)) {
     const pieces = split(note.text ?? '');
     const head = { ...note, text: `${HEAD}${stored?.text?.startsWith(`${HEAD}0`) ? 1 : 0}${pieces.length}` };
-    records.push(...pieceNamesOf(head).map((name, at) => ({ ...note, name, text: pieces[at], expiresMs: NEVER })), head);
+    records.push(
+      ...pieceNamesOf(head).map((name, at) => ({ ...note, name, text: pieces[at], expiresMs: NEVER })),
+      head,
+    );
   } else records.push(note);
   if (stored !== null) for (const name of pieceNamesOf(stored)) records.push({ ...note, partition, name, text: null });
   return records;

@@ -68,7 +68,10 @@ export const KEY_NOTE_KINDS = ['c', 't'] as const;
 const KEY_IN_NAME = /^(?:\+[\d.]+\/)?\w+\/("(?:[^"\\]|\\.)*")\//s;
 
 /** The names of a key's notes of one kind. Each begins with `from`. Such a note may be large: see large-notes.ts. */
-export function keyNoteRange(kind: (typeof KEY_NOTE_KINDS)[number], key: string): { readonly from: string; readonly before: string } {
+export function keyNoteRange(
+  kind: (typeof KEY_NOTE_KINDS)[number],
+  key: string,
+): { readonly from: string; readonly before: string } {
   const stem = `${kind}/${JSON.stringify(key)}`;
   return { from: `${stem}/`, before: `${stem}0` };
 }
@@ -76,6 +79,19 @@ export function keyNoteRange(kind: (typeof KEY_NOTE_KINDS)[number], key: string)
 /** Null unless it is the name of such a note, or of one of its pieces. */
 export function keyInNoteName(name: string): string | null {
   return JSON.parse(KEY_IN_NAME.exec(name)?.[1] ?? 'null');
+}
+
+/** The name of a timeline note ends in a stamp of this length. */
+export const STAMP_DIGITS = 11;
+
+/** Such a note is written only once. */
+export function isTimelineNote(name: string): boolean {
+  return name.startsWith('t/');
+}
+
+/** A name that up to 36² timeline notes with neighbouring stamps share, whatever their keys. No note has it. */
+export function timelineGroupOf(name: string): string {
+  return `t/${name.slice(-STAMP_DIGITS, -2)}`;
 }
 
 /** A null text removes the note. */

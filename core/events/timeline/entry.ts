@@ -9,6 +9,7 @@
  */
 
 import { type KeyTimer, parseKeyRecord } from '../state/key-record.ts';
+import { STAMP_DIGITS } from '../state/record-format.ts';
 
 /** Characters of a key's state and timers that an entry holds in full. */
 export const ENTRY_RECORD_MAX = 8192;
@@ -17,7 +18,6 @@ const ENTRY_ITEMS_MAX = 50;
 const ENTRY_TEXT_MAX = 1000;
 /** A stamp is a time with room for this many entries per millisecond. More of them borrow from the next one. */
 const STAMPS_PER_MS = 1024;
-const STAMP_DIGITS = 11;
 /** A name above those of all entries. */
 export const ABOVE_ENTRIES = 't0';
 
@@ -93,16 +93,6 @@ export function searchPrefix(start: string): string {
 
 export function entryName(key: string, stamp: number): string {
   return timelinePrefix(key) + stamp.toString(36).padStart(STAMP_DIGITS, '0');
-}
-
-/** Such a note is written only once. */
-export function isEntryName(name: string): boolean {
-  return name.startsWith('t/');
-}
-
-/** A name that up to 36² entries with neighbouring stamps share, whatever their keys. No entry has it. */
-export function groupOfEntry(name: string): string {
-  return `t/${name.slice(-STAMP_DIGITS, -2)}`;
 }
 
 export function keyInName(name: string): string {

@@ -7,6 +7,7 @@
 
 import type { HandlingLimits } from '../../../../core/events/scheduling/handling-limits.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
+import type { MainServices } from './main-calls.ts';
 import type { DoneOutcome, Outcome } from './outcome.ts';
 
 export interface HandlerRunner {
@@ -19,6 +20,8 @@ export interface HandlerRunner {
   /** The limits that its scheduler has to apply. */
   readonly limits: HandlingLimits;
   readonly load: RunnerLoad;
+  /** Serves the handler's calls to the main thread. Operators have none. */
+  readonly main?: MainServices;
   /** Resolves once the handler is loaded on all its threads. Rejects if loading fails. */
   ready(): Promise<void>;
   /** Sets the one listener. It is also called without outcomes when a slot has become free, and never from within `feed`. */

@@ -13,6 +13,7 @@ import type { Delivery, EmittedEvent, HandlerResult } from '../../../../core/eve
 import type { PackedRecords } from '../../../../core/events/envelope/carried-record.ts';
 import type { Failure } from '../../../../core/events/results/failure.ts';
 import type { FlatDeliveries } from './flat-deliveries.ts';
+import type { MainRequest, MainResponse } from './main-calls.ts';
 
 /** Runs for a thread. Flat lists, because cloning an object for each run costs as much as handling its event. */
 export interface RunsMessage {
@@ -32,6 +33,7 @@ export interface RunsMessage {
 
 export type SlotMessage =
   | RunsMessage
+  | MainResponse
   /** Each call is a row, and the index of an event in its run. */
   | { readonly type: 'abort'; readonly calls: readonly (readonly [number, number])[]; readonly reason: string };
 
@@ -52,6 +54,7 @@ export type SlotEntry =
 
 export interface SlotReport {
   readonly entries: readonly SlotEntry[];
+  readonly requests?: readonly MainRequest[] | undefined;
   readonly calls: number;
   readonly totalMs: number;
   readonly waitedMs: number;

@@ -14,6 +14,7 @@ import type { PendingEvent } from '../../../../core/events/scheduling/pending-ev
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import { type StartTimer, systemTimer } from '../../shared/seams.ts';
 import type { HandlerRunner, RunnerLoad, RunSource } from './handler-runner.ts';
+import { MainServices } from './main-calls.ts';
 import type { Outcome } from './outcome.ts';
 import { SentRuns, type ThreadEnd } from './sent-runs.ts';
 import type { SharedTable, SlotMessage, SlotReport } from './shared-table.ts';
@@ -82,6 +83,7 @@ interface Worker {
 
 export class SlotRunner implements HandlerRunner {
   readonly order = 'key';
+  readonly main = new MainServices();
   unit: 'event' | 'batch' = 'event';
   readonly #options: SlotRunnerOptions;
   readonly #workers: readonly Worker[];
@@ -299,7 +301,7 @@ export class SlotRunner implements HandlerRunner {
     }
   }
 
-  #onReport(worker: Worker, { entries, calls, totalMs, waitedMs, warnings }: SlotReport): void {
+  #onReport(worker: Worker, { entries, requests, calls, totalMs, waitedMs, warnings }: SlotReport): void {
     if (warnings !== undefined) this.#warnOnce(warnings);
     this.#totals.calls += calls;
     this.#totals.totalMs += totalMs;
@@ -308,7 +310,9 @@ export class SlotRunner implements HandlerRunner {
       const before = this.#meanMs ?? totalMs / calls;
       this.#meanMs = (before * MEAN_CALLS + totalMs) / (MEAN_CALLS + calls);
     }
-    this.#tell(worker.sent.read(entries, this.unit));
+    const { thread } = worker;
+    if (entries.length > 0) this.#tell(worker.sent.read(entries, this.unit));
+    for (const request of requests ?? []) void this.main.respond(request).then((response) => thread?.post(response));
     this.#retire(worker);
   }
 

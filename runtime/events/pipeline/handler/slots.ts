@@ -16,6 +16,7 @@ import { preciseMs } from '../../../kit/clock.ts';
 import { type StartTimer, systemClock } from '../../shared/seams.ts';
 import type { EnterContexts } from './call-contexts.ts';
 import { CallSignal, callBatch, callEvent, handlingOf, type LoadedHandler, unitOf } from './call-handler.ts';
+import { MainCaller } from './main-calls.ts';
 import type { RunsMessage, SharedTable, SlotEntry, SlotMessage, SlotReport } from './shared-table.ts';
 
 /** A call that takes longer has waited for something, or has done real work. */
@@ -68,6 +69,7 @@ interface WaitingCall {
 
 export class Slots {
   readonly unit: 'event' | 'batch';
+  readonly main = new MainCaller(() => this.#report());
   readonly #options: SlotsOptions;
   readonly #count: number;
   readonly #now: () => number;
@@ -101,6 +103,7 @@ export class Slots {
 
   take(message: SlotMessage): void {
     if (message.type === 'runs') return this.#enqueue(message);
+    if (message.type === 'response') return this.main.onResponse(message);
     for (const [row, at] of message.calls) {
       const call = this.#waiting.get(row);
       if (call?.at === at || this.unit === 'batch') call?.signal.abort(new Error(message.reason));
@@ -116,6 +119,7 @@ export class Slots {
       call.signal.abort(new Error('the pipeline was closed'));
     }
     this.#waiting.clear();
+    this.main.close();
     await this.#options.loaded.handler.close?.();
   }
 
@@ -314,8 +318,9 @@ export class Slots {
 
   #report(): void {
     this.#mustReport = false;
-    if (this.#entries.length === 0 || this.#isClosed) return;
-    const report = { entries: this.#entries, ...this.#times, warnings: this.#warnings };
+    const requests = this.main.takeUnsent();
+    if ((this.#entries.length === 0 && requests === undefined) || this.#isClosed) return;
+    const report = { entries: this.#entries, requests, ...this.#times, warnings: this.#warnings };
     this.#warnings = undefined;
     this.#entries = [];
     this.#times = { calls: 0, totalMs: 0, waitedMs: 0 };

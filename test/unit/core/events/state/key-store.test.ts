@@ -1,6 +1,8 @@
+import type { CloudEvent } from '../../../../../core/events/envelope/envelope.ts';
 import { StateTable } from '../../../../../core/events/operators/state-table.ts';
 import { KeyStore } from '../../../../../core/events/state/key-store.ts';
 import type { StoreRecord } from '../../../../../core/events/state/record-format.ts';
+import { NEVER, readStoreEvent, storeEvent } from '../../../../../core/events/state/record-format.ts';
 import { UncommittedKeys } from '../../../../../core/events/state/uncommitted-keys.ts';
 import { memoryStore, type OrderedStore } from '../../../../../core/events/store/ordered-store.ts';
 import { entryName } from '../../../../../core/events/timeline/entry.ts';
@@ -34,7 +36,7 @@ t('reading the topic again from any offset, or only what compaction leaves, give
     const topic: StoreRecord[] = [];
     for (let commits = 0; commits < 40; commits += 1) {
       const end = topic.length;
-      records.withReplaced(randomRecord(below), topic);
+      topic.push(...records.toCommit([randomRecord(below)]));
       for (const record of topic.slice(end)) records.apply(record);
     }
     const [content, counts] = [contentOf(store), structuredClone(records.counts)];
@@ -100,6 +102,30 @@ t('the table of an operator refuses new keys once its memory is used up, and sti
   assert.is(table.size, 50);
   table.put('0', 'changed');
   assert.is(table.get('0'), 'changed');
+});
+
+t('a large note is whole after every record of a commit, and leaves nothing behind', () => {
+  const store = memoryStore();
+  const records = new KeyStore(store);
+  const name = 'c/"ada"/big';
+  const texts = [`a${'😀'.repeat(400_000)}`, '€'.repeat(600_000), 'b'.repeat(600_000), 'small', '\u000101', null];
+  for (const [at, text] of texts.entries()) {
+    const note = { type: 'note', partition: 0, name, text, expiresMs: NEVER } as const;
+    for (const record of records.toCommit([{ ...note, text: 'replaced'.repeat(200_000) }, note])) {
+      assert.ok(Buffer.byteLength(record.text ?? '') < 800_000 && record.text?.isWellFormed() !== false);
+      const read = readStoreEvent({
+        ...storeEvent(record, 'id'),
+        id: 'id',
+        source: '/',
+        specversion: '1.0',
+      } as CloudEvent);
+      assert.ok(read);
+      records.apply(read);
+      assert.ok([texts[at - 1] ?? null, text].includes(records.note(name)?.text ?? null));
+    }
+    assert.ok((records.note(name)?.text ?? null) === text);
+  }
+  assert.equal(contentOf(store), []);
 });
 
 t.run();
