@@ -88,6 +88,7 @@ const OPTIONS = {
   disableSources: true,
   disableGit: true,
   excludePrivate: true,
+  excludeInternal: true,
   excludeExternals: true,
   externalPattern: ['**/node_modules/**'],
   validation: false,

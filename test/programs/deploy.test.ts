@@ -10,7 +10,7 @@ import { promisify } from 'node:util';
 import { defaultLoaders } from 'cosmiconfig';
 import { variableOf } from '../../runtime/app/config/environment.ts';
 import { ENSEMBLE_SETTINGS } from '../../runtime/ensemble/replica/ensemble-config.ts';
-import { DRAIN_TIMEOUT_MS } from '../../runtime/events/pipeline/pipelines.ts';
+import { DRAIN_TIMEOUT_MS } from '../../runtime/events/pipeline/lifecycle/lifecycle.ts';
 import { PLUGIN_DEADLINES_MS } from '../../runtime/events/pipeline/plugins/plugin-loader.ts';
 import { findFreePortRun } from '../support/free-ports.ts';
 import { statusOf } from '../support/http-status.ts';

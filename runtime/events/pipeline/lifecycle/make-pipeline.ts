@@ -5,7 +5,7 @@
  * what it got, even if a later pipeline fails. Source and sink are made separately, because a reload can replace each alone.
  */
 
-import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
+import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { isReader } from '../../../../core/events/plan/config-shape.ts';
 import { deadLetterTopicOf } from '../../../../core/events/results/dead-letter.ts';
@@ -78,6 +78,7 @@ export interface PipelineServices {
     name: string,
     purpose: 'letters' | 'state' | 'replies',
   ) => Promise<Topic>;
+  readonly onPublished: (topic: string, events: readonly CloudEvent[]) => void;
   readonly requests: Requests;
   /** The key states of the pipelines whose handler has state, by name. */
   readonly keyStates: Map<string, KeyStates>;

@@ -3,14 +3,11 @@
  * logs of operators. Open topics stay as they are.
  */
 
-import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import type { StepContext } from '../../../../core/hooks/steps.ts';
 import { type CheckedConfig, type CheckedPipeline, type CheckedTopic, makeStep } from '../config/check-pipelines.ts';
 import { Topic } from '../topics/topic.ts';
 import { contextOf, logsFor, type PipelineServices } from './make-pipeline.ts';
-
-export type OnPublished = (topic: string, events: readonly CloudEvent[]) => void;
 
 /** Each topic waits for several disk syncs. Opened together, they share them. */
 const OPENED_AT_ONCE = 128;
@@ -19,14 +16,13 @@ const OPENED_AT_ONCE = 128;
 export async function openTopics(
   checked: CheckedConfig,
   services: PipelineServices,
-  onPublished: OnPublished = () => {},
   opened: string[] = [],
 ): Promise<readonly string[]> {
   const openAll = async (topics: readonly CheckedTopic[]): Promise<void> => {
     const missing = topics.filter(({ name }) => services.topics.get(name) === undefined);
     for (let at = 0; at < missing.length; at += OPENED_AT_ONCE) {
       const some = missing.slice(at, at + OPENED_AT_ONCE);
-      const outcomes = await Promise.allSettled(some.map((topic) => openTopic(topic, services, onPublished)));
+      const outcomes = await Promise.allSettled(some.map((topic) => openTopic(topic, services)));
       for (const outcome of outcomes) {
         if (outcome.status === 'rejected') continue;
         services.topics.add(outcome.value);
@@ -45,12 +41,11 @@ export async function openTopics(
 export async function openOwnTopic(
   topic: Pick<CheckedTopic, 'name' | 'purpose'> & { readonly of: CheckedPipeline },
   services: PipelineServices,
-  onPublished: OnPublished = () => {},
 ): Promise<Topic> {
   const { topics, closing } = services;
   const known = topics.get(topic.name);
   if (known !== undefined) return known;
-  const opened = await openTopic(needed(topic.of, topic.name, topic.purpose), services, onPublished);
+  const opened = await openTopic(needed(topic.of, topic.name, topic.purpose), services);
   const faster = topics.get(topic.name);
   if (faster === undefined && !closing.aborted) topics.add(opened);
   else await opened.close();
@@ -58,13 +53,13 @@ export async function openOwnTopic(
   return faster ?? opened;
 }
 
-async function openTopic(needed: CheckedTopic, services: PipelineServices, onPublished: OnPublished): Promise<Topic> {
+async function openTopic(needed: CheckedTopic, services: PipelineServices): Promise<Topic> {
   const { name, propagator } = needed;
   const made = await makeStep(propagator, 'propagator', contextOfTopic(needed, services));
   return new Topic(
     name,
     made,
-    (events) => onPublished(name, events),
+    (events) => services.onPublished(name, events),
     (text) => services.seams.log.warn(text),
   );
 }

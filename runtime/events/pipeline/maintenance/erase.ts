@@ -28,6 +28,7 @@ import type { Config, PipelineConfig } from '../config/pipeline-config.ts';
 import type { PipelineServices } from '../lifecycle/make-pipeline.ts';
 import type { Pipeline } from '../lifecycle/pipeline.ts';
 import type { Sink } from '../sink/sink.ts';
+import { ownTopicPath } from '../topics/own-topic.ts';
 import type { Topic } from '../topics/topic.ts';
 
 export interface EraseIntent {
@@ -64,7 +65,7 @@ export interface ErasureOptions {
   readonly config: Config;
   readonly checked: readonly CheckedPipeline[];
   readonly running: ReadonlyMap<string, Pipeline>;
-  readonly services: Pick<PipelineServices, 'topics' | 'openTopic' | 'seams' | 'closing'>;
+  readonly services: Pick<PipelineServices, 'topics' | 'znodes' | 'openTopic' | 'seams' | 'closing'>;
   readonly discardLetters: (pipeline: string, keys: ReadonlySet<string>) => Promise<unknown>;
 }
 
@@ -88,9 +89,15 @@ export async function intentOf(
   for (const topic of topics) {
     if (!names.includes(topic) && services.topics.get(topic) === undefined)
       throw new RangeError(`there is no topic ${topic}`);
-    const owner = config.pipelines.find(({ storedName }) => stateTopicOf(storedName) === topic);
-    if (owner !== undefined && !chosen.includes(owner))
-      throw new RangeError(`topic ${topic} holds the state of pipeline ${owner.name}: name the pipeline instead`);
+    const reader = config.pipelines.find(({ storedName }) => stateTopicOf(storedName) === topic);
+    if (reader !== undefined && !chosen.includes(reader))
+      throw new RangeError(`topic ${topic} holds the state of pipeline ${reader.name}: name the pipeline instead`);
+    // Only a running pipeline can erase from its state topic and its store of keys.
+    const isOrphan = reader === undefined && topic.endsWith(stateTopicOf(''));
+    if (isOrphan && (await services.znodes.read(ownTopicPath(topic))) !== null)
+      throw new RangeError(
+        `topic ${topic} holds the state of a removed pipeline: add the pipeline again, or delete its data with "threadkeeper events forget"`,
+      );
   }
   return { keys: checkKeys(keys), pipelines: chosen.map(({ storedName }) => storedName), topics, ends: null };
 }

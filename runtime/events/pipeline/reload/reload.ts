@@ -16,18 +16,12 @@ import { deadLetterTopicOf } from '../../../../core/events/results/dead-letter.t
 import { replyTopicOf } from '../../../../core/events/topics/names.ts';
 import { ConfigError, type ConfigProblem } from '../../../../core/kit/errors.ts';
 import { sharedSignal } from '../../../kit/shared-abort.ts';
-import {
-  type CheckedConfig,
-  type CheckedPipeline,
-  checkPipelines,
-  type WrapHandler,
-} from '../config/check-pipelines.ts';
+import { type CheckedConfig, type CheckedPipeline, checkPipelines } from '../config/check-pipelines.ts';
 import type { Config } from '../config/pipeline-config.ts';
-import { admitted, type CatalogAccess } from '../lifecycle/catalog-access.ts';
+import { admitted } from '../lifecycle/catalog-access.ts';
 import { emptyPipeline, type PipelineServices } from '../lifecycle/make-pipeline.ts';
-import { contextOfTopic, type OnPublished, openTopics } from '../lifecycle/open-topics.ts';
-import type { Pipeline } from '../lifecycle/pipeline.ts';
-import type { PluginLoader } from '../plugins/plugin-loader.ts';
+import { contextOfTopic, openTopics } from '../lifecycle/open-topics.ts';
+import type { RunningPipelines } from '../lifecycle/running-pipelines.ts';
 import { schemasOf } from '../schemas/schemas.ts';
 import { PipelineReplacement } from './pipeline-replacement.ts';
 import { changeableOf, editedPlugins, usesOf } from './plan-reload.ts';
@@ -51,39 +45,24 @@ export interface ReloadOutcome {
   readonly plan: Plan;
 }
 
-interface ReloadContext {
-  /** With a `run` that no stage has used. */
-  readonly services: PipelineServices;
-  readonly loader: PluginLoader;
-  /** The running pipelines by name; changed at the commit. */
-  readonly pipelines: Map<string, Pipeline>;
-  readonly checked: CheckedConfig;
-  readonly config: Config;
-  /** The configuration's name in error messages. */
-  readonly origin: string;
-  readonly catalog: CatalogAccess;
-  /** Called at the moment when the new pipelines take over. */
-  readonly adopt: (config: Config, checked: CheckedConfig) => void;
-  readonly onPublished?: OnPublished;
-  readonly wrapHandler?: WrapHandler | undefined;
-}
-
 export class Reload {
-  readonly #options: ReloadOptions;
-  readonly #context: ReloadContext;
+  readonly #options: ReloadOptions & { readonly origin: string };
+  readonly #running: RunningPipelines;
+  readonly #services: PipelineServices;
   readonly #opened: string[] = [];
   /** Topics whose propagators have received new options. */
   readonly #changedTopics: string[] = [];
   /** Whether the catalog may have the new configuration. */
   #isRecorded = false;
 
-  constructor(options: ReloadOptions, context: ReloadContext) {
+  constructor(options: ReloadOptions & { readonly origin: string }, running: RunningPipelines) {
     this.#options = options;
-    this.#context = context;
+    this.#running = running;
+    this.#services = running.nextServices();
   }
 
   async run(): Promise<ReloadOutcome> {
-    const { loader } = this.#context;
+    const { loader } = this.#running;
     loader.beginReload();
     try {
       const reloaded = await this.#run();
@@ -92,12 +71,25 @@ export class Reload {
     } catch (error) {
       await loader.rollBackReload();
       throw error;
+    } finally {
+      this.#releaseUnused();
+    }
+  }
+
+  #releaseUnused(): void {
+    const { services, byName, checked } = this.#running;
+    for (const name of services.discards.keys()) if (!byName.has(name)) services.discards.delete(name);
+    for (const [name, keys] of services.keyStates) {
+      if (named(checked, name)?.handler?.hasState === true) continue;
+      services.keyStates.delete(name);
+      keys.close();
     }
   }
 
   async #run(): Promise<ReloadOutcome> {
-    const { wanted, commit = async () => {} } = this.#options;
-    const { loader, config, services, catalog, origin, checked: old } = this.#context;
+    const { wanted, origin, commit = async () => {} } = this.#options;
+    const { loader, config, catalog, checked: old } = this.#running;
+    const services = this.#services;
     const before = new Map(loader.plugins);
     const checked = await this.#check();
     const edited = usesOf(editedPlugins(before, loader.plugins), checked.pipelines);
@@ -113,7 +105,7 @@ export class Reload {
       // Only now is it certain what the old stages leave.
       const admission = admitted(await catalog.check(wanted, 'reload'), origin);
       await this.#changeTopics(todo.steps, checked);
-      await openTopics(checked, services, this.#context.onPublished, this.#opened);
+      await openTopics(checked, services, this.#opened);
       replacements.push(...this.#replacementsOfNew(todo.steps, checked));
       for (const replacement of replacements) await replacement.createNew(services);
       await loader.hooks.run('start', info);
@@ -132,8 +124,8 @@ export class Reload {
 
   /** Loads new plugins and checks everything. @throws PluginError, ConfigError */
   async #check(): Promise<CheckedConfig> {
-    const { wanted } = this.#options;
-    const { loader, origin, services, config, wrapHandler } = this.#context;
+    const { wanted, origin } = this.#options;
+    const { loader, services, config, wrapHandler } = this.#running;
     const { directory, seams } = services;
     const loaded = new Set(config.plugins.map(({ use }) => use));
     return await checkPipelines({ config: wanted, loader, origin, directory, seams, loaded, wrapHandler });
@@ -141,7 +133,7 @@ export class Reload {
 
   /** For pipelines that are removed or changed. */
   #replacementsOfRunning(steps: readonly PlanStep[], checked: CheckedConfig): readonly PipelineReplacement[] {
-    const { pipelines, checked: running } = this.#context;
+    const { byName: pipelines, checked: running } = this.#running;
     return steps.flatMap((step): PipelineReplacement[] => {
       if (step.type !== 'remove-pipeline' && step.type !== 'change-pipeline') return [];
       const isChange = step.type === 'change-pipeline';
@@ -150,16 +142,14 @@ export class Reload {
       if (pipeline === undefined) return [];
       const [old, wanted] = [named(running, name), isChange ? named(checked, step.pipeline) : null];
       const successor =
-        name === step.pipeline || wanted === null
-          ? pipeline
-          : emptyPipeline(wanted, pipeline.topic, this.#context.services);
+        name === step.pipeline || wanted === null ? pipeline : emptyPipeline(wanted, pipeline.topic, this.#services);
       return [new PipelineReplacement({ pipeline, successor, old, wanted, change: isChange ? step : BOTH_STAGES })];
     });
   }
 
   /** For new pipelines; their topics are open. */
   #replacementsOfNew(steps: readonly PlanStep[], checked: CheckedConfig): readonly PipelineReplacement[] {
-    const { services } = this.#context;
+    const services = this.#services;
     return steps.flatMap((step): PipelineReplacement[] => {
       const wanted = step.type === 'add-pipeline' ? named(checked, step.pipeline) : null;
       if (wanted === null) return [];
@@ -170,7 +160,7 @@ export class Reload {
 
   /** Removed pipelines first, then changed ones, each in the order of the flow, so that events in progress still arrive. */
   async #stopOld(replacements: readonly PipelineReplacement[]): Promise<void> {
-    const late = sharedSignal(AbortSignal.timeout(RELOAD_TIMEOUT_MS), this.#context.services.closing);
+    const late = sharedSignal(AbortSignal.timeout(RELOAD_TIMEOUT_MS), this.#services.closing);
     for (const replacement of replacements) await replacement.stopOld(late);
   }
 
@@ -187,17 +177,17 @@ export class Reload {
     const topic = checked.topics.find((one) => one.name === name);
     if (topic === undefined) return;
     const { recipe, options } = topic.propagator;
-    await recipe.change?.(options, contextOfTopic(topic, this.#context.services));
+    await recipe.change?.(options, contextOfTopic(topic, this.#services));
   }
 
   /** Restores everything. Logs what cannot be restored, which stays stopped. */
   async #restore(replacements: readonly PipelineReplacement[], old: CheckedConfig): Promise<void> {
-    const { services } = this.#context;
+    const services = this.#services;
     const again = { ...services, run: `${services.run}b` };
     const attempt = (what: string, act: () => Promise<void>): Promise<void> => {
       return this.#attempt(`the reload failed, and restoring ${what}`, act);
     };
-    const { catalog, config } = this.#context;
+    const { catalog, config } = this.#running;
     if (this.#isRecorded)
       await attempt('the catalog', async () => await (await catalog.check(config, 'reload')).record());
     for (const topic of this.#changedTopics) await attempt(`topic ${topic}`, () => this.#changeTopic(topic, old));
@@ -208,14 +198,15 @@ export class Reload {
   }
 
   async #startNew(replacements: readonly PipelineReplacement[], checked: CheckedConfig): Promise<void> {
-    const { pipelines, services } = this.#context;
+    const { byName: pipelines, services } = this.#running;
     const known = new Map([...pipelines, ...replacements.map(({ successor }) => [successor.name, successor] as const)]);
     pipelines.clear();
     for (const { config } of checked.pipelines) {
       const pipeline = known.get(config.name);
       if (pipeline !== undefined) pipelines.set(config.name, pipeline);
     }
-    this.#context.adopt(this.#effectiveConfig(), checked);
+    this.#running.config = this.#effectiveConfig();
+    this.#running.checked = checked;
     for (const replacement of replacements) replacement.startNew();
     for (const replacement of replacements) {
       await this.#attempt(`pipeline ${replacement.pipeline.name} was replaced, and cleaning up`, () =>
@@ -237,26 +228,26 @@ export class Reload {
 
   /** A failure after the commit changes nothing any more: it is only logged. */
   async #attempt(what: string, act: () => Promise<void>): Promise<void> {
-    await act().catch((error: unknown) => this.#context.services.seams.log.warn(`${what} failed: ${String(error)}`));
+    await act().catch((error: unknown) => this.#services.seams.log.warn(`${what} failed: ${String(error)}`));
   }
 
   #openSchemas(registers: boolean) {
-    const { schemas } = this.#options.wanted;
-    const { services, origin } = this.#context;
-    return schemasOf({ schemas, directory: services.directory, origin, services, registers });
+    const { wanted, origin } = this.#options;
+    const services = this.#services;
+    return schemasOf({ schemas: wanted.schemas, directory: services.directory, origin, services, registers });
   }
 
   /** The effective configuration from now on. Settings that need a restart keep their old values. */
   #effectiveConfig(): Config {
     const { wanted } = this.#options;
-    const { config } = this.#context;
+    const { config } = this.#running;
     const known = new Set(config.plugins.map(({ use }) => use));
     const plugins = [...config.plugins, ...wanted.plugins.filter(({ use }) => !known.has(use))];
     return { ...wanted, ensemble: config.ensemble, plugins };
   }
 
   #problem({ key, expected, found }: Omit<ConfigProblem, 'origin'>): ConfigProblem {
-    return { origin: this.#context.origin, key, expected, found };
+    return { origin: this.#options.origin, key, expected, found };
   }
 }
 

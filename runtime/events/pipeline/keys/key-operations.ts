@@ -1,0 +1,106 @@
+/**
+ * The operations on the keys of running pipelines. Add a new one here: callers reach it as `pipelines.keys`.
+ * One that writes calls `lock.checkNotHeld` first.
+ */
+
+import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
+import { handlerPipelineOf, isReader } from '../../../../core/events/plan/config-shape.ts';
+import { RequestError } from '../../../../core/events/results/reply.ts';
+import { type CancelSelection, checkSelection } from '../../../../core/events/scheduling/cancel-marks.ts';
+import type { KeyChange } from '../../../../core/events/state/key-record.ts';
+import { type SetStateOptions, setEventOf, stateChangeOf } from '../../../../core/events/state/set-state.ts';
+import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
+import { logsFor, writerOf } from '../lifecycle/make-pipeline.ts';
+import type { RunningPipelines } from '../lifecycle/running-pipelines.ts';
+import type { KeyStates } from '../state/key-states.ts';
+import { StateSetter } from './state-setter.ts';
+import { keysWithTimeline, type TimelineOptions, timelineOf } from './timelines.ts';
+
+const SINK_POLL_MS = 20;
+
+export class KeyOperations {
+  readonly #running: RunningPipelines;
+  /** By intake. */
+  readonly #setters = new WeakMap<object, StateSetter>();
+
+  constructor(running: RunningPipelines) {
+    this.#running = running;
+  }
+
+  statesOf(pipeline: string): KeyStates {
+    const { name } = this.#running.named(pipeline);
+    const { keyStates } = this.#running.services;
+    const found = keyStates.get(name) ?? keyStates.get(handlerPipelineOf(name));
+    if (found !== undefined) return found;
+    throw new RangeError(`pipeline ${name} has no state: it needs a handler whose plugin declares state`);
+  }
+
+  /** See `Runtime.timeline`. */
+  async timeline(key: string, options: TimelineOptions = {}): Promise<readonly TimelineEntry[]> {
+    if (options.pipeline !== undefined) this.#running.named(options.pipeline);
+    const { timeline, seams } = this.#running.services;
+    return await timelineOf(key, options, { pipelines: this.#running.all(), timeline, clock: seams.clock });
+  }
+
+  /** Keys that begin with `start` and have timeline entries: up to `limit` of each pipeline. */
+  async keysWithTimeline(start: string, limit: number): Promise<readonly string[]> {
+    return await keysWithTimeline(start, limit, this.#running.all());
+  }
+
+  /** See `Runtime.setState`. */
+  async setState(pipeline: string, key: string, change: KeyChange, options: SetStateOptions = {}): Promise<void> {
+    const event = setEventOf(key, stateChangeOf(key, change, options));
+    this.statesOf(pipeline);
+    this.#running.lock.checkNotHeld();
+    const { topics, requests } = this.#running.services;
+    const config = this.#running.configOf(pipeline);
+    const { topic } = config;
+    const handling = requests.handlerNameOf(config);
+    const setter = this.#setterOf(handling);
+    if (!this.#running.admits(topic, 'request'))
+      throw new RequestError('closed', 'the pipelines are stopping or closed, so the state was not set');
+    const gate = this.#running.named(handling).intake?.gate;
+    const send = (request: EventInit): Promise<void> => {
+      const write = (): Promise<void> => setter.send(topics.complete(request, '/api'));
+      return gate?.pass(key, write) ?? write();
+    };
+    await requests.ask(event, { topic, pipeline, send });
+  }
+
+  #setterOf(pipeline: string): StateSetter {
+    const running = this.#running.named(pipeline);
+    const { intake } = running;
+    if (intake === null || !intake.isStarted) throw new RangeError(`pipeline ${pipeline} has not started`);
+    if (running.status().state === 'paused')
+      throw new RangeError(`pipeline ${pipeline} is paused, and setState runs among its events: resume it first`);
+    const { storedName } = this.#running.configOf(pipeline);
+    const services = logsFor(pipeline, this.#running.services);
+    const part = services.sharing === null ? 'set' : `set@${services.sharing.process}`;
+    const openWriter = () => writerOf(storedName, services, { part });
+    const { seams, closing: signal } = services;
+    const setter = this.#setters.get(intake) ?? new StateSetter({ storedName, intake, openWriter, seams, signal });
+    this.#setters.set(intake, setter);
+    return setter;
+  }
+
+  /** See `Runtime.cancel`. */
+  async cancel(pipeline: string, selection: CancelSelection): Promise<number> {
+    checkSelection(selection);
+    this.#running.lock.checkNotHeld();
+    const handling = this.#running.services.requests.handlerNameOf(this.#running.configOf(pipeline));
+    let count = 0;
+    for (const name of new Set([pipeline, handling])) count += await this.#cancelIn(name, selection);
+    return count;
+  }
+
+  /** It waits for the new sink during a reload, and for the store during a rebuild. */
+  async #cancelIn(pipeline: string, selection: CancelSelection): Promise<number> {
+    if (!isReader(this.#running.configOf(pipeline)))
+      throw new RangeError(`pipeline ${pipeline} has neither a handler nor operators, so it has nothing to cancel`);
+    for (;;) {
+      const count = (await this.#running.named(pipeline).stages.sink?.sink.cancel(selection)) ?? null;
+      if (count !== null) return count;
+      await this.#running.services.seams.clock.wait(SINK_POLL_MS, this.#running.ended.signal);
+    }
+  }
+}
