@@ -4,13 +4,16 @@
  *
  *     const options = fields({ file: text(), speed: number({ min: 0.001, otherwise: 1 }), loop: flag(false) });
  *
- * All errors are reported at once, each with its path. An unknown key is an error.
+ * All errors are reported at once, each with its path. An unknown key is an error. A list or an object is not read any
+ * further after `ISSUES_MAX` errors.
  */
 
 import { nearestName } from './nearest-name.ts';
 import { validatePath } from './path.ts';
 import { isEncoding } from './saved-text.ts';
 import type { StandardIssue, StandardSchema } from './standard-schema.ts';
+
+const ISSUES_MAX = 100;
 
 export type JsonSchema = Readonly<Record<string, unknown>>;
 /** Returns a field's JSON Schema annotations, such as `{ description }`. */
@@ -220,10 +223,12 @@ export function record<Value>(inner: Field<Value>, name?: Field<string>): Field<
     read: (value, path, issues) => {
       const given = asObject(value, path, issues);
       if (given === undefined) return undefined;
-      const values = Object.entries(given).flatMap(([key, found]): [string, Value][] => {
+      const issuesMax = issues.length + ISSUES_MAX;
+      const values = Object.keys(given).flatMap((key): [string, Value][] => {
+        if (issues.length >= issuesMax) return [];
         const at = [...path, key];
         if (name !== undefined && name.read(key, at, issues) === undefined) return [];
-        const read = inner.read(found, at, issues);
+        const read = inner.read(given[key], at, issues);
         return read === undefined ? [] : [[key, read]];
       });
       return Object.fromEntries(values);
@@ -242,7 +247,9 @@ export function list<Value>(inner: Field<Value>, otherwise: readonly Value[] = [
         issues.push({ message: `expected a list, found ${JSON.stringify(value)}`, path });
         return undefined;
       }
+      const issuesMax = issues.length + ISSUES_MAX;
       return value.flatMap((element, index) => {
+        if (issues.length >= issuesMax) return [];
         const read = inner.read(element, [...path, index], issues);
         return read === undefined ? [] : [read];
       });
@@ -329,7 +336,10 @@ function readGiven<Shape extends Fields>(
   const given = asObject(value, path, issues);
   if (given === undefined) return undefined;
   const values: Record<string, unknown> = {};
-  for (const [name, found] of Object.entries(given)) {
+  const issuesMax = issues.length + ISSUES_MAX;
+  for (const name of Object.keys(given)) {
+    if (issues.length >= issuesMax) return undefined;
+    const found = given[name];
     const at = [...path, name];
     const inner = Object.hasOwn(shape, name) ? shape[name] : undefined;
     if (inner === undefined) issues.push({ message: unknownKey(name, Object.keys(shape)), path: at });

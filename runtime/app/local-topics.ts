@@ -63,7 +63,8 @@ export class EventLogTopics implements LocalTopics {
     const advice = `accept its loss with threadkeeper events losses ${topic} --accept, and erase again`;
     const damaged = erased.flatMap((one) => one.damaged).map((path) => fileLeft(`${path} is damaged: ${advice}`));
     const putAside = partitions.flatMap(({ index }) => this.#putAsideIn(join(topic, String(index))));
-    return { records: erased.reduce((sum, { records }) => sum + records, 0), left: [...damaged, ...putAside] };
+    const keys = erased.flatMap((one) => one.keys ?? []);
+    return { keys, records: erased.reduce((sum, { records }) => sum + records, 0), left: [...damaged, ...putAside] };
   }
 
   async clearUnusedStores(storedName: string): Promise<void> {

@@ -64,7 +64,12 @@ export function writeLog(line: LogLine, output: 'log' | 'error' = 'error'): void
   const { level, source, text } = line;
   recent.push({ timeMs: wallMs(), level, source, text });
   if (recent.length > RECENT_MAX) recent.shift();
-  console[output](format === 'json' ? jsonLine(line) : textLine(line));
+  console[output](withoutEscapes(format === 'json' ? jsonLine(line) : textLine(line)));
+}
+
+/** Errors often quote an event's data, which must not control a terminal. Line feeds and tabs stay, and JSON keeps its meaning. */
+function withoutEscapes(text: string): string {
+  return text.replace(/[^\P{Cc}\n\t]/gu, (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
 /** Further lines of an entry are indented, so that each entry begins with its time. */

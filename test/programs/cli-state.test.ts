@@ -90,6 +90,36 @@ t('set-state, export-state, delete-state and import-state change keys, and state
   assert.is((await events('export-state', 'visits', '--prefix', 'many/')).stdout.split('\n').length, 1201);
 });
 
+function piped(input: string, ...words: string[]) {
+  return runThreadkeeper(['events', ...words, '--client-port', `${running.clientPorts[0]}`], { input });
+}
+
+t('an import keeps 64-bit digits, and names each bad line and unknown field', async () => {
+  const id = '9007199254740993123';
+  const lines = [
+    `{"key":"id/a","state":${id},"owner":"x"}`,
+    '{"key":"id/typo","state":1,"timer":{}}',
+    `{"key":"id/${'k'.repeat(70_000)}","state":1}`,
+    'x'.repeat(5 << 20),
+    '{"key":"id/b","state":2,"owner":"y"}',
+  ];
+  const { stdout, stderr } = await piped(lines.join('\n'), 'import-state', 'visits');
+  assert.is(stdout, 'imported 2 keys into visits; 3 failed\n');
+  assert.match(stderr, /^line 1: .*owner.*\nline 2: .*mean timers\?\nline 3: .*too long.*\nline 4: .*longer.*\n$/);
+  await events('set-state', 'visits', '--key', 'id/b', id);
+  assert.equal(JSON.parse((await events('state', 'visits', '--prefix', 'id/', '--json')).stdout), [
+    { key: 'id/a', state: id },
+    { key: 'id/b', state: id },
+  ]);
+});
+
+t('erase reads keys from stdin, and names those without records', async () => {
+  await events('set-state', 'visits', '--key', 'gone', '1');
+  assert.match((await piped('gone\r\ny\r\n', 'erase')).stdout, /topics: "y"\n.*nothing was erased: add --yes/s);
+  assert.equal(JSON.parse((await piped('gone\r\ny\r\n', 'erase', '--yes', '--json')).stdout).notFound, ['y']);
+  assert.is((await events('export-state', 'visits', '--prefix', 'gone')).stdout, '');
+});
+
 t('a pipeline without state is refused with the reason', async () => {
   const { exitCode, stderr } = await events('state', 'plain');
   assert.is.not(exitCode, 0);

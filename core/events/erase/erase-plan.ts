@@ -24,6 +24,8 @@ export interface EraseResult {
   readonly pipelines: readonly string[];
   /** The local topics that it covers, and how many records the keys had in each. */
   readonly topics: readonly { readonly topic: string; readonly records: number }[];
+  /** The keys that have no record in any of `topics`, perhaps because of a typo. Absent if there are none, or no topics. */
+  readonly notFound?: readonly string[];
   /** Where data of the keys may remain. */
   readonly left: readonly NotErased[];
 }

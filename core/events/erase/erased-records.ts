@@ -33,8 +33,9 @@ export interface EraseRule {
 
 export type RecordSelector = (record: RecordView, isAborted: boolean) => boolean;
 
-export function recordSelector(rule: EraseRule, origin: RecordOrigin): RecordSelector {
-  const isErased = eventSelector(rule);
+/** @param found  gets the keys of the records that it selects */
+export function recordSelector(rule: EraseRule, origin: RecordOrigin, found?: Set<string>): RecordSelector {
+  const isErased = eventSelector(rule, found);
   const keys = new Set(rule.keys);
   return (record, isAborted) => {
     // Most records need no decoding. One without a key may still have it in its CloudEvent.
@@ -43,15 +44,25 @@ export function recordSelector(rule: EraseRule, origin: RecordOrigin): RecordSel
   };
 }
 
-export function eventSelector({ keys, content }: EraseRule): (event: CloudEvent, isAborted?: boolean) => boolean {
+export function eventSelector(
+  { keys, content }: EraseRule,
+  found?: Set<string>,
+): (event: CloudEvent, isAborted?: boolean) => boolean {
   const erased = new Set<string | null | undefined>(keys);
-  if (content.type === 'events') return (event) => erased.has(event.partitionkey);
+  const select = (key: string | null | undefined): true => {
+    if (typeof key === 'string') found?.add(key);
+    return true;
+  };
+  if (content.type === 'events') return ({ partitionkey }) => erased.has(partitionkey) && select(partitionkey);
   if (content.type === 'letters')
-    return (event) => erased.has(event.partitionkey) && content.pipelines.includes(deadLetterIn(event)?.pipeline ?? '');
+    return (event) =>
+      erased.has(event.partitionkey) &&
+      content.pipelines.includes(deadLetterIn(event)?.pipeline ?? '') &&
+      select(event.partitionkey);
   const entries = new Set(content.entries);
   return (event, isAborted) => {
     const stored = readStoreEvent(event);
-    if (stored !== null) return isOfKeys(stored, erased);
+    if (stored !== null) return isOfKeys(stored, erased) && select(keyOfStored(stored));
     if (entries.has(event.partitionkey ?? '')) return true;
     // Aborted entries are not listed. No reader ever sees them, so a guess does no harm.
     const name = isAborted === true ? readStateEvent(event)?.key : undefined;

@@ -9,6 +9,8 @@ import { type EventInit, isRecord } from '../envelope/envelope.ts';
 import { KEY_RECORD_MAX, type KeyChange } from './key-record.ts';
 
 export const SET_EVENT = 'threadkeeper.set';
+/** A page of keys has its last key twice, and must fit into one response even if each character needs an escape. */
+const KEY_CHARS_MAX = 65_536;
 
 /** The options of `setState`. */
 export interface SetStateOptions {
@@ -27,6 +29,9 @@ export function stateChangeOf(key: string, change: KeyChange, { ifState }: SetSt
     throw new TypeError(
       'setState takes { state }, { timers } or both, and nothing else. To delete a state, pass { state: null }',
     );
+  const onlyDeletes = [state, ...Object.values(timers ?? {})].every((value) => value === null || value === undefined);
+  if (key.length > KEY_CHARS_MAX && !onlyDeletes)
+    throw new RangeError(`the key is too long: it may have ${KEY_CHARS_MAX} characters, and has ${key.length}`);
   const text = losslessJson({ state, timers, ifState }, 'state and timers', (name) => {
     throw new TypeError(`state and timers hold JSON, and ${name} is a function`);
   });

@@ -292,7 +292,9 @@ function declareForget(events: Command, run: RunCommand): void {
 function declareErase(events: Command, run: RunCommand): void {
   const more = (name: string, names: readonly string[] = []): readonly string[] => [...names, name];
   askingCommand(events, 'erase', 'show what is stored under keys, and remove it from all files')
-    .argument('<KEY...>', 'the keys; one erase of many costs about as much as an erase of one')
+    .argument('[KEY...]', 'the keys; one erase of many costs about as much as an erase of one; default: from stdin')
+    .option('--file <FILE>', 'read keys from a file, or - for stdin: one per line, a table, or JSON')
+    .option('--column <NAME>', 'the column of a table, or the field of JSON objects, that has the keys')
     .option('--pipeline <NAME>', 'only this pipeline and the topic that it reads; repeatable; default: all', more)
     .option('--topic <NAME>', 'also this topic; repeatable', more)
     .option('--dry-run', 'only show it', false)

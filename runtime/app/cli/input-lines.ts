@@ -5,6 +5,7 @@
 
 import { stdin } from 'node:process';
 import { asUtf8 } from '../../../core/hooks/text-stream.ts';
+import { messageOf } from '../../../core/kit/errors.ts';
 import { LineSplitter } from '../../ensemble/admin/line-splitter.ts';
 import { UsageError } from './asking.ts';
 
@@ -17,40 +18,47 @@ export interface InputLine {
 /** Bytes of the longest line. */
 const INPUT_LINE_MAX = 4 << 20;
 
-/** @throws LineTooLongError, or UsageError for invalid UTF-8, after yielding the lines before it */
+const NEWLINE = 0x0a;
+
+/**
+ * @param onUnreadable  gets each line that is too long or not UTF-8, and reading continues after it
+ * @throws LineTooLongError, or UsageError for invalid UTF-8, after yielding the lines before it; not with `onUnreadable`
+ */
 export async function* readInputLines(
   input: AsyncIterable<Uint8Array | string> = stdin,
+  onUnreadable?: (number: number, reason: string) => void,
 ): AsyncGenerator<readonly InputLine[]> {
-  const splitter = new LineSplitter(INPUT_LINE_MAX);
-  let number = 0;
-  const numbered = (line: string): readonly InputLine[] => {
-    number += 1;
-    // Concatenated files have byte-order marks in the middle.
-    const text = line.replace(/^\ufeff/, '');
-    return text.trim() === '' ? [] : [{ text, number }];
-  };
-  for await (const chunk of asUtf8(bytesOf(input))) {
+  // Null during the rest of an unreadable line.
+  let splitter: LineSplitter | null = new LineSplitter(INPUT_LINE_MAX);
+  let number = 1;
+  for await (const chunk of withLastNewline(asUtf8(bytesOf(input)))) {
     const lines: InputLine[] = [];
-    try {
-      for (const text of splitter.push(chunk)) lines.push(...numbered(text));
-    } catch (error) {
-      yield lines;
-      throw inLine(number + 1, error);
+    for (let from = 0, to = 0; from < chunk.length; from = to) {
+      to = chunk.indexOf(NEWLINE, from) + 1 || chunk.length;
+      try {
+        const [text = ''] = splitter?.push(chunk.subarray(from, to)) ?? [];
+        // Concatenated files have byte-order marks in the middle.
+        if (text.trim() !== '') lines.push({ text: text.replace(/^\ufeff/, ''), number });
+      } catch (error) {
+        yield lines.splice(0);
+        const isEncoding = error instanceof TypeError;
+        if (onUnreadable === undefined) throw isEncoding ? new UsageError(`line ${number} is not valid UTF-8`) : error;
+        onUnreadable(number, isEncoding ? 'it is not valid UTF-8' : messageOf(error));
+        splitter = null;
+      }
+      if (chunk[to - 1] !== NEWLINE) continue;
+      number += 1;
+      splitter ??= new LineSplitter(INPUT_LINE_MAX);
     }
-    yield lines;
+    if (lines.length > 0) yield lines;
   }
-  try {
-    const rest = splitter.rest();
-    if (rest !== null) yield numbered(rest);
-  } catch (error) {
-    throw inLine(number + 1, error);
-  }
+}
+
+async function* withLastNewline(chunks: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+  yield* chunks;
+  yield Uint8Array.of(NEWLINE);
 }
 
 async function* bytesOf(input: AsyncIterable<Uint8Array | string>): AsyncGenerator<Uint8Array> {
   for await (const chunk of input) yield typeof chunk === 'string' ? Buffer.from(chunk) : chunk;
-}
-
-function inLine(number: number, error: unknown): unknown {
-  return error instanceof TypeError ? new UsageError(`line ${number} is not valid UTF-8`) : error;
 }

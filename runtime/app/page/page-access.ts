@@ -60,8 +60,12 @@ export function admit({ method, isApi, headers }: PageHead, { host, password }: 
 
 /** Any user name will do. Programs may send the password as a bearer token. @returns null for a wrong password */
 function loginOf(authorization: string, password: string): { readonly user: string | null } | null {
-  const [scheme = '', credentials = ''] = authorization.split(' ', 2);
-  if (scheme.toLowerCase() === 'bearer') return isSame(credentials, password) ? { user: null } : null;
+  const [, scheme = '', credentials = ''] = /^(\S+) +(.*)$/s.exec(authorization) ?? [];
+  if (scheme.toLowerCase() === 'bearer') {
+    // Node.js reads a header as Latin-1, as `fetch` writes it. curl sends UTF-8.
+    const readings = [credentials, Buffer.from(credentials, 'latin1').toString('utf8')];
+    return readings.some((token) => isSame(token, password)) ? { user: null } : null;
+  }
   if (scheme.toLowerCase() !== 'basic') return null;
   const text = Buffer.from(credentials, 'base64').toString('utf8');
   const colon = text.indexOf(':');

@@ -78,7 +78,8 @@ export class MemoryEventLog implements EventLogAccess {
       endsOf: async (name) => this.#kept.get(name)?.disk.map(({ length }) => length) ?? [],
       erase: async (name, { rule, ends, isDryRun }) => {
         const { disk = [], cleanups = [] } = this.#kept.get(name) ?? {};
-        const isErased = eventSelector(rule);
+        const keys = new Set<string>();
+        const isErased = eventSelector(rule, keys);
         let records = 0;
         for (const [partition, events] of disk.entries()) {
           // `flatMap` skips holes.
@@ -86,7 +87,7 @@ export class MemoryEventLog implements EventLogAccess {
           if (!isDryRun) for (const offset of offsets) cleanups[partition]?.erase(offset);
           records += offsets.length;
         }
-        return { records, left: [] };
+        return { records, keys: [...keys], left: [] };
       },
       clearUnusedStores: async () => {},
       copiesLeft: async () => [],

@@ -63,14 +63,17 @@ export function streamed<Host, Shape extends Fields>(
   };
 }
 
+const PROBLEMS_MAX = 10;
+
 function readParams<Shape extends Fields>(shape: Shape, params: Params): ValuesOf<Shape> {
   const issues: StandardIssue[] = [];
   const read = object(shape).read(params, [], issues);
   if (read !== undefined && issues.length === 0) return read;
-  const problems = issues.map((issue) => {
+  const problems = issues.slice(0, PROBLEMS_MAX).map((issue) => {
     const { key, expected, found } = problemOf(issue, '');
-    return `${key}: expected ${expected}${found === null ? '' : `, found ${found.slice(0, 100)}`}`;
+    return `${key.slice(0, 200)}: expected ${expected}${found === null ? '' : `, found ${found.slice(0, 100)}`}`;
   });
+  if (issues.length > PROBLEMS_MAX) problems.push('and more');
   throw new TypeError(problems.join('; '));
 }
 

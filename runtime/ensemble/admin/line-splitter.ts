@@ -39,11 +39,6 @@ export class LineSplitter {
     this.#hold(chunk.subarray(from));
   }
 
-  /** The text after the last line end, or null. */
-  rest(): string | null {
-    return this.#heldBytes === 0 ? null : this.#take();
-  }
-
   #hold(piece: Uint8Array): void {
     this.#heldBytes += piece.length;
     if (this.#heldBytes > this.#bytesMax) {

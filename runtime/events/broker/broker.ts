@@ -203,10 +203,11 @@ export class Broker {
 
   /** See `PartitionLog.erase`. It also empties the journal, which has copies of recent batches. */
   async erase(home: PartitionHome, { rule, before, isDryRun }: EraseRequest): Promise<ErasedRecords | null> {
-    const erased = await home.log.erase({ isErased: recordSelector(rule, home), before, isDryRun });
+    const keys = new Set<string>();
+    const erased = await home.log.erase({ isErased: recordSelector(rule, home, keys), before, isDryRun });
     this.#ahead.forget(home);
     if (!isDryRun) await this.#journal?.empty();
-    return erased;
+    return erased && { ...erased, keys: [...keys] };
   }
 
   /** Closes all files of a topic. */

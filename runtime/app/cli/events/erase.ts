@@ -1,35 +1,81 @@
 /** `threadkeeper events erase`: shows what is stored under keys, and erases it after confirmation. */
 
-import type { EraseResult } from '../../../../core/events/erase/erase-plan.ts';
-import { type AskFlags, ask, asking } from '../asking.ts';
+import { ERASE_KEYS_MAX, type EraseResult } from '../../../../core/events/erase/erase-plan.ts';
+import { type AskFlags, ask, asking, UsageError } from '../asking.ts';
 import { confirm } from '../confirm.ts';
 import { ExitCode } from '../exit-code.ts';
+import { readKeys } from '../input-keys.ts';
+import { printable } from '../printing.ts';
+
+/** The keys of one request must fit into a line of the control socket. */
+const BATCH_BYTES_MAX = 3 << 20;
+const NAMED_MAX = 20;
 
 interface EraseFlags extends AskFlags {
   readonly pipeline?: readonly string[];
   readonly topic?: readonly string[];
+  readonly file?: string;
+  readonly column?: string;
   readonly dryRun: boolean;
   readonly yes: boolean;
 }
 
-export async function eraseKeys(keys: readonly string[], flags: EraseFlags): Promise<number> {
+export async function eraseKeys(given: readonly string[], flags: EraseFlags): Promise<number> {
   const { pipeline: pipelines, topic: topics, dryRun, yes, json } = flags;
   return await asking(flags.clientPort, async (client) => {
-    const erase = (isPreview: boolean) => ask(client, 'erase', { keys, pipelines, topics, dryRun: isPreview });
+    const file = flags.file ?? (given.length === 0 && !process.stdin.isTTY ? '-' : null);
+    const all = new Set([...given, ...(file === null ? [] : await readKeys(file, flags.column))]);
+    if (all.size === 0) throw new UsageError('there are no keys: give them as arguments, with --file, or on stdin');
+    if (file !== null && !json) console.log(`keys: ${all.size}`);
+    const erase = async (isPreview: boolean): Promise<EraseResult> => {
+      const results: EraseResult[] = [];
+      for (const keys of batchesOf(all))
+        results.push(await ask(client, 'erase', { keys, pipelines, topics, dryRun: isPreview }));
+      return results.reduce(joined);
+    };
+    const canAsk = file !== '-';
     const preview = dryRun || !yes ? await erase(true) : null;
     if (preview !== null && !json) console.log(describe(preview));
-    const result = !dryRun && (yes || (await confirm())) ? await erase(false) : null;
+    const result = !dryRun && (yes || (canAsk && (await confirm()))) ? await erase(false) : null;
     if (json) console.log(JSON.stringify({ ...(result ?? preview), erased: result !== null }, null, 2));
-    else if (result === null) console.log(`nothing was erased${dryRun ? '' : ': answer yes, or add --yes'}`);
+    else if (result === null)
+      console.log(`nothing was erased${dryRun ? '' : `: ${canAsk ? 'answer yes, or ' : ''}add --yes`}`);
     else console.log([...(preview === null ? [describe(result)] : newlyLeft(result, preview)), 'erased'].join('\n'));
     return result !== null || dryRun ? ExitCode.ok : ExitCode.failure;
   });
 }
 
-function describe({ pipelines, topics, left }: EraseResult): string {
+function* batchesOf(keys: Iterable<string>): Generator<readonly string[]> {
+  let batch: string[] = [];
+  let bytes = 0;
+  for (const key of keys) {
+    bytes += Buffer.byteLength(JSON.stringify(key)) + 1;
+    if (batch.push(key) < ERASE_KEYS_MAX && bytes < BATCH_BYTES_MAX) continue;
+    yield batch;
+    [batch, bytes] = [[], 0];
+  }
+  if (batch.length > 0) yield batch;
+}
+
+function joined(a: EraseResult, b: EraseResult): EraseResult {
+  const counts = new Map<string, number>();
+  for (const { topic, records } of [...a.topics, ...b.topics]) counts.set(topic, (counts.get(topic) ?? 0) + records);
+  const notFound = [...(a.notFound ?? []), ...(b.notFound ?? [])];
+  return {
+    pipelines: b.pipelines,
+    topics: [...counts].map(([topic, records]) => ({ topic, records })),
+    left: [...new Map([...a.left, ...b.left].map((one) => [one.detail, one])).values()],
+    ...(notFound.length > 0 && { notFound }),
+  };
+}
+
+function describe({ pipelines, topics, left, notFound = [] }: EraseResult): string {
+  const named = notFound.slice(0, NAMED_MAX).map((key) => printable(JSON.stringify(key.slice(0, 200))));
+  if (notFound.length > NAMED_MAX) named.push(`and ${notFound.length - NAMED_MAX} more (--json lists all)`);
   return [
     `pipelines: ${pipelines.join(', ') || 'none'}`,
     ...topics.map(({ topic, records }) => `  ${topic}: ${records} ${records === 1 ? 'record' : 'records'}`),
+    ...(named.length === 0 ? [] : [`keys with no records in these topics: ${named.join(', ')}`]),
     ...left.map(({ detail }) => `left: ${detail}`),
   ].join('\n');
 }

@@ -1,8 +1,11 @@
 /** `threadkeeper events set-state`, `delete-state` and `import-state`: changes what a handler remembers of its keys. */
 
 import { isRecord } from '../../../../core/events/envelope/envelope.ts';
-import type { KeyTimer } from '../../../../core/events/state/key-record.ts';
+import type { KeyChange } from '../../../../core/events/state/key-record.ts';
+import { stateChangeOf } from '../../../../core/events/state/set-state.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
+import { parseJson } from '../../../../core/kit/json-text.ts';
+import { nearestName } from '../../../../core/kit/nearest-name.ts';
 import type { AdminClient } from '../../../ensemble/admin/admin-client.ts';
 import { type Outcome, valueIn } from '../../remote/messages.ts';
 import { type AskFlags, ask, asking, UsageError } from '../asking.ts';
@@ -13,6 +16,8 @@ import { statesOf } from './state.ts';
 
 const BATCH_KEYS_MAX = 1000;
 const BATCH_CHARS_MAX = 1 << 19;
+const LINE_FIELDS = ['key', 'state', 'timers', 'ifState'];
+const IGNORED_NAMED_MAX = 20;
 
 interface SetFlags extends AskFlags {
   readonly key: string;
@@ -68,16 +73,20 @@ export async function importState(pipeline: string, { clientPort, json }: AskFla
     };
     // An unknown pipeline fails here once, and not on each line.
     valueIn(await ask(client, 'runtime.states', { pipeline, limit: 1 }));
-    for await (const batch of readBatches(fail)) {
-      const outcomes = await send(client, pipeline, [...batch.values()]);
-      for (const [index, line] of [...batch.keys()].entries()) {
-        const outcome = outcomes[index];
-        if (outcome !== undefined && 'failure' in outcome) fail(line, outcome.failure.message);
-        else counts.imported += 1;
+    try {
+      for await (const batch of readBatches(fail)) {
+        const outcomes = await send(client, pipeline, [...batch.values()]);
+        for (const [index, line] of [...batch.keys()].entries()) {
+          const outcome = outcomes[index];
+          if (outcome !== undefined && 'failure' in outcome) fail(line, outcome.failure.message);
+          else counts.imported += 1;
+        }
       }
+    } finally {
+      // Also if the import breaks off.
+      const text = `imported ${counts.imported} keys into ${pipeline}${counts.failed > 0 ? `; ${counts.failed} failed` : ''}`;
+      console.log(json ? JSON.stringify({ pipeline, ...counts }) : text);
     }
-    const text = `imported ${counts.imported} keys into ${pipeline}${counts.failed > 0 ? `; ${counts.failed} failed` : ''}`;
-    console.log(json ? JSON.stringify({ pipeline, ...counts }) : text);
     return counts.failed > 0 ? ExitCode.failure : ExitCode.ok;
   });
 }
@@ -86,10 +95,17 @@ export async function importState(pipeline: string, { clientPort, json }: AskFla
 async function* readBatches(fail: (line: number, message: string) => void): AsyncGenerator<Map<number, Change>> {
   let batch = new Map<number, Change>();
   let chars = 0;
-  for await (const lines of readInputLines()) {
+  const ignored = new Set<string>();
+  for await (const lines of readInputLines(process.stdin, fail)) {
     for (const { text, number } of lines) {
       try {
-        batch.set(number, changeIn(JSON.parse(text)));
+        const line = parseJson(text);
+        for (const name of extraFieldsOf(line)) {
+          if (ignored.has(name) || ignored.size === IGNORED_NAMED_MAX) continue;
+          ignored.add(name);
+          console.error(`line ${number}: the unknown field ${printable(name)} is ignored, also in later lines`);
+        }
+        batch.set(number, changeIn(line));
       } catch (error) {
         fail(number, messageOf(error));
       }
@@ -102,17 +118,33 @@ async function* readBatches(fail: (line: number, message: string) => void): Asyn
   if (batch.size > 0) yield batch;
 }
 
-/** An export lists the timers, and a handler returns them by name. A line may have either form. */
+/** Another system's export may have more fields. @throws TypeError for one that looks like a typo */
+function extraFieldsOf(line: unknown): readonly string[] {
+  const names = isRecord(line) ? Object.keys(line) : [];
+  const missing = LINE_FIELDS.filter((name) => !names.includes(name));
+  const extra = names.filter((name) => !LINE_FIELDS.includes(name)).map((name) => name.slice(0, 100));
+  for (const name of extra) {
+    const near = nearestName(name, missing);
+    if (near !== null) throw new TypeError(`unknown field ${name}: did you mean ${near}?`);
+  }
+  return extra;
+}
+
 function changeIn(line: unknown): Change {
   if (!isRecord(line) || typeof line.key !== 'string' || line.key === '')
     throw new TypeError('expected an object with a key, such as {"key":"ada","state":1}');
   const { key, state, timers, ifState } = line;
-  if (!Array.isArray(timers)) return { key, state, timers, ifState };
-  const settings = timers.map(({ name, atMs, data }: KeyTimer) => {
-    if (typeof name !== 'string' || typeof atMs !== 'number') throw new TypeError('each timer needs a name and atMs');
-    return [name, { at: atMs, data }];
-  });
-  return { key, state, timers: Object.fromEntries(settings), ifState };
+  // An export lists the timers, and a handler returns them by name. A line may have either form.
+  const change = { state, timers: Array.isArray(timers) ? Object.fromEntries(timers.map(timerEntry)) : timers };
+  // Checked here too, because a line that is far too large would fail its whole batch.
+  stateChangeOf(key, change as KeyChange, { ifState });
+  return { key, ...change, ifState };
+}
+
+function timerEntry(timer: unknown): readonly [string, unknown] {
+  if (!isRecord(timer) || typeof timer.name !== 'string' || typeof timer.atMs !== 'number')
+    throw new TypeError('each timer needs a name and atMs');
+  return [timer.name, { at: timer.atMs, data: timer.data }];
 }
 
 async function send(client: AdminClient, pipeline: string, changes: readonly Change[]): Promise<readonly Outcome[]> {
@@ -123,7 +155,7 @@ async function send(client: AdminClient, pipeline: string, changes: readonly Cha
 
 function parseArgument(text: string | undefined, name: string): unknown {
   try {
-    return text === undefined ? undefined : JSON.parse(text);
+    return text === undefined ? undefined : parseJson(text);
   } catch (error) {
     throw new UsageError(`${name} is not valid JSON (a string needs double quotes): ${messageOf(error)}`);
   }

@@ -14,6 +14,24 @@ const NO_RESPONSE = 'the process is not responding';
 
 export type Params = Readonly<Record<string, unknown>>;
 
+/** A parameter that is sent as it was typed. Parsing it here would round 64-bit numbers. */
+export class TypedJson {
+  readonly text: string;
+
+  /** @throws SyntaxError */
+  constructor(text: string) {
+    JSON.parse(text);
+    this.text = text;
+  }
+}
+
+function bodyOf(params: Params): string {
+  const fields = Object.entries(params).flatMap(([name, value]) =>
+    value === undefined ? [] : `"${name}":${value instanceof TypedJson ? value.text : JSON.stringify(value)}`,
+  );
+  return `{${fields.join(',')}}`;
+}
+
 /** @throws ApiError; TypeError if the process cannot be reached */
 export async function ask<Answer>(name: string, params: Params = {}, signal?: AbortSignal): Promise<Answer> {
   const response = await post(name, params, signal);
@@ -40,7 +58,7 @@ async function post(name: string, params: Params, signal: AbortSignal | undefine
   const response = await fetch(`./api/${name}`, {
     method: 'POST',
     headers: { 'content-type': 'application/json', 'x-requested-with': 'threadkeeper' },
-    body: JSON.stringify(params),
+    body: bodyOf(params),
     ...(signal === undefined ? {} : { signal }),
   });
   if (response.ok) return response;

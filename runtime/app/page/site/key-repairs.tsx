@@ -3,7 +3,7 @@
 import type { ComponentChildren, JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { EraseResult } from '#core/events/erase/erase-plan.js';
-import { ask, type Params } from './api.js';
+import { ask, type Params, TypedJson } from './api.js';
 import { useAnswer } from './requests.js';
 import { Action, countText, Dialog, Loading, Problem, TextArea } from './widgets.js';
 
@@ -57,7 +57,7 @@ export function EditState({
     setIfState(state ?? null);
     setDraft(JSON.stringify(state ?? null, null, 2));
   };
-  const save = async () => await ask('pipelines.setState', { pipeline, key, state: JSON.parse(draft), ifState });
+  const save = async () => await ask('pipelines.setState', { pipeline, key, state: new TypedJson(draft), ifState });
   return (
     <Repair label="Edit state" confirm="Save" act={save} onOpen={open}>
       <p>

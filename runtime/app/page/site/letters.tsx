@@ -4,7 +4,7 @@ import type { ComponentChildren, JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { DeadLetter } from '#core/events/contracts.js';
 import type { LettersPiece } from '#runtime/app/requests/pipeline-requests.js';
-import { ask, stream, wordsOf } from './api.js';
+import { ask, stream, TypedJson, wordsOf } from './api.js';
 import { KeyLink } from './key-search.js';
 import type { ViewProps } from './main.js';
 import { useSettled } from './requests.js';
@@ -185,7 +185,7 @@ function Letter({ letter, onDone }: { readonly letter: DeadLetter; readonly onDo
     await act();
     onDone();
   };
-  const send = () => ask('letters.redrive', { ...one, edited: JSON.parse(draft ?? '') });
+  const send = () => ask('letters.redrive', { ...one, edited: new TypedJson(draft ?? '') });
   return (
     <details>
       <summary>

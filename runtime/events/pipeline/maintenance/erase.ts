@@ -49,7 +49,7 @@ export interface LocalTopics {
   erase(
     topic: string,
     request: { readonly rule: EraseRule; readonly ends: readonly number[]; readonly isDryRun: boolean },
-  ): Promise<{ readonly records: number; readonly left: readonly NotErased[] }>;
+  ): Promise<{ readonly records: number; readonly keys: readonly string[]; readonly left: readonly NotErased[] }>;
   /** Empties a pipeline's stores of keys that no process has open. */
   clearUnusedStores(storedName: string): Promise<void>;
   /** Waits for temporary copies of the topics' files to go. @returns those that stay */
@@ -105,6 +105,8 @@ export async function intentOf(
 export class Erasure {
   readonly #options: ErasureOptions;
   readonly #keys: ReadonlySet<string>;
+  /** The keys that have records. */
+  readonly #found = new Set<string>();
   readonly #configs: readonly PipelineConfig[];
   readonly #pipelines: readonly Pipeline[];
   readonly #sinks: readonly Sink[];
@@ -212,9 +214,11 @@ export class Erasure {
       const erased = await this.#wait(local.erase(topic, request));
       topics.push({ topic, records: erased.records });
       left.push(...erased.left);
+      for (const key of erased.keys) this.#found.add(key);
     }
     left.push(...(await this.#keylessReplies(names)), ...this.#leftInPipelines(), ...this.#leftInTopics(names), COPIES);
-    return { pipelines: this.#configs.map(({ name }) => name), topics, left };
+    const notFound = topics.length === 0 ? [] : intent.keys.filter((key) => !this.#found.has(key));
+    return { pipelines: this.#configs.map(({ name }) => name), topics, left, ...(notFound.length > 0 && { notFound }) };
   }
 
   /** The entries that the keys have or once had, by their keys in the state topic. */
@@ -230,7 +234,9 @@ export class Erasure {
         if (change === null) continue;
         if (!owners.has(change.operator)) removed.add(change.operator);
         const key = owners.get(change.operator)?.(change.key) ?? null;
-        if (key !== null && this.#keys.has(key)) entries.add(event.partitionkey ?? '');
+        if (key === null || !this.#keys.has(key)) continue;
+        entries.add(event.partitionkey ?? '');
+        this.#found.add(key);
       }
     }
     for (const operator of removed)

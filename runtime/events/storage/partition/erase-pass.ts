@@ -25,6 +25,8 @@ export interface ErasedRecords {
   readonly records: number;
   /** The paths of damaged segments, which may still have such records. */
   readonly damaged: readonly string[];
+  /** The keys of the records. The partition's owner adds them. */
+  readonly keys?: readonly string[];
 }
 
 export class ErasePass extends RewritePass {

@@ -2,6 +2,7 @@ import {
   checked,
   fields,
   flag,
+  list,
   number,
   object,
   oneOf,
@@ -58,6 +59,13 @@ options('a check of its own judges what is of the right kind, one field or sever
     'high: expected an even number, found 1',
     'path: expected the path of a znode (a path must start with /), found "a"',
   ]);
+});
+
+options('a list, a record and an object stop after 100 errors', async () => {
+  const many = Array.from({ length: 5000 }, (_, at) => at);
+  const all = fields({ list: list(list(text())), record: record(text()) });
+  for (const value of [{ list: [many, many] }, { record: { ...many } }, { ...many }])
+    assert.is((await all['~standard'].validate(value)).issues?.length, 100);
 });
 
 options.run();

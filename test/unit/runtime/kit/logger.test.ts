@@ -31,6 +31,16 @@ logger('a line says when, how bad, who and what; what goes on is indented', () =
   ]);
 });
 
+logger('no control character of an error reaches the terminal, in either format', () => {
+  const message = 'bad \x1b[2J\x9b1m\r\x07name';
+  for (const format of ['text', 'json'] as const) {
+    setLogFormat(format);
+    const text = written(() => createLog('p')('warn', message, `Error: ${message}`));
+    assert.not.match(text.replaceAll('\n', ''), /\p{Cc}/u);
+    if (format === 'json') assert.is(JSON.parse(text).msg, message);
+  }
+});
+
 logger('as JSON it has the fields of pino, one document a line', () => {
   const before = Date.now();
   const text = written(() => {

@@ -25,6 +25,15 @@ access('without a password, only names of this machine are served', () => {
     assert.is(outcome({ headers: { host } }, OPEN), 421, host);
 });
 
+access('a token may have spaces and accents', () => {
+  const rules = { ...LOCKED, password: 'two  cafés open' };
+  const sent = [rules.password, Buffer.from(rules.password).toString('latin1'), 'two', `${rules.password} late`];
+  assert.equal(
+    sent.map((token) => outcome({ headers: { authorization: `Bearer ${token}` } }, rules)),
+    [null, null, 401, 401],
+  );
+});
+
 access('a password is taken from a browser with any user name, and from programs as a token', () => {
   assert.is(outcome({ headers: { authorization: basic('ann:pass:word') } }, LOCKED), 'ann');
   assert.is(outcome({ headers: { authorization: 'Bearer pass:word' } }, LOCKED), null);

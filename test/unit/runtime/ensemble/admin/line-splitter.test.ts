@@ -11,8 +11,7 @@ splitting('the lines do not depend on how the bytes are split, even within a cha
     const lines: string[] = [];
     for (let at = 0; at < TEXT.length; at += size) lines.push(...splitter.push(TEXT.subarray(at, at + size)));
     assert.equal(lines, ['one', 'two', '', 'vier: \u00fc\u{1f40d}'], `pieces of ${size} bytes`);
-    assert.is(splitter.rest(), 'rest');
-    assert.is(splitter.rest(), null);
+    assert.equal([...splitter.push(Buffer.from('\n'))], ['rest']);
   }
 });
 
