@@ -5,5 +5,6 @@ export { RequestError } from '../../core/events/results/reply.ts';
 export { defineTopic, EventDataError } from '../../core/hooks/topic-definition.ts';
 export * from '../client/index.ts';
 export { PublishRefusedError } from '../events/shared/publish-refused-error.ts';
+export type { RuntimeOperations } from './operations/runtime-operations.ts';
 export { RuntimeConnectionError } from './remote/http-link.ts';
 export { type ConnectRuntimeOptions, connectRuntime, type RemoteRuntime } from './remote/remote-runtime.ts';

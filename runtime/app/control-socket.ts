@@ -28,7 +28,7 @@ export async function openControlSocket(address: ProcessAddress, log: Log): Prom
   });
   try {
     const { close } = await openAdminServer(address, async (request) => {
-      const { adminRequests, REPLICA_REQUESTS } = await import('./requests/table.ts');
+      const { adminRequests, REPLICA_REQUESTS } = await import('./requests/all-requests.ts');
       const { joinRequests } = await import('./join/owner-socket.ts');
       const { runtime, begun } = await opened;
       // `status` also answers while the pipelines wait for space on a full disk.

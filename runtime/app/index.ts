@@ -52,6 +52,7 @@ export { type JoinedRuntime, type JoinOptions, joinRuntime, type Role } from './
 export type { EntryHead } from './live-config/config-entry.ts';
 export type { AppliedConfig, Applying, ConfigPlan, ConfigSource, LiveConfig } from './live-config/live-config.ts';
 export type { EventsOptions, Gap } from './observers/typed-events.ts';
+export type { RuntimeOperations } from './operations/runtime-operations.ts';
 export { RuntimeConnectionError } from './remote/http-link.ts';
 export { Runtime, type RuntimeClientOptions, type RuntimeStatus } from './runtime.ts';
 export { type ReadyReport, type StartOptions, start } from './start-runtime.ts';

@@ -7,17 +7,10 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Observable } from 'rxjs';
-import type { EraseOptions, EraseResult } from '../../core/events/erase/erase-plan.ts';
+import type { DeadLetter } from '../../core/events/contracts.ts';
 import type { WantedPipeline } from '../../core/events/plan/catalog.ts';
 import { isReader } from '../../core/events/plan/config-shape.ts';
-import type { Mismatch } from '../../core/events/plan/mismatches.ts';
 import type { RequestOptions } from '../../core/events/results/reply.ts';
-import type { CancelSelection } from '../../core/events/scheduling/cancel-marks.ts';
-import type { KeyChange } from '../../core/events/state/key-record.ts';
-import type { SetStateOptions } from '../../core/events/state/set-state.ts';
-import type { KeyEntry, StatesOptions } from '../../core/events/state/state-pages.ts';
-import type { TimelineEntry } from '../../core/events/timeline/entry.ts';
-import type { PluginHealth } from '../../core/hooks/plugin-hooks.ts';
 import type { EventLogAccess } from '../../core/hooks/steps.ts';
 import {
   type EventInitOf,
@@ -33,15 +26,9 @@ import { type PeerId, toPeerId } from '../../core/kit/ids.ts';
 import type { ClientOptions, ObservableClient, ZnodeState } from '../client/index.ts';
 import { lastingClient } from '../client/lasting-client.ts';
 import type { LocalClient } from '../client/local/local-client.ts';
-import type { BackupStatus, DamagedPartition } from '../ensemble/admin/metrics/runtime-report.ts';
-import type { SupervisedReplica } from '../ensemble/replica/supervised-replica.ts';
-import type { ReplicaStatus } from '../ensemble/replica/thread-messages.ts';
 import type { KafkaController } from '../events/kafka-api/controller/kafka-controller.ts';
 import type { Config } from '../events/pipeline/config/pipeline-config.ts';
-import type { TimelineOptions } from '../events/pipeline/keys/timelines.ts';
 import type { Pipelines } from '../events/pipeline/pipelines.ts';
-import { listStates } from '../events/pipeline/state/list-states.ts';
-import type { PipelinesStatus } from '../events/pipeline/status/pipeline-status.ts';
 import type { RegistryServer } from '../events/registry/registry-server.ts';
 import type { ZnodesWithChildren } from '../events/shared/event-znodes.ts';
 import type { ConsumerOptions, DeliveryOf, EventConsumer } from '../events/topics/consume/consumer.ts';
@@ -57,7 +44,6 @@ import type { Comparison } from './catalog/comparison.ts';
 import type { Forgotten, PipelineCatalog } from './catalog/pipeline-catalog.ts';
 import type { LoadedConfig } from './config/load.ts';
 import type { ConnectedEnsemble } from './connected-ensemble.ts';
-import type { Connection } from './connection.ts';
 import { storeDirectoryOf } from './data-directories.ts';
 import type { Ensemble, EnsembleState, ReplicaConnections } from './ensemble.ts';
 import { jsonWarnings } from './json-warnings.ts';
@@ -66,14 +52,19 @@ import type { TopicPlaces } from './move/topic-places.ts';
 import type { ExternalTopics, OpenExternalTopic } from './observers/external-topics.ts';
 import type { LogObservers } from './observers/log-observers.ts';
 import type { EventsOptions } from './observers/typed-events.ts';
+import { Operations } from './operations/runtime-operations.ts';
+import {
+  FEEDS,
+  type FeedName,
+  type ItemOf,
+  OPERATIONS,
+  type OperationName,
+  type ParamsOf,
+  type ResultOf,
+} from './operations/table.ts';
 import type { ProcessStatus } from './processes/process-reports.ts';
 import type { Processes } from './processes/processes.ts';
-
-/** A replica's ports. Null means not configured or not currently open. */
-interface ReplicaPorts
-  extends Pick<SupervisedReplica, 'clientPort' | 'secureClientPort' | 'adminPort' | 'metricsPort'> {
-  readonly kafkaPort: number | null;
-}
+import type { ReplicaPorts, RuntimeStatus } from './runtime-status.ts';
 
 /** Client options, plus where reads are served. */
 export interface RuntimeClientOptions extends ClientOptions {
@@ -84,26 +75,7 @@ export interface RuntimeClientOptions extends ClientOptions {
   readonly reads?: 'replica' | 'local' | undefined;
 }
 
-/** The status of a runtime's replicas and pipelines, as plain data. */
-export interface RuntimeStatus {
-  /** The connection to an external ensemble. Absent if the replicas run in this process. */
-  readonly connection?: Connection;
-  readonly replicas: readonly (ReplicaStatus & ReplicaPorts)[];
-  readonly pipelines: PipelinesStatus;
-  /**
-   * With an external ensemble: all processes with the same configuration, including this one. Empty while the ensemble
-   * is unreachable.
-   */
-  readonly processes?: readonly ProcessStatus[];
-  /** Partitions that are stopped or have lost offsets. Absent if there are none. */
-  readonly damaged?: readonly DamagedPartition[];
-  /** What removed or changed pipelines have left behind. Absent if nothing. */
-  readonly leftBehind?: readonly Mismatch[];
-  /** The continuous backup. Absent without `ensemble.backup`. */
-  readonly backup?: BackupStatus;
-  /** The health of plugins that report it. */
-  readonly plugins: readonly PluginHealth[];
-}
+export type { RuntimeStatus };
 
 export type Connect = (options: ClientOptions) => ObservableClient;
 
@@ -147,7 +119,7 @@ interface StartContext {
 }
 
 /** A running ensemble with its pipelines, as `start` returns it. */
-export class Runtime {
+export class Runtime extends Operations {
   /** `host:port,…` of all replicas, for any ZooKeeper client. */
   readonly connectString: string;
   /** Emits the ensemble's current state, then each change. Hot. Completes on close and never errors. */
@@ -183,8 +155,9 @@ export class Runtime {
   #closing: Promise<boolean> | null = null;
   readonly #endState: () => void;
 
-  /** Use `start`. */
+  /** @internal Use `start`. */
   constructor({ ensemble, connect, connectString, observe, inMemory, log, page, owners, backup }: RuntimeParts) {
+    super();
     this.#ensemble = ensemble;
     this.#log = log;
     this.#entryPoints = [page];
@@ -327,62 +300,6 @@ export class Runtime {
   }
 
   /**
-   * Cancels a key's events that were stored before this call, or only those with an `id`. A running one has its signal
-   * aborted and its result discarded, and the others never start. Timers are not affected. Resolves once that is durable.
-   * @returns how many events the pipeline held. Those that it has not read yet are cancelled too, but not counted.
-   * @throws RangeError for an unknown pipeline
-   */
-  async cancel(pipeline: string, selection: CancelSelection): Promise<number> {
-    return await this.pipelines.cancel(pipeline, selection);
-  }
-
-  /**
-   * Returns a key's committed state, or undefined if it has none. Any process that runs the pipeline can read any key.
-   * @throws RangeError for an unknown pipeline, or one whose handler has no state
-   */
-  async stateOf<State = unknown>(pipeline: string, key: string): Promise<State | undefined> {
-    // `State` is not checked: it is the caller's claim about the JSON that the handler returned.
-    return (await this.pipelines.keysOf(pipeline).stateOf(key)) as State | undefined;
-  }
-
-  /**
-   * Emits a key's current state, then each committed change. Cold. Continues across reloads, and completes when the
-   * pipeline is removed or closed.
-   * @throws RangeError for an unknown pipeline, or one whose handler has no state
-   */
-  stateOf$<State = unknown>(pipeline: string, key: string): Observable<State | undefined> {
-    return this.pipelines.keysOf(pipeline).stateOf$(key) as Observable<State | undefined>;
-  }
-
-  /**
-   * Returns what happened to a key in all pipelines, oldest first, followed by its unfinished events. Entries are recorded
-   * while `timeline.keepMs` is set.
-   * @throws RangeError for an unknown pipeline, or an invalid limit or cursor
-   */
-  async timeline(key: string, options: TimelineOptions = {}): Promise<readonly TimelineEntry[]> {
-    return await this.pipelines.timeline(key, options);
-  }
-
-  /**
-   * Lists a pipeline's keys with their committed state and timers, in key order. It reads one page at a time, so it is not
-   * a snapshot: a key that changes meanwhile appears with either state.
-   * @throws RangeError for an unknown pipeline, or one whose handler has no state
-   */
-  states<State = unknown>(pipeline: string, options: StatesOptions = {}): AsyncIterable<KeyEntry<State>> {
-    return listStates((request) => this.pipelines.keysOf(pipeline).entries(request), options);
-  }
-
-  /**
-   * Changes a key's state or timers, as a handler's result would, and resolves after the commit. It runs in the key's order,
-   * but passes events that are parked or wait for a retry.
-   * @throws RequestError with `conflict` if the state differs from `ifState`, or with `failed` if the change is invalid or
-   * does not match the schema; RangeError for a pipeline that is unknown, paused or has no state
-   */
-  async setState(pipeline: string, key: string, change: KeyChange, options: SetStateOptions = {}): Promise<void> {
-    await this.pipelines.setState(pipeline, key, change, options);
-  }
-
-  /**
    * The durable event log, with its topics, groups and placement. It loads on first use and closes with the runtime.
    * @throws RangeError with an external ensemble (`ensemble.connect`)
    */
@@ -395,7 +312,7 @@ export class Runtime {
     return await this.#eventLog;
   }
 
-  /** Whether the configuration has taken effect: topics have their propagators and schemas. */
+  /** @internal Whether the configuration has taken effect: topics have their propagators and schemas. */
   get hasStarted(): boolean {
     return this.#pipelines !== null;
   }
@@ -405,12 +322,12 @@ export class Runtime {
     return this.#ending.signal.aborted;
   }
 
-  /** Whether the process has an event log, which needs replicas in this process. */
+  /** @internal Whether the process has an event log, which needs replicas in this process. */
   get hasEventLog(): boolean {
     return isHere(this.#ensemble);
   }
 
-  /** Whether `publish` sends this topic's events to the event log. */
+  /** @internal Whether `publish` sends this topic's events to the event log. */
   isInEventLog(topic: string): boolean {
     return this.#pipelines?.hasTopic(topic) === true ? this.#logObservers.topic(topic) !== undefined : this.hasEventLog;
   }
@@ -456,21 +373,16 @@ export class Runtime {
     return await this.pipelines.betweenReloads(() => this.#startedCatalog.forget(pipeline, { dryRun }));
   }
 
-  /**
-   * Erases keys permanently: their state, timers, waiting events, dead letters, replies, timeline and operators' entries, and their
-   * events in the local topics that the pipelines read. When it resolves, no file of the data directory has them, except where the
-   * result's `left` says so. Events that are published later start afresh. After a crash, the next start finishes it.
-   * @throws RangeError for an unknown pipeline or topic; Error during a redrive or a move
-   */
-  async erase(keys: string | readonly string[], options: EraseOptions = {}): Promise<EraseResult> {
-    return await this.pipelines.erase(keys, options);
-  }
-
-  /** Used by `threadkeeper config lint`. */
+  /** @internal Used by `threadkeeper config lint`. */
   async compare(pipelines: readonly WantedPipeline[]): Promise<Comparison> {
     return await this.#startedCatalog.compare(pipelines);
   }
 
+  async deadLetters(pipeline?: string): Promise<readonly DeadLetter[]> {
+    return await this.perform('deadLetters', { pipeline });
+  }
+
+  /** The status of the replicas, the pipelines and the plugins. */
   async status(): Promise<RuntimeStatus> {
     const leftBehind = this.#catalog?.leftBehind ?? [];
     const ensemble = this.#ensemble;
@@ -490,12 +402,12 @@ export class Runtime {
     };
   }
 
-  /** The clients of each replica in this process, at most `max` per replica. */
+  /** @internal The clients of each replica in this process, at most `max` per replica. */
   async connections(max: number): Promise<readonly ReplicaConnections[]> {
     return isHere(this.#ensemble) ? await this.#ensemble.connections(max) : [];
   }
 
-  /** The sessions that watch a znode or its children on the replicas in this process. */
+  /** @internal The sessions that watch a znode or its children on the replicas in this process. */
   async watchers(path: string): Promise<readonly string[]> {
     return isHere(this.#ensemble) ? await this.#ensemble.watchers(path) : [];
   }
@@ -508,24 +420,24 @@ export class Runtime {
     return (await this.#processes?.ask().catch(() => null)) ?? [];
   }
 
-  /** Used by backups. @throws RangeError with an external ensemble; BackupError with an in-memory one */
+  /** @internal Used by backups. @throws RangeError with an external ensemble; BackupError with an in-memory one */
   async momentKeeper(): Promise<MomentKeeper> {
     const { config, supervisor } = this.#replicas;
     const [{ MomentKeeper }, eventLog] = await Promise.all([import('./backup/moment.ts'), this.eventLog()]);
     return new MomentKeeper({ config, supervisor, eventLog, connect: () => this.client() });
   }
 
-  /** Used by `joinRuntime`. The entry point closes once the pipelines have stopped. */
+  /** @internal Used by `joinRuntime`. The entry point closes once the pipelines have stopped. */
   addEntryPoint(entryPoint: RuntimeParts['page']): void {
     this.#entryPoints.push(entryPoint);
   }
 
-  /** Used by `joinRuntime`: the next owner continues the backup, so the stop keeps its lease and sends no last moment. */
+  /** @internal Used by `joinRuntime`: the next owner continues the backup, so the stop keeps its lease and sends no last moment. */
   handOverBackup(): void {
     this.#backup?.handOver();
   }
 
-  /** Used by `threadkeeper events move`. @throws RangeError before the start */
+  /** @internal Used by `threadkeeper events move`. @throws RangeError before the start */
   get places(): TopicPlaces {
     if (this.#places === null) throw new RangeError('the runtime has not started yet');
     return this.#places;
@@ -559,7 +471,7 @@ export class Runtime {
     return this.#closing;
   }
 
-  /** Creates the configured znodes and pipelines. `openOn` calls it once. A failure closes the runtime. */
+  /** @internal Creates the configured znodes and pipelines. `openOn` calls it once. A failure closes the runtime. */
   async begin(loaded: LoadedConfig, options: StartContext): Promise<void> {
     const beginning = this.#begin(loaded, options);
     this.#beginning = Promise.allSettled([beginning]).then(() => true);
@@ -569,6 +481,16 @@ export class Runtime {
       await this.close();
       throw error;
     }
+  }
+
+  /** @internal */
+  protected async perform<Name extends OperationName>(name: Name, params: ParamsOf<Name>): Promise<ResultOf<Name>> {
+    return await OPERATIONS[name].run(params, this);
+  }
+
+  /** @internal */
+  protected observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>): Observable<ItemOf<Name>> {
+    return FEEDS[name].run(params, this);
   }
 
   async #begin(loaded: LoadedConfig, begin: StartContext): Promise<void> {

@@ -2,7 +2,7 @@
 
 import { start } from '../../runtime/app/index.ts';
 import { APPLIED_PATH, HISTORY_PATH } from '../../runtime/app/live-config/config-history.ts';
-import { adminRequests } from '../../runtime/app/requests/table.ts';
+import { adminRequests } from '../../runtime/app/requests/all-requests.ts';
 import { znodeBytes } from '../../runtime/app/requests/znode-requests.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';

@@ -87,6 +87,49 @@ t('three orderly restarts under load fail no request or publish, and repeat none
   assert.equal(failures, []);
 });
 
+t('in a stop, an erase and a pause wait for the next process, and a read does not', async () => {
+  let later: Promise<unknown> | undefined;
+  const first = await runHere(async () => {
+    await eventually(() => first.isStopping);
+    later = Promise.all([remote.erase('ada'), remote.pause('visits')]);
+    const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"keys":["ada"]}' };
+    const response = await fetch(`http://127.0.0.1:${port}/api/runtime.erase`, init);
+    return { reply: [await response.json(), (await remote.statusOf('visits')).running] };
+  });
+  await connect();
+  const reply = remote.request('visits', { type: 'visit', partitionkey: 'ada' });
+  await eventually(() => first.pipelines.status().pipelines[0]?.running === 1);
+  await first.stop();
+  assert.equal(await reply, [{ isStarting: true, isStopping: true }, 1]);
+  const second = await runHere(() => {});
+  await later;
+  assert.is((await second.statusOf('visits')).state, 'paused');
+});
+
+t('an erase that a stop interrupts is repeated for the next process', async () => {
+  const first = await runHere(() => {});
+  const erase = first.pipelines.erase.bind(first.pipelines);
+  first.pipelines.erase = async (...args) => {
+    await first.stop();
+    return await erase(...args);
+  };
+  await connect();
+  const erasing = remote.erase('ada');
+  await eventually(() => first.isStopping);
+  await first.stop();
+  await runHere(() => {});
+  assert.equal((await erasing).pipelines, ['visits']);
+});
+
+t('a pause that cannot be stored fails, on both of its routes', async () => {
+  const { pipelines } = await runHere(() => {});
+  pipelines.pause = () => Promise.reject(new Error('not stored'));
+  await connect();
+  assert.match(String(await failureOf(remote.pause('visits'))), 'not stored');
+  const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{"pipeline":"visits"}' };
+  assert.match(await (await fetch(`http://127.0.0.1:${port}/api/pipelines.pause`, init)).text(), 'not stored');
+});
+
 t('in a stop, an accepted request is answered or closed, a later one waits, and a handler can publish', async () => {
   const seen: string[] = [];
   let later: Promise<unknown> | undefined;

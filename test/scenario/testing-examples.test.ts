@@ -18,7 +18,11 @@ const PIPELINES = [
 ];
 
 doorExamples(
-  { name: './testing', path: 'runtime/app/testing.ts', documents: ['runtime/app/testing', 'runtime/client/local/'] },
+  {
+    name: './testing',
+    path: 'runtime/app/testing.ts',
+    documents: ['runtime/app/operations/', 'runtime/app/testing', 'runtime/client/local/'],
+  },
   {
     start: async () => {},
     stop: async () => {},

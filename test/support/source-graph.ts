@@ -82,7 +82,9 @@ export function reachableFrom(sources: ReadonlyMap<string, SourceFile>, roots: I
 }
 
 /** Import cycles, imports of types included, each as the files along it; none is reported twice. */
-export function findCycles(sources: ReadonlyMap<string, SourceFile>): string[][] {
+export function findCycles(
+  sources: ReadonlyMap<string, { readonly imports: readonly { readonly target: string | undefined }[] }>,
+): string[][] {
   const cycles: string[][] = [];
   const finished = new Set<string>();
   const trail: string[] = [];

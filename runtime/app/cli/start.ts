@@ -101,7 +101,7 @@ async function loadForCommands(): Promise<typeof import('./reloads.ts')> {
   const [reloads] = await Promise.all([
     import('./reloads.ts'),
     import('../../ensemble/admin/admin-connection.ts'),
-    import('../requests/table.ts'),
+    import('../requests/all-requests.ts'),
     import('../join/owner-socket.ts'),
   ]);
   return reloads;

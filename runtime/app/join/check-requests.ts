@@ -8,8 +8,10 @@ import { znodeBytes } from '../requests/znode-requests.ts';
 import type { Runtime } from '../runtime.ts';
 
 export const CHECK_REQUESTS: AdminRequestGroup<Runtime> = {
-  'join.ports': answered({}, (_, { host }) => portsOf(host)),
-  'join.znode': answered({ path: text() }, async ({ path }, { host }) => (await znodeBytes(host, path)).toString()),
+  'join.ports': answered('read', {}, (_, { host }) => portsOf(host)),
+  'join.znode': answered('read', { path: text() }, async ({ path }, { host }) =>
+    (await znodeBytes(host, path)).toString(),
+  ),
 };
 
 /** The configured ports, which a starting runtime may still open, and those that the system has chosen. */

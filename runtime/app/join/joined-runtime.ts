@@ -5,6 +5,7 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { messageOf } from '../../../core/kit/errors.ts';
+import { backoffMs } from '../../../core/kit/retry.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import { BehaviorSubject, type Observable } from '../../kit/rxjs.ts';
@@ -13,7 +14,7 @@ import type { Runtime } from '../runtime.ts';
 import { type JoinOptions, Succession } from './succession.ts';
 
 /** The pause after a failed takeover, during which other guests get their turn. */
-const RETRY_MS = { first: 1000, max: 30_000 };
+const BACKOFF = { delayMs: 1000, maxDelayMs: 30_000 };
 /** How long a stop waits for this process's calls: first while it may still be the owner, then for the next owner. */
 const CALLS_MS = { before: 1000, after: 10_000 };
 const POLL_MS = 5;
@@ -76,7 +77,7 @@ export class JoinedRuntime extends RemoteRuntime {
       isGuest = true;
       onJoined();
     };
-    for (let [retryMs, notBeforeMs] = [RETRY_MS.first, 0]; ; retryMs = Math.min(RETRY_MS.max, retryMs * 2)) {
+    for (let [failures, notBeforeMs] = [1, 0]; ; failures += 1) {
       try {
         const opened = await this.#succession.takeOver(onGuest, notBeforeMs);
         if (opened === null) return;
@@ -88,6 +89,7 @@ export class JoinedRuntime extends RemoteRuntime {
         if (!isGuest) throw error;
         if (leaving.aborted) return;
         this.#runtime = null;
+        const retryMs = backoffMs(BACKOFF, failures);
         const next = `other guests go first, and this process tries again in ${retryMs / 1000} s if none has taken over`;
         log('error', `cannot take over data directory ${dataDir}: ${messageOf(error)}; ${next}`);
         notBeforeMs = monotonicMs() + retryMs;

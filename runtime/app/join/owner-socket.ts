@@ -17,7 +17,7 @@ const opened = new WeakMap<Runtime, Promise<void>>();
 export function acceptGuests(runtime: Runtime, folder: JoinFolder, log: Log): Promise<void> {
   const known = opened.get(runtime);
   if (known !== undefined || runtime.isStopping) return known ?? Promise.resolve();
-  const opening = import('../page/page-server.ts').then(({ openGuestApi }) => {
+  const opening = import('./guest-api.ts').then(({ openGuestApi }) => {
     if (process.platform !== 'win32') removeSocket(folder.ownerSocket);
     return openGuestApi(folder.ownerSocket, runtime, log);
   });
@@ -35,7 +35,7 @@ export function acceptGuests(runtime: Runtime, folder: JoinFolder, log: Log): Pr
 
 export function joinRequests(log: Log): AdminRequestGroup<Runtime> {
   return {
-    'join.open': answered({ dataDir: text() }, async ({ dataDir }, { host }) => {
+    'join.open': answered('privileged', { dataDir: text() }, async ({ dataDir }, { host }) => {
       const { inMemory, connect } = withData(host, dataDir).pipelines.config.ensemble;
       if (!inMemory && connect === null) await acceptGuests(host, new JoinFolder(dataDir), log);
     }),

@@ -5,6 +5,7 @@ import { ConfigError } from '../../../core/kit/errors.ts';
 import { ensemblePorts } from '../../ensemble/replica/ensemble-ports.ts';
 import { readSecurity } from '../../ensemble/security/read-security.ts';
 import { checkDataDirectory } from '../../ensemble/storage/data-directory.ts';
+import { systemCodeOf } from '../../ensemble/storage/errors.ts';
 import { checkPipelines } from '../../events/pipeline/config/check-pipelines.ts';
 import { startPoolsEarly } from '../../events/pipeline/handler/handler-pool.ts';
 import { mainThreadLoader } from '../../events/pipeline/plugins/plugin-loader.ts';
@@ -46,7 +47,7 @@ export function checkDirectories({ config }: LoadedConfig): void {
     for (const place of placesOf(config.ensemble)) checkDataDirectory(place);
   } catch (error) {
     // The owner may purge a file between the listing and the read.
-    if (Object(error).code !== 'ENOENT') throw error;
+    if (systemCodeOf(error) !== 'ENOENT') throw error;
   }
 }
 
@@ -126,7 +127,7 @@ export function startHandlerThreads({ config }: LoadedConfig): () => Promise<unk
 /** A module that is missing here is only loaded later, while callers wait. */
 export async function loadOwnerCode(): Promise<void> {
   await Promise.all([
-    import('./check-requests.ts'),
+    import('./guest-api.ts'),
     import('../runtime.ts'),
     import('../local-topics.ts'),
     import('../observe-runtime.ts'),
@@ -135,7 +136,7 @@ export async function loadOwnerCode(): Promise<void> {
     import('../move/topic-places.ts'),
     import('../page/dashboard.ts'),
     import('../page/page-server.ts'),
-    import('../requests/table.ts'),
+    import('../requests/all-requests.ts'),
     import('../../client/bus-client.ts'),
     import('../../client/index.ts'),
     import('../../kit/bus/control.ts'),

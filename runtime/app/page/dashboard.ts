@@ -46,8 +46,9 @@ export interface History extends FlowSeries {
 
 export function dashboardRequests(sampler: FlowSampler): AdminRequestGroup<Runtime> {
   return {
-    dashboard: answered({}, (_, { host }) => dashboardOf(host, sampler)),
+    dashboard: answered('read', {}, (_, { host }) => dashboardOf(host, sampler)),
     'pipelines.history': answered(
+      'read',
       { pipeline: optional(text()) },
       ({ pipeline }): History => ({ timeMs: wallMs(), ...sampler.history.series(pipeline, monotonicMs()) }),
     ),

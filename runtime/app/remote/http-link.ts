@@ -11,11 +11,15 @@ import http from 'node:http';
 import https from 'node:https';
 import { text } from 'node:stream/consumers';
 import { setTimeout as pause } from 'node:timers/promises';
+import { isRecord } from '../../../core/events/envelope/envelope.ts';
 import { RequestError, TIMEOUT_MAX_MS } from '../../../core/events/results/reply.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
+import { propertiesOf } from '../../../core/kit/properties.ts';
+import { backoffMs } from '../../../core/kit/retry.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import { sharedAbort, withAnySignal } from '../../kit/shared-abort.ts';
+import { OPERATIONS, routeOf } from '../operations/table.ts';
 import {
   CALLER_HEADER,
   errorOf,
@@ -27,7 +31,7 @@ import {
 } from './messages.ts';
 import { RequestBatches } from './request-batches.ts';
 
-const PAUSE_MS = { first: 50, max: 1000 };
+const BACKOFF = { delayMs: 50, maxDelayMs: 1000 };
 const SILENCE_MS = 4 * HEARTBEAT_MS;
 /** Shorter than the server's 5 s idle timeout, so that no call races with it. */
 const IDLE_MS = 3000;
@@ -38,7 +42,9 @@ const TIMEOUT_GRACE_MS = 100;
 /** A process that is silent for a shorter time is only busy. */
 const FROZEN_MIN_MS = 2000;
 /** These change nothing, so they are sent again if the connection breaks. */
-const READS: ReadonlySet<string> = new Set(['runtime.hello', 'runtime.stateOf', 'runtime.states', 'runtime.timeline']);
+const READS = new Set(
+  Object.entries(OPERATIONS).flatMap(([name, { access }]) => (access === 'read' ? routeOf(name) : [])),
+);
 
 /** The process is unreachable or rejects this client. */
 export class RuntimeConnectionError extends Error {
@@ -245,7 +251,7 @@ export class HttpLink {
       try {
         const answer = this.#unlessAway<Answer>(await this.#attempt(call, agent, signal));
         // A request that a stop has left in the backlog gets its reply from the next process.
-        const isLeft = call.repeat !== undefined && Object(answer).failure?.reason === 'closed';
+        const isLeft = call.repeat !== undefined && propertiesOf(propertiesOf(answer).failure).reason === 'closed';
         return isLeft ? this.#lost('it stopped before it replied') : answer;
       } catch (error) {
         if (signal.aborted && !this.#closing.signal.aborted) throw signal.reason;
@@ -273,7 +279,7 @@ export class HttpLink {
 
   /** Ends early when the signal is aborted. */
   async #backOff(attempt: number, signal: AbortSignal): Promise<void> {
-    const ms = Math.min(PAUSE_MS.max, PAUSE_MS.first * 2 ** attempt);
+    const ms = backoffMs(BACKOFF, attempt + 1);
     await withAnySignal([signal, this.#retrying.signal], (until) => pause(ms, null, { signal: until })).catch(() => {});
   }
 
@@ -324,9 +330,8 @@ export class HttpLink {
   }
 
   #unlessAway<Message>(parsed: unknown): Message {
-    const message = Object(parsed);
-    if (message.isStarting !== true) return parsed as Message;
-    const why = message.isStopping === true ? 'are stopping' : 'have not started yet';
+    if (!isRecord(parsed) || parsed.isStarting !== true) return parsed as Message;
+    const why = parsed.isStopping === true ? 'are stopping' : 'have not started yet';
     throw new RuntimeConnectionError('UNREACHABLE', `the pipelines at ${this.#origin} ${why}`);
   }
 
@@ -367,7 +372,7 @@ export class HttpLink {
     const [response]: http.IncomingMessage[] = await once(request, 'response').catch((error: unknown) => {
       if (call.isSent) this.#lost(error);
       owner?.restorePath();
-      const cause = messageOf(error) || Object(error).code;
+      const cause = messageOf(error) || propertiesOf(error).code;
       const hint = owner === undefined ? 'is ensemble.ui set there?' : 'no process has taken it over: see the log';
       throw new RuntimeConnectionError('UNREACHABLE', `cannot reach ${this.#origin} (${hint}): ${cause}`);
     });

@@ -30,7 +30,7 @@ export interface Failure {
   readonly [field: string]: unknown;
 }
 
-export type Outcome<Value = unknown> = { readonly value?: Value } | { readonly failure: Failure };
+export type Outcome<Value = unknown> = { readonly value: Value } | { readonly failure: Failure };
 
 export type StreamPiece<Piece> = { readonly piece?: Piece } | { readonly failure: Failure };
 
@@ -61,8 +61,15 @@ export interface DeliveriesPiece extends MemberStatus, WithRecords {
 /** Responses to a guest's batch of requests, each with its index in the batch. */
 export type RepliesPiece = readonly (readonly [index: number, answer: unknown])[];
 
-export interface StatePiece<State = unknown> {
-  readonly state?: State;
+/** A feed that can resume sends batches, the first as soon as it has subscribed. Any other sends each value as a `state`. */
+export type FeedPiece<Item = unknown> = { readonly items: readonly Item[] } | { readonly state: Item };
+
+export async function outcomeOf<Value>(act: () => Value | Promise<Value>): Promise<Outcome<Value>> {
+  try {
+    return { value: await act() };
+  } catch (error) {
+    return { failure: failureOf(error) };
+  }
 }
 
 export function failureOf(error: unknown): Failure {
@@ -83,7 +90,7 @@ export function errorOf(failure: Failure): Error {
 }
 
 /** @throws the error that the other process threw */
-export function valueIn<Value>(outcome: Outcome<Value>): Value | undefined {
+export function valueIn<Value>(outcome: Outcome<Value>): Value {
   if ('failure' in outcome) throw errorOf(outcome.failure);
   return outcome.value;
 }

@@ -3,20 +3,15 @@
  */
 
 import { randomUUID } from 'node:crypto';
+import type { DeadLetter } from '../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import { recordJsonOf, withRecordsJson } from '../../../core/events/envelope/record-json.ts';
-import { checkKeys, type EraseOptions, type EraseResult } from '../../../core/events/erase/erase-plan.ts';
 import {
   checkTimeout,
   REQUEST_TIMEOUT_MS,
   type RequestOptions,
   TIMEOUT_MAX_MS,
 } from '../../../core/events/results/reply.ts';
-import { type CancelSelection, checkSelection } from '../../../core/events/scheduling/cancel-marks.ts';
-import type { KeyChange } from '../../../core/events/state/key-record.ts';
-import { type SetStateOptions, stateChangeOf } from '../../../core/events/state/set-state.ts';
-import type { KeyEntry, PageRequest, StatePage, StatesOptions } from '../../../core/events/state/state-pages.ts';
-import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
 import {
   type EventInitOf,
   type EventOf,
@@ -27,8 +22,6 @@ import {
   writeEvent,
   writeEvents,
 } from '../../../core/hooks/topic-definition.ts';
-import type { TimelineOptions } from '../../events/pipeline/keys/timelines.ts';
-import { listStates } from '../../events/pipeline/state/list-states.ts';
 import {
   type ConsumerOptions,
   checkConsumerOptions,
@@ -39,8 +32,20 @@ import { createLog, type Log } from '../../kit/logger.ts';
 import { Observable } from '../../kit/rxjs.ts';
 import { jsonWarnings } from '../json-warnings.ts';
 import { type EventsOptions, typedEvents } from '../observers/typed-events.ts';
+import { Operations } from '../operations/runtime-operations.ts';
+import {
+  FEEDS,
+  type FeedName,
+  type ItemOf,
+  OPERATIONS,
+  type OperationName,
+  type ParamsOf,
+  type ResultOf,
+  routeOf,
+} from '../operations/table.ts';
+import type { RuntimeStatus } from '../runtime-status.ts';
 import { HttpLink, type StreamSubscription } from './http-link.ts';
-import { type EventsPiece, type Outcome, type StatePiece, valueIn } from './messages.ts';
+import { type EventsPiece, type FeedPiece, type Outcome, valueIn } from './messages.ts';
 import { RemoteMember } from './remote-member.ts';
 import { RemotePublisher } from './remote-publisher.ts';
 
@@ -79,8 +84,11 @@ export async function connectRuntime(
   return new RemoteRuntime(link, log);
 }
 
-/** A runtime in another process, as `connectRuntime` returns it. */
-export class RemoteRuntime {
+/**
+ * A runtime in another process, as `connectRuntime` returns it. Every call can throw RuntimeConnectionError, whose `applied` says
+ * whether it may have taken effect.
+ */
+export class RemoteRuntime extends Operations {
   readonly #link: HttpLink;
   readonly #publisher: RemotePublisher;
   readonly #warn: (text: string) => void;
@@ -92,6 +100,7 @@ export class RemoteRuntime {
 
   /** Use `connectRuntime`. */
   constructor(link: HttpLink, log: Log) {
+    super();
     this.#link = link;
     this.#publisher = new RemotePublisher(link);
     this.#warn = (text) => log('warn', text);
@@ -167,7 +176,7 @@ export class RemoteRuntime {
     options: ConsumerOptions & { readonly ack?: Ack },
   ): Promise<EventConsumer<DeliveryOf<Topic, Ack>>> {
     checkConsumerOptions(options);
-    await this.#link.call('runtime.hello', '{}');
+    await this.perform('hello', {});
     const source = new RemoteMember(this.#link, topicName(topic), options);
     this.#members.add(source);
     void source.ended.then(() => this.#members.delete(source));
@@ -175,73 +184,13 @@ export class RemoteRuntime {
     return new EventConsumer({ source, topic, options, warn: this.#warn });
   }
 
-  /**
-   * Like `Runtime.cancel`.
-   * @throws RuntimeConnectionError, whose `applied` says whether the events may have been cancelled
-   */
-  async cancel(pipeline: string, { key, id }: CancelSelection): Promise<number> {
-    checkSelection({ key, id });
-    await Promise.allSettled(this.#publishing);
-    return (
-      valueIn(await this.#link.call<Outcome<number>>('runtime.cancel', JSON.stringify({ pipeline, key, id }))) ?? 0
-    );
+  /** Like `Runtime.status`. */
+  async status(): Promise<RuntimeStatus> {
+    return await this.perform('status', {});
   }
 
-  /** Like `Runtime.stateOf`. */
-  async stateOf<State = unknown>(pipeline: string, key: string): Promise<State | undefined> {
-    return valueIn(await this.#link.call<Outcome<State>>('runtime.stateOf', JSON.stringify({ pipeline, key })));
-  }
-
-  /** Like `Runtime.timeline`. */
-  async timeline(key: string, options: TimelineOptions = {}): Promise<readonly TimelineEntry[]> {
-    const params = JSON.stringify({ ...options, key });
-    return valueIn(await this.#link.call<Outcome<readonly TimelineEntry[]>>('runtime.timeline', params)) ?? [];
-  }
-
-  /** Like `Runtime.states`. */
-  states<State = unknown>(pipeline: string, options: StatesOptions = {}): AsyncIterable<KeyEntry<State>> {
-    const pageOf = async (request: PageRequest): Promise<StatePage> => {
-      const body = JSON.stringify({ pipeline, ...request });
-      return valueIn(await this.#link.call<Outcome<StatePage>>('runtime.states', body)) ?? { entries: [], next: null };
-    };
-    return listStates(pageOf, options);
-  }
-
-  /**
-   * Like `Runtime.setState`.
-   * @throws RuntimeConnectionError, whose `applied` says whether the state may have changed
-   */
-  async setState(pipeline: string, key: string, change: KeyChange, options: SetStateOptions = {}): Promise<void> {
-    const body = JSON.stringify({ pipeline, key, ...stateChangeOf(key, change, options) });
-    valueIn(await this.#link.call<Outcome>('runtime.setState', body));
-  }
-
-  /** Like `Runtime.erase`. @throws RuntimeConnectionError: it may be unfinished, so repeat it */
-  async erase(keys: string | readonly string[], options: EraseOptions = {}): Promise<EraseResult> {
-    const body = JSON.stringify({ ...options, keys: checkKeys(keys) });
-    await Promise.allSettled(this.#publishing);
-    return valueIn(await this.#link.call<Outcome>('runtime.erase', body)) as EraseResult;
-  }
-
-  /** Like `Runtime.stateOf$`. After a reconnect, it emits the current state if it has changed. */
-  stateOf$<State = unknown>(pipeline: string, key: string): Observable<State | undefined> {
-    return new Observable((subscriber) => {
-      let last: string | null = null;
-      let isResumed = false;
-      return this.#follow<StatePiece<State>>('runtime.stateChanges', subscriber, {
-        subject: `state of pipeline ${pipeline}`,
-        params: () => ({ pipeline, key }),
-        onBreak: () => {
-          isResumed = true;
-        },
-        onPiece: (piece) => {
-          const json = JSON.stringify(piece);
-          const isKnown = isResumed && json === last;
-          [last, isResumed] = [json, false];
-          if (!isKnown) subscriber.next(piece.state);
-        },
-      });
-    });
+  async deadLetters(pipeline?: string): Promise<readonly DeadLetter[]> {
+    return await this.perform('deadLetters', { pipeline });
   }
 
   /**
@@ -253,6 +202,44 @@ export class RemoteRuntime {
     this.#link.close();
   }
 
+  /** @internal */
+  protected async perform<Name extends OperationName>(name: Name, params: ParamsOf<Name>): Promise<ResultOf<Name>> {
+    const { followsPublishes, inStop } = OPERATIONS[name];
+    const body = JSON.stringify(params);
+    if (followsPublishes === true) await Promise.allSettled(this.#publishing);
+    const repeat = inStop === 'repeats' ? () => body : undefined;
+    return valueIn(await this.#link.call<Outcome<ResultOf<Name>>>(routeOf(name), body, { repeat }));
+  }
+
+  /** @internal */
+  protected observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>): Observable<ItemOf<Name>> {
+    const { subject, resume } = FEEDS[name];
+    return new Observable((subscriber) => {
+      let next = params;
+      let last: string | null = null;
+      let isResumed = false;
+      const onItem = (item: ItemOf<Name>): void => {
+        next = resume?.(next, item) ?? next;
+        subscriber.next(item);
+      };
+      return this.#follow<FeedPiece<ItemOf<Name>>>(routeOf(name), subscriber, {
+        subject: subject(params),
+        params: () => next,
+        onBreak: () => {
+          isResumed = true;
+        },
+        onPiece: (piece) => {
+          if ('items' in piece) return piece.items.forEach(onItem);
+          const json = JSON.stringify(piece);
+          const isKnown = isResumed && json === last;
+          [last, isResumed] = [json, false];
+          if (!isKnown) onItem(piece.state);
+        },
+      });
+    });
+  }
+
+  /** @internal */
   protected async closeConsumers(): Promise<void> {
     await Promise.allSettled(Array.from(this.#members, (member) => member.close()));
   }

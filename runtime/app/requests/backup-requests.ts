@@ -15,8 +15,8 @@ export type BackupPiece =
   | { readonly type: 'files'; readonly files: readonly MomentFile[]; readonly ends?: readonly PartitionEnd[] }
   | { readonly type: 'moment'; readonly moment: Omit<BackupPoint, 'files' | 'ends'> };
 
-export const BACKUP_REQUESTS: AdminRequestGroup<Runtime> = {
-  'backup.hold': streamed({}, async function* (_, { host, signal }): AsyncGenerator<BackupPiece> {
+export const BACKUP_REQUESTS = {
+  'backup.hold': streamed('privileged', {}, async function* (_, { host, signal }): AsyncGenerator<BackupPiece> {
     const keeper = await host.momentKeeper();
     try {
       for await (const taken of keeper.take(signal)) {
@@ -27,7 +27,7 @@ export const BACKUP_REQUESTS: AdminRequestGroup<Runtime> = {
       await keeper.release();
     }
   }),
-};
+} satisfies AdminRequestGroup<Runtime>;
 
 function* piecesOf({ files, ends, ...moment }: BackupPoint): Generator<BackupPiece> {
   for (let at = 0; at < Math.max(files.length, ends.length); at += FILES_PER_PIECE) {

@@ -2,11 +2,11 @@
 
 import { existsSync, realpathSync } from 'node:fs';
 import { ConfigError, PluginError } from '../../../core/kit/errors.ts';
-import { flag, json, list, number, optional, text, type ValuesOf } from '../../../core/kit/fields.ts';
+import { flag, json, list, number, optional, text } from '../../../core/kit/fields.ts';
 import { type AdminRequestGroup, answered } from '../../ensemble/admin/admin-requests.ts';
 import { WANTED_PIPELINE } from '../catalog/comparison.ts';
+import { COUNT_MAX, count, given } from '../operations/param-fields.ts';
 import type { Runtime } from '../runtime.ts';
-import { COUNT_MAX, count } from './request-fields.ts';
 
 const entryNumber = number({ min: 1, max: COUNT_MAX, whole: true });
 
@@ -15,28 +15,31 @@ const SOURCE = { to: optional(entryNumber), file: optional(text()), content: jso
 
 const APPLYING = { expected: optional(count()), author: optional(text()), comment: optional(text()) };
 
-export const CONFIG_REQUESTS: AdminRequestGroup<Runtime> = {
-  'config.plan': answered(SOURCE, ({ to, ...source }, { host }) =>
+export const CONFIG_REQUESTS = {
+  'config.plan': answered('privileged', SOURCE, ({ to, ...source }, { host }) =>
     coded(() => (to === null ? host.liveConfig.plan(given(source)) : host.liveConfig.planRollback(to))),
   ),
-  'config.apply': answered({ ...SOURCE, ...APPLYING }, ({ to, file, content, ...applying }, { host }) =>
+  'config.apply': answered('privileged', { ...SOURCE, ...APPLYING }, ({ to, file, content, ...applying }, { host }) =>
     coded(() =>
       to === null
         ? host.liveConfig.apply(given({ file, content }), given(applying))
         : host.liveConfig.rollback(to, given(applying)),
     ),
   ),
-  'config.compare': answered({ pipelines: list(WANTED_PIPELINE), dataDir: optional(text()) }, (params, { host }) =>
-    withData(host, params.dataDir).compare(params.pipelines),
+  'config.compare': answered(
+    'change',
+    { pipelines: list(WANTED_PIPELINE), dataDir: optional(text()) },
+    (params, { host }) => withData(host, params.dataDir).compare(params.pipelines),
   ),
   'pipelines.forget': answered(
+    'privileged',
     { pipeline: text(), dryRun: flag(false), dataDir: optional(text()) },
     (params, { host }) => withData(host, params.dataDir).forget(params.pipeline, params),
   ),
-  'config.history': answered({}, (_, { host }) => host.liveConfig.history()),
-  'config.entry': answered({ number: entryNumber }, (params, { host }) => host.liveConfig.entry(params.number)),
-  'config.show': answered({}, (_, { host }) => host.liveConfig.inForce),
-};
+  'config.history': answered('read', {}, (_, { host }) => host.liveConfig.history()),
+  'config.entry': answered('read', { number: entryNumber }, (params, { host }) => host.liveConfig.entry(params.number)),
+  'config.show': answered('read', {}, (_, { host }) => host.liveConfig.inForce),
+} satisfies AdminRequestGroup<Runtime>;
 
 /** A command that has found this process by its port alone must not mistake another application for its own. */
 export function withData(host: Runtime, dataDir: string | null): Runtime {
@@ -45,14 +48,6 @@ export function withData(host: Runtime, dataDir: string | null): Runtime {
   if (dataDir === null || connect !== null || real(own) === real(dataDir)) return host;
   const message = `the process on this port has the data directory ${own}, not ${dataDir}: name it with --client-port if you mean it`;
   throw Object.assign(new Error(message), { code: 'OTHER_DATA' });
-}
-
-type Given<Values> = { readonly [Name in keyof Values]?: NonNullable<Values[Name]> };
-
-/** Drops the parameters that were not given. */
-function given<Values extends ValuesOf<typeof SOURCE> | object>(values: Values): Given<Values> {
-  // Only keys with the value null are dropped.
-  return Object.fromEntries(Object.entries(values).filter(([, value]) => value !== null)) as Given<Values>;
 }
 
 /** Gives these errors a code, from which `threadkeeper config` makes its exit code. */

@@ -23,10 +23,10 @@ import type { EventLog } from '../../events/topics/event-log.ts';
 import type { TopicLog } from '../../events/topics/topic-log.ts';
 import { monotonicMs, wallMs } from '../../kit/clock.ts';
 import { sharedSignal } from '../../kit/shared-abort.ts';
+import { count, events, partition, place } from '../operations/param-fields.ts';
 import { combineLags } from '../processes/combined-flows.ts';
 import type { Runtime } from '../runtime.ts';
 import { watchLive } from './live-events.ts';
-import { count, events, partition, place } from './request-fields.ts';
 
 const SEARCH_LIMIT_MAX = 1000;
 /** What one list of the topics reads to count their events, and how long it waits for that. */
@@ -69,9 +69,10 @@ const before: Field<SearchOptions['before']> = {
   read: (value, path, issues) => (Array.isArray(value) ? offsets : place).read(value, path, issues),
 };
 
-export const EVENT_REQUESTS: AdminRequestGroup<Runtime> = {
-  'events.topics': answered({}, (_, { host }) => topicsOf(host)),
+export const EVENT_REQUESTS = {
+  'events.topics': answered('read', {}, (_, { host }) => topicsOf(host)),
   'events.tail': streamed(
+    'read',
     {
       topic: text(),
       /** A place; left out where `last` says how many. */
@@ -89,6 +90,7 @@ export const EVENT_REQUESTS: AdminRequestGroup<Runtime> = {
     },
   ),
   'events.search': answered(
+    'read',
     {
       topic: text(),
       ...query,
@@ -108,53 +110,62 @@ export const EVENT_REQUESTS: AdminRequestGroup<Runtime> = {
       return await searchTopic(topic, { ...params, select, signal });
     },
   ),
-  'events.members': answered({ group: text() }, async ({ group }, { host }) =>
+  'events.members': answered('read', { group: text() }, async ({ group }, { host }) =>
     membersOfGroup((await host.eventLog()).groupServices.coordinator, group),
   ),
-  'events.produce': answered({ topic: text(), events }, (params, { host }) =>
+  'events.produce': answered('change', { topic: text(), events }, (params, { host }) =>
     host.publish(params.topic, params.events),
   ),
-  'events.grow': answered({ topic: text(), partitions: count() }, async ({ topic, partitions }, { host }) => {
+  'events.grow': answered('change', { topic: text(), partitions: count() }, async ({ topic, partitions }, { host }) => {
     await (await host.eventLog()).growTopic(topic, partitions);
     return { topic, partitions };
   }),
-  'events.groups': answered({ topic: text() }, ({ topic }, { host }) => groupsOf(host, topic)),
-  'events.seek': answered({ topic: text(), group: text(), to: place, partition }, async (params, { host }) => {
-    const { topic, to } = params;
-    // After a rename, the pipeline's name would create a group that nothing reads.
-    const pipeline = host.pipelines.config.pipelines.find((one) => one.name === params.group && one.topic === topic);
-    const group = pipeline?.storedName ?? params.group;
-    const log = await host.eventLog();
-    if (typeof to === 'object' && 'offset' in to) checkTypedOffset(await log.openTopic(topic), to.offset);
-    await log.seek(topic, group, to, params.partition ?? undefined);
-    return (await groupsOf(host, topic)).find((one) => one.group === group);
-  }),
-  'events.lag': answered({}, (_, { host }) => lagsOf(host)),
+  'events.groups': answered('read', { topic: text() }, ({ topic }, { host }) => groupsOf(host, topic)),
+  'events.seek': answered(
+    'change',
+    { topic: text(), group: text(), to: place, partition },
+    async (params, { host }) => {
+      const { topic, to } = params;
+      // After a rename, the pipeline's name would create a group that nothing reads.
+      const pipeline = host.pipelines.config.pipelines.find((one) => one.name === params.group && one.topic === topic);
+      const group = pipeline?.storedName ?? params.group;
+      const log = await host.eventLog();
+      if (typeof to === 'object' && 'offset' in to) checkTypedOffset(await log.openTopic(topic), to.offset);
+      await log.seek(topic, group, to, params.partition ?? undefined);
+      const moved = (await groupsOf(host, topic)).find((one) => one.group === group);
+      if (moved === undefined) throw new RangeError(`group ${group} was deleted during the seek`);
+      return moved;
+    },
+  ),
+  'events.lag': answered('read', {}, (_, { host }) => lagsOf(host)),
   'events.move': streamed(
+    'privileged',
     { topic: text(), direction: oneOf(['to', 'from']), address: text() },
     async function* (move, { host, signal }) {
       yield* (await import('../move/move-commands.ts')).moveOne(move, await moveContext(host, signal));
     },
   ),
   'events.moveAll': streamed(
+    'privileged',
     { direction: oneOf(['to', 'from']), address: text(), registry: optional(text()) },
     async function* (move, { host, signal }) {
       yield* (await import('../move/move-commands.ts')).moveAll(move, await moveContext(host, signal));
     },
   ),
-  'events.abortMove': answered({}, async (_, { host: { places, pipelines } }) => {
+  'events.abortMove': answered('privileged', {}, async (_, { host: { places, pipelines } }) => {
     const end = places.begin();
     return await places.abort(pipelines).finally(end);
   }),
-  'events.schemas': answered({}, async (_, { host }) => {
+  'events.schemas': answered('read', {}, async (_, { host }) => {
     const versions = await (await host.pipelines.registry())('GET', '/schemas');
     return (Array.isArray(versions) ? versions : []).map(fieldsOf);
   }),
-  'events.subjects': answered({}, async (_, { host }) => (await import('./subjects.ts')).subjectsOf(host)),
-  'events.schema': answered({ id: count() }, async ({ id }, { host }) =>
+  'events.subjects': answered('read', {}, async (_, { host }) => (await import('./subjects.ts')).subjectsOf(host)),
+  'events.schema': answered('read', { id: count() }, async ({ id }, { host }) =>
     (await host.pipelines.registry())('GET', `/schemas/ids/${id}`),
   ),
   'events.moveSchemas': streamed(
+    'privileged',
     { direction: oneOf(['to', 'from']), address: text() },
     async function* ({ direction, address }, { host, signal }) {
       const [own, { copyRegistry }, { externalApi }] = await Promise.all([
@@ -166,7 +177,7 @@ export const EVENT_REQUESTS: AdminRequestGroup<Runtime> = {
       yield await copyRegistry(direction === 'to' ? { from: own, to: other } : { from: other, to: own });
     },
   ),
-};
+} satisfies AdminRequestGroup<Runtime>;
 
 async function moveContext(host: Runtime, asked: AbortSignal) {
   // A stop lets running events finish, and a move that went on meanwhile could miss their results.

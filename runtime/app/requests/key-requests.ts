@@ -2,9 +2,9 @@
 
 import type { DeadLetter } from '../../../core/events/contracts.ts';
 import { matches } from '../../../core/events/results/redrive.ts';
-import type { KeyChange, KeyTimer } from '../../../core/events/state/key-record.ts';
+import type { KeyTimer } from '../../../core/events/state/key-record.ts';
 import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
-import { derived, json, number, text } from '../../../core/kit/fields.ts';
+import { derived, number, text } from '../../../core/kit/fields.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
 import { TIMELINE_LIMIT_MAX } from '../../events/pipeline/keys/timelines.ts';
 import type { Runtime } from '../runtime.ts';
@@ -28,8 +28,9 @@ export interface KeyReport {
   readonly parts: readonly KeyPart[];
 }
 
-export const KEY_REQUESTS: AdminRequestGroup<Runtime> = {
+export const KEY_REQUESTS = {
   'keys.search': answered(
+    'read',
     { prefix: text(), limit: number({ min: 1, max: 100, whole: true, otherwise: 8 }) },
     async ({ prefix, limit }, { host }) => {
       const { pipelines } = host;
@@ -41,6 +42,7 @@ export const KEY_REQUESTS: AdminRequestGroup<Runtime> = {
     },
   ),
   'keys.timeline': streamed(
+    'read',
     {
       key: text(),
       limit: number({ min: 1, max: TIMELINE_LIMIT_MAX, whole: true, otherwise: 100 }),
@@ -51,19 +53,12 @@ export const KEY_REQUESTS: AdminRequestGroup<Runtime> = {
       yield* await host.timeline(key, options);
     },
   ),
-  /** Unlike `runtime.setState`, it reports a refusal as an error of the request. */
-  'pipelines.setState': answered(
-    { pipeline: text(), key: text(), state: derived(json()), timers: derived(json()), ifState: derived(json()) },
-    // `setState` checks the change.
-    ({ pipeline, key, ifState, ...change }, { host }) =>
-      host.setState(pipeline, key, change as KeyChange, { ifState }).then(() => ({})),
-  ),
-  'keys.show': answered({ key: text() }, async ({ key }, { host }): Promise<KeyReport> => {
+  'keys.show': answered('read', { key: text() }, async ({ key }, { host }): Promise<KeyReport> => {
     const { config } = host.pipelines;
     const parts = await Promise.all(config.pipelines.map(({ name }) => partOf(host, name, key)));
     return { keepMs: config.timeline?.keepMs ?? 0, parts };
   }),
-};
+} satisfies AdminRequestGroup<Runtime>;
 
 async function partOf({ pipelines }: Runtime, pipeline: string, key: string): Promise<KeyPart> {
   const letters = pipelines

@@ -7,11 +7,11 @@ import type { Runtime } from '../runtime.ts';
 
 const params = { topic: text(), limit: number({ min: 0, max: 10_000, whole: true, otherwise: 100 }) };
 
-export const LOSS_REQUESTS: AdminRequestGroup<Runtime> = {
-  'events.losses': answered(params, async ({ topic, limit }, { host, signal }) => {
+export const LOSS_REQUESTS = {
+  'events.losses': answered('read', params, async ({ topic, limit }, { host, signal }) => {
     return await findLosses(await (await host.eventLog()).openTopic(topic), { namesMax: limit, signal });
   }),
-  'events.acceptLosses': answered(params, async ({ topic, limit }, { host, signal }) => {
+  'events.acceptLosses': answered('change', params, async ({ topic, limit }, { host, signal }) => {
     const log = await host.eventLog();
     const opened = await log.openTopic(topic);
     const report = await findLosses(opened, { namesMax: limit, signal });
@@ -19,4 +19,4 @@ export const LOSS_REQUESTS: AdminRequestGroup<Runtime> = {
     for (const { message } of report.losses) log.groupServices.seams.log.warn(`an operator has accepted: ${message}`);
     return report;
   }),
-};
+} satisfies AdminRequestGroup<Runtime>;

@@ -12,6 +12,7 @@ import { wallMs } from '../../kit/clock.ts';
 import { type RecentLine, recentLines } from '../../kit/logger.ts';
 import type { ReplicaConnections } from '../ensemble.ts';
 import type { Runtime, RuntimeStatus } from '../runtime.ts';
+import { plain } from './operation-requests.ts';
 
 const FREEZE_MS_MAX = 3_600_000;
 const EVERY_MS_MAX = 60_000;
@@ -54,17 +55,18 @@ const replica: Field<number | 'leader'> = {
   read: (value, path, issues) => (value === 'leader' ? value : replicaNumber.read(value, path, issues)),
 };
 
-export const REPLICA_REQUESTS: AdminRequestGroup<Runtime> = {
-  status: answered({}, (_, { host }) => host.status()),
-  kill: answered({ replica }, (params, { host }) => host.killReplica(params.replica)),
-  freeze: answered({ replica, ms: number({ min: 1, max: FREEZE_MS_MAX, whole: true }) }, (params, { host }) =>
+export const REPLICA_REQUESTS = {
+  status: plain('status', (status) => status),
+  kill: answered('change', { replica }, (params, { host }) => host.killReplica(params.replica)),
+  freeze: answered('change', { replica, ms: number({ min: 1, max: FREEZE_MS_MAX, whole: true }) }, (params, { host }) =>
     host.freezeReplica(params.replica, params.ms),
   ),
-};
+} satisfies AdminRequestGroup<Runtime>;
 
-export const PROCESS_REQUESTS: AdminRequestGroup<Runtime> = {
-  overview: answered({}, (_, { host }) => overviewOf(host)),
+export const PROCESS_REQUESTS = {
+  overview: answered('read', {}, (_, { host }) => overviewOf(host)),
   'overview.follow': streamed(
+    'read',
     { everyMs: number({ min: 100, max: EVERY_MS_MAX, whole: true, otherwise: 1000 }) },
     async function* ({ everyMs }, { host, signal }): AsyncGenerator<Overview> {
       while (!signal.aborted) {
@@ -74,11 +76,12 @@ export const PROCESS_REQUESTS: AdminRequestGroup<Runtime> = {
     },
   ),
   'sessions.list': answered(
+    'read',
     {},
     (_, { host }): Promise<readonly ReplicaConnections[]> => host.connections(CONNECTIONS_MAX),
   ),
-  schedules: answered({}, (_, { host }) => host.pipelines.config.pipelines.flatMap(scheduleOf)),
-};
+  schedules: answered('read', {}, (_, { host }) => host.pipelines.config.pipelines.flatMap(scheduleOf)),
+} satisfies AdminRequestGroup<Runtime>;
 
 async function overviewOf(host: Runtime): Promise<Overview> {
   const status = await host.status();

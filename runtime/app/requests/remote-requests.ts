@@ -1,14 +1,11 @@
-/** The requests of `connectRuntime`. Errors travel inside the answers, so that they keep their class and their fields. */
+/** The requests that carry the events of `connectRuntime`: publishes, requests, observers and consumers. */
 
 import { randomUUID } from 'node:crypto';
-import { type CloudEvent, EventFormatError } from '../../../core/events/envelope/envelope.ts';
+import { type CloudEvent, EventFormatError, isRecord } from '../../../core/events/envelope/envelope.ts';
 import { recordsJsonOf, withRecordJson, withRecordsJson } from '../../../core/events/envelope/record-json.ts';
-import type { KeyChange } from '../../../core/events/state/key-record.ts';
-import { PAGE_KEYS_MAX } from '../../../core/events/state/state-pages.ts';
 import type { FollowedPiece, FollowPosition } from '../../../core/hooks/followed-topic.ts';
-import { derived, json, list, number, object, oneOf, optional, text, textLike } from '../../../core/kit/fields.ts';
+import { derived, json, list, number, oneOf, optional, text } from '../../../core/kit/fields.ts';
 import { parseJson } from '../../../core/kit/json-text.ts';
-import { largeBytesOf } from '../../../core/kit/large-bytes.ts';
 import { type AdminContext, type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
 import {
   type ConsumerOptions,
@@ -20,27 +17,20 @@ import { followTopic } from '../../events/topics/consume/topic-follow.ts';
 import { Observable } from '../../kit/rxjs.ts';
 import { LATE_START } from '../observers/external-topics.ts';
 import { endOf } from '../observers/log-observers.ts';
+import { count, eventInit, events, place } from '../operations/param-fields.ts';
 import {
   type DeliveriesPiece,
   type EventsPiece,
   failureOf,
-  HEARTBEAT_MS,
   type Outcome,
+  outcomeOf,
   type RepliesPiece,
-  STARTING,
   STOPPING,
-  type StatePiece,
-  type StreamPiece,
 } from '../remote/messages.ts';
 import type { Runtime } from '../runtime.ts';
-import { ERASE_PARAMS, erase } from './pipeline-requests.ts';
+import { onceStarted, takesCall } from './operation-requests.ts';
 import { missingSince } from './repeated-publish.ts';
-import { cancelSelection, count, eventInit, events, place } from './request-fields.ts';
-
-/** How much an observable may have emitted that its reader has not taken. Beyond that the stream ends, and the client reports a gap. */
-const WAITING_MAX = 100_000;
-const WAITING_BYTES_MAX = 64 << 20;
-const PIECE_MAX = 256;
+import { batchesOf, withHeartbeats } from './streams.ts';
 
 type Context = AdminContext<Runtime>;
 
@@ -55,17 +45,15 @@ const CONSUMERS = new Map<string, RemoteConsumer>();
 
 const topic = text();
 const member = text();
-const stateKey = { pipeline: text(), key: text() };
 
-const stateChange = { key: text(), state: derived(json()), timers: derived(json()), ifState: derived(json()) };
-
-const REQUESTS: AdminRequestGroup<Runtime> = {
-  'runtime.hello': answered({}, () => ({})),
+const REQUESTS = {
   'runtime.publish': answered(
+    'traffic',
     { topic, calls: list(json()), records: list(json()), firstSentMs: optional(count()) },
     publishCalls,
   ),
   'runtime.request': answered(
+    'traffic',
     {
       topic,
       event: eventInit,
@@ -80,10 +68,8 @@ const REQUESTS: AdminRequestGroup<Runtime> = {
       return outcomeOf(() => host.request(name, withRecordJson(event, record), { ...options, signal }));
     },
   ),
-  'runtime.cancel': answered(cancelSelection, ({ pipeline, ...selection }, context) =>
-    takesChange(context, pipeline) ? outcomeOf(() => context.host.cancel(pipeline, selection)) : STOPPING,
-  ),
   'runtime.events': streamed(
+    'read',
     { topic, topicId: optional(text()), offsets: list(count()) },
     (params, { host, signal }) => {
       const { topicId, offsets } = params;
@@ -91,6 +77,7 @@ const REQUESTS: AdminRequestGroup<Runtime> = {
     },
   ),
   'runtime.consume': streamed(
+    'change',
     {
       topic,
       group: text(),
@@ -103,7 +90,7 @@ const REQUESTS: AdminRequestGroup<Runtime> = {
       return withHeartbeats(deliveriesOf(host, name, { ...Object.fromEntries(set), group }, signal));
     },
   ),
-  'runtime.ack': answered({ member, numbers: list(count()) }, (params) =>
+  'runtime.ack': answered('traffic', { member, numbers: list(count()) }, (params) =>
     outcomeOf(async () => {
       const found = CONSUMERS.get(params.member);
       const deliveries = params.numbers.flatMap((one) => found?.out.get(one) ?? []);
@@ -111,37 +98,8 @@ const REQUESTS: AdminRequestGroup<Runtime> = {
       await found?.consumer.settle(deliveries);
     }),
   ),
-  'runtime.stateOf': answered(stateKey, ({ pipeline, key }, { host }) => outcomeOf(() => host.stateOf(pipeline, key))),
-  'runtime.timeline': answered(
-    { key: text(), limit: derived(number()), before: derived(text()), pipeline: derived(text()) },
-    ({ key, ...options }, { host }) => outcomeOf(() => host.timeline(key, options)),
-  ),
-  'runtime.states': answered(
-    {
-      pipeline: text(),
-      prefix: textLike({ expected: 'a string', pattern: /^/, otherwise: '' }),
-      after: optional(text()),
-      limit: number({ min: 1, max: PAGE_KEYS_MAX, whole: true, otherwise: 100 }),
-    },
-    ({ pipeline, ...request }, { host }) => outcomeOf(() => host.pipelines.keysOf(pipeline).entries(request)),
-  ),
-  'runtime.setState': answered({ pipeline: text(), ...stateChange }, ({ pipeline, ...change }, context) =>
-    takesChange(context, pipeline) ? setState(context.host, pipeline, change) : STOPPING,
-  ),
-  /** Each change succeeds or fails by itself. */
-  'runtime.setStates': answered(
-    { pipeline: text(), changes: list(object(stateChange)) },
-    ({ pipeline, changes }, { host }) =>
-      host.isStopping ? STOPPING : Promise.all(changes.map((change) => setState(host, pipeline, change))),
-  ),
-  'runtime.erase': answered(ERASE_PARAMS, (params, { host }) => outcomeOf(() => erase(host, params))),
-  'runtime.stateChanges': streamed(stateKey, ({ pipeline, key }, { host, signal }) => {
-    async function* states(): AsyncGenerator<StatePiece> {
-      for await (const some of batchesOf(host.stateOf$(pipeline, key), signal)) yield* some.map((state) => ({ state }));
-    }
-    return withHeartbeats(states());
-  }),
   'runtime.seek': answered(
+    'change',
     { topic, group: text(), member: optional(member), to: place, partition: derived(count()) },
     (params, { host }) =>
       outcomeOf(async () => {
@@ -151,28 +109,18 @@ const REQUESTS: AdminRequestGroup<Runtime> = {
         await consumer.seek(params.to, params.partition).finally(() => found ?? consumer.close());
       }),
   ),
-  'runtime.leave': answered({ member }, (params) => CONSUMERS.get(params.member)?.consumer.close()),
-};
+  'runtime.leave': answered('change', { member }, (params) => CONSUMERS.get(params.member)?.consumer.close()),
+} satisfies AdminRequestGroup<Runtime>;
 
-/** The port opens before the pipelines run. Until then a publish would bypass its topic's propagator and schema. */
-export const REMOTE_REQUESTS: AdminRequestGroup<Runtime> = Object.fromEntries(
-  Object.entries(REQUESTS).map(([name, handler]) => {
-    const answer: typeof handler.answer = (params, context) => {
-      if (context.host.hasStarted) return handler.answer(params, context);
-      return handler.type === 'value'
-        ? { type: 'value', value: Promise.resolve(STARTING) }
-        : { type: 'stream', pieces: starting() };
-    };
-    return [name, { ...handler, answer }];
-  }),
-);
+export const REMOTE_REQUESTS = onceStarted(REQUESTS);
 
 /** Only on the socket for the guests of `joinRuntime`. See remote/request-batches.ts. */
-export const GUEST_REQUESTS: AdminRequestGroup<Runtime> = {
-  'runtime.requests': streamed({ requests: list(json()) }, async function* ({ requests }, context) {
+export const GUEST_REQUESTS = {
+  'runtime.requests': streamed('traffic', { requests: list(json()) }, async function* ({ requests }, context) {
     const answer = async (body: unknown): Promise<unknown> => {
-      const one = REQUESTS['runtime.request']?.answer(Object(parseJson(String(body))), context);
-      return one?.type === 'value' ? await one.value : null;
+      const params = parseJson(String(body));
+      const one = REQUESTS['runtime.request'].answer(isRecord(params) ? params : {}, context);
+      return one.type === 'value' ? await one.value : null;
     };
     const ready: RepliesPiece[number][] = [];
     let wake = (): void => {};
@@ -189,7 +137,7 @@ export const GUEST_REQUESTS: AdminRequestGroup<Runtime> = {
       yield { piece: ready.splice(0) };
     }
   }),
-};
+} satisfies AdminRequestGroup<Runtime>;
 
 interface PublishCalls {
   readonly topic: string;
@@ -225,41 +173,12 @@ function takesEvents({ host: { isStopping, pipelines }, isOwnCall }: Context, na
   return isHandling && (isOwnCall === true || !pipelines.isInMemory(name)) && pipelines.admits(name, 'publish');
 }
 
-/** A stop leaves calls to the next process, except those that may come from a running handler: the stop waits for that handler. */
-function takesCall({ host, isOwnCall }: Context, name: string): boolean {
-  return !host.isStopping || (isOwnCall === true && host.pipelines.admits(name, 'request'));
-}
-
-function takesChange(context: Context, pipeline: string): boolean {
-  return takesCall(context, context.host.pipelines.config.pipelines.find(({ name }) => name === pipeline)?.topic ?? '');
-}
-
-async function* starting(): AsyncGenerator<typeof STARTING> {
-  yield STARTING;
-}
-
 /** Checked for each call, so that one wrong event does not fail the calls that came with it. */
 function eventsIn(call: unknown) {
   const read = events.read(call, [], []);
   if (read === undefined || !Array.isArray(call) || read.length !== call.length)
     throw new EventFormatError(['expected an object with a type']);
   return read;
-}
-
-function setState(
-  host: Runtime,
-  pipeline: string,
-  { key, ifState, ...change }: { readonly key: string; readonly ifState: unknown },
-): Promise<Outcome> {
-  return outcomeOf(() => host.setState(pipeline, key, change as KeyChange, { ifState }));
-}
-
-async function outcomeOf(act: () => Promise<unknown>): Promise<Outcome> {
-  try {
-    return { value: await act() };
-  } catch (error) {
-    return { failure: failureOf(error) };
-  }
 }
 
 async function* eventsOf(
@@ -321,67 +240,5 @@ async function* deliveriesOf(
   } finally {
     await close();
     CONSUMERS.delete(id);
-  }
-}
-
-/**
- * Yields an observable's emissions in batches, on demand. The first batch comes right after subscribing, and may be
- * empty.
- */
-async function* batchesOf<Item>(source: Observable<Item>, signal: AbortSignal): AsyncGenerator<readonly Item[]> {
-  const waiting: { readonly item: Item; readonly bytes: number }[] = [];
-  let waitingBytes = 0;
-  const end: { error?: unknown; isReached: boolean } = { isReached: signal.aborted };
-  let wake = (): void => {};
-  const finish = (error?: unknown): void => {
-    if (!end.isReached) Object.assign(end, { error, isReached: true });
-    wake();
-  };
-  const next = (item: Item): void => {
-    const isFull = waiting.length === WAITING_MAX || waitingBytes > WAITING_BYTES_MAX;
-    if (isFull) finish(new Error(`the reader is ${waiting.length} events behind`));
-    if (end.isReached) return;
-    const bytes = largeBytesOf(item);
-    waiting.push({ item, bytes });
-    waitingBytes += bytes;
-    wake();
-  };
-  const take = (): Item[] => {
-    const taken = waiting.splice(0, PIECE_MAX);
-    for (const { bytes } of taken) waitingBytes -= bytes;
-    return taken.map(({ item }) => item);
-  };
-  const subscription = source.subscribe({ next, error: finish, complete: finish });
-  signal.addEventListener('abort', () => finish(), { once: true });
-  try {
-    yield [];
-    while (waiting.length > 0 || !end.isReached) {
-      if (waiting.length > 0) yield take();
-      else await new Promise<void>((resolve) => (wake = resolve));
-    }
-    if (end.error !== undefined) throw end.error;
-  } finally {
-    subscription.unsubscribe();
-  }
-}
-
-/** Lets a client tell a quiet stream from a dead connection, and ends a stream that fails with the failure. */
-async function* withHeartbeats<Piece>(pieces: AsyncGenerator<Piece>): AsyncGenerator<StreamPiece<Piece>> {
-  try {
-    for (let next = pieces.next(); ; ) {
-      let timer: NodeJS.Timeout | undefined;
-      const result = await new Promise<IteratorResult<Piece> | null>((resolve, reject) => {
-        timer = setTimeout(resolve, HEARTBEAT_MS, null).unref();
-        next.then(resolve, reject);
-      }).finally(() => clearTimeout(timer));
-      if (result?.done === true) return;
-      yield result === null ? {} : { piece: result.value };
-      if (result !== null) next = pieces.next();
-    }
-  } catch (error) {
-    yield { failure: failureOf(error) };
-  } finally {
-    // Not awaited: it may be waiting for the signal that the end of this stream aborts.
-    pieces.return(undefined).catch(() => {});
   }
 }

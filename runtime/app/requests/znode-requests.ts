@@ -12,9 +12,9 @@ import { deleteSubtree } from '../../client/requests/subtree.ts';
 import type { PastView } from '../../client/watches/past.ts';
 import { type AdminRequestGroup, answered, streamed } from '../../ensemble/admin/admin-requests.ts';
 import { shownZnodeData } from '../live-config/config-history.ts';
+import { count } from '../operations/param-fields.ts';
 import type { Runtime } from '../runtime.ts';
 import { JSON_SHAPES, type JsonObject, readPermissions } from './json-shapes.ts';
-import { count } from './request-fields.ts';
 
 const PAGE_MAX = 500;
 /** The largest frame that any configuration allows. */
@@ -63,6 +63,7 @@ const DATA = {
 
 export const ZNODE_REQUESTS: AdminRequestGroup<Runtime> = {
   'znodes.children': answered(
+    'read',
     {
       path,
       at: moment,
@@ -72,34 +73,38 @@ export const ZNODE_REQUESTS: AdminRequestGroup<Runtime> = {
     },
     (listing, { host }) => listChildren(host, listing),
   ),
-  'znodes.read': answered({ path, at: moment }, (place, { host }) => readZnode(host, place)),
+  'znodes.read': answered('read', { path, at: moment }, (place, { host }) => readZnode(host, place)),
   'znodes.create': answered(
+    'change',
     { path, ...DATA, mode: oneOf(['persistent', 'persistentSequential', 'container'], 'persistent') },
     async ({ path: wanted, mode, ...data }, { host }) => ({
       path: await clientOf(host).create(wanted, bytesOf(data), { mode }),
     }),
   ),
-  'znodes.write': answered({ path, ...DATA, version }, async ({ path: written, version: seen, ...data }, { host }) =>
-    JSON_SHAPES.stat(await clientOf(host).setData(written, bytesOf(data), { version: seen })),
+  'znodes.write': answered(
+    'change',
+    { path, ...DATA, version },
+    async ({ path: written, version: seen, ...data }, { host }) =>
+      JSON_SHAPES.stat(await clientOf(host).setData(written, bytesOf(data), { version: seen })),
   ),
-  'znodes.acl': answered({ path, acl: list(aclEntry), version }, async (params, { host }) =>
+  'znodes.acl': answered('change', { path, acl: list(aclEntry), version }, async (params, { host }) =>
     JSON_SHAPES.stat(await clientOf(host).setAcl(params.path, params.acl, { version: params.version })),
   ),
-  'znodes.delete': answered({ path, version, recursive: flag(false) }, (deletion, { host }) =>
+  'znodes.delete': answered('change', { path, version, recursive: flag(false) }, (deletion, { host }) =>
     deleteZnode(host, deletion),
   ),
-  'znodes.search': streamed({ path, text: text() }, (search, { host, signal }) =>
+  'znodes.search': streamed('read', { path, text: text() }, (search, { host, signal }) =>
     searchNames(clientOf(host), search, signal),
   ),
-  'znodes.changes': answered({ path, from: count(), to: moment }, async ({ path: top, from, to }, { host }) => {
+  'znodes.changes': answered('read', { path, from: count(), to: moment }, async ({ path: top, from, to }, { host }) => {
     const end = to === null ? undefined : new Date(to);
     const changes = await clientOf(host).diff(new Date(from), end, { path: top });
     return { total: changes.length, changes: changes.slice(0, CHANGES_MAX).map(JSON_SHAPES.change) };
   }),
-  'znodes.blame': answered({ path }, async (params, { host }) =>
+  'znodes.blame': answered('read', { path }, async (params, { host }) =>
     JSON_SHAPES.blame(await clientOf(host).blame(params.path)),
   ),
-  'znodes.watchers': answered({ path }, (params, { host }) => host.watchers(params.path)),
+  'znodes.watchers': answered('read', { path }, (params, { host }) => host.watchers(params.path)),
 };
 
 /** The whole data of a znode, for a download. */

@@ -9,15 +9,10 @@
 
 import { fileURLToPath } from 'node:url';
 import { isDeepStrictEqual } from 'node:util';
+import type { Observable } from 'rxjs';
 import type { DeadLetter } from '../../../core/events/contracts.ts';
 import type { CloudEvent, EventInit } from '../../../core/events/envelope/envelope.ts';
-import type { EraseOptions, EraseResult } from '../../../core/events/erase/erase-plan.ts';
 import type { RequestOptions } from '../../../core/events/results/reply.ts';
-import type { CancelSelection } from '../../../core/events/scheduling/cancel-marks.ts';
-import type { KeyChange } from '../../../core/events/state/key-record.ts';
-import type { SetStateOptions } from '../../../core/events/state/set-state.ts';
-import type { KeyEntry, StatesOptions } from '../../../core/events/state/state-pages.ts';
-import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
 import type { PluginLog } from '../../../core/hooks/steps.ts';
 import {
   type EventInitOf,
@@ -29,13 +24,22 @@ import {
   writeEvents,
 } from '../../../core/hooks/topic-definition.ts';
 import type { Config } from '../../events/pipeline/config/pipeline-config.ts';
-import type { TimelineOptions } from '../../events/pipeline/keys/timelines.ts';
 import { type Pipelines, startPipelines } from '../../events/pipeline/pipelines.ts';
-import { listStates } from '../../events/pipeline/state/list-states.ts';
 import type { PipelinesStatus } from '../../events/pipeline/status/pipeline-status.ts';
 import { parentsOf } from '../../events/shared/znodes.ts';
 import { withoutSettings } from '../config/environment.ts';
 import { loadConfig } from '../config/load.ts';
+import type { OperationHost } from '../operations/operation.ts';
+import { Operations } from '../operations/runtime-operations.ts';
+import {
+  FEEDS,
+  type FeedName,
+  type ItemOf,
+  OPERATIONS,
+  type OperationName,
+  type ParamsOf,
+  type ResultOf,
+} from '../operations/table.ts';
 import { type InjectedFault, InjectedFaults, type TopologyFault } from './injected-faults.ts';
 import { historyOf } from './map-history.ts';
 import { mapTree } from './map-tree.ts';
@@ -168,18 +172,25 @@ interface TopologyParts {
 /**
  * Running pipelines on a virtual clock. In the examples, `topology` has a pipeline `ship`, whose handler forwards events from topic
  * `orders` to topic `shipped`, with up to two retries after 100 ms and 200 ms.
+ *
+ * A change, such as `setState` or `redrive`, advances the clock if it has to wait, and resolves once the pipelines are idle.
  */
-export class TestTopology {
+export class TestTopology extends Operations {
   readonly clock: VirtualClock;
   readonly znodes: MapZnodes;
   /** The last 10,000 lines that pipelines and plugins have logged. */
   readonly lines: readonly string[];
   readonly #parts: TopologyParts;
+  readonly #host: OperationHost;
   /** When the last `play` began. */
   #playedMs: number;
 
   /** Use `testTopology`. */
   constructor(parts: TopologyParts) {
+    super();
+    const { pipelines } = parts;
+    const status = async () => ({ replicas: [], pipelines: pipelines.status(), plugins: await pipelines.health() });
+    this.#host = { pipelines, status };
     this.#parts = parts;
     this.clock = parts.clock;
     this.znodes = parts.znodes;
@@ -356,37 +367,20 @@ export class TestTopology {
     return await readReply(topic, await this.#advanceUntilSettled(reply));
   }
 
-  /**
-   * Sends a pipeline's dead letters to it again, as `threadkeeper events dlq redrive` does.
-   * @returns how many were sent
-   *
-   * @example
-   * topology.fail('ship', { at: 'handler', times: 3 });
-   * await topology.publish('orders', [{ type: 'order' }]);
-   * await topology.advance(1000);
-   * await topology.redrive('ship'); // → 1
-   * topology.events('shipped').length; // → 1
-   */
-  async redrive(pipeline: string): Promise<number> {
-    const { redriven } = await this.#advanceUntilSettled(this.#parts.pipelines.redrive({ pipeline }));
+  /** @internal */
+  protected async perform<Name extends OperationName>(name: Name, params: ParamsOf<Name>): Promise<ResultOf<Name>> {
+    const { access, run } = OPERATIONS[name];
+    if (access === 'read') return await run(params, this.#host);
+    // The clock must not run while the code loads.
+    if (name === 'erase') await import('../../events/pipeline/maintenance/erase.ts');
+    const result = await this.#advanceUntilSettled(Promise.resolve(run(params, this.#host)));
     await this.clock.advance(0);
-    return redriven;
+    return result;
   }
 
-  /**
-   * Like `runtime.cancel`. Resolves once the pipelines are idle.
-   *
-   * @example
-   * topology.fail('ship', { at: 'handler' });
-   * await topology.publish('orders', [{ type: 'order', partitionkey: 'ada' }]);
-   * await topology.cancel('ship', { key: 'ada' }); // → 1
-   * await topology.advance(1000);
-   * topology.events('shipped'); // → []
-   */
-  async cancel(pipeline: string, selection: CancelSelection): Promise<number> {
-    const count = await this.#advanceUntilSettled(this.#parts.pipelines.cancel(pipeline, selection));
-    await this.clock.advance(0);
-    return count;
+  /** @internal */
+  protected observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>): Observable<ItemOf<Name>> {
+    return FEEDS[name].run(params, this.#host);
   }
 
   async #advanceUntilSettled<Value>(promise: Promise<Value>): Promise<Value> {
@@ -396,84 +390,6 @@ export class TestTopology {
     });
     await this.#parts.calls.advanceUntil(() => isOver);
     return await promise;
-  }
-
-  /**
-   * Returns a key's committed state, or undefined if it has none.
-   * @throws RangeError for an unknown pipeline, or one whose handler has no state
-   *
-   * @example
-   * import { defineHandler } from 'threadkeeper/plugin';
-   * const use = defineHandler({ name: 'count', state: true, create: () => ({ handle: (_, { state = 0 }) => ({ state: state + 1 }) }) });
-   * const counting = await testTopology({ pipelines: [{ name: 'visits', topic: 'visits', handler: { use } }] });
-   * await counting.publish('visits', [{ type: 'visit', partitionkey: 'ada' }]);
-   * await counting.stateOf('visits', 'ada'); // → 1
-   * await counting.close();
-   */
-  async stateOf(pipeline: string, key: string): Promise<unknown> {
-    return await this.#parts.pipelines.keysOf(pipeline).stateOf(key);
-  }
-
-  /**
-   * Returns what happened to a key, like `Runtime.timeline`.
-   *
-   * @example
-   * const pipelines = [{ name: 'visits', topic: 'visits', handler: () => {} }];
-   * const recording = await testTopology({ pipelines, timeline: { keepMs: 60_000 } });
-   * await recording.publish('visits', [{ type: 'visit', partitionkey: 'ada' }]);
-   * (await recording.timeline('ada')).map(({ outcome }) => outcome); // → ['handled']
-   * await recording.close();
-   */
-  async timeline(key: string, options: TimelineOptions = {}): Promise<readonly TimelineEntry[]> {
-    return await this.#parts.pipelines.timeline(key, options);
-  }
-
-  /**
-   * Lists a pipeline's keys with their state and timers, like `Runtime.states`.
-   *
-   * @example
-   * import { defineHandler } from 'threadkeeper/plugin';
-   * const use = defineHandler({ name: 'idle', state: true, create: () => ({ handle: () => {} }) });
-   * const idle = await testTopology({ pipelines: [{ name: 'visits', topic: 'visits', handler: { use } }] });
-   * await idle.setState('visits', 'ada', { state: 7 });
-   * const keys = [];
-   * for await (const { key } of idle.states('visits')) keys.push(key);
-   * keys; // → ['ada']
-   * await idle.close();
-   */
-  states<State = unknown>(pipeline: string, options: StatesOptions = {}): AsyncIterable<KeyEntry<State>> {
-    return listStates((request) => this.#parts.pipelines.keysOf(pipeline).entries(request), options);
-  }
-
-  /**
-   * Changes a key's state or timers, like `Runtime.setState`. Virtual time advances if the key is busy.
-   *
-   * @example
-   * import { defineHandler } from 'threadkeeper/plugin';
-   * const use = defineHandler({ name: 'idle', state: true, create: () => ({ handle: () => {} }) });
-   * const idle = await testTopology({ pipelines: [{ name: 'visits', topic: 'visits', handler: { use } }] });
-   * await idle.setState('visits', 'ada', { state: 7 });
-   * await idle.stateOf('visits', 'ada'); // → 7
-   * await idle.close();
-   */
-  async setState(pipeline: string, key: string, change: KeyChange, options: SetStateOptions = {}): Promise<void> {
-    await this.#advanceUntilSettled(this.#parts.pipelines.setState(pipeline, key, change, options));
-  }
-
-  /**
-   * Like `runtime.erase`. What `events` has recorded stays.
-   *
-   * @example
-   * topology.fail('ship', { at: 'handler', times: 3 });
-   * await topology.publish('orders', [{ type: 'order', partitionkey: 'ada' }]);
-   * await topology.advance(1000);
-   * await topology.erase('ada');
-   * topology.deadLetters('ship'); // → []
-   */
-  async erase(keys: string | readonly string[], options: EraseOptions = {}): Promise<EraseResult> {
-    // The clock must not run while the code loads.
-    await import('../../events/pipeline/maintenance/erase.ts');
-    return await this.#advanceUntilSettled(this.#parts.pipelines.erase(keys, options));
   }
 
   /**

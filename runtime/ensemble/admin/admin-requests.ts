@@ -20,44 +20,59 @@ export interface AdminContext<Host> {
   readonly isOwnCall?: boolean;
 }
 
-type AdminAnswer =
-  | { readonly type: 'value'; readonly value: Promise<unknown> }
-  | { readonly type: 'stream'; readonly pieces: AsyncIterable<unknown> };
+export type AdminAnswer<Result = unknown> =
+  | { readonly type: 'value'; readonly value: Promise<Result> }
+  | { readonly type: 'stream'; readonly pieces: AsyncIterable<Result> };
 
 type Params = Readonly<Record<string, unknown>>;
 
-export interface AdminHandler<Host> {
-  readonly type: AdminAnswer['type'];
+/**
+ * What a request may do. HTTP's access rules follow from it.
+ * - `read` changes nothing, so GET and a read-only page allow it.
+ * - `change` needs POST, and is logged.
+ * - `traffic` is a change that programs send for each event, which would flood the log.
+ * - `privileged` loads code, touches files, or connects to servers that it names. It is a change that needs a password.
+ */
+export type Access = 'read' | 'change' | 'traffic' | 'privileged';
+
+/** `Result` is the response, or one piece of a stream. */
+export interface AdminHandler<Host, Result = unknown, Type = AdminAnswer['type']> {
+  readonly type: Type;
+  readonly access: Access;
   readonly shape: Fields;
   /** @throws TypeError for parameters that are wrong, before anything is done */
-  readonly answer: (params: Params, context: AdminContext<Host>) => AdminAnswer;
+  readonly answer: (params: Params, context: AdminContext<Host>) => AdminAnswer<Result>;
 }
 
 export type AdminRequestGroup<Host> = Readonly<Record<string, AdminHandler<Host>>>;
 
 /** A request that is answered by one value. */
-export function answered<Host, Shape extends Fields>(
+export function answered<Host, Shape extends Fields, Result>(
+  access: Access,
   shape: Shape,
-  answer: (params: ValuesOf<Shape>, context: AdminContext<Host>) => unknown,
-): AdminHandler<Host> {
+  answer: (params: ValuesOf<Shape>, context: AdminContext<Host>) => Result,
+): AdminHandler<Host, Awaited<Result>, 'value'> {
   return {
     type: 'value',
+    access,
     shape,
     answer: (params, context) => {
       const read = readParams(shape, params);
       // Deferred, so that what it throws at once is a rejection too.
-      return { type: 'value', value: Promise.resolve().then(() => answer(read, context)) };
+      return { type: 'value', value: Promise.resolve().then(() => Promise.resolve(answer(read, context))) };
     },
   };
 }
 
 /** A request that is answered by a stream of pieces. */
-export function streamed<Host, Shape extends Fields>(
+export function streamed<Host, Shape extends Fields, Result>(
+  access: Access,
   shape: Shape,
-  pieces: (params: ValuesOf<Shape>, context: AdminContext<Host>) => AsyncIterable<unknown>,
-): AdminHandler<Host> {
+  pieces: (params: ValuesOf<Shape>, context: AdminContext<Host>) => AsyncIterable<Result>,
+): AdminHandler<Host, Result, 'stream'> {
   return {
     type: 'stream',
+    access,
     shape,
     answer: (params, context) => ({ type: 'stream', pieces: pieces(readParams(shape, params), context) }),
   };
@@ -92,6 +107,7 @@ class UnknownRequestError extends Error {
 export interface RequestDescription {
   readonly name: string;
   readonly type: AdminAnswer['type'];
+  readonly access: Access;
   readonly params: JsonSchema;
 }
 
@@ -105,10 +121,20 @@ export class AdminRequests<Host> {
     }
   }
 
+  /** An unknown request counts as a change. */
+  accessOf(name: string): Access {
+    return this.#handlers.get(name)?.access ?? 'change';
+  }
+
   /** By name. */
   describe(): readonly RequestDescription[] {
     return [...this.#handlers]
-      .map(([name, { type, shape }]) => ({ name, type, params: object(shape).schema?.(() => ({})) ?? {} }))
+      .map(([name, { type, access, shape }]) => ({
+        name,
+        type,
+        access,
+        params: object(shape).schema?.(() => ({})) ?? {},
+      }))
       .sort((a, b) => (a.name < b.name ? -1 : 1));
   }
 

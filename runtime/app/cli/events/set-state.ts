@@ -8,7 +8,7 @@ import { parseJson } from '../../../../core/kit/json-text.ts';
 import { nearestName } from '../../../../core/kit/nearest-name.ts';
 import type { AdminClient } from '../../../ensemble/admin/admin-client.ts';
 import { type Outcome, valueIn } from '../../remote/messages.ts';
-import { type AskFlags, ask, asking, UsageError } from '../asking.ts';
+import { type AskFlags, ask, asking, perform, UsageError, unlessAway } from '../asking.ts';
 import { ExitCode } from '../exit-code.ts';
 import { readInputLines } from '../input-lines.ts';
 import { printable } from '../printing.ts';
@@ -72,7 +72,7 @@ export async function importState(pipeline: string, { clientPort, json }: AskFla
       console.error(`line ${line}: ${printable(message)}`);
     };
     // An unknown pipeline fails here once, and not on each line.
-    valueIn(await ask(client, 'runtime.states', { pipeline, limit: 1 }));
+    await perform(client, 'states', { pipeline, prefix: '', after: null, limit: 1 });
     try {
       for await (const batch of readBatches(fail)) {
         const outcomes = await send(client, pipeline, [...batch.values()]);
@@ -148,9 +148,7 @@ function timerEntry(timer: unknown): readonly [string, unknown] {
 }
 
 async function send(client: AdminClient, pipeline: string, changes: readonly Change[]): Promise<readonly Outcome[]> {
-  const outcomes = await ask(client, 'runtime.setStates', { pipeline, changes });
-  if (Array.isArray(outcomes)) return outcomes;
-  throw new Error('the process is starting or stopping: try again');
+  return unlessAway<readonly Outcome[]>(await ask(client, 'runtime.setStates', { pipeline, changes }));
 }
 
 function parseArgument(text: string | undefined, name: string): unknown {

@@ -4,8 +4,7 @@ import type { KeyEntry, StatesOptions } from '../../../../core/events/state/stat
 import type { AdminClient } from '../../../ensemble/admin/admin-client.ts';
 import type { KeyState, TimerOfKey } from '../../../events/pipeline/state/key-states.ts';
 import { listStates } from '../../../events/pipeline/state/list-states.ts';
-import { valueIn } from '../../remote/messages.ts';
-import { type AskFlags, ask, asking, askStream } from '../asking.ts';
+import { type AskFlags, asking, askStream, perform } from '../asking.ts';
 import { ExitCode } from '../exit-code.ts';
 import { formatTable, printable, printLine } from '../printing.ts';
 
@@ -17,11 +16,7 @@ interface KeyFlags extends AskFlags {
 }
 
 export function statesOf(client: AdminClient, pipeline: string, options: StatesOptions): AsyncIterable<KeyEntry> {
-  return listStates(
-    async (request) =>
-      valueIn(await ask(client, 'runtime.states', { pipeline, ...request })) ?? { entries: [], next: null },
-    options,
-  );
+  return listStates((request) => perform(client, 'states', { pipeline, ...request }), options);
 }
 
 export async function exportState(pipeline: string, { clientPort, prefix }: KeyFlags): Promise<number> {

@@ -5,8 +5,8 @@ import { useState } from 'preact/hooks';
 import type { ConfigEntry, EntryHead } from '#runtime/app/live-config/config-entry.js';
 import type { AppliedConfig, ConfigPlan } from '#runtime/app/live-config/live-config.js';
 import { ask } from './api.js';
-import type { ViewProps } from './main.js';
 import { useAnswer } from './requests.js';
+import type { ViewProps } from './route.js';
 import { Action, Dialog, Heading, Problem, Table, Text, TextArea, When } from './widgets.js';
 
 interface InForce {

@@ -6,9 +6,8 @@ import type { LagReport } from '#runtime/app/requests/event-requests.js';
 import type { GroupMembers } from '#runtime/events/topics/admin/group-members.js';
 import type { GroupSummary } from '#runtime/events/topics/admin/summaries.js';
 import { ask } from './api.js';
-import type { ViewProps } from './main.js';
 import { useAnswer } from './requests.js';
-import { linkTo } from './route.js';
+import { linkTo, type ViewProps } from './route.js';
 import { Action, Badge, Count, Dialog, Field, Heading, Problem, Table } from './widgets.js';
 
 export function GroupsView({ params }: ViewProps): JSX.Element {

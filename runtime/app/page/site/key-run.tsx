@@ -44,9 +44,9 @@ const UNDOS: Readonly<Record<string, string>> = {
 };
 
 export function isRun(state: unknown): state is RunState {
-  const { workflow, status, steps } = Object(state);
+  const { workflow, status, steps } = fieldsOf(state);
   const isStep = (step: unknown): boolean =>
-    typeof Object(step).name === 'string' && Number.isFinite(Object(step).startedAtMs);
+    typeof fieldsOf(step).name === 'string' && Number.isFinite(fieldsOf(step).startedAtMs);
   return typeof workflow === 'string' && typeof status === 'string' && Array.isArray(steps) && steps.every(isStep);
 }
 
@@ -109,8 +109,12 @@ function changeOf(step: Step): string {
   return kind === 'waitFor' ? 'Waiting for this event' : kind === 'sleep' ? 'Sleeping' : 'Scheduled';
 }
 
+function fieldsOf(value: unknown): Readonly<Record<string, unknown>> {
+  return typeof value === 'object' ? { ...value } : {};
+}
+
 function messageOf(error: unknown): string {
-  return String(Object(error).message ?? error ?? '');
+  return String(fieldsOf(error).message ?? error ?? '');
 }
 
 function StepRow({ step }: { readonly step: Step }): JSX.Element {

@@ -11,9 +11,8 @@ import { Icon } from './icons.js';
 import { EditState, Erase, Repair } from './key-repairs.js';
 import { isRun, Run } from './key-run.js';
 import { Timeline, titleOf } from './key-timeline.js';
-import type { ViewProps } from './main.js';
 import { useAnswer, usePieces } from './requests.js';
-import { linkTo } from './route.js';
+import { linkTo, type ViewProps } from './route.js';
 import { Badge, countText, distanceText, durationText, Field, Heading, Loading, Problem } from './widgets.js';
 
 const LIVE = { everyMs: 1000 };

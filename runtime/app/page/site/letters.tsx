@@ -6,8 +6,8 @@ import type { DeadLetter } from '#core/events/contracts.js';
 import type { LettersPiece } from '#runtime/app/requests/pipeline-requests.js';
 import { ask, stream, TypedJson, wordsOf } from './api.js';
 import { KeyLink } from './key-search.js';
-import type { ViewProps } from './main.js';
 import { useSettled } from './requests.js';
+import type { ViewProps } from './route.js';
 import {
   Action,
   countText,

@@ -12,21 +12,13 @@ import { LettersView } from './letters.js';
 import { PipelinesView } from './pipelines.js';
 import { LogView, ReplicasView } from './process.js';
 import { useAnswer } from './requests.js';
-import { linkTo, type Route, useRoute } from './route.js';
+import { linkTo, useRoute, type ViewProps } from './route.js';
 import { SchedulesView } from './schedules.js';
 import { SchemasView } from './schemas.js';
 import { SessionsView } from './sessions.js';
 import { TopicsView } from './topics.js';
 import { TreeView } from './tree.js';
 import { Heading, Loading, Problem } from './widgets.js';
-
-export interface ViewProps {
-  /** Null until it has arrived for the first time. */
-  readonly dashboard: Dashboard | null;
-  /** Loads the dashboard now, after a change. */
-  readonly refresh: () => void;
-  readonly params: Route['params'];
-}
 
 interface ViewEntry {
   readonly name: IconName;

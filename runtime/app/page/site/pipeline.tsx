@@ -8,9 +8,8 @@ import { HistoryCharts } from './chart.js';
 import { shortName } from './graph.js';
 import { Findings, HealthBadge, isReader } from './health.js';
 import { Letters } from './letters.js';
-import type { ViewProps } from './main.js';
 import { Keys, Parked, Unfinished } from './pipeline-lists.js';
-import { linkTo } from './route.js';
+import { linkTo, type ViewProps } from './route.js';
 import { Action, countText, durationText, Heading, Problem, rateText } from './widgets.js';
 
 const PARENT = { title: 'Pipelines', href: linkTo('pipelines') };

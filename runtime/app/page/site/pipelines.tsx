@@ -7,9 +7,8 @@ import { HistoryCharts } from './chart.js';
 import { Graph } from './graph.js';
 import { Findings, HealthBadge, isReader, rankOf, summaryOf, workingPipelines } from './health.js';
 import { Icon } from './icons.js';
-import type { ViewProps } from './main.js';
 import { lettersText, PipelineView } from './pipeline.js';
-import { linkTo } from './route.js';
+import { linkTo, type ViewProps } from './route.js';
 import { Badge, Count, countText, durationText, Field, Heading, Loading, rateText, Table } from './widgets.js';
 
 const FINDINGS_MAX = 8;

@@ -4,8 +4,8 @@ import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Overview } from '#runtime/app/requests/process-requests.js';
 import type { RuntimeStatus } from '#runtime/app/runtime.js';
-import type { ViewProps } from './main.js';
 import { useAnswer } from './requests.js';
+import type { ViewProps } from './route.js';
 import { Badge, Field, Heading, Problem, Table, When } from './widgets.js';
 
 export function ReplicasView({ dashboard }: ViewProps): JSX.Element {

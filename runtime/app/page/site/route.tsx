@@ -1,10 +1,19 @@
 /** Reads the view from the address: `#/tree?path=/config`. Links are ordinary links, so back, bookmarks and new tabs work. */
 
 import { useEffect, useState } from 'preact/hooks';
+import type { Dashboard } from '#runtime/app/page/dashboard.js';
 
 export interface Route {
   readonly view: string;
   readonly params: Readonly<Record<string, string>>;
+}
+
+export interface ViewProps {
+  /** Null until it has arrived for the first time. */
+  readonly dashboard: Dashboard | null;
+  /** Loads the dashboard now, after a change. */
+  readonly refresh: () => void;
+  readonly params: Route['params'];
 }
 
 export function linkTo(

@@ -3,9 +3,8 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { SubjectReport } from '#runtime/app/requests/subjects.js';
-import type { ViewProps } from './main.js';
 import { useAnswer } from './requests.js';
-import { go, linkTo } from './route.js';
+import { go, linkTo, type ViewProps } from './route.js';
 import { Badge, Facts, Field, Heading, Problem, pretty, Table, Text } from './widgets.js';
 
 const SHOWN = 500;

@@ -3,9 +3,8 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import type { ReplicaConnections } from '#runtime/app/ensemble.js';
-import type { ViewProps } from './main.js';
 import { useAnswer } from './requests.js';
-import { linkTo } from './route.js';
+import { linkTo, type ViewProps } from './route.js';
 import { Badge, Field, Heading, Problem, Table, When } from './widgets.js';
 
 const SHOWN = 500;

@@ -6,11 +6,10 @@ import type { Dashboard } from '#runtime/app/page/dashboard.js';
 import type { TopicReport } from '#runtime/app/requests/event-requests.js';
 import { Events } from './events.js';
 import { isReader } from './health.js';
-import type { ViewProps } from './main.js';
 import { Damage } from './pipelines.js';
 import { Publish } from './publish.js';
 import { useAnswer } from './requests.js';
-import { linkTo } from './route.js';
+import { linkTo, type ViewProps } from './route.js';
 import { Badge, bytesText, countText, Dialog, durationText, Field, Heading, Problem, Table } from './widgets.js';
 
 const SHOWN = 500;

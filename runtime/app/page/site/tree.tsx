@@ -3,9 +3,8 @@
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
 import { type Changes, type Children, stream } from './api.js';
-import type { ViewProps } from './main.js';
 import { useAnswer } from './requests.js';
-import { go, linkTo } from './route.js';
+import { go, linkTo, type ViewProps } from './route.js';
 import { Action, Badge, bytesText, Field, Heading, Problem, Table, When } from './widgets.js';
 import { childOf, isEphemeral, ZnodeDetails } from './znode.js';
 

@@ -36,12 +36,12 @@ let server: AdminServer;
 
 const REQUESTS = new AdminRequests<Host>([
   {
-    echo: answered({ value: json() }, ({ value }) => value),
-    fail: answered({}, () => {
+    echo: answered('read', { value: json() }, ({ value }) => value),
+    fail: answered('read', {}, () => {
       throw Object.assign(new Error('it failed'), { code: 'FAILED' });
     }),
-    large: answered({}, () => 'x'.repeat(ADMIN_LINE_MAX)),
-    wait: answered({}, (_, { host: own, signal }) => {
+    large: answered('read', {}, () => 'x'.repeat(ADMIN_LINE_MAX)),
+    wait: answered('read', {}, (_, { host: own, signal }) => {
       own.waiting += 1;
       return new Promise((_resolve, reject) => {
         signal.addEventListener('abort', () => {
@@ -50,14 +50,14 @@ const REQUESTS = new AdminRequests<Host>([
         });
       });
     }),
-    count: streamed({ to: number({ min: 0, max: 1000, whole: true }) }, async function* ({ to }) {
+    count: streamed('read', { to: number({ min: 0, max: 1000, whole: true }) }, async function* ({ to }) {
       for (let step = 1; step <= to; step++) yield step;
     }),
-    break: streamed({}, async function* () {
+    break: streamed('read', {}, async function* () {
       yield 1;
       throw new Error('it broke');
     }),
-    endless: streamed({}, async function* (_, { host: own }) {
+    endless: streamed('read', {}, async function* (_, { host: own }) {
       try {
         for (;;) {
           own.pulled += 1;
@@ -263,7 +263,7 @@ admin('a request that a connection is reset for fails with the same words', asyn
 });
 
 admin('two groups cannot answer the same request', () => {
-  const group = { echo: answered<Host, Record<never, never>>({}, () => null) };
+  const group = { echo: answered('read', {}, () => null) };
   assert.throws(() => new AdminRequests<Host>([group, group]), /two groups answer the request echo/);
 });
 

@@ -1,7 +1,7 @@
-import { admit, type PageHead, type PageRules } from '../../../../../runtime/app/page/page-access.ts';
+import { admit, type PageHead, type PageRules } from '../../../../../runtime/app/http/admission.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
-const access = suite('page/page-access');
+const access = suite('http/admission');
 
 const OPEN: PageRules = { host: '127.0.0.1', password: null };
 const LOCKED: PageRules = { host: '0.0.0.0', password: 'pass:word' };

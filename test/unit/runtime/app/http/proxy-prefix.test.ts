@@ -1,7 +1,7 @@
-import { withoutPrefix } from '../../../../../runtime/app/page/page-route.ts';
+import { withoutPrefix } from '../../../../../runtime/app/http/proxy-prefix.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
-const route = suite('page/page-route');
+const route = suite('http/proxy-prefix');
 
 route('a path means the same with and without a prefix', () => {
   for (const path of ['/', '/api', '/api/events.tail', '/data', '/site/main.js', '/lib/uplot.css'])

@@ -7,12 +7,23 @@ import { CONFIG_REQUESTS } from './config-requests.ts';
 import { EVENT_REQUESTS } from './event-requests.ts';
 import { KEY_REQUESTS } from './key-requests.ts';
 import { LOSS_REQUESTS } from './loss-requests.ts';
+import { type BATCH_REQUESTS, OPERATION_REQUESTS } from './operation-requests.ts';
 import { PIPELINE_REQUESTS } from './pipeline-requests.ts';
 import { PROCESS_REQUESTS, REPLICA_REQUESTS } from './process-requests.ts';
-import { GUEST_REQUESTS, REMOTE_REQUESTS } from './remote-requests.ts';
+import { REMOTE_REQUESTS } from './remote-requests.ts';
 import { ZNODE_REQUESTS } from './znode-requests.ts';
 
-export { GUEST_REQUESTS, REPLICA_REQUESTS };
+export { REPLICA_REQUESTS };
+
+/** The requests that commands send, beside the operations. */
+export type CommandRequests = typeof REPLICA_REQUESTS &
+  typeof EVENT_REQUESTS &
+  typeof PIPELINE_REQUESTS &
+  typeof KEY_REQUESTS &
+  typeof CONFIG_REQUESTS &
+  typeof BACKUP_REQUESTS &
+  typeof LOSS_REQUESTS &
+  typeof BATCH_REQUESTS;
 
 /** @param more  requests that only the caller's port has */
 export function adminRequests(...more: readonly AdminRequestGroup<Runtime>[]): AdminRequests<Runtime> {
@@ -26,6 +37,7 @@ export function adminRequests(...more: readonly AdminRequestGroup<Runtime>[]): A
     CONFIG_REQUESTS,
     BACKUP_REQUESTS,
     LOSS_REQUESTS,
+    OPERATION_REQUESTS,
     REMOTE_REQUESTS,
     ...more,
   ]);

@@ -83,5 +83,17 @@ function isWhole(value: unknown): value is number {
   return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0;
 }
 
-/** Without `key`: the events with this `id` that have no key. */
-export const cancelSelection = { pipeline: text(), key: optional(text()), id: derived(text()) };
+export const letterLimit = number({ min: 1, max: 1_000_000_000, whole: true });
+
+/** A parameter that callers may leave out. */
+export function maybe<Value>(inner: Field<Value>): Field<Value | undefined> {
+  return derived(inner);
+}
+
+type Given<Values> = { readonly [Name in keyof Values]?: NonNullable<Values[Name]> };
+
+/** Drops the parameters that were not given. */
+export function given<Values extends object>(values: Values): Given<Values> {
+  const entries = Object.entries(values).filter(([, value]) => value !== null && value !== undefined);
+  return Object.fromEntries(entries) as Given<Values>;
+}

@@ -16,81 +16,22 @@ import { readVersion } from '../../ensemble/admin/server-version.ts';
 import { CALLER_HEADER, THIS_PROCESS } from '../remote/messages.ts';
 import type { Runtime } from '../runtime.ts';
 
-/** Requests that change nothing. All others count as changes. */
-const READS: ReadonlySet<string> = new Set([
-  'config.entry',
-  'config.history',
-  'config.show',
-  'dashboard',
-  'events.groups',
-  'events.lag',
-  'events.losses',
-  'events.members',
-  'events.schema',
-  'events.schemas',
-  'events.search',
-  'events.subjects',
-  'events.tail',
-  'events.topics',
-  'keys.search',
-  'keys.show',
-  'keys.timeline',
-  'letters.list',
-  'overview',
-  'overview.follow',
-  'pipelines.history',
-  'pipelines.parked',
-  'pipelines.state',
-  'pipelines.timers',
-  'pipelines.unfinished',
-  'runtime.events',
-  'runtime.hello',
-  'runtime.stateChanges',
-  'runtime.stateOf',
-  'runtime.timeline',
-  'runtime.states',
-  'schedules',
-  'sessions.list',
-  'status',
-  'znodes.blame',
-  'znodes.changes',
-  'znodes.children',
-  'znodes.read',
-  'znodes.search',
-  'znodes.watchers',
-]);
-
-/** These load code, read, keep or delete files, or connect to servers that the request names, so they need a password. */
-const NEEDS_PASSWORD: ReadonlySet<string> = new Set([
-  'backup.hold',
-  'config.plan',
-  'config.apply',
-  'pipelines.forget',
-  'events.move',
-  'events.moveAll',
-  'events.abortMove',
-  'events.moveSchemas',
-]);
-
 interface ApiRules {
   readonly readOnly: boolean;
   readonly hasPassword: boolean;
 }
 
 /** @returns why a request is refused; null: it is allowed */
-export function apiRefusal(name: string, method: string, { readOnly, hasPassword }: ApiRules): string | null {
-  if (READS.has(name)) return null;
+export function apiRefusal(
+  { name, access }: Pick<RequestDescription, 'name' | 'access'>,
+  method: string,
+  { readOnly, hasPassword }: ApiRules,
+): string | null {
+  if (access === 'read') return null;
   if (method !== 'POST') return `${name} changes something: send it by POST`;
   if (readOnly) return 'this page is read-only (ensemble.ui.readOnly)';
-  if (NEEDS_PASSWORD.has(name) && !hasPassword) return `set ensemble.ui.password to allow ${name} from this page`;
+  if (access === 'privileged' && !hasPassword) return `set ensemble.ui.password to allow ${name} from this page`;
   return null;
-}
-
-/** What programs send for each event would flood the log. */
-const UNLOGGED: ReadonlySet<string> = new Set(['runtime.ack', 'runtime.publish', 'runtime.request']);
-
-export function isLogged(name: string): boolean {
-  return !READS.has(name) && !UNLOGGED.has(name);
 }
 
 export interface ApiCall {
@@ -174,7 +115,7 @@ export function openApi(requests: readonly RequestDescription[]): unknown {
       },
     },
   });
-  const paths = requests.map(({ name, type, params }) => {
+  const paths = requests.map(({ name, type, access, params }) => {
     const content = { 'application/json': { schema: params } };
     const get = {
       operationId: `get ${name}`,
@@ -182,7 +123,7 @@ export function openApi(requests: readonly RequestDescription[]): unknown {
       responses: answers(type),
     };
     const post = { operationId: name, requestBody: { content }, responses: answers(type) };
-    return [`/api/${name}`, READS.has(name) ? { get, post } : { post }];
+    return [`/api/${name}`, access === 'read' ? { get, post } : { post }];
   });
   return {
     openapi: '3.1.0',

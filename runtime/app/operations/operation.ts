@@ -1,0 +1,69 @@
+/** What an entry in the table of operations declares. There are three kinds: a read, a change, and a feed. */
+
+import type { Observable } from 'rxjs';
+import type { Fields, ValuesOf } from '../../../core/kit/fields.ts';
+import type { Pipelines } from '../../events/pipeline/pipelines.ts';
+import type { RuntimeStatus } from '../runtime-status.ts';
+
+/** What operations run on: a runtime, or the pipelines of a test. */
+export interface OperationHost {
+  readonly pipelines: Pipelines;
+  status(): Promise<RuntimeStatus>;
+}
+
+/** A parameter that may be undefined can be left out. */
+type Params<Shape extends Fields, Values = ValuesOf<Shape>> = Partial<Values> & {
+  readonly [Name in keyof Values as undefined extends Values[Name] ? never : Name]: Values[Name];
+};
+
+export interface Operation<Input, Result> {
+  /** They check what comes from other processes. Calls in this process skip them, so `run` checks its own limits. */
+  readonly params: Fields;
+  readonly access: 'read' | 'change';
+  /**
+   * What a remote call does during a stop.
+   * - `runs`: the stopping process responds.
+   * - `waits`: it is left to the next process, unless it may come from a handler that the stop waits for.
+   * - `repeats`: it waits too. Running it twice is harmless, so it is sent again if a stop or a crash interrupts it.
+   */
+  readonly inStop: 'runs' | 'waits' | 'repeats';
+  /** Whether a remote call first waits for its client's earlier publishes, so that it covers their events. */
+  readonly followsPublishes?: boolean;
+  /** The result is JSON. The signal is aborted when a remote caller has gone. */
+  run(params: Input, host: OperationHost, signal?: AbortSignal): Result | Promise<Result>;
+}
+
+/** An observable that changes nothing. A remote subscription continues with the next process. */
+export interface Feed<Input, Item> {
+  readonly params: Fields;
+  /** Names a subscription in the log. */
+  subject(params: Input): string;
+  /** Throw for wrong parameters before you return: a remote client retries later errors. */
+  run(params: Input, host: OperationHost): Observable<Item>;
+  /**
+   * The parameters that continue after an item. Without it, the feed must begin with its current value, which a client that
+   * reconnects emits only if it has changed.
+   */
+  resume?(params: Input, last: Item): Input;
+}
+
+export function read<Shape extends Fields, Result>(
+  params: Shape,
+  run: Operation<Params<Shape>, Result>['run'],
+): Operation<Params<Shape>, Result> {
+  return { params, access: 'read', inStop: 'runs', run };
+}
+
+export function change<Shape extends Fields, Result>(
+  params: Shape,
+  rules: Omit<Operation<Params<Shape>, Result>, 'params' | 'access'>,
+): Operation<Params<Shape>, Result> {
+  return { params, access: 'change', ...rules };
+}
+
+export function feed<Shape extends Fields, Item>(
+  params: Shape,
+  rules: Omit<Feed<Params<Shape>, Item>, 'params'>,
+): Feed<Params<Shape>, Item> {
+  return { params, ...rules };
+}

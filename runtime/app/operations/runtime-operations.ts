@@ -1,0 +1,235 @@
+/**
+ * The public methods that every kind of runtime has. Each turns its arguments into an operation of table.ts. A subclass decides only
+ * where operations run: in this process, in another one, or on a test's clock.
+ */
+
+import type { Observable } from 'rxjs';
+import type { DeadLetter } from '../../../core/events/contracts.ts';
+import { checkKeys, type EraseOptions, type EraseResult } from '../../../core/events/erase/erase-plan.ts';
+import type { RequestOptions } from '../../../core/events/results/reply.ts';
+import { type CancelSelection, checkSelection } from '../../../core/events/scheduling/cancel-marks.ts';
+import type { KeyChange } from '../../../core/events/state/key-record.ts';
+import { type SetStateOptions, stateChangeOf } from '../../../core/events/state/set-state.ts';
+import type { KeyEntry, StatesOptions } from '../../../core/events/state/state-pages.ts';
+import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
+import type { EventInitOf, ReplyOf, TopicRef } from '../../../core/hooks/topic-definition.ts';
+import type { RedriveOptions } from '../../events/pipeline/dead-letters/redrive.ts';
+import type { TimelineOptions } from '../../events/pipeline/keys/timelines.ts';
+import { listStates } from '../../events/pipeline/state/list-states.ts';
+import type { PipelineStatus, PipelinesStatus } from '../../events/pipeline/status/pipeline-status.ts';
+import type { RuntimeStatus } from '../runtime-status.ts';
+import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from './table.ts';
+
+/** What the results of `start`, `connectRuntime`, `joinRuntime` and `testTopology` share. Code that takes this type works with each. */
+export interface RuntimeOperations extends Pick<Operations, keyof Operations> {}
+
+export abstract class Operations {
+  /** @internal */
+  protected abstract perform<Name extends OperationName>(name: Name, params: ParamsOf<Name>): Promise<ResultOf<Name>>;
+
+  /** @internal */
+  protected abstract observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>): Observable<ItemOf<Name>>;
+
+  /** Publishes one or more events, and resolves once the topic has accepted them. */
+  abstract publish<Topic extends TopicRef>(
+    topic: Topic,
+    events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
+  ): Promise<void>;
+
+  /** Publishes one event, and resolves with the handler's `reply` once it is committed. */
+  abstract request<Topic extends TopicRef>(
+    topic: Topic,
+    event: EventInitOf<Topic>,
+    options?: RequestOptions,
+  ): Promise<ReplyOf<Topic>>;
+
+  /** The status of the process. A test topology returns only the part about pipelines; `statusOf` has one shape everywhere. */
+  abstract status(): Promise<RuntimeStatus> | PipelinesStatus;
+
+  /**
+   * The last 1000 dead letters of one pipeline or of each pipeline, oldest first, without redriven and discarded ones.
+   * @throws RangeError for an unknown pipeline
+   */
+  abstract deadLetters(pipeline?: string): Promise<readonly DeadLetter[]> | readonly DeadLetter[];
+
+  /** Releases what this object has opened. Idempotent. */
+  abstract close(): Promise<void>;
+
+  /**
+   * The state and the counts of one pipeline.
+   * @throws RangeError for an unknown pipeline
+   *
+   * @example
+   * await topology.publish('orders', { type: 'order' });
+   * (await topology.statusOf('ship')).handled; // → 1
+   */
+  async statusOf(pipeline: string): Promise<PipelineStatus> {
+    return await this.perform('statusOf', { pipeline });
+  }
+
+  /**
+   * Stops taking new events; running handlers finish. Resolves once the pause is stored: it lasts through restarts, until `resume`.
+   * @throws RangeError for an unknown pipeline
+   *
+   * @example
+   * await topology.pause('ship');
+   * (await topology.statusOf('ship')).state; // → 'paused'
+   */
+  async pause(pipeline: string): Promise<void> {
+    await this.perform('pause', { pipeline });
+  }
+
+  /**
+   * Resumes a paused or drained pipeline, and resolves once that is stored.
+   * @throws RangeError for an unknown pipeline, and during a move
+   *
+   * @example
+   * await topology.pause('ship');
+   * await topology.publish('orders', { type: 'order' });
+   * await topology.resume('ship');
+   * topology.events('shipped').length; // → 1
+   */
+  async resume(pipeline: string): Promise<void> {
+    await this.perform('resume', { pipeline });
+  }
+
+  /**
+   * Sends a pipeline's dead letters to it again, as `threadkeeper events dlq redrive` does.
+   * @returns how many were sent
+   *
+   * @example
+   * topology.fail('ship', { at: 'handler', times: 3 });
+   * await topology.publish('orders', [{ type: 'order' }]);
+   * await topology.advance(1000);
+   * await topology.redrive('ship'); // → 1
+   * topology.events('shipped').length; // → 1
+   */
+  async redrive(
+    pipeline: string,
+    options: Pick<RedriveOptions, 'filter' | 'limit' | 'perSecond' | 'to' | 'edited'> = {},
+  ): Promise<number> {
+    return (await this.perform('redrive', { ...options, pipeline })).redriven;
+  }
+
+  /**
+   * Cancels a key's events that were stored before this call, or only those with an `id`. A running one has its signal
+   * aborted and its result discarded, and the others never start. Timers are not affected. Resolves once that is durable.
+   * @returns how many events the pipeline held. Those that it has not read yet are cancelled too, but not counted.
+   * @throws RangeError for an unknown pipeline
+   *
+   * @example
+   * topology.fail('ship', { at: 'handler' });
+   * await topology.publish('orders', [{ type: 'order', partitionkey: 'ada' }]);
+   * await topology.cancel('ship', { key: 'ada' }); // → 1
+   * await topology.advance(1000);
+   * topology.events('shipped'); // → []
+   */
+  async cancel(pipeline: string, { key, id }: CancelSelection): Promise<number> {
+    checkSelection({ key, id });
+    return await this.perform('cancel', { pipeline, key, id });
+  }
+
+  /**
+   * Returns a key's committed state, or undefined if it has none. Any process that runs the pipeline can read any key.
+   * @throws RangeError for an unknown pipeline, or one whose handler has no state
+   *
+   * @example
+   * import { defineHandler } from 'threadkeeper/plugin';
+   * const use = defineHandler({ name: 'count', state: true, create: () => ({ handle: (_, { state = 0 }) => ({ state: state + 1 }) }) });
+   * const counting = await testTopology({ pipelines: [{ name: 'visits', topic: 'visits', handler: { use } }] });
+   * await counting.publish('visits', [{ type: 'visit', partitionkey: 'ada' }]);
+   * await counting.stateOf('visits', 'ada'); // → 1
+   * await counting.close();
+   */
+  async stateOf<State = unknown>(pipeline: string, key: string): Promise<State | undefined> {
+    // `State` is not checked: it is the caller's claim about the JSON that the handler returned.
+    return (await this.perform('stateOf', { pipeline, key })) as State | undefined;
+  }
+
+  /**
+   * Emits a key's current state, then each committed change. Cold. Continues across reloads, and completes when the
+   * pipeline is removed or closed. A remote one reconnects instead, and then emits the current state if it has changed.
+   * @throws RangeError for an unknown pipeline, or one whose handler has no state
+   *
+   * @example
+   * import { defineHandler } from 'threadkeeper/plugin';
+   * const use = defineHandler({ name: 'idle', state: true, create: () => ({ handle: () => {} }) });
+   * const idle = await testTopology({ pipelines: [{ name: 'visits', topic: 'visits', handler: { use } }] });
+   * await idle.setState('visits', 'ada', { state: 7 });
+   * await new Promise((resolve) => idle.stateOf$('visits', 'ada').subscribe(resolve)); // → 7
+   * await idle.close();
+   */
+  stateOf$<State = unknown>(pipeline: string, key: string): Observable<State | undefined> {
+    return this.observe('stateChanges', { pipeline, key }) as Observable<State | undefined>;
+  }
+
+  /**
+   * Lists a pipeline's keys with their committed state and timers, in key order. It reads one page at a time, so it is not
+   * a snapshot: a key that changes meanwhile appears with either state.
+   * @throws RangeError for an unknown pipeline, or one whose handler has no state
+   *
+   * @example
+   * import { defineHandler } from 'threadkeeper/plugin';
+   * const use = defineHandler({ name: 'idle', state: true, create: () => ({ handle: () => {} }) });
+   * const idle = await testTopology({ pipelines: [{ name: 'visits', topic: 'visits', handler: { use } }] });
+   * await idle.setState('visits', 'ada', { state: 7 });
+   * const keys = [];
+   * for await (const { key } of idle.states('visits')) keys.push(key);
+   * keys; // → ['ada']
+   * await idle.close();
+   */
+  states<State = unknown>(pipeline: string, options: StatesOptions = {}): AsyncIterable<KeyEntry<State>> {
+    return listStates((request) => this.perform('states', { pipeline, ...request }), options);
+  }
+
+  /**
+   * Changes a key's state or timers, as a handler's result would, and resolves after the commit. It runs in the key's order,
+   * but passes events that are parked or wait for a retry.
+   * @throws RequestError with `conflict` if the state differs from `ifState`, or with `failed` if the change is invalid or
+   * does not match the schema; RangeError for a pipeline that is unknown, paused or has no state
+   *
+   * @example
+   * import { defineHandler } from 'threadkeeper/plugin';
+   * const use = defineHandler({ name: 'idle', state: true, create: () => ({ handle: () => {} }) });
+   * const idle = await testTopology({ pipelines: [{ name: 'visits', topic: 'visits', handler: { use } }] });
+   * await idle.setState('visits', 'ada', { state: 7 });
+   * await idle.stateOf('visits', 'ada'); // → 7
+   * await idle.close();
+   */
+  async setState(pipeline: string, key: string, change: KeyChange, options: SetStateOptions = {}): Promise<void> {
+    await this.perform('setState', { pipeline, key, ...stateChangeOf(key, change, options) });
+  }
+
+  /**
+   * Returns what happened to a key in all pipelines, oldest first, followed by its unfinished events. Entries are recorded
+   * while `timeline.keepMs` is set.
+   * @throws RangeError for an unknown pipeline, or an invalid limit or cursor
+   *
+   * @example
+   * const pipelines = [{ name: 'visits', topic: 'visits', handler: () => {} }];
+   * const recording = await testTopology({ pipelines, timeline: { keepMs: 60_000 } });
+   * await recording.publish('visits', [{ type: 'visit', partitionkey: 'ada' }]);
+   * (await recording.timeline('ada')).map(({ outcome }) => outcome); // → ['handled']
+   * await recording.close();
+   */
+  async timeline(key: string, options: TimelineOptions = {}): Promise<readonly TimelineEntry[]> {
+    return await this.perform('timeline', { ...options, key });
+  }
+
+  /**
+   * Erases keys permanently: their state, timers, waiting events, dead letters, replies, timeline and operators' entries, and their
+   * events in the local topics that the pipelines read. When it resolves, no file of the data directory has them, except where the
+   * result's `left` says so. Events that are published later start afresh. After a crash, the next start finishes it.
+   * @throws RangeError for an unknown pipeline or topic; Error during a redrive or a move
+   *
+   * @example
+   * topology.fail('ship', { at: 'handler', times: 3 });
+   * await topology.publish('orders', [{ type: 'order', partitionkey: 'ada' }]);
+   * await topology.advance(1000);
+   * await topology.erase('ada');
+   * topology.deadLetters('ship'); // → []
+   */
+  async erase(keys: string | readonly string[], options: EraseOptions = {}): Promise<EraseResult> {
+    return await this.perform('erase', { ...options, keys: checkKeys(keys) });
+  }
+}

@@ -1,0 +1,143 @@
+/**
+ * The table of operations. Each entry gives the route `runtime.<name>` with its access rules, the remote call, and the types for
+ * the command line. Its public method is in runtime-operations.ts.
+ *
+ * Clients load this file, so it imports only types from the pipelines. A process refuses parameters that it does not know, and a
+ * guest may be newer than its owner: send a new parameter only if the caller has set it.
+ */
+
+import type { KeyChange } from '../../../core/events/state/key-record.ts';
+import { PAGE_KEYS_MAX } from '../../../core/events/state/state-pages.ts';
+import { flag, json, list, number, optional, text, textLike } from '../../../core/kit/fields.ts';
+import { change, type Feed, feed, type Operation, read } from './operation.ts';
+import { eventInit, given, letterFilter, letterLimit, maybe } from './param-fields.ts';
+
+const pipeline = text();
+const key = text();
+const page = {
+  prefix: textLike({ expected: 'a string', pattern: /^/, otherwise: '' }),
+  after: optional(text()),
+  limit: number({ min: 1, max: PAGE_KEYS_MAX, whole: true, otherwise: 100 }),
+};
+export const STATE_CHANGE = { key, state: maybe(json()), timers: maybe(json()), ifState: maybe(json()) };
+
+const operations = {
+  /** Responds once the pipelines run. */
+  hello: read({}, () => undefined),
+
+  status: read({}, (_, host) => host.status()),
+
+  statusOf: read({ pipeline }, ({ pipeline }, { pipelines }) => {
+    const all = pipelines.status().pipelines;
+    const found = all.find(({ name }) => name === pipeline);
+    if (found !== undefined) return found;
+    const names = all.map(({ name }) => name).join(', ') || 'none';
+    throw new RangeError(`there is no pipeline ${pipeline} (pipelines: ${names})`);
+  }),
+
+  pause: change({ pipeline }, { inStop: 'repeats', run: ({ pipeline }, { pipelines }) => pipelines.pause(pipeline) }),
+
+  resume: change(
+    { pipeline },
+    {
+      inStop: 'repeats',
+      run({ pipeline }, { pipelines }) {
+        if (pipelines.heldFor !== null) throw new RangeError(pipelines.heldFor);
+        return pipelines.resume(pipeline);
+      },
+    },
+  ),
+
+  deadLetters: read({ pipeline: maybe(pipeline) }, ({ pipeline }, { pipelines }) => pipelines.deadLetters(pipeline)),
+
+  redrive: change(
+    {
+      pipeline,
+      filter: maybe(letterFilter),
+      dryRun: maybe(flag(false)),
+      perSecond: maybe(optional(number({ min: 0.001 }))),
+      limit: maybe(optional(letterLimit)),
+      to: maybe(optional(text())),
+      edited: maybe(optional(eventInit)),
+    },
+    {
+      inStop: 'waits',
+      async run({ pipeline, ...options }, { pipelines }, signal) {
+        const { letters: _, ...report } = await pipelines.redrive({ pipeline, ...given({ ...options, signal }) });
+        return report;
+      },
+    },
+  ),
+
+  /** Without `key`: the events with this `id` that have no key. */
+  cancel: change(
+    { pipeline, key: optional(key), id: maybe(text()) },
+    {
+      inStop: 'waits',
+      followsPublishes: true,
+      run: ({ pipeline, ...selection }, { pipelines }) => pipelines.cancel(pipeline, selection),
+    },
+  ),
+
+  stateOf: read({ pipeline, key }, ({ pipeline, key }, { pipelines }) => pipelines.keysOf(pipeline).stateOf(key)),
+
+  states: read({ pipeline, ...page }, ({ pipeline, ...request }, { pipelines }) =>
+    pipelines.keysOf(pipeline).entries(request),
+  ),
+
+  setState: change(
+    { pipeline, ...STATE_CHANGE },
+    {
+      inStop: 'waits',
+      // `setState` checks the change.
+      run: ({ pipeline, key, ifState, ...wanted }, { pipelines }) =>
+        pipelines.setState(pipeline, key, wanted as KeyChange, { ifState }),
+    },
+  ),
+
+  timeline: read(
+    { key, limit: maybe(number()), before: maybe(text()), pipeline: maybe(pipeline) },
+    ({ key, ...options }, { pipelines }) => pipelines.timeline(key, options),
+  ),
+
+  erase: change(
+    {
+      keys: list(key),
+      pipelines: maybe(optional(list(pipeline))),
+      topics: maybe(list(text())),
+      dryRun: maybe(flag(false)),
+    },
+    {
+      inStop: 'repeats',
+      followsPublishes: true,
+      run: ({ keys, ...options }, { pipelines }) => pipelines.erase(keys, given(options)),
+    },
+  ),
+};
+
+const feeds = {
+  stateChanges: feed(
+    { pipeline, key },
+    {
+      subject: ({ pipeline }) => `state of pipeline ${pipeline}`,
+      run: ({ pipeline, key }, { pipelines }) => pipelines.keysOf(pipeline).stateOf$(key),
+    },
+  ),
+};
+
+export type OperationName = keyof typeof operations;
+export type FeedName = keyof typeof feeds;
+export type ParamsOf<Name extends OperationName | FeedName> = Parameters<
+  (typeof operations & typeof feeds)[Name]['run']
+>[0];
+export type ResultOf<Name extends OperationName> =
+  (typeof operations)[Name] extends Operation<infer _, infer Result> ? Result : never;
+export type ItemOf<Name extends FeedName> = (typeof feeds)[Name] extends Feed<infer _, infer Item> ? Item : never;
+
+// With these types, `OPERATIONS[name].run(params)` is checked for a generic name too.
+export const OPERATIONS: { readonly [Name in OperationName]: Operation<ParamsOf<Name>, ResultOf<Name>> } = operations;
+export const FEEDS: { readonly [Name in FeedName]: Feed<ParamsOf<Name>, ItemOf<Name>> } = feeds;
+
+export function routeOf(name: string): string {
+  return `runtime.${name}`;
+}

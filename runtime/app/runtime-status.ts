@@ -1,0 +1,37 @@
+/** What `status` reports of a running process. */
+
+import type { Mismatch } from '../../core/events/plan/mismatches.ts';
+import type { PluginHealth } from '../../core/hooks/plugin-hooks.ts';
+import type { BackupStatus, DamagedPartition } from '../ensemble/admin/metrics/runtime-report.ts';
+import type { SupervisedReplica } from '../ensemble/replica/supervised-replica.ts';
+import type { ReplicaStatus } from '../ensemble/replica/thread-messages.ts';
+import type { PipelinesStatus } from '../events/pipeline/status/pipeline-status.ts';
+import type { Connection } from './connection.ts';
+import type { ProcessStatus } from './processes/process-reports.ts';
+
+/** A replica's ports. Null means not configured or not currently open. */
+export interface ReplicaPorts
+  extends Pick<SupervisedReplica, 'clientPort' | 'secureClientPort' | 'adminPort' | 'metricsPort'> {
+  readonly kafkaPort: number | null;
+}
+
+/** The status of a runtime's replicas and pipelines, as plain data. */
+export interface RuntimeStatus {
+  /** The connection to an external ensemble. Absent if the replicas run in this process. */
+  readonly connection?: Connection;
+  readonly replicas: readonly (ReplicaStatus & ReplicaPorts)[];
+  readonly pipelines: PipelinesStatus;
+  /**
+   * With an external ensemble: all processes with the same configuration, including this one. Empty while the ensemble
+   * is unreachable.
+   */
+  readonly processes?: readonly ProcessStatus[];
+  /** Partitions that are stopped or have lost offsets. Absent if there are none. */
+  readonly damaged?: readonly DamagedPartition[];
+  /** What removed or changed pipelines have left behind. Absent if nothing. */
+  readonly leftBehind?: readonly Mismatch[];
+  /** The continuous backup. Absent without `ensemble.backup`. */
+  readonly backup?: BackupStatus;
+  /** The health of plugins that report it. */
+  readonly plugins: readonly PluginHealth[];
+}
