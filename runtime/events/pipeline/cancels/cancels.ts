@@ -53,7 +53,7 @@ export class Cancels {
   async ends(): Promise<TopicEnds> {
     const { intake } = this.#options;
     const { subscription, topic } = intake;
-    if (subscription.offsetsOf === undefined)
+    if (!subscription.hasOffsets)
       throw new RangeError(`the propagator of topic ${topic.name} has no offsetsOf, which cancel needs`);
     await intake.loaded();
     // Another process may have redriven events.
@@ -64,8 +64,8 @@ export class Cancels {
       if (end === null) throw new Error(`nothing was cancelled, because topic ${topic.name} cannot be reached`);
       return { topicId: end.topicId, ends: { ...end.offsets } };
     }
-    const offsets = await Promise.all(this.#partitions.map(async (one) => await subscription.offsetsOf?.(one)));
-    return { topicId: offsets[0]?.topicId, ends: { ...offsets.map((one) => one?.end ?? 0) } };
+    const offsets = await Promise.all(this.#partitions.map(async (one) => await subscription.offsetsOf(one)));
+    return { topicId: offsets[0]?.topicId, ends: { ...offsets.map((one) => one.end) } };
   }
 
   /**
@@ -126,15 +126,16 @@ export class Cancels {
   async #sweep(): Promise<void> {
     const { intake, isRunning } = this.#options;
     const { subscription, scheduler } = intake;
-    const owned = [...(subscription.assignments?.().keys() ?? this.#partitions)];
+    if (!subscription.hasOffsets) return;
+    const owned = subscription.hasAssignments ? [...subscription.assignments().keys()] : this.#partitions;
     const stillOwns = intake.stillOwns(owned);
-    const offsets = await Promise.all(owned.map(async (one) => [one, await subscription.offsetsOf?.(one)] as const));
+    const offsets = await Promise.all(owned.map(async (one) => [one, await subscription.offsetsOf(one)] as const));
     if (!isRunning() || !stillOwns() || !intake.isUpToDate) return;
     if (!intake.store.mirror.isReady) return;
     const isPassed = ({ ends, topic, topicId = '' }: CancelMark): boolean =>
       offsets.every(([partition, now]) => {
-        const hasMoved = topic !== intake.topic.name || now?.topicId?.endsWith(topicId) === false;
-        return now !== undefined && now.unsettled >= (hasMoved ? now.end : (ends[partition] ?? 0));
+        const hasMoved = topic !== intake.topic.name || now.topicId?.endsWith(topicId) === false;
+        return now.unsettled >= (hasMoved ? now.end : (ends[partition] ?? 0));
       });
     const unfinished = new Set([...scheduler.cancelled].map(({ delivery }) => delivery.key));
     const over = scheduler.marks.all().filter((mark) => !unfinished.has(mark.key) && isPassed(mark));
@@ -157,7 +158,7 @@ export class Cancels {
   }
 
   get #partitions(): readonly number[] {
-    return Array.from({ length: this.#options.intake.topic.propagator.partitionCount?.() ?? 0 }, (_, index) => index);
+    return Array.from({ length: this.#options.intake.topic.propagator.partitionCount() ?? 0 }, (_, index) => index);
   }
 }
 

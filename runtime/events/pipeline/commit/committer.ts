@@ -268,7 +268,7 @@ export class Committer implements Commits {
     // If there is nothing else to commit, the propagator may commit offsets in its own, cheaper way.
     const hasEffects =
       znodes.length > 0 || publishes.length > 0 || (isStored && kind === 'durable') || group.some(hasReplies);
-    const hasOffsets = hasEffects && intake.subscription.progress !== undefined;
+    const hasOffsets = hasEffects && intake.subscription.isTransactional;
     const [settles, guards] = hasOffsets ? [draft.settles, draft.guards] : [[], new Set<number>()];
     for (const commit of hasOffsets ? group : []) {
       for (const partition of batchOf(commit)?.staged?.partitions ?? []) guards.add(partition);

@@ -120,7 +120,7 @@ export class IndexMoves {
         scheduler.index.onNotStored(event, cut.has(event.queue) ? 'never' : 'later');
         continue;
       }
-      const encoded = store.encode(one, subscription.seekOf?.(event.partition) ?? 0);
+      const encoded = store.encode(one, subscription.seekOf(event.partition));
       if (typeof encoded === 'string') {
         if (event.queue !== null) cut.add(event.queue);
         scheduler.index.onNotStored(event, 'never');

@@ -15,9 +15,9 @@ import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { deadLetterIn } from '../../../../core/events/results/dead-letter.ts';
 import { checkFilter, matches, type RedriveFilter } from '../../../../core/events/results/redrive.ts';
 import { TokenBucket } from '../../../../core/events/scheduling/handling-limits.ts';
-import type { Subscription } from '../../../../core/hooks/steps.ts';
 import { withAnySignal } from '../../../kit/shared-abort.ts';
 import type { TransactionWriter } from '../effects/transaction-writer.ts';
+import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
 import type { Topic } from '../topics/topic.ts';
 import type { DeadLetters } from './dead-letters.ts';
 import { Resender, type ResendParts } from './resend.ts';
@@ -73,7 +73,7 @@ interface RedriveParts extends ResendParts {
   /** For an erase: only the letters of these keys match, and they are settled without writing anything. */
   readonly erased?: ReadonlySet<string | null> | undefined;
   /** Creates the writer for transactions that settle the subscription's deliveries. */
-  readonly writer: (subscription: Subscription | null) => TransactionWriter;
+  readonly writer: (subscription: CompleteSubscription | null) => TransactionWriter;
 }
 
 /** A matching letter, and where it was found. */
@@ -120,11 +120,11 @@ class Redrive {
     const subscription = topic.propagator.subscribe(`${this.#parts.storedName}.redrive`, 'start');
     const writer = this.#parts.writer(subscription);
     try {
-      if (subscription.joined !== undefined && (await this.#within(JOIN_MS, subscription.joined())) === null) {
+      if ((await this.#within(JOIN_MS, subscription.joined())) === null) {
         throw new Error(`could not join the group that reads topic ${topic.name} within ${JOIN_MS} ms: try again`);
       }
-      const total = await subscription.lag?.();
-      if (total === undefined) throw new Error(`topic ${topic.name} cannot report how many dead letters it holds`);
+      const total = await subscription.lag();
+      if (total === null) throw new Error(`topic ${topic.name} cannot report how many dead letters it holds`);
       while (this.#counts.examined < total && !this.#isFull && (await this.#hasMore(subscription))) {
         const deliveries = await this.#within(
           QUIET_MS,
@@ -141,9 +141,9 @@ class Redrive {
   }
 
   /** The lag counts ends of transactions as well, until they are passed: without this check, the last pull would wait for letters. */
-  async #hasMore(subscription: Subscription): Promise<boolean> {
+  async #hasMore(subscription: CompleteSubscription): Promise<boolean> {
     const unsettled = this.#counts.examined - this.#counts.redriven;
-    return ((await subscription.lag?.()) ?? 0) > unsettled;
+    return ((await subscription.lag()) ?? 0) > unsettled;
   }
 
   /** Null if nothing arrives in time. What is still awaited then ends with the subscription. */
@@ -192,7 +192,7 @@ class Redrive {
 
   async #send(
     found: readonly MatchedLetter[],
-    group: { readonly subscription: Subscription | null; readonly writer: TransactionWriter },
+    group: { readonly subscription: CompleteSubscription | null; readonly writer: TransactionWriter },
   ): Promise<void> {
     for (let at = 0; at < found.length; ) {
       const slice = found.slice(at, at + (await this.#allowed(Math.min(this.#resender.batchMax, found.length - at))));

@@ -11,11 +11,11 @@ import { type CloudEvent, EventFormatError, type EventInit, keyOf } from '../../
 import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
 import { discardOf, markedFor, redrivenEvent } from '../../../../core/events/results/redrive.ts';
 import { timerIn } from '../../../../core/events/state/key-record.ts';
-import type { Subscription } from '../../../../core/hooks/steps.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { TopicEvents } from '../effects/transaction.ts';
 import type { TransactionWriter } from '../effects/transaction-writer.ts';
 import type { Intake, StoreView } from '../intake/intake.ts';
+import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
 import type { Encoded } from '../state/pipeline-store.ts';
 import type { Topic } from '../topics/topic.ts';
 import type { Topics } from '../topics/topics.ts';
@@ -42,7 +42,7 @@ export interface ResendParts {
 
 interface Settling {
   /** The group that reads the dead letters, and their deliveries. Null and empty if they come from memory. */
-  readonly subscription: Subscription | null;
+  readonly subscription: CompleteSubscription | null;
   readonly settles: readonly Delivery[];
   readonly writer: TransactionWriter;
 }
@@ -90,7 +90,7 @@ export class Resender {
       else await topic.publish([event], signal);
     }
     const records = waiting.flatMap((one) => one.records);
-    const isJoint = publishes.length + records.length > 0 && subscription?.progress !== undefined;
+    const isJoint = publishes.length + records.length > 0 && subscription?.isTransactional === true;
     const write = (stored: readonly TopicEvents[]): Promise<void> => {
       const notice = stored.map(
         ({ events }) => ({ type: 'put', path: redrivesPath(storedName), data: events[0]?.id ?? '' }) as const,
@@ -179,7 +179,7 @@ export class Resender {
 /** Where the key's next events and its state are. That is not where it failed if the topic has grown, or the key was edited. */
 function partitionFor(event: CloudEvent, letter: DeadLetter, topic: Topic): number {
   const key = keyOf(event);
-  const known = topic.propagator.partitionCount?.() ?? null;
+  const known = topic.propagator.partitionCount();
   const count = Math.max(1, known ?? (letter.partition ?? 0) + 1);
   const ofKey = key === null ? 0 : partitionOfKey(key, count);
   if (letter.topic !== topic.name || letter.partition === null || letter.partition >= count) return ofKey;

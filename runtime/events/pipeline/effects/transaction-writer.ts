@@ -7,11 +7,11 @@
 
 import type { ZnodeEffect } from '../../../../core/events/contracts.ts';
 import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
-import type { Subscription } from '../../../../core/hooks/steps.ts';
 import { SerialQueue } from '../../../kit/serial-queue.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { Znodes } from '../../shared/znodes.ts';
+import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
 import { foldEffects } from './effect-plan.ts';
 import { MarkedTransaction, type TransactionGround } from './marked-transaction.ts';
 import { NO_WRITES, openPart, type TopicWrites } from './transaction.ts';
@@ -25,7 +25,7 @@ interface TransactionWriterOptions {
   readonly frameBytesMax: number;
   readonly seams: Seams;
   /** The subscription whose offsets are committed in the transactions. Default null. */
-  readonly subscription?: Subscription | null;
+  readonly subscription?: CompleteSubscription | null;
   /** See `openPart`. Default null. */
   readonly fence?: (() => ZnodeOp) | null;
   /** Path of the marker. Each writer needs its own. Default: the pipeline's. */
@@ -34,7 +34,7 @@ interface TransactionWriterOptions {
 
 export class TransactionWriter {
   readonly #run: string;
-  readonly #subscription: Subscription | null;
+  readonly #subscription: CompleteSubscription | null;
   readonly #fence: (() => ZnodeOp) | null;
   readonly #ground: TransactionGround;
   readonly #closing = sharedAbort();

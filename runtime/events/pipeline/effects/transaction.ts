@@ -10,7 +10,8 @@ import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import type { ZnodeOp } from '../../../../core/events/results/znode-op.ts';
-import type { Subscription, TransactionPart } from '../../../../core/hooks/steps.ts';
+import type { TransactionPart } from '../../../../core/hooks/steps.ts';
+import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
 
 /** A topic whose propagator can prepare. */
 interface PreparingTopic {
@@ -43,7 +44,7 @@ export const NO_WRITES: TopicWrites = Object.freeze({ publishes: [], settles: []
 
 interface PartRequest {
   readonly writes: TopicWrites;
-  readonly subscription: Subscription | null;
+  readonly subscription: CompleteSubscription | null;
   /** An op that fails once another process may do the same work; throws a FencedError when that is known. Default: none. */
   readonly fence?: (() => ZnodeOp) | null;
   readonly signal: AbortSignal;
@@ -56,7 +57,7 @@ export async function openPart({ writes, subscription, fence = null, signal }: P
   rejectDuplicates(settles);
   try {
     for (const { topic, events } of byTopic(publishes)) parts.push(await topic.prepare(events, signal));
-    if (settles.length + guards.length > 0 && subscription?.progress !== undefined) {
+    if (settles.length + guards.length > 0 && subscription?.isTransactional === true) {
       parts.push(await subscription.progress(settles, guards));
     }
     if (isCurrent?.() === false) throw new FencedError('a partition has moved');

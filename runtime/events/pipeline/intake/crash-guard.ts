@@ -20,9 +20,10 @@ import {
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
 import { timerIn } from '../../../../core/events/state/key-record.ts';
-import type { PartitionOffsets, Subscription } from '../../../../core/hooks/steps.ts';
+import type { PartitionOffsets } from '../../../../core/hooks/steps.ts';
 import { type Seams, systemTimer } from '../../shared/seams.ts';
 import { updateJson, type Znodes } from '../../shared/znodes.ts';
+import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
 
 /** A partition that takes longer to report its offsets is not watched in this run. */
 const OFFSETS_MS = 1000;
@@ -38,7 +39,7 @@ export interface CrashGuardPlace {
 }
 
 interface CrashGuardOptions extends CrashGuardPlace {
-  readonly subscription: Subscription;
+  readonly subscription: CompleteSubscription;
   readonly scheduler: Scheduler;
   readonly seams: Seams;
   readonly signal: AbortSignal;
@@ -284,8 +285,7 @@ export class CrashGuard {
     const { subscription, seams } = this.#options;
     const found = new Map<number, PartitionOffsets>();
     const ask = async (partition: number): Promise<void> => {
-      const offsets = await subscription.offsetsOf?.(partition);
-      if (offsets !== undefined) found.set(partition, offsets);
+      if (subscription.hasOffsets) found.set(partition, await subscription.offsetsOf(partition));
     };
     await within(OFFSETS_MS, Promise.allSettled(partitions.map(ask)), seams);
     return found;

@@ -7,15 +7,15 @@
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Timers } from '../../../../core/events/scheduling/timers.ts';
-import type { Subscription } from '../../../../core/hooks/steps.ts';
 import { backoffMs } from '../../../../core/kit/retry.ts';
 import type { Seams } from '../../shared/seams.ts';
+import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
 
 /** The pause before a partition is asked again doubles within these, while nothing is read. */
 const PAUSES = { delayMs: 10, maxDelayMs: 1000 };
 
 interface EndMarksOptions {
-  readonly subscription: Subscription;
+  readonly subscription: CompleteSubscription;
   readonly timers: Timers;
   /** Whether deliveries of the partition are pulled, and not in the scheduler yet. */
   readonly isArriving: (partition: number) => boolean;
@@ -76,7 +76,7 @@ export class EndMarks {
     const { subscription, timers, seams, signal, isArriving, stillOwns, onChange } = this.#options;
     if (this.#asking.has(partition)) return;
     const atMs = seams.clock.now();
-    if (subscription.offsetsOf === undefined) return timers.markEnd(partition, { atMs, end: 0 });
+    if (!subscription.hasOffsets) return timers.markEnd(partition, { atMs, end: 0 });
     const isOurs = stillOwns(partition);
     this.#asking.add(partition);
     try {

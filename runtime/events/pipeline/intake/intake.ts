@@ -19,10 +19,10 @@ import { takeRequest } from '../../../../core/events/results/reply.ts';
 import { CANCEL_NOTES } from '../../../../core/events/scheduling/cancel-marks.ts';
 import { Scheduler, type SchedulerSettings } from '../../../../core/events/scheduling/scheduler.ts';
 import type { Note, WaitingEvent } from '../../../../core/events/state/record-format.ts';
-import type { Subscription } from '../../../../core/hooks/steps.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { momentOf, type Seams } from '../../shared/seams.ts';
+import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
 import type { PipelineStore } from '../state/pipeline-store.ts';
 import type { Topic } from '../topics/topic.ts';
 import { CrashGuard, type CrashGuardPlace } from './crash-guard.ts';
@@ -42,7 +42,7 @@ interface IntakeOptions {
   /** The pipeline's stored name. */
   readonly pipeline: string;
   readonly topic: Topic;
-  readonly subscription: Subscription;
+  readonly subscription: CompleteSubscription;
   readonly store: PipelineStore;
   readonly crashes: CrashGuardPlace;
   /** Calls the listener when a process may have redriven dead letters. Null if no other process runs the pipeline. */
@@ -85,7 +85,7 @@ export type PartitionView = Pick<
 export class Intake {
   readonly scheduler = new Scheduler();
   readonly gate = new KeyGate();
-  readonly subscription: Subscription;
+  readonly subscription: CompleteSubscription;
   readonly store: PipelineStore;
   readonly feed: StoreFeed;
   readonly topic: Topic;
@@ -129,7 +129,7 @@ export class Intake {
       store,
       scheduler,
       partitionOf: (home) => this.partitionOf(home),
-      seekOf: (partition) => subscription.seekOf?.(partition) ?? 0,
+      seekOf: (partition) => subscription.seekOf(partition),
       roomBytes: () => this.storeRoom,
       seams,
     });
@@ -181,11 +181,11 @@ export class Intake {
 
   /** Why the topic cannot be read; null: it can. */
   get problem(): string | null {
-    return this.#pullProblem ?? this.subscription.problem?.() ?? this.topic.schema?.registry.problem ?? null;
+    return this.#pullProblem ?? this.subscription.problem() ?? this.topic.schema?.registry.problem ?? null;
   }
 
   get hasRoom(): boolean {
-    return this.#room > 0 && this.subscription.isFull?.() !== true;
+    return this.#room > 0 && !this.subscription.isFull();
   }
 
   /** Whether nothing will arrive unless the propagator gets more, or the sink makes room. */
@@ -200,8 +200,8 @@ export class Intake {
 
   /** Whether it has loaded all partitions of the topic. */
   get hasAllPartitions(): boolean {
-    if (this.subscription.assignments === undefined) return this.#wasLoaded;
-    return this.#loaded.size === this.topic.propagator.partitionCount?.();
+    if (!this.subscription.hasAssignments) return this.#wasLoaded;
+    return this.#loaded.size === this.topic.propagator.partitionCount();
   }
 
   /** The first sink starts the pulling. */
@@ -250,7 +250,7 @@ export class Intake {
       this.#mayHaveRedrives = true;
       void this.#load();
     };
-    for (const stop of [this.subscription.onAssigned?.(onAssigned), this.#options.onRedrives?.(onRedrives)]) {
+    for (const stop of [this.subscription.onAssigned(onAssigned), this.#options.onRedrives?.(onRedrives)]) {
       if (stop !== undefined) this.#stops.push(stop);
     }
     void this.#load();
@@ -261,8 +261,7 @@ export class Intake {
 
   /** Drops the partitions that were taken away or assigned again, by a seek for instance. */
   dropReassigned(): void {
-    const assignments = this.subscription.assignments?.();
-    if (assignments === undefined) return;
+    const assignments = this.subscription.assignments();
     for (const [partition, assignment] of this.#loaded) {
       if (assignments.get(partition) === assignment) continue;
       this.#loaded.delete(partition);
@@ -278,14 +277,14 @@ export class Intake {
   /** The loaded partition that runs the records which were stored for this one; null if this process has no such partition. */
   partitionOf(home: number, loaded: ReadonlyMap<number, number> = this.#loaded): number | null {
     if (loaded.has(home)) return home;
-    if (this.subscription.assignments === undefined) return this.#wasLoaded || loaded !== this.#loaded ? home : null;
-    const count = this.store.isShared ? null : (this.topic.propagator.partitionCount?.() ?? null);
+    if (!this.subscription.hasAssignments) return this.#wasLoaded || loaded !== this.#loaded ? home : null;
+    const count = this.store.isShared ? null : this.topic.propagator.partitionCount();
     const isMissing = count !== null && home >= count && !this.subscription.assignments().has(home);
     return isMissing && loaded.has(home % count) ? home % count : null;
   }
 
   #partitionOfKey(key: string): number | null {
-    const count = this.topic.propagator.partitionCount?.() ?? 1;
+    const count = this.topic.propagator.partitionCount() ?? 1;
     const partition = count > 1 ? partitionOfKey(key, count) : 0;
     return this.#loaded.has(partition) ? partition : null;
   }
@@ -306,8 +305,8 @@ export class Intake {
 
   /** The partitions that this member has. */
   get #partitions(): readonly number[] {
-    if (this.subscription.assignments !== undefined) return [...this.#loaded.keys()];
-    return Array.from({ length: this.topic.propagator.partitionCount?.() ?? 1 }, (_, partition) => partition);
+    if (this.subscription.hasAssignments) return [...this.#loaded.keys()];
+    return Array.from({ length: this.topic.propagator.partitionCount() ?? 1 }, (_, partition) => partition);
   }
 
   /**
@@ -316,7 +315,7 @@ export class Intake {
    */
   async dropUnread(keys: ReadonlySet<string>, ends: readonly number[] | null): Promise<void> {
     const asked = this.#partitions.map(async (partition) => {
-      const { next = 0, end = 0 } = (await this.subscription.offsetsOf?.(partition)) ?? {};
+      const { next = 0, end = 0 } = this.subscription.hasOffsets ? await this.subscription.offsetsOf(partition) : {};
       const isBehind = next < (ends?.[partition] ?? end) || this.#arriving.some((one) => one.partition === partition);
       return isBehind ? [[partition, ends?.[partition] ?? end] as const] : [];
     });
@@ -333,8 +332,8 @@ export class Intake {
   /** Null if all partitions are loaded; otherwise resolves once they were, or the intake has closed. Never rejects. */
   #load(): Promise<void> | null {
     this.dropReassigned();
-    const assignments = this.subscription.assignments?.();
-    const isComplete = assignments === undefined ? this.#wasLoaded : assignments.size === this.#loaded.size;
+    const { hasAssignments, assignments } = this.subscription;
+    const isComplete = hasAssignments ? assignments().size === this.#loaded.size : this.#wasLoaded;
     if (this.#loading !== null || this.#closing.signal.aborted || !this.isStarted) return this.#loading;
     if (isComplete && !this.#mayHaveRedrives && this.store.mirror.isReady) return null;
     this.loadingSinceMs = this.#options.seams.clock.elapsedMs();
@@ -353,26 +352,25 @@ export class Intake {
     const { signal } = this.#closing;
     // The partitions of one assignment arrive one by one, within a turn.
     await Promise.resolve();
-    const assigned = subscription.assignments?.();
-    const wanted = new Map([...(assigned ?? [])].filter(([partition]) => !this.#loaded.has(partition)));
+    const wanted = new Map([...subscription.assignments()].filter(([partition]) => !this.#loaded.has(partition)));
     // First, because what is published while the store loads is not left over from an earlier process.
     const offsets = guard?.offsetsOf([...wanted.keys()]);
     await store.mirror.catchUp('takeover');
     const stored = Object.keys(store.mirror.counts.partitions).map(Number);
-    const partitions = assigned === undefined ? stored : [...wanted.keys()];
+    const partitions = subscription.hasAssignments ? [...wanted.keys()] : stored;
     const oldestIn = (partition: number, nowMs: number): readonly string[] => this.feed.oldestIn(partition, nowMs);
     const leftovers = await guard?.recordStart(partitions, { offsets: await offsets, oldestIn }, this.settings);
     // Not inside `whenReady`, which would restore the waiting events again if `#takeMarks` finds damage.
     for (;;) {
       await store.mirror.whenReady(() => {});
       signal.throwIfAborted();
-      const arrived = new Map([...wanted].filter(([one, its]) => subscription.assignments?.().get(one) === its));
+      const arrived = new Map([...wanted].filter(([one, its]) => subscription.assignments().get(one) === its));
       const marks = store.notes(CANCEL_NOTES);
       const restore = this.feed.prepare((home) => this.partitionOf(home, arrived));
       if (!store.mirror.isReady) continue;
       this.#wasLoaded = true;
       for (const [partition, assignment] of arrived) this.#loaded.set(partition, assignment);
-      for (const partition of assigned === undefined ? stored : arrived.keys())
+      for (const partition of subscription.hasAssignments ? arrived.keys() : stored)
         guard?.watch(partition, leftovers?.get(partition));
       return this.#takeMarks(marks, restore);
     }
@@ -470,8 +468,8 @@ export class Intake {
 
   /** Without the deliveries whose partition was reassigned while they were on their way. */
   #stillAssigned(deliveries: readonly Delivery[]): readonly Delivery[] {
-    const assignments = this.subscription.assignments?.();
-    if (assignments === undefined) return deliveries;
+    if (!this.subscription.hasAssignments) return deliveries;
+    const assignments = this.subscription.assignments();
     return deliveries.filter(
       ({ partition, assignment }) => assignment === undefined || assignments.get(partition) === assignment,
     );

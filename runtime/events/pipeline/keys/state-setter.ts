@@ -52,7 +52,7 @@ export class StateSetter {
     this.#opening ??= this.#open().finally(() => (this.#opening = null));
     await this.#opening;
     const key = keyOf(event) ?? '';
-    const count = topic.propagator.partitionCount?.() ?? 1;
+    const count = topic.propagator.partitionCount() ?? 1;
     // The key's producer may place it differently.
     const home = await store.query(() => store.mirror.read((records) => records.key(key)?.partition, undefined));
     const partition = home !== undefined && home < count ? home : partitionOfKey(key, count);
@@ -68,7 +68,9 @@ export class StateSetter {
   async #open(): Promise<void> {
     const { intake, seams, signal } = this.#options;
     if (intake.store.kind === 'durable') await intake.store.topic.own.create();
-    while (intake.topic.propagator.partitionCount?.() === null) await seams.clock.wait(READ_LOOK_MS, signal);
+    const { propagator } = intake.topic;
+    while (propagator.hasPartitionCount && propagator.partitionCount() === null)
+      await seams.clock.wait(READ_LOOK_MS, signal);
     await intake.loaded();
   }
 
@@ -112,7 +114,7 @@ export class StateSetter {
   async #untilRead(partition: number): Promise<void> {
     const { intake, seams, signal } = this.#options;
     const { subscription } = intake;
-    if (subscription.offsetsOf === undefined || subscription.assignments?.().has(partition) === false) return;
+    if (!subscription.hasOffsets || (subscription.hasAssignments && !subscription.assignments().has(partition))) return;
     const deadlineMs = seams.clock.elapsedMs() + READ_WAIT_MS;
     let { next, end } = await subscription.offsetsOf(partition);
     while (next < end && intake.hasRoom && seams.clock.elapsedMs() < deadlineMs) {

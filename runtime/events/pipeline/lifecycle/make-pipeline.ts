@@ -12,7 +12,7 @@ import { deadLetterTopicOf } from '../../../../core/events/results/dead-letter.t
 import type { RequestOptions } from '../../../../core/events/results/reply.ts';
 import { CREDITS_PER_SLOT } from '../../../../core/events/scheduling/index-plan.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
-import type { BrokerGroups, EventLogAccess, StepContext, Subscription } from '../../../../core/hooks/steps.ts';
+import type { BrokerGroups, EventLogAccess, StepContext } from '../../../../core/hooks/steps.ts';
 import type { TreeAccess, WatchZnode } from '../../../../core/hooks/tree-access.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { merged } from '../../../../core/kit/merged.ts';
@@ -32,6 +32,7 @@ import { HandlerWatches } from '../handler/watches.ts';
 import type { CrashGuardPlace } from '../intake/crash-guard.ts';
 import { Intake } from '../intake/intake.ts';
 import { makeOperatorRunner } from '../operators/operator-runner.ts';
+import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
 import { type Requests, replyTopicFor } from '../requests/requests.ts';
 import { Sink } from '../sink/sink.ts';
 import { Checkpoint, checkpointPath, readCheckpoint } from '../source/checkpoint.ts';
@@ -239,7 +240,7 @@ export function writerOf(
 
 interface WriterParts {
   readonly part: string | null;
-  readonly subscription?: Subscription | null;
+  readonly subscription?: CompleteSubscription | null;
   /** Only its holder may write. Default null: every process may. */
   readonly lease?: GeneratorLease | null;
 }
@@ -407,11 +408,14 @@ function showKeys(
 
 function makeStore(
   checked: CheckedPipeline,
-  { topic: { canPrepare, propagator }, subscription }: { readonly topic: Topic; readonly subscription: Subscription },
+  {
+    topic: { canPrepare, propagator },
+    subscription,
+  }: { readonly topic: Topic; readonly subscription: CompleteSubscription },
   services: PipelineServices,
 ): PipelineStore {
   const { storedName: pipeline } = checked.config;
-  const isDurable = canPrepare && propagator.scan !== undefined && subscription.progress !== undefined;
+  const isDurable = canPrepare && propagator.canScan && subscription.isTransactional;
   const kind = isDurable ? 'durable' : propagator.guarantee === 'at-most-once' ? 'memory' : 'none';
   const topic = new StateTopic(
     ownTopic(checked, { name: stateTopicOf(pipeline), purpose: 'state' }, services),

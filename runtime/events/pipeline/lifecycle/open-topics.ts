@@ -75,7 +75,7 @@ export function needsChangeLog(
   { topics }: Pick<PipelineServices, 'topics'>,
 ): boolean {
   const { canPrepare, propagator } = topics.named(config.topic);
-  return canPrepare && propagator.scan !== undefined && operators.some(({ recipe }) => recipe.stateless !== true);
+  return canPrepare && propagator.canScan && operators.some(({ recipe }) => recipe.stateless !== true);
 }
 
 function needed({ config, propagator }: CheckedPipeline, name: string, purpose: CheckedTopic['purpose']): CheckedTopic {

@@ -153,7 +153,7 @@ export class Erasure {
     for (const { intake } of this.#sinks) intake.gate.close(this.#keys);
     try {
       local.writeIntent(intent);
-      await this.#wait(Promise.all(this.#sinks.map(({ intake }) => intake.subscription.joined?.())));
+      await this.#wait(Promise.all(this.#sinks.map(({ intake }) => intake.subscription.joined())));
       await this.#wait(Promise.all(this.#sinks.map(({ intake }) => intake.loaded())));
       if (intent.ends === null) {
         await this.#wait(Promise.all(this.#sinks.map(({ intake }) => intake.gate.passed())));
@@ -228,7 +228,7 @@ export class Erasure {
     const owners = running.get(name)?.stages.sink?.sink.entryKeyFinders;
     if (owners === undefined) return [];
     const [entries, removed] = [new Set<string>(), new Set<string>()];
-    for await (const events of services.topics.get(topic)?.propagator.scan?.(services.closing) ?? []) {
+    for await (const events of services.topics.get(topic)?.propagator.scan(services.closing) ?? []) {
       for (const event of events) {
         const change = readStateEvent(event);
         if (change === null) continue;
@@ -252,8 +252,8 @@ export class Erasure {
       const topic = replyTopicOf(pipeline.config.storedName);
       if (!local.includes(topic) || this.#external().includes(topic)) continue;
       const { propagator } = await services.openTopic(pipeline, topic, 'replies');
-      let hasKeyless = propagator.scan === undefined;
-      for await (const events of propagator.scan?.(services.closing) ?? []) {
+      let hasKeyless = !propagator.canScan;
+      for await (const events of propagator.scan(services.closing)) {
         hasKeyless = events.some(({ partitionkey }) => partitionkey === undefined);
         if (events.length > 0) break;
       }
@@ -267,7 +267,7 @@ export class Erasure {
     const left: NotErased[] = [];
     for (const { name, stages } of this.#pipelines) {
       const sink = stages.sink?.sink;
-      if (sink?.intake.topic.propagator.partitionCount !== undefined && !sink.intake.hasAllPartitions)
+      if (sink?.intake.topic.propagator.hasPartitionCount === true && !sink.intake.hasAllPartitions)
         left.push({ kind: 'process', detail: `other processes run partitions of pipeline ${name}: erase there too` });
       for (const [operator, keyOfEntry] of sink?.entryKeyFinders ?? []) {
         const detail = `operator ${operator} of pipeline ${name} keeps its state, because it has no keyOfEntry`;

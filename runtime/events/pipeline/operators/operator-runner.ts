@@ -28,12 +28,13 @@ import {
   OperatorChain,
   OperatorError,
 } from '../../../../core/hooks/operator-chain.ts';
-import type { StepContext, Subscription } from '../../../../core/hooks/steps.ts';
+import type { StepContext } from '../../../../core/hooks/steps.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import type { Seams } from '../../shared/seams.ts';
 import { type CheckedPipeline, makeStep } from '../config/check-pipelines.ts';
 import type { EntryKeyFinders, HandlerRunner, RunnerLoad, RunSource } from '../handler/handler-runner.ts';
 import type { DoneOutcome, Outcome } from '../handler/outcome.ts';
+import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
 import { changesOf, OperatorStates } from '../state/operator-states.ts';
 import type { StateTopic } from '../state/state-topic.ts';
 import type { Topics } from '../topics/topics.ts';
@@ -50,7 +51,7 @@ interface OperatorRunnerOptions {
   readonly topic: string;
   readonly chain: OperatorChain;
   readonly entryKeyFinders: EntryKeyFinders;
-  readonly subscription: Subscription;
+  readonly subscription: CompleteSubscription;
   readonly states: OperatorStates;
   readonly changeLog: StateTopic | null;
   readonly discards: Discards;
@@ -397,7 +398,7 @@ function failedBy(error: unknown) {
 
 interface OperatorParts {
   readonly checked: CheckedPipeline;
-  readonly subscription: Subscription;
+  readonly subscription: CompleteSubscription;
   readonly stateTopic: StateTopic;
   readonly context: StepContext;
   /** State of the previous runner of the same operators: used if there is no change log. */
@@ -426,7 +427,7 @@ export async function makeOperatorRunner(parts: OperatorParts, services: Operato
     const operator = await makeStep(step, 'operator', context);
     links.push({ name, plugin, operator, isStateless: recipe.stateless === true });
   }
-  const log = subscription.progress === undefined ? undefined : topics.get(stateTopicOf(storedName));
+  const log = subscription.isTransactional ? topics.get(stateTopicOf(storedName)) : undefined;
   const changeLog = log === undefined ? null : parts.stateTopic;
   const discards = services.discards?.get(pipeline) ?? new Discards();
   services.discards?.set(pipeline, discards);

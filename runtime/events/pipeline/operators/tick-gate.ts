@@ -5,7 +5,8 @@
  * waited, and neither is one whose backlog is unknown. After a start or a pause, events may still wait in front of the topic.
  */
 
-import type { Clock, Subscription } from '../../../../core/hooks/steps.ts';
+import type { Clock } from '../../../../core/hooks/steps.ts';
+import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
 
 /** A running pipeline ticks every second unless it is busy. After a longer gap, the process has stood still. */
 const GAP_MAX_MS = 2000;
@@ -15,14 +16,14 @@ const ANSWER_MS = 1000;
 type HasBacklog = (partition: number) => boolean;
 
 export class TickGate {
-  readonly #subscription: Subscription;
+  readonly #subscription: CompleteSubscription;
   readonly #clock: Clock;
   #sinceMs: number;
   #activeMs: number;
   #isAsking = false;
   #wasInterrupted = false;
 
-  constructor(subscription: Subscription, clock: Clock) {
+  constructor(subscription: CompleteSubscription, clock: Clock) {
     this.#subscription = subscription;
     this.#clock = clock;
     this.#sinceMs = this.#activeMs = clock.elapsedMs();
@@ -62,12 +63,12 @@ export class TickGate {
   async #ask(): Promise<HasBacklog> {
     this.#isAsking = true;
     try {
-      const lags = await this.#subscription.lags?.();
-      if (lags !== undefined) {
+      const lags = await this.#subscription.lags();
+      if (lags !== null) {
         const behind = new Set(lags.filter(({ lag }) => lag > 0).map(({ partition }) => partition));
         return (partition) => behind.has(partition);
       }
-      const lag = (await this.#subscription.lag?.()) ?? 0;
+      const lag = (await this.#subscription.lag()) ?? 0;
       return () => lag > 0;
     } finally {
       this.#isAsking = false;

@@ -259,7 +259,7 @@ export class Requests {
   async #send(replier: CheckedPipeline, id: string, send: () => Promise<void>): Promise<void> {
     const { isShared, topics } = this.#options;
     // Before the request is sent, or its reply could pass unseen.
-    if (isShared && topics.named(replier.config.topic).propagator.cursor !== undefined)
+    if (isShared && topics.named(replier.config.topic).propagator.hasCursor)
       await this.#follow(await this.topicOf(replier));
     if (fingerprintIn(id) === undefined) return await send();
     if (this.#deliverEarlier(replier, id)) return;
@@ -281,7 +281,7 @@ export class Requests {
     const known = this.#following.get(topic);
     if (known !== undefined) return known;
     const { signal, seams, topics } = this.#options;
-    const opening = topic.propagator.cursor?.('end', signal) ?? Promise.resolve(null);
+    const opening = topic.propagator.hasCursor ? topic.propagator.cursor('end', signal) : Promise.resolve(null);
     opening
       .then((cursor) => cursor && this.#read(cursor))
       .catch((error: unknown) => {

@@ -116,7 +116,7 @@ export class Sink implements IntakeReader {
       pipeline,
       step,
       policy: handler,
-      partitions: () => intake.topic.propagator.partitionCount?.() ?? undefined,
+      partitions: () => intake.topic.propagator.partitionCount() ?? undefined,
       scheduler,
       runner,
       commits: this.#committer,
@@ -277,7 +277,7 @@ export class Sink implements IntakeReader {
       if (intake.loadingSinceMs !== null) return null;
     }
     try {
-      const lag = (await intake.subscription.lag?.()) ?? null;
+      const lag = await intake.subscription.lag();
       return lag === null ? null : lag + this.#scheduler.storedDue;
     } catch {
       return null;

@@ -12,7 +12,7 @@ import { getHeapStatistics } from 'node:v8';
 import type { EmittedEvent } from '../../../../core/events/contracts.ts';
 import { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import { stateEvent } from '../../../../core/events/operators/state-log.ts';
-import type { Subscription } from '../../../../core/hooks/steps.ts';
+import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
 import type { StateTopic } from './state-topic.ts';
 
 const BYTES_MAX = getHeapStatistics().heap_size_limit / 2;
@@ -22,7 +22,7 @@ const SUM_EVERY = 64;
 interface OperatorStatesOptions {
   /** Names of the operators in the change log. */
   readonly operators: readonly string[];
-  readonly subscription: Subscription;
+  readonly subscription: CompleteSubscription;
   /** Null: the state is kept in memory only. */
   readonly changeLog: StateTopic | null;
   /** Aborted when the operators close. */
@@ -47,7 +47,7 @@ export class OperatorStates {
   /** The states of these partitions and of all that are assigned to this member. @throws the signal's reason on closing */
   async of(partitions: Iterable<number>): Promise<ReadonlyMap<number, PartitionState>> {
     this.#dropMoved();
-    const assignments = new Map(this.#options.subscription.assignments?.());
+    const assignments = new Map(this.#options.subscription.assignments());
     const absent = [...new Set([...partitions, ...assignments.keys()])].filter((one) => !this.#owned.has(one));
     if (absent.length > 0) {
       for (const [partition, state] of await this.#restored(absent)) {
@@ -71,8 +71,8 @@ export class OperatorStates {
   };
 
   #dropMoved(): void {
-    const assignments = this.#options.subscription.assignments?.();
-    if (assignments === undefined) return;
+    if (!this.#options.subscription.hasAssignments) return;
+    const assignments = this.#options.subscription.assignments();
     for (const [partition, { assignment }] of this.#owned) {
       if (assignment === null || assignments.get(partition) !== assignment) this.#owned.delete(partition);
     }

@@ -37,11 +37,11 @@ export class StateTopic {
   async *scanFrom(start: ScanStart, signal: AbortSignal): AsyncGenerator<ScannedChunk> {
     const { offset } = start;
     const propagator = this.own.current?.propagator;
-    const chunks = (await propagator?.scanFrom?.(start, signal)) ?? null;
+    const chunks = (await propagator?.scanFrom(start, signal)) ?? null;
     this.hasOffsets = chunks !== null;
     if (chunks !== null) return yield* chunks;
     let next = 0;
-    for await (const some of propagator?.scan?.(signal) ?? []) {
+    for await (const some of propagator?.scan(signal) ?? []) {
       const events = some.map((event) => ({ offset: next++, event })).filter((one) => one.offset >= offset);
       if (next > offset) yield { events, next, end: next };
     }
@@ -49,8 +49,10 @@ export class StateTopic {
 
   /** Calls `onMore` at first, and whenever the topic may have new events. Resolves at once if its propagator has no `cursor`. */
   async follow(signal: AbortSignal, onMore: () => Promise<void>): Promise<void> {
-    const cursor = await this.#topics.get(this.name)?.propagator.cursor?.('end', signal);
-    while (cursor !== undefined) {
+    const propagator = this.#topics.get(this.name)?.propagator;
+    if (propagator?.hasCursor !== true) return;
+    const cursor = await propagator.cursor('end', signal);
+    for (;;) {
       await onMore();
       await cursor.untilMore(signal);
       for await (const _ of cursor.rest(signal));
@@ -69,7 +71,7 @@ export class StateTopic {
   ): Promise<Result> {
     const readOnce = async (): Promise<Result> => {
       const result = create();
-      for await (const events of this.#topics.get(this.name)?.propagator.scan?.(signal) ?? []) {
+      for await (const events of this.#topics.get(this.name)?.propagator.scan(signal) ?? []) {
         for (const change of events.map(readStateEvent)) if (change !== null) visit(result, change);
       }
       return result;

@@ -67,7 +67,7 @@ export class OwnTopic {
     const path = ownTopicPath(this.name);
     if (!(await this.#exists(path))) {
       // A propagator may open while its broker is unavailable. Only a read shows that the topic exists.
-      for await (const _ of topic.propagator.scan?.(signal) ?? []) break;
+      for await (const _ of topic.propagator.scan(signal)) break;
       for (const one of [...parentsOf(path), path]) await this.#ensure(one);
     }
     this.current = topic;

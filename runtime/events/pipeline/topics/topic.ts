@@ -12,12 +12,13 @@ import type { OnDuplicates, Propagator, TransactionPart } from '../../../../core
 import { isRetryable, pauseAfter } from '../../../kit/retry.ts';
 import { publishInSlices } from '../../shared/publish-refused-error.ts';
 import type { Seams } from '../../shared/seams.ts';
+import { type CompletePropagator, completePropagator } from '../plugins/complete-propagator.ts';
 import type { TopicSchema } from '../schemas/topic-schema.ts';
 import { EventFeed } from './event-feed.ts';
 
 export class Topic {
   readonly name: string;
-  readonly propagator: Propagator;
+  readonly propagator: CompletePropagator;
   readonly feed = new EventFeed();
   /** Gets the events that `publish` has dropped as duplicates. Set by the first request. */
   onDuplicates: OnDuplicates | undefined;
@@ -38,7 +39,7 @@ export class Topic {
   ) {
     this.#warn = warn;
     this.name = name;
-    this.propagator = propagator;
+    this.propagator = completePropagator(propagator);
     this.#onPublished = onPublished;
   }
 
@@ -53,7 +54,7 @@ export class Topic {
 
   /** Why writes wait; null: they do not. */
   get writeProblem(): string | null {
-    return this.propagator.problem?.() ?? null;
+    return this.propagator.problem();
   }
 
   /** Null if any data is valid. */
@@ -74,7 +75,7 @@ export class Topic {
 
   /** Whether its events can be published in a transaction. */
   get canPrepare(): boolean {
-    return this.propagator.prepare !== undefined;
+    return this.propagator.canPrepare;
   }
 
   /** For each event, how its data violates the topic's schema, or null. Null if all are valid, or there is no schema. */
@@ -123,14 +124,13 @@ export class Topic {
 
   /** Returns why the propagator can never accept the event, or null if it can. */
   faultOf(event: CloudEvent): string | null {
-    return this.propagator.faultOf?.(this.#encoded.get(event) ?? event) ?? null;
+    return this.propagator.faultOf(this.#encoded.get(event) ?? event);
   }
 
   /** @throws Error if the propagator cannot prepare; any error of the propagator */
   async prepare(events: readonly CloudEvent[], signal: AbortSignal): Promise<TransactionPart> {
     const stored = this.#schema === null ? events : await this.#encode(events);
-    const part = await this.propagator.prepare?.(stored, signal);
-    if (part === undefined) throw new Error(`the propagator of topic ${this.name} does not support transactions`);
+    const part = await this.propagator.prepare(stored, signal);
     return {
       ops: part.ops,
       committed: () => {

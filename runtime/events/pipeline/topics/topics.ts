@@ -70,7 +70,7 @@ export class Topics {
   }
 
   /** Null if the topic is not open, or its propagator cannot tell. */
-  readonly partitionCountOf = (name: string): number | null => this.get(name)?.propagator.partitionCount?.() ?? null;
+  readonly partitionCountOf = (name: string): number | null => this.get(name)?.propagator.partitionCount() ?? null;
 
   /** @throws RangeError for an unknown topic */
   named(name: string): Topic {

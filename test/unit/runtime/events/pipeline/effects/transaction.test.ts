@@ -7,6 +7,7 @@ import { type ModelSubscription, ModelTopic } from '../../../../../../runtime/ap
 import { MapZnodes } from '../../../../../../runtime/app/testing.ts';
 import { joinOps, openPart } from '../../../../../../runtime/events/pipeline/effects/transaction.ts';
 import { TransactionWriter } from '../../../../../../runtime/events/pipeline/effects/transaction-writer.ts';
+import { completeSubscription } from '../../../../../../runtime/events/pipeline/plugins/complete-propagator.ts';
 import { Topic } from '../../../../../../runtime/events/pipeline/topics/topic.ts';
 import { seedsToPlay } from '../../../../../support/seeds.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
@@ -36,7 +37,14 @@ function open(znodes = new MapZnodes(), frameBytesMax = 100_000): World {
   const from = new ModelTopic({ topic: 'from', znodes });
   const to = new ModelTopic({ topic: 'to', znodes, batchMax: 10 });
   const subscription = from.subscribe('p');
-  const writer = new TransactionWriter({ znodes, pipeline: 'p', run: 'run', frameBytesMax, seams, subscription });
+  const writer = new TransactionWriter({
+    znodes,
+    pipeline: 'p',
+    run: 'run',
+    frameBytesMax,
+    seams,
+    subscription: completeSubscription(subscription),
+  });
   return { znodes, from, to, out: new Topic('to', to), subscription, writer };
 }
 

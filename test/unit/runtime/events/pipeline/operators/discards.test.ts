@@ -5,6 +5,7 @@ import type { Subscription } from '../../../../../../core/hooks/steps.ts';
 import { discardLines } from '../../../../../../runtime/app/processes/combined-flows.ts';
 import { VirtualClock } from '../../../../../../runtime/app/testing.ts';
 import { TickGate } from '../../../../../../runtime/events/pipeline/operators/tick-gate.ts';
+import { completeSubscription } from '../../../../../../runtime/events/pipeline/plugins/complete-propagator.ts';
 import { eventually } from '../../../../../support/eventually.ts';
 import { type PipelinesUnderTest, startTestPipelines, testPlugin } from '../../../../../support/pipelines.ts';
 import { newWorld, world } from '../../../../../support/plugins/model-propagator.ts';
@@ -74,7 +75,7 @@ t('status adds the discards of all processes', () => {
 function gateOver(lagging: Pick<Subscription, 'lag' | 'lags'>) {
   const clock = new VirtualClock();
   const subscription = { pull: async () => null, settle: async () => {}, close: async () => {}, ...lagging };
-  return { clock, gate: new TickGate(subscription, clock) };
+  return { clock, gate: new TickGate(completeSubscription(subscription), clock) };
 }
 
 t('a partition has a backlog if its propagator says so, or only knows that some partition has one', async () => {
