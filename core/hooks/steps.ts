@@ -9,7 +9,7 @@
 import type { Delivery, HandlerResult, StatefulResult } from '../events/contracts.ts';
 import type { CloudEvent, EventInit, UndecodedEvent } from '../events/envelope/envelope.ts';
 import type { DeliveredRecord } from '../events/envelope/plain-record.ts';
-import type { RequestOptions } from '../events/results/reply.ts';
+import type { GeneratorRequestOptions } from '../events/results/reply.ts';
 import type { ZnodeOp } from '../events/results/znode-op.ts';
 import type { NamedSettings } from '../events/topics/topic-settings.ts';
 import type { StandardSchema } from '../kit/standard-schema.ts';
@@ -93,7 +93,7 @@ export interface StepContext {
    */
   readonly request?: (
     event: EventInit,
-    options: RequestOptions,
+    options: GeneratorRequestOptions,
     send: (event: EventInit) => Promise<void>,
   ) => Promise<unknown>;
   /**
@@ -261,6 +261,8 @@ export interface Propagator {
    * Returns null while the count is unknown. If absent, the timers of a partition that the topic does not have never fire.
    */
   partitionCount?(): number | null;
+  /** For how long `publish` drops an event that repeats the source and id of an earlier one. Default 0. */
+  dedupeMs?(): number;
   /**
    * Joins a consumer group. A second member of the same group either shares the partitions with the first or is
    * rejected.

@@ -57,6 +57,53 @@ t('a sender that repeats an Idempotency-Key gets the first response', async () =
   assert.match(await post('k'.repeat(256)), /^400 .*up to 255/);
 });
 
+t('an Idempotency-Key with other data gets 422, while the first one waits and after it', async () => {
+  const post = async (body: string): Promise<number> => {
+    const headers = { 'content-type': 'application/json', 'Idempotency-Key': 'reused' };
+    const response = await fetch(url, { method: 'POST', headers, body });
+    await response.text();
+    return response.status;
+  };
+  const atOnce = await Promise.all([1, 2, 3].map((n) => post(`{"user":"eve","n":${n}}`)));
+  assert.equal(atOnce.toSorted(), [200, 422, 422]);
+  const n = atOnce.indexOf(200) + 1;
+  assert.equal([await post(`{ "n": ${n}, "user": "eve" }`), await post(`{"user":"fay","n":${n}}`)], [200, 422]);
+  assert.equal([await runtime.stateOf('visits', 'eve'), await runtime.stateOf('visits', 'fay')], [1, undefined]);
+});
+
+t('a form that is sent again has another boundary, and is still the same data', async () => {
+  const post = async (item: string): Promise<number> => {
+    const body = new FormData();
+    body.set('item', item);
+    const headers = {
+      'ce-specversion': '1.0',
+      'ce-type': 'visit',
+      'ce-source': '/f',
+      'ce-id': 'f',
+      'ce-partitionkey': 'hal',
+    };
+    const response = await fetch(url, { method: 'POST', headers: { ...headers, 'Idempotency-Key': 'f' }, body });
+    await response.text();
+    return response.status;
+  };
+  assert.equal([await post('tea'), await post('tea'), await post('jam')], [200, 200, 422]);
+});
+
+t('a reply that was stored without a hash of the data matches any data', async () => {
+  const event = { specversion: '1.0', type: 'visit', source: '/shop', id: 'old', partitionkey: 'gil' } as const;
+  await runtime.request('in', event, { onDuplicate: 'reply' });
+  const headers = { 'content-type': 'application/cloudevents+json', 'Idempotency-Key': 'old' };
+  const response = await fetch(url, { method: 'POST', headers, body: JSON.stringify({ ...event, data: 2 }) });
+  assert.equal([response.status, await response.json()], [200, 1]);
+});
+
+t('a key that is too long to list gets no state', async () => {
+  const partitionkey = 'k'.repeat(65_537);
+  await assert.rejects(runtime.setState('visits', partitionkey, { state: 1 }), /key is too long/);
+  await assert.rejects(runtime.request('in', { type: 'visit', partitionkey }), /key is too long/);
+  await runtime.setState('visits', partitionkey, { state: null });
+});
+
 t('a request that waits ends with its signal, and when the runtime closes', async () => {
   await runtime.pipelines.pause('visits');
   const stop = new AbortController();

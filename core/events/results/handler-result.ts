@@ -12,6 +12,7 @@ import { packRecords, unpackRecords } from '../envelope/carried-record.ts';
 import { type CloudEvent, EventFormatError, type EventInit, isRecord } from '../envelope/envelope.ts';
 import { withTraceOf } from '../envelope/trace-context.ts';
 import { type KeyRecord, keyRecordText, withChange } from '../state/key-record.ts';
+import { checkKeyLength } from '../state/state-pages.ts';
 import { NonRetryableError } from './failure.ts';
 import { type CalledDelivery, type RepliedResult, withBatchReplies, withReplies } from './reply.ts';
 
@@ -58,6 +59,7 @@ export function checkResult(
   const record = keyRecordText(after, (name) =>
     warn('function', `state and timers hold JSON, so ${name} is not stored: it is a function`),
   );
+  if (key.text === null && record !== null) checkKeyLength(delivery.key ?? '');
   return record === key.text ? { result } : { result, record };
 }
 

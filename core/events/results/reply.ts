@@ -22,10 +22,13 @@ export const REQUEST_TIMEOUT_MS = 30_000;
 /** The longest wait of a timer. */
 export const TIMEOUT_MAX_MS = 2 ** 31 - 1;
 const MESSAGE_MAX = 2000;
-const ID_MAX = 200;
 /** Begins the `replyid` of a request with `onDuplicate`. Its fingerprint follows: see earlier-reply.ts. */
 const REPEATABLE = 'threadkeeper-once:';
 export const FINGERPRINT_LENGTH = 22;
+/** Ends the `replyid` of a request whose duplicates must have the same data. */
+const DIGEST = /#([\w-]{22})$/;
+const SHARED_ID_MAX = 200;
+const ID_MAX = SHARED_ID_MAX + 1 + FINGERPRINT_LENGTH;
 const REPLY_EVENT = 'threadkeeper.reply';
 /** Tells the addresses from `replyLater` from a `to` that an older handler returns by chance. */
 const ADDRESS = 'threadkeeper-reply:';
@@ -81,6 +84,12 @@ export interface RequestOptions {
   readonly onDuplicate?: 'reply' | undefined;
 }
 
+/** The options of a generator's `request`. */
+export interface GeneratorRequestOptions extends RequestOptions {
+  /** With `onDuplicate`: a duplicate whose type, key or data differs from the first one's is rejected as a `conflict`. Default false. */
+  readonly mustMatch?: boolean | undefined;
+}
+
 /**
  * A request got no reply. After `timeout` or `closed`, the event may still be handled. With `failed`, its handler replied
  * with an error. With `conflict`, `setState` found another state than `ifState`. Any other reason means that the event was not handled.
@@ -102,7 +111,18 @@ export function checkTimeout(timeoutMs: number): void {
 }
 
 export function repeatableReplyId(fingerprint: string, pipeline: string): string {
-  return `${REPEATABLE}${fingerprint}:${pipeline}`.slice(0, ID_MAX);
+  return `${REPEATABLE}${fingerprint}:${pipeline}`.slice(0, SHARED_ID_MAX);
+}
+
+/** The hash of a request's data, if its duplicates must have the same. */
+export function digestIn(replyId: string): string | undefined {
+  return replyId.startsWith(REPEATABLE) ? DIGEST.exec(replyId)?.[1] : undefined;
+}
+
+/** Replaces the digest. Without one, this is the id that a request shares with all its duplicates. */
+export function withDigest(replyId: string, digest: string | undefined): string {
+  if (!replyId.startsWith(REPEATABLE)) return replyId;
+  return replyId.replace(DIGEST, '') + (digest === undefined ? '' : `#${digest}`);
 }
 
 /** Undefined for an ordinary request. */

@@ -7,10 +7,9 @@ import { losslessJson } from '../../kit/lossless-json.ts';
 import type { Delivery } from '../contracts.ts';
 import { type EventInit, isRecord } from '../envelope/envelope.ts';
 import { KEY_RECORD_MAX, type KeyChange } from './key-record.ts';
+import { checkKeyLength } from './state-pages.ts';
 
 export const SET_EVENT = 'threadkeeper.set';
-/** A page of keys has its last key twice, and must fit into one response even if each character needs an escape. */
-const KEY_CHARS_MAX = 65_536;
 
 /** The options of `setState`. */
 export interface SetStateOptions {
@@ -30,8 +29,7 @@ export function stateChangeOf(key: string, change: KeyChange, { ifState }: SetSt
       'setState takes { state }, { timers } or both, and nothing else. To delete a state, pass { state: null }',
     );
   const onlyDeletes = [state, ...Object.values(timers ?? {})].every((value) => value === null || value === undefined);
-  if (key.length > KEY_CHARS_MAX && !onlyDeletes)
-    throw new RangeError(`the key is too long: it may have ${KEY_CHARS_MAX} characters, and has ${key.length}`);
+  if (!onlyDeletes) checkKeyLength(key);
   const text = losslessJson({ state, timers, ifState }, 'state and timers', (name) => {
     throw new TypeError(`state and timers hold JSON, and ${name} is a function`);
   });

@@ -35,3 +35,13 @@ export interface StatePage<State = unknown> {
 }
 
 export const PAGE_KEYS_MAX = 1000;
+/** A page of keys has its last key twice, and must fit into one response even if each character needs an escape. */
+const KEY_CHARS_MAX = 65_536;
+
+/** @throws RangeError for a key that would break every list of its pipeline's keys */
+export function checkKeyLength({ length }: string): void {
+  if (length > KEY_CHARS_MAX)
+    throw new RangeError(
+      `the key is too long: one with state may have ${KEY_CHARS_MAX} characters, and it has ${length}`,
+    );
+}

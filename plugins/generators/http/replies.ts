@@ -19,7 +19,7 @@ const STATUS: Readonly<Record<RequestError['reason'], number>> = {
   failed: 422,
   duplicate: 409,
   cancelled: 409,
-  conflict: 409,
+  conflict: 422,
   timeout: 504,
   closed: 504,
 };
@@ -65,7 +65,8 @@ export class Replies {
       return sending;
     };
     try {
-      return await this.#request(asked, { pipeline: replyFrom ?? undefined, timeoutMs, onDuplicate }, send);
+      const options = { pipeline: replyFrom ?? undefined, timeoutMs, onDuplicate, mustMatch: true } as const;
+      return await this.#request(asked, options, send);
     } catch (error) {
       // An event that still waits for room counts against the limits, and may yet be refused.
       await sending;

@@ -112,7 +112,7 @@ export class MemoryEventLog implements EventLogAccess {
       from,
       batchMax: PUBLISH_EVENTS_MAX,
       time: { clock, random: () => 0 },
-      dedupe: windowMs > 0 ? { windows: windows(), clock } : undefined,
+      dedupe: windowMs > 0 ? { windowMs, windows: windows(), clock } : undefined,
       faultOf: eventFault,
       cleanup: {
         partitions: cleanups,

@@ -49,7 +49,9 @@ interface ModelTopicOptions {
   /** Where a new group begins. Default `start`. */
   readonly from?: 'start' | 'end';
   /** The recent ids of each partition. Default: duplicates are kept. */
-  readonly dedupe?: { readonly windows: readonly DedupeWindow<true>[]; readonly clock: Pick<Clock, 'now'> } | undefined;
+  readonly dedupe?:
+    | { readonly windowMs: number; readonly windows: readonly DedupeWindow<true>[]; readonly clock: Pick<Clock, 'now'> }
+    | undefined;
   /** Retention and compaction. Default: all events stay. */
   readonly cleanup?: {
     readonly partitions: readonly PartitionCleanup[];
@@ -127,6 +129,10 @@ export class ModelTopic implements Propagator {
 
   get partitions(): number {
     return this.#partitioner.partitions;
+  }
+
+  dedupeMs(): number {
+    return this.#options.dedupe?.windowMs ?? 0;
   }
 
   partitionCount(): number {

@@ -179,6 +179,7 @@ export class EventLog implements EventLogAccess {
       scan: (signal) => scanTopic(topic.partitions, signal),
       scanFrom: async ({ offset }, signal) =>
         topic.partitions.length === 1 ? scanPartition(topic.partition(0), signal, offset) : null,
+      dedupeMs: () => topic.settings.dedupeMs,
       partitionCount: () => topic.partitions.length,
       subscribe: (group, from) =>
         this.#groupOf(checkName('group', group), topic).join({ ...reading, from: from ?? reading.from }),

@@ -51,6 +51,8 @@ const GROUP_COMMITS_MAX = 4096;
 export interface Replies {
   /** The name by which requests address this pipeline. */
   readonly topic: string;
+  /** For how long the topic that gets the requests drops duplicates. */
+  readonly dedupeMs: () => number;
   /** Whether a reply has to go through the topic: its caller may be outside this process. */
   needsTopic(reply: Reply): boolean;
   /** Returns null if replies stay in this process. Never rejects. */

@@ -11,6 +11,7 @@ import {
   earlierReply,
   keyOfReplyNote,
   REPLY_KEEP_MS,
+  repliedNoteName,
   replyNoteName,
   replyNoteText,
   WAITING_KEEP_MS,
@@ -25,12 +26,14 @@ const SWEEP_MIN = 1024;
 
 export class Duplicates implements CommitPart {
   readonly #noteOf: (name: string) => Note | null;
+  readonly #dedupeMs: () => number;
   /** By fingerprint. A finished event holds no claim, and stays until the next sweep at most. */
   readonly #claims = new Map<string, PendingEvent>();
   #sweepAt = SWEEP_MIN;
 
-  /** @param noteOf  reads a committed note */
-  constructor(noteOf: (name: string) => Note | null) {
+  /** @param noteOf  reads a committed note  @param dedupeMs  of the topic that gets the requests */
+  constructor(noteOf: (name: string) => Note | null, dedupeMs: () => number) {
+    this.#dedupeMs = dedupeMs;
     this.#noteOf = noteOf;
   }
 
@@ -54,6 +57,11 @@ export class Duplicates implements CommitPart {
     return note === null ? null : earlierReply(replyId, note.text);
   }
 
+  /** Whether the first request has got its reply. Known only on a topic whose `dedupeMs` outlasts replies. */
+  hasReplied(replyId: string): boolean {
+    return this.#noteOf(repliedNoteName(fingerprintIn(replyId) ?? '')) !== null;
+  }
+
   /** The first one's reply, if there is one yet. Otherwise that reply will reach this caller too. */
   resultOf({ replyId }: Delivery): RepliedResult {
     const reply = replyId === undefined ? null : this.replyTo(replyId);
@@ -61,7 +69,8 @@ export class Duplicates implements CommitPart {
   }
 
   countOf({ events, result }: Commit): number {
-    let count = result.replies?.length ?? 0;
+    let count = 0;
+    for (const { id } of result.replies ?? []) count += fingerprintIn(id) === undefined ? 1 : 2;
     for (const { delivery } of events) if (delivery.fingerprint !== undefined) count += 1;
     return count;
   }
@@ -78,11 +87,16 @@ export class Duplicates implements CommitPart {
     }
     for (const reply of commit.result.replies ?? []) {
       const fingerprint = fingerprintIn(reply.id);
-      const note = fingerprint === undefined ? null : draft.noteOf(replyNoteName(fingerprint));
+      if (fingerprint === undefined) continue;
+      const note = draft.noteOf(replyNoteName(fingerprint));
       // The first reply counts.
       if (note === null || earlierReply(reply.id, note.text).isLater !== true) continue;
       const expiresMs = draft.nowMs + (reply.isLater ? WAITING_KEEP_MS : REPLY_KEEP_MS);
       draft.add({ type: 'note', ...note, text: replyNoteText(keyOfReplyNote(note), reply), expiresMs });
+      const dedupeMs = this.#dedupeMs();
+      if (reply.isLater || dedupeMs <= REPLY_KEEP_MS) continue;
+      const name = repliedNoteName(fingerprint);
+      draft.add({ type: 'note', partition: note.partition, name, text: 'true', expiresMs: draft.nowMs + dedupeMs });
     }
   }
 

@@ -387,6 +387,7 @@ function repliesOf(
   };
   return {
     topic: name,
+    dedupeMs: () => requests.dedupeMsOf(name),
     needsTopic: (reply) => requests.needsTopic(reply),
     open,
     deliver: (reply) => requests.deliver(reply),

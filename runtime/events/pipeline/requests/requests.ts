@@ -9,19 +9,21 @@
  */
 
 import { createHash } from 'node:crypto';
-import { type CloudEvent, type EventInit, keyOf } from '../../../../core/events/envelope/envelope.ts';
+import { type CloudEvent, type EventInit, isRecord, keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { handlerPipelineOf } from '../../../../core/events/plan/config-shape.ts';
 import {
   asRequest,
   checkTimeout,
+  digestIn,
   FINGERPRINT_LENGTH,
   fingerprintIn,
+  type GeneratorRequestOptions,
   REQUEST_TIMEOUT_MS,
   type Reply,
   RequestError,
-  type RequestOptions,
   readReply,
   repeatableReplyId,
+  withDigest,
 } from '../../../../core/events/results/reply.ts';
 import type { UnfinishedEvent } from '../../../../core/events/scheduling/unfinished.ts';
 import { replyTopicOf } from '../../../../core/events/topics/names.ts';
@@ -47,6 +49,8 @@ const REFUSED = {
   conflict: 'was refused',
 } as const;
 
+const MISMATCH = { reason: 'conflict', message: 'an earlier request with this id had other data' } as const;
+
 export interface RunningEvents {
   readonly slots: number;
   readonly events: readonly UnfinishedEvent[];
@@ -66,7 +70,7 @@ interface RequestsOptions {
   readonly signal: AbortSignal;
 }
 
-interface SendRequestOptions extends RequestOptions {
+interface SendRequestOptions extends GeneratorRequestOptions {
   readonly topic: string;
   /** Publishes the event, with the attributes of a request. */
   readonly send: (event: EventInit) => Promise<void>;
@@ -85,6 +89,10 @@ interface PendingReply {
   readonly key: string | undefined;
   /** Its event is handled, and the reply may take days, so a stop does not wait for it. */
   isLater: boolean;
+  /** The hash of its data, if it takes only a reply to the same data. */
+  readonly digest: string | undefined;
+  /** The topic has dropped its event as a duplicate. */
+  isDropped: boolean;
   readonly resolve: (value: unknown) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -142,7 +150,16 @@ export class Requests {
     const pipeline = replier.config.name;
     const fingerprint = onDuplicate === undefined ? null : fingerprintOf(topic, event);
     const id = fingerprint === null ? this.#ids.next() : repeatableReplyId(fingerprint, replier.config.storedName);
-    const pending: PendingReply = { replier, key: event.partitionkey, isLater: false, resolve: ignore, reject: ignore };
+    const digest = fingerprint !== null && options.mustMatch === true ? digestOf(event) : undefined;
+    const pending: PendingReply = {
+      replier,
+      key: event.partitionkey,
+      digest,
+      isLater: false,
+      isDropped: false,
+      resolve: ignore,
+      reject: ignore,
+    };
     const reply = new Promise<unknown>((resolve, reject) => Object.assign(pending, { resolve, reject }));
     const fail = pending.reject;
     this.#pending.set(id, this.#pending.get(id)?.concat(pending) ?? [pending]);
@@ -154,7 +171,8 @@ export class Requests {
     this.#count(pipeline, 1);
     signal?.addEventListener('abort', onAbort, { once: true });
     this.#options.topics.named(topic).onDuplicates = this.#onDuplicates;
-    this.#send(replier, id, () => send(asRequest(request, replyTopicOf(replier.config.storedName), id))).catch(fail);
+    const replyTopic = replyTopicOf(replier.config.storedName);
+    this.#send(replier, id, () => send(asRequest(request, replyTopic, withDigest(id, digest)))).catch(fail);
     try {
       return await reply;
     } finally {
@@ -182,8 +200,12 @@ export class Requests {
   }
 
   /** Takes a committed reply. Ignores those that nobody here waits for. */
-  deliver({ id, json, error, isLater }: Reply): void {
-    for (const pending of this.#pending.get(id) ?? []) {
+  deliver(reply: Reply): void {
+    const { id } = reply;
+    const digest = digestIn(id);
+    for (const pending of this.#callersOf(id)) {
+      const differs = digest !== undefined && pending.digest !== undefined && digest !== pending.digest;
+      const { json, error, isLater }: Reply = differs ? { id, error: MISMATCH } : reply;
       const { name } = pending.replier.config;
       if (isLater) {
         if (!pending.isLater) this.#count(name, -1);
@@ -216,6 +238,17 @@ export class Requests {
   handlerNameOf({ name, storedName, to }: CheckedPipeline['config']): string {
     if (to !== handlerPipelineOf(storedName)) return name;
     return this.#options.pipelines().find(({ config }) => config.topic === to)?.config.name ?? name;
+  }
+
+  /** The `dedupeMs` of the topic whose requests have this reply topic. */
+  dedupeMsOf(replyTopic: string): number {
+    const { pipelines, topics } = this.#options;
+    const replier = pipelines().find(({ config }) => replyTopicOf(config.storedName) === replyTopic);
+    return (replier && topics.get(replier.config.topic)?.propagator.dedupeMs()) ?? 0;
+  }
+
+  #callersOf(replyId: string): readonly PendingReply[] {
+    return this.#pending.get(withDigest(replyId, undefined)) ?? [];
   }
 
   #count(pipeline: string, change: number): void {
@@ -300,7 +333,7 @@ export class Requests {
       await cursor.untilMore(signal);
       for await (const events of cursor.rest(signal)) {
         for (const event of events) {
-          const reply = this.#pending.has(String(event.replyid)) ? readReply(event) : null;
+          const reply = this.#callersOf(String(event.replyid)).length > 0 ? readReply(event) : null;
           if (reply !== null) this.deliver(reply);
         }
       }
@@ -310,21 +343,27 @@ export class Requests {
   readonly #onDuplicates = (events: readonly CloudEvent[]): void => {
     for (const { replyid, id, source } of events) {
       const message = `its topic already has event ${id} from ${source}`;
-      const refusal = { id: String(replyid), error: { reason: 'duplicate', message } } as const;
+      const refusal = { id: withDigest(String(replyid), undefined), error: { reason: 'duplicate', message } } as const;
       if (fingerprintIn(refusal.id) === undefined) this.deliver(refusal);
-      else void this.#refuseIfForgotten(refusal);
+      else this.#refuseIfForgotten(refusal).catch(ignore); // closed, or its store is being rebuilt
     }
   };
 
-  /** The first event may not have been such a request, or its reply has expired. That is certain only once the pipeline is idle. */
+  /** The first one's reply may have expired. Or it was no such request, which is certain only once the pipeline is idle. */
   async #refuseIfForgotten(refusal: Reply): Promise<void> {
-    const [{ replier } = { replier: null }] = this.#pending.get(refusal.id) ?? [];
-    if (replier === null) return;
-    for (const name of new Set([replier.config.name, this.handlerNameOf(replier.config)])) {
-      const sink = this.#options.sinkOf(name);
+    const { id } = refusal;
+    const caller = this.#callersOf(id).findLast(({ isDropped }) => !isDropped);
+    if (caller === undefined) return;
+    caller.isDropped = true;
+    const { replier } = caller;
+    const handling = this.handlerNameOf(replier.config);
+    const { sinkOf } = this.#options;
+    await sinkOf(handling)?.intake.loaded();
+    for (const name of sinkOf(handling)?.hasReplied(id) ? [] : new Set([replier.config.name, handling])) {
+      const sink = sinkOf(name);
       if (sink === undefined || (await sink.lag()) !== 0 || sink.inFlight + sink.setAside > 0) return;
     }
-    if (!this.#deliverEarlier(replier, refusal.id) && this.#pending.get(refusal.id)?.length === 1)
+    if (!this.#deliverEarlier(replier, id) && this.#callersOf(id).every(({ isDropped }) => isDropped))
       this.deliver(refusal);
   }
 
@@ -341,10 +380,21 @@ function ignore(): void {}
 /** Null for an event without an id, which gets a new one and so has no duplicates. */
 function fingerprintOf(topic: string, { source = '/api', id }: EventInit): string | null {
   if (id === undefined || id === null) return null;
-  return createHash('sha256')
-    .update(JSON.stringify([topic, source, id]))
-    .digest('base64url')
-    .slice(0, FINGERPRINT_LENGTH);
+  return hashOf(JSON.stringify([topic, source, id]));
+}
+
+/** A sender may serialize its data anew for each attempt, so neither the order of properties nor a form's boundary counts. */
+function digestOf({ type, partitionkey, data, data_base64: base64 = '', datacontenttype = '' }: EventInit): string {
+  const boundary = /^multipart\/.*boundary="?([^";]+)/i.exec(String(datacontenttype))?.[1];
+  const bytes =
+    boundary === undefined ? base64 : Buffer.from(String(base64), 'base64').toString('latin1').split(boundary);
+  const sorted = (_: string, value: unknown): unknown =>
+    isRecord(value) ? Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1))) : value;
+  return hashOf(JSON.stringify([type, partitionkey, data, bytes], sorted));
+}
+
+function hashOf(text: string): string {
+  return createHash('sha256').update(text).digest('base64url').slice(0, FINGERPRINT_LENGTH);
 }
 
 /** The handler of `order: 'key'` replies in the name of the pipeline that it was split from. */

@@ -106,7 +106,7 @@ export class Sink implements IntakeReader {
     this.intake = intake;
     this.#options = options;
     this.#scheduler = scheduler;
-    const duplicates = new Duplicates((name) => store.noteOf(name));
+    const duplicates = new Duplicates((name) => store.noteOf(name), options.replies.dedupeMs);
     this.#duplicates = duplicates;
     const parts = [keyRecords(store), duplicates, options.timeline];
     this.#committer = new Committer({ ...options, parts, listener: () => this.#executor, signal, onChange });
@@ -343,6 +343,10 @@ export class Sink implements IntakeReader {
   /** The committed reply to a request with `onDuplicate`; null if this process knows none. */
   earlierReply(replyId: string): Reply | null {
     return this.#duplicates.replyTo(replyId);
+  }
+
+  hasReplied(replyId: string): boolean {
+    return this.#duplicates.hasReplied(replyId);
   }
 
   get entryKeyFinders(): EntryKeyFinders | undefined {

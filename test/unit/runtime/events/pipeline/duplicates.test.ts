@@ -106,6 +106,25 @@ t('a reply is kept for an hour, and then the request is handled again, or refuse
   }
 });
 
+for (const way of [{ pipeline: DEDUPING }, { pipeline: { ...DEDUPING, ...FILTER }, settings: { order: 'key' } }]) {
+  t(
+    `behind a backlog${way.settings ? ' after operators' : ''}, dedupeMs refuses only expired repeats at once`,
+    async () => {
+      const rig = await HandlerRig.start({ ...way, handler: slow });
+      const ada = { partitionkey: 'ada' };
+      await ask(rig, 'old', ada);
+      await rig.topology.advance(2 * HOUR);
+      await rig.topology.publish(
+        'in',
+        Array.from({ length: 50 }, () => ({ type: 'job', ...ada })),
+      );
+      for (const refusal of await Promise.all([ask(rig, 'old', ada, 50), ask(rig, 'old', ada, 50)]))
+        assert.match(String(refusal), /^duplicate: /);
+      assert.equal([await ask(rig, 'new', ada, 50), await ask(rig, 'new', ada)], ['timeout', 52]);
+    },
+  );
+}
+
 t('the other pipelines of the topic do not handle a duplicate either, and all count it', async () => {
   const seen: string[] = [];
   const handleBatch = (events: readonly EventInit[]) => void seen.push(...events.map(({ id }) => `batch ${id}`));
