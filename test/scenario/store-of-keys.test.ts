@@ -2,6 +2,7 @@
 
 import { cpSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import Database from 'libsql';
 import { storeEvent } from '../../core/events/state/record-format.ts';
 import { defineHandler } from '../../core/hooks/define.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
@@ -240,6 +241,29 @@ t('while the store cannot be saved, the log says why, a stop finishes, and no st
     SqliteEngine.prototype.write = write;
   }
   await untilAll(await restart('full'), ['before', 'during']);
+});
+
+t("a read error that is the machine's fault reopens the store, and rebuilds nothing", async () => {
+  await sendAll(await restart('unreadable'), 'in', 'first');
+  const probe = new Database(':memory:');
+  const statements = Object.getPrototypeOf(probe.prepare('SELECT 1'));
+  const { get } = statements;
+  let reads = 0;
+  statements.get = function (...args: unknown[]) {
+    // At the head, at a page, and later.
+    if ([1, 3, 7].includes(++reads)) throw Object.assign(new Error('disk I/O error'), { rawCode: 266 });
+    return get.apply(this, args);
+  };
+  try {
+    const app = await restart('unreadable');
+    await sendAll(app, 'in', 'second');
+    await untilAll(app, ['first', 'second']);
+  } finally {
+    statements.get = get;
+    probe.close();
+  }
+  assert.match(lines.join(), /cannot be read: disk I\/O error/);
+  assert.not.match(lines.join(), /rebuil/);
 });
 
 t('an erase also clears the store that a second process has left', async () => {

@@ -30,8 +30,6 @@ export class PendingTimer extends PendingEvent {
   nextMs: number | null = null;
   /** The partition that has that record now. */
   nextPartition: number;
-  /** Its key's record when it was about to start. It can be given up while the store is being rebuilt. */
-  record: string | null | undefined = undefined;
 
   constructor({ partition, key }: KeyAddress) {
     super(partition, null);

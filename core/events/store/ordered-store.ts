@@ -40,6 +40,11 @@ export class StoreDamageError extends Error {
   override readonly name = 'StoreDamageError';
 }
 
+/** A read has failed through the machine's fault, such as a lack of memory. The store's files may be sound. */
+export class StoreReadError extends Error {
+  override readonly name = 'StoreReadError';
+}
+
 /** The first index from `start` on whose key is not less than `key`, or the length if there is no such key. */
 export function lowerBound(keys: readonly string[], key: string, start = 0): number {
   let low = start;

@@ -3,6 +3,7 @@
 import { CheckedTree, EMPTY_HEAD, type Head, type RecordChanges } from '../../../core/events/store/checked-tree.ts';
 import type { KeyRange, OrderedStore } from '../../../core/events/store/ordered-store.ts';
 import type { CacheShare } from '../../../core/events/store/store-cache.ts';
+import { SerialQueue } from '../../kit/serial-queue.ts';
 
 /** Keeps numbered records. The store makes one asynchronous call at a time, and may read during any of them. */
 export interface Engine {
@@ -35,7 +36,7 @@ export class DiskStore implements OrderedStore {
   #openTree: CheckedTree | null;
   /** Saves that wait, run or have failed, oldest first. Their records hide the engine's. */
   #unwritten: Save[] = [];
-  #queue: Promise<unknown> = Promise.resolve();
+  readonly #queue = new SerialQueue();
 
   constructor(engine: Engine, head: Head, cache: CacheShare) {
     this.mark = head.mark;
@@ -68,13 +69,13 @@ export class DiskStore implements OrderedStore {
     const records = this.#tree.takeChanges(mark);
     const save = { records, mark, bytes: bytesOf(records) };
     this.#unwritten.push(save);
-    await this.#enqueue(() => this.#writeUpTo(save));
+    await this.#queue.run(() => this.#writeUpTo(save));
   }
 
   async purge(): Promise<void> {
     this.#checkOpen();
     const last = this.#unwritten.at(-1);
-    await this.#enqueue(async () => {
+    await this.#queue.run(async () => {
       if (last !== undefined) await this.#writeUpTo(last);
       await this.#engine.purge();
     });
@@ -85,13 +86,13 @@ export class DiskStore implements OrderedStore {
     this.#openTree = new CheckedTree(EMPTY_HEAD, (id) => this.#read(id), this.#cache);
     this.#unwritten = [];
     this.mark = null;
-    await this.#enqueue(() => this.#engine.clear());
+    await this.#queue.run(() => this.#engine.clear());
   }
 
   close(): Promise<void> {
     this.#openTree?.close();
     this.#openTree = null;
-    return this.#enqueue(async () => this.#engine.close());
+    return this.#queue.run(async () => this.#engine.close());
   }
 
   get #tree(): CheckedTree {
@@ -106,12 +107,6 @@ export class DiskStore implements OrderedStore {
   #read(id: number): string | undefined {
     const save = this.#unwritten.findLast(({ records }) => records.has(id));
     return save === undefined ? this.#engine.read(id) : (save.records.get(id) ?? undefined);
-  }
-
-  #enqueue(task: () => Promise<void>): Promise<void> {
-    const done = this.#queue.then(task);
-    this.#queue = done.catch(() => {});
-    return done;
   }
 
   /** Earlier saves that are still here have failed, and are written with this save. */

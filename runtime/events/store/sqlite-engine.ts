@@ -10,8 +10,9 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import type Libsql from 'libsql';
 import type { RecordChanges } from '../../../core/events/store/checked-tree.ts';
-import { StoreDamageError } from '../../../core/events/store/ordered-store.ts';
+import { StoreDamageError, StoreReadError } from '../../../core/events/store/ordered-store.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
+import { propertiesOf } from '../../../core/kit/properties.ts';
 import { preciseMs } from '../../kit/clock.ts';
 import type { Engine } from './disk-store.ts';
 
@@ -86,6 +87,15 @@ function translate(cause: unknown): unknown {
   return MACHINE_FAULTS.has(rawCode & 0xff) ? cause : new StoreDamageError(messageOf(cause), { cause });
 }
 
+function readFailure(id: number, cause: unknown): Error {
+  const { rawCode, syscall } = propertiesOf(cause);
+  const isMachine =
+    MACHINE_FAULTS.has(Number(rawCode) & 0xff) || syscall !== undefined || cause instanceof StoreLockedError;
+  return new (isMachine ? StoreReadError : StoreDamageError)(`record ${id} cannot be read: ${messageOf(cause)}`, {
+    cause,
+  });
+}
+
 function removeFile(path: string): void {
   for (const suffix of ['-wal', '-journal', '']) rmSync(path + suffix, { force: true });
 }
@@ -123,7 +133,7 @@ export class SqliteEngine implements Engine {
       const row = this.#open().read.get([id]) as [Buffer | null] | undefined;
       return row?.[0]?.toString();
     } catch (cause) {
-      if (!isWriting) throw new StoreDamageError(`record ${id} cannot be read: ${messageOf(cause)}`, { cause });
+      if (!isWriting) throw readFailure(id, cause);
       // To make room in its cache, SQLite writes pages of the open transaction. On a full disk that must fail the write, not the read.
       this.#writeFailure = cause;
       this.#rollBack();

@@ -70,9 +70,9 @@ export class Cancels {
 
   /**
    * @param onSettled  called once the mark and the events that were waiting are committed, or have failed to be
-   * @returns how many events the scheduler held; null if the store is not ready, and nothing was cancelled
+   * @returns how many events the scheduler held
    */
-  cancel({ key, id }: CancelSelection, ends: TopicEnds, onSettled: (isCommitted: boolean) => void): number | null {
+  cancel({ key, id }: CancelSelection, ends: TopicEnds, onSettled: (isCommitted: boolean) => void): number {
     const { intake, seams } = this.#options;
     const { marks } = intake.scheduler;
     if (marks.size >= MARKS_MAX)
@@ -81,7 +81,6 @@ export class Cancels {
       );
     intake.feed.loadDelayedOf(key, (delivery) => isSelected({ key, id }, delivery));
     const stored = intake.hasAllPartitions ? [] : intake.store.redrivenOf(key);
-    if (!intake.store.mirror.isReady) return null;
     const atMs = seams.clock.now();
     const unique = `${atMs}-${Math.floor(seams.random() * 2 ** 48).toString(36)}`;
     const partition = key === null ? 0 : partitionOfKey(key, Math.max(1, Object.keys(ends.ends).length));
@@ -131,7 +130,6 @@ export class Cancels {
     const stillOwns = intake.stillOwns(owned);
     const offsets = await Promise.all(owned.map(async (one) => [one, await subscription.offsetsOf(one)] as const));
     if (!isRunning() || !stillOwns() || !intake.isUpToDate) return;
-    if (!intake.store.mirror.isReady) return;
     const isPassed = ({ ends, topic, topicId = '' }: CancelMark): boolean =>
       offsets.every(([partition, now]) => {
         const hasMoved = topic !== intake.topic.name || now.topicId?.endsWith(topicId) === false;

@@ -264,7 +264,7 @@ export class Committer implements Commits {
   async #apply(group: readonly Commit[]): Promise<void> {
     const { writer, intake } = this.#options;
     const { kind, mirror } = intake.store;
-    const { znodes, publishes, draft } = await this.#composeWhole(group);
+    const { znodes, publishes, draft } = await this.#compose(group);
     const records = draft.records();
     const isStored = records.length > 0 && (await this.#canStore(records));
     // If there is nothing else to commit, the propagator may commit offsets in its own, cheaper way.
@@ -296,22 +296,10 @@ export class Committer implements Commits {
     this.#conclude(group, draft.emission.later, hasOffsets);
   }
 
-  /** It reads the store, so it starts over if that was being rebuilt meanwhile. */
-  async #composeWhole(group: readonly Commit[]): Promise<Composed> {
-    const { mirror } = this.#options.intake.store;
-    for (;;) {
-      if (!mirror.isReady) await mirror.catchUp();
-      const { interruptions } = mirror;
-      const composed = await this.#compose(group);
-      if (mirror.interruptions === interruptions && mirror.isReady) return composed;
-    }
-  }
-
   /** @throws Error if something can never be committed */
   async #compose(group: readonly Commit[]): Promise<Composed> {
-    const { topics, letters, pipeline, parts, intake, seams } = this.#options;
+    const { topics, letters, pipeline, intake } = this.#options;
     const [znodes, emitted, lost]: [ZnodeEffect[], EmittedEvent[], DeadLetter[]] = [[], [], []];
-    this.#requireRoom(group);
     for (const commit of group) {
       for (const effect of commit.result.znodes ?? []) znodes.push(effect);
       for (const event of commit.result.events ?? []) emitted.push(event);
@@ -321,13 +309,20 @@ export class Committer implements Commits {
     if (typeof emission === 'string') throw new Error(emission);
     const publishes = [...emission.publishes];
     if (lost.length > 0) publishes.push(...(await letters.forTransaction(lost)));
+    const draft = await intake.store.mirror.whenReady(() => this.#draftOf(group, emission));
     if (group.some(hasReplies)) publishes.push(...(await this.#repliesOf(group)));
+    return { znodes, publishes, draft };
+  }
+
+  #draftOf(group: readonly Commit[], emission: Draft['emission']): Draft {
+    const { parts, intake, seams } = this.#options;
+    this.#requireRoom(group);
     const draft = new Draft(intake.store, emission, seams.clock.now());
     for (const commit of group) {
       if (commit.type === 'records') commit.writer.addRecords(commit, draft);
       for (const part of parts) part.addRecords(commit, draft);
     }
-    return { znodes, publishes, draft };
+    return draft;
   }
 
   /** A cluster that forbids creating topics must not stop a pipeline that has no state. */

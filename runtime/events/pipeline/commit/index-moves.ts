@@ -49,7 +49,7 @@ export class IndexMoves {
   waitMs(): number | null {
     const { intake, seams } = this.#options;
     const { scheduler, store, feed } = intake;
-    const waitMs = scheduler.index.hasWork && store.mirror.isReady ? 0 : feed.cleanUpWaitMs();
+    const waitMs = store.mirror.attempt(() => (scheduler.index.hasWork ? 0 : feed.cleanUpWaitMs())) ?? null;
     if (waitMs === null) return null;
     if (store.kind !== 'durable' || store.topic.own.current !== null)
       return Math.max(waitMs, this.#againAtMs - seams.clock.elapsedMs());
@@ -64,7 +64,7 @@ export class IndexMoves {
     const { scheduler, store, feed } = intake;
     // An event that was stored as delayed has two records.
     const max = Math.min(EVENTS_MAX, Math.ceil((store.topic.own.current?.batchMax ?? Infinity) / 2));
-    const cleared = feed.takeCleanUp(max);
+    const cleared = store.mirror.attempt(() => feed.takeCleanUp(max)) ?? [];
     const moves = this.#encode(cleared.length > 0 ? [] : scheduler.index.take(max));
     if (moves.size + cleared.length === 0) return;
     try {

@@ -6,7 +6,6 @@
  * replies.
  */
 
-import type { Delivery } from '../../../../core/events/contracts.ts';
 import {
   earlierReply,
   keyOfReplyNote,
@@ -16,7 +15,7 @@ import {
   replyNoteText,
   WAITING_KEEP_MS,
 } from '../../../../core/events/results/earlier-reply.ts';
-import { fingerprintIn, type RepliedResult, type Reply } from '../../../../core/events/results/reply.ts';
+import { fingerprintIn, type Reply } from '../../../../core/events/results/reply.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { Note } from '../../../../core/events/state/record-format.ts';
 import type { Commit, CommitPart } from '../commit/commit.ts';
@@ -43,7 +42,6 @@ export class Duplicates implements CommitPart {
     if (fingerprint === undefined) return false;
     const first = this.#claims.get(fingerprint);
     if (first !== undefined && first !== event && first.status !== 'done') return true;
-    // Also if it has the claim: a damaged store may have hidden the note then.
     if (this.#noteOf(replyNoteName(fingerprint)) !== null) return true;
     if (this.#claims.size >= this.#sweepAt) this.#sweep();
     this.#claims.set(fingerprint, event);
@@ -62,10 +60,14 @@ export class Duplicates implements CommitPart {
     return this.#noteOf(repliedNoteName(fingerprintIn(replyId) ?? '')) !== null;
   }
 
-  /** The first one's reply, if there is one yet. Otherwise that reply will reach this caller too. */
-  resultOf({ replyId }: Delivery): RepliedResult {
+  /**
+   * Gives a duplicate the first one's reply, if there is one yet. Otherwise that reply will reach this caller too. It is read at the
+   * commit, because it may have passed before this caller began to listen.
+   */
+  #addReply({ events: [event], result }: Commit): void {
+    const { replyId } = event?.delivery ?? {};
     const reply = replyId === undefined ? null : this.replyTo(replyId);
-    return reply === null ? {} : { replies: [reply] };
+    if (reply !== null) Object.assign(result, { replies: [reply] });
   }
 
   countOf({ events, result }: Commit): number {
@@ -76,7 +78,7 @@ export class Duplicates implements CommitPart {
   }
 
   addRecords(commit: Commit, draft: Draft): void {
-    if (commit.type === 'dropped' && commit.reason === 'duplicate') return;
+    if (commit.type === 'dropped' && commit.reason === 'duplicate') return this.#addReply(commit);
     for (const { delivery } of commit.events) {
       const { fingerprint, replyId: id, partition, key } = delivery;
       if (fingerprint === undefined) continue;

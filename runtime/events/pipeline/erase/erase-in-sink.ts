@@ -46,8 +46,10 @@ export async function eraseInSink(keys: ReadonlySet<string>, parts: SinkParts): 
   while (!signal.aborted) {
     if (refusals > REFUSALS_MAX) throw new Error(`topic ${intake.store.topic.name} refuses the erase: see the log`);
     await intake.loaded();
-    const interruptions = await mirror.whenReady(() => mirror.interruptions);
-    const { erased, isBusy } = drop(keys, parts);
+    await mirror.whenReady(() => {});
+    const round = mirror.attempt(() => drop(keys, parts));
+    if (round === undefined) continue;
+    const { erased, isBusy } = round;
     for (const part of partsOf(erased, intake.store.topic.own.current?.batchMax ?? Infinity)) {
       pending += 1;
       commits.add(
@@ -62,11 +64,7 @@ export async function eraseInSink(keys: ReadonlySet<string>, parts: SinkParts): 
       pending += 1;
       executor.commitResult(outcome, onSettled);
     }
-    if (pending === 0 && !isBusy) {
-      // A store that is being rebuilt finds nothing.
-      if (mirror.interruptions === interruptions) return;
-      continue;
-    }
+    if (pending === 0 && !isBusy) return;
     do await nextChange();
     while (pending > 0 && !signal.aborted);
   }
@@ -76,15 +74,15 @@ export async function eraseInSink(keys: ReadonlySet<string>, parts: SinkParts): 
 function drop(keys: ReadonlySet<string>, { intake, runner, onDropped }: SinkParts) {
   const { scheduler, store, feed } = intake;
   for (const key of keys) feed.loadDelayedOf(key, () => true);
+  const tombstones = store.tombstonesOf(keys, (home) => intake.partitionOf(home) !== null);
   const { dropped, isBusy } = scheduler.dropKeys(keys);
   if (dropped.length > 0) {
     runner.recall();
     runner.abort(({ status }) => status === 'revoked', 'its key was erased');
   }
   onDropped(dropped.map(({ delivery }) => delivery));
-  const isOwn = (home: number): boolean => intake.partitionOf(home) !== null;
   // A result that is still to be committed may write a note again.
-  const records = store.tombstonesOf(keys, isOwn).filter(({ type }) => type === 'key' || !isBusy);
+  const records = tombstones.filter(({ type }) => type === 'key' || !isBusy);
   const homes = records.flatMap(({ partition }) => intake.partitionOf(partition) ?? []);
   const erased = [...new Set([...dropped.map(({ partition }) => partition), ...homes])].map((partition): Erased => {
     const events = dropped.filter((event) => event.partition === partition);

@@ -48,6 +48,7 @@ import type { Duplicates } from '../duplicates/duplicates.ts';
 import type { HandlerRunner, Run, RunSource } from '../handler/handler-runner.ts';
 import type { DoneOutcome, FailedOutcome, Outcome, StepName } from '../handler/outcome.ts';
 import type { CrashGuard } from '../intake/crash-guard.ts';
+import type { StateMirror } from '../state/state-mirror.ts';
 import type { TimelineWriter } from '../timeline/timeline-writer.ts';
 
 const NOTHING = Object.freeze({});
@@ -83,12 +84,12 @@ interface ExecutorOptions {
   readonly commits: Commits;
   /** The state and timers of keys. Null if the handler has none. */
   readonly keys: Pick<UncommittedKeys, 'latest'> | null;
-  /** False while the store is rebuilt, and right after a read has found it damaged. That read has returned nothing. */
-  readonly isStoreReady: () => boolean;
+  /** Runs the steps that read `keys` or `duplicates`. */
+  readonly store: Pick<StateMirror, 'attempt' | 'whenReady'>;
   /** Null if nothing survives a crash. */
   readonly guard: CrashGuard | null;
   /** Null after operators, whose pipeline has dropped the duplicates. */
-  readonly duplicates: Pick<Duplicates, 'isDuplicate' | 'resultOf'> | null;
+  readonly duplicates: Pick<Duplicates, 'isDuplicate'> | null;
   readonly timeline?: Pick<TimelineWriter, 'isOn' | 'onFailed'>;
   /** The hooks `handling` and `handled`. */
   readonly observers: { readonly starting: Observer; readonly handled: Observer } | null;
@@ -139,10 +140,16 @@ export class Executor implements RunSource, CommitListener {
   }
 
   peek(): PendingEvent | null {
-    const { guard } = this.#options;
+    return this.#options.store.attempt(() => this.#findNext()) ?? null;
+  }
+
+  #findNext(): PendingEvent | null {
+    const { guard, keys } = this.#options;
     for (;;) {
       const next = this.#scheduler.peek(this.#now);
-      if (next === null || !this.#canRead(next)) return null;
+      if (next === null) return null;
+      const { key } = next.delivery;
+      this.#record = keys === null || key === null ? null : keys.latest(key);
       if (next instanceof PendingTimer && !this.#findTimer(next)) {
         this.#drop(this.#scheduler.takeRun(1, this.#now), 'obsolete');
         continue;
@@ -152,7 +159,6 @@ export class Executor implements RunSource, CommitListener {
         this.#dropDuplicate(next);
         continue;
       }
-      if (!this.#options.isStoreReady()) return null;
       // A reload may have removed `onFailure`.
       if (next.givenUp !== null && this.#options.runner.hasOnFailure !== true) next.givenUp = null;
       const verdict = guard === null || !guard.isActive ? 'start' : guard.check(next, this.#options.policy.retry);
@@ -184,17 +190,10 @@ export class Executor implements RunSource, CommitListener {
     this.#scheduler.takeRun(max, this.#now, taken);
     for (let at = second; at < taken.length; at += 1) {
       const event = taken[at];
-      if (event !== undefined && (this.#isDuplicate(event) || !this.#options.isStoreReady()))
+      if (event?.delivery.fingerprint !== undefined && !this.#options.store.attempt(() => !this.#isDuplicate(event)))
         this.#putBack(taken.splice(at));
     }
     return taken;
-  }
-
-  /** Reads the key's record for the event's start, so that damage in the store is found before it. */
-  #canRead({ delivery: { key } }: PendingEvent): boolean {
-    const { keys, isStoreReady } = this.#options;
-    this.#record = keys === null || key === null ? null : keys.latest(key);
-    return isStoreReady();
   }
 
   #isDuplicate(event: PendingEvent): boolean {
@@ -205,17 +204,9 @@ export class Executor implements RunSource, CommitListener {
     this.#commit({ type: 'dropped', events, reason, result });
   }
 
+  /** `Duplicates` adds the first one's reply to the result. */
   #dropDuplicate(event: PendingEvent): void {
-    const { duplicates } = this.#options;
-    this.#commit({
-      type: 'dropped',
-      events: [event],
-      reason: 'duplicate',
-      // Read at the commit: by then the first one's reply may have passed, before this caller began to listen.
-      get result() {
-        return duplicates?.resultOf(event.delivery) ?? NOTHING;
-      },
-    });
+    this.#drop([event], 'duplicate', {});
   }
 
   announce(): void {
@@ -237,37 +228,35 @@ export class Executor implements RunSource, CommitListener {
     const delivery = timerDelivery(firing.delivery, this.#options.pipeline, this.#record);
     if (delivery?.event.id !== firing.delivery.event.id) firing.givenUp = null;
     if (delivery !== null) firing.delivery = delivery;
-    firing.record = this.#record;
     return delivery !== null;
   }
 
   /** Settles the events that never start: they have expired or are cancelled, or the topic's schema refuses them. */
   settleExpired(): void {
+    for (const event of this.#scheduler.takeExpired()) this.#withStore(() => this.#settleUnstarted(event));
+  }
+
+  #settleUnstarted(event: PendingEvent): void {
     const { policy, seams } = this.#options;
-    for (const event of this.#scheduler.takeExpired()) {
-      const { delivery } = event;
-      if (this.#isDuplicate(event)) {
-        this.#dropDuplicate(event);
-        continue;
-      }
-      if (event.isCancelled) {
-        this.#drop([event], 'cancelled', refusal(delivery, 'cancelled', `event ${delivery.event.id} is not handled`));
-        continue;
-      }
-      if (delivery.schemaFault !== undefined) {
-        // No plugin has seen it, so none is blamed.
-        const cause = { plugin: 'schemas', hook: 'schema', message: delivery.schemaFault };
-        const letter = { ...this.#letterOf(event, cause), cause, attempts: 0 };
-        this.#giveUp(event, { fate: 'dead-letter', letter, message: cause.message });
-        continue;
-      }
-      this.counts.expired += 1;
-      const message = `it expired at ${delivery.event.expiresat}, before ${new Date(seams.clock.now()).toISOString()}`;
-      if (policy.onExpired === 'drop') this.#drop([event], 'expired', refusal(delivery, 'expired', message));
-      else {
-        const letter = this.#letterOf(event, { message });
-        this.#giveUp(event, { fate: 'dead-letter', letter, message }, { reason: 'expired' });
-      }
+    const { delivery } = event;
+    if (this.#isDuplicate(event)) return this.#dropDuplicate(event);
+    if (event.isCancelled) {
+      this.#drop([event], 'cancelled', refusal(delivery, 'cancelled', `event ${delivery.event.id} is not handled`));
+      return;
+    }
+    if (delivery.schemaFault !== undefined) {
+      // No plugin has seen it, so none is blamed.
+      const cause = { plugin: 'schemas', hook: 'schema', message: delivery.schemaFault };
+      const letter = { ...this.#letterOf(event, cause), cause, attempts: 0 };
+      this.#giveUp(event, { fate: 'dead-letter', letter, message: cause.message });
+      return;
+    }
+    this.counts.expired += 1;
+    const message = `it expired at ${delivery.event.expiresat}, before ${new Date(seams.clock.now()).toISOString()}`;
+    if (policy.onExpired === 'drop') this.#drop([event], 'expired', refusal(delivery, 'expired', message));
+    else {
+      const letter = this.#letterOf(event, { message });
+      this.#giveUp(event, { fate: 'dead-letter', letter, message }, { reason: 'expired' });
     }
   }
 
@@ -514,18 +503,22 @@ export class Executor implements RunSource, CommitListener {
   ): void {
     const release = this.#hold([event]);
     const hasResult = ofOnFailure !== undefined;
-    this.#commit({
-      type: 'given-up',
-      events: [event],
-      result: refusal(event.delivery, reason, givenUp.message, ofOnFailure?.result),
-      record: hasResult ? ofOnFailure.record : this.#withoutTimer(event, givenUp.fate === 'skipped' ? 'gone' : 'dead'),
-      givenUp,
-      hasResult,
-      onSettled: () => {
-        release();
-        onSettled?.();
-      },
-    });
+    this.#withStore(() =>
+      this.#commit({
+        type: 'given-up',
+        events: [event],
+        result: refusal(event.delivery, reason, givenUp.message, ofOnFailure?.result),
+        record: hasResult
+          ? ofOnFailure.record
+          : this.#withoutTimer(event, givenUp.fate === 'skipped' ? 'gone' : 'dead'),
+        givenUp,
+        hasResult,
+        onSettled: () => {
+          release();
+          onSettled?.();
+        },
+      }),
+    );
   }
 
   /**
@@ -550,9 +543,13 @@ export class Executor implements RunSource, CommitListener {
     const { keys } = this.#options;
     const timer = firing.kind === 'timer' ? timerIn(firing.delivery.event) : null;
     if (timer === null || keys === null) return undefined;
-    const latest = keys.latest(addressOf([firing]).key);
-    const record = this.#options.isStoreReady() ? latest : firing instanceof PendingTimer ? firing.record : undefined;
-    return record === undefined ? undefined : keyRecordText(withoutTimer(parseKeyRecord(record), timer, how));
+    return keyRecordText(withoutTimer(parseKeyRecord(keys.latest(addressOf([firing]).key)), timer, how));
+  }
+
+  /** Runs the step now, or once the store is loaded. */
+  #withStore(step: () => void): void {
+    const { store, onChange } = this.#options;
+    if (store.attempt(() => [step()]) === undefined) store.whenReady(step).then(onChange, () => {}); // closed
   }
 
   #letterOf(

@@ -49,7 +49,7 @@ interface CrashGuardOptions extends CrashGuardPlace {
 /** What a start finds in the topic, and the ids of the oldest work in the store that is due. */
 interface FoundWork {
   readonly offsets: ReadonlyMap<number, PartitionOffsets> | undefined;
-  readonly oldestIn: (partition: number, nowMs: number) => readonly string[];
+  readonly oldestIn: (partition: number) => readonly string[];
 }
 
 /** A partition that had work left over. */
@@ -113,7 +113,7 @@ export class CrashGuard {
     const { seams, signal } = this.#options;
     const atMs = seams.clock.now();
     const oldestIds = partitions
-      .map((partition) => [partition, [...oldestOf(offsets.get(partition)), ...oldestIn(partition, atMs)]] as const)
+      .map((partition) => [partition, [...oldestOf(offsets.get(partition)), ...oldestIn(partition)]] as const)
       .filter(([, oldest]) => oldest.length > 0);
     const leftovers = new Map<number, Leftovers>();
     if (oldestIds.length === 0 || this.#isStopping) return leftovers;

@@ -13,6 +13,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { getHeapStatistics } from 'node:v8';
 import type { Delivery } from '../../../../core/events/contracts.ts';
+import type { Moment } from '../../../../core/events/envelope/event-times.ts';
 import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
 import { deliveryFor } from '../../../../core/events/results/redrive.ts';
 import { takeRequest } from '../../../../core/events/results/reply.ts';
@@ -91,8 +92,6 @@ export class Intake {
   readonly topic: Topic;
   /** Null if no event outlives the process. */
   readonly guard: CrashGuard | null;
-  /** The elapsed time at which the current load began. */
-  loadingSinceMs: number | null = null;
   readonly #options: IntakeOptions;
   readonly #marks: EndMarks;
   readonly #closing = sharedAbort();
@@ -102,6 +101,7 @@ export class Intake {
   #settings: IntakeSettings | null = null;
   #reader: IntakeReader | null = null;
   #loading: Promise<void> | null = null;
+  #loadingSinceMs: number | null = null;
   #wasLoaded = false;
   #mayHaveRedrives = false;
   /** Deliveries that are pulled, and wait for their schema or for their partition to be loaded. */
@@ -150,6 +150,11 @@ export class Intake {
   get settings(): IntakeSettings {
     if (this.#settings === null) throw new Error(`pipeline ${this.#options.pipeline} has not started`);
     return this.#settings;
+  }
+
+  /** The elapsed time at which the current load began, of partitions or of the whole store. */
+  get loadingSinceMs(): number | null {
+    return this.#loadingSinceMs ?? this.store.mirror.loading?.sinceMs ?? null;
   }
 
   get isStarted(): boolean {
@@ -336,11 +341,11 @@ export class Intake {
     const isComplete = hasAssignments ? assignments().size === this.#loaded.size : this.#wasLoaded;
     if (this.#loading !== null || this.#closing.signal.aborted || !this.isStarted) return this.#loading;
     if (isComplete && !this.#mayHaveRedrives && this.store.mirror.isReady) return null;
-    this.loadingSinceMs = this.#options.seams.clock.elapsedMs();
+    this.#loadingSinceMs = this.#options.seams.clock.elapsedMs();
     this.#loading = (isComplete ? this.#loadRedriven() : this.#loadPartitions())
       .catch(() => {}) // closed
       .then(() => {
-        this.#loading = this.loadingSinceMs = null;
+        this.#loading = this.#loadingSinceMs = null;
         void this.#load();
         this.#reader?.onChange();
       });
@@ -349,6 +354,7 @@ export class Intake {
 
   async #loadPartitions(): Promise<void> {
     const { subscription, store, guard } = this;
+    const { seams } = this.#options;
     const { signal } = this.#closing;
     // The partitions of one assignment arrive one by one, within a turn.
     await Promise.resolve();
@@ -358,22 +364,21 @@ export class Intake {
     await store.mirror.catchUp('takeover');
     const stored = Object.keys(store.mirror.counts.partitions).map(Number);
     const partitions = subscription.hasAssignments ? [...wanted.keys()] : stored;
-    const oldestIn = (partition: number, nowMs: number): readonly string[] => this.feed.oldestIn(partition, nowMs);
-    const leftovers = await guard?.recordStart(partitions, { offsets: await offsets, oldestIn }, this.settings);
-    // Not inside `whenReady`, which would restore the waiting events again if `#takeMarks` finds damage.
-    for (;;) {
-      await store.mirror.whenReady(() => {});
+    const oldestOf = (partition: number) => [partition, this.feed.oldestIn(partition, seams.clock.now())] as const;
+    const oldest = new Map(await store.mirror.whenReady(() => partitions.map(oldestOf)));
+    const found = { offsets: await offsets, oldestIn: (partition: number) => oldest.get(partition) ?? [] };
+    const leftovers = await guard?.recordStart(partitions, found, this.settings);
+    await store.mirror.whenReady(() => {
       signal.throwIfAborted();
       const arrived = new Map([...wanted].filter(([one, its]) => subscription.assignments().get(one) === its));
       const marks = store.notes(CANCEL_NOTES);
       const restore = this.feed.prepare((home) => this.partitionOf(home, arrived));
-      if (!store.mirror.isReady) continue;
       this.#wasLoaded = true;
       for (const [partition, assignment] of arrived) this.#loaded.set(partition, assignment);
       for (const partition of subscription.hasAssignments ? arrived.keys() : stored)
         guard?.watch(partition, leftovers?.get(partition));
-      return this.#takeMarks(marks, restore);
-    }
+      this.#takeMarks(marks, restore);
+    });
   }
 
   /** Another process may have redriven dead letters or cancelled events, or the store is being rebuilt. */
@@ -389,7 +394,7 @@ export class Intake {
     for (const { text } of notes) marks.add(JSON.parse(text));
     restore();
     for (const key of new Set(marks.all().map(({ key }) => key)))
-      this.feed.loadDelayedOf(key, (delivery) => marks.cover(delivery));
+      this.store.mirror.attempt(() => this.feed.loadDelayedOf(key, (delivery) => marks.cover(delivery)));
     if (notes.length > 0) this.#reader?.onMarks();
   }
 
@@ -430,14 +435,15 @@ export class Intake {
     if (deliveries === null) return false;
     // Nothing may come between the last check and the offer.
     const next = () => this.#load() ?? this.gate.waitFor(deliveries);
-    for (let wait = next(); wait !== null; wait = next()) await wait;
+    let now: Moment | undefined;
+    while (now === undefined && !this.#closing.signal.aborted) {
+      for (let wait = next(); wait !== null; wait = next()) await wait;
+      now = this.store.mirror.attempt(() => this.feed.takeDueBefore(deliveries));
+    }
     this.#arriving = [];
-    if (this.#closing.signal.aborted) return false;
-    const now = momentOf(this.#options.seams.clock);
-    this.feed.step(now);
+    if (now === undefined || this.#closing.signal.aborted) return false;
     const { kept, erased } = this.gate.split(this.#forThisPipeline(this.#stillAssigned(deliveries)));
     if (erased.length > 0) this.#dropErased(erased);
-    this.feed.takeTimersOf(kept, now);
     this.scheduler.offer(kept, now);
     this.#marks.onRead();
     this.#reader?.onChange();

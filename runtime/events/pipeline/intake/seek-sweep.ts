@@ -45,17 +45,18 @@ export class SeekSweep {
    * @returns a function that starts their removal
    */
   prepare(home: number, { partition, seek }: Record<'partition' | 'seek', number>, queued: readonly WaitingEntry[]) {
-    const { store, seams } = this.#options;
+    const { seams } = this.#options;
     const page = this.#readPage(home, seek, '');
     const removals = [...queued.map(({ id }) => removalOf({ id, home })), ...page.removals];
-    if (removals.length > 0 && store.mirror.isReady) {
+    if (removals.length > 0) {
       const count = page.next === null ? removals.length : `at least ${removals.length}`;
       seams.log.warn(`a seek in partition ${partition} has cleared ${count} delayed or waiting events`);
     }
+    const isDone = page.next === null && page.removals.length === 0;
+    if (isDone) this.#end(home, seek);
     return (): void => {
       this.#removals = this.#removals.concat(removals);
-      if (page.next === null && page.removals.length === 0) this.#end(home, seek);
-      else this.#sweeps.set(home, { seek, next: page.next });
+      if (!isDone) this.#sweeps.set(home, { seek, next: page.next });
     };
   }
 
@@ -96,11 +97,7 @@ export class SeekSweep {
   }
 
   #readPage(home: number, seek: number, from: string): { removals: StoreRecord[]; next: string | null } {
-    const unread = { entries: [], next: from };
-    const { entries, next } = this.#options.store.mirror.read(
-      (records) => records.unseekedIn(home, seek, from),
-      unread,
-    );
+    const { entries, next } = this.#options.store.mirror.read((records) => records.unseekedIn(home, seek, from));
     const removals = entries.filter((entry) => isCleared(entry, seek)).map(({ id }) => removalOf({ id, home }));
     for (const removal of removals) this.#delayed.add(removal);
     return { removals, next };
@@ -108,6 +105,6 @@ export class SeekSweep {
 
   #end(home: number, seek: number): void {
     this.#sweeps.delete(home);
-    this.#options.store.mirror.read((records) => records.markSeeked(home, seek), undefined);
+    this.#options.store.mirror.read((records) => records.markSeeked(home, seek));
   }
 }

@@ -68,7 +68,7 @@ export class StoreFeed {
     this.#sweep = new SeekSweep(options);
     const cursorsOf = (kind: DueKind): DueCursors =>
       new DueCursors((home, range) =>
-        options.partitionOf(home) === null ? [] : this.#read((records) => records.due(kind, home, range), []),
+        options.partitionOf(home) === null ? [] : this.#read((records) => records.due(kind, home, range)),
       );
     this.#cursors = { timer: cursorsOf('timer'), delayed: cursorsOf('delayed'), note: cursorsOf('note') };
     options.store.listen({
@@ -110,9 +110,12 @@ export class StoreFeed {
 
   /** Call it before `Scheduler.wake`. */
   step(now: Moment): void {
-    const { scheduler, partitionOf, store } = this.#options;
     this.#nextMs = Infinity;
-    if (!store.mirror.isReady) return;
+    this.#options.store.mirror.attempt(() => this.#takeDue(now));
+  }
+
+  #takeDue(now: Moment): void {
+    const { scheduler, partitionOf } = this.#options;
     const { timer, delayed } = this.#cursors;
     if (timer.nextMs > now.wallMs && delayed.nextMs > now.wallMs) {
       this.#nextMs = Math.min(timer.nextMs, delayed.nextMs);
@@ -141,7 +144,7 @@ export class StoreFeed {
       wallMs,
       (home) => (scheduler.ready < READY_MAX && (room > 0 || !this.#taken.get(home)?.size) ? TAKE_MAX : 0),
       (home, { name }) => {
-        const entry = this.#read((records) => records.delayed(home, Number(name)), null);
+        const entry = this.#read((records) => records.delayed(home, Number(name)));
         if (entry === null) return;
         due.push(entry);
         bytesByHome.set(home, (bytesByHome.get(home) ?? 0) + entry.text.length);
@@ -151,12 +154,20 @@ export class StoreFeed {
     return { due, nextMs };
   }
 
+  /** Takes what these deliveries must not overtake. @returns the moment at which to offer them */
+  takeDueBefore(deliveries: readonly Delivery[]): Moment {
+    const now = momentOf(this.#options.seams.clock);
+    this.#takeDue(now);
+    this.#takeTimersOf(deliveries, now);
+    return now;
+  }
+
   /** While overdue timers wait in the store for room, those of these keys are taken first, so that their events don't overtake them. */
-  takeTimersOf(deliveries: readonly Delivery[], { wallMs }: Moment): void {
+  #takeTimersOf(deliveries: readonly Delivery[], { wallMs }: Moment): void {
     const { scheduler, partitionOf } = this.#options;
     if (this.#cursors.timer.nextMs > wallMs) return;
     for (const { key } of deliveries) {
-      const stored = key === null || scheduler.timers.has(key) ? null : this.#read((records) => records.key(key), null);
+      const stored = key === null || scheduler.timers.has(key) ? null : this.#read((records) => records.key(key));
       if (stored === null) continue;
       const [partition, dueMs] = [partitionOf(stored.partition), dueMsOf(stored.text)];
       if (partition !== null && dueMs !== null && dueMs <= wallMs)
@@ -167,10 +178,8 @@ export class StoreFeed {
   /** The ids of a partition's oldest work that is due, among its waiting events and its timers. */
   oldestIn(partition: number, nowMs: number): string[] {
     const first = (kind: DueKind) =>
-      this.#read((records) => records.due(kind, partition, { limit: 1 }), []).find(({ dueMs }) => dueMs <= nowMs);
-    const queued = this.#read((records) => records.queued(partition), []).find(
-      (one) => storedEventOf(one).dueMs <= nowMs,
-    );
+      this.#read((records) => records.due(kind, partition, { limit: 1 })).find(({ dueMs }) => dueMs <= nowMs);
+    const queued = this.#read((records) => records.queued(partition)).find((one) => storedEventOf(one).dueMs <= nowMs);
     const [waiting, timer] = [queued?.id ?? first('delayed')?.name, first('timer')];
     return [
       ...(waiting === undefined ? [] : [`waiting ${waiting}`]),
@@ -193,7 +202,7 @@ export class StoreFeed {
       if (partition === null) continue;
       const seek = seekOf(partition);
       const cleared: WaitingEntry[] = [];
-      for (const entry of this.#read((records) => records.queued(home), [])) {
+      for (const entry of this.#read((records) => records.queued(home))) {
         if (isCleared(entry, seek)) cleared.push(entry);
         else queued.push({ partition, stored: storedEventOf(entry) });
       }
@@ -212,7 +221,7 @@ export class StoreFeed {
   /** Looks at all partitions again, after some have come or gone, or the store was rebuilt. */
   restart(): void {
     const homes = this.#homes();
-    for (const cursors of Object.values(this.#cursors)) cursors.reset(homes);
+    for (const cursors of Object.values(this.#cursors)) this.#options.store.mirror.attempt(() => cursors.reset(homes));
     for (const home of this.#taken.keys()) if (!homes.includes(home)) this.#taken.delete(home);
     this.#sweep.keep((home) => homes.includes(home));
     this.#expiryMs = this.#cursors.note.nextMs + EXPIRY_STEP_MS;
@@ -262,7 +271,7 @@ export class StoreFeed {
         .due('delayed', home, { limit: limit + (this.#taken.get(home)?.size ?? 0) })
         .filter(({ name }) => !this.#taken.get(home)?.has(Number(name)))
         .flatMap(({ name }) => records.delayed(home, Number(name)) ?? []);
-    return this.#read((records) => this.#homes().flatMap((home) => entriesOf(records, home)), []).map((entry) => {
+    return this.#read((records) => this.#homes().flatMap((home) => entriesOf(records, home))).map((entry) => {
       const { event, key, partition, offset } = deliveryIn(entry.text);
       const atMs = storedEventOf(entry).dueMs;
       return {
@@ -283,7 +292,6 @@ export class StoreFeed {
   /** Milliseconds until there is something to clean up; null if nothing is expected. */
   cleanUpWaitMs(): number | null {
     const { store, seams } = this.#options;
-    if (!store.mirror.isReady) return null;
     if (this.#maySplit && store.mirror.counts.splits > 0) return 0;
     const expiryMs = this.#expiryMs === Infinity ? null : Math.max(0, this.#expiryMs - momentOf(seams.clock).wallMs);
     return this.#sweep.waitMs() ?? expiryMs;
@@ -304,7 +312,7 @@ export class StoreFeed {
       nowMs,
       () => max - expired.length,
       (partition, entry) => {
-        for (const name of this.#read((records) => records.expiring(entry), []).slice(0, max - expired.length))
+        for (const name of this.#read((records) => records.expiring(entry)).slice(0, max - expired.length))
           expired.push({ type: 'note', partition, name, text: null, expiresMs: 0 });
       },
       () => expired.length >= max,
@@ -321,7 +329,7 @@ export class StoreFeed {
   /** Committing a key's record removes its older ones. */
   #joinedKeys(max: number): readonly StoreRecord[] {
     const { partitionOf } = this.#options;
-    const entries = this.#read((records) => records.splitKeys(TAKE_MAX).flatMap((key) => records.key(key) ?? []), []);
+    const entries = this.#read((records) => records.splitKeys(TAKE_MAX).flatMap((key) => records.key(key) ?? []));
     return entries
       .filter(({ partition }) => partitionOf(partition) !== null)
       .slice(0, max)
@@ -385,7 +393,7 @@ export class StoreFeed {
       .filter((home) => partitionOf(home) !== null);
   }
 
-  #read<Result>(use: (records: KeyStore) => Result, otherwise: Result): Result {
-    return this.#options.store.mirror.read(use, otherwise);
+  #read<Result>(use: (records: KeyStore) => Result): Result {
+    return this.#options.store.mirror.read(use);
   }
 }

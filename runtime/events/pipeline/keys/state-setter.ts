@@ -54,7 +54,7 @@ export class StateSetter {
     const key = keyOf(event) ?? '';
     const count = topic.propagator.partitionCount() ?? 1;
     // The key's producer may place it differently.
-    const home = await store.query(() => store.mirror.read((records) => records.key(key)?.partition, undefined));
+    const home = await store.query(() => store.mirror.read((records) => records.key(key)?.partition));
     const partition = home !== undefined && home < count ? home : partitionOfKey(key, count);
     const delivery: Delivery = { topic: topic.name, partition, offset: -1, key, event };
     const encoded = store.encodeRedriven(takeRequest(delivery, settings.replyTopic));

@@ -60,7 +60,10 @@ export async function timelineOf(
   // A shorter `keepMs` applies at once. Without one, what was recorded stays until it expires.
   const oldestMs = wallMs - (timeline.keepMs() || Infinity);
   const kept = stored.flat().filter(({ atMs }) => atMs > oldestMs);
-  const present = before === undefined ? sinks.flatMap(({ sink }) => sink.presentOf(key)) : [];
+  const presentIn = sinks.map(({ sink }) =>
+    before === undefined ? sink.intake.store.mirror.whenReady(() => sink.presentOf(key)) : [],
+  );
+  const present = (await Promise.all(presentIn)).flat();
   // An event is in the store a moment before the scheduler hears of its commit.
   const isCommitted = ({ pipeline: name, event, outcome }: TimelineEntry): boolean =>
     outcome === 'running' &&

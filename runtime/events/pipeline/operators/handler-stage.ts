@@ -70,7 +70,7 @@ export class HandlerStage {
       runner,
       commits: { add, settle: () => {} },
       keys: null,
-      isStoreReady: () => true,
+      store: { attempt: (step) => step(), whenReady: async (step) => step() },
       guard: null,
       duplicates: null,
       observers: null,

@@ -121,7 +121,7 @@ export class Sink implements IntakeReader {
       runner,
       commits: this.#committer,
       keys: hasState ? store.keys : null,
-      isStoreReady: () => store.mirror.isReady,
+      store: store.mirror,
       guard,
       duplicates,
       timeline: options.timeline,
@@ -184,7 +184,8 @@ export class Sink implements IntakeReader {
     this.intake.dropReassigned();
     const held = this.#scheduler.unfinished(selection, momentOf(this.#options.seams.clock));
     if (selection.kind !== 'delayed') return held;
-    return [...held, ...this.intake.feed.delayed(selection.limit)]
+    const { store, feed } = this.intake;
+    return [...held, ...(store.mirror.attempt(() => feed.delayed(selection.limit)) ?? [])]
       .sort((a, b) => a.atMs - b.atMs)
       .slice(0, selection.limit);
   }
@@ -251,7 +252,7 @@ export class Sink implements IntakeReader {
     const nowMs = seams.clock.elapsedMs();
     return stallOf({
       readProblem: intake.problem,
-      loadingMs: nowMs - (intake.loadingSinceMs ?? mirror.loading?.sinceMs ?? nowMs),
+      loadingMs: nowMs - (intake.loadingSinceMs ?? nowMs),
       loadProblem: topic.problem ?? (mirror.isReady ? null : mirror.problem),
       rebuild: mirror.loading,
       committingMs: nowMs - (waitingSinceMs ?? nowMs),
@@ -331,8 +332,10 @@ export class Sink implements IntakeReader {
     const ends = this.isRunning ? await this.#cancels.ends() : null;
     if (ends === null || !this.isRunning) return null;
     const outcomes: boolean[] = [];
-    const count = this.#cancels.cancel(selection, ends, (isCommitted) => outcomes.push(isCommitted));
-    if (count === null) return null;
+    const count = this.intake.store.mirror.attempt(() =>
+      this.#cancels.cancel(selection, ends, (isCommitted) => outcomes.push(isCommitted)),
+    );
+    if (count === undefined) return null;
     await this.#until(() => outcomes.length > 0);
     if (outcomes[0] === true) return count;
     throw new Error(
@@ -342,11 +345,11 @@ export class Sink implements IntakeReader {
 
   /** The committed reply to a request with `onDuplicate`; null if this process knows none. */
   earlierReply(replyId: string): Reply | null {
-    return this.#duplicates.replyTo(replyId);
+    return this.intake.store.mirror.attempt(() => this.#duplicates.replyTo(replyId)) ?? null;
   }
 
   hasReplied(replyId: string): boolean {
-    return this.#duplicates.hasReplied(replyId);
+    return this.intake.store.mirror.attempt(() => this.#duplicates.hasReplied(replyId)) ?? false;
   }
 
   get entryKeyFinders(): EntryKeyFinders | undefined {
@@ -398,7 +401,6 @@ export class Sink implements IntakeReader {
       this.inFlight > 0 ||
       !this.#isQuiet ||
       intake.loadingSinceMs !== null ||
-      !intake.store.mirror.isReady ||
       intake.feed.waitMs(momentOf(seams.clock)) === 0 ||
       (hasState && this.#scheduler.counts.overdue > 0 && (this.#scheduler.timers.hasReleased || intake.hasRoom));
     while (!signal.aborted) {
@@ -461,7 +463,7 @@ export class Sink implements IntakeReader {
     const mayStart = !this.isPaused && !this.#isErasingEntries;
     if (mayStart && this.#tick === 'waiting') this.#executor.start(now);
     if (mayStart && this.#tick === 'due') this.#tickWhenQuiet();
-    if (intake.store.mirror.isReady) this.#executor.settleExpired();
+    this.#executor.settleExpired();
     intake.guard?.step();
     this.#cancels.step(now.elapsedMs);
     const isBlocked = !this.isPaused && this.#isBlocked;
@@ -474,11 +476,7 @@ export class Sink implements IntakeReader {
     this.#committer.run();
     intake.pullIfRoom();
     this.#setAlarm(this.#waitMs(now, indexMs, isBlocked), now);
-    const isWaiting =
-      intake.loadingSinceMs !== null ||
-      !intake.store.mirror.isReady ||
-      this.#monitor.hasLogged ||
-      this.#scheduler.counts.overdue > 0;
+    const isWaiting = intake.loadingSinceMs !== null || this.#monitor.hasLogged || this.#scheduler.counts.overdue > 0;
     if (!this.#isQuiet || isWaiting || (!this.isPaused && !intake.hasRoom)) this.#monitor.watch();
     this.#wake();
   }

@@ -64,12 +64,13 @@ export class KeyStates {
     // A key that changes its partition has two records in one commit, so the store says which one counts.
     const tell = (key: string): void => {
       const record = store.keys.committed(key);
-      if (store.mirror.isReady) for (const watcher of this.#watchers.get(key) ?? []) watcher.next(record);
+      for (const watcher of this.#watchers.get(key) ?? []) watcher.next(record);
     };
     this.#store = store;
     this.#stopListening();
     this.#stopListening = store.listen({
-      onRecord: (record) => record.type === 'key' && this.#watchers.has(record.key) && tell(record.key),
+      onRecord: (record) =>
+        record.type === 'key' && this.#watchers.has(record.key) && store.mirror.attempt(() => tell(record.key)),
       onLoaded: sendAll,
     });
     if (!isOtherStore) return;
@@ -177,7 +178,7 @@ export class KeyStates {
     for (;;) {
       const store = this.#store;
       try {
-        return (await store.query(() => store.mirror.read<Result | undefined>(use, undefined))) as Result;
+        return await store.query(() => store.mirror.read(use));
       } catch (error) {
         if (store === this.#store) throw error;
       }

@@ -54,7 +54,7 @@ export class PipelineStore {
   readonly kind: StoreKind;
   readonly topic: StateTopic;
   readonly mirror: StateMirror;
-  readonly keys = new UncommittedKeys((key) => this.mirror.read((records) => records.key(key)?.text ?? null, null));
+  readonly keys = new UncommittedKeys((key) => this.mirror.read((records) => records.key(key)?.text ?? null));
   readonly #options: PipelineStoreOptions;
   readonly #listeners = new Set<Partial<MirrorListener>>();
   #nextId = 0;
@@ -98,32 +98,32 @@ export class PipelineStore {
     return await this.mirror.whenReady(read);
   }
 
-  /** The committed note; null if it is missing or has expired. Like every read, it finds nothing unless the mirror is ready afterwards. */
+  /** The committed note; null if it is missing or has expired. */
   noteOf(name: string): Note | null {
-    const note = this.mirror.read((records) => records.note(name), null);
+    const note = this.mirror.read((records) => records.note(name));
     return note !== null && note.expiresMs > this.#options.seams.clock.now() ? note : null;
   }
 
   /** The committed notes in a range of names, in order. Expired ones are among them until they are removed. */
   notes(range: KeyRange): Note[] {
-    return this.mirror.read((records) => records.notes(range), []);
+    return this.mirror.read((records) => records.notes(range));
   }
 
   /** Tombstones for the committed records of these keys, and for one round of their notes. */
   tombstonesOf(keys: ReadonlySet<string>, isOwn: (partition: number) => boolean): readonly StoreRecord[] {
-    return this.mirror.read((records) => tombstonesIn(records, keys, isOwn), []);
+    return this.mirror.read((records) => tombstonesIn(records, keys, isOwn));
   }
 
   /** The stored delayed events of a key that match. */
   delayedOf(key: string | null, matches?: (entry: WaitingEntry) => boolean): WaitingEntry[] {
-    return this.mirror.read((records) => records.delayedOf(key, matches), []);
+    return this.mirror.read((records) => records.delayedOf(key, matches));
   }
 
   /** The unfinished redriven events of a key, in the partitions of all processes. */
   redrivenOf(key: string | null): Delivery[] {
     const isRedriven = ({ text }: WaitingEntry): boolean => headOf(text).seek === ANY_SEEK;
     const homes = Object.keys(this.mirror.counts.partitions).map(Number);
-    const queued = this.mirror.read((records) => homes.flatMap((home) => records.queued(home).filter(isRedriven)), []);
+    const queued = this.mirror.read((records) => homes.flatMap((home) => records.queued(home).filter(isRedriven)));
     return [...this.delayedOf(key, isRedriven), ...queued]
       .map(({ text }) => deliveryIn(text))
       .filter((delivery) => delivery.key === key);

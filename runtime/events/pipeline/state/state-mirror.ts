@@ -1,10 +1,12 @@
 /**
  * Keeps a local store equal to the topic `<pipeline>.state`, which stays the truth (E160).
  *
- * Commits of this process are applied directly; all other records are read from the topic. The store is saved with an anchor, the last
- * record that was read. A start reads on from there, and rebuilds the store if the topic no longer has that record or the store's
- * last commit: a restore and `fsync: false` reuse offsets. Damage costs a rebuild too. Until it has finished, reads return nothing,
- * `isReady` is false, and commits wait.
+ * Commits of this process are applied directly; all other records are read from the topic. A start reads on from where the store was
+ * saved, unless store-trust.ts finds a reason to rebuild it.
+ *
+ * This is the one place that handles a store that fails (E172). Damage costs a rebuild. After a read error of the machine, the store
+ * is opened again at its last save. Meanwhile every read throws, so no caller can mistake that for a missing record. Read inside a
+ * step, before the step changes anything: `whenReady` repeats an interrupted step, and `attempt` leaves it to `onLoaded`.
  */
 
 import { getHeapStatistics } from 'node:v8';
@@ -22,9 +24,15 @@ import {
   type TopicFindings,
   type TopicRead,
 } from '../../../../core/events/state/store-trust.ts';
-import { memoryStore, type OrderedStore, StoreDamageError } from '../../../../core/events/store/ordered-store.ts';
+import {
+  memoryStore,
+  type OrderedStore,
+  StoreDamageError,
+  StoreReadError,
+} from '../../../../core/events/store/ordered-store.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
-import { retry } from '../../../kit/retry.ts';
+import { pauseAfter, retry } from '../../../kit/retry.ts';
+import { SerialQueue } from '../../../kit/serial-queue.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import type { ScannedChunk } from '../../shared/scanned-chunk.ts';
 import { type Seams, systemTimer } from '../../shared/seams.ts';
@@ -40,6 +48,8 @@ const SAVE = { everyMs: 5000, atBytes: UNSAVED_BYTES, waitAtBytes: 3 * UNSAVED_B
 const REFRESH_MS = 3_600_000;
 const PROGRESS_MS = 5000;
 const CLOSE_MS = 1000;
+/** Read errors with less time between them count as one lasting problem. */
+const READ_ERRORS_MS = 60_000;
 
 /** What is saved with the store. */
 interface Saved extends StorePosition {
@@ -68,9 +78,10 @@ export interface MirrorListener {
 
 class OutdatedStore extends Error {}
 
+/** Interrupts a step. */
+class StoreUnavailable extends Error {}
+
 export class StateMirror {
-  /** Increases whenever reads may have returned nothing because the store was not ready. */
-  interruptions = 0;
   /** Why the topic or the store cannot be read or written; null if all is well. */
   problem: string | null = null;
   /** Null unless the store is being loaded. */
@@ -82,7 +93,9 @@ export class StateMirror {
   #store: OrderedStore = memoryStore();
   #records: KeyStore;
   #status: 'unopened' | 'absent' | 'loading' | 'ready';
-  #isDamaged = false;
+  /** What the store needs before it is loaded. */
+  #repair: 'clear' | 'reopen' | null = null;
+  #readErrors = { count: 0, lastMs: -Infinity };
   /** Calls of `catchUp` for partitions that have arrived, which no read has served yet. */
   #takeovers = 0;
   #position = NEW_STORE;
@@ -90,8 +103,9 @@ export class StateMirror {
   #idPrefix = '';
   #idCount = 0;
   #loggedMs = 0;
-  /** The end of the last read of the topic, and one that has not begun. The first never rejects. */
-  #turn: Promise<unknown> = Promise.resolve();
+  /** Reads of the topic, and saves. */
+  readonly #queue = new SerialQueue();
+  /** A read that has not begun. */
   #nextRead: Promise<void> | null = null;
   readonly #commits = new Set<Promise<unknown>>();
   #saving: Promise<void> | null = null;
@@ -115,23 +129,32 @@ export class StateMirror {
     return this.#records.counts;
   }
 
-  /** Returns `otherwise` if the store is not ready, or turns out to be damaged. */
-  read<Result>(use: (records: KeyStore) => Result, otherwise: Result): Result {
-    if (!this.isReady) return otherwise;
+  /** Call it inside a step. It interrupts the step if the store is not ready, or fails. */
+  read<Result>(use: (records: KeyStore) => Result): Result {
     try {
-      return use(this.#records);
+      if (this.isReady) return use(this.#records);
     } catch (error) {
-      this.#onDamage(error);
-      return otherwise;
+      this.#onFailure(error);
+    }
+    throw new StoreUnavailable(`pipeline ${this.#options.pipeline} is loading its store of keys`);
+  }
+
+  /** Runs a step that is due again after `onLoaded` anyway. @returns undefined if the store is not ready, or interrupts the step */
+  attempt<Result>(step: () => Result): Result | undefined {
+    try {
+      return this.isReady ? step() : undefined;
+    } catch (error) {
+      if (error instanceof StoreUnavailable) return undefined;
+      throw error;
     }
   }
 
-  /** Calls `use` once the store is ready, and again if it finds damage. @throws Error once it is closed */
-  async whenReady<Result>(use: () => Result): Promise<Result> {
+  /** Runs a step within this call if the store is ready, or else once it is, and again if it is interrupted. @throws Error once it is closed */
+  async whenReady<Result>(step: () => Result): Promise<Result> {
     for (;;) {
-      if (!this.isReady) await this.catchUp();
-      const result = this.isReady ? use() : undefined;
-      if (this.isReady) return result as Result;
+      const done = this.attempt(() => ({ result: step() }));
+      if (done !== undefined) return done.result;
+      await this.catchUp();
     }
   }
 
@@ -139,7 +162,7 @@ export class StateMirror {
   catchUp(why?: 'takeover'): Promise<void> {
     if (why === 'takeover') this.#takeovers += 1;
     if (this.#options.topic === null) return Promise.resolve();
-    this.#nextRead ??= this.#inTurn(() => {
+    this.#nextRead ??= this.#queue.run(() => {
       this.#nextRead = null;
       return this.#patiently(() => this.#catchUp(this.#closing.signal));
     });
@@ -154,7 +177,7 @@ export class StateMirror {
     const topic = await this.#options.topic?.own.create();
     if (this.#status === 'absent') await this.catchUp();
     while (this.#store.unsavedBytes > SAVE.waitAtBytes && this.isReady) await this.#save();
-    const records = await this.whenReady(() => this.read((stored) => stored.toCommit(wanted), []));
+    const records = await this.whenReady(() => this.read((stored) => stored.toCommit(wanted)));
     const events = topic === undefined ? [] : records.map((record) => this.#eventOf(record));
     const commit = write(topic === undefined ? [] : [{ topic, events }]).then(() => {
       this.#move({ unreadId: events.at(-1)?.id ?? null });
@@ -166,28 +189,33 @@ export class StateMirror {
 
   /** Takes records without writing them to the topic. */
   apply(records: readonly StoreRecord[]): void {
-    this.read((stored) => {
-      for (const record of records) stored.apply(record);
-    }, undefined);
+    // A store that is being loaded gets them from the topic.
+    this.attempt(() =>
+      this.read((stored) => {
+        for (const record of records) stored.apply(record);
+      }),
+    );
     for (const record of records) this.#listener.onRecord(record);
     this.#saveSoon();
   }
 
   /** Removes the bytes of deleted records from the store's files. */
   async purge(): Promise<void> {
-    await this.catchUp();
-    await this.#inTurn(async () => {
+    const purge = async (): Promise<void> => {
       if (!this.isOnDisk || !this.isReady) return;
       await this.#write();
       await this.#store.purge();
-    }).catch((error: unknown) => this.#onDamage(error));
-    await this.whenReady(() => {});
+    };
+    do {
+      await this.catchUp();
+      await this.#queue.run(purge).catch((error: unknown) => this.#onFailure(error));
+    } while (!this.isReady);
   }
 
   /** Leaves the folder to the store that it replaces, until that has closed. */
   openAfter(other: StateMirror): void {
     const closed = other.#closed ?? new Promise<void>((resolve) => (other.#onClosed = resolve));
-    this.#turn = raceAbort(closed, this.#closing.signal).catch(() => {}); // closed
+    void this.#queue.run(() => raceAbort(closed, this.#closing.signal));
   }
 
   /** Saves the store, so that the next start reads nothing. Never rejects. Idempotent. */
@@ -200,7 +228,7 @@ export class StateMirror {
     this.#closing.abort(new Error(`pipeline ${this.#options.pipeline} was closed`));
     this.#stopTimer?.();
     this.#stopRefresh();
-    await this.#turn;
+    await this.#queue.settled();
     if (!this.isOnDisk) return;
     if (this.isReady && this.#position.unreadId !== null) {
       const late = AbortSignal.timeout(CLOSE_MS);
@@ -227,14 +255,13 @@ export class StateMirror {
       if (!this.isReady) await this.#open();
       await this.#readOn(signal);
     } catch (error) {
-      if (!(error instanceof OutdatedStore || error instanceof StoreDamageError)) throw error;
-      this.#beginLoading(error.message);
-      await this.#open();
-      await this.#readOn(signal);
+      const wasRepaired = this.loading?.reason != null;
+      this.#planRepair(error);
+      // The caller tries again after a pause.
+      if (wasRepaired || error instanceof StoreReadError) throw error;
     }
     if (this.isReady) return;
-    // Damage that a reader has found meanwhile.
-    if (this.#isDamaged) return await this.#catchUp(signal);
+    if (this.#repair !== null) return await this.#catchUp(signal);
     const { reason, sinceMs } = this.loading ?? { reason: null, sinceMs: 0 };
     const { log, clock } = this.#options.seams;
     if (reason !== null) log.warn(`its store of keys is rebuilt, after ${Math.round(clock.elapsedMs() - sinceMs)} ms`);
@@ -247,21 +274,46 @@ export class StateMirror {
   #beginLoading(reason: string | null): void {
     const { seams, topic } = this.#options;
     this.#status = 'loading';
-    this.#isDamaged = reason !== null;
-    this.interruptions += 1;
     this.loading = { sinceMs: seams.clock.elapsedMs(), reason, share: 0 };
     if (reason !== null) seams.log.warn(`rebuilding its store of keys from topic ${topic?.name}: ${reason}`);
   }
 
-  #onDamage(error: unknown): void {
-    if (!(error instanceof StoreDamageError)) throw error;
-    if (!this.isReady) return;
-    this.#beginLoading(error.message);
+  #onFailure(error: unknown): void {
+    this.#planRepair(error);
     this.catchUp().catch(() => {}); // closed
+  }
+
+  /** @throws the error, unless it comes from the store */
+  #planRepair(error: unknown): void {
+    if (error instanceof OutdatedStore || error instanceof StoreDamageError) {
+      this.#repair = 'clear';
+      return this.#beginLoading(error.message);
+    }
+    if (!(error instanceof StoreReadError)) throw error;
+    const { seams, directory } = this.#options;
+    const nowMs = seams.clock.elapsedMs();
+    const count = nowMs - this.#readErrors.lastMs < READ_ERRORS_MS ? this.#readErrors.count + 1 : 1;
+    this.#readErrors = { count, lastMs: nowMs };
+    this.#repair ??= 'reopen';
+    this.problem = `its store of keys in ${directory} cannot be read: ${error.message}`;
+    if (count === 1)
+      seams.log.warn(`${this.problem}. It is opened again. If this lasts, check the disk and free memory`);
+    if (this.loading === null) this.#beginLoading(null);
+  }
+
+  /** Discards the unsaved changes, because a read error may have interrupted one. */
+  async #closeForReopening(): Promise<void> {
+    await pauseAfter(this.#readErrors.count, this.#options.seams, this.#closing.signal);
+    await this.#store.close().catch(() => {}); // opening it reports a lasting problem
+    this.#store = memoryStore();
+    this.isOnDisk = false;
+    this.#repair = null;
+    this.#continueAt(null);
   }
 
   async #open(): Promise<void> {
     const { directory, pipeline, seams } = this.#options;
+    if (this.#repair === 'reopen') await this.#closeForReopening();
     await Promise.allSettled(this.#commits);
     this.#idPrefix = `${Math.floor(seams.random() * 2 ** 48).toString(36)}${Math.floor(seams.clock.now()).toString(36)}-`;
     if (!this.isOnDisk && directory !== null) {
@@ -273,10 +325,10 @@ export class StateMirror {
       this.#store = opened ?? this.#store;
       this.#continueAt(this.#store.mark === null ? null : JSON.parse(this.#store.mark));
     }
-    if (!this.#isDamaged) return;
+    if (this.#repair !== 'clear') return;
     this.#continueAt(null);
     await this.#store.clear();
-    this.#isDamaged = false;
+    this.#repair = null;
   }
 
   #continueAt(saved: Saved | null): void {
@@ -366,12 +418,14 @@ export class StateMirror {
     this.#stopTimer = null;
     const save = async (): Promise<void> => {
       if (this.#options.topic?.hasOffsets === true) await this.#catchUp(signal);
-      if (this.isReady) await this.#write().catch((error: unknown) => this.#onDamage(error));
+      if (this.isReady) await this.#write().catch((error: unknown) => this.#onFailure(error));
     };
-    this.#saving ??= this.#inTurn(() => this.#patiently(save)).finally(() => {
-      this.#saving = null;
-      if (this.#store.unsavedBytes > 0) this.#saveSoon();
-    });
+    this.#saving ??= this.#queue
+      .run(() => this.#patiently(save))
+      .finally(() => {
+        this.#saving = null;
+        if (this.#store.unsavedBytes > 0) this.#saveSoon();
+      });
     return this.#saving;
   }
 
@@ -391,12 +445,6 @@ export class StateMirror {
     await retry(() => raceAbort(call(), signal), { time: seams, signal, passes: () => true, onFailure }).finally(
       () => (this.problem = null),
     );
-  }
-
-  #inTurn(act: () => Promise<void>): Promise<void> {
-    const acted = this.#turn.then(act);
-    this.#turn = acted.catch(() => {}); // the caller gets the error
-    return acted;
   }
 
   #eventOf(record: StoreRecord): CloudEvent {

@@ -4,6 +4,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { type OrderedStore, StoreDamageError } from '../../../../core/events/store/ordered-store.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { openStore, removeStore, StoreEngineError, StoreLockedError, storeCacheBytes } from '../../store/open-store.ts';
 
 interface StoreFolder {
@@ -59,5 +60,5 @@ function foldersOf(directory: string, pipeline: string): string[] {
 
 /** A process on Kafka may have no folder that it can write to. */
 function isForbidden(error: unknown): boolean {
-  return ['EACCES', 'EPERM', 'EROFS', 'ENOTDIR'].includes(Object(error).code);
+  return ['EACCES', 'EPERM', 'EROFS', 'ENOTDIR'].includes(String(propertiesOf(error).code));
 }
