@@ -86,7 +86,7 @@ const MEASURED_BY_WALL_TIME =
 const CALENDARS: Readonly<Record<string, string>> = {
   'runtime/ensemble/replica/replica-time.ts': 'the time of test ensembles, which is made of that of the machine',
   'runtime/app/backup/continuous/claim.ts': 'times that an earlier process has stored',
-  'runtime/app/backup/continuous/writer.ts': 'the age of moments that other processes and machines have sent',
+  'runtime/app/backup/continuous/credentials.ts': 'the expiry of a token that another machine has issued',
   'runtime/events/pipeline/state/pipeline-store.ts': 'the expiry of notes that an earlier process has stored',
   'plugins/generators/cron.ts': 'waits for times of the calendar, and knows when the clock is set',
   'plugins/generators/interval.ts': 'the timestamp of a tick that is a little late',

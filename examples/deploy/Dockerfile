@@ -1,6 +1,6 @@
 # Your project as an image: what `threadkeeper init` writes, and a lockfile.
 #   docker build -t shop .
-#   docker run --init --read-only --tmpfs /tmp -v shop:/data -p 2181:2181 \
+#   docker run --init --read-only --tmpfs /tmp -v shop:/data -p 2181:2181 --restart unless-stopped --stop-timeout 90 \
 #     -e THREADKEEPER_DATA_DIR=/data -e THREADKEEPER_HOST=0.0.0.0 shop
 # With an external ensemble it needs no volume, and one address: -e THREADKEEPER_CONNECT=zookeeper:2181
 FROM node:22 AS packages
@@ -13,7 +13,7 @@ WORKDIR /app
 COPY --from=packages /app/node_modules node_modules
 COPY package.json .threadkeeperrc.json ./
 COPY plugins plugins
-RUN install -d -o node -g node /data
+RUN install -d -m 700 -o node -g node /data
 
 # These go before the same settings of the configuration file. Inside a container, 0.0.0.0 is its own network.
 ENV NODE_ENV=production \
@@ -24,5 +24,6 @@ USER node
 VOLUME /data
 EXPOSE 2181 2182 2183 8080
 HEALTHCHECK --start-period=60s CMD ["node", "-e", "fetch('http://127.0.0.1:8080/readyz').then(({ ok }) => process.exit(ok ? 0 : 1), () => process.exit(1))"]
-# Without a shell in between, so that SIGTERM arrives. `docker stop` needs `--time 45`: it kills after 10 s.
-CMD ["node_modules/.bin/threadkeeper", "start"]
+# Without a shell in between, so that SIGTERM arrives. Without --stop-timeout, Docker kills it 10 s later.
+# After a kill, --join waits until the old container's lock has expired. A plain start would fail.
+CMD ["node_modules/.bin/threadkeeper", "start", "--join"]

@@ -27,8 +27,8 @@ spec:
       labels: { app: threadkeeper }
       annotations: { prometheus.io/scrape: "true", prometheus.io/port: "8080", prometheus.io/path: /metrics }
     spec:
-      # Pipelines drain and replicas sync within 40 s after SIGTERM.
-      terminationGracePeriodSeconds: 45
+      # A stop takes up to a minute, and a backup's last moment 10 s more.
+      terminationGracePeriodSeconds: 90
       # Otherwise the variables of services are added, whose names may be those of settings.
       enableServiceLinks: false
       automountServiceAccountToken: false
@@ -50,7 +50,7 @@ spec:
           env:
             - { name: THREADKEEPER_HOST, value: 0.0.0.0 }
             - { name: THREADKEEPER_DATA_DIR, value: /data }
-          # A long start, on much data or a busy machine, is not a hanging one.
+          # A long start, on much data or while a killed container's lock expires, is not a hanging one.
           startupProbe:
             httpGet: { path: /livez, port: admin }
             periodSeconds: 2

@@ -33,15 +33,20 @@ export function openDirectories(config: EnsembleConfig, log: Log): DataDirectori
   const release = (): void => {
     for (const directory of new Set(opened.values())) directory.release();
   };
-  const onLost = (path: string) => (): void => {
-    log('error', `another process has taken over ${path}; exiting immediately`);
+  const exitWith = (cause: string) => (): void => {
+    log('error', `${cause}; exiting immediately`);
     process.exit(1);
   };
   try {
-    for (const place of placesOf(config)) {
+    const places = placesOf(config);
+    for (const place of places) {
       const restored = restoreInPlace(place, () => checkDataDirectory(place));
       if (restored !== null) log('info', restored);
-      const directory = openDataDirectory({ ...place, onLost: onLost(place.path) });
+      const onLost = exitWith(`another process has taken over ${place.path}`);
+      const deleted = `data directory ${place.path} or its lock was deleted, so new writes would be lost`;
+      // A replica with a directory of its own gets its history back from the others.
+      const onDeleted = places.length === 1 ? exitWith(deleted) : undefined;
+      const directory = openDataDirectory({ ...place, onLost, onDeleted });
       for (const id of 'single' in place.layout ? [place.layout.single] : place.layout.replicas) {
         opened.set(id, directory);
       }

@@ -336,13 +336,15 @@ function supervise(
     resolve = onReady;
     reject = onFailure;
   });
+  // The settings of a backup may have a function, which cannot go to a thread.
+  const plain = { ...config, backup: null };
   const supervisor: Supervisor = new Supervisor({
     threads,
     history,
     sessionSecret,
     replicas: config.servers.map((server, index) => replicaOptions(config, server, { index, directories })),
-    settings: { ...config, ...security, held, initLimitMs: config.initLimitTicks * config.tickTimeMs },
-    storage: config,
+    settings: { ...plain, ...security, held, initLimitMs: config.initLimitTicks * config.tickTimeMs },
+    storage: plain,
     log,
     describePipelines,
     onChange: () => {

@@ -433,8 +433,8 @@ export class Runtime extends Operations {
   }
 
   /** @internal Used by `joinRuntime`: the next owner continues the backup, so the stop keeps its lease and sends no last moment. */
-  handOverBackup(): void {
-    this.#backup?.handOver();
+  handOverBackup(hasGuests = async () => true): void {
+    this.#backup?.handOver(hasGuests);
   }
 
   /** @internal Used by `threadkeeper events move`. @throws RangeError before the start */
@@ -464,7 +464,7 @@ export class Runtime extends Operations {
   /**
    * Like `close`, but finishes only running events and accepted requests: durable topics keep their backlog for the next
    * start. Use it on SIGTERM.
-   * @returns false if an event or a generator did not finish within `stopTimeoutMs`
+   * @returns false if an event or a generator did not finish within `stopTimeoutMs`, or if the backup lacks the last moment
    */
   stop(): Promise<boolean> {
     this.#closing ??= this.#close(this.#keepsBacklog ? 'stop' : 'drain');
@@ -757,7 +757,7 @@ export class Runtime extends Operations {
     await Promise.all([...this.#clients].map((client) => client.close()));
     await this.#ensemble.close();
     this.#endState();
-    return isInTime;
+    return ((await this.#backup?.confirm()) ?? true) && isInTime;
   }
 }
 

@@ -15,6 +15,11 @@ export function sharedNs(): bigint {
   return process.hrtime.bigint();
 }
 
+/** The same clock in milliseconds. */
+export function machineMs(): number {
+  return Number(sharedNs()) / 1e6;
+}
+
 /** Milliseconds since 1970. */
 export function wallMs(): number {
   return Date.now();

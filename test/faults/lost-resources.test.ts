@@ -63,11 +63,11 @@ t('a replica whose directory is removed does not end the others, and fetches eve
   assert.is(await running.signal('SIGTERM'), 0, running.stderr);
 });
 
-t('an ensemble whose whole data directory is removed serves on, and stops in order', async () => {
+t('a process whose whole data directory is removed exits with 1 and the cause', async () => {
   await start();
   rmSync(join(directory.path, 'data'), { recursive: true });
-  await useForAWhile();
-  assert.is(await running.signal('SIGTERM'), 0, running.stderr);
+  assert.is(await running.ended, 1, running.stderr);
+  assert.match(running.stderr, 'was deleted, so new writes would be lost');
 });
 
 t('clients that use up all descriptors cost the others nothing; when they have gone, new ones get in', async () => {

@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import {
+import fs, {
   mkdirSync,
   mkdtempSync,
   openSync,
@@ -11,6 +11,7 @@ import {
   utimesSync,
   writeFileSync,
 } from 'node:fs';
+import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -134,6 +135,32 @@ processes('a lock of another boot, of a reused pid, or that is no lock at all do
     writeFileSync(`${path}/threadkeeper.lock.${next}`, JSON.stringify(other));
     open().release();
     next += 1;
+  }
+});
+
+processes('without /proc, a living holder keeps its lock, and a reused pid does not', () => {
+  const read = fs.readFileSync;
+  const use = (reader: unknown): void => {
+    Object.assign(fs, { readFileSync: reader });
+    syncBuiltinESMExports();
+  };
+  use((file: string, encoding: 'utf8') => read(String(file).replace(/^\/proc\//, `${path}/absent/`), encoding));
+  try {
+    const first = open();
+    assert.throws(() => open(), DirectoryInUseError);
+    const lock = JSON.parse(read(`${path}/threadkeeper.lock.1`, 'utf8'));
+    first.release();
+    if (fs.existsSync('/bin/ps')) {
+      writeFileSync(`${path}/threadkeeper.lock.2`, JSON.stringify({ ...lock, since: 'Thu Jan  1 00:00:00 1970' }));
+      open().release();
+    }
+    // Without `ps` too, only its silence shows that the holder is dead.
+    writeFileSync(`${path}/threadkeeper.lock.4`, JSON.stringify({ ...lock, since: '' }));
+    assert.throws(() => open(), DirectoryInUseError);
+    utimesSync(`${path}/threadkeeper.lock.4`, 1, 1);
+    open().release();
+  } finally {
+    use(read);
   }
 });
 

@@ -4,10 +4,11 @@
  */
 
 import { execFile, execFileSync } from 'node:child_process';
-import { existsSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, symlinkSync, utimesSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { defaultLoaders } from 'cosmiconfig';
+import { STOP_MS_MAX } from '../../runtime/app/backup/continuous/continuous-backup.ts';
 import { variableOf } from '../../runtime/app/config/environment.ts';
 import { ENSEMBLE_SETTINGS } from '../../runtime/ensemble/replica/ensemble-config.ts';
 import { DRAIN_TIMEOUT_MS } from '../../runtime/events/pipeline/lifecycle/lifecycle.ts';
@@ -95,7 +96,7 @@ function manifest(kind: string): Manifest {
 }
 
 t(
-  'the image runs a project from init: healthy by its own check and by the probes, and SIGTERM ends it in time',
+  'the image runs a project from init after a kill: healthy by its own check and by the probes, and SIGTERM ends it in time',
   async () => {
     const { containers, terminationGracePeriodSeconds } = manifest('StatefulSet').spec.template.spec;
     const [clientPort, adminPort] = [await findFreePortRun(3), await findFreePortRun(3)];
@@ -114,6 +115,10 @@ t(
     const env = { ...Object.fromEntries(settings), THREADKEEPER_CLIENT_PORT: String(clientPort), ...here };
     const [program = '', command, ...args] = JSON.parse(image.valueIn('CMD')) as readonly string[];
     assert.is(command, 'start');
+    // What a container that was killed 15 s ago has left.
+    const lock = join(data, 'threadkeeper.lock.1');
+    writeFileSync(lock, JSON.stringify({ pid: 2 ** 30, start: '1', namespace: 'pid:[1]', host: 'killed' }));
+    utimesSync(lock, new Date(), new Date(Date.now() - 15_000));
     const running = await startThreadkeeper([...args, '--ui-port', '0'], {
       cwd: project,
       env,
@@ -202,10 +207,13 @@ t('systemd takes the unit, and every file allows for the longest orderly stop', 
   for (const flag of args.filter((arg) => arg.startsWith('--'))) assert.ok(help.includes(flag), flag);
   const state = /^StateDirectory=(.*)$/m.exec(unit)?.[1];
   assert.is(args[args.indexOf('--data-dir') + 1], `/var/lib/${state}`);
+  assert.match(unit, /^StateDirectoryMode=0700$/m);
+  assert.match(unit, /^ReadWritePaths=-\//m);
 
-  const longestMs = DRAIN_TIMEOUT_MS + PLUGIN_DEADLINES_MS.drain + PLUGIN_DEADLINES_MS.stop;
+  const longestMs = DRAIN_TIMEOUT_MS + PLUGIN_DEADLINES_MS.drain + PLUGIN_DEADLINES_MS.stop + STOP_MS_MAX;
   const grace = manifest('StatefulSet').spec.template.spec.terminationGracePeriodSeconds;
   assert.is(Number(/^TimeoutStopSec=(\d+)$/m.exec(unit)?.[1]), grace);
+  assert.match(read('Dockerfile'), `--stop-timeout ${grace} `);
   assert.ok(grace * 1000 >= longestMs + 10_000, 'replicas sync after the pipelines');
 
   if (!isThere('systemd-analyze')) return;

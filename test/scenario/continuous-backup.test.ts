@@ -342,10 +342,12 @@ t('a share that hangs holds up neither a start with data nor its stop', async ()
   let hasStopped = false;
   const running = open().then(async (runtime) => {
     await order(runtime, 'unsent');
-    hasStopped = await runtime.stop();
+    const isComplete = await runtime.stop();
+    hasStopped = true;
+    return isComplete;
   });
   await eventually(() => hasStopped, { withinMs: 45_000 }).finally(resume);
-  await running;
+  assert.is(await running, false);
   assert.match(logged.join('\n'), /does not respond.*the backup lacks what came after/s);
 });
 

@@ -112,7 +112,13 @@ export function plan(question: PlanInput): Plan {
       ...added.map(({ name }): PlanStep => ({ type: 'add-pipeline', pipeline: name })),
       ...topics.closing,
     ],
-    restart: [...differences(running.ensemble, wanted.ensemble, 'ensemble'), ...plugins.restart],
+    // That setting is a function, which is a new one each time its file is loaded.
+    restart: [
+      ...differences(running.ensemble, wanted.ensemble, 'ensemble').filter(
+        (key) => key !== 'ensemble.backup.credentials',
+      ),
+      ...plugins.restart,
+    ],
     untouched: wanted.pipelines.flatMap(({ name }) => (changed.has(name) ? [] : name)).sort(),
   };
 }

@@ -11,7 +11,7 @@ module.exports = {
       wait_ready: true,
       listen_timeout: 120_000,
       // By default pm2 kills an instance 1.6 s after SIGINT, while its handlers may still run.
-      kill_timeout: 60_000,
+      kill_timeout: 90_000,
     },
   ],
 };

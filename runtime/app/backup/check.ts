@@ -74,7 +74,7 @@ export function checkContinues(
   const known = ends.filter(({ folder, topicId }) => topicIds[folder] === topicId && (endOffsets[folder] ?? 0) > 0);
   if (known.length === 0 || known.some(({ folder, endOffset }) => endOffset >= (endOffsets[folder] ?? 0))) return;
   const problem = `every partition ends before it did in the backup from ${time}`;
-  const advice = 'restore that backup. To accept the loss, back up into another folder, or remove this backup';
+  const advice = 'restore that backup. To accept the loss, back up into another folder';
   throw damageError([{ path: join(dataDir, 'events'), problem, advice }]);
 }
 

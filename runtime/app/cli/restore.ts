@@ -10,11 +10,12 @@ import { isStorageError } from '../../ensemble/storage/errors.ts';
 import { nodeFileSystem } from '../../ensemble/storage/file-system.ts';
 import { wallMs } from '../../kit/clock.ts';
 import { readClaim, writeClaim } from '../backup/continuous/claim.ts';
+import { findMoment } from '../backup/continuous/find-moment.ts';
 import { readHead } from '../backup/continuous/lease.ts';
 import type { Location } from '../backup/continuous/location.ts';
 import { timeOf } from '../backup/continuous/moments.ts';
 import { isBucket, openLocation } from '../backup/continuous/open-location.ts';
-import { download, findMoment } from '../backup/continuous/restore.ts';
+import { download } from '../backup/continuous/restore.ts';
 import { BackupError, PARTIAL_FOLDER } from '../backup/folder.ts';
 import { loadConfig } from '../config/load.ts';
 import { parsePlace } from './events/arguments.ts';
@@ -59,7 +60,7 @@ export async function restoreInto(
   const location = await openLocation({ ...(await settingsOf(flags)), env: process.env });
   const found = await readHead(location);
   if (found === null) throw new BackupError(`${location.name} holds no continuous backup`);
-  const moment = await findMoment(location, found.head, atMs);
+  const moment = await findMoment(location, found.head, atMs, (text) => console.error(`threadkeeper: ${text}`));
   fs.mkdirSync(folder, { recursive: true, mode: 0o700 });
   const lock = lockDirectory(folder, { onLost: () => undefined, now: wallMs });
   const progress = progressLine('downloaded');
@@ -92,15 +93,20 @@ function timeIn(text: string): number {
   );
 }
 
-/** The configuration's endpoint and region also apply to another location. */
+/** The configuration's endpoint, region and credentials also apply to another location. */
 async function settingsOf({
   from,
   config: file,
-}: RestoreFlags): Promise<Pick<BackupSettings, 'to' | 'endpoint' | 'region'>> {
+}: RestoreFlags): Promise<Pick<BackupSettings, 'to' | 'endpoint' | 'region' | 'credentials'>> {
   if (from !== undefined && !isBucket(from)) return { to: resolve(from), endpoint: null, region: null };
   const { backup } = (await loadConfig({ file, env: process.env, cwd: process.cwd() })).config.ensemble;
   const to = from ?? backup?.to;
   if (to === undefined)
     throw new InvalidArgumentError('the configuration has no ensemble.backup: name the backup with --from');
-  return { to, endpoint: backup?.endpoint ?? null, region: backup?.region ?? null };
+  return {
+    to,
+    endpoint: backup?.endpoint ?? null,
+    region: backup?.region ?? null,
+    credentials: backup?.credentials ?? null,
+  };
 }

@@ -24,7 +24,7 @@ export function acceptGuests(runtime: Runtime, folder: JoinFolder, log: Log): Pr
   runtime.addEntryPoint({
     async close() {
       await (await opening.catch(() => null))?.close();
-      if ((await folder.countGuests().catch(() => 0)) > 0) runtime.handOverBackup();
+      runtime.handOverBackup(async () => (await folder.countGuests().catch(() => 0)) > 0);
     },
   });
   const accepting = opening.then(() => undefined);

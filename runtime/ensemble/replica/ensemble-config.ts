@@ -118,6 +118,24 @@ export const MEMBER_SETTINGS = {
   clientTcpKeepAlive: zoo('clientTcpKeepAlive', flag(false)),
 };
 
+/** The credentials of a bucket, as the providers of the AWS SDK return them. */
+export interface BackupCredentials {
+  readonly accessKeyId: string;
+  readonly secretAccessKey: string;
+  readonly sessionToken?: string | undefined;
+  readonly expiration?: Date | undefined;
+}
+
+const credentialsProvider: Field<() => Promise<BackupCredentials>> = {
+  expected: 'an async function',
+  read(value, path, issues) {
+    if (typeof value === 'function') return value as () => Promise<BackupCredentials>;
+    // Without the value, which is probably a secret.
+    issues.push({ path, message: 'expected an async function that returns { accessKeyId, secretAccessKey }' });
+    return undefined;
+  },
+};
+
 export const BACKUP_SETTINGS = {
   /** Where to keep it: `s3://bucket/path`, or a folder on another disk. Each data directory needs its own location. */
   to: textLike({ expected: 's3://bucket/path, or a folder', pattern: /^(s3:\/\/[\w.-]+(\/.*)?|(?!\w+:\/\/).+)$/ }),
@@ -131,9 +149,13 @@ export const BACKUP_SETTINGS = {
   endpoint: optional(textLike({ expected: 'a URL, as in https://s3.example.com', pattern: /^https?:\/\/./ })),
   /** Region of the bucket. `null`: `AWS_REGION`, `AWS_DEFAULT_REGION`, or `us-east-1`. */
   region: optional(textLike({ expected: 'a region, as in eu-west-1', pattern: /^[\w-]+$/ })),
+  /** Returns the bucket's credentials, as a provider of the AWS SDK does. `null`: the `AWS_*` variables. */
+  credentials: optional(credentialsProvider),
 };
 
-export interface BackupSettings extends ValuesOf<typeof BACKUP_SETTINGS> {}
+type BackupValues = ValuesOf<typeof BACKUP_SETTINGS>;
+
+export interface BackupSettings extends Omit<BackupValues, 'credentials'>, Partial<Pick<BackupValues, 'credentials'>> {}
 
 export const FILE_SETTINGS = {
   /** Directory for transaction logs and snapshots. With several replicas, each has a subdirectory. */
@@ -143,7 +165,7 @@ export const FILE_SETTINGS = {
   /** Directory for the stores of keys, which can be rebuilt from their topics. `null`: `stores` in `dataDir`. */
   storeDir: optional(pathOf('directory')),
   /** Keep copying the data to a bucket or a folder, and restore it when `dataDir` is empty. `null`: off. Ignored with `inMemory`. */
-  backup: optional(object(BACKUP_SETTINGS)),
+  backup: optional<BackupSettings>(object(BACKUP_SETTINGS)),
   /** For tests: write nothing to disk. All data is lost when the process exits. */
   inMemory: flag(false),
   /** Transactions between two snapshots. With more than 10,000 znodes, it is at least three quarters of the number of znodes. */

@@ -12,7 +12,7 @@ import fs from 'node:fs';
 import { isLogHeader, LOG_HEADER_SIZE } from '../../../core/ensemble/jute/log-header.ts';
 import { type PeerId, toPeerId } from '../../../core/kit/ids.ts';
 import { wallMs } from '../../kit/clock.ts';
-import { type DirectoryLock, lockDirectory } from './directory-lock.ts';
+import { type DirectoryLock, type LockOptions, lockDirectory } from './directory-lock.ts';
 import { checkEnsembleChange, type EnsembleChange, prepareEnsembleChange } from './ensemble-change.ts';
 import { readEpoch } from './epoch-files.ts';
 import { DataDirectoryError, EpochFileError, ForeignFileError, systemCodeOf } from './errors.ts';
@@ -34,6 +34,7 @@ interface DataDirectoryOptions extends DataDirectorySpec {
    * Another process has taken over the directory while this one was suspended: stop at once, and write nothing more.
    */
   readonly onLost: () => void;
+  readonly onDeleted?: LockOptions['onDeleted'];
 }
 
 export interface DataDirectory {
@@ -65,7 +66,7 @@ export function checkDataDirectory(place: DataDirectorySpec): void {
   if (!('single' in place.layout)) checkEnsembleChange(ensembleChangeOf(place));
 }
 
-function openChecked({ onLost, ...place }: DataDirectoryOptions): DataDirectory {
+function openChecked({ onLost, onDeleted, ...place }: DataDirectoryOptions): DataDirectory {
   checkDataDirectory(place);
   const { roots, replicas, placeOf } = partsOf(place);
   const locks: DirectoryLock[] = [];
@@ -73,7 +74,7 @@ function openChecked({ onLost, ...place }: DataDirectoryOptions): DataDirectory 
     for (const lock of locks) lock.release();
   };
   try {
-    for (const root of roots) locks.push(prepare(root, onLost));
+    for (const root of roots) locks.push(prepare(root, { onLost, onDeleted, now: wallMs }));
     // Check again: before the lock, another process could change the files.
     for (const peer of replicas) checkReplica(placeOf(peer), peer);
     if (!('single' in place.layout)) prepareEnsembleChange(ensembleChangeOf(place));
@@ -236,10 +237,10 @@ function checkAccess(path: string): void {
   }
 }
 
-function prepare(path: string, onLost: () => void): DirectoryLock {
+function prepare(path: string, options: LockOptions): DirectoryLock {
   makePrivateDirectory(path);
   checkAccess(path);
-  return lockDirectory(path, { onLost, now: wallMs });
+  return lockDirectory(path, options);
 }
 
 /** A directory that has files keeps its mode: its owner may have opened it on purpose. */

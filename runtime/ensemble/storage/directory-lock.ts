@@ -17,7 +17,8 @@
  * A file system without hard links (FAT, some network shares) shows a new file before its content, so its holder may look dead. There
  * a process checks the lower numbers again after it has written its file: of two processes, at least one sees the other.
  *
- * We cannot look up whether a process in another container is alive. So the holder touches its file regularly, and
+ * We cannot look up whether a process is alive in another container, or without /proc and `ps`.
+ * So the holder touches its file regularly, and
  * counts as dead after `STALE_AFTER_MS` without that. If it was only suspended, it notices that it lost the lock, and
  * calls `onLost`. Directories shared between machines by a network file system are not supported.
  *
@@ -26,17 +27,17 @@
  * Containers of one machine share that clock, and nobody can set it. The modification time of the lock itself counts where this file
  * is missing.
  *
- * Once the lock is held, nothing here throws: the holder continues without free descriptors, disk space, or even the
- * directory.
+ * Once the lock is held, nothing here throws: the holder continues without free descriptors or disk space.
  */
 
-import fs, { readFileSync, readlinkSync } from 'node:fs';
-import { hostname } from 'node:os';
-import { sharedNs } from '../../kit/clock.ts';
+import fs from 'node:fs';
+import { machineMs } from '../../kit/clock.ts';
 import { DirectoryInUseError, lacksHardLinks, systemCodeOf } from './errors.ts';
+import { bootId, isSameProcess, livenessOf, type ProcessIdentity, thisProcess } from './process-identity.ts';
 
 const PREFIX = 'threadkeeper.lock.';
 const TOUCH_EVERY_MS = 5_000;
+const LOOK_EVERY_MS = 1_000;
 const STALE_AFTER_MS = 20_000;
 /** More than enough for processes that compete for the lock. */
 const ATTEMPTS_MAX = 1_000;
@@ -49,6 +50,8 @@ export interface DirectoryLock {
 export interface LockOptions {
   /** Another process took the lock while this one was suspended: this one must stop at once. */
   readonly onLost: () => void;
+  /** The lock has been gone for a second, usually with its directory. */
+  readonly onDeleted?: (() => void) | undefined;
   /** The wall clock in milliseconds, because it is compared with the modification times of files. */
   readonly now: () => number;
 }
@@ -111,10 +114,6 @@ function mtimeOf(path: string): number | null {
   return fs.statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? null;
 }
 
-function machineMs(): number {
-  return Number(sharedNs()) / 1e6;
-}
-
 /** If that fails, the wall clock counts. */
 function beginToShowLife(alivePath: string): void {
   try {
@@ -145,8 +144,12 @@ function hold(directory: string, number: number, me: ProcessIdentity, options: L
     showLife(alivePath);
   }, TOUCH_EVERY_MS);
   timer.unref();
+  // A successor removes this lock too.
+  const onGone = (): void => (isOvertaken(directory, number, me) ? options.onLost() : options.onDeleted?.());
+  const watch = options.onDeleted && watchDeletion(path, onGone);
   return {
     release() {
+      clearInterval(watch);
       clearInterval(timer);
       const holder = readHolder(directory, number);
       if (holder === null || !isSameProcess(holder, me)) return;
@@ -158,6 +161,19 @@ function hold(directory: string, number: number, me: ProcessIdentity, options: L
       }
     },
   };
+}
+
+/** It takes two looks, so that a script can remove its directory right before it closes. */
+function watchDeletion(path: string, onDeleted: () => void): NodeJS.Timeout {
+  let misses = 0;
+  return setInterval(() => {
+    try {
+      misses = mtimeOf(path) === null ? misses + 1 : 0;
+    } catch {
+      return;
+    }
+    if (misses === 2) onDeleted();
+  }, LOOK_EVERY_MS).unref();
 }
 
 /** Also true if another process has replaced the directory. False if the directory cannot be read at the moment. */
@@ -242,6 +258,7 @@ function parseHolder(value: unknown): Holder | null {
   return {
     pid: Number(value.pid),
     start: text('start'),
+    since: text('since'),
     boot: text('boot'),
     namespace: text('namespace'),
     host: text('host'),
@@ -260,86 +277,4 @@ function pathOf(directory: string, number: number): string {
 
 function alivePathOf(directory: string, number: number): string {
   return `${directory}/threadkeeper.lock.alive.${number}`;
-}
-
-/**
- * Pids are reused, so the start time, the machine's boot and the pid namespace belong to them. Those are empty on
- * systems other than Linux.
- */
-interface ProcessIdentity {
-  readonly pid: number;
-  /** Clock ticks from the boot to the start of the process. */
-  readonly start: string;
-  readonly boot: string;
-  /** The pid namespace: the same pid means another process in another container. */
-  readonly namespace: string;
-  readonly host: string;
-}
-
-/** `elsewhere`: the process runs in another machine or container, where we cannot look it up. */
-type Liveness = 'alive' | 'dead' | 'elsewhere';
-
-function thisProcess(): ProcessIdentity {
-  return {
-    pid: process.pid,
-    start: startOf(process.pid) ?? '',
-    boot: bootId(),
-    namespace: pidNamespace(),
-    host: hostname(),
-  };
-}
-
-function isSameProcess(one: ProcessIdentity, other: ProcessIdentity): boolean {
-  const { pid, start, boot, namespace, host } = one;
-  const isSameMachine = boot === other.boot && namespace === other.namespace && host === other.host;
-  return pid === other.pid && start === other.start && isSameMachine;
-}
-
-function livenessOf(holder: ProcessIdentity): Liveness {
-  const here = thisProcess();
-  const sameMachine = holder.boot === '' || here.boot === '' ? holder.host === here.host : holder.boot === here.boot;
-  // The same host with another boot id: the machine was restarted, which ended the process.
-  if (!sameMachine) return holder.host === here.host ? 'dead' : 'elsewhere';
-  if (holder.namespace !== here.namespace) return 'elsewhere';
-  const start = startOf(holder.pid);
-  if (start !== null) return start === holder.start ? 'alive' : 'dead';
-  return holder.start === '' && respondsToSignals(holder.pid) ? 'alive' : 'dead';
-}
-
-/** Field 22 of /proc/<pid>/stat; null for a zombie, without such a process, and without /proc. */
-function startOf(pid: number): string | null {
-  const stat = readOrNull(`/proc/${pid}/stat`);
-  if (stat === null) return null;
-  // The fields start after the command, which may itself contain spaces and brackets.
-  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  return fields[0] === 'Z' || fields[0] === 'X' ? null : (fields[19] ?? null);
-}
-
-function bootId(): string {
-  return readOrNull('/proc/sys/kernel/random/boot_id')?.trim() ?? '';
-}
-
-function pidNamespace(): string {
-  try {
-    return readlinkSync('/proc/self/ns/pid');
-  } catch {
-    return '';
-  }
-}
-
-function respondsToSignals(pid: number): boolean {
-  try {
-    process.kill(pid, 0);
-    return true;
-  } catch (error) {
-    return error instanceof Error && 'code' in error && error.code === 'EPERM';
-  }
-}
-
-function readOrNull(path: string): string | null {
-  try {
-    return readFileSync(path, 'utf8');
-  } catch {
-    return null;
-  }
 }

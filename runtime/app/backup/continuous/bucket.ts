@@ -1,13 +1,17 @@
 /**
- * An S3-compatible bucket as the location of a backup. Credentials come from the `AWS_*` variables alone, so it contacts no host but the
- * endpoint. Errors quote only the code and the message of a response: the rest may repeat the request, with its token.
+ * An S3-compatible bucket as the location of a backup. It contacts no host but the endpoint.
+ * Errors quote only the code and the message of a response: the rest may repeat the request, with its token.
  */
 
 import { createHash, randomUUID } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { AwsClient } from 'aws4fetch';
 import { messageOf } from '../../../../core/kit/errors.ts';
+import type { BackupCredentials } from '../../../ensemble/replica/ensemble-config.ts';
+import { monotonicMs } from '../../../kit/clock.ts';
+import { raceAbort } from '../../../kit/race-abort.ts';
 import { BackupError } from '../folder.ts';
+import { Credentials, secretsOf } from './credentials.ts';
 import { type Location, type LocationOptions, type StoredHead, UnreachableError } from './location.ts';
 
 const HEAD = 'head';
@@ -15,6 +19,8 @@ const HEAD = 'head';
 const SILENCE_MS_MAX = 10_000;
 const BYTES_PER_MS_MIN = 32;
 const RETRY_AFTER_MS = [100, 500];
+/** Cloudflare R2 takes one write per second to a key, and responds to more with 429. */
+const THROTTLED_MS = 1020;
 /** HTTP dates have whole seconds. */
 const DATE_STEP_MS = 1000;
 const ENTITIES: Readonly<Record<string, string>> = { amp: '&', lt: '<', gt: '>', quot: '"', apos: "'" };
@@ -32,37 +38,41 @@ interface BucketResponse {
   readonly status: number;
   readonly headers: Headers;
   readonly body: Buffer;
+  /** The request was signed with these. */
+  readonly credentials: BackupCredentials;
 }
+
+class ThrottledError extends UnreachableError {}
 
 export class Bucket implements Location {
   readonly name: string;
   readonly traffic = { requests: 0, sentBytes: 0 };
-  readonly #client: AwsClient;
+  readonly #credentials: Credentials;
+  readonly #clients = new WeakMap<BackupCredentials, AwsClient>();
+  readonly #region: string;
   readonly #url: string;
   /** Empty, or ends with a slash. */
   readonly #prefix: string;
-  readonly #secrets: readonly string[];
   readonly #signal: AbortSignal | undefined;
+  /** Ceph matches `If-Match` only without quotes, and other stores only with them. */
+  #omitsQuotes = false;
+  #isThrottled = false;
+  #headWrittenAtMs = Number.NEGATIVE_INFINITY;
 
-  constructor({ to, endpoint, region: givenRegion, env, signal }: LocationOptions) {
+  constructor(options: LocationOptions) {
+    const { to, endpoint, region: givenRegion, env, signal } = options;
     const variable = (name: string): string | undefined => env[name]?.trim() || undefined;
     const [bucket = '', ...path] = to.slice('s3://'.length).split('/');
     const folders = path.filter((name) => name !== '');
     if (!/^[\w.-]+$/.test(bucket) || folders.some((name) => /^\.\.?$/.test(name))) {
       throw new BackupError('expected a location such as s3://bucket/shop, without credentials or a host');
     }
-    const [accessKeyId, secretAccessKey] = [variable('AWS_ACCESS_KEY_ID'), variable('AWS_SECRET_ACCESS_KEY')];
-    if (accessKeyId === undefined || secretAccessKey === undefined) {
-      throw new BackupError(`${to} needs credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY`);
-    }
-    const sessionToken = variable('AWS_SESSION_TOKEN');
     const region = givenRegion ?? variable('AWS_REGION') ?? variable('AWS_DEFAULT_REGION') ?? 'us-east-1';
-    const token = sessionToken === undefined ? {} : { sessionToken };
     this.name = to;
-    this.#client = new AwsClient({ accessKeyId, secretAccessKey, ...token, region, service: 's3' });
+    this.#credentials = new Credentials(options);
+    this.#region = region;
     this.#url = urlOf(bucket, region, endpoint ?? variable('AWS_ENDPOINT_URL_S3') ?? variable('AWS_ENDPOINT_URL'));
     this.#prefix = folders.map((name) => `${name}/`).join('');
-    this.#secrets = [accessKeyId, secretAccessKey, ...Object.values(token)];
     this.#signal = signal;
   }
 
@@ -101,8 +111,20 @@ export class Bucket implements Location {
     return { body: response.body, tag: this.#tagOf(response), ageMs };
   }
 
-  replaceHead(body: Buffer, tag: string | null): Promise<string | null> {
-    return this.#replace(HEAD, body, tag);
+  async replaceHead(body: Buffer, tag: string | null): Promise<string | null> {
+    const waitMs = this.#headWrittenAtMs + THROTTLED_MS - monotonicMs();
+    if (this.#isThrottled && waitMs > 0) await pause(waitMs, undefined, { signal: this.#signal });
+    const written = await this.#replace(HEAD, body, tag);
+    this.#headWrittenAtMs = monotonicMs();
+    return written;
+  }
+
+  async keepsVersions(): Promise<boolean> {
+    const { status, body } = await this.#persist({ method: 'GET', name: null, query: { versioning: '' } });
+    if (status === 200) return textsOf(body, 'Status')[0] === 'Enabled';
+    // That request needs a permission of its own, and this one does not.
+    const { headers } = await this.#persist({ method: 'DELETE', name: `probe-${randomUUID()}` });
+    return headers.get('x-amz-delete-marker') === 'true';
   }
 
   async checkConditions(): Promise<void> {
@@ -117,12 +139,26 @@ export class Bucket implements Location {
     }
   }
 
-  /** Never repeated here: after a lost response, only the caller can tell whether it was applied. */
+  /** @param body  differs from that of every other write */
   async #replace(name: string, body: Buffer, tag: string | null): Promise<string | null> {
+    const bare = tag?.replaceAll('"', '') ?? null;
+    const written = await this.#putIf(name, body, this.#omitsQuotes ? bare : tag);
+    if (written !== null) return written;
+    const stored = await this.#read(name);
+    if (stored === null) return null;
+    // An attempt whose response was lost makes the next one fail.
+    if (stored.body.equals(body)) return this.#tagOf(stored);
+    if (this.#omitsQuotes || this.#tagOf(stored) !== tag) return null;
+    const unquoted = await this.#putIf(name, body, bare);
+    this.#omitsQuotes = unquoted !== null;
+    return unquoted;
+  }
+
+  async #putIf(name: string, body: Buffer, tag: string | null): Promise<string | null> {
     const headers = tag === null ? { 'if-none-match': '*' } : { 'if-match': tag };
-    const response = await this.#send({ method: 'PUT', name, body, headers });
+    const response = await this.#persist({ method: 'PUT', name, body, headers });
     if (response.status === 501) throw this.#unconditional();
-    if (response.status === 412 || response.status === 409 || isMissing(response)) return null;
+    if (response.status === 412 || isMissing(response)) return null;
     return this.#tagOf(this.#accept(response));
   }
 
@@ -134,10 +170,13 @@ export class Bucket implements Location {
   async #persist(request: BucketRequest): Promise<BucketResponse> {
     for (const ms of RETRY_AFTER_MS) {
       try {
-        return await this.#send(request);
+        const response = await this.#send(request);
+        const mayHaveExpired = [400, 401, 403].includes(response.status);
+        if (!mayHaveExpired || !(await raceAbort(this.#credentials.replace(response.credentials), this.#signal)))
+          return response;
       } catch (error) {
         if (!(error instanceof UnreachableError)) throw error;
-        await pause(ms, undefined, { signal: this.#signal });
+        await pause(error instanceof ThrottledError ? THROTTLED_MS : ms, undefined, { signal: this.#signal });
       }
     }
     return await this.#send(request);
@@ -150,7 +189,8 @@ export class Bucket implements Location {
     const url = `${this.#url}/${path}${search.length === 0 ? '' : `?${search.join('&')}`}`;
     // The store refuses a body that was damaged on its way.
     const hash = createHash('sha256').update(body ?? '');
-    const signed = await this.#client.sign(url, {
+    const credentials = await raceAbort(this.#credentials.get(), this.#signal);
+    const signed = await this.#clientOf(credentials).sign(url, {
       method,
       headers: { ...headers, 'x-amz-content-sha256': hash.digest('hex') },
     });
@@ -158,18 +198,34 @@ export class Bucket implements Location {
     signed.headers.set('accept-encoding', 'identity');
     this.traffic.requests += 1;
     this.traffic.sentBytes += body?.length ?? 0;
-    const response = await this.#exchange(signed, body).catch((error) => {
+    const received = await this.#exchange(signed, body).catch((error) => {
       this.#signal?.throwIfAborted();
       const cause = error instanceof Error && error.cause instanceof Error ? error.cause : error;
-      throw new UnreachableError(`${this.name} cannot be reached at ${this.#url}: ${this.#hide(messageOf(cause))}`);
+      throw new UnreachableError(
+        `${this.name} cannot be reached at ${this.#url}: ${hide(messageOf(cause), credentials)}`,
+      );
     });
-    const { status } = response;
-    const isTemporary = (status >= 500 && status !== 501) || status === 408 || status === 429;
-    if (isTemporary) throw new UnreachableError(this.#describe(response));
+    const response = { ...received, credentials };
+    if (response.status === 429) {
+      this.#isThrottled = true;
+      throw new ThrottledError(this.#describe(response));
+    }
+    if (isTemporary(response)) throw new UnreachableError(this.#describe(response));
     return response;
   }
 
-  async #exchange({ url, method, headers }: Request, body: Buffer | undefined): Promise<BucketResponse> {
+  #clientOf(credentials: BackupCredentials): AwsClient {
+    const { accessKeyId, secretAccessKey, sessionToken } = credentials;
+    const keys = { accessKeyId, secretAccessKey, ...(sessionToken ? { sessionToken } : {}) };
+    const client = this.#clients.get(credentials) ?? new AwsClient({ ...keys, region: this.#region, service: 's3' });
+    this.#clients.set(credentials, client);
+    return client;
+  }
+
+  async #exchange(
+    { url, method, headers }: Request,
+    body: Buffer | undefined,
+  ): Promise<Omit<BucketResponse, 'credentials'>> {
     this.#signal?.throwIfAborted();
     const ending = new AbortController();
     const end = (): void => ending.abort(new Error('no response in time'));
@@ -200,15 +256,11 @@ export class Bucket implements Location {
     return response;
   }
 
-  #describe({ status, body, headers }: BucketResponse): string {
+  #describe({ status, body, headers, credentials }: BucketResponse): string {
     const said = ['Code', 'Message'].flatMap((tag) => textsOf(body, tag).slice(0, 1)).join(': ');
     const region = status === 301 ? headers.get('x-amz-bucket-region') : null;
     const advice = region === null ? '' : ` (set the region to ${region})`;
-    return `${this.name} responds with ${`${status} ${this.#hide(said).slice(0, 300)}`.trim()}${advice}`;
-  }
-
-  #hide(text: string): string {
-    return this.#secrets.reduce((rest, secret) => rest.replaceAll(secret, '(hidden)'), text);
+    return `${this.name} responds with ${`${status} ${hide(said, credentials).slice(0, 300)}`.trim()}${advice}`;
   }
 
   #tagOf({ headers }: BucketResponse): string {
@@ -235,6 +287,16 @@ function urlOf(bucket: string, region: string, endpoint: string | undefined): st
     throw new BackupError('expected an endpoint such as https://s3.example.com, without credentials');
   }
   return `${endpoint.replace(/\/+$/, '')}/${bucket}`;
+}
+
+function hide(text: string, credentials: BackupCredentials): string {
+  return secretsOf(credentials).reduce((rest, secret) => rest.replaceAll(secret, '(hidden)'), text);
+}
+
+/** Amazon S3 responds with 400 to a slow upload, and with 409 to conditional writes that overlap. */
+function isTemporary({ status, body }: BucketResponse): boolean {
+  if (status === 400) return textsOf(body, 'Code')[0] === 'RequestTimeout';
+  return (status >= 500 && status !== 501) || status === 408 || status === 409;
 }
 
 /** A missing bucket, or a 404 of some other server, must not look like an empty backup. */

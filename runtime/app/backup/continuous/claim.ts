@@ -5,16 +5,32 @@ import fs from 'node:fs';
 import { join } from 'node:path';
 import { nodeFileSystem, readSmallFile, replaceFile } from '../../../ensemble/storage/file-system.ts';
 import { wallMs } from '../../../kit/clock.ts';
-import { FORMAT_VERSION } from './moments.ts';
+import { FORMAT_VERSION, numberOf } from './moments.ts';
 
 export const CLAIM_FILE = 'threadkeeper.continuous';
+
+/** How many backups a directory remembers. It cannot return to an earlier one. */
+const BACKUPS_MAX = 32;
+
+/** What a directory has sent to one backup. */
+export interface Sent {
+  readonly to: string;
+  /** Tells apart backups with the same `to`, for example at two endpoints. */
+  readonly backupId: string;
+  /** The last moment that it has tried to commit, and the one before. Their names have their hashes. */
+  readonly moments: readonly string[];
+}
 
 export interface Claim {
   /** Identifies the data directory. A restored one gets its own. */
   readonly id: string;
   /** The moment that it was restored from. */
   readonly restored: string | null;
-  /** The last moment that it has tried to commit. A copy of the directory falls behind. */
+  /** The latest backup is last. A copy of the directory falls behind. */
+  readonly sent: readonly Sent[];
+  /** Format 6 has only this in place of `sent`. */
+  readonly counted: { readonly to: string; readonly number: number } | null;
+  /** The last moment that it has tried to commit, for an earlier release that takes over during a deploy. */
   readonly number: number;
   /** The location that the times below are about, with the directory's inode: they don't hold for a copy. */
   readonly place: string;
@@ -23,15 +39,21 @@ export interface Claim {
   readonly safeAtMs: number | null;
 }
 
+/** For a directory without data. */
+export const NO_HISTORY = { restored: null, sent: [], counted: null, number: 0 } as const;
+
 /** A new one if the file is missing or unreadable: such a directory continues no backup. */
 export function readClaim(dataDir: string, to: string): Claim {
   const place = `${fs.statSync(dataDir, { throwIfNoEntry: false })?.ino} ${to}`;
-  const blank: Claim = { id: randomUUID(), restored: null, number: 0, place, heldUntilMs: 0, safeAtMs: null };
+  const blank: Claim = { id: randomUUID(), ...NO_HISTORY, place, heldUntilMs: 0, safeAtMs: null };
   const text = readSmallFile(nodeFileSystem, join(dataDir, CLAIM_FILE))?.toString() ?? '';
   try {
     const { id, restored, number, heldUntilMs, safeAtMs, ...stored } = JSON.parse(text);
     if (typeof id !== 'string' || !Number.isSafeInteger(number)) return blank;
-    return { ...blank, id, restored, number, ...(stored.place === place ? { heldUntilMs, safeAtMs } : {}) };
+    const history = Array.isArray(stored.sent)
+      ? { sent: stored.sent, counted: stored.counted }
+      : { counted: number === 0 ? null : { to: String(stored.place).replace(/^\S+ /, ''), number } };
+    return { ...blank, id, restored, number, ...history, ...(stored.place === place ? { heldUntilMs, safeAtMs } : {}) };
   } catch {
     return blank;
   }
@@ -40,6 +62,21 @@ export function readClaim(dataDir: string, to: string): Claim {
 export function writeClaim(dataDir: string, claim: Claim): void {
   const text = JSON.stringify({ version: FORMAT_VERSION, ...claim });
   replaceFile(nodeFileSystem, join(dataDir, CLAIM_FILE), Buffer.from(`${text}\n`));
+}
+
+export function withSent({ sent }: Claim, latest: Sent): readonly Sent[] {
+  const others = sent.filter(({ to, backupId }) => to !== latest.to || backupId !== latest.backupId);
+  return [...others, latest].slice(-BACKUPS_MAX);
+}
+
+/** Whether the directory has everything that a backup's newest moment has. The backup may have been moved since. */
+export function descendsFrom(
+  { id, restored, sent, counted }: Claim,
+  { newest, writer, to }: { readonly newest: string; readonly writer: string | null; readonly to: string },
+): boolean {
+  if (newest === restored || sent.some(({ moments }) => moments.includes(newest))) return true;
+  if (counted === null || writer !== id) return false;
+  return numberOf(newest) === counted.number || (to === counted.to && numberOf(newest) === counted.number - 1);
 }
 
 export function heldFor(ms: number): Pick<Claim, 'heldUntilMs'> {

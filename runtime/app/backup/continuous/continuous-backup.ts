@@ -4,23 +4,28 @@
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
-import { Worker } from 'node:worker_threads';
+import { type MessagePort, Worker } from 'node:worker_threads';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import type { BackupStatus } from '../../../ensemble/admin/metrics/runtime-report.ts';
-import type { BackupSettings } from '../../../ensemble/replica/ensemble-config.ts';
-import { type ControlLink, openControl } from '../../../kit/bus/control.ts';
+import type { BackupCredentials, BackupSettings } from '../../../ensemble/replica/ensemble-config.ts';
+import { refuseIfInUse } from '../../../ensemble/storage/directory-lock.ts';
+import { DirectoryInUseError } from '../../../ensemble/storage/errors.ts';
+import { type ControlLink, exposeControl, openControl } from '../../../kit/bus/control.ts';
 import { makeControlPorts } from '../../../kit/bus/control-ports.ts';
-import { monotonicMs } from '../../../kit/clock.ts';
+import { machineMs, monotonicMs, wallMs } from '../../../kit/clock.ts';
 import type { Log } from '../../../kit/logger.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import type { MomentKeeper } from '../moment.ts';
 import { ageOf, readClaim } from './claim.ts';
+import { readCredentials } from './credentials.ts';
 import type { BackupWriter, WriterReport } from './writer.ts';
 
 /** The thread starts after this, so that it takes no processor from a takeover. */
 const FIRST_AFTER_MS = 500;
-/** How long a stop waits for the last moment. */
-const STOP_MS_MAX = 10_000;
+/** How long a stop waits for the last moment, or for a guest to take over. */
+export const STOP_MS_MAX = 10_000;
+const STOP_RETRY_MS = 500;
+const TAKEOVER_POLL_MS = 10;
 /** How long a stop waits for the thread to end. One that waits for a hanging share cannot, but it runs no more code either. */
 const END_MS_MAX = 1000;
 /** The pause doubles with each failure in a row, up to this or `everyMs`. */
@@ -32,6 +37,16 @@ export interface BackupPlan {
   readonly settings: BackupSettings;
   readonly dataDir: string;
   readonly env: Readonly<Record<string, string | undefined>>;
+}
+
+export interface WriterData extends BackupPlan {
+  readonly port: MessagePort;
+  /** Leads to the user's function, which stays on the main thread. */
+  readonly credentialsPort: MessagePort | null;
+}
+
+export interface CredentialsSource {
+  get(): Promise<BackupCredentials>;
 }
 
 interface WriterThread {
@@ -58,7 +73,9 @@ export class ContinuousBackup {
   #thread: WriterThread | null = null;
   #keeperOf: (() => Promise<MomentKeeper>) | null = null;
   #sending: Promise<unknown> = Promise.resolve();
-  #isHandedOver = false;
+  #hasGuests: (() => Promise<boolean>) | null = null;
+  #outcome: 'complete' | 'incomplete' | 'handedOver' = 'complete';
+  #isVersioningChecked = false;
 
   constructor(plan: BackupPlan, log: Log) {
     this.#plan = plan;
@@ -84,31 +101,55 @@ export class ContinuousBackup {
     this.#keepLease().catch(() => undefined);
   }
 
-  /** The next process on this directory continues the backup, so `close` neither sends a moment nor releases the lease. */
-  handOver(): void {
-    this.#isHandedOver = true;
+  /** A guest continues the backup, so while one waits, `close` neither sends a moment nor releases the lease. */
+  handOver(hasGuests: () => Promise<boolean>): void {
+    this.#hasGuests = hasGuests;
   }
 
   /** Sends the last moment, and releases the lease. Never rejects. */
   async close(): Promise<void> {
     this.#stopping.abort();
-    if (!this.#isHandedOver && this.#keeperOf !== null) {
-      const timer = setTimeout(() => this.#closed.abort(), STOP_MS_MAX);
-      await this.#sending;
-      if (await this.#sendMoment()) await this.#call((writer) => writer.call('release'));
-      else {
-        const since =
-          this.#safeAtMs === null
-            ? 'has nothing yet'
-            : `lacks what came after ${new Date(this.#safeAtMs).toISOString()}`;
-        const cause = this.status.problem ?? `no success within ${STOP_MS_MAX / 1000} s`;
-        this.#log('error', `the backup ${since} (${cause}): keep ${this.#plan.dataDir}, and start on it again`);
-      }
-      clearTimeout(timer);
-    }
+    if (await this.#hasGuests?.()) this.#outcome = 'handedOver';
+    else if (this.#keeperOf !== null && !(await this.#sendLastMoment())) this.#outcome = 'incomplete';
     this.#closed.abort();
     const ended = Promise.race([this.#thread?.worker.terminate(), pause(END_MS_MAX, null, { ref: false })]);
     await Promise.all([ended, this.#sending]);
+  }
+
+  /** Whether the backup has everything, or a guest continues it. Call it after `close`, once the directory is released. */
+  async confirm(): Promise<boolean> {
+    if (this.#outcome === 'complete' || (this.#outcome === 'handedOver' && (await this.#isTakenOver()))) return true;
+    const since =
+      this.#safeAtMs === null ? 'has nothing yet' : `lacks what came after ${new Date(this.#safeAtMs).toISOString()}`;
+    const failure = this.status.problem ?? `no success within ${STOP_MS_MAX / 1000} s`;
+    const cause = this.#outcome === 'handedOver' ? 'no guest has taken over' : failure;
+    this.#log('error', `the backup ${since} (${cause}): keep ${this.#plan.dataDir}, and start on it again`);
+    return false;
+  }
+
+  async #isTakenOver(): Promise<boolean> {
+    for (const endMs = monotonicMs() + STOP_MS_MAX; ; await pause(TAKEOVER_POLL_MS)) {
+      // In this order, because a guest takes the lock before it stops being a guest.
+      const mayCome = monotonicMs() < endMs && (await this.#hasGuests?.());
+      try {
+        refuseIfInUse(this.#plan.dataDir, wallMs());
+      } catch (error) {
+        return error instanceof DirectoryInUseError;
+      }
+      if (!mayCome) return false;
+    }
+  }
+
+  async #sendLastMoment(): Promise<boolean> {
+    const timer = setTimeout(() => this.#closed.abort(), STOP_MS_MAX);
+    await this.#sending;
+    while (!(await this.#sendMoment())) {
+      if (this.#closed.signal.aborted) return false;
+      await pause(STOP_RETRY_MS);
+    }
+    await this.#call((writer) => writer.call('release'));
+    clearTimeout(timer);
+    return true;
   }
 
   async #keepSending(): Promise<void> {
@@ -127,7 +168,16 @@ export class ContinuousBackup {
     for (let waitMs = FIRST_AFTER_MS; ; waitMs = maintainEveryMs(this.#plan.settings)) {
       await pause(waitMs, undefined, { signal: this.#stopping.signal });
       this.#note('lease', await this.#call((writer) => writer.call('maintain')));
+      if (this.#problems.lease === null && !this.#isVersioningChecked) void this.#warnOfVersioning();
     }
+  }
+
+  async #warnOfVersioning(): Promise<void> {
+    this.#isVersioningChecked = true;
+    if (!(await this.#thread?.writer.call('keepsVersions').catch(() => false))) return;
+    const problem = `the bucket of ${this.#plan.settings.to} has versioning, so it keeps expired moments and erased data for good`;
+    const rule = 'NoncurrentVersionExpiration (NoncurrentDays: 1) and ExpiredObjectDeleteMarker';
+    this.#log('warn', `${problem}, unless it has a lifecycle rule with ${rule}`);
   }
 
   /** @returns whether the backup has it */
@@ -145,7 +195,8 @@ export class ContinuousBackup {
           if (attempts > 2) this.#note('moment', taken);
           continue;
         }
-        const problem = await this.#call((writer) => writer.call('send', taken, keeper?.folders ?? []));
+        const atMs = machineMs();
+        const problem = await this.#call((writer) => writer.call('send', taken, keeper?.folders ?? [], atMs));
         if (problem === null) [this.#safeAtMs, this.#safeSinceMs] = [taken.timeMs, takenMs];
         this.#note('moment', problem);
         return problem === null;
@@ -176,11 +227,13 @@ export class ContinuousBackup {
 
   #startThread(): WriterThread {
     const { port1, port2: port } = makeControlPorts();
-    // The flags of the process may be invalid for a thread, or load the application's own modules into it.
+    const { credentials, ...settings } = this.#plan.settings;
+    const credentialsPort = credentials ? serveCredentials(credentials) : null;
     const worker = new Worker(new URL('./writer-thread.js', import.meta.url), {
-      workerData: { ...this.#plan, port },
-      transferList: [port],
-      execArgv: [],
+      workerData: { ...this.#plan, settings, port, credentialsPort } satisfies WriterData,
+      transferList: credentialsPort === null ? [port] : [port, credentialsPort],
+      // Other flags of the process may be invalid for a thread, or load the application's own modules into it.
+      execArgv: process.execArgv.filter((flag) => /^--(no-)?use[-_]env[-_]proxy\b/.test(flag)),
     });
     worker.on('error', (error) => this.#log('error', `the thread of the backup has failed: ${messageOf(error)}`));
     worker.on('exit', () => {
@@ -198,4 +251,10 @@ export class ContinuousBackup {
     if (now === null) this.#log('info', `the backup in ${this.#plan.settings.to} works again`);
     else this.#log('warn', `the backup is failing, and the application continues: ${now}`);
   }
+}
+
+function serveCredentials(provider: CredentialsSource['get']): MessagePort {
+  const { port1, port2 } = makeControlPorts();
+  exposeControl({ get: async () => readCredentials(await provider()) } satisfies CredentialsSource, port1);
+  return port2;
 }

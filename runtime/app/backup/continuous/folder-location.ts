@@ -78,6 +78,10 @@ export class FolderLocation implements Location {
   /** Each write of the head checks them. */
   async checkConditions(): Promise<void> {}
 
+  async keepsVersions(): Promise<boolean> {
+    return false;
+  }
+
   /** A share that is not mounted must not look like an empty backup. */
   async #checkParent(): Promise<void> {
     await fs.stat(dirname(this.name)).catch((error) => {

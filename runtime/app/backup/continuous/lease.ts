@@ -9,7 +9,8 @@ import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
 import { monotonicMs } from '../../../kit/clock.ts';
 import { BackupError } from '../folder.ts';
-import { type Claim, heldFor, writeClaim } from './claim.ts';
+import { type ClockReading, dateMoments, readClock, type TakenAt } from './backup-clock.ts';
+import { type Claim, descendsFrom, heldFor, withSent, writeClaim } from './claim.ts';
 import { type Location, type StoredHead, UnreachableError } from './location.ts';
 import { FORMAT_VERSION, isMomentName, numberOf, timeOf } from './moments.ts';
 
@@ -27,6 +28,14 @@ export interface Committed {
 
 export interface Head extends Committed {
   readonly version: number;
+  /** Empty in a backup that began in format 6. */
+  readonly backupId: string;
+  /** When this version was written. */
+  readonly clock: ClockReading;
+  /** Of the cuts and the newest moment. */
+  readonly takenAt: TakenAt;
+  /** Where the offsets continue since the last restore. */
+  readonly firstOffset?: number;
   /** The directory that has the lease, its machine, and its process. */
   readonly holder: string;
   readonly host: string;
@@ -54,7 +63,7 @@ export async function readHead(location: Location): Promise<FoundHead | null> {
       // Its first writer may have begun since the first look.
       if ((await location.readHead()) !== null) return await readHead(location);
       throw new BackupError(
-        `${location.name} has ${name}, but its head is missing: put it back, or choose a new location`,
+        `${location.name} has ${name}, but its head is missing: put it back. If you still have the data directory, you can choose a new location instead`,
       );
     }
     return null;
@@ -65,13 +74,18 @@ export async function readHead(location: Location): Promise<FoundHead | null> {
 }
 
 /** @throws SupersededError unless the directory has everything that the backup has */
-export function checkCurrent({ newest, writer }: Committed, { id, number, restored }: Claim, to: string): void {
-  if (newest === null || newest === restored || (writer === id && numberOf(newest) <= number)) return;
-  const relation = number === 0 && restored === null ? 'is not the source of' : 'is older than';
-  const problem = `it ${relation} the backup in ${to}, whose newest moment is from ${new Date(timeOf(newest)).toISOString()}`;
-  const advice =
-    'To continue from that backup, move the directory away and start again. To keep this data instead, set ensemble.backup.to to a new location';
-  throw new SupersededError(`${problem}. ${advice}`);
+export function checkCurrent({ newest, writer }: Committed, claim: Claim, to: string): void {
+  if (newest === null || descendsFrom(claim, { newest, writer, to })) return;
+  const backup = `the backup in ${to}, whose newest moment is from ${new Date(timeOf(newest)).toISOString()}`;
+  const last = (claim.sent.at(-1) ?? claim.counted)?.to;
+  const keep =
+    "Each may have data that the other lacks, so delete neither. To continue with this directory's data, set ensemble.backup.to";
+  if (last !== undefined && last !== to) {
+    throw new SupersededError(`it does not continue ${backup}. ${keep} back to ${last}, or to a new location`);
+  }
+  const relation = last === undefined && claim.restored === null ? 'is not the source of' : 'is older than';
+  const other = "To continue with the backup's data, move the directory away, keep it, and start again";
+  throw new SupersededError(`it ${relation} ${backup}. ${keep} to a new location. ${other}`);
 }
 
 /** Measures how long a lease has gone without renewal. It compares no clocks of different machines. */
@@ -99,7 +113,9 @@ export class Lease {
   readonly #options: LeaseOptions;
   readonly #session = randomUUID();
   #claim: Claim;
-  #held: Omit<FoundHead, 'ageMs'> | null = null;
+  #held: FoundHead | null = null;
+  /** The last commit has failed, but the store may have applied it, or may yet. */
+  #isInDoubt = false;
   #writtenAtMs = 0;
   /** Writes take turns, because each needs the tag of the one before. */
   #turn: Promise<unknown> = Promise.resolve();
@@ -136,15 +152,31 @@ export class Lease {
   }
 
   /** Makes a stored moment the newest. @param previous  the newest until now */
-  async commit(previous: string | null, { newest, cuts }: Omit<Committed, 'writer'>): Promise<void> {
-    // First, so that the directory never looks older than the backup.
-    this.save({ number: numberOf(newest) });
-    await this.#inTurn(() =>
-      this.#change((head) => {
-        if (head.newest !== previous) throw new UnreachableError('an earlier upload has arrived late');
-        return { newest, cuts, writer: this.#claim.id };
-      }),
-    );
+  async commit(
+    previous: string | null,
+    moment: Omit<Committed, 'writer'> & Partial<Pick<Head, 'takenAt'>>,
+  ): Promise<void> {
+    await this.#inTurn(async () => {
+      // The claim names only one attempt. Any successful write settles the one before.
+      if (this.#isInDoubt) await this.#change(() => ({}));
+      await this.#change(({ newest, backupId }) => {
+        if (newest !== previous) throw new UnreachableError('an earlier upload has arrived late');
+        const moments = [previous, moment.newest].filter((name) => name !== null);
+        // First, so that the directory never looks older than the backup.
+        this.save({
+          sent: withSent(this.#claim, { to: this.#options.location.name, backupId, moments }),
+          counted: previous === null ? this.#claim.counted : null,
+          number: numberOf(moment.newest),
+        });
+        this.#isInDoubt = true;
+        return { ...moment, writer: this.#claim.id };
+      });
+    });
+  }
+
+  /** Every later head keeps it. */
+  async reserve(firstOffset: number): Promise<void> {
+    await this.#inTurn(() => this.#change(() => ({ firstOffset })));
   }
 
   async release(): Promise<void> {
@@ -172,7 +204,7 @@ export class Lease {
       // A write whose response was lost has changed the tag too.
       const found = await readHead(location);
       if (found !== null && found.head.session !== this.#session) {
-        this.#noteLoss(found.head);
+        this.#noteLoss();
         throw takenError(location, found.head);
       }
       this.#held = found;
@@ -180,25 +212,26 @@ export class Lease {
     throw new UnreachableError(`the head of ${location.name} was removed, or refuses to change`);
   }
 
-  /** A copy of this directory has its id, so the copy's next moment would pass for the one that this process has only tried. */
-  #noteLoss({ holder }: Head): void {
-    const number = holder === this.#claim.id ? numberOf(this.head?.newest ?? null) : this.#claim.number;
+  #noteLoss(): void {
     try {
-      this.save({ number, heldUntilMs: 0 });
+      this.save({ heldUntilMs: 0 });
     } catch {
       // A full disk must not hide the loss.
     }
   }
 
-  async #replace(found: Omit<FoundHead, 'ageMs'> | null, change: Partial<Head>): Promise<boolean> {
+  async #replace(found: FoundHead | null, change: Partial<Head>): Promise<boolean> {
     const { location, leaseMs } = this.#options;
     const lease = { holder: this.#claim.id, host: hostname(), session: this.#session, validMs: leaseMs };
     const revision = (found?.head.revision ?? 0) + 1;
-    const head: Head = { version: FORMAT_VERSION, ...(found?.head ?? NOTHING), ...lease, revision, ...change };
+    const before = found?.head ?? { ...NOTHING, backupId: randomUUID(), takenAt: {} };
+    const clock = readClock(found?.head.clock, found?.ageMs);
+    const head: Head = { version: FORMAT_VERSION, ...before, ...lease, clock, revision, ...change };
     const [startMs, held] = [monotonicMs(), heldFor(head.validMs)];
     const tag = await location.replaceHead(Buffer.from(JSON.stringify(head)), found?.tag ?? null);
     if (tag === null) return false;
-    this.#held = { head, tag };
+    this.#held = { head, tag, ageMs: 0 };
+    this.#isInDoubt = false;
     this.#writtenAtMs = startMs;
     this.#claim = { ...this.#claim, ...held };
     return true;
@@ -221,7 +254,11 @@ function parseHead(text: string): Head | null {
   try {
     const head: Head = JSON.parse(text);
     const hasNames = (head.newest === null || isMomentName(head.newest)) && head.cuts.every(isMomentName);
-    return head.version === FORMAT_VERSION && hasNames && head.validMs >= 0 && head.revision > 0 ? head : null;
+    if (!(head.version === FORMAT_VERSION && hasNames && head.validMs >= 0 && head.revision > 0)) return null;
+    // Format 6 lacks these.
+    const { backupId = '', clock = readClock(undefined), takenAt = {} } = head;
+    const moments = head.newest === null ? [] : [...head.cuts, head.newest];
+    return { ...head, backupId, clock, takenAt: dateMoments(moments, takenAt, clock) };
   } catch {
     return null;
   }

@@ -32,6 +32,8 @@ export interface Location {
   replaceHead(body: Buffer, tag: string | null): Promise<string | null>;
   /** @throws BackupError if the store ignores the conditions of writes */
   checkConditions(): Promise<void>;
+  /** Whether the store keeps what is removed or replaced. */
+  keepsVersions(): Promise<boolean>;
 }
 
 export interface Traffic {
@@ -39,7 +41,7 @@ export interface Traffic {
   sentBytes: number;
 }
 
-export interface LocationOptions extends Pick<BackupSettings, 'to' | 'endpoint' | 'region'> {
+export interface LocationOptions extends Pick<BackupSettings, 'to' | 'endpoint' | 'region' | 'credentials'> {
   readonly env: Readonly<Record<string, string | undefined>>;
   /** Ends all requests. */
   readonly signal?: AbortSignal | undefined;

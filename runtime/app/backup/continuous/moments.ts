@@ -60,7 +60,20 @@ interface FileChange extends Omit<StoredFile, 'tail'> {
   readonly addedBytes: number;
 }
 
-interface Header extends Omit<StoredMoment, 'name' | 'files' | 'ends'> {
+/** Where a moment is in the history. Format 6 lacks it. */
+interface MomentOrder {
+  readonly previous?: string | null;
+  /** When it was taken, on the backup's clock. */
+  readonly elapsedMs?: number;
+}
+
+interface StoredChanges {
+  readonly name: string;
+  readonly header: Header;
+  readonly added: Buffer;
+}
+
+interface Header extends MomentOrder, Omit<StoredMoment, 'name' | 'files' | 'ends'> {
   readonly version: number;
   readonly base: string | null;
   readonly files: readonly FileChange[];
@@ -109,7 +122,7 @@ export function isSame(one: Contents, other: Contents): boolean {
   return one.zxid === other.zxid && hasSameSizes && [...one.files].every(hasFile);
 }
 
-export interface MomentPlace {
+export interface MomentPlace extends MomentOrder {
   readonly number: number;
   readonly timeMs: number;
   readonly step: number;
@@ -118,14 +131,14 @@ export interface MomentPlace {
 
 export function encodeMoment(
   { origin, zxid, files, ends }: Contents,
-  { number, timeMs, step, base }: MomentPlace,
+  { number, timeMs, step, base, ...order }: MomentPlace,
 ): { readonly name: string; readonly body: Buffer } {
   const changes = [...files].flatMap(([path, file]) => {
     const before = base?.files.get(path);
     return isSameFile(file, before) && file.stamp === before?.stamp ? [] : changeOf(path, file, before);
   });
   const header: Header = {
-    ...{ version: FORMAT_VERSION, origin, zxid, step, base: base?.name ?? null },
+    ...{ version: FORMAT_VERSION, origin, zxid, step, base: base?.name ?? null, ...order },
     files: changes.map(({ change }) => change),
     ends: [...ends.values()].filter(({ folder, topicId, endOffset }) => {
       const before = base?.ends.get(folder);
@@ -144,15 +157,7 @@ export function encodeMoment(
 
 /** @returns the moment, last, and before it those that later ones can be based on @throws BackupError */
 export async function readMoments(location: Location, newest: string): Promise<readonly StoredMoment[]> {
-  const chain: { readonly name: string; readonly header: Header; readonly added: Buffer }[] = [];
-  for (let name: string | null = newest; name !== null; name = chain[0]?.header.base ?? null) {
-    const body = await readObject(location, name);
-    const end = LENGTH_BYTES + body.readUInt32BE(0);
-    const header = parseHeader(gunzipSync(body.subarray(LENGTH_BYTES, end)).toString());
-    if (header === null)
-      throw new BackupError(`${name} in ${location.name} is invalid, or was written by a newer release`);
-    chain.unshift({ name, header, added: body.subarray(end) });
-  }
+  const chain = await readChain(location, newest);
   const last = chain.at(-1)?.header.step ?? 0;
   let kept: readonly StoredMoment[] = [];
   let moment: StoredMoment | undefined;
@@ -161,6 +166,43 @@ export async function readMoments(location: Location, newest: string): Promise<r
     moment = { name, ...applyChanges(moment, header, added) };
   }
   return moment === undefined ? [] : [...kept, moment];
+}
+
+/** The names of all objects that a restore of a moment reads. @throws BackupError */
+export async function objectsOf(location: Location, moment: string): Promise<ReadonlySet<string>> {
+  const chain = await readChain(location, moment);
+  let contents: Contents | undefined;
+  for (const { header, added } of chain) contents = applyChanges(contents, header, added);
+  const blocks = [...(contents?.files.values() ?? [])].flatMap((file) => file.blocks);
+  return new Set([...chain, ...blocks].map(({ name }) => name));
+}
+
+/** Empty for a damaged moment, which must not hide the others. */
+export async function readOrder(location: Location, moment: string): Promise<MomentOrder> {
+  try {
+    const { header } = await readChanges(location, moment);
+    return { previous: header.base, ...header };
+  } catch (error) {
+    if (error instanceof DamagedObjectError) return {};
+    throw error;
+  }
+}
+
+/** A moment after its bases, from the full one on. */
+async function readChain(location: Location, moment: string): Promise<readonly StoredChanges[]> {
+  const chain: StoredChanges[] = [];
+  for (let name: string | null = moment; name !== null; name = chain[0]?.header.base ?? null) {
+    chain.unshift(await readChanges(location, name));
+  }
+  return chain;
+}
+
+async function readChanges(location: Location, name: string): Promise<StoredChanges> {
+  const body = await readObject(location, name);
+  const end = LENGTH_BYTES + body.readUInt32BE(0);
+  const header = parseHeader(gunzipSync(body.subarray(LENGTH_BYTES, end)).toString());
+  if (header !== null) return { name, header, added: body.subarray(end) };
+  throw new BackupError(`${name} in ${location.name} is invalid, or was written by a newer release`);
 }
 
 /** An object is missing, or differs from what was written. */

@@ -22,7 +22,7 @@ import type { Log } from '../../../kit/logger.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { placesOf } from '../../data-directories.ts';
 import { BackupError, PARTIAL_FOLDER, unfinishedStep } from '../folder.ts';
-import { CLAIM_FILE, type Claim, isHeld, readClaim } from './claim.ts';
+import { CLAIM_FILE, type Claim, isHeld, NO_HISTORY, readClaim } from './claim.ts';
 import { type BackupPlan, ContinuousBackup, maintainEveryMs } from './continuous-backup.ts';
 import { checkCurrent, type FoundHead, Lease, LeaseWatch, readHead, SupersededError } from './lease.ts';
 import { type Location, UnreachableError } from './location.ts';
@@ -71,7 +71,9 @@ async function withLocation<Result>(
     signal?.throwIfAborted();
     if (!(cause instanceof BackupError) && !(cause instanceof Error && 'syscall' in cause)) throw cause;
     const advice =
-      cause instanceof DamagedObjectError ? ': restore an earlier moment with threadkeeper restore --at TIME' : '';
+      cause instanceof DamagedObjectError
+        ? ': restore an earlier moment with threadkeeper restore --at TIME, unless you still have the old data directory: then start on that, with a new location'
+        : '';
     const problem =
       cause instanceof SupersededError ? cause.message : `its backup cannot be used: ${cause.message}${advice}`;
     throw new DataDirectoryError(dataDir, problem, { cause });
@@ -159,7 +161,8 @@ async function fill(location: Location, options: PrepareOptions): Promise<void> 
     for (;;) {
       try {
         const found = await readHead(location);
-        const claim = readClaim(dataDir, settings.to);
+        // A claim may have outlived its data.
+        const claim = { ...readClaim(dataDir, settings.to), ...NO_HISTORY };
         if (found !== null && !(await wait(found, claim))) continue;
         await location.checkConditions();
         const lease = new Lease({ location, dataDir, claim, leaseMs: settings.leaseMs });

@@ -1,5 +1,5 @@
 /**
- * Reads a continuous backup: finds a moment, and downloads it into a folder. The result is a backup like those of `threadkeeper backup`
+ * Downloads a moment of a continuous backup into a folder. The result is a backup like those of `threadkeeper backup`
  * (folder.ts), so a start refuses an interrupted download, and `verify` can check a complete one.
  */
 
@@ -7,19 +7,9 @@ import fs from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { nodeFileSystem } from '../../../ensemble/storage/file-system.ts';
-import { BackupError, commitRun, finishRun, type Manifest, PARTIAL_FOLDER, piecePath } from '../folder.ts';
-import type { Committed } from './lease.ts';
+import { commitRun, finishRun, type Manifest, PARTIAL_FOLDER, piecePath } from '../folder.ts';
 import { forEachAtOnce, type Location } from './location.ts';
-import {
-  type Contents,
-  DamagedObjectError,
-  isMomentName,
-  numberOf,
-  readMoments,
-  readObject,
-  sizeOfFile,
-  timeOf,
-} from './moments.ts';
+import { type Contents, readMoments, readObject, sizeOfFile, timeOf } from './moments.ts';
 
 export interface Download {
   readonly location: Location;
@@ -27,27 +17,6 @@ export interface Download {
   /** It must be locked, and have no data. */
   readonly folder: string;
   readonly onProgress: (bytes: number, totalBytes: number) => void;
-}
-
-/** The last moment at or before a time. @throws BackupError if the backup has no such moment */
-export async function findMoment(location: Location, { newest, cuts }: Committed, atMs: number): Promise<string> {
-  if (newest === null) throw new BackupError(`${location.name} has no moment yet`);
-  if (timeOf(newest) <= atMs) return newest;
-  // Retention may have removed the cut since the head was written.
-  const cut = cuts.findLast((name) => timeOf(name) <= atMs);
-  let found: string | null = null;
-  for await (const name of location.list('moments', cut?.slice(0, -1))) {
-    if (!isMomentName(name)) continue;
-    if (timeOf(name) <= atMs && numberOf(name) < numberOf(newest)) found = name;
-    else if (found === null) {
-      const [first, last, wanted] = [timeOf(name), timeOf(newest), atMs].map((ms) => new Date(ms).toISOString());
-      throw new BackupError(`${location.name} has no moment at or before ${wanted}: it covers ${first} to ${last}`);
-    }
-    // A machine that has lost the lease may have left a much later upload under the same number.
-    else if (numberOf(name) > numberOf(found)) break;
-  }
-  if (found === null) throw new DamagedObjectError(location, newest, 'missing');
-  return found;
 }
 
 /** @throws BackupError, a system error */

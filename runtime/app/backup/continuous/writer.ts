@@ -11,12 +11,15 @@ import fs from 'node:fs';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { formatZxid } from '../../../../core/kit/zxid.ts';
 import type { BackupSettings } from '../../../ensemble/replica/ensemble-config.ts';
-import { monotonicMs, wallMs } from '../../../kit/clock.ts';
+import { systemCodeOf } from '../../../ensemble/storage/errors.ts';
+import { machineMs, monotonicMs } from '../../../kit/clock.ts';
 import { checkContinues } from '../check.ts';
 import type { BackupPoint } from '../moment.ts';
+import { dateMoments, lastExpired, readClock } from './backup-clock.ts';
 import { type ExaminedFile, examineMoment, readRange } from './changes.ts';
 import {
   checkCurrent,
+  type FoundHead,
   type Head,
   Lease,
   type LeaseOptions,
@@ -36,6 +39,7 @@ import {
   isSame,
   NO_BYTES,
   numberOf,
+  objectsOf,
   readMoments,
   type StoredFile,
   type StoredMoment,
@@ -51,6 +55,7 @@ const ALL_TAILS_BYTES_MAX = 16 << 20;
 const BLOCK_BYTES_MAX = 8 << 20;
 /** Retention removes an eighth of `keepMs` at a time. */
 const CUTS_PER_KEEP = 8;
+const FOLDERS = ['moments', 'blocks'] as const;
 const REMOVALS_AT_ONCE = 1000;
 const REMOVE_AGAIN_AFTER_MS = 60_000;
 
@@ -66,6 +71,8 @@ export class BackupWriter {
   readonly #keepMs: number;
   readonly #lease: Lease;
   readonly #watch = new LeaseWatch();
+  /** The head as this thread first saw it, so that its clock runs on while the lease cannot be taken. */
+  #found: FoundHead | null = null;
   #taking: Promise<Head> | null = null;
   /** The newest moment, last, and those that later ones can be based on. */
   #moments: readonly StoredMoment[] = [];
@@ -87,20 +94,27 @@ export class BackupWriter {
   /** Takes or renews the lease, and starts the removal of old moments. Call it often, also during `send`. */
   maintain(): Promise<WriterReport> {
     return this.#reported(async () => {
-      const head = await this.#head();
+      // First, because a full disk refuses the renewal.
+      this.#removeIfDue(await this.#head());
       await this.#lease.renew();
-      this.#removeIfDue(head);
       return this.#removalProblem;
     });
   }
 
-  /** Succeeds once the backup has the moment. @param links  its folders of links, which are removed afterwards */
-  send(moment: BackupPoint, links: readonly string[]): Promise<WriterReport> {
+  /**
+   * Succeeds once the backup has the moment.
+   * @param links  its folders of links, which are removed afterwards
+   * @param takenMs  when it was taken, by `machineMs`
+   */
+  send(moment: BackupPoint, links: readonly string[], takenMs = machineMs()): Promise<WriterReport> {
     return this.#reported(async () => {
       try {
-        await this.#send(moment);
+        await this.#send(moment, takenMs);
         this.#lease.noteSafe(moment.timeMs);
         return null;
+      } catch (error) {
+        if (['ENOSPC', 'EDQUOT'].includes(systemCodeOf(error) ?? '')) await this.#removeUncommitted();
+        throw error;
       } finally {
         for (const folder of links) fs.rmSync(folder, { recursive: true, force: true });
       }
@@ -109,6 +123,10 @@ export class BackupWriter {
 
   release(): Promise<WriterReport> {
     return this.#reported(() => this.#lease.release().then(() => null));
+  }
+
+  keepsVersions(): Promise<boolean> {
+    return this.#location.keepsVersions();
   }
 
   async #reported(work: () => Promise<string | null>): Promise<WriterReport> {
@@ -134,13 +152,18 @@ export class BackupWriter {
     else {
       checkCurrent(found.head, lease.claim, location.name);
       if (this.#watch.waitMs(found, lease.claim) > 0) throw takenError(location, found.head);
+      if (this.#found?.tag !== found.tag) {
+        this.#found = { ...found, head: { ...found.head, clock: readClock(found.head.clock, found.ageMs) } };
+      }
+      // A full disk has no room for the lease, and a removal needs none: it harms no later moment.
+      this.#removeIfDue(this.#found.head);
     }
     this.#sent.clear();
     if ((await lease.take(found)) && lease.head !== null) return lease.head;
     throw new UnreachableError(`the lease of ${location.name} has changed while this process took it`);
   }
 
-  async #send(moment: BackupPoint): Promise<void> {
+  async #send(moment: BackupPoint, takenMs: number): Promise<void> {
     const head = await this.#head();
     const before = await this.#newest(head);
     const number = numberOf(head.newest) + 1;
@@ -154,16 +177,18 @@ export class BackupWriter {
     };
     const { timeMs } = moment;
     const lastCut = head.cuts.at(-1);
-    // A clock that was wrong must not put off the next one.
-    const isCutDue = lastCut === undefined || Math.abs(timeMs - timeOf(lastCut)) >= this.#keepMs / CUTS_PER_KEEP;
+    const elapsedMs = head.clock.elapsedMs + Math.floor(takenMs) - head.clock.machineMs;
+    const isCutDue = lastCut === undefined || elapsedMs - (head.takenAt[lastCut] ?? 0) >= this.#keepMs / CUTS_PER_KEEP;
     // An idle backup ends with a full moment, so that retention can remove what came before.
     if (before === null || !isSame(contents, before) || (isCutDue && before.name !== lastCut)) {
       const step = before === null || isCutDue ? 0 : before.step + 1;
       const bases = basesFor(step, this.#moments);
-      const { name, body } = encodeMoment(contents, { number, timeMs, step, base: bases.at(-1) });
+      const place = { number, timeMs, elapsedMs, step, base: bases.at(-1), previous: head.newest };
+      const { name, body } = encodeMoment(contents, place);
       await this.#location.put(name, body);
       const cuts = head.cuts.filter((cut) => cut >= (this.#removedTo ?? ''));
-      await this.#lease.commit(head.newest, { newest: name, cuts: step === 0 ? [...cuts, name] : cuts });
+      const takenAt = dateMoments([...cuts, name], { ...head.takenAt, [name]: elapsedMs }, head.clock);
+      await this.#lease.commit(head.newest, { newest: name, takenAt, cuts: step === 0 ? [...cuts, name] : cuts });
       this.#moments = [...bases, { ...contents, name, step }];
       this.#sent.clear();
     }
@@ -208,9 +233,20 @@ export class BackupWriter {
     );
   }
 
-  #removeIfDue({ cuts }: Head): void {
-    const cut = lastExpired(cuts, this.#keepMs);
-    if (cut === undefined || cut === this.#removedTo || monotonicMs() < this.#removeAtMs) return;
+  /** On a full disk, failed attempts would use up all the room that retention frees. */
+  async #removeUncommitted(): Promise<void> {
+    const names: string[] = [];
+    for (const folder of FOLDERS) for await (const name of this.#location.list(folder)) names.push(name);
+    // After the listing, so that it has no upload of a successor.
+    const head = (await readHead(this.#location))?.head;
+    if (head === undefined || head.session !== this.#lease.head?.session) return;
+    this.#sent.clear();
+    for (const name of names) if (numberOf(name) > numberOf(head.newest)) await this.#location.remove(name);
+  }
+
+  #removeIfDue({ takenAt, clock }: Head): void {
+    const cut = lastExpired(takenAt, readClock(clock).elapsedMs - this.#keepMs);
+    if (cut === undefined || cut <= (this.#removedTo ?? '') || monotonicMs() < this.#removeAtMs) return;
     this.#removeAtMs = Number.POSITIVE_INFINITY;
     removeBefore(this.#location, cut).then(
       () => {
@@ -222,13 +258,6 @@ export class BackupWriter {
       },
     );
   }
-}
-
-/** A clock may have been wrong: an old time after a recent one does not count, and neither does a time in the future. */
-function lastExpired(cuts: readonly string[], keepMs: number): string | undefined {
-  const past = cuts.filter((cut) => timeOf(cut) <= wallMs());
-  const recent = past.findIndex((cut) => timeOf(cut) > wallMs() - keepMs);
-  return recent < 0 ? past.at(-1) : past[recent - 1];
 }
 
 /** The directory has everything, so a damaged backup is written again. */
@@ -271,11 +300,10 @@ function bytesOf({ link, kept }: ExaminedFile, start: number, end: number): Buff
   return end === keptBytes ? kept.tail : Buffer.concat([kept.tail, readRange(link, keptBytes, end)]);
 }
 
-/** A moment takes blocks only from the one before it, so no moment after a full one needs an older block that this one lacks. */
+/** A moment takes its blocks and bases from the one before it, so no later moment needs an older object that this one does not. */
 async function removeBefore(location: Location, cut: string): Promise<void> {
-  const [full] = await readMoments(location, cut);
-  const needed = new Set([...(full?.files.values() ?? [])].flatMap(({ blocks }) => blocks.map(({ name }) => name)));
-  for (const folder of ['moments', 'blocks'] as const) {
+  const needed = await objectsOf(location, cut);
+  for (const folder of FOLDERS) {
     const names: string[] = [];
     const remove = (): Promise<void> => forEachAtOnce(names.splice(0), (name) => location.remove(name));
     for await (const name of location.list(folder)) {

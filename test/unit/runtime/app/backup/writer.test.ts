@@ -4,10 +4,10 @@ import fs from 'node:fs';
 import { join } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { isHeld, readClaim } from '../../../../../runtime/app/backup/continuous/claim.ts';
+import { findMoment } from '../../../../../runtime/app/backup/continuous/find-moment.ts';
 import { FolderLocation } from '../../../../../runtime/app/backup/continuous/folder-location.ts';
 import { checkCurrent, Lease, readHead } from '../../../../../runtime/app/backup/continuous/lease.ts';
 import { encodeMoment, numberOf } from '../../../../../runtime/app/backup/continuous/moments.ts';
-import { findMoment } from '../../../../../runtime/app/backup/continuous/restore.ts';
 import { BackupWriter } from '../../../../../runtime/app/backup/continuous/writer.ts';
 import { eventually } from '../../../../support/eventually.ts';
 import { hangingFile } from '../../../../support/hanging-file.ts';
@@ -41,7 +41,13 @@ async function take(name: string): Promise<Lease> {
 async function send(lease: Lease, timeMs: number): Promise<string> {
   const { newest = null, cuts = [] } = lease.head ?? {};
   const contents = { origin: 'test', zxid: '1', files: new Map(), ends: new Map() };
-  const { name, body } = encodeMoment(contents, { number: numberOf(newest) + 1, timeMs, step: 0, base: undefined });
+  const { name, body } = encodeMoment(contents, {
+    number: numberOf(newest) + 1,
+    timeMs,
+    step: 0,
+    base: undefined,
+    previous: newest,
+  });
   await location.put(name, body);
   await lease.commit(newest, { newest: name, cuts: [...cuts, name] });
   return name;
@@ -54,7 +60,7 @@ t('a directory whose copy has taken over and written a moment is refused, althou
   const newest = await send(await take('copy'), 2);
   await assert.rejects(() => send(original, 3), /has taken over/);
   const claim = claimOf('data');
-  assert.throws(() => checkCurrent({ newest, writer: claim.id, cuts: [] }, claim, 'backup'), /is older than/);
+  assert.throws(() => checkCurrent({ newest, writer: claim.id, cuts: [] }, claim, location.name), /is older than/);
   assert.not.ok(isHeld(claim));
 });
 
