@@ -10,7 +10,8 @@ import { CacheBudget } from '../../../core/events/store/store-cache.ts';
 import { DiskStore } from './disk-store.ts';
 import { removeFiles, SqliteEngine, STORE_FILE } from './sqlite-engine.ts';
 
-export { StoreEngineError, StoreLockedError } from './sqlite-engine.ts';
+export { StoreEngineError } from './sqlite-connection.ts';
+export { StoreLockedError } from './sqlite-engine.ts';
 
 const MIB = 1024 * 1024;
 const MAX_PROBLEMS = 10;

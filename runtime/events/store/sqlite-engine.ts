@@ -1,25 +1,19 @@
 /**
- * SQLite as the store's engine: one table of numbered records. The library closes a connection only when its statements are garbage
+ * SQLite as the store's engine: one table of numbered records. libsql closes a connection only when its statements are garbage
  * collected, so the file is attached to a connection in memory, and detached to close it.
  */
 
 import { mkdirSync, renameSync, rmSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { resolve } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
-import type Libsql from 'libsql';
 import type { RecordChanges } from '../../../core/events/store/checked-tree.ts';
 import { StoreDamageError, StoreReadError } from '../../../core/events/store/ordered-store.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { propertiesOf } from '../../../core/kit/properties.ts';
 import { preciseMs } from '../../kit/clock.ts';
 import type { Engine } from './disk-store.ts';
-
-/** No engine loads on this platform. */
-export class StoreEngineError extends Error {
-  override readonly name = 'StoreEngineError';
-}
+import { connect, resultCodeOf, type Statement } from './sqlite-connection.ts';
 
 /** The store is open already, in this process or in another. */
 export class StoreLockedError extends Error {
@@ -38,37 +32,12 @@ const CACHE_KIB = 1024;
 const WAL_LIMIT_BYTES = 16 * 1024 * 1024;
 const NO_LOCKS = process.platform === 'win32' ? 'win32-none' : 'unix-none';
 const PUT = 'INSERT OR REPLACE INTO store.records VALUES (?, ?)';
+const UTF8 = new TextDecoder('utf-8', { ignoreBOM: true });
 const TABLE = 'records (id INTEGER PRIMARY KEY, text)';
 
 /** SQLite's primary result codes. */
 const BUSY = 5;
 const MACHINE_FAULTS = new Set(Object.values({ PERM: 3, NOMEM: 7, IOERR: 10, FULL: 13, CANTOPEN: 14 }));
-
-/**
- * To tell glibc from musl, the library first asks for a diagnostic report. That blocks until every thread has responded, and looks up
- * the host name of every socket. So it gets no report, and then finds the answer in the system's files.
- */
-function loadLibrary(): typeof Libsql {
-  const { report } = process;
-  const { getReport } = report;
-  const restore = (): void => void Object.assign(report, { getReport });
-  Object.assign(report, { getReport: restore });
-  try {
-    return createRequire(import.meta.url)('libsql');
-  } finally {
-    restore();
-  }
-}
-
-function connect(): Libsql.Database {
-  try {
-    const Database = loadLibrary();
-    return new Database(':memory:');
-  } catch (cause) {
-    const [reason] = messageOf(cause).trim().split('\n');
-    throw new StoreEngineError(`the package libsql does not load on this platform: ${reason}`, { cause });
-  }
-}
 
 /** For a process that waits to take over. */
 export function preloadEngine(): void {
@@ -81,10 +50,10 @@ export function preloadEngine(): void {
 
 /** A damaged header or schema causes all sorts of errors, so every error of SQLite is damage unless it is the machine's fault. */
 function translate(cause: unknown): unknown {
-  const { rawCode } = cause as { rawCode?: number };
-  if (rawCode === undefined) return cause;
-  if ((rawCode & 0xff) === BUSY) return new StoreLockedError('the store is open in another runtime', { cause });
-  return MACHINE_FAULTS.has(rawCode & 0xff) ? cause : new StoreDamageError(messageOf(cause), { cause });
+  const code = resultCodeOf(cause);
+  if (code === null) return cause;
+  if (code === BUSY) return new StoreLockedError('the store is open in another runtime', { cause });
+  return MACHINE_FAULTS.has(code) ? cause : new StoreDamageError(messageOf(cause), { cause });
 }
 
 function readFailure(id: number, cause: unknown): Error {
@@ -104,7 +73,7 @@ export function removeFiles(directory: string): void {
   for (const name of [NEXT_FILE, STORE_FILE]) removeFile(resolve(directory, name));
 }
 
-type Statements = Readonly<Record<'read' | 'put' | 'putMany' | 'remove', Libsql.Statement>>;
+type Statements = Readonly<Record<'read' | 'put' | 'putMany' | 'remove', Statement>>;
 
 export class SqliteEngine implements Engine {
   readonly #path: string;
@@ -114,6 +83,7 @@ export class SqliteEngine implements Engine {
   #statements: Statements | null = null;
   /** A `clear` has not deleted the file yet. */
   #isObsolete = false;
+  #isClosed = false;
   /** Why a read has ended the transaction of the running write. */
   #writeFailure: unknown = null;
 
@@ -128,10 +98,10 @@ export class SqliteEngine implements Engine {
   }
 
   read(id: number): string | undefined {
-    const isWriting = this.#database.inTransaction;
+    const isWriting = this.#isWriting;
     try {
-      const row = this.#open().read.get([id]) as [Buffer | null] | undefined;
-      return row?.[0]?.toString();
+      const row = this.#open().read.get(id) as { bytes: Uint8Array | null } | undefined;
+      return row?.bytes == null ? undefined : UTF8.decode(row.bytes);
     } catch (cause) {
       if (!isWriting) throw readFailure(id, cause);
       // To make room in its cache, SQLite writes pages of the open transaction. On a full disk that must fail the write, not the read.
@@ -143,7 +113,7 @@ export class SqliteEngine implements Engine {
 
   isEmpty(): boolean {
     try {
-      return this.#database.prepare('SELECT 1 FROM store.records LIMIT 1').get([]) === undefined;
+      return this.#database.prepare('SELECT 1 FROM store.records LIMIT 1').get() === undefined;
     } catch (error) {
       throw translate(error);
     }
@@ -164,10 +134,10 @@ export class SqliteEngine implements Engine {
         }
         if (this.#writeFailure !== null) throw this.#writeFailure;
         const text = records.get(id);
-        if (text === null) remove.run([id]);
-        else if (rows.push(id, text) === 2 * ROWS_PER_PUT) putMany.run(rows.splice(0));
+        if (text === null) remove.run(id);
+        else if (rows.push(id, text) === 2 * ROWS_PER_PUT) putMany.run(...rows.splice(0));
       }
-      while (rows.length > 0) put.run(rows.splice(0, 2));
+      while (rows.length > 0) put.run(...rows.splice(0, 2));
       this.#database.exec('COMMIT');
     } catch (error) {
       this.#rollBack();
@@ -198,9 +168,14 @@ export class SqliteEngine implements Engine {
   }
 
   close(): void {
-    if (!this.#database.open) return;
+    if (this.#isClosed) return;
     this.#detach();
+    this.#isClosed = true;
     this.#database.close();
+  }
+
+  get #isWriting(): boolean {
+    return !this.#isClosed && (this.#database.isTransaction ?? this.#database.inTransaction) === true;
   }
 
   #open(): Statements {
@@ -221,12 +196,12 @@ export class SqliteEngine implements Engine {
     const database = this.#database;
     let isAttached = false;
     try {
-      database.prepare('ATTACH ? AS store').run([file]);
+      database.prepare('ATTACH ? AS store').run(file);
       isAttached = true;
       database.exec(`${setUp} PRAGMA store.cache_size = -${CACHE_KIB}`);
       this.#statements = {
-        // As bytes: the library cuts a string at NUL, and aborts the process if damage has made it invalid UTF-8.
-        read: database.prepare('SELECT CAST(text AS BLOB) FROM store.records WHERE id = ?').raw(),
+        // As bytes: libsql cuts a string at NUL, and aborts the process if damage has made it invalid UTF-8.
+        read: database.prepare('SELECT CAST(text AS BLOB) AS bytes FROM store.records WHERE id = ?'),
         put: database.prepare(PUT),
         putMany: database.prepare(PUT + ', (?, ?)'.repeat(ROWS_PER_PUT - 1)),
         remove: database.prepare('DELETE FROM store.records WHERE id = ?'),
@@ -244,19 +219,19 @@ export class SqliteEngine implements Engine {
   }
 
   #rollBack(): void {
-    if (this.#database.inTransaction) this.#database.exec('ROLLBACK');
+    if (this.#isWriting) this.#database.exec('ROLLBACK');
   }
 
   async #copyRecords(): Promise<void> {
     const database = this.#database;
-    database.prepare('ATTACH ? AS next').run([this.#nextPath]);
+    database.prepare('ATTACH ? AS next').run(this.#nextPath);
     try {
       database.exec(`PRAGMA next.synchronous = OFF; PRAGMA next.journal_mode = MEMORY; CREATE TABLE next.${TABLE}`);
       const copy = database.prepare(
         `INSERT INTO next.records SELECT * FROM store.records
          WHERE id > (SELECT coalesce(max(id), -1) FROM next.records) ORDER BY id LIMIT ${COPIES_PER_TURN}`,
       );
-      while (copy.run([]).changes > 0) await nextTurn();
+      while (copy.run().changes > 0) await nextTurn();
     } finally {
       database.exec('DETACH next');
     }
