@@ -72,7 +72,7 @@ export const IMPORT_RULES: readonly ImportRule[] = [
     typesOf: ['rxjs'],
     node: false,
   },
-  { from: 'runtime/app/build/', areas: ['core/', 'runtime/'], packages: ['esbuild'], node: true },
+  { from: 'runtime/app/build/', areas: ['core/', 'runtime/'], packages: ['acorn', 'esbuild'], node: true },
   { from: 'runtime/app/cli/', areas: ['core/', 'runtime/'], packages: 'dependencies', node: true },
   // `events move` creates its Kafka clients as the propagator does.
   {

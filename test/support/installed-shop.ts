@@ -34,8 +34,9 @@ export function makeShop(example = 'shop') {
   async function pack(): Promise<void> {
     cpSync(join(ROOT, 'examples', example), project, { recursive: true });
     // `npm pack` would rebuild while the other tests run.
-    for (const part of ['package.json', 'dist/core', 'dist/runtime', 'dist/plugins']) {
-      cpSync(join(ROOT, part), join(place.path, 'package', part), { recursive: true, preserveTimestamps: true });
+    const filter = (path: string): boolean => !/\.(code|map)$/.test(path);
+    for (const part of ['package.json', 'dist/core', 'dist/runtime', 'dist/plugins', 'dist/modules']) {
+      cpSync(join(ROOT, part), join(place.path, 'package', part), { recursive: true, filter });
     }
     await run('tar', '-czf', '../threadkeeper.tgz', '-C', '..', 'package');
   }

@@ -1,73 +1,36 @@
 /**
- * Run by the build: joins the modules that a start loads before it serves to two files, one for the threads of replicas and one for the
- * main thread. Node.js finds, reads and links each module by itself, which takes longer than to run them all.
+ * Run by the build: packs the library, and joins the code of a replica's thread into one function. That thread needs nearly all of its
+ * modules and shares none with a plugin, and V8 runs them fastest in one scope.
  */
 
-import { readFileSync, writeFileSync } from 'node:fs';
-import { dirname, relative, resolve, sep } from 'node:path';
-import { pathToFileURL } from 'node:url';
+import { readFileSync } from 'node:fs';
+import { join, relative, resolve, sep } from 'node:path';
 import { type BuildOptions, build, type Plugin } from 'esbuild';
+import { toModuleFunction } from './module-function.ts';
+import { DIST, ORIGINALS, packLibrary, replace } from './pack-library.ts';
 
 const HERE = import.meta.dirname;
-const DIST = resolve(HERE, '../../..');
-
-/**
- * What the rest of the main thread shares with its first part: classes that are compared, and state. These modules must not exist
- * twice.
- */
-const SHARED = [
-  'core/events/results/failure.js',
-  'core/kit/errors.js',
-  'runtime/events/pipeline/config/inline-plugin.js',
-  'runtime/kit/logger.js',
-  'runtime/kit/shared-abort.js',
-];
-
-interface Bundle {
-  readonly entry: string;
-  readonly file: string;
-  /** Whether it has all that it may ever import; otherwise what is imported later, and `SHARED`, stay modules. */
-  readonly isWhole: boolean;
-}
-
-/** Paths from here. */
-const BUNDLES: readonly Bundle[] = [
-  {
-    entry: './replica-entry.js',
-    file: '../../ensemble/replica/replica-thread.bundle.cjs',
-    isWhole: true,
-  },
-  { entry: '../cli/start.js', file: '../cli/start.bundle.cjs', isWhole: false },
-];
+const REPLICA = join(DIST, 'runtime/ensemble/replica');
 
 /** With forward slashes on every system, as in imports and in esbuild's reports. */
 function relativePath(from: string, to: string): string {
   return relative(from, to).replaceAll(sep, '/');
 }
 
-/** Every module still sees its own place, and what is left out is found from the bundle's. */
-function placesOf({ file, isWhole }: Bundle): Plugin {
-  const folder = dirname(resolve(HERE, file));
-  const fromBundle = (path: string): string => {
-    const way = relativePath(folder, path);
-    return way.startsWith('.') ? way : `./${way}`;
-  };
-  return {
-    name: 'places',
-    setup({ onLoad, onResolve }) {
-      onLoad({ filter: /\.js$/ }, ({ path }) => {
-        const place = `urlOf(${JSON.stringify(fromBundle(path))})`;
-        return { contents: readFileSync(path, 'utf8').replaceAll('import.meta.url', place), loader: 'js' };
-      });
-      if (isWhole) return;
-      onResolve({ filter: /^\./ }, ({ path, resolveDir, kind }) => {
-        const target = resolve(resolveDir, path);
-        const isLeftOut = kind === 'dynamic-import' || SHARED.includes(relativePath(DIST, target));
-        return isLeftOut ? { path: fromBundle(target), external: true } : undefined;
-      });
-    },
-  };
+function originalOf(path: string): string {
+  return readFileSync(path.startsWith(HERE) ? path : join(ORIGINALS, relative(DIST, path)), 'utf8');
 }
+
+/** Reads the originals instead of their stubs. Each still sees its own place. */
+const originals: Plugin = {
+  name: 'originals',
+  setup({ onLoad }) {
+    onLoad({ filter: /\.js$/ }, ({ path }) => {
+      const place = `urlOf(${JSON.stringify(relativePath(REPLICA, path))})`;
+      return { contents: originalOf(path).replaceAll('import.meta.url', place), loader: 'js' };
+    });
+  },
+};
 
 /**
  * esbuild defers every module that a later `import()` can reach, and turns its constants into variables, which V8 cannot fold: writes
@@ -93,12 +56,12 @@ async function startFirst(options: BuildOptions, entry: string): Promise<BuildOp
         const index = first.has(importer) ? -1 : shared.indexOf(resolve(resolveDir, path));
         return index < 0 ? undefined : { path: String(index), namespace: 'table' };
       });
-      onLoad({ filter: /./, namespace: 'table' }, async ({ path: index }) => {
+      onLoad({ filter: /./, namespace: 'table' }, ({ path: index }) => {
         const file = shared[Number(index)] ?? '';
-        if (/^export let /m.test(readFileSync(file, 'utf8'))) {
+        if (/^export let /m.test(originalOf(file))) {
           throw new Error(`${file}: a copy of an \`export let\` would miss its later values: export a function`);
         }
-        const names = Object.keys(await import(pathToFileURL(file).href));
+        const names = toModuleFunction(file, originalOf(file)).exports;
         return { contents: `export const { ${names.join(', ')} } = exportsOfStart[${index}];` };
       });
     },
@@ -112,29 +75,33 @@ async function startFirst(options: BuildOptions, entry: string): Promise<BuildOp
   return { ...options, stdin: { contents, resolveDir: DIST }, plugins: [table, ...(options.plugins ?? [])] };
 }
 
-for (const bundle of BUNDLES) {
-  const entry = resolve(HERE, bundle.entry);
-  const options: BuildOptions = {
-    absWorkingDir: DIST,
-    outfile: resolve(HERE, bundle.file),
-    bundle: true,
-    format: 'cjs',
-    platform: 'node',
-    target: 'node20',
-    packages: 'external',
-    // No `keepNames`: it would define a property on every closure that a write makes.
-    // Everything is loaded already.
-    define: { 'process.features.require_module': 'false' },
-    banner: {
-      js: "'use strict'; const exportsOfStart = [], urlOf = (path) => require('node:url').pathToFileURL(require.resolve(path)).href;",
-    },
-    plugins: [placesOf(bundle)],
-    logLevel: 'warning',
-    write: false,
-  };
-  const { outputFiles = [] } = await build(
-    bundle.isWhole ? await startFirst(options, entry) : { ...options, entryPoints: [entry] },
-  );
-  // See kit/load-bundle.cts.
-  for (const { path, text } of outputFiles) writeFileSync(path, text.replaceAll(/\bimport\(/g, 'importModule('));
+async function textOf(options: BuildOptions): Promise<string> {
+  return (await build(options)).outputFiles?.[0]?.text ?? '';
 }
+
+packLibrary();
+
+const options: BuildOptions = {
+  absWorkingDir: DIST,
+  bundle: true,
+  format: 'cjs',
+  platform: 'node',
+  target: 'node20',
+  packages: 'external',
+  // No `keepNames`: it would define a property on every closure that a write makes.
+  plugins: [originals],
+  logLevel: 'warning',
+  write: false,
+};
+const replica = await textOf(await startFirst(options, resolve(HERE, './replica-entry.js')));
+// A script has no `import()` of its own.
+replace(
+  join(REPLICA, 'replica-thread.bundle'),
+  `(function (require, __dirname, importModule) { 'use strict';
+const exportsOfStart = [], urlOf = (path) => require('node:url').pathToFileURL(__dirname + '/' + path).href;
+${replica.replaceAll(/\bimport\(/g, 'importModule(')}})`,
+);
+replace(
+  join(REPLICA, 'replica-thread.bundled.cjs'),
+  await textOf({ ...options, entryPoints: [resolve(HERE, './replica-starter.js')] }),
+);

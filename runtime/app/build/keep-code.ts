@@ -1,42 +1,29 @@
 /**
- * Run by the build, behind `bundles.ts`: keeps the code that V8 makes of the bundles, from which every later start has it. A whole start
- * runs for that, because V8 compiles a function when it is first called.
+ * Run by the build, after `bundles.ts`: starts once, so that a checkout's first start finds V8's code (kit/code-cache.ts).
  */
 
 import { mkdtempSync, rmSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
 import { connect } from '../../client/index.ts';
-import { StandbyThreads, startThread } from '../../ensemble/replica/standby-threads.ts';
+import { StandbyThreads } from '../../ensemble/replica/standby-threads.ts';
 import { describeError } from '../../kit/logger.ts';
+import { runStart } from '../cli/start.ts';
 import { NOT_GIVEN, type StartOptions } from '../cli/start-arguments.ts';
-import { START_BUNDLE } from '../cli/start-command.ts';
 
 const REPLICAS = 3;
 const WITHIN_MS = 30_000;
 
-/** Older lines of Node.js cannot run the bundle of the main thread (start-command.ts). */
-async function loadStart(): Promise<typeof import('../cli/start.ts')> {
-  if (process.features.require_module !== true) return await import('../cli/start.ts');
-  const { loadBundle } = createRequire(import.meta.url)('../../kit/load-bundle.cjs');
-  return loadBundle(fileURLToPath(START_BUNDLE), true);
-}
-
 async function startOnce(dataDir: string): Promise<void> {
   const options: StartOptions = { ...NOT_GIVEN, files: [], clientPort: 0, uiPort: 0, pipelines: false, dataDir };
-  const { runStart } = await loadStart();
-  let started = 0;
-  const start: typeof startThread = (data) => startThread({ ...data, keepsCode: ++started === 1 });
   // A terminal would get a summary instead of the `ready` line.
   process.stdout.isTTY = false;
   const ready = new Promise<string>((resolve) => {
     console.log = resolve;
   });
   console.error = () => undefined;
-  const ended: Promise<number> = runStart(options, new StandbyThreads({ count: REPLICAS, storage: 'files', start }));
+  const ended: Promise<number> = runStart(options, new StandbyThreads({ count: REPLICAS, storage: 'files' }));
   const line = await Promise.race([ready, ended]);
   const [, ports] = /^ready ports=(\S+)/.exec(String(line)) ?? [];
   if (ports === undefined) throw new Error(`the start ended with ${line}`);

@@ -5,15 +5,10 @@
  */
 
 import { existsSync, readFileSync, statSync } from 'node:fs';
-import { createRequire } from 'node:module';
-import { fileURLToPath } from 'node:url';
 import { quorumSize } from '../../../core/ensemble/zab/quorum.ts';
 import { StandbyThreads } from '../../ensemble/replica/standby-threads.ts';
-import { isCurrentBundle } from '../../kit/current-bundle.ts';
 import { readStartArguments } from './start-arguments.ts';
 
-/** See build/bundles.ts. */
-export const START_BUNDLE = new URL('./start.bundle.cjs', import.meta.url);
 const REPLICAS_BY_DEFAULT = 3;
 /** Further threads start when the configuration is known. */
 const EARLY_MAX = 7;
@@ -35,21 +30,12 @@ export async function runStartCommand(args: readonly string[]): Promise<number> 
       const { runProgram } = await import('./program.ts');
       return await runProgram(process.argv, threads);
     }
-    const { runStart } = await loadStart();
+    const { runStart } = await import('./start.ts');
     return await runStart(options, threads);
   } finally {
     // Unused threads must end first: Node.js may abort if the process exits while they load.
     await threads.close();
   }
-}
-
-/**
- * Loads it as one bundled file if possible. That needs `require` for the modules that the rest of the process shares.
- */
-async function loadStart(): Promise<typeof import('./start.ts')> {
-  if (process.features.require_module !== true || !isCurrentBundle(START_BUNDLE)) return await import('./start.ts');
-  const { loadBundle } = createRequire(import.meta.url)('../../kit/load-bundle.cjs');
-  return loadBundle(fileURLToPath(START_BUNDLE));
 }
 
 /** The simple settings of the ensemble in a JSON file, without parsing it; empty without such a file. */

@@ -12,7 +12,6 @@ import { useNativeCrc32 } from '../../../core/kit/crc32.ts';
 import { marked } from '../../kit/bus/own-messages.ts';
 import { toPlainError } from '../../kit/bus/plain-error.ts';
 import { openPortLink } from '../../kit/bus/port-link.ts';
-import { loadAtOnce } from '../../kit/load-at-once.ts';
 import { createLog, describeError, type Log, setLogFormat } from '../../kit/logger.ts';
 import { ReplicaAdmin } from '../admin/replica-admin.ts';
 import { serveLink } from '../net/client-carrier.ts';
@@ -25,14 +24,10 @@ import { replicaOptions, treeOptions } from './replica-options.ts';
 import { ThreadInbox } from './thread-inbox.ts';
 import type { FromReplicaThread, ReplicaControl, ReplicaThreadData, ToReplicaThread } from './thread-messages.ts';
 
-const from = import.meta.url;
-
 /** By kind of storage. A thread loads only the one that it uses, because every thread loads its own copy. */
 export const loadStorage = {
-  files: () =>
-    loadAtOnce({ from, path: '../storage/file-storage.js', otherwise: () => import('../storage/file-storage.ts') }),
-  memory: () =>
-    loadAtOnce({ from, path: '../storage/memory-storage.js', otherwise: () => import('../storage/memory-storage.ts') }),
+  files: () => import('../storage/file-storage.ts'),
+  memory: () => import('../storage/memory-storage.ts'),
 };
 
 /** Services whose code is in the same file as the replica's, by the end of their module's URL. */

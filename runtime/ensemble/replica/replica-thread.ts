@@ -3,14 +3,9 @@
  */
 
 import { workerData } from 'node:worker_threads';
-import { loadAtOnce } from '../../kit/load-at-once.ts';
+import { awaitBegin, loadStorage } from './replica-life.ts';
 import type { StandbyThreadData } from './thread-messages.ts';
 
-const { awaitBegin, loadStorage } = await loadAtOnce({
-  from: import.meta.url,
-  path: './replica-life.js',
-  otherwise: () => import('./replica-life.ts'),
-});
 const { storage }: StandbyThreadData = workerData;
 await loadStorage[storage]();
 awaitBegin();

@@ -3,9 +3,9 @@
  * reads the configuration. A waiting thread does not keep the process alive.
  */
 
+import { existsSync } from 'node:fs';
 import { Worker } from 'node:worker_threads';
 import { marked } from '../../kit/bus/own-messages.ts';
-import { isCurrentBundle } from '../../kit/current-bundle.ts';
 import type { StandbyThreadData, ToReplicaThread } from './thread-messages.ts';
 
 interface StandbyOptions {
@@ -17,7 +17,7 @@ interface StandbyOptions {
   readonly parked?: readonly Worker[];
   /** Receives returned threads. By default, an ensemble terminates its threads when it closes. */
   readonly onReturned?: (thread: Worker) => void;
-  /** For tests and the build. */
+  /** For tests. */
   readonly start?: (data: StandbyThreadData) => Worker;
 }
 
@@ -99,15 +99,14 @@ function exitThread(thread: Worker): Promise<void> {
 }
 
 const MODULE = new URL('./replica-thread.js', import.meta.url);
-const BUNDLE = new URL('./replica-thread.bundle.cjs', import.meta.url);
 const BUNDLED = new URL('./replica-thread.bundled.cjs', import.meta.url);
 /** The default is 48. With 12, writes are as fast and replicas take far less memory under load; with 6, writes are slower. */
 const YOUNG_MIB = 12;
 let chosen: URL | null = null;
 
-/** The thread's code in one file, unless the compiler alone has run since. */
+/** The thread's code in one file, unless only the compiler has run. */
 function threadFile(): URL {
-  chosen ??= isCurrentBundle(BUNDLE) ? BUNDLED : MODULE;
+  chosen ??= existsSync(BUNDLED) ? BUNDLED : MODULE;
   return chosen;
 }
 

@@ -42,8 +42,6 @@ export interface AdminPorts {
 export interface StandbyThreadData {
   /** The storage code to load in advance. */
   readonly storage: ReplicaThreadData['storage']['type'];
-  /** Whether the thread saves V8's code cache for later threads when it exits. Default false. */
-  readonly keepsCode?: boolean;
 }
 
 export interface ReplicaThreadData {

@@ -101,12 +101,13 @@ function thrownValueOf(wrapped: unknown): unknown {
   return typeof wrapped === 'object' && wrapped !== null && 'value' in wrapped ? wrapped.value : wrapped;
 }
 
-/** Node's ports are event targets, as comlink wants them; only the declared types of the two do not know each other. */
+/** Not with the port's own `addEventListener`: its first MessageEvent loads undici, which costs 80 ms and 3 MiB on each thread. */
 function endpointOf(port: MessagePort): comlink.Endpoint {
+  const messages = new EventTarget();
+  port.on('message', (data: unknown) => messages.dispatchEvent(Object.assign(new Event('message'), { data })));
   return {
     postMessage: (message: unknown, transfer) => port.postMessage(message, transfer),
-    addEventListener: (type, listener) => port.addEventListener(type, listener),
-    removeEventListener: (type, listener) => port.removeEventListener(type, listener),
-    start: () => port.start(),
+    addEventListener: (type, listener) => messages.addEventListener(type, listener),
+    removeEventListener: (type, listener) => messages.removeEventListener(type, listener),
   };
 }

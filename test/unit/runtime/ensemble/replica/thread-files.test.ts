@@ -20,12 +20,11 @@ for (const file of ['replica-thread.js', 'replica-thread.bundled.cjs']) {
   }
 }
 
-t('no bundle renames a storage error, which takes its name from its class', () => {
-  for (const file of ['replica-thread.bundle.cjs', '../../app/cli/start.bundle.cjs']) {
-    const classes = readFileSync(new URL(file, FOLDER), 'utf8').match(/\w+ = class .*extends StorageError/g) ?? [];
-    assert.ok(classes.length > 0, file);
-    for (const text of classes) assert.match(text, /^[A-Za-z]+ = class extends/);
-  }
+t('the bundle renames no storage error, which takes its name from its class', () => {
+  const file = 'replica-thread.bundle';
+  const classes = readFileSync(new URL(file, FOLDER), 'utf8').match(/\w+ = class .*extends StorageError/g) ?? [];
+  assert.ok(classes.length > 0, file);
+  for (const text of classes) assert.match(text, /^[A-Za-z]+ = class extends/);
 });
 
 t.run();

@@ -1,0 +1,85 @@
+/**
+ * Loads the package's modules from one file, `library.pack`, with V8's cached code. Node.js would find, read, compile and link each of
+ * several hundred files, on every thread, and that was most of a start.
+ *
+ * The build (app/build/pack-library.ts) turns each module into a function, and leaves a stub in its place that calls `load`. So a
+ * module exists once, however it is reached, and runs only when it is needed. Stack traces name the stub, with the lines of the
+ * original in `dist/modules`.
+ */
+
+import * as fs from 'node:fs';
+import * as fsPromises from 'node:fs/promises';
+import { createRequire } from 'node:module';
+import * as timers from 'node:timers';
+import * as timersPromises from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { isMainThread } from 'node:worker_threads';
+import { CodeCache } from './code-cache.ts';
+
+/** The file has the length of its index in 4 bytes, the index as JSON, and the functions. Paths start in `dist`. */
+export type LibraryIndex = Record<string, readonly [offset: number, length: number]>;
+
+type ModuleFunction = (
+  load: (name: string) => unknown,
+  importLater: (specifier: string) => Promise<unknown>,
+  meta: Pick<ImportMeta, 'url' | 'resolve'>,
+) => unknown;
+
+const PACK = new URL('./library.pack', import.meta.url);
+const DIST = import.meta.url.replace(/runtime\/kit\/library\.js(\?.*)?$/, '');
+
+const loadPackage = createRequire(import.meta.url);
+/** It stays open, so a process keeps its version while a deploy replaces the files. */
+const pack = fs.openSync(PACK, 'r');
+const indexBytes = read(0, 4).readUInt32BE();
+const index: LibraryIndex = JSON.parse(read(4, indexBytes).toString());
+/** False if the compiler alone has run since. A package has no such file. */
+const isCurrent =
+  fs.fstatSync(pack).mtimeMs >= (fs.statSync(new URL(`${DIST}.tsbuildinfo`), { throwIfNoEntry: false })?.mtimeMs ?? 0);
+/** A worker may be terminated at any time, so it saves early. */
+const cache = new CodeCache(`${fileURLToPath(PACK)}.${isMainThread ? 'main' : 'worker'}`, isMainThread ? 2000 : 50);
+const loaded = new Map<string, unknown>([
+  ['node:fs', asImported(fs)],
+  ['node:fs/promises', asImported(fsPromises)],
+  ['node:timers', asImported(timers)],
+  ['node:timers/promises', asImported(timersPromises)],
+]);
+
+/** The exports of a module of the library, by its path, or of a package. */
+export function load(name: string): unknown {
+  // `import` would read every export of `node:http`, and so load undici.
+  if (!loaded.has(name)) loaded.set(name, Object.hasOwn(index, name) ? run(name) : loadPackage(name));
+  return loaded.get(name);
+}
+
+function run(path: string): unknown {
+  const url = DIST + path;
+  if (!isCurrent && !fs.readFileSync(new URL(url), 'utf8').startsWith('// A stub')) {
+    throw new Error(`${path} was compiled after the last full build: run npm run build`);
+  }
+  const [offset = 0, length = 0] = index[path] ?? [];
+  const module = cache.run<ModuleFunction>(url, read(4 + indexBytes + offset, length));
+  return module(load, (specifier) => importFrom(url, specifier), { url, resolve: (name) => import.meta.resolve(name) });
+}
+
+async function importFrom(parent: string, specifier: string): Promise<unknown> {
+  const url = specifier.startsWith('.') ? new URL(specifier, parent).href : specifier;
+  const path = url.startsWith(DIST) ? url.slice(DIST.length) : '';
+  // As with `import()`, the caller finishes first.
+  return await (Object.hasOwn(index, path) ? Promise.resolve(path).then(load) : import(url));
+}
+
+function read(position: number, length: number): Buffer {
+  const bytes = Buffer.allocUnsafe(length);
+  if (fs.readSync(pack, bytes, 0, length, position) < length) throw new Error(`${PACK} is cut off: install it again`);
+  return bytes;
+}
+
+/** Test tools replace these functions. An ES module sees that after `syncBuiltinESMExports`, and only then. */
+function asImported(module: object): object {
+  const entries = Object.entries(module).map(([name, value]) => {
+    const apply = (_: unknown, self: unknown, args: unknown[]) => Reflect.apply(Reflect.get(module, name), self, args);
+    return [name, typeof value === 'function' ? new Proxy(value, { apply }) : value];
+  });
+  return Object.fromEntries(entries);
+}
