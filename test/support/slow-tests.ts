@@ -35,6 +35,7 @@ export const SLOW: readonly string[] = [
   'scenario/redrive-and-growth',
   'scenario/registry-topics',
   'scenario/remote-restarts',
+  'scenario/rolling-rename',
   'scenario/security',
   'scenario/set-state',
   'scenario/shared-keys',

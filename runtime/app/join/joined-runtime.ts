@@ -4,11 +4,15 @@
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
+import type { RequestOptions } from '../../../core/events/results/reply.ts';
+import type { EventInitOf, ReplyOf, TopicRef } from '../../../core/hooks/topic-definition.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
 import { backoffMs } from '../../../core/kit/retry.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
-import { BehaviorSubject, type Observable } from '../../kit/rxjs.ts';
+import { BehaviorSubject, Observable } from '../../kit/rxjs.ts';
+import { withFormerName } from '../operations/former-names.ts';
+import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from '../operations/table.ts';
 import { RemoteRuntime } from '../remote/remote-runtime.ts';
 import type { Runtime } from '../runtime.ts';
 import { type JoinOptions, Succession } from './succession.ts';
@@ -67,6 +71,45 @@ export class JoinedRuntime extends RemoteRuntime {
   /** The same as `stop`. */
   override async close(): Promise<void> {
     await this.stop();
+  }
+
+  /** Like `RemoteRuntime.request`, but always sent with `onDuplicate: 'reply'`. */
+  override request<Topic extends TopicRef>(
+    topic: Topic,
+    event: EventInitOf<Topic>,
+    options: RequestOptions = {},
+  ): Promise<ReplyOf<Topic>> {
+    return this.#byEitherName(options, (named) => super.request(topic, event, named));
+  }
+
+  /** @internal */
+  protected override perform<Name extends OperationName>(name: Name, params: ParamsOf<Name>): Promise<ResultOf<Name>> {
+    return this.#byEitherName(params, (named) => super.perform(name, named));
+  }
+
+  /** @internal */
+  protected override observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>): Observable<ItemOf<Name>> {
+    return new Observable((subscriber) =>
+      super.observe(name, params).subscribe({
+        next: (item) => subscriber.next(item),
+        complete: () => subscriber.complete(),
+        error: (error: unknown) => {
+          const next = withFormerName(params, error, this.#succession.pipelines);
+          if (next === null) subscriber.error(error);
+          else this.observe(name, next).subscribe(subscriber);
+        },
+      }),
+    );
+  }
+
+  async #byEitherName<Params, Result>(params: Params, call: (params: Params) => Promise<Result>): Promise<Result> {
+    try {
+      return await call(params);
+    } catch (error) {
+      const next = withFormerName(params, error, this.#succession.pipelines);
+      if (next === null) throw error;
+      return await this.#byEitherName(next, call);
+    }
   }
 
   /** Runs until this process is the owner, or leaves. Rejects only before `onJoined`. */

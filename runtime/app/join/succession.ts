@@ -25,6 +25,7 @@ import { raceAbort } from '../../kit/race-abort.ts';
 import { sharedAbort } from '../../kit/shared-abort.ts';
 import { useOfDirectories } from '../data-directories.ts';
 import { requireFreePorts } from '../ensemble.ts';
+import type { PipelineNames } from '../operations/former-names.ts';
 import { HttpLink, RuntimeConnectionError } from '../remote/http-link.ts';
 import { loadForStart, type OpenedRuntime, openLoaded, type StartOptions } from '../start-runtime.ts';
 import { connectTo, JoinFolder, type Ticket } from './join-folder.ts';
@@ -90,6 +91,11 @@ export class Succession {
     const warn = (text: string): void => this.log('warn', text);
     const url = new URL('http://localhost/');
     this.link = new HttpLink({ url, password: undefined, ca: undefined, connectTimeoutMs, warn, owner });
+  }
+
+  /** The pipelines in this process's configuration. */
+  get pipelines(): PipelineNames {
+    return this.#start.loaded.config.pipelines;
   }
 
   /** Aborted by `leave`. */

@@ -4,6 +4,7 @@ import type { Observable } from 'rxjs';
 import type { Fields, ValuesOf } from '../../../core/kit/fields.ts';
 import type { Pipelines } from '../../events/pipeline/pipelines.ts';
 import type { RuntimeStatus } from '../runtime-status.ts';
+import { withCurrentNames } from './former-names.ts';
 
 /** What operations run on: a runtime, or the pipelines of a test. */
 export interface OperationHost {
@@ -51,19 +52,25 @@ export function read<Shape extends Fields, Result>(
   params: Shape,
   run: Operation<Params<Shape>, Result>['run'],
 ): Operation<Params<Shape>, Result> {
-  return { params, access: 'read', inStop: 'runs', run };
+  return { params, access: 'read', inStop: 'runs', run: byAnyName(run) };
 }
 
 export function change<Shape extends Fields, Result>(
   params: Shape,
   rules: Omit<Operation<Params<Shape>, Result>, 'params' | 'access'>,
 ): Operation<Params<Shape>, Result> {
-  return { params, access: 'change', ...rules };
+  return { params, access: 'change', ...rules, run: byAnyName(rules.run) };
 }
 
 export function feed<Shape extends Fields, Item>(
   params: Shape,
   rules: Omit<Feed<Params<Shape>, Item>, 'params'>,
 ): Feed<Params<Shape>, Item> {
-  return { params, ...rules };
+  return { params, ...rules, run: byAnyName(rules.run) };
+}
+
+type Run<Input, Result> = (params: Input, host: OperationHost, signal?: AbortSignal) => Result;
+
+function byAnyName<Input, Result>(run: Run<Input, Result>): Run<Input, Result> {
+  return (params, host, signal) => run(withCurrentNames(params, host.pipelines.config.pipelines), host, signal);
 }

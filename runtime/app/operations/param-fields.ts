@@ -9,6 +9,21 @@ import type { StartPosition } from '../../events/topics/groups/place.ts';
 
 export const COUNT_MAX = Number.MAX_SAFE_INTEGER;
 
+const BATCH_MAX = 100_000;
+
+/** A list whose items succeed or fail one by one. Each costs an outcome, which is far larger than a wrong item. */
+export function batchOf<Item>(item: Field<Item>): Field<readonly Item[]> {
+  const items = list(item);
+  return {
+    ...items,
+    read(value, path, issues) {
+      if (!Array.isArray(value) || value.length <= BATCH_MAX) return items.read(value, path, issues);
+      issues.push({ message: `expected up to ${BATCH_MAX} items, found ${value.length}`, path });
+      return undefined;
+    },
+  };
+}
+
 export function count(otherwise?: number): Field<number> {
   return number({ min: 0, max: COUNT_MAX, whole: true, ...(otherwise === undefined ? {} : { otherwise }) });
 }

@@ -4,7 +4,7 @@
  */
 
 import { RequestError } from '../../../core/events/results/reply.ts';
-import { list, object, text } from '../../../core/kit/fields.ts';
+import { object, text } from '../../../core/kit/fields.ts';
 import {
   type AdminContext,
   type AdminHandler,
@@ -13,6 +13,7 @@ import {
   streamed,
 } from '../../ensemble/admin/admin-requests.ts';
 import type { Feed, Operation } from '../operations/operation.ts';
+import { batchOf } from '../operations/param-fields.ts';
 import {
   FEEDS,
   OPERATIONS,
@@ -33,7 +34,7 @@ type Params = Readonly<Record<string, unknown>>;
 export const BATCH_REQUESTS = {
   'runtime.setStates': answered(
     'change',
-    { pipeline: text(), changes: list(object(STATE_CHANGE)) },
+    { pipeline: text(), changes: batchOf(object(STATE_CHANGE)) },
     async ({ pipeline, changes }, { host }) => {
       if (host.isStopping) return STOPPING;
       return await Promise.all(

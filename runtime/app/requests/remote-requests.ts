@@ -17,7 +17,7 @@ import { followTopic } from '../../events/topics/consume/topic-follow.ts';
 import { Observable } from '../../kit/rxjs.ts';
 import { LATE_START } from '../observers/external-topics.ts';
 import { endOf } from '../observers/log-observers.ts';
-import { count, eventInit, events, place } from '../operations/param-fields.ts';
+import { batchOf, count, eventInit, events, place } from '../operations/param-fields.ts';
 import {
   type DeliveriesPiece,
   type EventsPiece,
@@ -49,7 +49,7 @@ const member = text();
 const REQUESTS = {
   'runtime.publish': answered(
     'traffic',
-    { topic, calls: list(json()), records: list(json()), firstSentMs: optional(count()) },
+    { topic, calls: batchOf(json()), records: list(json()), firstSentMs: optional(count()) },
     publishCalls,
   ),
   'runtime.request': answered(

@@ -128,7 +128,8 @@ export class Requests {
       ({ config: { storedName, topic: own, to }, handler }) =>
         own === topic && (handler !== null || to === handlerPipelineOf(storedName)),
     );
-    const named = handling.find(({ config }) => config.name === (wanted ?? preferred));
+    const name = wanted ?? preferred ?? '';
+    const named = handling.find(({ config }) => config.name === name || config.formerNames.includes(name));
     const found = named ?? (wanted === undefined && handling.length === 1 ? handling[0] : undefined);
     if (found !== undefined) return found;
     const names = handling.map(({ config }) => config.name).join(', ');

@@ -1,0 +1,35 @@
+/**
+ * Keeps calls working while a deploy renames a pipeline. A process accepts the former names of its pipelines, for older callers.
+ * A newer guest repeats a call with the former name if its owner does not know the new one.
+ */
+
+import { propertiesOf } from '../../../core/kit/properties.ts';
+import type { PipelineConfig } from '../../events/pipeline/config/pipeline-config.ts';
+
+export type PipelineNames = readonly Pick<PipelineConfig, 'name' | 'formerNames'>[];
+
+/** The owner may run an earlier release, whose refusals have no code. They come before the call has any effect. */
+const UNKNOWN_PIPELINE = /^there is no pipeline (\S+) |^pipeline (\S+) does not handle topic /;
+
+export function withCurrentNames<Params>(params: Params, all: PipelineNames): Params {
+  return renamed(params, (name) => all.find(({ formerNames }) => formerNames.includes(name))?.name ?? name);
+}
+
+/** The parameters to try after this error. Null if a former name would not help. */
+export function withFormerName<Params>(params: Params, error: unknown, all: PipelineNames): Params | null {
+  const found = error instanceof RangeError ? UNKNOWN_PIPELINE.exec(error.message) : null;
+  const unknown = found?.[1] ?? found?.[2];
+  const former = all.find(({ name }) => name === unknown)?.formerNames[0];
+  if (former === undefined || all.some(({ name }) => name === former)) return null;
+  const next = renamed(params, (name) => (name === unknown ? former : name));
+  return next === params ? null : next;
+}
+
+/** Returns the same object if no name changes. */
+function renamed<Params>(params: Params, rename: (name: string) => string): Params {
+  const { pipeline, pipelines } = propertiesOf(params);
+  const changes = (name: string): boolean => rename(name) !== name;
+  if (typeof pipeline === 'string' && changes(pipeline)) return { ...params, pipeline: rename(pipeline) };
+  if (Array.isArray(pipelines) && pipelines.some(changes)) return { ...params, pipelines: pipelines.map(rename) };
+  return params;
+}
