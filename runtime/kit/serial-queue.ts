@@ -20,8 +20,39 @@ export class SerialQueue {
     return result;
   }
 
+  /** For work that ends elsewhere: it may begin once `ready` resolves, and the next task waits only for your `release`. */
+  reserve(): { readonly ready: Promise<void>; readonly release: () => void } {
+    const ready = this.#last;
+    let release = (): void => {};
+    this.#size += 1;
+    this.#last = new Promise<void>((resolve) => (release = resolve)).then(this.#onSettled);
+    return { ready, release };
+  }
+
   /** Resolves once the tasks queued so far have ended. Never rejects. */
   settled(): Promise<void> {
     return this.#last;
+  }
+}
+
+/** One queue for each key that has tasks. */
+export class SerialQueues<Key> {
+  readonly #queues = new Map<Key, SerialQueue>();
+
+  get size(): number {
+    return this.#queues.size;
+  }
+
+  has(key: Key): boolean {
+    return this.#queues.has(key);
+  }
+
+  run<Result>(key: Key, task: () => Promise<Result>): Promise<Result> {
+    const queue = this.#queues.get(key) ?? new SerialQueue();
+    this.#queues.set(key, queue);
+    const result = queue.run(task);
+    const dropIfEmpty = (): boolean => queue.size === 0 && this.#queues.delete(key);
+    result.then(dropIfEmpty, dropIfEmpty);
+    return result;
   }
 }

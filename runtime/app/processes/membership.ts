@@ -4,6 +4,7 @@
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
+import { SerialQueue } from '../../kit/serial-queue.ts';
 import { isOutcome } from '../../../core/kit/errors.ts';
 import { formatSessionId, type SessionId } from '../../../core/kit/ids.ts';
 import type { Client } from '../../client/client.ts';
@@ -61,7 +62,7 @@ export class Membership {
   /** Paths of processes whose znodes are being removed. */
   readonly #clearing = new Set<string>();
   #elections: GeneratorElections | null = null;
-  #told: Promise<unknown> = Promise.resolve();
+  readonly #writes = new SerialQueue();
 
   constructor({ client, name, id, closing, warn, onGone }: MembershipOptions) {
     this.client = client;
@@ -112,8 +113,7 @@ export class Membership {
   tell(generators: readonly string[]): void {
     const path = `${PROCESSES_PATH}/${this.name}`;
     const data = JSON.stringify({ ...ownFacts(this.#id), generators });
-    this.#told = this.#told
-      .then(() => persist(this.client, () => this.client.setData(path, data)))
+    void this.#writes.run(() => persist(this.client, () => this.client.setData(path, data)))
       .catch((error: unknown) => this.#warn(error));
   }
 

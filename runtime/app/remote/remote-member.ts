@@ -4,6 +4,7 @@
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
+import { SerialQueue } from '../../kit/serial-queue.ts';
 import type { Delivery } from '../../../core/events/contracts.ts';
 import { withRecordJson } from '../../../core/events/envelope/record-json.ts';
 import type { TopicPlace } from '../../../core/hooks/topic-access.ts';
@@ -47,7 +48,7 @@ export class RemoteMember implements DeliverySource {
   #status: MemberStatus = { partitions: [], lag: 0 };
   /** Keeps assignments apart: their numbers start over with each membership. */
   #joins = 0;
-  #sending: Promise<unknown> = Promise.resolve();
+  readonly #acks = new SerialQueue();
   #wake: (() => void) | null = null;
   #isClosed = false;
 
@@ -105,8 +106,7 @@ export class RemoteMember implements DeliverySource {
     const membership = this.#membership;
     if (membership === null) return Promise.resolve();
     if (membership.next === null) {
-      const sent = this.#sending.then(() => this.#acknowledge(membership));
-      this.#sending = sent.catch(() => {}); // the callers get the error
+      const sent = this.#acks.run(() => this.#acknowledge(membership));
       membership.next = { numbers: [], sent };
     }
     for (const place of deliveries.map(placeOf)) {
@@ -124,7 +124,7 @@ export class RemoteMember implements DeliverySource {
   }
 
   async close(): Promise<void> {
-    await this.#sending;
+    await this.#acks.settled();
     const membership = this.#membership;
     this.#stream.abort();
     await this.ended;

@@ -9,6 +9,7 @@
  */
 
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
+import { SerialQueue } from '../../kit/serial-queue.ts';
 import type { Clock } from '../../../core/hooks/steps.ts';
 
 /** The maximum number of pending waits. More are rejected. */
@@ -63,7 +64,7 @@ export class VirtualClock implements Clock {
   readonly #waits = new Set<Wait>();
   readonly #followers = new Set<ClockFollower>();
   /** The calls of `advance` so far, one after another. Never rejects. */
-  #moving: Promise<unknown> = Promise.resolve();
+  readonly #moves = new SerialQueue();
 
   /** @param startMs  milliseconds since 1970. Default: midnight UTC on 1 January 2024. */
   constructor(startMs = Date.UTC(2024, 0, 1)) {
@@ -205,9 +206,7 @@ export class VirtualClock implements Clock {
   async advance(ms: number, isDone: () => boolean = () => false): Promise<void> {
     if (!Number.isFinite(ms) || ms < 0)
       throw new RangeError(`expected 0 or more milliseconds to advance a clock, found ${ms}`);
-    const moved = this.#moving.then(() => this.#moveTo(this.#elapsedMs + ms, isDone));
-    this.#moving = moved.catch(() => {});
-    await moved;
+    await this.#moves.run(() => this.#moveTo(this.#elapsedMs + ms, isDone));
   }
 
   /**

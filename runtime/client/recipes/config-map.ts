@@ -7,6 +7,7 @@
  */
 
 import type { Observable } from 'rxjs';
+import { SerialQueue } from '../../kit/serial-queue.ts';
 import type { Acl } from '../../../core/ensemble/jute/acl.ts';
 import { EnsembleError } from '../../../core/kit/errors.ts';
 import type { StandardSchema } from '../../../core/kit/standard-schema.ts';
@@ -45,8 +46,8 @@ export class ConfigMap {
   readonly #cache: ChildrenCache;
   readonly #followed = new Map<string, AnyEntry>();
   readonly #entries = new Latest<ConfigEntries>(new Map());
-  /** The last check in the queue. Checks run one after the other, because schemas may be asynchronous. */
-  #checked: Promise<void> = Promise.resolve();
+  /** Checks run one after the other, because schemas may be asynchronous. */
+  readonly #checks = new SerialQueue();
   #starting: Promise<void> | null = null;
 
   /** Reads nothing until `start`. */
@@ -124,7 +125,7 @@ export class ConfigMap {
    */
   async close(): Promise<void> {
     await this.#cache.close();
-    await this.#checked;
+    await this.#checks.settled();
   }
 
   #problemWith(key: string): string | null {
@@ -140,12 +141,12 @@ export class ConfigMap {
       complete: () => this.#check(() => this.#onEnd(null)),
     });
     await this.#cache.start();
-    await this.#checked;
+    await this.#checks.settled();
   }
 
   #check(step: () => Promise<void> | void): void {
     // A schema that throws is a bug in the program, so the map ends with its error.
-    this.#checked = this.#checked.then(step).catch((error: unknown) => this.#onEnd(error));
+    void this.#checks.run(step).catch((error: unknown) => this.#onEnd(error));
   }
 
   async #onEvent(event: CacheEvent): Promise<void> {

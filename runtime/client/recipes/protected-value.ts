@@ -9,6 +9,7 @@
  */
 
 import type { Acl } from '../../../core/ensemble/jute/acl.ts';
+import { SerialQueue } from '../../kit/serial-queue.ts';
 import { EnsembleError, isOutcome } from '../../../core/kit/errors.ts';
 import { raceAbort } from '../../kit/race-abort.ts';
 import type { Client } from '../client.ts';
@@ -41,7 +42,7 @@ export class ProtectedValue {
   readonly #receiptPath: string;
   #changeCount = 0;
   #hasReceipt = false;
-  #last: Promise<unknown> = Promise.resolve();
+  readonly #changes = new SerialQueue();
 
   constructor(client: Client, path: string, options: ProtectedValueOptions) {
     this.path = path;
@@ -64,9 +65,7 @@ export class ProtectedValue {
 
   /** Writes if the version is still this one. @returns the new version; null, and nothing was written, if it is not */
   compareAndSet(version: number, data: Uint8Array): Promise<number | null> {
-    const change = this.#last.then(() => this.#change(version, data));
-    this.#last = change.catch(() => undefined);
-    return change;
+    return this.#changes.run(() => this.#change(version, data));
   }
 
   /**
@@ -93,7 +92,7 @@ export class ProtectedValue {
 
   /** Removes the receipt. Idempotent; never rejects. The next change creates it again. */
   async close(): Promise<void> {
-    await this.#last;
+    await this.#changes.settled();
     if (!this.#hasReceipt) return;
     this.#hasReceipt = false;
     await removeZnode(this.#client, this.#receiptPath).catch(() => undefined);

@@ -10,6 +10,7 @@
  */
 
 import { randomUUID } from 'node:crypto';
+import { SerialQueue } from '../../kit/serial-queue.ts';
 import type { Change } from '../../../core/events/registry/registry-changes.ts';
 import { RegistryError } from '../../../core/events/registry/registry-error.ts';
 import {
@@ -50,7 +51,7 @@ export class RegistryStore {
   readonly #znodes: Znodes;
   #copy = NOTHING;
   /** Loads and changes run one at a time. Never rejects. */
-  #turn: Promise<unknown> = Promise.resolve();
+  readonly #queue = new SerialQueue();
 
   constructor(znodes: Znodes) {
     this.#znodes = znodes;
@@ -59,7 +60,7 @@ export class RegistryStore {
   async read(): Promise<RegistryState> {
     const copy = this.#copy;
     if (isSame(await this.#znodes.read(ROOT), copy.head)) return copy.state;
-    return (await this.#inTurn(() => this.#load())).state;
+    return (await this.#queue.run(() => this.#load())).state;
   }
 
   /** Makes later reads see what other processes have registered, even if this session's server lags behind the leader. */
@@ -69,7 +70,7 @@ export class RegistryStore {
 
   /** Stores what `decide` returns. It is called again if another process was faster. */
   change<Result>(decide: (state: RegistryState) => Change<Result> | Promise<Change<Result>>): Promise<Result> {
-    return this.#inTurn(async () => {
+    return this.#queue.run(async () => {
       for (let attempt = 1; attempt <= ATTEMPTS_MAX; attempt += 1) {
         const copy = await this.#load();
         const { state, result } = await decide(copy.state);
@@ -136,12 +137,6 @@ export class RegistryStore {
       found.push(...(await Promise.all(paths.slice(at, at + READS_AT_ONCE).map((path) => this.#znodes.read(path)))));
     }
     return found;
-  }
-
-  #inTurn<Result>(act: () => Promise<Result>): Promise<Result> {
-    const acted = this.#turn.then(act);
-    this.#turn = acted.catch(() => {}); // the caller gets the error
-    return acted;
   }
 }
 

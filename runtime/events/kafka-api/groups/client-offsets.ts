@@ -15,6 +15,7 @@ import {
   encodeOffset,
   parseOffset,
 } from '../../../../core/events/groups/group-state.ts';
+import { SerialQueues } from '../../../kit/serial-queue.ts';
 import {
   partitionsByTopic,
   splitPartition,
@@ -61,7 +62,7 @@ export class ClientOffsets {
   /** By group, the round that has not begun. */
   readonly #next = new Map<string, Round>();
   /** By group, the last round that was planned; never rejects. */
-  readonly #last = new Map<string, Promise<void>>();
+  readonly #rounds = new SerialQueues<string>();
 
   constructor(znodes: EventZnodes, offsets: OffsetsOfGroups) {
     this.#znodes = znodes;
@@ -174,22 +175,13 @@ export class ClientOffsets {
 
   #plan(group: string): Round {
     const commits = new Map<TopicPartition, ClientCommit>();
-    const saved = (this.#last.get(group) ?? Promise.resolve()).then(() => {
+    const saved = this.#rounds.run(group, () => {
       this.#next.delete(group);
       return this.#save(group, [...commits.values()]);
     });
-    const over: Promise<void> = saved.then(
-      () => this.#ended(group, over),
-      () => this.#ended(group, over),
-    );
-    const round = { commits, saved, over };
+    const round = { commits, saved, over: saved.catch(() => {}) };
     this.#next.set(group, round);
-    this.#last.set(group, over);
     return round;
-  }
-
-  #ended(group: string, round: Promise<void>): void {
-    if (this.#last.get(group) === round) this.#last.delete(group);
   }
 
   async #save(group: string, commits: readonly ClientCommit[]): Promise<void> {

@@ -4,6 +4,7 @@
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { SerialQueue } from '../../../kit/serial-queue.ts';
 import {
   cleanToOf,
   compactionReach,
@@ -32,9 +33,7 @@ const REMOVED_MAX = 8;
 export class Cleaner {
   readonly #options: CleaningOptions;
   #pass: RewritePass | null = null;
-  #erases = 0;
-  /** Resolves after the last erase; never rejects. */
-  #erasing: Promise<unknown> = Promise.resolve();
+  readonly #erases = new SerialQueue();
   #isClosed = false;
 
   constructor(options: CleaningOptions) {
@@ -54,7 +53,7 @@ export class Cleaner {
   /** @throws a system error, EpochFencedError; nothing was lost */
   clean(sealed: number, nowMs: number): CleanReport {
     const { settings, segments } = this.#options;
-    if (this.#erases > 0) return report([], 0, false);
+    if (this.#erases.size > 0) return report([], 0, false);
     if (this.#pass === null) {
       const removed = this.#remove(Math.min(this.#countExpired(sealed, nowMs), REMOVED_MAX));
       if (removed.length > 0) return report(removed, 0, true);
@@ -75,7 +74,7 @@ export class Cleaner {
   /** Ends a running pass after its present step on the disk. */
   async close(): Promise<void> {
     this.#isClosed = true;
-    await this.#erasing;
+    await this.#erases.settled();
     await this.#pass?.close();
     this.#pass = null;
   }
@@ -89,12 +88,7 @@ export class Cleaner {
       this.#pass = pass;
       return (await this.#finishPass()) ? pass.result : null;
     };
-    this.#erases += 1;
-    const erasing = this.#erasing.then(erase).finally(() => {
-      this.#erases -= 1;
-    });
-    this.#erasing = erasing.catch(() => {}); // the caller gets the error
-    return erasing;
+    return this.#erases.run(erase);
   }
 
   /** @returns false if the log was closed first */

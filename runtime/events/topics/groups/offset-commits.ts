@@ -9,6 +9,7 @@
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
+import { SerialQueue } from '../../../kit/serial-queue.ts';
 import type { CommittedOffset } from '../../../../core/events/groups/group-state.ts';
 import type { GroupPosition, OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
@@ -58,8 +59,8 @@ export class OffsetCommits {
   readonly #pace = new CommitPace();
   /** The round that will commit what is settled now; null: none is planned. */
   #nextRound: Promise<void> | null = null;
-  /** Settled when the next round may begin; never rejects. */
-  #rounds: Promise<void> = Promise.resolve();
+  /** Rounds, and the pauses between them. */
+  readonly #rounds = new SerialQueue();
 
   constructor(options: OffsetCommitsOptions) {
     this.#options = options;
@@ -81,9 +82,8 @@ export class OffsetCommits {
     }
     if (this.#unsaved.size === 0) return Promise.resolve();
     if (this.#nextRound === null) {
-      const round = this.#rounds.then(() => this.#save());
-      this.#nextRound = round;
-      this.#rounds = round.catch(() => undefined).then(() => this.#pace.pause());
+      this.#nextRound = this.#rounds.run(() => this.#save());
+      void this.#rounds.run(() => this.#pace.pause());
     }
     return this.#nextRound;
   }

@@ -4,6 +4,7 @@
  */
 
 import { KafkaError, KafkaErrorCode } from '../../../../core/events/kafka/error-code.ts';
+import { SerialQueue } from '../../../kit/serial-queue.ts';
 import {
   encodeTransactionalProducer,
   parseTransactionalProducer,
@@ -32,9 +33,7 @@ export class TransactionRecord {
   #isSaved = true;
   /** Elapsed time at which the transaction began, or was found after a restart. */
   #ongoingSinceMs = 0;
-  #turn: Promise<unknown> = Promise.resolve();
-  /** Pieces of work that run or wait. */
-  #queued = 0;
+  readonly #queue = new SerialQueue();
   /** The markers that are being written, if any. */
   completing: Promise<void> | null = null;
 
@@ -61,17 +60,12 @@ export class TransactionRecord {
   }
 
   get isIdle(): boolean {
-    return this.#queued === 0;
+    return this.#queue.size === 0;
   }
 
   /** Runs pieces of work one after another, so that each sees what the one before has saved. */
   inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
-    this.#queued += 1;
-    const result = this.#turn.then(work).finally(() => {
-      this.#queued -= 1;
-    });
-    this.#turn = result.catch(() => {}); // the caller gets the error
-    return result;
+    return this.#queue.run(work);
   }
 
   /** @throws EventZnodeError */
