@@ -65,9 +65,9 @@ class MemoryTopic implements Propagator {
   }
 
   publish(events: readonly CloudEvent[], signal: AbortSignal): Promise<void> {
-    const turn = this.#line.then(() => this.#take(events, signal));
-    this.#line = turn.catch(() => {});
-    return turn;
+    const done = this.#line.then(() => this.#take(events, signal));
+    this.#line = done.catch(() => {});
+    return done;
   }
 
   partitionCount(): number {

@@ -222,8 +222,8 @@ function textIn(value: Buffer, contentType?: string): string | null {
 }
 
 function utf16Of(value: Buffer, contentType: string | undefined): string | null {
-  const mark = value.length > 2 ? value.readUInt16BE(0) : 0;
-  if (mark === 0xfffe || mark === 0xfeff) return encodingOf(value);
+  const bom = value.length > 2 ? value.readUInt16BE(0) : 0;
+  if (bom === 0xfffe || bom === 0xfeff) return encodingOf(value);
   const named = contentType === undefined ? null : UTF_16.exec(contentType);
   if (named === null) return null;
   if (named[1] !== undefined) return `utf-16${named[1]}`;

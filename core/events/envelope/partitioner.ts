@@ -26,7 +26,7 @@ export function partitionWantedBy(event: CloudEvent): number | null {
 /** Assigns events to partitions by key, or round-robin if they have no key. */
 export class Partitioner {
   readonly partitions: number;
-  #turn = 0;
+  #nextPartition = 0;
 
   /** @throws RangeError unless `partitions` is from 1 to 65,536 */
   constructor(partitions: number) {
@@ -63,8 +63,8 @@ export class Partitioner {
 
   partitionOf(key: string | null): number {
     if (key !== null) return this.partitions === 1 ? 0 : partitionOfKey(key, this.partitions);
-    const partition = this.#turn;
-    this.#turn = (this.#turn + 1) % this.partitions;
+    const partition = this.#nextPartition;
+    this.#nextPartition = (this.#nextPartition + 1) % this.partitions;
     return partition;
   }
 }

@@ -6,7 +6,7 @@
  */
 
 import type { LoggedChange } from './state-log.ts';
-import { type StateMark, StateTable } from './state-table.ts';
+import { type Savepoint, StateTable } from './state-table.ts';
 
 export class PartitionState {
   readonly partition: number;
@@ -28,12 +28,12 @@ export class PartitionState {
 
   /**
    * @returns a function that restores the current state; valid until the next commit or rollback, or until an earlier
-   * mark is restored
+   * savepoint is restored
    */
-  mark(): () => void {
-    const marks: readonly StateMark[] = this.tables.map((table) => table.mark());
+  savepoint(): () => void {
+    const savepoints: readonly Savepoint[] = this.tables.map((table) => table.savepoint());
     return () => {
-      for (const [index, table] of this.tables.entries()) table.undoTo(marks[index] ?? { length: 0 });
+      for (const [index, table] of this.tables.entries()) table.undoTo(savepoints[index] ?? { length: 0 });
     };
   }
 

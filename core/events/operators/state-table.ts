@@ -3,7 +3,7 @@
  * commit.
  *
  * Every uncommitted change can be undone, because its batch may fail and run again. A journal records the old values, so a
- * mark costs nothing, and undoing only what was changed. `changes` returns what a change log needs to rebuild the table
+ * savepoint costs nothing, and undoing only what was changed. `changes` returns what a change log needs to rebuild the table
  * elsewhere: a value, or undefined for a deleted key.
  * Bound: `entriesMax` keys, and the memory that `hasRoom` allows. Adding more throws, and the event that needs it fails.
  */
@@ -142,12 +142,12 @@ export class StateTable implements StateStore {
   }
 
   /** Marks the current state, for `undoTo`. */
-  mark(): StateMark {
+  savepoint(): Savepoint {
     return { length: this.#journal.length };
   }
 
-  /** Returns to the mark. Marks are valid until the next commit or rollback, or until an earlier mark is undone. */
-  undoTo({ length }: StateMark): void {
+  /** Returns to the savepoint. Marks are valid until the next commit or rollback, or until an earlier savepoint is undone. */
+  undoTo({ length }: Savepoint): void {
     for (let undo = this.#journal.length - 1; undo >= length; undo -= 1) this.#undo(this.#journal[undo]);
     this.#journal.length = Math.min(length, this.#journal.length);
   }
@@ -195,6 +195,6 @@ export class StateTable implements StateStore {
 }
 
 /** A position in the journal. */
-export interface StateMark {
+export interface Savepoint {
   readonly length: number;
 }

@@ -75,7 +75,7 @@ export function redrivenEvent({ event, record }: DeadLetter): CloudEvent | null 
 }
 
 /** The event for a topic of which only one pipeline should handle it. */
-export function markedFor(pipeline: string, topic: string, event: CloudEvent): CloudEvent {
+export function addressedTo(pipeline: string, topic: string, event: CloudEvent): CloudEvent {
   return { ...event, redrivefor: readerIn(topic, pipeline) };
 }
 

@@ -105,8 +105,8 @@ class KafkaTopic implements Propagator {
 
   async publish(events: readonly CloudEvent[], signal: AbortSignal): Promise<void> {
     const { starting } = this.#followers;
-    if (starting !== null) void this.#inTurn(() => starting);
-    const { written } = await this.#inTurn(() => this.#producer.enqueue(events, signal));
+    if (starting !== null) void this.#serially(() => starting);
+    const { written } = await this.#serially(() => this.#producer.enqueue(events, signal));
     await written;
   }
 
@@ -184,10 +184,10 @@ class KafkaTopic implements Propagator {
     return await cluster.layout();
   }
 
-  #inTurn<Result>(act: () => Promise<Result>): Promise<Result> {
-    const turn = this.#line.then(act);
-    this.#line = turn.catch(() => {});
-    return turn;
+  #serially<Result>(act: () => Promise<Result>): Promise<Result> {
+    const done = this.#line.then(act);
+    this.#line = done.catch(() => {});
+    return done;
   }
 }
 

@@ -90,8 +90,8 @@ export class PipelineCatalog implements CatalogAccess {
     return withStoredNames(config, new Map(changes.map(({ after }) => [after.name, after])));
   }
 
-  async check(config: Config, moment: 'start' | 'reload'): Promise<Admission> {
-    if (moment === 'start' && (await this.#isExempt())) return ADMITTED;
+  async check(config: Config, occasion: 'start' | 'reload'): Promise<Admission> {
+    if (occasion === 'start' && (await this.#isExempt())) return ADMITTED;
     const wanted = wantedBy(config);
     const compare = () => this.#compare(wanted, config);
     const first = await compare();

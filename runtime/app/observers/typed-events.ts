@@ -45,7 +45,7 @@ export function typedEvents<Topic extends TopicRef>(
     };
     /** An asynchronous schema must not let later events overtake. */
     let turn: Promise<void> | null = null;
-    const inTurn = (act: () => void | Promise<void>): void => {
+    const serially = (act: () => void | Promise<void>): void => {
       try {
         const acting = turn === null ? act() : turn.then(act);
         if (acting instanceof Promise) turn = acting.catch((error: unknown) => subscriber.error(error));
@@ -61,9 +61,9 @@ export function typedEvents<Topic extends TopicRef>(
       return reading instanceof Promise ? reading.then(emitRead) : emitRead(reading);
     };
     return source.subscribe({
-      next: (item) => inTurn(() => take(item)),
-      error: (error) => inTurn(() => subscriber.error(error)),
-      complete: () => inTurn(() => subscriber.complete()),
+      next: (item) => serially(() => take(item)),
+      error: (error) => serially(() => subscriber.error(error)),
+      complete: () => serially(() => subscriber.complete()),
     });
   });
 }

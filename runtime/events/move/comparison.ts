@@ -1,6 +1,6 @@
 /**
  * Compares a partition with its copy, piece by piece as both grow, and finds the offsets in the copy that match those of the source.
- * It keeps one pair of offsets for every `MARK_EVERY` records, and reads again from there to find a group's position.
+ * It keeps one pair of offsets for every `SAMPLE_EVERY` records, and reads again from there to find a group's position.
  */
 
 import { createHash } from 'node:crypto';
@@ -15,7 +15,7 @@ import {
 } from '../../../core/events/move/moved-records.ts';
 import type { MoveSide } from './move-sides.ts';
 
-const MARK_EVERY = 10_000;
+const SAMPLE_EVERY = 10_000;
 
 export interface ComparedSides {
   readonly source: MoveSide;
@@ -40,7 +40,7 @@ export class Comparison {
   readonly #hash = createHash('sha256');
   /** Everything before it is compared. */
   #end: Offsets = { source: 0, copy: 0 };
-  readonly #marks: Offsets[] = [];
+  readonly #samples: Offsets[] = [];
   /** The source offset of the last record that both sides have. */
   #last = -1;
 
@@ -62,11 +62,11 @@ export class Comparison {
         this.deletedThere += 1;
         continue;
       }
-      if (this.events % MARK_EVERY === 0) this.#marks.push({ source: record.offset, copy: found.offset });
+      if (this.events % SAMPLE_EVERY === 0) this.#samples.push({ source: record.offset, copy: found.offset });
       this.#hash.update(recordBytes(record));
       this.#last = record.offset;
       this.events += 1;
-      if (this.events % MARK_EVERY !== 0) continue;
+      if (this.events % SAMPLE_EVERY !== 0) continue;
       this.#sides.signal.throwIfAborted();
       yield;
     }
@@ -93,9 +93,9 @@ export class Comparison {
   async #offsetsOf(offsets: readonly number[]): Promise<ReadonlyMap<number, number>> {
     const wanted = offsets.filter((offset) => offset <= this.#last).sort((a, b) => b - a);
     const found = new Map<number, number>();
-    const mark = this.#marks.findLast(({ source }) => source <= (wanted.at(-1) ?? -1)) ?? this.#marks[0];
-    if (mark === undefined || wanted.length === 0) return found;
-    const [source, copy] = this.#cursors(mark, this.#end);
+    const sample = this.#samples.findLast(({ source }) => source <= (wanted.at(-1) ?? -1)) ?? this.#samples[0];
+    if (sample === undefined || wanted.length === 0) return found;
+    const [source, copy] = this.#cursors(sample, this.#end);
     for (let record = await source.head(); record !== null && wanted.length > 0; record = await source.next()) {
       const same = await this.#find(record, copy, found.size === 0);
       while (same !== null && (wanted.at(-1) ?? Infinity) <= record.offset) found.set(wanted.pop() ?? 0, same.offset);

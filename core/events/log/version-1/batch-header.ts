@@ -31,8 +31,8 @@ const MAGIC = 0x544b4201;
 const MAGIC_BYTES = Buffer.from([0x54, 0x4b, 0x42, 1]);
 const CHECKED_FROM = 8;
 const CHECKED_TO = 74;
-const VOID_MARK_AT = 74;
-const VOID_MARK = 0xff;
+const VOID_FLAG_AT = 74;
+const VOID_FLAG = 0xff;
 const ATTRIBUTES_MASK = 7;
 const CONTROL = 4;
 const COMPRESSIONS = ['none', 'gzip', 'snappy'] as const;
@@ -88,8 +88,8 @@ export function bodyFault(bytes: Buffer, header: BatchHeader, at: number): strin
   const from = at + BATCH_HEADER_SIZE;
   const to = from + header.bodyBytes;
   if (to > bytes.length) return `the body is cut off after ${bytes.length - from} of ${header.bodyBytes} bytes`;
-  const mark = bytes[at + VOID_MARK_AT] as number;
-  if (mark !== 0 && mark !== VOID_MARK) return `the void mark 0x${mark.toString(16)} is neither 0 nor 0xff`;
+  const flag = bytes[at + VOID_FLAG_AT] as number;
+  if (flag !== 0 && flag !== VOID_FLAG) return `the void mark 0x${flag.toString(16)} is neither 0 nor 0xff`;
   return checksum(bytes, from, to) === header.bodyChecksum ? null : 'the checksum of the body is wrong';
 }
 
@@ -110,7 +110,7 @@ export function readBatchHeader(bytes: Buffer, at: number): BatchHeader {
     compression: COMPRESSIONS[attributes & 3] ?? 'none',
     mask: bytes.readUIntBE(at + 63, 3),
     isControl: (attributes & CONTROL) !== 0,
-    isVoid: bytes[at + VOID_MARK_AT] === VOID_MARK,
+    isVoid: bytes[at + VOID_FLAG_AT] === VOID_FLAG,
   };
 }
 

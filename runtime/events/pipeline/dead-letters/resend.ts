@@ -9,7 +9,7 @@
 import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts';
 import { type CloudEvent, EventFormatError, type EventInit, keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
-import { discardOf, markedFor, redrivenEvent } from '../../../../core/events/results/redrive.ts';
+import { discardOf, addressedTo, redrivenEvent } from '../../../../core/events/results/redrive.ts';
 import { timerIn } from '../../../../core/events/state/key-record.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { TopicEvents } from '../effects/transaction.ts';
@@ -118,7 +118,7 @@ export class Resender {
       if (encoded !== null || this.#discards) continue;
       const topic = topics.named(this.#to ?? letter.topic);
       const isOwn = topic.name === letter.topic && hasFailedHere(letter);
-      published.push({ topic, event: isOwn ? markedFor(storedName, topic.name, event) : event });
+      published.push({ topic, event: isOwn ? addressedTo(storedName, topic.name, event) : event });
     }
     return { waiting, published };
   }

@@ -8,7 +8,7 @@ export interface CatalogAccess {
   /** @throws ConfigError for a name that is in use */
   withStoredNames(config: Config, origin: string): Promise<Config>;
   /** Compares the configuration with what is stored. Changes nothing. */
-  check(config: Config, moment: 'start' | 'reload'): Promise<Admission>;
+  check(config: Config, occasion: 'start' | 'reload'): Promise<Admission>;
 }
 
 export interface Admission {

@@ -225,15 +225,15 @@ export class Erasure {
   async #operatorEntries(topic: string, left: NotErased[]): Promise<readonly string[]> {
     const { running, services } = this.#options;
     const { name = '' } = this.#configs.find(({ storedName }) => stateTopicOf(storedName) === topic) ?? {};
-    const owners = running.get(name)?.stages.sink?.sink.entryKeyFinders;
-    if (owners === undefined) return [];
+    const keyFinders = running.get(name)?.stages.sink?.sink.entryKeyFinders;
+    if (keyFinders === undefined) return [];
     const [entries, removed] = [new Set<string>(), new Set<string>()];
     for await (const events of services.topics.get(topic)?.propagator.scan(services.closing) ?? []) {
       for (const event of events) {
         const change = readStateEvent(event);
         if (change === null) continue;
-        if (!owners.has(change.operator)) removed.add(change.operator);
-        const key = owners.get(change.operator)?.(change.key) ?? null;
+        if (!keyFinders.has(change.operator)) removed.add(change.operator);
+        const key = keyFinders.get(change.operator)?.(change.key) ?? null;
         if (key === null || !this.#keys.has(key)) continue;
         entries.add(event.partitionkey ?? '');
         this.#found.add(key);

@@ -259,7 +259,7 @@ class OperatorRunner implements HandlerRunner {
   /** Applies one event or tick, completely or not at all. */
   #apply(act: () => readonly ChainOutput[], options: ApplyOptions) {
     const { state, replyId, output, roomMax } = options;
-    const undo = state.mark();
+    const undo = state.savepoint();
     const changedBefore = state.changedKeys;
     try {
       const outputs = act();

@@ -12,7 +12,7 @@ import { fileURLToPath } from 'node:url';
 import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 
 /** Marks the address of a module that was imported again. */
-export const EDIT_MARK = '?edit=';
+export const EDIT_QUERY = '?edit=';
 
 interface HookData {
   /** Receives pairs of a file's URL and the address of its current module. Absent: no module is imported again here. */
@@ -47,7 +47,7 @@ export const resolve: Resolve = (specifier, context, next) => {
   const removed = removedFile(specifier, context.parentURL);
   if (removed !== null) return { url: removed, format: formatOf(removed), shortCircuit: true };
   const found = next(specifier, context);
-  if (context.parentURL?.includes(EDIT_MARK) !== true) return found;
+  if (context.parentURL?.includes(EDIT_QUERY) !== true) return found;
   takeAddresses();
   return after(found, (resolved) => ({ ...resolved, url: current.get(resolved.url) ?? resolved.url }));
 };

@@ -12,7 +12,7 @@ import { createRequire } from 'node:module';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { MessageChannel, type MessagePort } from 'node:worker_threads';
 import { importDefault } from '../../../kit/default-export.ts';
-import { EDIT_MARK, installHooks } from './module-hooks.ts';
+import { EDIT_QUERY, installHooks } from './module-hooks.ts';
 
 export interface PluginCode {
   /** The address by which the main thread imports the module. */
@@ -58,7 +58,7 @@ export function readCode(url: string): PluginCode {
   const edited = editedAmong(files);
   if (edited.size > 0) edits += 1;
   for (const [file, { digest }] of files) {
-    if (edited.has(file)) imported.set(file, { digest, address: `${file}${EDIT_MARK}${edits}`, hasFailed: false });
+    if (edited.has(file)) imported.set(file, { digest, address: `${file}${EDIT_QUERY}${edits}`, hasFailed: false });
     else if (!imported.has(file)) imported.set(file, { digest, address: file, hasFailed: false });
   }
   if (edited.size > 0) announce([...edited]);

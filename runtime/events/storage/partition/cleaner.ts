@@ -104,9 +104,9 @@ export class Cleaner {
   }
 
   #countExpired(sealed: number, nowMs: number): number {
-    const { segments, settings, marks } = this.#options;
+    const { segments, settings, cleanup } = this.#options;
     const candidates = segments.slice(0, sealed);
-    const kept = candidates.findIndex(({ endOffset }) => endOffset > marks.startOffset);
+    const kept = candidates.findIndex(({ endOffset }) => endOffset > cleanup.startOffset);
     const deleted = kept < 0 ? sealed : kept;
     if (settings.cleanup === 'compact') return deleted;
     const { retentionMs, retentionBytes } = settings;
@@ -116,11 +116,11 @@ export class Cleaner {
 
   #remove(count: number): Segment[] {
     if (count === 0) return [];
-    const { place, segments, producers, marks, growing } = this.#options;
+    const { place, segments, producers, cleanup, growing } = this.#options;
     place.files.checkFence();
-    marks.startOffset = Math.max(marks.startOffset, segments[count - 1]?.endOffset ?? 0);
+    cleanup.startOffset = Math.max(cleanup.startOffset, segments[count - 1]?.endOffset ?? 0);
     const sealed = segments.filter((segment) => segment !== growing()).map(({ facts }) => facts);
-    const checkpoint = (): boolean => quietly(() => place.files.writeCheckpoint({ ...marks, segments: sealed }));
+    const checkpoint = (): boolean => quietly(() => place.files.writeCheckpoint({ ...cleanup, segments: sealed }));
     // Without the new start, the next opening would report these segments as lost. A full disk has room for it only afterwards.
     const isWritten = checkpoint();
     const removed = segments.splice(0, count);
@@ -132,19 +132,19 @@ export class Cleaner {
   }
 
   #compacting(sealed: readonly Segment[], nowMs: number): CompactionPass | null {
-    const { place, settings, marks } = this.#options;
+    const { place, settings, cleanup } = this.#options;
     const cleanTo = cleanToOf(sealed.map((segment) => segment.facts));
     const { compactionLagMsMin: lagMsMin, compactionOverdueMs: overdueMs } = settings;
     const { count, isOverdue } = compactionReach(sealed, { cleanTo, nowMs, lagMsMin, overdueMs });
     const segments = sealed.slice(0, count);
     const facts = segments.map((segment) => segment.facts);
     const endOffset = facts.at(-1)?.endOffset ?? 0;
-    if (marks.seen.offset === 0) marks.seen = { offset: endOffset, sinceMs: nowMs };
+    if (cleanup.seen.offset === 0) cleanup.seen = { offset: endOffset, sinceMs: nowMs };
     if (!isWorthCompacting(facts, { cleanTo, dirtyRatioMin: isOverdue ? 0 : settings.dirtyRatioMin })) return null;
     place.files.checkFence();
-    const wereSeen = nowMs - marks.seen.sinceMs > settings.tombstoneMs;
-    const tombstonesTo = wereSeen ? Math.min(marks.seen.offset, cleanTo) : 0;
-    if (wereSeen) marks.seen = { offset: endOffset, sinceMs: nowMs };
+    const wereSeen = nowMs - cleanup.seen.sinceMs > settings.tombstoneMs;
+    const tombstonesTo = wereSeen ? Math.min(cleanup.seen.offset, cleanTo) : 0;
+    if (wereSeen) cleanup.seen = { offset: endOffset, sinceMs: nowMs };
     return new CompactionPass({ ...this.#options, sources: segments, cleanTo, tombstonesTo });
   }
 }

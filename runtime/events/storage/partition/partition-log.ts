@@ -40,7 +40,7 @@ import type { ErasedRecords, EraseSelection } from './erase-pass.ts';
 import { GroupSync, type UnsyncedPiece } from './group-sync.ts';
 import { PartitionFiles } from './partition-files.ts';
 import { type FoundPartition, openPartition } from './recovery.ts';
-import { type LogMarks, restSegment, sealSegment } from './sealing.ts';
+import { type CleanupOffsets, restSegment, sealSegment } from './sealing.ts';
 import { Segment, type SegmentOptions } from './segment.ts';
 import { type OffsetAndTime, SegmentReader } from './segment-reader.ts';
 import type { SegmentSettings } from './segment-settings.ts';
@@ -123,7 +123,7 @@ export class PartitionLog {
   readonly #sync: GroupSync;
   readonly #reader: SegmentReader;
   readonly #tail = new TailCache();
-  readonly #marks: LogMarks;
+  readonly #cleanup: CleanupOffsets;
   readonly #cleaner: Cleaner;
   readonly #syncedEnd: SyncedEndWriter;
   #growing: Segment | null;
@@ -172,7 +172,7 @@ export class PartitionLog {
     this.#producers = found.producers;
     this.#segments = found.segments;
     this.#growing = found.growing;
-    this.#marks = found.marks;
+    this.#cleanup = found.cleanup;
     this.#endOffset = found.endOffset;
     const { files, directory, onJournalNeeded = () => {} } = options;
     const growing = (): Segment | null => this.#growing;
@@ -187,15 +187,15 @@ export class PartitionLog {
     });
     this.#reader = new SegmentReader(this.#segments, decompress);
     const { settings, warn } = options;
-    const { segments, marks, producers } = found;
-    this.#cleaner = new Cleaner({ place, settings, warn, segments, growing, marks, producers });
+    const { segments, cleanup, producers } = found;
+    this.#cleaner = new Cleaner({ place, settings, warn, segments, growing, cleanup, producers });
     this.#usedAtMs = options.nowMs();
     producers.transactions.settle(found.endOffset);
   }
 
   /** The first offset that is kept. */
   get startOffset(): number {
-    return Math.max(this.#segments[0]?.baseOffset ?? this.#endOffset, this.#marks.startOffset);
+    return Math.max(this.#segments[0]?.baseOffset ?? this.#endOffset, this.#cleanup.startOffset);
   }
 
   /** The offset that the next batch gets. */
@@ -422,10 +422,10 @@ export class PartitionLog {
     const sealed = this.#segments.filter((segment) => segment !== this.#growing);
     this.#orWriteError(() => {
       files.checkFence();
-      files.writeCheckpoint({ ...this.#marks, startOffset: offset, segments: sealed.map(({ facts }) => facts) });
+      files.writeCheckpoint({ ...this.#cleanup, startOffset: offset, segments: sealed.map(({ facts }) => facts) });
       if (this.#options.settings.forceSync) files.files.syncDirectorySync(files.directory);
     });
-    this.#marks.startOffset = offset;
+    this.#cleanup.startOffset = offset;
   }
 
   /**
@@ -537,7 +537,7 @@ export class PartitionLog {
     const segment = this.#growing;
     if (segment === null || segment.bytes === 0 || this.#sync.isFlushing) return;
     const isOld = this.#isAged(segment, nowMs) || this.#isExpired(segment, nowMs);
-    if (!isOld && segment.endOffset > this.#marks.startOffset) return;
+    if (!isOld && segment.endOffset > this.#cleanup.startOffset) return;
     try {
       if (!this.#isWriting) this.#claim(segment);
       this.#seal(segment, nowMs);
@@ -613,7 +613,7 @@ export class PartitionLog {
     if (this.#options.settings.forceSync) this.#sync.syncNow(segment);
     files.checkFence();
     const sealing = { files, segment, producers: this.#producers };
-    sealSegment(sealing, { sealed: this.#segments, marks: this.#marks, nowMs });
+    sealSegment(sealing, { sealed: this.#segments, cleanup: this.#cleanup, nowMs });
     this.#sync.release(segment);
     this.#syncedEnd.close();
     this.#growing = null;

@@ -30,7 +30,7 @@ import type { FoundBatch } from './batch-scan.ts';
 import { settled } from './group-sync.ts';
 import { quietly } from './partition-files.ts';
 import { putAside, type Tail, usedBytesOf } from './put-aside.ts';
-import { type LogMarks, restSegment, sealSegment, writeAborted } from './sealing.ts';
+import { type CleanupOffsets, restSegment, sealSegment, writeAborted } from './sealing.ts';
 import { Segment, type SegmentOptions } from './segment.ts';
 import { type FoundSegment, type PartitionSurvey, partsOf, readAborted, surveyPartition } from './survey.ts';
 import { SyncedEndWriter } from './synced-end-writer.ts';
@@ -50,13 +50,13 @@ export interface FoundPartition {
   readonly segments: Segment[];
   /** The last of them, if the owner may continue it. Its file is closed. */
   readonly growing: Segment | null;
-  readonly marks: LogMarks;
+  readonly cleanup: CleanupOffsets;
   readonly endOffset: number;
   readonly epochs: LeaderEpochs;
   readonly producers: ProducerStates;
 }
 
-const NO_MARKS: LogMarks = { startOffset: 0, seen: { offset: 0, sinceMs: 0 } };
+const NO_CLEANUP: CleanupOffsets = { startOffset: 0, seen: { offset: 0, sinceMs: 0 } };
 /** Bytes that are checked before other work gets a turn on this thread. */
 const BYTES_PER_TURN = 8 << 20;
 
@@ -70,7 +70,7 @@ export async function openPartition(takeover: Takeover): Promise<FoundPartition>
     return {
       segments: [],
       growing: null,
-      marks: { ...NO_MARKS },
+      cleanup: { ...NO_CLEANUP },
       endOffset: 0,
       epochs,
       producers: new ProducerStates(),
@@ -123,12 +123,12 @@ class Recovery {
     const last = this.#segments.length === found.length ? this.#segments.at(-1) : undefined;
     const isClosed = last !== undefined && last.facts === clean;
     const isUnsettled = last !== undefined && found.at(-1)?.facts === null;
-    const { startOffset, seen } = checkpoint ?? NO_MARKS;
-    const marks = { startOffset, seen };
+    const { startOffset, seen } = checkpoint ?? NO_CLEANUP;
+    const cleanup = { startOffset, seen };
     const sealed = isClosed || isUnsettled ? this.#segments.slice(0, -1) : this.#segments;
-    if (isRebuilt || sealed.some(({ facts }) => facts.abortedChecksum === undefined)) this.#checkpoint(sealed, marks);
-    const growing = isUnsettled ? await this.#settle(last, marks) : isClosed ? last : null;
-    return { segments: this.#segments, growing, marks, endOffset, producers: this.#producers };
+    if (isRebuilt || sealed.some(({ facts }) => facts.abortedChecksum === undefined)) this.#checkpoint(sealed, cleanup);
+    const growing = isUnsettled ? await this.#settle(last, cleanup) : isClosed ? last : null;
+    return { segments: this.#segments, growing, cleanup, endOffset, producers: this.#producers };
   }
 
   #tidy(): void {
@@ -278,16 +278,16 @@ class Recovery {
   }
 
   /** Writes the indexes of sealed segments that lack them or their checksums, and a checkpoint. */
-  #checkpoint(sealed: readonly Segment[], marks: LogMarks): void {
+  #checkpoint(sealed: readonly Segment[], cleanup: CleanupOffsets): void {
     const { files } = this.#takeover.place;
     quietly(() => {
       for (const segment of sealed) writeAborted({ files, segment, producers: this.#producers });
-      files.writeCheckpoint({ ...marks, segments: sealed.map(({ facts }) => facts) });
+      files.writeCheckpoint({ ...cleanup, segments: sealed.map(({ facts }) => facts) });
     });
   }
 
   /** Makes the last segment durable, as a crash or a replaced owner has left it. @returns it, if the owner may continue it */
-  async #settle(segment: Segment, marks: LogMarks): Promise<Segment | null> {
+  async #settle(segment: Segment, cleanup: CleanupOffsets): Promise<Segment | null> {
     const { place, forceSync, nowMs } = this.#takeover;
     const { files } = place.files;
     const sealing = { files: place.files, segment, producers: this.#producers };
@@ -306,7 +306,7 @@ class Recovery {
     if (continues) quietly(() => restSegment(sealing));
     else {
       place.files.removeCleanShutdown();
-      quietly(() => sealSegment(sealing, { sealed: this.#segments, marks, nowMs }));
+      quietly(() => sealSegment(sealing, { sealed: this.#segments, cleanup, nowMs }));
     }
     if (forceSync) await settled((done) => files.syncDirectory(place.files.directory, done));
     if (continues && forceSync) this.#writeSyncedEnd(segment);

@@ -19,7 +19,7 @@ import { type RecordView, recordsIn } from '../../../../core/events/records/reco
 import type { SyncCallback } from '../../../ensemble/storage/file-system.ts';
 import { compressBatch, decompress } from '../records/batch-compression.ts';
 import type { Damage, FoundBatch } from './batch-scan.ts';
-import type { LogMarks } from './sealing.ts';
+import type { CleanupOffsets } from './sealing.ts';
 import type { Segment, SegmentOptions } from './segment.ts';
 import type { SegmentDraft } from './segment-draft.ts';
 import type { SegmentSettings } from './segment-settings.ts';
@@ -32,7 +32,7 @@ export interface CleaningOptions {
   readonly segments: Segment[];
   /** The one that is not sealed. */
   readonly growing: () => Segment | null;
-  readonly marks: LogMarks;
+  readonly cleanup: CleanupOffsets;
   readonly producers: ProducerStates;
 }
 
@@ -126,7 +126,7 @@ export abstract class RewritePass {
 
   /** Replaces the group by the file. The order of the steps makes a crash at any point harmless. */
   protected *replace([first, ...others]: readonly [Segment, ...Segment[]], file: SegmentDraft): Slices {
-    const { place, segments, growing, producers, marks } = this.#options;
+    const { place, segments, growing, producers, cleanup } = this.#options;
     const { files } = place;
     yield* this.#onDisk((done) => file.finish(done));
     files.checkFence();
@@ -134,7 +134,7 @@ export abstract class RewritePass {
     const { endOffset } = others.at(-1) ?? first;
     const checkpoint = (without: Segment | null): void => {
       const sealed = segments.filter((segment) => segment !== growing() && segment !== without);
-      files.writeCheckpoint({ ...marks, segments: sealed.map(({ facts }) => facts) });
+      files.writeCheckpoint({ ...cleanup, segments: sealed.map(({ facts }) => facts) });
     };
     const at = segments.indexOf(first);
     const before = others.reduce((sum, { bytes }) => sum + bytes, first.bytes);

@@ -7,7 +7,7 @@ import type { PartitionFiles } from './partition-files.ts';
 import type { Segment } from './segment.ts';
 
 /** The checkpoint of a partition without its segments. */
-export type LogMarks = { -readonly [Name in Exclude<keyof SegmentCheckpoint, 'segments'>]: SegmentCheckpoint[Name] };
+export type CleanupOffsets = { -readonly [Name in Exclude<keyof SegmentCheckpoint, 'segments'>]: SegmentCheckpoint[Name] };
 
 export interface Sealing {
   readonly files: PartitionFiles;
@@ -20,13 +20,13 @@ export interface Sealing {
 /** For a segment that no longer grows. @param sealed  all sealed ones, ascending, this one last @throws a system error */
 export function sealSegment(
   { files, segment, producers }: Sealing,
-  { sealed, marks, nowMs }: { readonly sealed: readonly Segment[]; readonly marks: LogMarks; readonly nowMs: number },
+  { sealed, cleanup, nowMs }: { readonly sealed: readonly Segment[]; readonly cleanup: CleanupOffsets; readonly nowMs: number },
 ): void {
   segment.finish();
   segment.markSealed(nowMs);
   writeAborted({ files, segment, producers });
   files.writeSnapshot(segment.endOffset, segment.baseOffset, producers.list());
-  files.writeCheckpoint({ ...marks, segments: sealed.map(({ facts }) => facts) });
+  files.writeCheckpoint({ ...cleanup, segments: sealed.map(({ facts }) => facts) });
 }
 
 /** For a segment that is closed until the partition is opened or written to again. @throws a system error */

@@ -27,7 +27,7 @@ import { readBatchHeader } from '../../../../core/events/records/batch-header.ts
 import { readFully } from '../../../ensemble/storage/file-system.ts';
 import { settled } from '../partition/group-sync.ts';
 import type { Takeover } from '../partition/recovery.ts';
-import type { LogMarks } from '../partition/sealing.ts';
+import type { CleanupOffsets } from '../partition/sealing.ts';
 import { Segment } from '../partition/segment.ts';
 import { SegmentDraft } from '../partition/segment-draft.ts';
 import { compressBatch } from '../records/batch-compression.ts';
@@ -41,7 +41,7 @@ const BYTES_PER_TURN = 1 << 20;
 const SEGMENT_BYTES = 1 << 30;
 /** From this size on, the log shows the progress. */
 const TOLD_BYTES = 256 << 20;
-const MARKS: LogMarks = { startOffset: 0, seen: { offset: 0, sinceMs: 0 } };
+const NO_CLEANUP: CleanupOffsets = { startOffset: 0, seen: { offset: 0, sinceMs: 0 } };
 
 /**
  * @param highWater  the end of committed events
@@ -203,7 +203,7 @@ class Conversion {
     this.#segments.push(draft.place());
     files.writeEpochs(this.#epochs);
     files.writeSnapshot(this.#endOffset, this.#endOffset, this.#producers.list());
-    files.writeCheckpoint({ ...MARKS, segments: this.#segments.map(({ facts }) => facts) });
+    files.writeCheckpoint({ ...NO_CLEANUP, segments: this.#segments.map(({ facts }) => facts) });
     await this.#syncDirectory();
   }
 

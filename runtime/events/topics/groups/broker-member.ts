@@ -326,7 +326,7 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
     while (missing.length > 0) {
       const end = await this.#offsets.acquire(missing);
       try {
-        await this.#takeInTurn(missing);
+        await this.#takeLocked(missing);
       } finally {
         end();
       }
@@ -335,7 +335,7 @@ class GroupBrokerMember extends GroupMember<Share> implements BrokerMember {
     this.#tellChange();
   }
 
-  async #takeInTurn(partitions: readonly number[]): Promise<void> {
+  async #takeLocked(partitions: readonly number[]): Promise<void> {
     const { znodes, setElsewhere, confirm, begin } = this.#options;
     await this.#offsets.readAll(partitions);
     const elsewhere = await setElsewhere(partitions);

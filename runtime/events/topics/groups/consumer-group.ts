@@ -202,7 +202,7 @@ export class ConsumerGroup {
   async close(): Promise<void> {
     this.#unfollow();
     await this.settled();
-    await this.#inTurn(
+    await this.#withLocks(
       this.#options.partitions.map(({ index }) => index),
       async () => undefined,
     );
@@ -256,7 +256,7 @@ export class ConsumerGroup {
   async load(): Promise<void> {
     const unknown = this.#options.partitions.filter(({ index }) => this.#offsets.known(index) === null);
     const partitions = unknown.map(({ index }) => index);
-    await this.#inTurn(partitions, () => this.#offsets.readAll(partitions));
+    await this.#withLocks(partitions, () => this.#offsets.readAll(partitions));
   }
 
   /** Moves to another position, in all partitions or in one. Unsettled deliveries are discarded. */
@@ -291,7 +291,7 @@ export class ConsumerGroup {
     // They would continue where they are, and commit that.
     if (coordinator.hasClients(this.name)) throw new Error(`group ${this.name} has Kafka clients: stop them first`);
     await this.#options.znodes.ensure(groupPath(this.name, this.#options.topic), encodeGroup(EMPTY_GROUP));
-    await this.#inTurn(
+    await this.#withLocks(
       chosen.map(({ index }) => index),
       async () => {
         for (const { index } of chosen) {
@@ -399,7 +399,7 @@ export class ConsumerGroup {
     if (moved.length === 0 && Object.keys(state.members).sort().join() === [...names].sort().join()) return true;
     const startedMs = clock.elapsedMs();
     for (const index of moved) for (const member of this.#members.values()) this.#release(index, member);
-    return await this.#inTurn(moved, async () => {
+    return await this.#withLocks(moved, async () => {
       const generation = state.generation + 1;
       // Without the group's znode there are no offsets below it.
       if (znode === null) for (const index of moved) this.#offsets.forget(index);
@@ -469,7 +469,7 @@ export class ConsumerGroup {
     return { offset: end, ahead: [] };
   }
 
-  async #inTurn<Result>(partitions: readonly number[], act: () => Promise<Result>): Promise<Result> {
+  async #withLocks<Result>(partitions: readonly number[], act: () => Promise<Result>): Promise<Result> {
     const end = await this.#offsets.acquire(partitions);
     try {
       return await act();

@@ -59,7 +59,7 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
   #unsettled: UnsettledBytes | null = null;
   readonly #listeners = new Set<() => void>();
   #granted = 0;
-  #turn = 0;
+  #rotation = 0;
   #pending: Pull | null = null;
 
   constructor({ name, topic, topicId, commits, onProblem }: GroupMemberOptions) {
@@ -191,11 +191,11 @@ export class GroupMember<Held extends Cursor> implements OffsetHolder {
     const cursors = [...this.#cursors];
     // One partition after the other. Each time, the next one is first.
     for (let index = 0; index < cursors.length && this.#hasRoom(taken); index += 1) {
-      const [partition, cursor] = cursors[(this.#turn + index) % cursors.length] ?? [];
+      const [partition, cursor] = cursors[(this.#rotation + index) % cursors.length] ?? [];
       if (partition !== undefined && cursor !== undefined) this.#takeFrom(partition, cursor, taken);
     }
     // A pull that found no room must not cost a partition its turn.
-    if (taken.deliveries.length > 0) this.#turn += 1;
+    if (taken.deliveries.length > 0) this.#rotation += 1;
     if (!this.#hasRoom(taken)) this.#commits.hurry();
     return taken.deliveries;
   }

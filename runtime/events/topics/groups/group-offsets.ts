@@ -1,9 +1,9 @@
 /**
  * The committed offsets of one group and topic, with the versions of their znodes.
  *
- *     acquire ─▶ read, if it is not known ─▶ opOf, in a transaction ─▶ applied, or forget ─▶ end of the turn
+ *     acquire ─▶ read, if it is not known ─▶ opOf, in a transaction ─▶ applied, or forget ─▶ release
  *
- * Everything in this process that changes an offset takes its turn, in the order of the calls. So a known version is right unless another
+ * Everything in this process that changes an offset acquires its partition, in the order of the calls. So a known version is right unless another
  * process has written. Then the znode is read again: if it names another member, the partition was taken from ours.
  */
 
@@ -24,8 +24,8 @@ export class GroupOffsets {
   readonly #onApplied: (partition: number, committed: CommittedOffset) => void;
   readonly #known = new Map<number, KnownOffset>();
   readonly #seeks = new Map<number, number>();
-  /** By partition, the end of the last turn. */
-  readonly #turns = new Map<number, Promise<void>>();
+  /** By partition, the last release. */
+  readonly #releases = new Map<number, Promise<void>>();
   #accepted: Promise<void> = Promise.resolve();
 
   /** @param onApplied  called with each offset that was committed; must not throw. Default: does nothing */
@@ -60,14 +60,14 @@ export class GroupOffsets {
   /** Waits for exclusive access to all of the partitions, in call order. @returns a function that releases them */
   async acquire(partitions: Iterable<number>): Promise<() => void> {
     let end: () => void = () => {};
-    const turn = new Promise<void>((resolve) => {
+    const released = new Promise<void>((resolve) => {
       end = resolve;
     });
     const before: Promise<void>[] = [];
     for (const partition of partitions) {
-      const last = this.#turns.get(partition);
+      const last = this.#releases.get(partition);
       if (last !== undefined) before.push(last);
-      this.#turns.set(partition, turn);
+      this.#releases.set(partition, released);
     }
     await Promise.all(before);
     return end;

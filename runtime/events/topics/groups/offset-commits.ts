@@ -160,7 +160,7 @@ export class OffsetCommits {
     while (partitions.length > 0) {
       const end = await this.#options.offsets.acquire(partitions);
       try {
-        partitions = await this.#saveInTurn(partitions);
+        partitions = await this.#saveLocked(partitions);
       } finally {
         end();
       }
@@ -168,7 +168,7 @@ export class OffsetCommits {
   }
 
   /** @returns partitions to try again, because another process has changed their offsets */
-  async #saveInTurn(partitions: readonly number[]): Promise<readonly number[]> {
+  async #saveLocked(partitions: readonly number[]): Promise<readonly number[]> {
     const { offsets, znodes } = this.#options;
     const moves: { readonly partition: number; readonly committed: CommittedOffset }[] = [];
     for (const partition of partitions) {

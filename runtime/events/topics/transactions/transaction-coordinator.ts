@@ -93,7 +93,7 @@ export class TransactionCoordinator {
     await this.#read();
     const record = this.#recordFor(transactionalId);
     for (;;) {
-      const identity = await record.inTurn(() => this.#begin(record, request));
+      const identity = await record.serially(() => this.#begin(record, request));
       if (identity !== null) return identity;
       await this.#complete(record);
     }
@@ -116,7 +116,7 @@ export class TransactionCoordinator {
   /** EndTxn. Resolves once the markers are in all partitions. @param commitOffsets  null: abort */
   async end(transactionalId: string, identity: ProducerIdentity, commitOffsets: PlanOffsets | null): Promise<void> {
     const record = await this.#known(transactionalId);
-    await record.inTurn(async () => {
+    await record.serially(async () => {
       for (let conflicts = 1; !(await this.#decide(record, identity, commitOffsets)); conflicts += 1) {
         await pauseAfter(conflicts, this.#parts.seams, this.#parts.signal);
       }
@@ -190,7 +190,7 @@ export class TransactionCoordinator {
     next: (known: TransactionalProducer, nowMs: number) => TransactionalProducer,
   ): Promise<void> {
     const record = await this.#known(transactionalId);
-    await record.inTurn(async () => {
+    await record.serially(async () => {
       const known = producerOf(record);
       const changed = next(known, this.#parts.seams.clock.now());
       if (changed !== known) await record.save(changed);
@@ -286,7 +286,7 @@ export class TransactionCoordinator {
   async #maintainOne(record: TransactionRecord): Promise<void> {
     const { seams, signal } = this.#parts;
     try {
-      await record.inTurn(async () => {
+      await record.serially(async () => {
         const { producer } = record;
         const nowMs = seams.clock.now();
         if (producer === null) return;

@@ -64,7 +64,7 @@ export class TransactionRecord {
   }
 
   /** Runs pieces of work one after another, so that each sees what the one before has saved. */
-  inTurn<Result>(work: () => Promise<Result>): Promise<Result> {
+  serially<Result>(work: () => Promise<Result>): Promise<Result> {
     return this.#queue.run(work);
   }
 

@@ -51,7 +51,7 @@ log('foreign events, and changes of operators that were removed, are ignored', (
 log('all operators of a partition are undone together', () => {
   const state = new PartitionState(0, ['a', 'b']);
   state.tables[0]?.put('k', 1);
-  const undo = state.mark();
+  const undo = state.savepoint();
   state.tables[0]?.put('k', 2);
   state.tables[1]?.put('k', 2);
   assert.is(state.changedKeys, 2);

@@ -1,4 +1,4 @@
-import { type StateMark, StateTable } from '../../../../../core/events/operators/state-table.ts';
+import { type Savepoint, StateTable } from '../../../../../core/events/operators/state-table.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const state = suite('events/state-table');
@@ -7,7 +7,7 @@ function contents(table: StateTable): Readonly<Record<string, unknown>> {
   return Object.fromEntries(table.range('', '\uffff'));
 }
 
-state('changes can be undone to a mark or to the last commit, and rebuild the table elsewhere', () => {
+state('changes can be undone to a savepoint or to the last commit, and rebuild the table elsewhere', () => {
   let random = 3;
   const pick = (below: number): number => {
     random = (Math.imul(random, 1664525) + 1013904223) >>> 0;
@@ -16,7 +16,7 @@ state('changes can be undone to a mark or to the last commit, and rebuild the ta
   const table = new StateTable();
   const follower = new StateTable();
   let committed = contents(table);
-  let marks: { readonly mark: StateMark; readonly at: Readonly<Record<string, unknown>> }[] = [];
+  let savepoints: { readonly savepoint: Savepoint; readonly at: Readonly<Record<string, unknown>> }[] = [];
   for (let step = 0; step < 5000; step += 1) {
     const key = `k${pick(12)}`;
     switch (pick(8)) {
@@ -24,22 +24,22 @@ state('changes can be undone to a mark or to the last commit, and rebuild the ta
         for (const change of table.changes()) follower.restore(change);
         table.commit();
         committed = contents(table);
-        marks = [];
+        savepoints = [];
         assert.equal(contents(follower), committed);
         break;
       case 1:
         table.rollback();
-        marks = [];
+        savepoints = [];
         assert.equal(contents(table), committed);
         break;
       case 2:
-        marks.push({ mark: table.mark(), at: contents(table) });
+        savepoints.push({ savepoint: table.savepoint(), at: contents(table) });
         break;
       case 3: {
-        // Later marks are no longer valid.
-        const to = marks.splice(pick(marks.length))[0];
+        // Later savepoints are no longer valid.
+        const to = savepoints.splice(pick(savepoints.length))[0];
         if (to === undefined) break;
-        table.undoTo(to.mark);
+        table.undoTo(to.savepoint);
         assert.equal(contents(table), to.at);
         break;
       }

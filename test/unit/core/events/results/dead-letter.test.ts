@@ -4,7 +4,7 @@ import { deadLetterEvent, deadLetterIn } from '../../../../../core/events/result
 import {
   checkFilter,
   deliveryFor,
-  markedFor,
+  addressedTo,
   matches,
   redrivenEvent,
 } from '../../../../../core/events/results/redrive.ts';
@@ -99,7 +99,7 @@ letters('an event that could not be nested in its dead letter is restored from t
 });
 
 letters('an event redriven to its own topic is only for the pipeline that gave it up', () => {
-  const sent = markedFor(letter.pipeline, 'incoming', redrivenEvent(letter) ?? event);
+  const sent = addressedTo(letter.pipeline, 'incoming', redrivenEvent(letter) ?? event);
   assert.ok(sent);
   const delivery = { topic: 'incoming', partition: 0, offset: 1, key: 'anna', event: sent };
   const { redrivefor: _, ...plain } = sent;
