@@ -109,7 +109,7 @@ export class OperatorChain {
   }
 
   #whole(state: PartitionState, act: (outputs: ChainOutput[]) => void): readonly ChainOutput[] {
-    const undo = state.mark();
+    const undo = state.savepoint();
     const outputs: ChainOutput[] = [];
     try {
       act(outputs);

@@ -6,8 +6,8 @@
 
 import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
+import { type Codec, readBatchHeader } from '../../core/events/batch-bytes/batch-header.ts';
 import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
-import { type Codec, readBatchHeader } from '../../core/events/records/batch-header.ts';
 import { EventBatchWriter } from '../../core/events/records/event-batch-writer.ts';
 import { eventIn } from '../../core/events/records/event-reader.ts';
 import { recordsIn } from '../../core/events/records/record-view.ts';

@@ -3,8 +3,8 @@
  * those in the batches that were hit, the log reports exactly those, and no offset is used twice. Even seeds compact the log first.
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { nextOffsetOf } from '../../core/events/batch-bytes/batch-header.ts';
 import type { Loss } from '../../core/events/log/partition/loss.ts';
-import { nextOffsetOf } from '../../core/events/records/batch-header.ts';
 import { type FileSystem, readSmallFile } from '../../runtime/ensemble/storage/file-system.ts';
 import type { PartitionLog } from '../../runtime/events/storage/partition/partition-log.ts';
 import { EpochFencedError, ForeignPartitionError } from '../../runtime/events/storage/segments/errors.ts';

@@ -38,10 +38,6 @@ import { DataTree } from '../../core/ensemble/tree/data-tree.ts';
 import { SnapshotError } from '../../core/ensemble/tree/snapshot-format.ts';
 import { SnapshotReader } from '../../core/ensemble/tree/snapshot-reader.ts';
 import { SnapshotWriter } from '../../core/ensemble/tree/snapshot-writer.ts';
-import type { Api } from '../../core/events/kafka/api.ts';
-import { apiNameOf, apis } from '../../core/events/kafka/apis.ts';
-import { KafkaFormatError } from '../../core/events/kafka/frame-reader.ts';
-import { decodeRequest, decodeRequestHeader, encodeRequest } from '../../core/events/kafka/frames.ts';
 import {
   BATCH_HEADER_SIZE,
   batchFault,
@@ -49,7 +45,11 @@ import {
   CorruptBatchError,
   clearAppendTime,
   readBatchHeader,
-} from '../../core/events/records/batch-header.ts';
+} from '../../core/events/batch-bytes/batch-header.ts';
+import type { Api } from '../../core/events/kafka/api.ts';
+import { apiNameOf, apis } from '../../core/events/kafka/apis.ts';
+import { KafkaFormatError } from '../../core/events/kafka/frame-reader.ts';
+import { decodeRequest, decodeRequestHeader, encodeRequest } from '../../core/events/kafka/frames.ts';
 import { EventBatchWriter } from '../../core/events/records/event-batch-writer.ts';
 import { eventIn } from '../../core/events/records/event-reader.ts';
 import { recordsIn } from '../../core/events/records/record-view.ts';

@@ -11,7 +11,7 @@
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
-import { readBatchHeader } from '../../core/events/records/batch-header.ts';
+import { readBatchHeader } from '../../core/events/batch-bytes/batch-header.ts';
 import type { BackupReport } from '../../runtime/app/cli/backup.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
 import { verifyDirectory } from '../../runtime/app/verify-directory.ts';

@@ -1,8 +1,8 @@
 /** Kafka clients beside the runtime: the same topics, over the ports of the replicas. */
 
+import { readBatchHeader } from '../../core/events/batch-bytes/batch-header.ts';
 import { apis } from '../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../core/events/kafka/error-code.ts';
-import { readBatchHeader } from '../../core/events/records/batch-header.ts';
 import { RecordBatchWriter } from '../../core/events/records/record-batch-writer.ts';
 import { recordsIn } from '../../core/events/records/record-view.ts';
 import type { Runtime } from '../../runtime/app/index.ts';

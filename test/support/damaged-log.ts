@@ -2,7 +2,7 @@
 
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { readBatchHeader } from '../../core/events/records/batch-header.ts';
+import { readBatchHeader } from '../../core/events/batch-bytes/batch-header.ts';
 
 /**
  * Changes one bit of a text in the only segment of a partition.

@@ -55,6 +55,20 @@ function events(folder: string, below: readonly string[]): ImportRule {
   return { ...room, from: `runtime/events/${folder}/`, areas: [...room.areas.slice(0, -1), ...folders] };
 }
 
+/** From the ground up. Give a new folder its place here: until then, no other folder may import it. */
+const CORE_EVENT_FOLDERS = `batch-bytes envelope contracts.ts records topics groups kafka log move schemas registry
+  store state results operators scheduling timeline plan erase`;
+const PIPELINE_FOLDERS = `plugins schemas status effects topics handler config state source
+  intake dead-letters commit duplicates cancels timeline entries streams tasks executor erase sink
+  operators requests lifecycle reload maintenance keys`;
+
+/** Narrows a folder's rule: each of its parts imports only itself and the parts before it. */
+function inOrder(whole: ImportRule, names: string): ImportRule[] {
+  const parts = names.split(/\s+/).map((name) => whole.from + name + (name.endsWith('.ts') ? '' : '/'));
+  const outside = whole.areas.filter((area) => area !== whole.from);
+  return [...parts.map((from, at) => ({ ...whole, from, areas: [...outside, ...parts.slice(0, at + 1)] })), whole];
+}
+
 export const IMPORT_RULES: readonly ImportRule[] = [
   core('core/kit/'),
   ensemble('jute'),
@@ -64,7 +78,7 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   ensemble('history', 'jute', 'tree'),
   ensemble('server', 'jute', 'tree', 'auth', 'zab', 'history'),
   core('core/client/', ...upTo('client', 'core')),
-  core('core/events/', ...upTo('events', 'core')),
+  ...inOrder(core('core/events/', ...upTo('client', 'core')), CORE_EVENT_FOLDERS),
   {
     from: 'core/hooks/',
     areas: ['core/kit/', 'core/events/', 'core/hooks/'],
@@ -82,18 +96,7 @@ export const IMPORT_RULES: readonly ImportRule[] = [
   },
   ...EVENT_FOLDERS.map((folder, index) => events(folder, EVENT_FOLDERS.slice(0, index))),
   // Pipelines run over any propagator, so they know nothing of the log.
-  ...(
-    [
-      ['state', 'sink'],
-      ['plugins', 'config'],
-      ['schemas', 'config'],
-    ] as const
-  ).map(([part, above]) => ({
-    ...events('pipeline', ['shared', 'registry', 'store']),
-    from: `runtime/events/pipeline/${part}/`,
-    except: [`runtime/events/pipeline/${above}/`],
-  })),
-  events('pipeline', ['shared', 'registry', 'store']),
+  ...inOrder(events('pipeline', ['shared', 'registry', 'store']), PIPELINE_FOLDERS),
   events('registry', ['shared']),
   events('store', []),
   ...ROOMS.filter((room) => room !== 'events').map(runtime),

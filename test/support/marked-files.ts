@@ -2,8 +2,8 @@
 
 import { readdirSync, readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
+import { BATCH_HEADER_SIZE, readBatchHeader } from '../../core/events/batch-bytes/batch-header.ts';
 import { decodeJournal } from '../../core/events/log/journal-record.ts';
-import { BATCH_HEADER_SIZE, readBatchHeader } from '../../core/events/records/batch-header.ts';
 import { UNPACKED_BYTES_MAX } from '../../core/events/records/record-view.ts';
 import { decompress } from '../../runtime/events/storage/records/batch-compression.ts';
 

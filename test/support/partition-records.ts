@@ -1,7 +1,7 @@
 /** Batches for the tests of partition logs, and what a log holds as a list of words. */
 
-import type { BatchFacts } from '../../core/events/records/batch-buffer.ts';
-import { type BatchHeader, readBatchHeader } from '../../core/events/records/batch-header.ts';
+import type { BatchFacts } from '../../core/events/batch-bytes/batch-buffer.ts';
+import { type BatchHeader, readBatchHeader } from '../../core/events/batch-bytes/batch-header.ts';
 import { RecordBatchWriter } from '../../core/events/records/record-batch-writer.ts';
 import { recordsIn } from '../../core/events/records/record-view.ts';
 import { readMarker } from '../../core/events/records/transaction-marker.ts';

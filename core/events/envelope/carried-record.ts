@@ -15,8 +15,8 @@
  * - With data that was decoded from its bytes: use `withDecodedData` (`passed-record.ts`).
  */
 
-import { BatchBuffer } from '../records/batch-buffer.ts';
-import { VarintReader } from '../records/varint-reader.ts';
+import { BatchBuffer } from '../batch-bytes/batch-buffer.ts';
+import { VarintReader } from '../batch-bytes/varint-reader.ts';
 
 /** Registered, because a plugin may bring its own copy of this module. */
 export const RECORD: unique symbol = Symbol.for('threadkeeper.record');

@@ -1,6 +1,6 @@
 /** Kafka records for plugins and programs: the record behind an event, and events that are written as a given record. */
 
-import { TIME_MS_MAX } from '../records/batch-buffer.ts';
+import { TIME_MS_MAX } from '../batch-bytes/batch-buffer.ts';
 import { carriedBy, carry, pack, type RawRecord, type RecordHeader, unpack } from './carried-record.ts';
 import { type CloudEvent, type EventInit, isRecord } from './envelope.ts';
 import { ownRecordOf, viewOf } from './passed-record.ts';

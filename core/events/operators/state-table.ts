@@ -146,7 +146,7 @@ export class StateTable implements StateStore {
     return { length: this.#journal.length };
   }
 
-  /** Returns to the savepoint. Marks are valid until the next commit or rollback, or until an earlier savepoint is undone. */
+  /** Returns to the savepoint. Savepoints are valid until the next commit or rollback, or until an earlier savepoint is undone. */
   undoTo({ length }: Savepoint): void {
     for (let undo = this.#journal.length - 1; undo >= length; undo -= 1) this.#undo(this.#journal[undo]);
     this.#journal.length = Math.min(length, this.#journal.length);

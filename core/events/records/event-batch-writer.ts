@@ -4,11 +4,11 @@
  * passed-record.ts decides.
  */
 
+import { BatchBuffer, type ProducerStamp } from '../batch-bytes/batch-buffer.ts';
 import { RECORD } from '../envelope/carried-record.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
 import { kindOf, recordValue, type UsualKind, usualKindOf } from '../envelope/kafka-binding.ts';
 import { recordToWrite } from '../envelope/passed-record.ts';
-import { BatchBuffer, type ProducerStamp } from './batch-buffer.ts';
 import { HeaderWriter } from './header-writer.ts';
 import { NOT_PLAIN, putJson } from './json-value.ts';
 

@@ -5,6 +5,8 @@
 
 import { isoTime } from '../../kit/iso-time.ts';
 import { JSON_LEVELS_MAX, parseJson } from '../../kit/json-text.ts';
+import { CorruptBatchError } from '../batch-bytes/batch-header.ts';
+import { VarintReader } from '../batch-bytes/varint-reader.ts';
 import { carry, packContent, type RawRecord } from '../envelope/carried-record.ts';
 import { type CloudEvent, EventFormatError, parseEvent } from '../envelope/envelope.ts';
 import {
@@ -18,10 +20,8 @@ import {
   typesOf,
 } from '../envelope/kafka-binding.ts';
 import { eventOfRecord } from '../envelope/passed-record.ts';
-import { CorruptBatchError } from './batch-header.ts';
 import { isStringified } from './json-spelling.ts';
 import type { RecordView } from './record-view.ts';
-import { VarintReader } from './varint-reader.ts';
 
 /** A longer one could lose digits as a number. */
 const LONG_DIGITS = 16;

@@ -5,6 +5,7 @@
  * the same is copied from that record, in as few pieces as possible.
  */
 
+import type { BatchBuffer } from '../batch-bytes/batch-buffer.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
 import {
   ATTRIBUTE_PREFIX,
@@ -14,7 +15,6 @@ import {
   TRACE_HEADERS,
   TYPES,
 } from '../envelope/kafka-binding.ts';
-import type { BatchBuffer } from './batch-buffer.ts';
 
 /** An attribute as the last record has it. */
 interface LastAttribute {

@@ -2,7 +2,7 @@
  * Writes plain data into a batch as JSON: the same bytes as `JSON.stringify`, and faster for the small objects of most events.
  */
 
-import type { BatchBuffer } from './batch-buffer.ts';
+import type { BatchBuffer } from '../batch-bytes/batch-buffer.ts';
 
 /** Room for the size of a value; most have between 64 and 8191 bytes. */
 const SIZE_BYTES = 2;

@@ -3,8 +3,8 @@
  * other programs may send.
  */
 
-import { BatchBuffer, type BatchFacts } from './batch-buffer.ts';
-import { BATCH_HEADER_SIZE, type BatchHeader, writeBatchHeader } from './batch-header.ts';
+import { BatchBuffer, type BatchFacts } from '../batch-bytes/batch-buffer.ts';
+import { BATCH_HEADER_SIZE, type BatchHeader, writeBatchHeader } from '../batch-bytes/batch-header.ts';
 import type { RecordHeader, RecordView } from './record-view.ts';
 
 export interface NewRecord {

@@ -3,10 +3,10 @@
  * memory, so keeping one keeps the whole batch. See batch-buffer.ts for the layout.
  */
 
+import { BATCH_HEADER_SIZE, type BatchHeader, type Codec, CorruptBatchError } from '../batch-bytes/batch-header.ts';
+import { VarintReader } from '../batch-bytes/varint-reader.ts';
 import type { RecordHeader } from '../envelope/carried-record.ts';
-import { BATCH_HEADER_SIZE, type BatchHeader, type Codec, CorruptBatchError } from './batch-header.ts';
 import { KnownHeaders } from './known-headers.ts';
-import { VarintReader } from './varint-reader.ts';
 
 /** The records of a batch never take more memory than this, whatever they were compressed to. */
 export const UNPACKED_BYTES_MAX = 64 << 20;

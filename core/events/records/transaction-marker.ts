@@ -7,7 +7,7 @@
  * Source: `ControlRecordType` and `EndTransactionMarker` of Apache Kafka.
  */
 
-import { type BatchHeader, CorruptBatchError } from './batch-header.ts';
+import { type BatchHeader, CorruptBatchError } from '../batch-bytes/batch-header.ts';
 import { RecordBatchWriter } from './record-batch-writer.ts';
 import { recordsIn } from './record-view.ts';
 

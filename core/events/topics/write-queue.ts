@@ -16,7 +16,7 @@
  */
 
 import { Fifo } from '../../kit/fifo.ts';
-import type { ProducerStamp } from '../records/batch-buffer.ts';
+import type { ProducerStamp } from '../batch-bytes/batch-buffer.ts';
 
 /** Events for one partition; `bytes` is an estimate. */
 export interface QueueItem {

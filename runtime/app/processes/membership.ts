@@ -4,7 +4,6 @@
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
-import { SerialQueue } from '../../kit/serial-queue.ts';
 import { isOutcome } from '../../../core/kit/errors.ts';
 import { formatSessionId, type SessionId } from '../../../core/kit/ids.ts';
 import type { Client } from '../../client/client.ts';
@@ -15,6 +14,7 @@ import { persist } from '../../client/recipes/persist.ts';
 import { nameOf } from '../../client/requests/path.ts';
 import { unlessAbsent } from '../../client/requests/unless-absent.ts';
 import type { Pipelines } from '../../events/pipeline/pipelines.ts';
+import { SerialQueue } from '../../kit/serial-queue.ts';
 import { sharedAbort, sharedSignal } from '../../kit/shared-abort.ts';
 import { ELECTIONS_PATH, GeneratorElections } from './generator-elections.ts';
 import { hasEnded, ownFacts, PROCESSES_PATH, type ProcessFacts, parseFacts } from './process-facts.ts';
@@ -113,7 +113,8 @@ export class Membership {
   tell(generators: readonly string[]): void {
     const path = `${PROCESSES_PATH}/${this.name}`;
     const data = JSON.stringify({ ...ownFacts(this.#id), generators });
-    void this.#writes.run(() => persist(this.client, () => this.client.setData(path, data)))
+    void this.#writes
+      .run(() => persist(this.client, () => this.client.setData(path, data)))
       .catch((error: unknown) => this.#warn(error));
   }
 

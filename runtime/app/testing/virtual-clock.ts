@@ -9,8 +9,8 @@
  */
 
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
-import { SerialQueue } from '../../kit/serial-queue.ts';
 import type { Clock } from '../../../core/hooks/steps.ts';
+import { SerialQueue } from '../../kit/serial-queue.ts';
 
 /** The maximum number of pending waits. More are rejected. */
 export const WAITS_MAX = 100_000;

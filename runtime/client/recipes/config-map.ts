@@ -7,10 +7,10 @@
  */
 
 import type { Observable } from 'rxjs';
-import { SerialQueue } from '../../kit/serial-queue.ts';
 import type { Acl } from '../../../core/ensemble/jute/acl.ts';
 import { EnsembleError } from '../../../core/kit/errors.ts';
 import type { StandardSchema } from '../../../core/kit/standard-schema.ts';
+import { SerialQueue } from '../../kit/serial-queue.ts';
 import type { Client } from '../client.ts';
 import { childOf, nameOf } from '../requests/path.ts';
 import { ChildrenCache } from './children-cache.ts';

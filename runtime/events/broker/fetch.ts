@@ -6,10 +6,10 @@
  * never continue. Sessions (KIP-227) are declined: clients then send complete lists.
  */
 
+import { stampPlace } from '../../../core/events/batch-bytes/batch-header.ts';
 import type { RequestOf, ResponseOf } from '../../../core/events/kafka/api.ts';
 import type { apis } from '../../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../../core/events/kafka/error-code.ts';
-import { stampPlace } from '../../../core/events/records/batch-header.ts';
 import { encodeMarker } from '../../../core/events/records/transaction-marker.ts';
 import type { MaybeBorrowing } from '../shared/api-handlers.ts';
 import type { ReadResult } from '../storage/partition/partition-log.ts';

@@ -11,6 +11,7 @@
  * Pieces that a segment does not take are held back in a journal of their partition, so that only this partition waits for them.
  */
 
+import { readBatchHeader } from '../../../core/events/batch-bytes/batch-header.ts';
 import {
   decodeJournal,
   encodeRecord,
@@ -21,7 +22,6 @@ import {
   type JournalPiece,
 } from '../../../core/events/log/journal-record.ts';
 import { offsetFileName } from '../../../core/events/log/partition/file-names.ts';
-import { readBatchHeader } from '../../../core/events/records/batch-header.ts';
 import { checkName } from '../../../core/events/topics/names.ts';
 import type { TopicPartition } from '../../../core/events/topics/outcome.ts';
 import { JuteWriter } from '../../../core/kit/jute-writer.ts';

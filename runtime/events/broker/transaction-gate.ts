@@ -7,12 +7,12 @@
  * be out of sequence.
  */
 
+import { BATCH_HEADER_SIZE, readBatchHeader } from '../../../core/events/batch-bytes/batch-header.ts';
 import type { RequestOf, ResponseOf } from '../../../core/events/kafka/api.ts';
 import { apis } from '../../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../../core/events/kafka/error-code.ts';
 import { decodeRequestHeader, decodeResponse, encodeRequest } from '../../../core/events/kafka/frames.ts';
 import type { ProducerIdentity } from '../../../core/events/kafka/transactions/transactional-producer.ts';
-import { BATCH_HEADER_SIZE, readBatchHeader } from '../../../core/events/records/batch-header.ts';
 import { type ApiCall, type ApiHandler, type ServeRequest, wholeAnswer } from '../shared/api-handlers.ts';
 
 const VERSION = 4;

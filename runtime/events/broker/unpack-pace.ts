@@ -3,7 +3,7 @@
  * a gigabyte, and the thread also serves other clients and a replica.
  */
 
-import { BATCH_HEADER_SIZE, readBatchHeader } from '../../../core/events/records/batch-header.ts';
+import { BATCH_HEADER_SIZE, readBatchHeader } from '../../../core/events/batch-bytes/batch-header.ts';
 import { unpackedBytesSoFar } from '../storage/records/batch-compression.ts';
 
 const TURN_BYTES_MAX = 128 << 20;

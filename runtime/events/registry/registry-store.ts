@@ -10,7 +10,6 @@
  */
 
 import { randomUUID } from 'node:crypto';
-import { SerialQueue } from '../../kit/serial-queue.ts';
 import type { Change } from '../../../core/events/registry/registry-changes.ts';
 import { RegistryError } from '../../../core/events/registry/registry-error.ts';
 import {
@@ -21,6 +20,7 @@ import {
   type Subject,
 } from '../../../core/events/registry/registry-state.ts';
 import type { ZnodeOp } from '../../../core/events/results/znode-op.ts';
+import { SerialQueue } from '../../kit/serial-queue.ts';
 import { parentsOf, type Znodes, type ZnodeValue } from '../shared/znodes.ts';
 
 const ROOT = '/threadkeeper/registry';

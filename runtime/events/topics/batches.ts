@@ -1,10 +1,10 @@
 /** Events to record batches and back: what the event log writes to an owner, and what it reads from it. */
 
+import type { ProducerStamp } from '../../../core/events/batch-bytes/batch-buffer.ts';
+import { type BatchHeader, nextOffsetOf, readBatchHeader } from '../../../core/events/batch-bytes/batch-header.ts';
 import { carriedBy, type RawRecord } from '../../../core/events/envelope/carried-record.ts';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import { recordBytesOf, recordToWrite } from '../../../core/events/envelope/passed-record.ts';
-import type { ProducerStamp } from '../../../core/events/records/batch-buffer.ts';
-import { type BatchHeader, nextOffsetOf, readBatchHeader } from '../../../core/events/records/batch-header.ts';
 import { EventBatchWriter } from '../../../core/events/records/event-batch-writer.ts';
 import { eventIn, type RecordOrigin, rawRecordIn } from '../../../core/events/records/event-reader.ts';
 import { type RecordView, recordsIn } from '../../../core/events/records/record-view.ts';

@@ -6,12 +6,12 @@
  * owner for what was written from here.
  */
 
+import { stampAppendTime, stampPlace } from '../../../core/events/batch-bytes/batch-header.ts';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import { apis } from '../../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../../core/events/kafka/error-code.ts';
 import { type Loss, Losses } from '../../../core/events/log/partition/loss.ts';
 import { OffsetRanges } from '../../../core/events/log/partition/offset-ranges.ts';
-import { stampAppendTime, stampPlace } from '../../../core/events/records/batch-header.ts';
 import { copyEvents } from '../../../core/events/records/event-copy.ts';
 import type { PartitionOwner } from '../../../core/events/topics/partition-owner.ts';
 import type { TopicSettings } from '../../../core/events/topics/topic-settings.ts';

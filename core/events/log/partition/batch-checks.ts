@@ -5,7 +5,6 @@
  * Source: `ProduceRequest`, `UnifiedLog.analyzeAndValidateRecords` and `LogValidator` of Apache Kafka.
  */
 
-import { KafkaErrorCode } from '../../kafka/error-code.ts';
 import {
   BATCH_HEADER_SIZE,
   type BatchHeader,
@@ -13,9 +12,10 @@ import {
   CorruptBatchError,
   OversizedBatchError,
   readBatchHeader,
-} from '../../records/batch-header.ts';
+} from '../../batch-bytes/batch-header.ts';
+import { VarintReader } from '../../batch-bytes/varint-reader.ts';
+import { KafkaErrorCode } from '../../kafka/error-code.ts';
 import { type Decompress, type RecordView, recordsIn } from '../../records/record-view.ts';
-import { VarintReader } from '../../records/varint-reader.ts';
 import { type Refusal, refusal } from './refusal.ts';
 
 /** What a batch may unpack to, unless the topic allows larger batches than this. */

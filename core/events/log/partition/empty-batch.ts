@@ -1,6 +1,6 @@
 /** A batch without records that covers a gap of offsets, so that each segment reaches to the next one. */
 
-import { stampPlace } from '../../records/batch-header.ts';
+import { stampPlace } from '../../batch-bytes/batch-header.ts';
 import { RecordBatchWriter } from '../../records/record-batch-writer.ts';
 
 export interface OffsetGap {

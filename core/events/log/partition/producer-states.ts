@@ -15,8 +15,8 @@
  * Source: `ProducerStateManager`, `ProducerAppendInfo` and `ProducerStateEntry` of Apache Kafka.
  */
 
+import type { BatchHeader } from '../../batch-bytes/batch-header.ts';
 import { KafkaErrorCode } from '../../kafka/error-code.ts';
-import type { BatchHeader } from '../../records/batch-header.ts';
 import type { TransactionMarker } from '../../records/transaction-marker.ts';
 import { type Refusal, refusal } from './refusal.ts';
 import { Transactions } from './transactions.ts';

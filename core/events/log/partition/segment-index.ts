@@ -8,7 +8,7 @@
  * Source: `OffsetIndex` and `TimeIndex` of Apache Kafka.
  */
 
-import { type BatchHeader, nextOffsetOf } from '../../records/batch-header.ts';
+import { type BatchHeader, nextOffsetOf } from '../../batch-bytes/batch-header.ts';
 import { NO_TIME_MS } from './segment-checkpoint.ts';
 
 const OFFSET_ENTRY = 8;

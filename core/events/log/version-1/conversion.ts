@@ -5,9 +5,9 @@
  * gaps. Kafka's numbers are smaller: a producer's sequence begins again at 0 after 2^31 - 1, and its epoch after 2^15 - 1.
  */
 
+import type { ProducerStamp } from '../../batch-bytes/batch-buffer.ts';
+import { stampPlace } from '../../batch-bytes/batch-header.ts';
 import { writeKafkaRecord } from '../../envelope/kafka-binding.ts';
-import type { ProducerStamp } from '../../records/batch-buffer.ts';
-import { stampPlace } from '../../records/batch-header.ts';
 import { EventBatchWriter } from '../../records/event-batch-writer.ts';
 import { RecordBatchWriter } from '../../records/record-batch-writer.ts';
 import type { BatchHeader } from './batch-header.ts';

@@ -15,7 +15,6 @@ import {
   encodeOffset,
   parseOffset,
 } from '../../../../core/events/groups/group-state.ts';
-import { SerialQueues } from '../../../kit/serial-queue.ts';
 import {
   partitionsByTopic,
   splitPartition,
@@ -31,6 +30,7 @@ import {
   groupRootPath,
   offsetPath,
 } from '../../../../core/events/topics/names.ts';
+import { SerialQueues } from '../../../kit/serial-queue.ts';
 import type { EventZnodes } from '../../shared/event-znodes.ts';
 import type { GroupOffsets, OffsetsOfGroups } from '../../topics/groups/group-offsets.ts';
 
@@ -61,7 +61,7 @@ export class ClientOffsets {
   readonly #offsets: OffsetsOfGroups;
   /** By group, the round that has not begun. */
   readonly #next = new Map<string, Round>();
-  /** By group, the last round that was planned; never rejects. */
+  /** By group. */
   readonly #rounds = new SerialQueues<string>();
 
   constructor(znodes: EventZnodes, offsets: OffsetsOfGroups) {

@@ -9,7 +9,7 @@
 import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts';
 import { type CloudEvent, EventFormatError, type EventInit, keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
-import { discardOf, addressedTo, redrivenEvent } from '../../../../core/events/results/redrive.ts';
+import { addressedTo, discardOf, redrivenEvent } from '../../../../core/events/results/redrive.ts';
 import { timerIn } from '../../../../core/events/state/key-record.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { TopicEvents } from '../effects/transaction.ts';

@@ -17,7 +17,6 @@ import type { Failure } from '../../../../core/events/results/failure.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
 import type { WatchZnode } from '../../../../core/hooks/tree-access.ts';
 import { SerialQueue } from '../../../kit/serial-queue.ts';
-import type { HandlerConfig } from '../config/pipeline-config.ts';
 import { flatten } from './flat-deliveries.ts';
 import {
   EXIT_OUT_OF_DESCRIPTORS,
@@ -37,6 +36,13 @@ import { serveWatches } from './watches.ts';
 const LOAD_TIMEOUT_MS = 20_000;
 const THREAD_MODULE = new URL('./handler-thread.js', import.meta.url).href;
 
+/** The part of a handler's configuration that its pool needs. */
+interface PoolSettings {
+  readonly threads: number;
+  readonly memoryMiB: number;
+  readonly idleMs: number | null;
+}
+
 interface PoolParts {
   readonly pool: ThreadPool;
   readonly origin: HandlerOrigin;
@@ -50,14 +56,14 @@ interface PoolParts {
 type ThreadPool = Piscina<HandlerTask, never>;
 
 /** Pools that were started ahead of their handlers, by the handler's object in the configuration. */
-const early = new WeakMap<HandlerConfig, { readonly pool: ThreadPool; readonly env: string }>();
+const early = new WeakMap<PoolSettings, { readonly pool: ThreadPool; readonly env: string }>();
 
 /**
  * Starts the handlers' threads, which need a fifth of a second to load our code. They can do that while a start opens the topics, or
  * while a guest waits. Of the handlers with `idleMs`, only the first gets threads: a shared one would cost it as much.
  * @returns a function that ends those that were not taken
  */
-export function startPoolsEarly(handlers: readonly HandlerConfig[]): () => Promise<unknown> {
+export function startPoolsEarly(handlers: readonly PoolSettings[]): () => Promise<unknown> {
   const env = JSON.stringify(process.env);
   const pooled = handlers.filter(({ threads }) => threads > 0);
   const first = pooled.find(({ idleMs }) => idleMs !== null);
@@ -78,14 +84,14 @@ async function endUnused(pool: Piscina): Promise<void> {
 }
 
 /** The threads that were started early, or else new ones. */
-function takePool(config: HandlerConfig): ThreadPool {
+function takePool(config: PoolSettings): ThreadPool {
   const pool = early.get(config)?.pool ?? startPool(config);
   early.delete(config);
   return pool;
 }
 
 /** The threads load our code at once, and the handler with their task. */
-function startPool({ threads, memoryMiB }: Pick<HandlerConfig, 'threads' | 'memoryMiB'>): ThreadPool {
+function startPool({ threads, memoryMiB }: Omit<PoolSettings, 'idleMs'>): ThreadPool {
   // `import` would first scan its files for their exports, which more than doubles the time.
   const { Piscina }: typeof import('piscina') = createRequire(import.meta.url)('piscina');
   const pool: ThreadPool = new Piscina({
@@ -104,7 +110,7 @@ function startPool({ threads, memoryMiB }: Pick<HandlerConfig, 'threads' | 'memo
 type HandlerServices = Pick<PoolParts, 'log' | 'watch'>;
 
 /** Runs a handler on a pool of its own, which lasts until the host closes. */
-export function poolHost(config: HandlerConfig, origin: HandlerOrigin, services: HandlerServices): HandlerHost {
+export function poolHost(config: PoolSettings, origin: HandlerOrigin, services: HandlerServices): HandlerHost {
   const open = (): PoolParts => {
     const opened: PoolParts = { pool: takePool(config), origin, ...services, shortages: 0, isClosed: false };
     opened.pool.on('error', (error: unknown) => {

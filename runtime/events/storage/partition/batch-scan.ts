@@ -6,15 +6,15 @@
  * searched for: bytes that begin like a batch, with the right checksum and an offset that may follow.
  */
 
-import { FILE_MISSING, FILE_SHORT } from '../../../../core/events/log/partition/loss.ts';
-import { BATCH_BYTES_MAX } from '../../../../core/events/records/batch-buffer.ts';
+import { BATCH_BYTES_MAX } from '../../../../core/events/batch-bytes/batch-buffer.ts';
 import {
   BATCH_HEADER_SIZE,
   type BatchHeader,
   batchFault,
   nextOffsetOf,
   readBatchHeader,
-} from '../../../../core/events/records/batch-header.ts';
+} from '../../../../core/events/batch-bytes/batch-header.ts';
+import { FILE_MISSING, FILE_SHORT } from '../../../../core/events/log/partition/loss.ts';
 import { systemCodeOf } from '../../../ensemble/storage/errors.ts';
 import type { FileSystem } from '../../../ensemble/storage/file-system.ts';
 import { ChunkReader } from '../segments/chunk-reader.ts';

@@ -4,13 +4,13 @@
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { SerialQueue } from '../../../kit/serial-queue.ts';
 import {
   cleanToOf,
   compactionReach,
   countExpired,
   isWorthCompacting,
 } from '../../../../core/events/log/partition/compaction.ts';
+import { SerialQueue } from '../../../kit/serial-queue.ts';
 import { CompactionPass } from './compaction-pass.ts';
 import { type ErasedRecords, ErasePass, type EraseSelection } from './erase-pass.ts';
 import { quietly } from './partition-files.ts';

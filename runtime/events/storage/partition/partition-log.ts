@@ -9,6 +9,14 @@
  * appending, reading and cleaning never overlap.
  */
 
+import {
+  type BatchHeader,
+  clearAppendTime,
+  nextOffsetOf,
+  readBatchHeader,
+  stampAppendTime,
+  stampPlace,
+} from '../../../../core/events/batch-bytes/batch-header.ts';
 import { type BatchRules, checkClientBatch } from '../../../../core/events/log/partition/batch-checks.ts';
 import type { LeaderEpochs } from '../../../../core/events/log/partition/leader-epochs.ts';
 import { type Loss, Losses } from '../../../../core/events/log/partition/loss.ts';
@@ -19,14 +27,6 @@ import type {
   ProducerStates,
 } from '../../../../core/events/log/partition/producer-states.ts';
 import type { Refusal } from '../../../../core/events/log/partition/refusal.ts';
-import {
-  type BatchHeader,
-  clearAppendTime,
-  nextOffsetOf,
-  readBatchHeader,
-  stampAppendTime,
-  stampPlace,
-} from '../../../../core/events/records/batch-header.ts';
 import { encodeMarker, type TransactionMarker } from '../../../../core/events/records/transaction-marker.ts';
 import { invariant } from '../../../../core/kit/assert.ts';
 import { StorageError } from '../../../ensemble/storage/errors.ts';

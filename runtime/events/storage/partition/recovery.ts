@@ -14,6 +14,7 @@
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { nextOffsetOf } from '../../../../core/events/batch-bytes/batch-header.ts';
 import { emptyBatch, type OffsetGap } from '../../../../core/events/log/partition/empty-batch.ts';
 import { FILE_NAMES } from '../../../../core/events/log/partition/file-names.ts';
 import { LeaderEpochs, NOWHERE } from '../../../../core/events/log/partition/leader-epochs.ts';
@@ -22,7 +23,6 @@ import { ProducerStates } from '../../../../core/events/log/partition/producer-s
 import { NO_TIME_MS } from '../../../../core/events/log/partition/segment-checkpoint.ts';
 import { latestTimeIn, SegmentIndex } from '../../../../core/events/log/partition/segment-index.ts';
 import { markersIn, type PlacedMarker } from '../../../../core/events/log/partition/synced-end.ts';
-import { nextOffsetOf } from '../../../../core/events/records/batch-header.ts';
 import { readMarker } from '../../../../core/events/records/transaction-marker.ts';
 import { writeFully } from '../../../ensemble/storage/file-system.ts';
 import { EpochFencedError } from '../segments/errors.ts';

@@ -7,7 +7,9 @@ import type { PartitionFiles } from './partition-files.ts';
 import type { Segment } from './segment.ts';
 
 /** The checkpoint of a partition without its segments. */
-export type CleanupOffsets = { -readonly [Name in Exclude<keyof SegmentCheckpoint, 'segments'>]: SegmentCheckpoint[Name] };
+export type CleanupOffsets = {
+  -readonly [Name in Exclude<keyof SegmentCheckpoint, 'segments'>]: SegmentCheckpoint[Name];
+};
 
 export interface Sealing {
   readonly files: PartitionFiles;
@@ -20,7 +22,11 @@ export interface Sealing {
 /** For a segment that no longer grows. @param sealed  all sealed ones, ascending, this one last @throws a system error */
 export function sealSegment(
   { files, segment, producers }: Sealing,
-  { sealed, cleanup, nowMs }: { readonly sealed: readonly Segment[]; readonly cleanup: CleanupOffsets; readonly nowMs: number },
+  {
+    sealed,
+    cleanup,
+    nowMs,
+  }: { readonly sealed: readonly Segment[]; readonly cleanup: CleanupOffsets; readonly nowMs: number },
 ): void {
   segment.finish();
   segment.markSealed(nowMs);

@@ -6,9 +6,9 @@
  * It is not read before `place`. After a crash, the next opening removes it.
  */
 
+import { nextOffsetOf, readBatchHeader } from '../../../../core/events/batch-bytes/batch-header.ts';
 import { NO_TIME_MS, type SegmentFacts } from '../../../../core/events/log/partition/segment-checkpoint.ts';
 import { latestTimeIn, SegmentIndex } from '../../../../core/events/log/partition/segment-index.ts';
-import { nextOffsetOf, readBatchHeader } from '../../../../core/events/records/batch-header.ts';
 import { type SyncCallback, writeFully } from '../../../ensemble/storage/file-system.ts';
 import { Segment, type SegmentOptions } from './segment.ts';
 

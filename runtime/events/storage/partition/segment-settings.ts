@@ -1,6 +1,6 @@
 /** How a partition's segments are written and kept. One object, all defaults in one table. */
 
-import type { Codec } from '../../../../core/events/records/batch-header.ts';
+import type { Codec } from '../../../../core/events/batch-bytes/batch-header.ts';
 import type { TopicSettings } from '../../../../core/events/topics/topic-settings.ts';
 
 export interface SegmentSettings {

@@ -2,6 +2,7 @@
  * One segment file: facts about it, its index, and while it grows, its descriptor. It knows neither epochs nor other segments.
  */
 
+import { type BatchHeader, nextOffsetOf } from '../../../../core/events/batch-bytes/batch-header.ts';
 import { type OffsetFileKind, offsetFileName } from '../../../../core/events/log/partition/file-names.ts';
 import {
   checksumOfFiles,
@@ -9,7 +10,6 @@ import {
   type SegmentFacts,
 } from '../../../../core/events/log/partition/segment-checkpoint.ts';
 import { latestTimeIn, SegmentIndex } from '../../../../core/events/log/partition/segment-index.ts';
-import { type BatchHeader, nextOffsetOf } from '../../../../core/events/records/batch-header.ts';
 import { readFully, writeFully } from '../../../ensemble/storage/file-system.ts';
 import { Preallocation } from '../../../ensemble/storage/preallocation.ts';
 import { BatchScan, type ScanOptions } from './batch-scan.ts';

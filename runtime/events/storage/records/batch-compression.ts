@@ -18,7 +18,7 @@ import {
   OversizedBatchError,
   readBatchHeader,
   writeBatchHeader,
-} from '../../../../core/events/records/batch-header.ts';
+} from '../../../../core/events/batch-bytes/batch-header.ts';
 import { UNPACKED_BYTES_MAX } from '../../../../core/events/records/record-view.ts';
 import { decodeBlock, encodeBlock } from '../../../ensemble/storage/snappy-block.ts';
 import { packLz4, unpackLz4 } from './lz4-frames.ts';

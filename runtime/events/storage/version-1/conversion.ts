@@ -9,6 +9,7 @@
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { readBatchHeader } from '../../../../core/events/batch-bytes/batch-header.ts';
 import { emptyBatch } from '../../../../core/events/log/partition/empty-batch.ts';
 import { LeaderEpochs } from '../../../../core/events/log/partition/leader-epochs.ts';
 import { ProducerStates } from '../../../../core/events/log/partition/producer-states.ts';
@@ -23,7 +24,6 @@ import {
   segmentFileName,
   segmentsThatCount,
 } from '../../../../core/events/log/version-1/segment-header.ts';
-import { readBatchHeader } from '../../../../core/events/records/batch-header.ts';
 import { readFully } from '../../../ensemble/storage/file-system.ts';
 import { settled } from '../partition/group-sync.ts';
 import type { Takeover } from '../partition/recovery.ts';

@@ -6,9 +6,9 @@
  * their bytes, which need less memory. Once revoked it delivers nothing, and unsettled deliveries belong to the next member.
  */
 
+import { readBatchHeader } from '../../../../core/events/batch-bytes/batch-header.ts';
 import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { type GroupPosition, OffsetTracker } from '../../../../core/events/groups/offset-tracker.ts';
-import { readBatchHeader } from '../../../../core/events/records/batch-header.ts';
 import { firstOffsetIn, type ReadBatches, readBatches } from '../batches.ts';
 import type { CommittedBatch, Partition } from '../partition.ts';
 import { CopiedEvents, DecodedEvents, type EventSequence } from './event-sequence.ts';

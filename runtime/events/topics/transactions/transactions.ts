@@ -3,7 +3,7 @@
  * partitions follow. Markers that are missing after a crash or the loss of an owner are written when the partitions are opened.
  */
 
-import type { ProducerStamp } from '../../../../core/events/records/batch-buffer.ts';
+import type { ProducerStamp } from '../../../../core/events/batch-bytes/batch-buffer.ts';
 import type { TopicPartition } from '../../../../core/events/topics/outcome.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { pauseAfter } from '../../../kit/retry.ts';

@@ -1,6 +1,7 @@
 /** Random sequences of what clients ask, good and bad, from a seed. */
+
+import { CODECS, type Codec } from '../../../../core/events/batch-bytes/batch-header.ts';
 import { type ApiName, apis } from '../../../../core/events/kafka/apis.ts';
-import { CODECS, type Codec } from '../../../../core/events/records/batch-header.ts';
 import { Prng } from '../../../simulation/prng.ts';
 
 /** Whose identity a request names: that of its producer, the one before, or one that nobody has. */

@@ -3,11 +3,11 @@
  * and member ids are replaced by their order, times and leader epochs are left out.
  */
 import { setTimeout as pause } from 'node:timers/promises';
+import { readBatchHeader } from '../../../../core/events/batch-bytes/batch-header.ts';
 import type { Api } from '../../../../core/events/kafka/api.ts';
 import { apis } from '../../../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../../../core/events/kafka/error-code.ts';
 import type { Fields, ReadOf, WrittenOf } from '../../../../core/events/kafka/field.ts';
-import { readBatchHeader } from '../../../../core/events/records/batch-header.ts';
 import { RecordBatchWriter } from '../../../../core/events/records/record-batch-writer.ts';
 import { compressBatch } from '../../../../runtime/events/storage/records/batch-compression.ts';
 import { KafkaClient } from '../../../support/kafka-client.ts';

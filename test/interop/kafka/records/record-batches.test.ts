@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { batchFault, CODECS, nextOffsetOf, readBatchHeader } from '../../../../core/events/records/batch-header.ts';
+import { batchFault, CODECS, nextOffsetOf, readBatchHeader } from '../../../../core/events/batch-bytes/batch-header.ts';
 import { EventBatchWriter } from '../../../../core/events/records/event-batch-writer.ts';
 import { RecordBatchWriter } from '../../../../core/events/records/record-batch-writer.ts';
 import { recordsIn } from '../../../../core/events/records/record-view.ts';

@@ -1,7 +1,7 @@
+import { BATCH_BYTES_MAX, BatchTooLargeError } from '../../../../../core/events/batch-bytes/batch-buffer.ts';
+import { batchFault, CorruptBatchError, readBatchHeader } from '../../../../../core/events/batch-bytes/batch-header.ts';
 import type { CloudEvent } from '../../../../../core/events/envelope/envelope.ts';
 import { readKafkaRecord, writeKafkaRecord } from '../../../../../core/events/envelope/kafka-binding.ts';
-import { BATCH_BYTES_MAX, BatchTooLargeError } from '../../../../../core/events/records/batch-buffer.ts';
-import { batchFault, CorruptBatchError, readBatchHeader } from '../../../../../core/events/records/batch-header.ts';
 import { EventBatchWriter } from '../../../../../core/events/records/event-batch-writer.ts';
 import { eventIn } from '../../../../../core/events/records/event-reader.ts';
 import { RecordBatchWriter } from '../../../../../core/events/records/record-batch-writer.ts';

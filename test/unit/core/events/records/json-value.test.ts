@@ -1,6 +1,6 @@
-import { BatchBuffer } from '../../../../../core/events/records/batch-buffer.ts';
+import { BatchBuffer } from '../../../../../core/events/batch-bytes/batch-buffer.ts';
+import { VarintReader } from '../../../../../core/events/batch-bytes/varint-reader.ts';
 import { putJson } from '../../../../../core/events/records/json-value.ts';
-import { VarintReader } from '../../../../../core/events/records/varint-reader.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
 const t = suite('core/events/records/json-value');

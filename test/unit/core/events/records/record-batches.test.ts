@@ -8,7 +8,7 @@ import {
   stampAppendTime,
   stampPlace,
   writeBatchHeader,
-} from '../../../../../core/events/records/batch-header.ts';
+} from '../../../../../core/events/batch-bytes/batch-header.ts';
 import { batchOf, RecordBatchWriter } from '../../../../../core/events/records/record-batch-writer.ts';
 import { encodeMarker, readMarker } from '../../../../../core/events/records/transaction-marker.ts';
 import { assert, suite } from '../../../../support/suite.ts';

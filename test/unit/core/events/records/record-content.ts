@@ -1,5 +1,5 @@
 /** The records of a batch that is not compressed. */
-import { CorruptBatchError, readBatchHeader } from '../../../../../core/events/records/batch-header.ts';
+import { CorruptBatchError, readBatchHeader } from '../../../../../core/events/batch-bytes/batch-header.ts';
 import { type RecordView, recordsIn } from '../../../../../core/events/records/record-view.ts';
 
 export function contentOf(batch: Buffer): readonly RecordView[] {

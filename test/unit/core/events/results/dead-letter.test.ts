@@ -2,9 +2,9 @@ import type { DeadLetter } from '../../../../../core/events/contracts.ts';
 import { completeEvent } from '../../../../../core/events/envelope/envelope.ts';
 import { deadLetterEvent, deadLetterIn } from '../../../../../core/events/results/dead-letter.ts';
 import {
+  addressedTo,
   checkFilter,
   deliveryFor,
-  addressedTo,
   matches,
   redrivenEvent,
 } from '../../../../../core/events/results/redrive.ts';

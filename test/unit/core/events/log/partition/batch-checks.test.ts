@@ -1,10 +1,10 @@
-import { type BatchRules, checkClientBatch } from '../../../../../../core/events/log/partition/batch-checks.ts';
 import {
   BATCH_HEADER_SIZE,
   type BatchHeader,
   readBatchHeader,
   writeBatchHeader,
-} from '../../../../../../core/events/records/batch-header.ts';
+} from '../../../../../../core/events/batch-bytes/batch-header.ts';
+import { type BatchRules, checkClientBatch } from '../../../../../../core/events/log/partition/batch-checks.ts';
 import { encodeMarker } from '../../../../../../core/events/records/transaction-marker.ts';
 import { compressBatch, decompress } from '../../../../../../runtime/events/storage/records/batch-compression.ts';
 import { batch, TIME_MS } from '../../../../../support/partition-records.ts';

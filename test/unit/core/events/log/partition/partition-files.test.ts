@@ -1,13 +1,14 @@
 /** The small files beside the segments of a partition, and what becomes of them when they are damaged. */
-import { LeaderEpochs, NOWHERE } from '../../../../../../core/events/log/partition/leader-epochs.ts';
-import { decodeCheckpoint, encodeCheckpoint } from '../../../../../../core/events/log/partition/segment-checkpoint.ts';
-import { SegmentIndex } from '../../../../../../core/events/log/partition/segment-index.ts';
+
 import {
   type BatchHeader,
   nextOffsetOf,
   readBatchHeader,
   stampPlace,
-} from '../../../../../../core/events/records/batch-header.ts';
+} from '../../../../../../core/events/batch-bytes/batch-header.ts';
+import { LeaderEpochs, NOWHERE } from '../../../../../../core/events/log/partition/leader-epochs.ts';
+import { decodeCheckpoint, encodeCheckpoint } from '../../../../../../core/events/log/partition/segment-checkpoint.ts';
+import { SegmentIndex } from '../../../../../../core/events/log/partition/segment-index.ts';
 import { Prng } from '../../../../../simulation/prng.ts';
 import { batch } from '../../../../../support/partition-records.ts';
 import { assert, suite } from '../../../../../support/suite.ts';

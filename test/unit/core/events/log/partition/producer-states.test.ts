@@ -1,6 +1,10 @@
+import {
+  type BatchHeader,
+  readBatchHeader,
+  stampPlace,
+} from '../../../../../../core/events/batch-bytes/batch-header.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../../../../../core/events/log/partition/producer-snapshot.ts';
 import { ProducerStates } from '../../../../../../core/events/log/partition/producer-states.ts';
-import { type BatchHeader, readBatchHeader, stampPlace } from '../../../../../../core/events/records/batch-header.ts';
 import { batch } from '../../../../../support/partition-records.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
 

@@ -1,6 +1,6 @@
 /** Erasing records from a partition's files. */
 
-import { readBatchHeader } from '../../../../../../core/events/records/batch-header.ts';
+import { readBatchHeader } from '../../../../../../core/events/batch-bytes/batch-header.ts';
 import { type FileSystem, readSmallFile } from '../../../../../../runtime/ensemble/storage/file-system.ts';
 import type { PartitionLog } from '../../../../../../runtime/events/storage/partition/partition-log.ts';
 import { verifyPartition } from '../../../../../../runtime/events/storage/partition/verify-partition.ts';

@@ -6,7 +6,7 @@ import {
   CorruptBatchError,
   readBatchHeader,
   stampPlace,
-} from '../../../../../../core/events/records/batch-header.ts';
+} from '../../../../../../core/events/batch-bytes/batch-header.ts';
 import { EventBatchWriter } from '../../../../../../core/events/records/event-batch-writer.ts';
 import { eventIn } from '../../../../../../core/events/records/event-reader.ts';
 import { recordsIn } from '../../../../../../core/events/records/record-view.ts';
