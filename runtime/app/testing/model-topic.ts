@@ -6,6 +6,7 @@
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import { SerialQueue } from '../../kit/serial-queue.ts';
 import type { Delivery } from '../../../core/events/contracts.ts';
 import { type CloudEvent, keyOf } from '../../../core/events/envelope/envelope.ts';
 import { Partitioner, partitionOfKey, partitionWantedBy } from '../../../core/events/envelope/partitioner.ts';
@@ -99,7 +100,7 @@ export class ModelTopic implements Propagator {
   readonly #time: RetryTime;
   readonly groups = new Map<string, ModelSubscription>();
   /** One part at a time: the next one waits until it has ended. */
-  #turn: Promise<void> = Promise.resolve();
+  readonly #writes = new SerialQueue();
 
   constructor(options: ModelTopicOptions) {
     const {
@@ -199,12 +200,8 @@ export class ModelTopic implements Propagator {
     }
     const fault = events.map((event) => this.faultOf(event)).find((one) => one !== null);
     if (fault !== undefined) throw new RangeError(fault);
-    const before = this.#turn;
-    let release = (): void => {};
-    this.#turn = new Promise((resolve) => {
-      release = resolve;
-    });
-    await before;
+    const { ready, release } = this.#writes.reserve();
+    await ready;
     const appended: Appended = { partitions: new Set(), ids: [], duplicates: [] };
     const aborted = (): void => {
       this.#undo(appended);

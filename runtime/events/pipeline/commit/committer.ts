@@ -15,6 +15,7 @@
  */
 
 import type { DeadLetter, Delivery, EmittedEvent, ZnodeEffect } from '../../../../core/events/contracts.ts';
+import { SerialQueues } from '../../../kit/serial-queue.ts';
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import { type Reply, replyEvent } from '../../../../core/events/results/reply.ts';
@@ -94,7 +95,7 @@ export class Committer implements Commits {
   readonly #causes: CauseLog;
   readonly #queue = new Fifo<Commit>();
   /** By key queue: the end of what still follows a transaction. Later commits of the key wait for it; other keys do not. */
-  readonly #tails = new Map<unknown, Promise<void>>();
+  readonly #publishing = new SerialQueues<unknown>();
   /** How many times each commit was rejected and tried again. */
   readonly #refusals = new WeakMap<Commit, number>();
   /** What the current transaction publishes. */
@@ -112,7 +113,7 @@ export class Committer implements Commits {
   }
 
   get isIdle(): boolean {
-    const isWriting = this.#busySinceMs !== null || this.#queue.size > 0 || this.#tails.size > 0;
+    const isWriting = this.#busySinceMs !== null || this.#queue.size > 0 || this.#publishing.size > 0;
     return !isWriting && this.settling === 0 && !this.index.isOpening;
   }
 
@@ -384,7 +385,7 @@ export class Committer implements Commits {
       const lost = areLettersIn ? [] : lettersOf(commit);
       at += own.length;
       const queue = intake.settings.by === 'partition' ? this : events[0]?.queue;
-      if (own.length + lost.length === 0 && !this.#tails.has(queue)) done.push(commit);
+      if (own.length + lost.length === 0 && !this.#publishing.has(queue)) done.push(commit);
       else
         this.#follow(
           queue,
@@ -407,13 +408,11 @@ export class Committer implements Commits {
   }
 
   #follow(queue: unknown, publish: () => Promise<void>, finish: () => void): void {
-    const tail = (this.#tails.get(queue) ?? Promise.resolve()).then(publish).then(() => {
-      if (this.#tails.get(queue) === tail) this.#tails.delete(queue);
+    void this.#publishing.run(queue, publish).then(() => {
       if (this.#options.signal.aborted) return;
       finish();
       this.#options.onChange();
     });
-    this.#tails.set(queue, tail);
   }
 
   /** An emitted event that finds no room becomes a dead letter of its own. The event that emitted it counts as handled. */

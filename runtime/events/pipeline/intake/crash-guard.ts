@@ -6,6 +6,7 @@
  */
 
 import type { Failure } from '../../../../core/events/results/failure.ts';
+import { SerialQueue } from '../../../kit/serial-queue.ts';
 import {
   type Crashes,
   crashesOf,
@@ -28,14 +29,14 @@ import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
 /** A partition that takes longer to report its offsets is not watched in this run. */
 const OFFSETS_MS = 1000;
 /** A suspect waits this long for those of other pipelines. Not forever, because their handler may wait for its reply. */
-const TURN_MS = 5000;
+const SOLO_WAIT_MS = 5000;
 const SURVIVED_MIN_MS = 60_000;
 
 export interface CrashGuardPlace {
   readonly znodes: Znodes;
   readonly path: string;
-  /** Shared by the pipelines of a process: resolves when the last suspect that has asked for a turn has finished. */
-  readonly turns: { last: Promise<void> };
+  /** Shared by the pipelines of a process, so that one suspect runs at a time. */
+  readonly soloRuns: SerialQueue;
 }
 
 interface CrashGuardOptions extends CrashGuardPlace {
@@ -64,7 +65,7 @@ interface Leftovers {
 interface SoloRun {
   readonly event: PendingEvent;
   status: 'recording' | 'recorded' | 'started';
-  readonly endTurn: () => void;
+  readonly release: () => void;
 }
 
 type Records = Record<string, StartRecord | undefined>;
@@ -85,7 +86,7 @@ export class CrashGuard {
   /** The last suspect that had to wait for other events to finish. */
   #waiting: PendingEvent | null = null;
   /** The end of the last write. Never rejects. */
-  #writing: Promise<unknown> = Promise.resolve();
+  readonly #writes = new SerialQueue();
   #stopTimer = (): void => {};
   #isStopping = false;
 
@@ -206,7 +207,7 @@ export class CrashGuard {
   async onCleanStop(): Promise<void> {
     this.#isStopping = true;
     await this.#forget([...this.#recorded]);
-    await this.#writing;
+    await this.#writes.settled();
   }
 
   #endCause(partition: number): void {
@@ -215,14 +216,12 @@ export class CrashGuard {
   }
 
   async #beginSoloRun(event: PendingEvent, { record }: Leftovers): Promise<void> {
-    const { turns, seams, onChange } = this.#options;
-    const before = turns.last;
-    let endTurn = (): void => {};
-    turns.last = new Promise((resolve) => (endTurn = resolve));
-    const solo: SoloRun = { event, status: 'recording', endTurn };
+    const { soloRuns, seams, onChange } = this.#options;
+    const { ready, release } = soloRuns.reserve();
+    const solo: SoloRun = { event, status: 'recording', release };
     const running = idOf(event);
     this.#solo = solo;
-    await within(TURN_MS, before, seams);
+    await within(SOLO_WAIT_MS, ready, seams);
     await this.#update((records) => (records[event.partition] = { ...record, ...records[event.partition], running }));
     this.#left -= 1;
     solo.status = 'recorded';
@@ -239,7 +238,7 @@ export class CrashGuard {
       const record = records[partition];
       if (record !== undefined) records[partition] = { ...record, running: undefined };
     });
-    void cleared.then(solo.endTurn);
+    void cleared.then(solo.release);
   }
 
   /** Forgets the starts once no suspect has run for so long. */
@@ -272,12 +271,10 @@ export class CrashGuard {
       change(records);
       return records;
     };
-    this.#writing = this.#writing
-      .then(() => updateJson({ znodes, path, time: seams, signal }, changed))
+    await this.#writes.run(() => updateJson({ znodes, path, time: seams, signal }, changed))
       .catch((error: unknown) => {
         if (!signal.aborted) seams.log.warn(`cannot record its start in ${path}: ${String(error)}`);
       });
-    await this.#writing;
   }
 
   /** For `recordStart`. Never rejects. */
@@ -293,7 +290,7 @@ export class CrashGuard {
 
   #end(): void {
     this.#stopTimer();
-    this.#solo?.endTurn();
+    this.#solo?.release();
   }
 }
 

@@ -74,7 +74,7 @@ export class SeekSweep {
 
   /** The next records to commit. Call `onCommitted` afterwards. */
   take(max: number): readonly StoreRecord[] {
-    if (this.#removals.length === 0) this.#turnPage();
+    if (this.#removals.length === 0) this.#nextPage();
     return this.#removals.slice(-max);
   }
 
@@ -82,7 +82,7 @@ export class SeekSweep {
     if (records.length > 0 && this.#removals.at(-1) === records.at(-1)) this.#removals.length -= records.length;
   }
 
-  #turnPage(): void {
+  #nextPage(): void {
     for (const [home, { seek, next }] of this.#sweeps) {
       if (next === null) {
         this.#end(home, seek);

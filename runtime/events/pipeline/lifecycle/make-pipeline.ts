@@ -86,7 +86,7 @@ export interface PipelineServices {
   readonly pauses: Pauses;
   readonly timeline: TimelineClock;
   /** Lets one suspect of a crash run at a time. */
-  readonly suspectTurns: CrashGuardPlace['turns'];
+  readonly soloRuns: CrashGuardPlace['soloRuns'];
   /** Distinguishes this run of the process from earlier ones, and new stages from those that they replaced. */
   readonly run: string;
   /** Null: no other process runs these pipelines. */
@@ -151,7 +151,7 @@ export function joinGroup(checked: CheckedPipeline, topic: Topic, shared: Pipeli
   const { name, storedName: pipeline } = checked.config;
   if (!isReader(checked.config)) return null;
   const services = logsFor(name, shared);
-  const { znodes, seams, watch, sharing, suspectTurns: turns } = services;
+  const { znodes, seams, watch, sharing, soloRuns: soloRuns } = services;
   const subscription = topic.propagator.subscribe(pipeline);
   const onRedrives = (listener: () => void): (() => void) => {
     if (watch === null) return () => {};
@@ -164,7 +164,7 @@ export function joinGroup(checked: CheckedPipeline, topic: Topic, shared: Pipeli
     topic,
     subscription,
     store: makeStore(checked, { topic, subscription }, services),
-    crashes: { znodes, path: `/threadkeeper/pipelines/${pipeline}/starts`, turns },
+    crashes: { znodes, path: `/threadkeeper/pipelines/${pipeline}/starts`, soloRuns },
     onRedrives: sharing === null ? null : onRedrives,
     seams,
   });

@@ -4,6 +4,7 @@
  */
 
 import { type CloudEvent, EventFormatError, type EventInit } from '../../../../core/events/envelope/envelope.ts';
+import { SerialQueue } from '../../../kit/serial-queue.ts';
 import { RequestError, type RequestOptions } from '../../../../core/events/results/reply.ts';
 import type { BrokerGroups, EventLogAccess } from '../../../../core/hooks/steps.ts';
 import type { TreeAccess, WatchZnode } from '../../../../core/hooks/tree-access.ts';
@@ -122,7 +123,7 @@ export class RunningPipelines {
       keyStates: new Map(),
       pauses: new Pauses({ znodes, time: seams, signal: this.closing.signal }),
       timeline: { keepMs: () => this.config.timeline?.keepMs ?? 0, lastStamp: 0 },
-      suspectTurns: { last: Promise.resolve() },
+      soloRuns: new SerialQueue(),
       run,
       sharing: sharing === null ? null : { ...sharing, leases: this.leases },
       draining: this.draining.signal,
