@@ -7,6 +7,7 @@
 
 import { type CloudEvent, EventFormatError, type EventInit, isRecord } from '../events/envelope/envelope.ts';
 import { jsonChangeIn } from '../events/envelope/json-change.ts';
+import { propertiesOf } from '../kit/properties.ts';
 import type { StandardIssue, StandardSchema } from '../kit/standard-schema.ts';
 
 /** A topic's name and schemas, as `defineTopic` returns them. */
@@ -90,12 +91,12 @@ export function isTopicDefinition(value: unknown): value is TopicDefinition {
 
 /** ArkType's schemas are functions. */
 function isSchema(value: unknown): boolean {
-  return typeof Object(value)['~standard']?.validate === 'function';
+  return typeof propertiesOf(propertiesOf(value)['~standard']).validate === 'function';
 }
 
 /** @throws TypeError if it is neither a name nor a definition */
 export function topicName(topic: string | { readonly name: string }): string {
-  const name: unknown = typeof topic === 'string' ? topic : Object(topic).name;
+  const name: unknown = typeof topic === 'string' ? topic : propertiesOf(topic).name;
   if (typeof name === 'string') return name;
   throw new TypeError(`expected a topic's name or definition, found ${String(topic)}`);
 }

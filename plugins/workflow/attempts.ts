@@ -6,6 +6,7 @@
  */
 
 import type { Clock, Handling, Timer } from '../../core/hooks/index.ts';
+import { propertiesOf } from './run-state.ts';
 import type { StepCall, StepRetry } from './context.ts';
 import { Mistake } from './replay.ts';
 import { type Attempts, messageOf } from './run-state.ts';
@@ -88,7 +89,7 @@ async function call({ id, record, retry, action }: Work, handling: Firing['handl
 
 /** Reads the same fields of an error as the runtime does. */
 function afterFailure({ id, record, retry }: Work, error: unknown, nowMs: number): 'retry' | 'failed' {
-  const { retryable, unavailable, retryAfterMs }: Readonly<Record<string, unknown>> = Object(error);
+  const { retryable, unavailable, retryAfterMs } = propertiesOf(error);
   const { delayMs = DEFAULTS.delayMs, maxDelayMs = Math.max(delayMs, DEFAULTS.maxDelayMs) } = retry;
   const { attempts = 1 } = record;
   let backoffMs = delayMs * 2 ** Math.min(attempts - 1, 50);

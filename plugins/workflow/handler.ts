@@ -7,19 +7,8 @@
  */
 
 import { createHash } from 'node:crypto';
-import {
-  type CloudEvent,
-  type HandlerContext,
-  type Handling,
-  type LaterReply,
-  NonRetryableError,
-  RequestError,
-  type StandardSchema,
-  type Timer,
-  type TimerSetting,
-  type TypedHandler,
-  type TypedResult,
-} from '../../core/hooks/index.ts';
+import { propertiesOf } from './run-state.ts';
+import { type CloudEvent, type HandlerContext, type Handling, type LaterReply, NonRetryableError, RequestError, type StandardSchema, type Timer, type TimerSetting, type TypedHandler, type TypedResult } from '../../core/hooks/index.ts';
 import type { Firing } from './attempts.ts';
 import type { StepRetry, WorkflowContext } from './context.ts';
 import { type Outcome, Replay } from './replay.ts';
@@ -278,14 +267,14 @@ export class WorkflowHandler<Options> implements TypedHandler {
     if (this.#warned.size >= WARN_KINDS_MAX) this.#warned.clear();
     this.#warned.set(kind, { atMs: clock.elapsedMs(), more: 0 });
     const more = last?.more ? ` (and ${last.more} more like this)` : '';
-    const { stack } = Object(error);
+    const { stack } = propertiesOf(error);
     log.warn(`run ${JSON.stringify(key)}: ${text}${more}`, typeof stack === 'string' ? stack : undefined);
   }
 }
 
 /** The runtime has checked the state with `RUN_SCHEMA`. */
 function runIn(state: unknown): WorkflowRun | null {
-  return state === undefined ? null : Object(state);
+  return state === undefined ? null : (state as WorkflowRun);
 }
 
 function continueAt(atMs: number): Record<string, TimerSetting | null> {

@@ -1,7 +1,7 @@
 /** Checks that a key's state is a run that the handler can continue, because `setState` or another handler may have written it. */
 
 import type { StandardSchema } from '../../core/hooks/index.ts';
-import type { WorkflowRun } from './run-state.ts';
+import { propertiesOf } from './run-state.ts';
 
 interface Issue {
   readonly path: readonly PropertyKey[];
@@ -25,7 +25,7 @@ function object(shape: Readonly<Record<string, Check>>): Check {
   const checks = Object.entries(shape).map(([name, check]) => ({ name, check }));
   return (value) => {
     for (const { name, check } of checks) {
-      const issue = check(Object(value)[name]);
+      const issue = check(propertiesOf(value)[name]);
       if (issue !== null) return { ...issue, path: [name, ...issue.path] };
     }
     return null;
@@ -68,7 +68,7 @@ export const RUN_SCHEMA: StandardSchema = {
     version: 1,
     vendor: 'threadkeeper',
     validate(value) {
-      const run: WorkflowRun = Object(value);
+      const run = propertiesOf(value);
       const issue = anyRun(run) ?? (run.status === 'running' ? runningRun(run) : null);
       return issue === null ? { value } : { issues: [issue] };
     },

@@ -133,9 +133,14 @@ export function labelOf({ kind, name, nth }: Pick<StepRecord, 'kind' | 'name' | 
   return `${kind ?? 'step'} ${JSON.stringify(name)}${nth === undefined ? '' : ` (number ${nth})`}`;
 }
 
+/** For a caught error or a stored value, which can be anything. */
+export function propertiesOf(value: unknown): Readonly<Record<string, unknown>> {
+  return (value ?? {}) as Record<string, unknown>;
+}
+
 /** A message that is short enough to store. */
 export function messageOf(error: unknown): string {
-  const { name, message }: Readonly<Record<string, unknown>> = Object(error);
+  const { name, message } = propertiesOf(error);
   const isPlain = typeof name !== 'string' || ['Error', 'NonRetryableError', 'StepError'].includes(name);
   let text = typeof message !== 'string' ? contentOf(error) : isPlain ? message : `${name}: ${message}`;
   for (let length = ERROR_MAX; JSON.stringify(text).length > ERROR_MAX + 50; length >>= 1)

@@ -8,29 +8,12 @@
  * A turn runs steps or emits, never both. The runtime may refuse an event, and a result in the same commit would be lost with it.
  */
 
-import {
-  type Clock,
-  type CloudEvent,
-  type EventInit,
-  NonRetryableError,
-  type StandardSchema,
-  type TopicRef,
-} from '../../core/hooks/index.ts';
+import { type Clock, type CloudEvent, type EventInit, NonRetryableError, type StandardSchema, type TopicRef } from '../../core/hooks/index.ts';
+import { propertiesOf } from './run-state.ts';
 import { attempt, type Firing, failureText } from './attempts.ts';
 import { StepError, type StepRetry } from './context.ts';
 import { idOf, Mistake, type Outcome, type Replay, type Request, type StepRequest } from './replay.ts';
-import {
-  asStored,
-  endStep,
-  GROWTH,
-  labelOf,
-  messageOf,
-  Room,
-  type StepRecord,
-  stepsToUndo,
-  TOO_LARGE,
-  type WorkflowRun,
-} from './run-state.ts';
+import { asStored, endStep, GROWTH, labelOf, messageOf, Room, type StepRecord, stepsToUndo, TOO_LARGE, type WorkflowRun } from './run-state.ts';
 
 export interface TurnServices {
   readonly clock: Clock;
@@ -268,7 +251,7 @@ export class Turn {
     );
     if (attempted.type === 'done') return this.#end(Object.assign(record, { result: attempted.value }), 'done');
     if (attempted.isUncertain) record.isUncertain = true;
-    const { code } = Object(attempted.error);
+    const { code } = propertiesOf(attempted.error);
     const failure = { error: messageOf(attempted.error), code: typeof code === 'string' ? code : undefined };
     Object.assign(record, this.room.take(failure) ? failure : { error: '…' });
     warn(`step ${record.name}`, failureText(labelOf(record), attempted), attempted.error);
@@ -383,7 +366,7 @@ function jsonOf(value: unknown, what: string, fix: string): Outcome {
   try {
     return { value: asStored(value) };
   } catch (error) {
-    return { error: new Mistake(`${what} is not JSON (${Object(error).message}): ${fix}`) };
+    return { error: new Mistake(`${what} is not JSON (${propertiesOf(error).message}): ${fix}`) };
   }
 }
 

@@ -10,6 +10,7 @@ import { setTimeout as delay } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import type { Configuration } from 'threadkeeper';
 import { messageOf } from '../../core/kit/errors.ts';
+import { propertiesOf } from '../../core/kit/properties.ts';
 import { seededChance } from '../../runtime/app/testing/seeded-chance.ts';
 import type { LifeCalls } from '../kills/life-process.ts';
 import { eventually } from '../support/eventually.ts';
@@ -18,6 +19,7 @@ import type { LedgerLine, LifeEvent } from '../support/plugins/life-ledger.ts';
 import { seedsToPlay } from '../support/seeds.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+import { unchecked } from '../support/unchecked.ts';
 
 const t = suite('faults/life', { timeoutMs: 600_000 });
 
@@ -40,7 +42,7 @@ class Application {
   #calls = 0;
 
   constructor() {
-    this.#child.on('message', (response: { id: number }) => this.#pending.get(response.id)?.(Object(response)));
+    this.#child.on('message', (response: { id: number }) => this.#pending.get(response.id)?.(propertiesOf(response)));
   }
 
   async call<Name extends keyof LifeCalls>(name: Name, ...args: Parameters<LifeCalls[Name]>): Promise<unknown> {
@@ -241,7 +243,8 @@ class Life {
   /** Stops the load, waits for all effects, and checks them. */
   async #settle(): Promise<void> {
     await this.#stopLoad();
-    const read = async <Data>(topic: string): Promise<readonly Data[]> => Object(await this.#app.call('read', topic));
+    const read = async <Data>(topic: string): Promise<readonly Data[]> =>
+      unchecked(await this.#app.call('read', topic));
     const events = (await Promise.all(this.#topics.map(read<LifeEvent>))).flat();
     const expected = events.flatMap(({ id, does }) => [`${id} ${does}`, ...(does === 'remind' ? [`${id} fire`] : [])]);
     let lines: readonly LedgerLine[] = [];

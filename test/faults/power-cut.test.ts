@@ -9,6 +9,7 @@
 import { mkdirSync, mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { propertiesOf } from '../../core/kit/properties.ts';
 import { verifyDirectory } from '../../runtime/app/verify-directory.ts';
 import { configOf, type Setup, STEPS } from '../kills/first-steps.ts';
 import { seedsToPlay } from '../support/seeds.ts';
@@ -74,10 +75,7 @@ async function checkCuts(replicas: number, which: 'all' | 'telling'): Promise<vo
   assert.equal(all.at(-1)?.acknowledged, ALL);
   const cuts = all.filter((cut, index) => which === 'all' || isTelling(cut, all[index - 1]));
   for (const [index, cut] of cuts.entries()) {
-    const lost = await lostIn(cut, replicas).catch((error: unknown) => [
-      String(error),
-      Reflect.get(Object(error), 'actual'),
-    ]);
+    const lost = await lostIn(cut, replicas).catch((error: unknown) => [String(error), propertiesOf(error).actual]);
     assert.equal(lost, [], `cut ${index} of ${cuts.length} has left:\n${[...cut.disk.keys()].join('\n')}`);
   }
   console.log(`${cuts.length} cuts with ${replicas} replicas`);

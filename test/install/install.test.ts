@@ -9,6 +9,7 @@ import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync
 import { dirname, join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
+import { propertiesOf } from '../../core/kit/properties.ts';
 import { connect } from '../../runtime/client/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { statusOf } from '../support/http-status.ts';
@@ -79,7 +80,7 @@ t('the package type-checks at every door, and runs what init writes', async () =
   const options = ['--noEmit', '--strict', '--module', 'nodenext', '--target', 'es2023', '--types', 'node'];
   const compiling = run(process.execPath, [compiler, ...options, 'program.ts', 'misspelt.ts'], project);
   await assert.rejects(compiling, (error: unknown) => {
-    const errors = String(Object(error).stdout).match(/^\S.*: error .*$/gm) ?? [];
+    const errors = String(propertiesOf(error).stdout).match(/^\S.*: error .*$/gm) ?? [];
     return errors.length === 1 && /^misspelt\.ts.* 'ensembel' does not exist/.test(errors[0] ?? '');
   });
 

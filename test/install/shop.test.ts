@@ -6,6 +6,7 @@
 
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { propertiesOf } from '../../core/kit/properties.ts';
 import { connect } from '../../runtime/client/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { end, makeShop } from '../support/installed-shop.ts';
@@ -53,7 +54,7 @@ t('it takes orders and payments, follows its flag, and cancels an unpaid order a
   const client = connect(first.flags);
   await client.setData('/flags/discount', '20').finally(() => client.close());
   let order = 0;
-  await eventually(async () => Object(await first.receipt(`bob/orders/${++order}?cents=1000`)).cents === 800);
+  await eventually(async () => propertiesOf(await first.receipt(`bob/orders/${++order}?cents=1000`)).cents === 800);
   assert.is(await end(first.child, 'SIGTERM'), 0, first.output());
 
   const second = await openShop(2000);

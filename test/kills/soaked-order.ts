@@ -5,6 +5,7 @@ import { appendFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
 import { defineHandler, fields, NonRetryableError, number, type Plugin } from '../../core/hooks/index.ts';
 import { defineWorkflow, type StepCall } from '../../plugins/workflow/index.ts';
+import { unchecked } from '../support/unchecked.ts';
 
 export interface LedgerLine {
   readonly key: string;
@@ -64,8 +65,10 @@ const noting = defineHandler({
   name: 'noting',
   create: () => ({
     handle({ data }, { topic, key, partition, offset }) {
-      const { event, cause } = Object(data);
-      note({ key: event?.partitionkey ?? key, what: topic, id: `${partition}/${offset}`, text: cause?.message });
+      const { event, cause } = unchecked<{ event?: { partitionkey?: string }; cause?: { message: string } }>(
+        data ?? {},
+      );
+      note({ key: event?.partitionkey ?? key ?? '', what: topic, id: `${partition}/${offset}`, text: cause?.message });
     },
   }),
 });

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { partitionOfKey } from '../../core/events/envelope/partitioner.ts';
+import { propertiesOf } from '../../core/kit/properties.ts';
 import { testPlugin } from '../support/pipelines.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
@@ -99,7 +100,7 @@ typed('generate completes what a generator leaves out, and counts', async () => 
   ]);
   assert.equal(new Set(ticks.map(({ type, source }) => `${type} ${source}`)), new Set(['tick /generate/interval']));
   // A busy machine skips ticks.
-  const [first = 0, second = 0, third = 0] = ticks.map(({ data }) => Number(Object(data).tick));
+  const [first = 0, second = 0, third = 0] = ticks.map(({ data }) => Number(propertiesOf(data).tick));
   assert.ok(ticks.length === 3 && first >= 1 && first < second && second < third, JSON.stringify(ticks));
   assert.is(new Set(ticks.map(({ id }) => id)).size, 3);
   assert.equal(await printed(['generate', 'load', '--count', '0']), []);

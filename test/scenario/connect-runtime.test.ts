@@ -16,6 +16,7 @@ import counting from '../support/plugins/counting-handler.ts';
 import { PAYMENT } from '../support/schemas.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+import { unchecked } from '../support/unchecked.ts';
 
 const remotely = suite('scenario/connect-runtime');
 const password = 'pässword: with spaces';
@@ -180,10 +181,10 @@ remotely('a plain record keeps its bytes when it is published, observed, consume
   const init = { key: Buffer.of(255), value: '{"n": 1.0}', headers: { tag: ['a', null] }, timestamp: 5, partition: 2 };
   const observing = lastValueFrom(remote.events('payments').pipe(take(2), toArray()));
   await remote.publish('payments', [plainRecord(init), { type: 'ordinary' }]);
-  const { key, value, headers } = recordOf(Object(plainRecord(init)));
+  const { key, value, headers } = recordOf(unchecked(plainRecord(init)));
   const expected = { key, value, headers, textHeaders: { tag: 'a' }, timestamp: 5 };
   const observed = (await observing).find(({ type }) => type !== 'ordinary');
-  assert.equal(recordOf(Object(observed)), expected);
+  assert.equal(recordOf(unchecked(observed)), expected);
   for await (const { event, partition } of await remote.consumer('payments', { group: 'copy', from: 'start' })) {
     if (event.type === 'ordinary') continue;
     assert.equal([recordOf(event), partition], [expected, 2]);

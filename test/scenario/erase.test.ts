@@ -8,6 +8,7 @@ import { type Configuration, type Runtime, start } from 'threadkeeper';
 import { connectRuntime } from 'threadkeeper/client';
 import { defineWorkflow } from 'threadkeeper/workflow';
 import { storeEvent } from '../../core/events/state/record-format.ts';
+import { propertiesOf } from '../../core/kit/properties.ts';
 import { LINKS_PREFIX } from '../../runtime/app/backup/folder.ts';
 import { verifyDirectory } from '../../runtime/app/verify-directory.ts';
 import { eventually } from '../support/eventually.ts';
@@ -473,7 +474,7 @@ t(
       assert.equal(await runtime.stateOf('carts', mark), ['new']);
       const { letters } = await runtime.pipelines.redrive({ pipeline: 'carts' });
       assert.equal(
-        letters.map(({ event }) => Object(event).partitionkey),
+        letters.map(({ event }) => propertiesOf(event).partitionkey),
         ['bob'],
       );
     } finally {

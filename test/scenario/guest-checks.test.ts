@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { firstValueFrom } from 'rxjs';
 import { ConfigError, type Configuration, type JoinedRuntime, joinRuntime, type Runtime, start } from 'threadkeeper';
 import type { TopicMove } from '../../core/events/move/topic-moves.ts';
+import { propertiesOf } from '../../core/kit/properties.ts';
 import { JOIN_FOLDER } from '../../runtime/app/join/join-folder.ts';
 import { lockDirectory } from '../../runtime/ensemble/storage/directory-lock.ts';
 import { eventually } from '../support/eventually.ts';
@@ -72,7 +73,7 @@ async function serve(where: object, respond: http.RequestListener = () => {}) {
   await once(server, 'listening');
   const close = (): void => server.close().closeAllConnections();
   endings.push(close);
-  return { port: Number(Object(server.address()).port), close };
+  return { port: Number(propertiesOf(server.address()).port), close };
 }
 
 const takePort = (port = 0) => serve({ host: '127.0.0.1', port });

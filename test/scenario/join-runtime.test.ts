@@ -30,6 +30,7 @@ import {
   start,
 } from 'threadkeeper';
 import { definePlugin, fields } from 'threadkeeper/plugin';
+import { propertiesOf } from '../../core/kit/properties.ts';
 import { isHeld, readClaim } from '../../runtime/app/backup/continuous/claim.ts';
 import { AdminRequests } from '../../runtime/ensemble/admin/admin-requests.ts';
 import { openAdminServer } from '../../runtime/ensemble/admin/admin-server.ts';
@@ -41,6 +42,7 @@ import { testPlugin } from '../support/pipelines.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper, startThreadkeeper, ThreadkeeperProcess } from '../support/threadkeeper-process.ts';
+import { unchecked } from '../support/unchecked.ts';
 
 const t = suite('scenario/join-runtime');
 const directory = makeTemporaryDirectory('join-runtime');
@@ -262,7 +264,7 @@ t('a write that cannot be repeated rejects with applied unknown when the owner d
     ),
   );
   assert.instance(failure, RuntimeConnectionError);
-  assert.is(Object(failure).applied, 'unknown');
+  assert.is(propertiesOf(failure).applied, 'unknown');
 });
 
 t('a running handler can call the runtime that it has joined while that stops', async () => {
@@ -285,7 +287,7 @@ t('a running handler can call the runtime that it has joined while that stops', 
   await eventually(() => outcomes.length > 0);
   const stopping = owner.stop();
   const probe = { pipeline: 'visits', key: 'nobody' };
-  await eventually(async () => Object(await post('runtime.cancel', probe)).isStopping === true);
+  await eventually(async () => propertiesOf(await post('runtime.cancel', probe)).isStopping === true);
   release();
   assert.equal([await stopping, outcomes], [true, ['started', 0, 11]]);
 });
@@ -469,7 +471,10 @@ t('after a kill, a guest continues the backup under the same lease, and a waitin
   const owner = await joinElsewhere('owner');
   const guest = await joinHere(config({ name: 'purchases', formerly: 'orders' }));
   await guest.publish('orders', event('placed'));
-  const pid = await eventually(async () => Object(await guest.stateOf('orders', 'ada')).steps?.[0].result);
+  const pid = await eventually(
+    async () =>
+      unchecked<{ steps?: [{ result?: number }] } | undefined>(await guest.stateOf('orders', 'ada'))?.steps?.[0].result,
+  );
   await owner.kill9();
   await guest.request('orders', event('paid'), { timeoutMs: NEVER_MS });
   await guest.stop();
@@ -493,7 +498,7 @@ t('requests that travel together get their own replies, errors and timeouts, and
   const numbers = Array.from({ length: 300 }, (_, index) => index);
   assert.equal(await Promise.all(numbers.map((number) => ask(number))), numbers);
   assert.instance(await wrong, TypeError);
-  assert.is(Object(await late).reason, 'timeout');
+  assert.is(propertiesOf(await late).reason, 'timeout');
   release();
   assert.is(await slow, 'slow');
 });

@@ -11,6 +11,7 @@ import { testPlugin } from '../support/pipelines.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { readVisible } from '../support/topic-progress.ts';
+import { unchecked } from '../support/unchecked.ts';
 
 const t = suite('scenario/operators');
 const WITHIN = { everyMs: 50 };
@@ -97,10 +98,12 @@ t('join: every pair of two streams is emitted once, whichever comes first, while
     numbers.map((n) => made(n % 2 === 0 ? 'payment' : 'order', n)),
   );
   await untilHandled(reader);
-  const pairs = (await readAll(reader, 'out')).map(({ data }) => Object(data));
+  const pairs = (await readAll(reader, 'out')).map(({ data }) => unchecked<{ left: number; right: number }>(data));
   assert.is(pairs.length, 300);
   assert.equal(
-    pairs.map(({ left, right }) => (left === right ? left : `${left} with ${right}`)).sort((a, b) => a - b),
+    pairs
+      .map(({ left, right }) => (left === right ? left : `${left} with ${right}`))
+      .sort((a, b) => Number(a) - Number(b)),
     numbers,
   );
 });
@@ -120,7 +123,7 @@ t('partitions that go to another member and come back bring their state with the
   const counts = (await readAll(reader, 'out')).map(({ id }) => Number(id.split('=')[1]));
   // Ten keys, forty events of each.
   assert.equal(
-    [...counts].sort((a, b) => a - b),
+    [...counts].sort((a, b) => Number(a) - Number(b)),
     Array.from({ length: 400 }, (_, n) => Math.floor(n / 10) + 1),
   );
 });

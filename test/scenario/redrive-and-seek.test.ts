@@ -1,5 +1,6 @@
 import { NonRetryableError } from '../../core/events/results/failure.ts';
 import type { Handler } from '../../core/hooks/steps.ts';
+import { propertiesOf } from '../../core/kit/properties.ts';
 import { eventually } from '../support/eventually.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -19,7 +20,7 @@ t('a seek clears the parked events of the topic, but keeps a redriven one, which
     },
   });
   const { pipelines } = runtime;
-  const parked = (): unknown[] => pipelines.parked().map(({ letter }) => Object(letter.event).id);
+  const parked = (): unknown[] => pipelines.parked().map(({ letter }) => propertiesOf(letter.event).id);
   try {
     await runtime.publish(
       'in',

@@ -16,6 +16,7 @@ import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { typeCommand } from '../support/typed-commands.ts';
+import { unchecked } from '../support/unchecked.ts';
 
 const t = suite('scenario/registry topics');
 
@@ -148,7 +149,7 @@ t('over kafka, the live view decodes keys and values too', async () => {
       .next()
       .finally(() => leaving.abort());
     while (!leaving.signal.aborted) await produce(FRAME);
-    const { event, record } = Object((await first).value);
+    const { event, record } = unchecked<{ event: { data: unknown }; record: { key: string } }>((await first).value);
     assert.equal([record.key, event.data], ['{"item":"k","id":1}', TEA]);
   } finally {
     await host.close();

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { type Configuration, type Runtime, start } from 'threadkeeper';
 import { connectRuntime, type RemoteRuntime, RequestError, RuntimeConnectionError } from 'threadkeeper/client';
 import type { CloudEvent } from 'threadkeeper/plugin';
+import { propertiesOf } from '../../core/kit/properties.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePortRun } from '../support/free-ports.ts';
 import { testPlugin } from '../support/pipelines.ts';
@@ -147,7 +148,7 @@ t('in a stop, an accepted request is answered or closed, a later one waits, and 
   await eventually(() => first.pipelines.status().pipelines[0]?.running === 1);
   await first.pipelines.pause('visits');
   assert.equal(await Promise.all([accepted, first.stop()]), ['first', true]);
-  assert.is(Object(await delayed).reason, 'closed');
+  assert.is(propertiesOf(await delayed).reason, 'closed');
   const second = await runHere(({ type }) => ({ reply: seen.push(type) && 'second' }));
   await second.pipelines.resume('visits');
   assert.is(await later, 'second');
@@ -189,7 +190,7 @@ t('calls to a frozen process end: a request at its timeoutMs, the others at conn
   );
   await impatient.close();
   assert.instance(timedOut, RequestError);
-  assert.is(Object(timedOut).reason, 'timeout');
+  assert.is(propertiesOf(timedOut).reason, 'timeout');
   for (const error of others)
     assert.ok(error instanceof RuntimeConnectionError && error.applied === 'no', String(error));
 });
@@ -199,7 +200,7 @@ t('a request to a process that is down ends at its timeoutMs, and says that it w
   await connect();
   await runtime?.close();
   const error = await failureOf(remote.request('visits', { type: 'visit' }, { timeoutMs: 1000 }));
-  assert.equal([Object(error).code, Object(error).applied], ['UNREACHABLE', 'no']);
+  assert.equal([propertiesOf(error).code, propertiesOf(error).applied], ['UNREACHABLE', 'no']);
   await assert.rejects(remote.request('visits', { type: 'visit' }, { timeoutMs: 0 }), RangeError);
 });
 

@@ -10,6 +10,7 @@ import { dirname, join } from 'node:path';
 import { inflateRawSync } from 'node:zlib';
 import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
 import { recordToWrite } from '../../core/events/envelope/passed-record.ts';
+import { propertiesOf } from '../../core/kit/properties.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { start } from '../support/start-runtime.ts';
@@ -127,7 +128,7 @@ t('old schemas keep their ids, and are found in other spellings', async () => {
     assert.equal(await api('GET', `/subjects/${topic}-value/versions`), [1]);
   }
   const order = { type: 'record', name: 'Order', namespace: 'shop', fields: [{ name: 'item', type: 'string' }] };
-  assert.is(Object(await api('POST', '/subjects/orders-value', { schema: JSON.stringify(order) })).id, 3);
+  assert.is(propertiesOf(await api('POST', '/subjects/orders-value', { schema: JSON.stringify(order) })).id, 3);
 });
 
 t('a schema with other indexes gets its own id, although the old build would have called it the same', async () => {
@@ -135,7 +136,7 @@ t('a schema with other indexes gets its own id, although the old build would hav
   const schema = `syntax = "proto3"; message Shop {
     message Paid { int32 paid = 1; } message Refunded { int32 refunded = 1; } map<string, string> tags = 1; }`;
   const register = async (subject: string) =>
-    Object(await api('POST', `/subjects/${subject}/versions`, { schemaType: 'PROTOBUF', schema })).id;
+    propertiesOf(await api('POST', `/subjects/${subject}/versions`, { schemaType: 'PROTOBUF', schema })).id;
   assert.equal([await register('one'), await register('another')], [5, 5]);
 });
 

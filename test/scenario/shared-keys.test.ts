@@ -4,6 +4,7 @@ import { Kafka, logLevel, Partitioners } from 'kafkajs';
 import { partitionOfKey } from '../../core/events/envelope/partitioner.ts';
 import { NonRetryableError, RetryLaterError } from '../../core/events/results/failure.ts';
 import { defineHandler } from '../../core/hooks/define.ts';
+import { propertiesOf } from '../../core/kit/properties.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import { scanTopic } from '../../runtime/events/topics/consume/topic-scan.ts';
 import { eventually } from '../support/eventually.ts';
@@ -12,6 +13,7 @@ import { range } from '../support/handler-rig.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+import { unchecked } from '../support/unchecked.ts';
 
 const t = suite('scenario/shared keys', { timeoutMs: 90_000 });
 
@@ -94,14 +96,14 @@ t('both read the same committed state of every key, and observe its changes', as
   await visitAll();
   const states = await statesOf(first);
   assert.equal(await statesOf(second), states);
-  assert.equal(new Set(states.map((state) => Object(state).worker)), new Set(['first', 'second']));
+  assert.equal(new Set(states.map((state) => propertiesOf(state).worker)), new Set(['first', 'second']));
   assert.is(await first.stateOf('visits', 'nobody'), undefined);
   assert.is((await second.pipelines.keysOf('visits').states({ key: null, limit: 100 })).length, KEYS.length);
 
-  const { count } = Object(states[0]);
+  const { count } = unchecked<{ count: number }>(states[0]);
   const seen = KEYS.map((): number[] => []);
   for (const [at, key] of KEYS.entries())
-    first.stateOf$('visits', key).subscribe((state) => seen[at]?.push(Object(state).count));
+    first.stateOf$('visits', key).subscribe((state) => seen[at]?.push(Number(propertiesOf(state).count)));
   await eventually(() => seen.every(({ length }) => length === 1), PATIENCE);
   await visitAll();
   await eventually(() => seen.every(({ length }) => length === 2), PATIENCE);
@@ -115,7 +117,7 @@ t('each gets the replies to its requests, whichever of them runs the handler', a
   for (const runtime of [first, second]) {
     const replies = await Promise.all(KEYS.map((key) => runtime.request('in', visit(key), { timeoutMs: 60_000 })));
     assert.equal(replies, await statesOf(runtime));
-    assert.equal(new Set(replies.map((reply) => Object(reply).worker)), new Set(['first', 'second']));
+    assert.equal(new Set(replies.map((reply) => propertiesOf(reply).worker)), new Set(['first', 'second']));
   }
 });
 
@@ -135,7 +137,7 @@ t('what one redrives is handled once by the owner of its partition, and does not
   await visitAll();
   assert.equal(
     await statesOf(second),
-    before.map((state) => ({ ...Object(state), count: Object(state).count + 2 })),
+    before.map((state) => ({ ...propertiesOf(state), count: unchecked<{ count: number }>(state).count + 2 })),
   );
 });
 
@@ -159,7 +161,7 @@ t('a request that is repeated in the other process gets the first reply, also wi
 
 t('either sets the state of any key, and the other lists it', async () => {
   const before = await statesOf(first);
-  const after = before.map((state) => ({ ...Object(state), count: 100 }));
+  const after = before.map((state) => ({ ...propertiesOf(state), count: 100 }));
   await Promise.all(
     KEYS.map((key, at) => second.setState('visits', key, { state: after[at] }, { ifState: before[at] })),
   );
@@ -175,7 +177,7 @@ t('a cancel lasts until the partition of its event is read, also if another part
   await visitAll();
   const states = await statesOf(first);
   const [key = '', other = ''] = ['first', 'second'].map(
-    (worker) => KEYS[states.findIndex((state) => Object(state).worker === worker)],
+    (worker) => KEYS[states.findIndex((state) => propertiesOf(state).worker === worker)],
   );
   const before = await first.stateOf('visits', key);
   const topic = await (await server.eventLog()).openTopic('visits.state');
@@ -221,7 +223,7 @@ t('either cancels redriven events, whichever of them holds these', async () => {
   const events = [...KEYS, ...KEYS].map((partitionkey) => ({ type: 'busy', partitionkey }));
   await first.publish('in', events);
   await eventually(
-    () => letters().filter(({ event }) => Object(event).type === 'busy').length === events.length,
+    () => letters().filter(({ event }) => propertiesOf(event).type === 'busy').length === events.length,
     PATIENCE,
   );
   await first.pipelines.redrive({ pipeline: 'visits', filter: { type: 'busy' } });
@@ -232,7 +234,7 @@ t('either cancels redriven events, whichever of them holds these', async () => {
 
 t('a key that a producer sends to every partition takes its state along, and status counts its moves', async () => {
   const counts = () =>
-    Promise.all([first, second].map(async (one) => Object(await one.stateOf('visits', 'nomad')).count));
+    Promise.all([first, second].map(async (one) => propertiesOf(await one.stateOf('visits', 'nomad')).count));
   assert.is(total('splitKeys'), 0);
   for (const partition of [0, 1, 2, 3]) {
     await sendTo(partition, 'nomad');

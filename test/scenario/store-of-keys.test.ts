@@ -13,6 +13,7 @@ import { filesWith } from '../support/marked-files.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+import { unchecked } from '../support/unchecked.ts';
 
 const t = suite('scenario/store of keys');
 const directory = makeTemporaryDirectory('store-of-keys');
@@ -37,7 +38,11 @@ const handler = defineHandler<undefined, readonly string[]>({
   name: 'notes',
   state: true,
   create: () => ({
-    handle: ({ type, data }, { state = [] }) => ({ state: [...state, type], reply: state, timers: Object(data) }),
+    handle: ({ type, data }, { state = [] }) => ({
+      state: [...state, type],
+      reply: state,
+      timers: unchecked(data ?? {}),
+    }),
     onTimer: ({ name }, { state = [] }) => ({ state: [...state, name] }),
   }),
 });
@@ -93,7 +98,7 @@ t('timers and delayed events take effect after a change to a topic that lacks th
   const again = await restart('changed', { topic: 'other', partitions: 3 });
   await eventually(() => again.pipelines.status().pipelines.every(({ stored, timers }) => stored + timers === 0));
   for (const state of await sendAll(again, 'other', 'last'))
-    assert.equal([...Object(state)].sort(), ['delayed', 'due', 'first']);
+    assert.equal([...unchecked<string[]>(state)].sort(), ['delayed', 'due', 'first']);
   assert.is(lines.filter((line) => line.includes('partition')).join(), '');
 });
 

@@ -7,6 +7,7 @@
 import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
 import { NonRetryableError } from '../../core/events/results/failure.ts';
 import type { Clock, Handler, Handling } from '../../core/hooks/steps.ts';
+import { propertiesOf } from '../../core/kit/properties.ts';
 import { seededChance } from '../../runtime/app/testing/seeded-chance.ts';
 import { PathRig } from '../support/path-rig.ts';
 import { seedsToPlay } from '../support/seeds.ts';
@@ -133,7 +134,7 @@ class World {
         return { handled: true, state: { ...state, seen: [...state.seen, event.id] } };
       },
       onTimer: async ({ key, atMs, data }, handling) => {
-        const { id, kind } = Object(data);
+        const { id, kind } = propertiesOf(data);
         const { seen, armedBy } = handling.state ?? { seen: [], armedBy: null };
         const isMissing = (one: Sent): boolean =>
           one.key === key && one.atMs < atMs && keepsOrder(one) && !this.#dropped.has(one.id) && !seen.includes(one.id);
@@ -280,7 +281,7 @@ class World {
   }
 
   get #isKillerSetAside(): boolean {
-    return this.#rig.pipelines.deadLetters('p').some(({ event }) => Object(event).type === 'killer');
+    return this.#rig.pipelines.deadLetters('p').some(({ event }) => propertiesOf(event).type === 'killer');
   }
 
   async #setPaused(isPaused: boolean): Promise<void> {
@@ -300,7 +301,9 @@ class World {
   async #checkEnd(): Promise<void> {
     const rig = this.#rig;
     const { letters } = await rig.during(rig.pipelines.redrive({ pipeline: 'p', dryRun: true, shownMax: 1000 }));
-    const blamed = letters.filter(({ cause }) => !/: bad$/.test(cause.message)).map(({ event }) => Object(event).type);
+    const blamed = letters
+      .filter(({ cause }) => !/: bad$/.test(cause.message))
+      .map(({ event }) => propertiesOf(event).type);
     this.#check(
       blamed.join() === (this.#isKillerErased ? '' : 'killer'),
       `E87: these were blamed for the crashes: ${blamed}`,

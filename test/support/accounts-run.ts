@@ -6,6 +6,7 @@
 
 import type { CloudEvent, EventInit } from '../../core/events/envelope/envelope.ts';
 import { NonRetryableError } from '../../core/events/results/failure.ts';
+import { propertiesOf } from '../../core/kit/properties.ts';
 import { type Runtime, start } from '../../runtime/app/index.ts';
 import { seededChance } from '../../runtime/app/testing/seeded-chance.ts';
 import { eventually } from './eventually.ts';
@@ -30,7 +31,7 @@ const START_MS = Date.UTC(2020, 0, 1);
 const SIDES = { left: { part: 'type', is: 'order' }, right: { part: 'type', is: 'payment' } };
 const PICKY = {
   use: ({ data }: CloudEvent): undefined => {
-    if (Object(data).amount === 'bad') throw new NonRetryableError('a bad amount');
+    if (propertiesOf(data).amount === 'bad') throw new NonRetryableError('a bad amount');
   },
 };
 

@@ -1,6 +1,7 @@
 /** examples/shop, or another example project, as a new user has it: copied out of the checkout, and installed with this build. */
 
 import assert from 'node:assert';
+import { propertiesOf } from '../../core/kit/properties.ts';
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync } from 'node:fs';
@@ -22,7 +23,7 @@ export function makeShop(example = 'shop') {
 
   async function run(command: string, ...args: readonly string[]): Promise<string> {
     const { stdout } = await promisify(execFile)(command, args, { cwd: project, env }).catch((error: unknown) => {
-      throw new Error(`${error}\n${Object(error).stdout}`);
+      throw new Error(`${error}\n${propertiesOf(error).stdout}`);
     });
     return stdout;
   }

@@ -1,6 +1,8 @@
 /** Files that the first test which needs them makes for all others, since each of them would cost a server's start. */
+
 import { linkSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { setTimeout as delay } from 'node:timers/promises';
+import { propertiesOf } from '../../core/kit/properties.ts';
 
 const LOOK_AGAIN_MS = 50;
 
@@ -41,6 +43,6 @@ function removeIfAbandoned(claim: string): void {
     process.kill(Number(readFileSync(claim, 'utf8')), 0);
   } catch (error) {
     // Without a claim there is nothing to remove: the next one may be there by now.
-    if (Object(error).code === 'ESRCH') rmSync(claim, { force: true });
+    if (propertiesOf(error).code === 'ESRCH') rmSync(claim, { force: true });
   }
 }

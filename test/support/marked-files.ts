@@ -5,6 +5,7 @@ import { join, relative } from 'node:path';
 import { BATCH_HEADER_SIZE, readBatchHeader } from '../../core/events/batch-bytes/batch-header.ts';
 import { decodeJournal } from '../../core/events/log/journal-record.ts';
 import { UNPACKED_BYTES_MAX } from '../../core/events/records/record-view.ts';
+import { propertiesOf } from '../../core/kit/properties.ts';
 import { decompress } from '../../runtime/events/storage/records/batch-compression.ts';
 
 /** The paths, relative to the directory. It may be in use. */
@@ -45,7 +46,7 @@ function unlessGone<Result>(read: () => Result): Result | null {
   try {
     return read();
   } catch (error) {
-    if (Object(error).code === 'ENOENT') return null;
+    if (propertiesOf(error).code === 'ENOENT') return null;
     throw error;
   }
 }

@@ -1,4 +1,6 @@
 /** Standard Schemas for tests of typed topics. */
+
+import { propertiesOf } from '../../core/kit/properties.ts';
 import type { StandardResult, StandardSchema } from '../../core/kit/standard-schema.ts';
 
 export interface Payment {
@@ -8,7 +10,7 @@ export interface Payment {
 
 /** Turns cents into euros, so a test sees whether it ran, and that it never ran on its own output. */
 function validate(value: unknown): StandardResult<{ readonly euros: number }> {
-  const { cents } = Object(value);
+  const { cents } = propertiesOf(value);
   if (typeof cents === 'number') return { value: { euros: cents / 100 } };
   return { issues: [{ message: 'expected a number', path: [{ key: 'cents' }] }] };
 }

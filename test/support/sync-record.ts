@@ -8,6 +8,7 @@
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
+import { propertiesOf } from '../../core/kit/properties.ts';
 
 interface Name {
   readonly name: string;
@@ -86,7 +87,7 @@ function namesIn(folder: string): readonly Name[] {
     });
   } catch (error) {
     // Another thread has renamed or removed one meanwhile.
-    if (Reflect.get(Object(error), 'code') === 'ENOENT') return namesIn(folder);
+    if (propertiesOf(error).code === 'ENOENT') return namesIn(folder);
     throw error;
   }
 }

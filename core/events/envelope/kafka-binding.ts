@@ -10,6 +10,7 @@
  */
 
 import { parseJson } from '../../kit/json-text.ts';
+import { propertiesOf } from '../../kit/properties.ts';
 import { encodingOf, utf8In } from '../../kit/saved-text.ts';
 import { type CloudEvent, parseEvent, withoutNulls } from './envelope.ts';
 
@@ -134,7 +135,7 @@ export function recordValue({ data, data_base64: base64 }: CloudEvent, kind: Dat
 function readStructured({ value, headers }: KafkaRecord): { readonly event: CloudEvent; readonly text: string } | null {
   try {
     const text = value === null ? '' : (textOfKind(value, 'json', headers.get(CONTENT_TYPE)?.toString()) ?? '');
-    return { event: parseEvent(withoutNulls(Object(parseJson(text)))), text };
+    return { event: parseEvent(withoutNulls(propertiesOf(parseJson(text)))), text };
   } catch {
     return null;
   }

@@ -5,6 +5,7 @@
  * offsets get new versions, and a later commit by the previous member fails its version check: it is fenced.
  */
 
+import { propertiesOf } from '../../kit/properties.ts';
 import { EventZnodeError, type JsonFields, jsonBytes, parseJsonZnode, wholeNumber } from '../topics/json-znode.ts';
 import type { Assignment } from './assignment.ts';
 import type { GroupPosition, OffsetRange } from './offset-tracker.ts';
@@ -82,7 +83,7 @@ export function parseOffset(path: string, data: Uint8Array): CommittedOffset {
     member: typeof fields.member === 'string' ? fields.member : '',
     ahead: ranges(path, fields.ahead ?? []),
     ...(fields.seek === undefined ? {} : { seek: wholeNumber(path, fields, 'seek') }),
-    ...(fields.client === undefined ? {} : { client: clientNote(path, Object(fields.client)) }),
+    ...(fields.client === undefined ? {} : { client: clientNote(path, propertiesOf(fields.client)) }),
   };
 }
 

@@ -8,6 +8,7 @@
  * From `closing` on, a process whose configuration names the old side holds its pipelines. All moves are in one znode.
  */
 
+import { propertiesOf } from '../../kit/properties.ts';
 import { EventZnodeError, jsonBytes, parseJsonZnode } from '../topics/json-znode.ts';
 
 export const MOVES_PATH = '/threadkeeper/moves';
@@ -96,7 +97,7 @@ export function parseMoves(data: Uint8Array): TopicMoves {
   const entries = data.length === 0 ? [] : Object.entries(parseJsonZnode(MOVES_PATH, data));
   return new Map(
     entries.map(([topic, value]) => {
-      const { address, name, ...fields } = Object(value);
+      const { address, name, ...fields } = propertiesOf(value);
       const to = SIDES.find((side) => side === fields.to);
       const step = STEPS.find((one) => one === fields.step);
       if (to === undefined || step === undefined || typeof address !== 'string' || typeof name !== 'string')

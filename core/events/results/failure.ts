@@ -6,6 +6,7 @@
  */
 
 import { isError } from '../../kit/errors.ts';
+import { propertiesOf } from '../../kit/properties.ts';
 
 /**
  * Throw this from a handler if the event can never succeed. The pipeline skips retries and applies its poison policy.
@@ -76,7 +77,7 @@ export interface Failure {
 const RETRY_AFTER_MS_MAX = 3_600_000;
 
 export function failureOf(error: unknown): Failure {
-  const facts: Readonly<Record<string, unknown>> = Object(error);
+  const facts = propertiesOf(error);
   const { retryAfterMs } = facts;
   return {
     message: messageOf(error),

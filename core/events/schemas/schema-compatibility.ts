@@ -12,6 +12,7 @@
  * Source: JSON Schema, draft-04 to 2020-12, as ajv applies it; the names are those of Confluent's Schema Registry.
  */
 
+import { propertiesOf } from '../../kit/properties.ts';
 import {
   asSchema,
   documentOf,
@@ -309,14 +310,15 @@ function alternativeRefusals(reader: Keywords, place: SchemaLocation, comparison
 function objectRefusals(reader: Keywords, place: SchemaLocation, comparison: Comparison): readonly string[] {
   const { facts, at } = place;
   const isRequired = (name: unknown) => [...facts].some(({ required }) => asList(required).includes(name));
-  const hasDefault = (name: unknown) => Object(reader.properties)[String(name)]?.default !== undefined;
+  const hasDefault = (name: unknown) =>
+    propertiesOf(propertiesOf(reader.properties)[String(name)]).default !== undefined;
   const missing = asList(reader.required)
     .filter((name) => !isRequired(name) && !hasDefault(name))
     .map((name) => `${at}.${String(name)} is required now, and may be missing`);
   if (!OBJECT_KEYWORDS.some((name) => name !== 'required' && reader[name] !== undefined)) return missing;
   const inner = (name: string) => ({ at: `${at}.${name}`, depth: place.depth + 1 });
-  const named = new Set([reader, ...facts].flatMap(({ properties }) => Object.keys(Object(properties))));
-  const patterns = Object.keys(Object(reader.patternProperties));
+  const named = new Set([reader, ...facts].flatMap(({ properties }) => Object.keys(propertiesOf(properties))));
+  const patterns = Object.keys(propertiesOf(reader.patternProperties));
   return [
     ...missing,
     ...[...named].flatMap((name) => {
@@ -327,7 +329,7 @@ function objectRefusals(reader: Keywords, place: SchemaLocation, comparison: Com
     // All other names: by the patterns that both schemas have, and by the rule for the remaining names.
     ...patterns.flatMap((pattern) => {
       const writes = [...facts].flatMap((fact) => schemasOfPattern(fact, pattern));
-      return compare(asSchema(Object(reader.patternProperties)[pattern]), writes, inner(pattern), comparison);
+      return compare(asSchema(propertiesOf(reader.patternProperties)[pattern]), writes, inner(pattern), comparison);
     }),
     ...compare(
       asSchema(reader.additionalProperties),
@@ -343,9 +345,9 @@ function schemasOfProperty(
   { properties, patternProperties, additionalProperties }: Keywords,
   name: string,
 ): readonly JsonSchema[] | null {
-  const own = Object.hasOwn(Object(properties), name) ? [asSchema(Object(properties)[name])] : [];
+  const own = Object.hasOwn(propertiesOf(properties), name) ? [asSchema(propertiesOf(properties)[name])] : [];
   try {
-    const matching = Object.entries(Object(patternProperties))
+    const matching = Object.entries(propertiesOf(patternProperties))
       .filter(([pattern]) => patternOf(pattern).test(name))
       .map(([, schema]) => asSchema(schema));
     const all = [...own, ...matching];
@@ -361,7 +363,9 @@ function schemasOfPattern(
   pattern: string,
 ): readonly JsonSchema[] {
   if (patternProperties === undefined) return [asSchema(additionalProperties)];
-  return Object.hasOwn(Object(patternProperties), pattern) ? [asSchema(Object(patternProperties)[pattern])] : [];
+  return Object.hasOwn(propertiesOf(patternProperties), pattern)
+    ? [asSchema(propertiesOf(patternProperties)[pattern])]
+    : [];
 }
 
 /** Schemas that apply to names that match none of the patterns and are not listed. */
@@ -369,7 +373,7 @@ function schemasOfOthers(
   { patternProperties, additionalProperties }: Keywords,
   patterns: readonly string[],
 ): readonly JsonSchema[] {
-  const isLeftOver = Object.keys(Object(patternProperties)).every((pattern) => patterns.includes(pattern));
+  const isLeftOver = Object.keys(propertiesOf(patternProperties)).every((pattern) => patterns.includes(pattern));
   return isLeftOver ? [asSchema(additionalProperties)] : [];
 }
 

@@ -3,6 +3,8 @@
  * can be compared, and resolves its references.
  */
 
+import { propertiesOf } from '../../kit/properties.ts';
+
 export type JsonSchema = boolean | Keywords;
 export type Keywords = { readonly [keyword: string]: unknown };
 export type SchemaDraft = 'draft-04' | 'draft-06' | 'draft-07' | '2019-09' | '2020-12';
@@ -77,7 +79,7 @@ export function documentOf(root: JsonSchema): SchemaDocument {
 /** Whether anything below the root has an identifier. */
 function hasIds(root: unknown, name: string): boolean {
   const seen = new Set<unknown>();
-  const waiting: unknown[] = Object.values(Object(root));
+  const waiting: unknown[] = Object.values(propertiesOf(root));
   for (let value = waiting.pop(); value !== undefined; value = waiting.pop()) {
     if (typeof value !== 'object' || value === null || seen.has(value)) continue;
     if (isKeywords(value) && typeof value[name] === 'string') return true;
@@ -108,8 +110,8 @@ function withoutUnevaluated(keywords: Keywords, document: SchemaDocument): Keywo
     for (const inner of [target, ...schemasIn(part.allOf)]) if (isKeywords(inner)) parts.add(inner);
   }
   const evaluated = (name: string): Keywords => {
-    const names = [...parts].flatMap((part) => Object.keys(Object(part[name])));
-    const all = { ...Object.fromEntries(names.map((one) => [one, true])), ...Object(own[name]) };
+    const names = [...parts].flatMap((part) => Object.keys(propertiesOf(part[name])));
+    const all = { ...Object.fromEntries(names.map((one) => [one, true])), ...propertiesOf(own[name]) };
     return names.length === 0 ? {} : { [name]: all };
   };
   return {

@@ -5,6 +5,7 @@
  * Uses only what a fact says explicitly, so every answer holds whatever else the schemas contain.
  */
 
+import { propertiesOf } from '../../kit/properties.ts';
 import { isKeywords, type Keywords } from './schema-document.ts';
 
 /** Schema objects with the keywords of 2020-12; a value has to satisfy all of them. */
@@ -81,10 +82,10 @@ export function areApart(one: SchemaConstraints, other: SchemaConstraints): bool
 
 function factsOfProperty(facts: SchemaConstraints, name: string): SchemaConstraints {
   const schemas = [...facts].flatMap(({ properties }) =>
-    Object.hasOwn(Object(properties), name) ? [Object(properties)[name]] : [],
+    Object.hasOwn(propertiesOf(properties), name) ? [propertiesOf(properties)[name]] : [],
   );
   // In old drafts, keywords next to a reference are ignored.
-  return new Set(schemas.filter((schema) => isKeywords(schema) && schema.$ref === undefined));
+  return new Set(schemas.filter(isKeywords).filter((schema) => schema.$ref === undefined));
 }
 
 function valueLists(facts: SchemaConstraints): readonly (readonly unknown[])[] {

@@ -3,6 +3,7 @@
  * the copied events visible, so an interrupted copy continues at the right event.
  */
 
+import { propertiesOf } from '../../kit/properties.ts';
 import { EventZnodeError, jsonBytes, parseJsonZnode, wholeNumber } from './json-znode.ts';
 
 export interface CopiedPartition {
@@ -30,11 +31,9 @@ export function parseCopied(path: string, data: Uint8Array): CopiedFrom {
   }
   return {
     source,
-    partitions: partitions
-      .map((one: unknown) => Object(one))
-      .map((one) => ({
-        next: wholeNumber(path, one, 'next'),
-        end: wholeNumber(path, one, 'end'),
-      })),
+    partitions: partitions.map(propertiesOf).map((one) => ({
+      next: wholeNumber(path, one, 'next'),
+      end: wholeNumber(path, one, 'end'),
+    })),
   };
 }

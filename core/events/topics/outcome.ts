@@ -6,6 +6,7 @@
  * another epoch was not committed, and never will be.
  */
 
+import { propertiesOf } from '../../kit/properties.ts';
 import { EventZnodeError, jsonBytes, parseJsonZnode, wholeNumber } from './json-znode.ts';
 
 export interface TopicPartition {
@@ -32,9 +33,9 @@ export function encodeOutcome({ epoch, partitions }: TransactionOutcome): Uint8A
 export function parseOutcome(path: string, data: Uint8Array): TransactionOutcome {
   const fields = parseJsonZnode(path, data);
   const epoch = fields.epoch === -1 ? -1 : wholeNumber(path, fields, 'epoch');
-  const partitions = Object.entries(Object(fields.partitions)).flatMap(([topic, numbers]) => {
+  const partitions = Object.entries(propertiesOf(fields.partitions)).flatMap(([topic, numbers]) => {
     if (!Array.isArray(numbers)) throw new EventZnodeError(path, `partitions.${topic} is not a list`);
-    return numbers.map((_, index) => ({ topic, partition: wholeNumber(path, Object(numbers), String(index)) }));
+    return numbers.map((_, index) => ({ topic, partition: wholeNumber(path, propertiesOf(numbers), String(index)) }));
   });
   return { epoch, partitions };
 }

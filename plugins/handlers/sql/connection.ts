@@ -174,7 +174,7 @@ export function isAway(error: unknown): boolean {
 }
 
 function propertyOf(error: unknown, name: string): string {
-  return String(Reflect.get(Object(error), name) ?? '');
+  return String((error as Record<string, unknown> | null)?.[name] ?? '');
 }
 
 export function reasonOf(error: unknown): string {

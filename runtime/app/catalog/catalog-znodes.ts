@@ -17,6 +17,7 @@ import { jsonBytes, parseJsonZnode } from '../../../core/events/topics/json-znod
 import { type Report, readSetting } from '../../../core/kit/config-problems.ts';
 import { ConfigError } from '../../../core/kit/errors.ts';
 import { flag, list, number, object, optional, text } from '../../../core/kit/fields.ts';
+import { propertiesOf } from '../../../core/kit/properties.ts';
 import type { EventZnodes } from '../../events/shared/event-znodes.ts';
 import { HISTORY_PATH } from '../live-config/config-history.ts';
 
@@ -112,7 +113,7 @@ export function pipelinesIn(data: Uint8Array | undefined): readonly WantedPipeli
   const at = (value: unknown, ...path: readonly string[]): unknown => path.reduce(fieldOf, value);
   let written: readonly unknown[];
   try {
-    written = Object.values(Object(at(JSON.parse(Buffer.from(data ?? []).toString()), 'config', 'pipelines')));
+    written = Object.values(propertiesOf(at(JSON.parse(Buffer.from(data ?? []).toString()), 'config', 'pipelines')));
   } catch {
     return [];
   }

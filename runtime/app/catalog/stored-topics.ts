@@ -96,7 +96,7 @@ export class StoredTopics {
     const recipe = loader.hooks.propagator.recipeOf('kafka');
     invariant(recipe !== null, 'kafka is a built-in propagator', {});
     const checked = await checkOptions(recipe, step.options, { origin: 'configuration', key: 'propagator.options' });
-    const options = { ...Object(checked), create: false };
+    const options = { ...(checked as ConstructorParameters<typeof KafkaClients>[0]), create: false };
     const { KafkaClients } = await (await import('../../events/move/kafka-topic.ts')).loadKafkaClient();
     const admin = new KafkaClients(options, directory).admin();
     let propagator: Propagator | undefined;

@@ -6,7 +6,6 @@
  */
 
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { SerialQueue } from '../../kit/serial-queue.ts';
 import type { Delivery } from '../../../core/events/contracts.ts';
 import { type CloudEvent, keyOf } from '../../../core/events/envelope/envelope.ts';
 import { Partitioner, partitionOfKey, partitionWantedBy } from '../../../core/events/envelope/partitioner.ts';
@@ -19,6 +18,7 @@ import type { Repeat } from '../../client/requests/exactly-once.ts';
 import { commitOnce, parentsOf } from '../../events/shared/znodes.ts';
 import type { SegmentSettings } from '../../events/storage/partition/segment-settings.ts';
 import { type RetryTime, retry } from '../../kit/retry.ts';
+import { SerialQueue } from '../../kit/serial-queue.ts';
 import type { MapZnodes } from './map-znodes.ts';
 import type { PartitionCleanup } from './model-cleanup.ts';
 

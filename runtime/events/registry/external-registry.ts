@@ -3,6 +3,7 @@
 import { RegistryError } from '../../../core/events/registry/registry-error.ts';
 import { fieldsOf } from '../../../core/events/registry/registry-input.ts';
 import { messageOf } from '../../../core/kit/errors.ts';
+import { propertiesOf } from '../../../core/kit/properties.ts';
 import { withAnySignal } from '../../kit/shared-abort.ts';
 import type { RegistryApi } from './registry-api.ts';
 
@@ -35,7 +36,9 @@ export function externalApi(address: string, signal: AbortSignal): RegistryApi {
       return { status: response.status, json: await jsonIn(response) };
     }).catch((error: unknown) => {
       const cause = error instanceof Error && error.cause !== undefined ? error.cause : error;
-      throw new Error(`the schema registry at ${base} cannot be reached: ${messageOf(cause) || Object(cause).code}`);
+      throw new Error(
+        `the schema registry at ${base} cannot be reached: ${messageOf(cause) || propertiesOf(cause).code}`,
+      );
     });
     if (status < 300 && json !== undefined) return json;
     const { error_code: code, message = `HTTP status ${status} without a response of a schema registry` } =

@@ -1,5 +1,7 @@
 /** What the JavaScript programs of this folder share: a JSON line for each case, and patience. */
+
 import { setTimeout as pause } from 'node:timers/promises';
+import { propertiesOf } from '../../../core/kit/properties.ts';
 
 export const TIME = 1_700_000_000_000;
 export const PATIENCE_MS = 60_000;
@@ -26,7 +28,7 @@ export async function errorOf(attempt: Promise<unknown>): Promise<string> {
 
 /** Clients wrap what the server said, some in several layers. */
 function nameOf(error: unknown): string {
-  const { type, apiId, errors, cause } = Object(error);
+  const { type, apiId, errors, cause } = propertiesOf(error);
   if (typeof type === 'string') return type;
   if (typeof apiId === 'string') return apiId;
   if (Array.isArray(errors) && errors.length > 0) return nameOf(errors[0]);

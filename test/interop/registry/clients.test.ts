@@ -10,6 +10,7 @@ import { promisify } from 'node:util';
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import { type Runtime, start } from '../../../runtime/app/index.ts';
 import { assert, suite } from '../../support/suite.ts';
+import { unchecked } from '../../support/unchecked.ts';
 import { CLIENTS, confluentClient, exchange, FORMATS, kafkajsClient, type Task } from './node-clients.ts';
 
 const t = suite('interop/registry/clients');
@@ -53,7 +54,7 @@ t.before(async () => {
   assert.ok(existsSync(CLIENTS), 'the clients are missing: run test/interop/kafka/install-clients');
   const propagator = { use: 'log', options: { partitions: 1 } };
   const answer = (topic: string) => (event: CloudEvent) => {
-    const { item, id, note } = Object(event.data);
+    const { item, id, note } = unchecked<{ item: string; id: unknown; note?: string }>(event.data);
     const data = { item: item.toUpperCase(), id, note: note || 'none' };
     return { events: [{ topic: `${topic}-answers`, event: { type: 'answer', data } }] };
   };

@@ -21,7 +21,7 @@ export const contract: HandlerDefinition<undefined, unknown> = {
     let closing = 'in order';
     return {
       async handle({ type, data }, { attempt, signal }) {
-        const order = Object(data);
+        const order = (data ?? {}) as { lines: [{ cents: number }] };
         log.info(`${type} ${attempt} ${order.lines?.[0].cents ?? ''}`.trim());
         if (type === 'change') order.lines[0].cents *= 100;
         if (type === 'change') throw new Error('the bank is busy');

@@ -26,7 +26,7 @@ export default defineHandler({
     ];
     return {
       handle({ data, partitionkey: key = '' }, { state = 0 }) {
-        const { id, does }: LifeEvent = Object(data);
+        const { id, does } = (data ?? {}) as LifeEvent;
         const count = Number(state) + 1;
         const timers = does === 'remind' ? { [id]: { afterMs: 300 } } : {};
         return { state: does === 'clear' ? null : count, timers, events: line({ key, id, does, count }) };

@@ -19,7 +19,10 @@ export default defineHandler<undefined, number>({
       await misbehave(type, signal);
       return { state: state + 1, timers: { [`reply ${state}`]: { afterMs: 20, data: [replyLater(), state + 1] } } };
     },
-    onTimer: ({ data }) => ({ replies: [{ to: Object(data)[0], reply: Object(data)[1] }] }),
+    onTimer: ({ data }) => {
+      const [to, reply] = data as [string, string];
+      return { replies: [{ to, reply }] };
+    },
     async onFailure({ event, error }, { signal }) {
       await misbehave(event?.data, signal, ' again');
       return { handled: true, reply: error.message };

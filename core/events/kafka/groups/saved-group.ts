@@ -3,6 +3,7 @@
  * that wait and deadlines are not kept: every member gets a whole session timeout to come back. A group without members keeps its type.
  */
 
+import { propertiesOf } from '../../../kit/properties.ts';
 import { EventZnodeError, parseJsonZnode } from '../../topics/json-znode.ts';
 import type { AssignorName } from './assignors.ts';
 import type { TopicPartition } from './topic-partition.ts';
@@ -69,7 +70,7 @@ export function parseSavedGroup(path: string, data: Uint8Array): SavedGroup {
     (type === 'classic' || type === 'consumer') &&
     hasShape(fields, { generation: 'number', protocolType: 'string' }) &&
     Array.isArray(members) &&
-    members.every((member) => hasShape(Object(member), MEMBER_SHAPES[type]));
+    members.every((member) => hasShape(propertiesOf(member), MEMBER_SHAPES[type]));
   if (!isGroup) throw new EventZnodeError(path, 'it does not describe the members of a group');
   return fields as unknown as SavedGroup;
 }

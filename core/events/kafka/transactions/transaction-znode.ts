@@ -3,6 +3,7 @@
  * of its producer. Kafka allows any text as an id, so the name of the znode is encoded as in a URL.
  */
 
+import { propertiesOf } from '../../../kit/properties.ts';
 import { EventZnodeError, type JsonFields, jsonBytes, parseJsonZnode, wholeNumber } from '../../topics/json-znode.ts';
 import {
   type PendingOffset,
@@ -57,10 +58,10 @@ export function parseTransactionalProducer(path: string, data: Uint8Array): Tran
     partitions: new Map(
       Object.entries(objectIn(path, fields, 'partitions')).map(([topic, indexes]) => [
         topic,
-        listIn(path, { [topic]: indexes }, topic).map((_, at) => wholeNumber(path, Object(indexes), String(at))),
+        listIn(path, { [topic]: indexes }, topic).map((_, at) => wholeNumber(path, propertiesOf(indexes), String(at))),
       ]),
     ),
-    offsets: listIn(path, fields, 'offsets').map((offset) => offsetIn(path, Object(offset))),
+    offsets: listIn(path, fields, 'offsets').map((offset) => offsetIn(path, propertiesOf(offset))),
     startedMs: wholeNumber(path, fields, 'startedMs', -1),
     changedMs: wholeNumber(path, fields, 'changedMs'),
   };

@@ -15,7 +15,6 @@
  */
 
 import type { DeadLetter, Delivery, EmittedEvent, ZnodeEffect } from '../../../../core/events/contracts.ts';
-import { SerialQueues } from '../../../kit/serial-queue.ts';
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import { type Reply, replyEvent } from '../../../../core/events/results/reply.ts';
@@ -24,6 +23,7 @@ import type { StoreRecord } from '../../../../core/events/state/record-format.ts
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { Fifo } from '../../../../core/kit/fifo.ts';
 import { pauseAfter } from '../../../kit/retry.ts';
+import { SerialQueues } from '../../../kit/serial-queue.ts';
 import { CauseLog } from '../../shared/pipeline-log.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { DeadLetters } from '../dead-letters/dead-letters.ts';

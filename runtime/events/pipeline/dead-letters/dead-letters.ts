@@ -15,6 +15,7 @@ import { deadLetterEvent } from '../../../../core/events/results/dead-letter.ts'
 import type { Failure } from '../../../../core/events/results/failure.ts';
 import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { CauseLog } from '../../shared/pipeline-log.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { TopicEvents } from '../effects/transaction.ts';
@@ -161,7 +162,7 @@ export class DeadLetters {
 
   /** Forgets the dead letters of these keys. */
   erase(keys: ReadonlySet<unknown>): void {
-    this.#letters = this.#letters.filter(({ event }) => !keys.has(Object(event).partitionkey));
+    this.#letters = this.#letters.filter(({ event }) => !keys.has(propertiesOf(event).partitionkey));
   }
 
   /** Removes dead letters that were redriven. They may be copies from the topic. */
@@ -174,7 +175,7 @@ export class DeadLetters {
 }
 
 function identityOf({ partition, offset, time, event, cause }: DeadLetter): string {
-  return `${partition}/${offset}/${time}/${Object(event).id}/${cause.message}`;
+  return `${partition}/${offset}/${time}/${propertiesOf(event).id}/${cause.message}`;
 }
 
 interface LetterFacts {

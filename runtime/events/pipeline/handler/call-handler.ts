@@ -32,6 +32,7 @@ import type { Clock, Handler, Handling, Timer } from '../../../../core/hooks/ste
 import { andThen, type Maybe } from '../../../../core/hooks/topic-definition.ts';
 import { withTopicNames } from '../../../../core/hooks/typed-handler.ts';
 import { merged } from '../../../../core/kit/merged.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { StandardResult, StandardSchema } from '../../../../core/kit/standard-schema.ts';
 import { causeOf, deriveId, withDerivedIds } from './causes.ts';
 
@@ -208,13 +209,13 @@ function callMethod(handler: Handler, handling: Call, timer: Timer | null): unkn
 }
 
 function withVerdict(checked: CheckedResult, { lastFailure }: Call, returned: unknown): CheckedResult {
-  return lastFailure === undefined ? checked : { ...checked, isHandled: Object(returned).handled === true };
+  return lastFailure === undefined ? checked : { ...checked, isHandled: propertiesOf(returned).handled === true };
 }
 
 /** A timer that becomes a dead letter stays in its key's record, for a redrive. */
 function recordAfter(before: KeyRecord, timer: KeyTimer | null, { lastFailure }: Call, returned: unknown): KeyRecord {
   if (timer === null) return before;
-  const isDead = lastFailure?.fate === 'dead-letter' && Object(returned).handled !== true;
+  const isDead = lastFailure?.fate === 'dead-letter' && propertiesOf(returned).handled !== true;
   return withoutTimer(before, timer, isDead ? 'dead' : 'gone');
 }
 
@@ -237,7 +238,7 @@ function callWithState(
     const own = Object.assign(handling, { state });
     const value = callMethod(handler, own, timer === null ? null : merged(timer, { key, data: timer.data }));
     return whenReturned(value, (returned) => {
-      const keepsState = Object(returned).state === undefined;
+      const keepsState = propertiesOf(returned).state === undefined;
       // Parsed again: what the handler has done to its copy must not reach the record.
       const kept = keepsState && typeof before.state === 'object' ? parseKeyRecord(text) : before;
       const called = {

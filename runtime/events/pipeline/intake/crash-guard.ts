@@ -6,7 +6,6 @@
  */
 
 import type { Failure } from '../../../../core/events/results/failure.ts';
-import { SerialQueue } from '../../../kit/serial-queue.ts';
 import {
   type Crashes,
   crashesOf,
@@ -22,6 +21,7 @@ import type { PendingEvent } from '../../../../core/events/scheduling/pending-ev
 import type { Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
 import { timerIn } from '../../../../core/events/state/key-record.ts';
 import type { PartitionOffsets } from '../../../../core/hooks/steps.ts';
+import { SerialQueue } from '../../../kit/serial-queue.ts';
 import { type Seams, systemTimer } from '../../shared/seams.ts';
 import { updateJson, type Znodes } from '../../shared/znodes.ts';
 import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
@@ -267,11 +267,12 @@ export class CrashGuard {
   async #update(change: (records: Records) => unknown): Promise<void> {
     const { znodes, path, seams, signal } = this.#options;
     const changed = (value: unknown): Records => {
-      const records: Records = { ...Object(value) };
+      const records: Records = { ...(value as Records | null) };
       change(records);
       return records;
     };
-    await this.#writes.run(() => updateJson({ znodes, path, time: seams, signal }, changed))
+    await this.#writes
+      .run(() => updateJson({ znodes, path, time: seams, signal }, changed))
       .catch((error: unknown) => {
         if (!signal.aborted) seams.log.warn(`cannot record its start in ${path}: ${String(error)}`);
       });

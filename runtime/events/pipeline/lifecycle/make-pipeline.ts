@@ -151,7 +151,7 @@ export function joinGroup(checked: CheckedPipeline, topic: Topic, shared: Pipeli
   const { name, storedName: pipeline } = checked.config;
   if (!isReader(checked.config)) return null;
   const services = logsFor(name, shared);
-  const { znodes, seams, watch, sharing, soloRuns: soloRuns } = services;
+  const { znodes, seams, watch, sharing, soloRuns } = services;
   const subscription = topic.propagator.subscribe(pipeline);
   const onRedrives = (listener: () => void): (() => void) => {
     if (watch === null) return () => {};

@@ -4,11 +4,11 @@
  */
 
 import { type CloudEvent, EventFormatError, type EventInit } from '../../../../core/events/envelope/envelope.ts';
-import { SerialQueue } from '../../../kit/serial-queue.ts';
 import { RequestError, type RequestOptions } from '../../../../core/events/results/reply.ts';
 import type { BrokerGroups, EventLogAccess } from '../../../../core/hooks/steps.ts';
 import type { TreeAccess, WatchZnode } from '../../../../core/hooks/tree-access.ts';
 import { merged } from '../../../../core/kit/merged.ts';
+import { SerialQueue } from '../../../kit/serial-queue.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { momentOf, type Seams } from '../../shared/seams.ts';
 import type { Znodes } from '../../shared/znodes.ts';

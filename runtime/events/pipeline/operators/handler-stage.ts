@@ -12,6 +12,7 @@ import type { DeadLetter, Delivery } from '../../../../core/events/contracts.ts'
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { RepliedResult } from '../../../../core/events/results/reply.ts';
 import { Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { momentOf, type Seams } from '../../shared/seams.ts';
 import { type Commit, lettersOf } from '../commit/commit.ts';
 import type { HandlerConfig } from '../config/pipeline-config.ts';
@@ -155,7 +156,7 @@ function resultOf(commits: readonly Commit[]): StageResult {
   const letters = givenUp.flatMap(lettersOf);
   return {
     result: joined(commits.map(({ result }) => result)),
-    letters: letters.map((letter) => ({ ...letter, event: { ...Object(letter.event), [PAST]: true } })),
+    letters: letters.map((letter) => ({ ...letter, event: { ...propertiesOf(letter.event), [PAST]: true } })),
     skipped: givenUp.length - letters.length,
     givenUp: givenUp.flatMap(({ events }) => events.map(({ delivery }) => delivery)),
   };

@@ -9,6 +9,7 @@ import type { Delivery } from '../../../../core/events/contracts.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { duplicateWarning } from '../../../../core/events/topics/dedupe-window.ts';
 import type { OnDuplicates, Propagator, TransactionPart } from '../../../../core/hooks/steps.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { isRetryable, pauseAfter } from '../../../kit/retry.ts';
 import { publishInSlices } from '../../shared/publish-refused-error.ts';
 import type { Seams } from '../../shared/seams.ts';
@@ -165,7 +166,7 @@ export class Topic {
       // Callers look for their own events there.
       throw stored === slice
         ? error
-        : Object.assign(Object(error), { refused: slice.filter((_, at) => isRefused[at]) });
+        : Object.assign(propertiesOf(error), { refused: slice.filter((_, at) => isRefused[at]) });
     }
     this.#show(dropped.size === 0 ? slice : slice.filter((_, at) => !dropped.has(stored[at])));
   }

@@ -10,6 +10,7 @@ import type { Ajv, Options, ValidateFunction } from 'ajv';
 import { draftOf, type JsonSchema, type SchemaDraft } from '../../../../core/events/schemas/schema-document.ts';
 import { isMultipleOf } from '../../../../core/events/schemas/schema-facts.ts';
 import { patternOf } from '../../../../core/events/schemas/schema-pattern.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 
 /** ajv wants `code` for standalone modules, which we don't generate. */
 const regExp = Object.assign((pattern: string) => patternOf(pattern), { code: 'patternOf' });
@@ -35,7 +36,7 @@ export async function compileJsonSchema(schema: JsonSchema): Promise<CompiledSch
     throw new Error('$async is not a keyword of JSON Schema: remove it');
   const draft = draftOf(schema);
   // The draft is known. Without `$schema`, variants of its address cannot confuse ajv.
-  const { $schema: _draft, ...keywords } = Object(schema);
+  const { $schema: _draft, ...keywords } = propertiesOf(schema);
   const said: JsonSchema = typeof schema === 'boolean' ? schema : keywords;
   const judge = judges.get(draft) ?? makeAjv(draft, AJV);
   judges.set(draft, judge);
@@ -92,11 +93,11 @@ function withLongNumbers(json: string, validate: ValidateFunction, faultOf: Comp
   const convert = (pointer: string): boolean => {
     const steps = `data${pointer}`.split('/').map((step) => step.replaceAll('~1', '/').replaceAll('~0', '~'));
     const key = steps.pop() ?? '';
-    const holder = steps.reduce((inner, step) => Object(inner[step]), Object(top));
+    const holder = steps.reduce((inner, step) => propertiesOf(inner[step]), propertiesOf(top));
     const value = holder[key];
     if (typeof value !== 'string' || !LONG_NUMBER.test(value)) return false;
     digits.set(holder, (digits.get(holder) ?? new Map()).set(key, value));
-    holder[key] = Number(value);
+    Reflect.set(holder, key, Number(value));
     return true;
   };
   let fault = faultOf(top.data);

@@ -7,6 +7,7 @@ import { refusals } from '../../../../core/events/schemas/schema-compatibility.t
 import { isKeywords, type JsonSchema } from '../../../../core/events/schemas/schema-document.ts';
 import { canonicalJson } from '../../../../core/events/schemas/schema-facts.ts';
 import { parseJson } from '../../../../core/kit/json-text.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { decodeText } from '../../../../core/kit/saved-text.ts';
 import { type CompiledSchema, compileJsonSchema } from './json-validation.ts';
 import { type Dependency, OTHER_TYPE, type ParsedSchema, type ParseSchema } from './parsed-schema.ts';
@@ -101,8 +102,8 @@ function bundle(root: JsonSchema, dependencies: readonly Dependency[]): JsonSche
     const { $id: _id, id: _oldId, $schema: _draft, ...keywords } = relinked;
     return [key, keywords];
   });
-  const whole = Object(relink(root, '#'));
-  return { ...whole, definitions: { ...whole.definitions, ...Object.fromEntries(definitions) } };
+  const whole = propertiesOf(relink(root, '#'));
+  return { ...whole, definitions: { ...propertiesOf(whole.definitions), ...Object.fromEntries(definitions) } };
 }
 
 function idOf(schema: JsonSchema): string {

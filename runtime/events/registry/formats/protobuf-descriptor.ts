@@ -6,6 +6,7 @@
 
 import protobuf from 'protobufjs';
 import descriptors from 'protobufjs/ext/descriptor.js';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { camelCase, entryName, mapOf, withoutComments } from './protobuf-maps.ts';
 
 const { Enum, Field, MapField, Service, Type } = protobuf;
@@ -267,7 +268,7 @@ function optionsOf({ options }: { readonly options?: Options | undefined }): Opt
   for (const [key, value] of Object.entries(options ?? {})) {
     if (['default', 'json_name', 'proto3_optional'].includes(key)) continue;
     nested[key.includes('(') ? key : camelCase(key)] =
-      key === 'features' ? optionsOf({ options: Object(value) }) : value;
+      key === 'features' ? optionsOf({ options: propertiesOf(value) }) : value;
   }
   return Object.keys(nested).length === 0 ? undefined : nested;
 }

@@ -2,6 +2,7 @@
 
 import protobuf from 'protobufjs';
 import descriptors from 'protobufjs/ext/descriptor.js';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 import {
   EDITIONS,
   type EnumDescriptor,
@@ -135,7 +136,7 @@ function assignments(type: protobuf.Type, options: Options | undefined): Lines {
     if (resolved === undefined || Array.isArray(value) || !/^\w+$/.test(key)) return [];
     const name = key.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
     if (resolved instanceof protobuf.Type)
-      return assignments(resolved, Object(value)).map((inner) => `${name}.${inner}`);
+      return assignments(resolved, propertiesOf(value)).map((inner) => `${name}.${inner}`);
     return `${name} = ${resolved === null ? JSON.stringify(value) : resolved.valuesById[Number(value)]}`;
   });
 }

@@ -9,6 +9,7 @@ import protojson from 'protobufjs/ext/protojson.js';
 import { readMessagePath, writeMessagePath } from '../../../../core/events/registry/wire-format.ts';
 import { isKeywords } from '../../../../core/events/schemas/schema-document.ts';
 import { canonicalJson } from '../../../../core/events/schemas/schema-facts.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { type Dependency, OTHER_TYPE, type ParsedSchema, type ParseSchema } from './parsed-schema.ts';
 import { messagesIn, protobufProblems, withNested } from './protobuf-compatibility.ts';
 import { describeFile, normalizeFile, serializeFile } from './protobuf-descriptor.ts';
@@ -132,7 +133,7 @@ function withDefaults(type: protobuf.Type, json: unknown): unknown {
     const isAny = content.fullName === type.fullName;
     return {
       '@type': json['@type'],
-      ...(isAny ? { value: withDefaults(type, json.value) } : Object(withDefaults(content, json))),
+      ...(isAny ? { value: withDefaults(type, json.value) } : propertiesOf(withDefaults(content, json))),
     };
   }
   if (type.fullName.startsWith('.google.protobuf.')) return json;

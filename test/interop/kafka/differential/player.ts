@@ -2,6 +2,7 @@
  * Plays a sequence of actions on one server, and tells what it answered, in words that have to be the same on every server: producer ids
  * and member ids are replaced by their order, times and leader epochs are left out.
  */
+
 import { setTimeout as pause } from 'node:timers/promises';
 import { readBatchHeader } from '../../../../core/events/batch-bytes/batch-header.ts';
 import type { Api } from '../../../../core/events/kafka/api.ts';
@@ -9,6 +10,7 @@ import { apis } from '../../../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../../../core/events/kafka/error-code.ts';
 import type { Fields, ReadOf, WrittenOf } from '../../../../core/events/kafka/field.ts';
 import { RecordBatchWriter } from '../../../../core/events/records/record-batch-writer.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { compressBatch } from '../../../../runtime/events/storage/records/batch-compression.ts';
 import { KafkaClient } from '../../../support/kafka-client.ts';
 import {
@@ -473,7 +475,7 @@ export class Player {
   ): Promise<ReadOf<Response>> {
     let answer = await this.#client.ask(api, version, body);
     await this.#until(async () => {
-      if (Object(answer).errorCode !== KafkaErrorCode.concurrentTransactions) return true;
+      if (propertiesOf(answer).errorCode !== KafkaErrorCode.concurrentTransactions) return true;
       answer = await this.#client.ask(api, version, body);
       return false;
     });

@@ -2,6 +2,7 @@
  * Our messages of Kafka's protocol against Apache Kafka's own classes: whatever these write, in every version of every API, we read as
  * the same values and write as the same bytes.
  */
+
 import type { Api } from '../../../../core/events/kafka/api.ts';
 import { apiNameOf, apis } from '../../../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../../../core/events/kafka/error-code.ts';
@@ -12,6 +13,7 @@ import {
   encodeRequest,
   encodeResponse,
 } from '../../../../core/events/kafka/frames.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { runOnKafkaClasses } from '../../../support/apache-kafka.ts';
 import { seedsToPlay } from '../../../support/seeds.ts';
 import { assert, suite } from '../../../support/suite.ts';
@@ -114,9 +116,12 @@ function difference(kafkas: unknown, ours: unknown, path = 'message'): string | 
   if (Buffer.isBuffer(ours)) return ours.toString('base64') === kafkas ? null : `${path}: ${kafkas}`;
   if (typeof kafkas !== 'object' || kafkas === null)
     return Object.is(kafkas, ours) ? null : `${path}: ${kafkas}, ${ours}`;
-  if (Array.isArray(kafkas) && kafkas.length !== Object(ours).length) return `${path}: ${kafkas.length} elements`;
+  if (Array.isArray(kafkas) && kafkas.length !== propertiesOf(ours).length) return `${path}: ${kafkas.length} elements`;
   for (const [name, value] of Object.entries(kafkas)) {
-    const of = name === 'recordsSizeInBytes' ? (Object(ours).records?.length ?? null) : Object(ours)[name];
+    const of =
+      name === 'recordsSizeInBytes'
+        ? (propertiesOf(propertiesOf(ours).records).length ?? null)
+        : propertiesOf(ours)[name];
     const found = difference(value, of, `${path}.${name}`);
     if (found !== null) return found;
   }

@@ -2,6 +2,7 @@
 
 import { keyAt, partOf } from '../../../../core/events/envelope/parts.ts';
 import type { OperatorOutput } from '../../../../core/hooks/operator.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 import dedupe from '../../../../plugins/operators/dedupe.ts';
 import filter from '../../../../plugins/operators/filter.ts';
 import join from '../../../../plugins/operators/join.ts';
@@ -27,7 +28,7 @@ function told(outputs: readonly OperatorOutput[]): readonly unknown[] {
 }
 
 function counts(outputs: readonly OperatorOutput[]): readonly unknown[] {
-  return outputs.map(({ event, discard }) => discard?.cause ?? Object(event.data).count);
+  return outputs.map(({ event, discard }) => discard?.cause ?? propertiesOf(event.data).count);
 }
 
 t('a path finds names with dots at any depth, and prefers nested fields', async () => {
@@ -87,7 +88,7 @@ t('aggregates leave out missing values as SQL does, and the event still counts',
   });
   const values = [1.5, null, '', 'NA', ' n/a ', undefined, 2.5].map((data) => ({ time: second(1), data }));
   const results = bench.feed(...values, { time: second(10), data: null }, at(20)).map(({ event }) => {
-    const { count, countOf, sumOf, meanOf, minOf } = Object(event.data);
+    const { count, countOf, sumOf, meanOf, minOf } = propertiesOf(event.data);
     return [count, countOf, sumOf, meanOf, minOf];
   });
   assert.equal(results, [

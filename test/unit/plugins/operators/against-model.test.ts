@@ -5,6 +5,7 @@
  */
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 import { seededChance } from '../../../../runtime/app/testing/seeded-chance.ts';
 import { VirtualClock } from '../../../../runtime/app/testing.ts';
 import { startTestPipelines, testPlugin } from '../../../support/pipelines.ts';
@@ -142,9 +143,9 @@ function windowLine(startMs: number, endMs: number, rows: readonly Row[]): strin
 /** The last revision of each window. */
 function windowLines(events: readonly CloudEvent[]): readonly string[] {
   assert.is(new Set(events.map(({ id }) => id)).size, events.length, 'no window twice');
-  const last = new Map(events.map(({ id, data }) => [id.split('~')[0], Object(data)]));
+  const last = new Map(events.map(({ id, data }) => [id.split('~')[0], propertiesOf(data)]));
   return [...last.values()].map(({ key, start, end, count, sum }) =>
-    JSON.stringify([key, Date.parse(start), Date.parse(end), count, sum]),
+    JSON.stringify([key, Date.parse(String(start)), Date.parse(String(end)), count, sum]),
   );
 }
 

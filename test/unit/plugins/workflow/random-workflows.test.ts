@@ -10,6 +10,7 @@ import { WorkflowHandler } from '../../../../plugins/workflow/handler.ts';
 import { seededChance } from '../../../../runtime/app/testing/seeded-chance.ts';
 import { seedsToPlay } from '../../../support/seeds.ts';
 import { assert, suite } from '../../../support/suite.ts';
+import { unchecked } from '../../../support/unchecked.ts';
 
 const t = suite('plugins/workflow, random');
 
@@ -121,7 +122,7 @@ async function uninterrupted({ root, events }: Script): Promise<Ending> {
     emit: (_name: string, _topic: string, event: unknown) => void (end === null && emitted.push(event)),
   };
   let end: { status: string; result?: unknown } | null = null;
-  interpret(root, Object(context), effects).then(
+  interpret(root, unchecked(context), effects).then(
     (result) => (end ??= { status: 'done', result }),
     () => (end ??= { status: 'failed' }),
   );
@@ -141,7 +142,7 @@ async function uninterrupted({ root, events }: Script): Promise<Ending> {
       for (const step of due) {
         open.delete(step);
         await step.action?.().then(
-          (value) => [undos.push(() => step.undo?.(value, Object({}))), settled.push(() => step.resolve(value))],
+          (value) => [undos.push(() => step.undo?.(value, unchecked({}))), settled.push(() => step.resolve(value))],
           (error) => settled.push(() => step.reject(error)),
         );
       }
@@ -153,7 +154,7 @@ async function uninterrupted({ root, events }: Script): Promise<Ending> {
       else if (next !== undefined) early.push(next);
     }
   }
-  for (const { dueMs, undo } of open) if (dueMs !== undefined) undos.push(() => undo?.(undefined, Object({})));
+  for (const { dueMs, undo } of open) if (dueMs !== undefined) undos.push(() => undo?.(undefined, unchecked({})));
   if (end.status !== 'done') for (const undo of undos.reverse()) undo();
   return { result: undefined, ...end, effects, emitted };
 }
@@ -171,8 +172,8 @@ async function interrupted({ root, events }: Script, random: () => number): Prom
     const attempted = [...effects];
     const run = (_: CloudEvent, context: WorkflowContext) => interpret(root, context, attempted);
     const workflow = { name: 'random', startOn: 'start', cancelOn: 'cancel', keepMs: 1e9, retry: {}, run };
-    const handler = new WorkflowHandler(Object(workflow), undefined, Object({ clock, log: { warn() {} } }));
-    const handling = Object({
+    const handler = new WorkflowHandler(unchecked<never>(workflow), undefined, unchecked({ clock, log: { warn() {} } }));
+    const handling = unchecked<Parameters<typeof handler.handle>[1]>({
       key: 'k',
       state,
       attempt: 1,
@@ -185,7 +186,8 @@ async function interrupted({ root, events }: Script, random: () => number): Prom
     if (random() < 0.2) continue;
     if (next !== undefined) later.shift();
     if (result.state !== undefined) stored = JSON.stringify(result.state);
-    if (result.timers?.continue !== undefined) wakeMs = Object(result.timers.continue).at ?? Infinity;
+    if (result.timers?.continue !== undefined)
+      wakeMs = unchecked<{ at?: number } | null>(result.timers.continue)?.at ?? Infinity;
     effects = attempted;
     emitted.push(...(result.events ?? []).map(({ event }) => event));
   }

@@ -7,6 +7,7 @@ import {
   type StandardSchema,
   UnavailableError,
 } from '../../../../core/hooks/index.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
 import {
   defineWorkflow,
   StepError,
@@ -16,6 +17,7 @@ import {
 } from '../../../../plugins/workflow/index.ts';
 import { type TestTopology, testTopology } from '../../../../runtime/app/testing.ts';
 import { assert, suite } from '../../../support/suite.ts';
+import { unchecked } from '../../../support/unchecked.ts';
 
 const t = suite('plugins/workflow');
 const [HOUR, DAY] = [3_600_000, 86_400_000];
@@ -39,7 +41,7 @@ async function openWith(handler: object): Promise<void> {
 }
 
 const send = (type: string, data?: unknown) => topology.publish('in', { type, partitionkey: 'k', data });
-const state = async (): Promise<WorkflowRun> => Object(await topology.stateOf('flow', 'k'));
+const state = async (): Promise<WorkflowRun> => unchecked((await topology.stateOf('flow', 'k')) ?? {});
 const result = (data?: unknown): Promise<unknown> =>
   topology
     .request('in', { type: 'start', partitionkey: 'k', data }, { timeoutMs: DAY })
@@ -182,12 +184,12 @@ t('early events are taken in order, within a bound and keepMs; an ended run is f
   assert.match(topology.lines.join('\n'), /early event "n" is dropped/);
   for (let n = 0; n <= 100; n += 1) await send('n', n);
   assert.match(letters().join(), /^[^,]*no waitFor has asked for event "n", .* at most 100 early[^,]*$/);
-  const [first, id] = Object(await result());
+  const [first, id] = unchecked<[string, string]>(await result());
   assert.is(first, 0);
   await topology.advance(DAY);
   assert.is(await topology.stateOf('flow', 'k'), undefined);
   await send('n', 'again');
-  const [second, nextId] = Object(await result());
+  const [second, nextId] = unchecked<[string, string]>(await result());
   assert.equal([second, nextId === id], ['again', false]);
 });
 
@@ -259,8 +261,8 @@ t('an emit that cannot be committed is named, and the step before it is neither 
   assert.equal(calls, ['charge']);
   assert.match(letters().join(), /no pipeline has the topic nowhere/);
   assert.match(topology.lines.join('\n'), /run "k": emit "tell" to topic nowhere is not committed.*redrive/);
-  const { name, status, error } = Object((await state()).steps.at(-1));
-  assert.equal([name, status, /nowhere/.test(error)], ['tell', 'pending', true]);
+  const { name, status, error } = propertiesOf((await state()).steps.at(-1));
+  assert.equal([name, status, /nowhere/.test(String(error))], ['tell', 'pending', true]);
   topic = 'out';
   await topology.redrive('flow');
   await result();
@@ -393,12 +395,18 @@ const MISTAKES: readonly (readonly [RegExp, Run])[] = [
     /step "x" is called while another .*: give each/,
     (c) => Promise.all([1, 2].map(() => c.step('x', note('x')))).catch(() => {}),
   ],
-  [/waitFor "x" has no option "timeout": use timeoutMs, schema/, (c) => c.waitFor('x', Object({ timeout: 5 }))],
+  [
+    /waitFor "x" has no option "timeout": use timeoutMs, schema/,
+    (c) => c.waitFor('x', unchecked<{ timeoutMs: number }>({ timeout: 5 })),
+  ],
   [/waitFor "x" needs an object for its options/, (c) => c.waitFor('x', JSON.parse('5'))],
-  [/step "x" has no option "retries": use attempts, /, (c) => c.step('x', note('x'), Object({ retries: 5 }))],
-  [/step "x" needs a function for undo/, (c) => c.step('x', note('x'), Object({ undo: Promise.resolve() }))],
+  [/step "x" has no option "retries": use attempts, /, (c) => c.step('x', note('x'), unchecked({ retries: 5 }))],
+  [/step "x" needs a function for undo/, (c) => c.step('x', note('x'), unchecked({ undo: Promise.resolve() }))],
   [/emit "x" needs a topic and an event with a type/, async (c) => c.emit('x', 'out', JSON.parse('{}'))],
-  [/emit "out" needs a topic and an event with a type/, async (c) => Object(c).emit('out', { type: 't' })],
+  [
+    /emit "out" needs a topic and an event with a type/,
+    async (c) => unchecked<{ emit(...all: unknown[]): void }>(c).emit('out', { type: 't' }),
+  ],
   [
     /the data of emit "x" is not JSON \("n" is a bigint\)/,
     async (c) => c.emit('x', 'out', { type: 't', data: { n: 1n } }),
@@ -547,7 +555,7 @@ t('a redrive skips an undo that was marked as done by hand', async () => {
   await send('start');
   await send('cancel');
   const run = await state();
-  Object(run.steps[1]).undo.status = 'done';
+  unchecked<{ undo: { status: string } }>(run.steps[1]).undo.status = 'done';
   await topology.setState('flow', 'k', { state: run });
   await topology.redrive('flow');
   assert.equal([(await state()).status, calls], ['cancelled', ['a', 'undo a 1']]);

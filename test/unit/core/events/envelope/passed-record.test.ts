@@ -13,6 +13,7 @@ import { EventBatchWriter } from '../../../../../core/events/records/event-batch
 import { eventIn, rawRecordIn } from '../../../../../core/events/records/event-reader.ts';
 import { RecordBatchWriter } from '../../../../../core/events/records/record-batch-writer.ts';
 import { murmur2 } from '../../../../../core/kit/murmur2.ts';
+import { propertiesOf } from '../../../../../core/kit/properties.ts';
 import { Prng } from '../../../../simulation/prng.ts';
 import { seedsToPlay } from '../../../../support/seeds.ts';
 import { assert, suite } from '../../../../support/suite.ts';
@@ -114,7 +115,7 @@ t('events that we have published carry no record', () => {
 
 t('data that a handler changes in place is encoded again', () => {
   const event = eventOfRecord(recordWith('{ "n": 1 }'), PLACE);
-  Object.assign(Object(event.data), { n: 2 });
+  Object.assign(propertiesOf(event.data), { n: 2 });
   assert.is(String(written(event).value), '{"n":2}');
 });
 
@@ -162,7 +163,7 @@ t('a plain record is written as it was given, whatever it holds', () => {
 t('a plain record with an invalid part is refused by its name', () => {
   const faulty = { value: {}, key: 5, 'header n': { headers: { n: 1 } }, partition: '0', timestamp: 0.5 };
   for (const [part, value] of Object.entries(faulty)) {
-    const init = { value: '', ...(part === 'header n' ? Object(value) : { [part]: value }) };
+    const init = { value: '', ...(part === 'header n' ? propertiesOf(value) : { [part]: value }) };
     assert.throws(() => plainRecord(init), new RegExp(`plainRecord: ${part}: expected`));
   }
 });

@@ -1,10 +1,12 @@
 /** Checks that schemas called compatible are compatible: with difficult cases, and with random ones judged by ajv. */
 
 import { type JsonSchema, refusals } from '../../../../../core/events/schemas/schema-compatibility.ts';
+import { propertiesOf } from '../../../../../core/kit/properties.ts';
 import { compileJsonSchema } from '../../../../../runtime/events/registry/formats/json-validation.ts';
 import { Prng } from '../../../../simulation/prng.ts';
 import { seedsToPlay } from '../../../../support/seeds.ts';
 import { assert, suite } from '../../../../support/suite.ts';
+import { unchecked } from '../../../../support/unchecked.ts';
 
 const soundness = suite('events/schema-soundness');
 
@@ -126,7 +128,7 @@ class SchemaMaker {
   root(): JsonSchema {
     const n = this.schema(2, false);
     const draft = this.#draft === undefined ? {} : { $schema: this.#draft };
-    return { ...draft, definitions: { n }, ...Object(this.schema(3, true)) };
+    return { ...draft, definitions: { n }, ...propertiesOf(this.schema(3, true)) };
   }
 
   /** @param mayRefer  a definition may refer to itself only deeper in the data */
@@ -154,8 +156,8 @@ class SchemaMaker {
   #changedInside(name: string, value: unknown): unknown {
     const prng = this.#prng;
     if (['definitions', 'properties', 'patternProperties'].includes(name)) {
-      const inner = prng.pick(Object.keys(Object(value)));
-      return { ...Object(value), [inner]: this.changed(Object(value)[inner]) };
+      const inner = prng.pick(Object.keys(propertiesOf(value)));
+      return { ...propertiesOf(value), [inner]: this.changed(unchecked(propertiesOf(value)[inner])) };
     }
     if (Array.isArray(value) && value.length > 0 && name.endsWith('Of')) {
       const at = prng.below(value.length);

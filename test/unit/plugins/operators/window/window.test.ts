@@ -1,4 +1,5 @@
 import type { OperatorOutput } from '../../../../../core/hooks/operator.ts';
+import { propertiesOf } from '../../../../../core/kit/properties.ts';
 import window from '../../../../../plugins/operators/window/index.ts';
 import { operatorBench, second } from '../../../../support/operator-bench.ts';
 import { assert, suite } from '../../../../support/suite.ts';
@@ -51,7 +52,7 @@ windows('many due windows close in several steps, each once, and accept no late 
   for (let tick = 0; tick < 4; tick += 1) closed.push(...bench.tick());
   assert.is(new Set(closed.map(({ event }) => event.id)).size, 1200);
   assert.is(closed.length, 1200);
-  const total = closed.reduce((sum, { event }) => sum + Number(Object(event.data).total), 0);
+  const total = closed.reduce((sum, { event }) => sum + Number(propertiesOf(event.data).total), 0);
   assert.is(total, 1201);
 });
 

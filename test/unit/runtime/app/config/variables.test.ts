@@ -1,6 +1,7 @@
 /** Environment variables in a configuration, and what is hidden when one is stored or shown. */
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: these are the placeholders of a configuration
 
+import { propertiesOf } from '../../../../../core/kit/properties.ts';
 import { loadConfig } from '../../../../../runtime/app/config/load.ts';
 import { shownConfig } from '../../../../../runtime/app/config/shown.ts';
 import { entryOf, sectionsOf } from '../../../../../runtime/app/live-config/config-entry.ts';
@@ -78,7 +79,7 @@ t('values of variables are neither stored nor shown, and an entry with placehold
   const stored = entryOf((await load(inline)).sections);
   assert.equal(stored.hidden, []);
   const again = sectionsOf({ number: 1, time: '', author: '', comment: '', ...stored }, {});
-  assert.equal((await load(Object(again))).config.pipelines, (await load(inline)).config.pipelines);
+  assert.equal((await load(propertiesOf(again))).config.pipelines, (await load(inline)).config.pipelines);
 });
 
 t('of URLs and headers, only what is known to be harmless is stored or shown', async () => {

@@ -3,6 +3,7 @@
 import type { Clock, Handler } from '../../../../../core/hooks/steps.ts';
 import { HandlerRig, type RigOptions, range } from '../../../../support/handler-rig.ts';
 import { assert, suite } from '../../../../support/suite.ts';
+import { unchecked } from '../../../../support/unchecked.ts';
 
 const t = suite('runtime/events/pipeline/cancel');
 const DAY = 86_400_000;
@@ -206,7 +207,7 @@ t('a mark is removed once its events are finished', async () => {
 
 t('it names what is wrong with its arguments', async () => {
   const { topology } = await HandlerRig.start(rigOf({}));
-  await assert.rejects(() => topology.cancel('p', Object({ id: 'a' })), /expected the key/);
+  await assert.rejects(() => topology.cancel('p', unchecked({ id: 'a' })), /expected the key/);
   await assert.rejects(() => topology.cancel('p', { key: null }), /needs its id/);
   await assert.rejects(() => topology.cancel('none', { key: 'ada' }), /pipeline none/);
   await assert.rejects(() => topology.cancel('out', { key: 'ada' }), /nothing to cancel/);

@@ -7,6 +7,7 @@ import type { Clock, Handler } from '../../../../../core/hooks/steps.ts';
 import { testTopology } from '../../../../../runtime/app/testing/test-topology.ts';
 import { HandlerRig, type RigOptions, range } from '../../../../support/handler-rig.ts';
 import { assert, suite } from '../../../../support/suite.ts';
+import { unchecked } from '../../../../support/unchecked.ts';
 
 const t = suite('runtime/events/pipeline/duplicates');
 const HOUR = 3_600_000;
@@ -172,7 +173,7 @@ t('a request without the option, or without an id, is handled each time and stor
   }
   assert.equal([calls.length, topology.status().topics.some(({ name }) => name === 'p.state')], [4, false]);
   await assert.rejects(
-    () => topology.request('in', { type: 'job' }, Object({ onDuplicate: 'drop' })),
+    () => topology.request('in', { type: 'job' }, unchecked({ onDuplicate: 'drop' })),
     /expected 'reply'/,
   );
 });

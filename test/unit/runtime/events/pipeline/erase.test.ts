@@ -2,6 +2,7 @@
 
 import { defineOperator } from 'threadkeeper/plugin';
 import { type TestTopology, testTopology } from 'threadkeeper/testing';
+import { propertiesOf } from '../../../../../core/kit/properties.ts';
 import customer from '../../../../support/plugins/customer-handler.ts';
 import { assert, suite } from '../../../../support/suite.ts';
 
@@ -25,7 +26,7 @@ for (const propagator of ['memory', 'log']) {
     await topology.erase('ada');
     assert.is(await topology.stateOf('carts', 'ada'), undefined);
     assert.equal(
-      topology.deadLetters().map(({ event }) => Object(event).partitionkey),
+      topology.deadLetters().map(({ event }) => propertiesOf(event).partitionkey),
       ['bob'],
     );
     await topology.advance(3 * HOUR_MS);
@@ -51,7 +52,7 @@ for (const propagator of ['memory', 'log']) {
     // If the erased entry still counted, ada's would push bob's out.
     await topology.publish('items', [of('ada', 'add'), of('bob', 'add')]);
     await topology.advance(3 * HOUR_MS);
-    const counts = topology.events('totals').map(({ event }) => `${event.partitionkey} ${Object(event.data).n}`);
+    const counts = topology.events('totals').map(({ event }) => `${event.partitionkey} ${propertiesOf(event.data).n}`);
     assert.equal(counts, ['ada 1', 'bob 1']);
     await topology.close();
   });

@@ -6,10 +6,10 @@ import { defineHandler } from '../../../../../core/hooks/define.ts';
 import type { Handler } from '../../../../../core/hooks/steps.ts';
 import { defineTopic } from '../../../../../core/hooks/topic-definition.ts';
 import { fields, number } from '../../../../../core/kit/fields.ts';
-
 import { testTopology } from '../../../../../runtime/app/testing/test-topology.ts';
 import { HandlerRig, type RigOptions } from '../../../../support/handler-rig.ts';
 import { assert, suite } from '../../../../support/suite.ts';
+import { unchecked } from '../../../../support/unchecked.ts';
 
 const t = suite('runtime/events/pipeline/onFailure and replyLater');
 t.after.each(() => HandlerRig.closeAll());
@@ -144,7 +144,7 @@ t('onFailure is called for a skipped event and after a batch, but not for a park
 t('an older handler that has onFailure or replies by chance works as before', async () => {
   const handle: Handler['handle'] = ({ id }) => {
     if (id === 'a') throw new NonRetryableError('no stock');
-    return { reply: 'own', replies: id === 'b' ? [{ to: 'ada', reply: new Map() }] : Object(5) };
+    return { reply: 'own', replies: id === 'b' ? [{ to: 'ada', reply: new Map() }] : unchecked(5) };
   };
   const rig = await HandlerRig.start({ handler: () => ({ handle, onFailure: () => ({ handled: true }) }) });
   const replies = ['a', 'b', 'c'].map((id) =>
@@ -170,7 +170,7 @@ t("a later reply must match the topic's reply schema", async () => {
     state: true,
     create: () => ({
       handle: ({ data }, { replyLater }) => ({ state: replyLater(), timers: { done: { afterMs: 10, data } } }),
-      onTimer: ({ data }, { state }) => ({ replies: [{ to: String(state), reply: Object(data) }] }),
+      onTimer: ({ data }, { state }) => ({ replies: [{ to: String(state), reply: unchecked<never>(data) }] }),
     }),
   });
   const { topology } = new HandlerRig(

@@ -1,10 +1,12 @@
 import { RegistryError } from '../../../../../core/events/registry/registry-error.ts';
+import { propertiesOf } from '../../../../../core/kit/properties.ts';
 import { MapZnodes } from '../../../../../runtime/app/testing.ts';
 import { copyRegistry } from '../../../../../runtime/events/registry/copy-registry.ts';
 import { apiOf, PlainText, type RegistryApi } from '../../../../../runtime/events/registry/registry-api.ts';
 import { RegistryStore } from '../../../../../runtime/events/registry/registry-store.ts';
 import { SchemaCache } from '../../../../../runtime/events/registry/schema-cache.ts';
 import { assert, suite } from '../../../../support/suite.ts';
+import { unchecked } from '../../../../support/unchecked.ts';
 
 const t = suite('runtime/events/registry/registry-api');
 
@@ -21,7 +23,9 @@ const WITH_PLACE = {
 };
 
 async function register(api: RegistryApi, subject: string, body: object): Promise<readonly number[]> {
-  const { id, version } = Object(await api('POST', `/subjects/${subject}/versions`, body));
+  const { id, version } = unchecked<{ id: number; version: number }>(
+    await api('POST', `/subjects/${subject}/versions`, body),
+  );
   return [id, version];
 }
 
@@ -38,10 +42,10 @@ t('a schema has one id in all subjects, and registering it again adds no version
   assert.equal(await register(api, 'b%2Fc.proto', record(ITEM)), [1, 1]);
   assert.equal(await api('GET', '/subjects'), ['a', 'b/c.proto']);
   assert.equal(await api('GET', '/schemas/ids/1/subjects'), ['a', 'b/c.proto']);
-  assert.is(Object(await api('POST', '/subjects/a', spaced)).version, 1);
-  assert.is(Object(await api('GET', '/subjects/a/versions/-1')).id, 2);
+  assert.is(propertiesOf(await api('POST', '/subjects/a', spaced)).version, 1);
+  assert.is(propertiesOf(await api('GET', '/subjects/a/versions/-1')).id, 2);
   assert.equal(await api('GET', '/subjects/a/versions/1/schema'), new PlainText(record(ITEM).schema));
-  assert.is(Object(await api('GET', '/schemas?latestOnly=true&subjectPrefix=a')).length, 1);
+  assert.is(propertiesOf(await api('GET', '/schemas?latestOnly=true&subjectPrefix=a')).length, 1);
 });
 
 t('wrong requests get the codes that clients test', async () => {
@@ -92,7 +96,7 @@ t('a transitive level compares with every version, the others with the latest', 
   await register(api, 'a', record(ITEM, { ...NOTE, default: '' }));
   const passes = async (compatibility: string, body: object) => {
     await api('PUT', '/config/a', { compatibility });
-    return Object(await api('POST', '/compatibility/subjects/a/versions', body)).is_compatible;
+    return propertiesOf(await api('POST', '/compatibility/subjects/a/versions', body)).is_compatible;
   };
   const levels = ['NONE', 'BACKWARD', 'BACKWARD_TRANSITIVE', 'FORWARD', 'FULL', 'FULL_TRANSITIVE'];
   const outcomes = async (body: object) => {
@@ -118,7 +122,7 @@ t('a soft deletion keeps the id readable; a hard one must follow it, and frees t
   assert.is(await codeOf(api('DELETE', '/subjects/a/versions/1')), 40406);
   assert.is(await codeOf(api('DELETE', '/subjects/a')), 40404);
   assert.equal([await api('GET', '/subjects'), await api('GET', '/subjects?deleted=true')], [[], ['a']]);
-  assert.is(Object(await api('GET', '/schemas/ids/1')).schema, record(ITEM).schema);
+  assert.is(propertiesOf(await api('GET', '/schemas/ids/1')).schema, record(ITEM).schema);
   assert.equal(await register(api, 'a', record(NOTE)), [2, 2]);
   assert.equal(await api('DELETE', '/subjects/a'), [2]);
   assert.equal(await api('DELETE', '/subjects/a?permanent=true'), [1, 2]);
@@ -162,7 +166,7 @@ t('an Avro schema is found however its names are spelled, but not in another nam
   const head = { name: 'Order', namespace: 'shop', aliases: ['Old'] };
   await register(api, 'a', order({ name: 'shop.Order', aliases: ['shop.Old'] }, {}, 'shop.Id'));
   for (const same of [order(head, {}, 'Id'), order(head, { namespace: 'shop', aliases: [] }, { type: 'Id' })]) {
-    assert.is(Object(await api('POST', '/subjects/a', same)).id, 1);
+    assert.is(propertiesOf(await api('POST', '/subjects/a', same)).id, 1);
   }
   assert.is(await codeOf(api('POST', '/subjects/a', order(head, { namespace: 'other' }, 'other.Id'))), 40403);
 });
@@ -202,11 +206,11 @@ t('with the parameter normalize, the order of imports, fields and values does no
   const api = open();
   await register(api, 'a', ONE_WAY);
   assert.is(await codeOf(api('POST', '/subjects/a', OTHER_WAY)), 40403);
-  assert.is(Object(await api('POST', '/subjects/a?normalize=true', OTHER_WAY)).id, 1);
-  assert.is(Object(await api('POST', '/subjects/a/versions?normalize=True', OTHER_WAY)).id, 1);
+  assert.is(propertiesOf(await api('POST', '/subjects/a?normalize=true', OTHER_WAY)).id, 1);
+  assert.is(propertiesOf(await api('POST', '/subjects/a/versions?normalize=True', OTHER_WAY)).id, 1);
   assert.equal(await register(api, 'a', OTHER_WAY), [2, 2]);
   const idIn = async (subject: string, body: object) =>
-    Object(await api('POST', `/subjects/${subject}/versions?normalize=true`, body)).id;
+    propertiesOf(await api('POST', `/subjects/${subject}/versions?normalize=true`, body)).id;
   assert.is(await idIn('b', ONE_WAY), await idIn('c', OTHER_WAY));
 });
 
@@ -233,7 +237,9 @@ t('a Java client that normalizes leaves entry types out of its indexes, so they 
   const entry = 'message TagsEntry { option map_entry = true; string key = 1; string value = 2; }';
   const java = (...nested: string[]) => proto('message Shop { repeated TagsEntry tags = 1;', entry, ...nested, '}');
   const [paid, refunded] = ['message Paid { int32 paid = 1 [(note) = "}"]; }', 'message Refunded {}'];
-  const { id } = Object(await api('POST', '/subjects/a/versions?normalize=true', java(paid, refunded)));
+  const { id } = unchecked<{ id: number }>(
+    await api('POST', '/subjects/a/versions?normalize=true', java(paid, refunded)),
+  );
   const schema = await new SchemaCache(api, () => 0).schema(id);
   assert.equal(schema.decode(Buffer.from('0400000807', 'hex')), { paid: 7 });
   assert.match(schema.text, /\(note\) = "\}"/);
@@ -241,7 +247,7 @@ t('a Java client that normalizes leaves entry types out of its indexes, so they 
   const file = (...nested: string[]) => proto('message Shop { map<string, string> tags = 1;', ...nested, '}');
   await register(api, 'one', file(paid));
   await register(api, 'two', file(paid, refunded));
-  assert.is(Object(await api('POST', '/subjects/one?normalize=true', java(paid))).version, 1);
+  assert.is(propertiesOf(await api('POST', '/subjects/one?normalize=true', java(paid))).version, 1);
   assert.is(await codeOf(api('POST', '/subjects/two?normalize=true', java(paid, refunded))), 40403);
 });
 
@@ -253,8 +259,8 @@ t(
     await register(inner, 'a', proto('message Shop {', nested, map, '}'));
     const printsFieldsFirst: RegistryApi = async (method, path, body) => {
       const response = await inner(method, path, body);
-      const isText = Object(response).schema !== undefined && !path.includes('serialized');
-      return isText ? { ...Object(response), ...proto('message Shop {', map, nested, '}') } : response;
+      const isText = propertiesOf(response).schema !== undefined && !path.includes('serialized');
+      return isText ? { ...propertiesOf(response), ...proto('message Shop {', map, nested, '}') } : response;
     };
     const copy = open();
     await copyRegistry({ from: printsFieldsFirst, to: copy });
@@ -275,7 +281,7 @@ t('a version stays while a schema refers to it', async () => {
   await api('DELETE', '/subjects/a');
   await api('DELETE', '/subjects/place');
   assert.is(await codeOf(api('DELETE', '/subjects/place?permanent=true')), 42206);
-  assert.equal(Object(await api('GET', '/schemas/ids/2')).references, WITH_PLACE.references);
+  assert.equal(propertiesOf(await api('GET', '/schemas/ids/2')).references, WITH_PLACE.references);
 });
 
 t('a read-only subject refuses changes, and still finds its schemas', async () => {
@@ -298,7 +304,7 @@ t('processes that register at once never share an id, and each sees the schemas 
     ),
   );
   assert.equal(ids.sort(), [1, 2, 3, 4, 5, 6, 7, 8, 9]);
-  for (const api of apis) assert.is(Object(await api('GET', '/schemas')).length, 9);
+  for (const api of apis) assert.is(propertiesOf(await api('GET', '/schemas')).length, 9);
 });
 
 t('a registration whose reply was lost can be repeated', async () => {

@@ -1,4 +1,5 @@
 /** Kafka clients in groups, asked through the bytes of their versions: membership, offsets, tools. */
+
 import { apis } from '../../../../../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../../../../../core/events/kafka/error-code.ts';
 import {
@@ -6,6 +7,7 @@ import {
   encodeSubscription,
   readAssignment,
 } from '../../../../../../core/events/kafka/groups/consumer-protocol.ts';
+import { propertiesOf } from '../../../../../../core/kit/properties.ts';
 import { eventually } from '../../../../../support/eventually.ts';
 import { GroupsWorld, idOf } from '../../../../../support/groups-world.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
@@ -348,7 +350,7 @@ t('a negative offset is given back to clients, and does not move members of this
   assert.is(await commit('g', { offset: -2 }), KafkaErrorCode.none);
   await restart();
   assert.equal(await fetched('g'), [['t', 0, -2, 0]]);
-  assert.is(Object(world.znodes.json('/threadkeeper/groups/g/t/0')).offset, 7);
+  assert.is(propertiesOf(world.znodes.json('/threadkeeper/groups/g/t/0')).offset, 7);
   await commit('g', { offset: 9 });
   assert.equal(await fetched('g'), [['t', 0, 9, 0]]);
 });
@@ -374,7 +376,7 @@ t('a classic member keeps its generation and assignment across a restart, until 
 t('a rebalance that a restart interrupts begins again', async () => {
   const { memberId, generation } = await joinAlone();
   void world.ask(apis.joinGroup, 3, joinRequest('g', ''));
-  await eventually(() => Object(world.znodes.json('/threadkeeper/group-members/g')).isStable === false);
+  await eventually(() => propertiesOf(world.znodes.json('/threadkeeper/group-members/g')).isStable === false);
   await restart();
   const { errorCode } = await world.ask(apis.heartbeat, 4, { groupId: 'g', memberId, generationId: generation });
   assert.is(errorCode, KafkaErrorCode.rebalanceInProgress);

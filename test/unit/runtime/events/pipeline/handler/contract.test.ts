@@ -1,5 +1,6 @@
 /** One contract for a handler, on the main thread and on the pool. */
 
+import { propertiesOf } from '../../../../../../core/kit/properties.ts';
 import { eventually } from '../../../../../support/eventually.ts';
 import { type PipelinesUnderTest, startTestPipelines, testPlugin } from '../../../../../support/pipelines.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
@@ -31,7 +32,7 @@ for (const threads of [0, 2]) {
     await handle(['change'], { threads }, data);
     assert.equal(linesWith(/^change/), ['change 1 5', 'change 2 5', 'change 3 5']);
     assert.equal(
-      [Object(run.pipelines.deadLetters()[0]?.event).data, data],
+      [propertiesOf(run.pipelines.deadLetters()[0]?.event).data, data],
       [{ lines: [{ cents: 5 }] }, { lines: [{ cents: 5 }] }],
     );
   });
@@ -62,7 +63,7 @@ for (const threads of [0, 2]) {
   t(`${where}, a timeout aborts the signal and fails only its event`, async () => {
     await handle(['hang', 'good'], { threads, timeoutMs: 2000, retry: { attempts: 1 } });
     assert.equal(
-      run.pipelines.deadLetters().map(({ event }) => Object(event).type),
+      run.pipelines.deadLetters().map(({ event }) => propertiesOf(event).type),
       ['hang'],
     );
   });

@@ -1,6 +1,7 @@
 import { ConfigError } from '../../../../../../core/kit/errors.ts';
 import { checkOptions } from '../../../../../../runtime/events/pipeline/plugins/check-options.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
+import { unchecked } from '../../../../../support/unchecked.ts';
 
 const options = suite('runtime/pipeline/options');
 
@@ -18,7 +19,7 @@ options('errors of any schema library are reported in its words, with the key', 
 });
 
 options('a plugin whose options are no schema is named as such', async () => {
-  const recipe = { options: Object(() => ({})), create: () => null };
+  const recipe = { options: unchecked<never>(() => ({})), create: () => null };
   const error = await assert.rejects(checkOptions(recipe, {}, { origin: 'rc', key: 'options' }), ConfigError);
   assert.match(error.message, /^rc: options: expected a plugin whose `options` are a Standard Schema/);
 });

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { RegistryError } from '../../../../../../core/events/registry/registry-error.ts';
 import type { JsonSchema } from '../../../../../../core/events/schemas/schema-compatibility.ts';
 import { ConfigError } from '../../../../../../core/kit/errors.ts';
+import { propertiesOf } from '../../../../../../core/kit/properties.ts';
 import { MapZnodes } from '../../../../../../runtime/app/testing.ts';
 import {
   codeSource,
@@ -23,6 +24,7 @@ import { SYSTEM_SEAMS } from '../../../../../../runtime/events/shared/seams.ts';
 import { NEVER } from '../../../../../../runtime/kit/shared-abort.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
 import { makeTemporaryDirectory } from '../../../../../support/temporary-directory.ts';
+import { unchecked } from '../../../../../support/unchecked.ts';
 
 const schemas = suite('runtime/events/pipeline/schemas');
 
@@ -60,7 +62,10 @@ schemas(
       [1],
     );
     assert.equal(await configure(znodes, { ...ORDER, required: [] }), [1, 2]);
-    assert.equal(JSON.parse(Object(await ask(znodes, '/subjects/orders-value/versions/1')).schema), ORDER);
+    assert.equal(
+      JSON.parse(unchecked<{ schema: string }>(await ask(znodes, '/subjects/orders-value/versions/1')).schema),
+      ORDER,
+    );
   },
 );
 
@@ -109,7 +114,7 @@ schemas(
     znodes.faultOf = (commit) => (commit === 2 ? 'reply lost' : 'none');
     await assert.rejects(configure(znodes, loose), /connection was lost/);
     assert.equal(await configure(znodes, loose), [1, 2, 3, 4]);
-    const stored = Object(await ask(znodes, '/schemas')).map(({ id, schema }: { id: number; schema: string }) => [
+    const stored = unchecked<{ id: number; schema: string }[]>(await ask(znodes, '/schemas')).map(({ id, schema }) => [
       id,
       JSON.parse(schema),
     ]);
@@ -151,7 +156,7 @@ schemas('a schema that is code has the version that its author sets, and is not 
 });
 
 schemas('a Date that a schema took when it was published still passes when it is read back as a string', async () => {
-  const validate = withDatesRevived((data) => (Object(data).at instanceof Date ? null : 'expected a Date'));
+  const validate = withDatesRevived((data) => (propertiesOf(data).at instanceof Date ? null : 'expected a Date'));
   assert.is(await validate({ at: new Date(0).toJSON() }), null);
   assert.is(await validate({ at: 'soon' }), 'expected a Date');
 });

@@ -8,6 +8,7 @@ import { eventually } from '../../../../../support/eventually.ts';
 import { startTestPipelines, testPlugin } from '../../../../../support/pipelines.ts';
 import { idsIn, newWorld, world } from '../../../../../support/plugins/model-propagator.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
+import { unchecked } from '../../../../../support/unchecked.ts';
 
 const t = suite('runtime/events/pipeline/source: read-ahead');
 
@@ -19,7 +20,7 @@ async function store(generator: Generator, stored: string[], signal = new AbortC
   const batches: (readonly [size: number, checkpoint: unknown])[] = [];
   for await (const { values, checkpoint } of new ReadAhead(10).batchesOf(generator, signal)) {
     await nextTurn();
-    stored.push(...values.map((value) => Object(value).id));
+    stored.push(...values.map((value) => unchecked<{ id: string }>(value).id));
     batches.push([values.length, checkpoint]);
   }
   return batches;

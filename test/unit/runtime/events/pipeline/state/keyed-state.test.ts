@@ -2,11 +2,13 @@
 
 import type { StatefulResult } from '../../../../../../core/events/contracts.ts';
 import type { Clock, Handler } from '../../../../../../core/hooks/steps.ts';
+import { propertiesOf } from '../../../../../../core/kit/properties.ts';
 import type { StandardSchema } from '../../../../../../core/kit/standard-schema.ts';
 import { seededChance } from '../../../../../../runtime/app/testing/seeded-chance.ts';
 import { HandlerRig, type RigOptions, range } from '../../../../../support/handler-rig.ts';
 import { seedsToPlay } from '../../../../../support/seeds.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
+import { unchecked } from '../../../../../support/unchecked.ts';
 
 const t = suite('runtime/events/pipeline/state/keyed-state');
 t.after.each(() => HandlerRig.closeAll());
@@ -27,7 +29,7 @@ const COUNTER: RigOptions<number> = {
 const SCRIPTED: RigOptions<unknown> = {
   state: true,
   handler: (clock) => ({
-    handle: ({ data }, { state }) => ({ ...Object(data), events: out(state ?? 'none') }),
+    handle: ({ data }, { state }) => ({ ...propertiesOf(data), events: out(state ?? 'none') }),
     onTimer: ({ name, key, data }) => ({ events: out(`${name} ${key} ${data} @${clock.elapsedMs()}`) }),
   }),
 };
@@ -240,7 +242,7 @@ t(
       );
       for (const key of new Set(keys)) {
         await rig.publish([`report:${key}`], { data: 'report' });
-        const { seen, armedBy }: Account = Object(rig.emitted.at(-1));
+        const { seen, armedBy }: Account = unchecked(rig.emitted.at(-1));
         const ids = seen.filter((mark) => !/^(timer \d|report)/.test(mark));
         const own = sent.filter((one) => one.key === key);
         const punctual = own.filter(({ isDelayed }) => !isDelayed).map(({ id }) => id);

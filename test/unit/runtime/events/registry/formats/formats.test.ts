@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { SchemaType } from '../../../../../../core/events/registry/registry-state.ts';
+import { propertiesOf } from '../../../../../../core/kit/properties.ts';
 import type { ParsedSchema } from '../../../../../../runtime/events/registry/formats/parsed-schema.ts';
 import { parseSchema } from '../../../../../../runtime/events/registry/parse-schema.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
@@ -207,7 +208,7 @@ t('a Protobuf payload names its message by indexes; without any, it is the first
   assert.is(hexOf(schema.encode({ why: 'a' }, 'shop.Refund')), '02020a0161');
   assert.is(hexOf(schema.encode({ count: 1 }, 'Line')), '0400020801');
   assert.equal(schema.decode(Buffer.from('0400020801', 'hex')), { count: 1 });
-  for (const hex of ['000807', '0807']) assert.is(Object(schema.decode(Buffer.from(hex, 'hex'))).orderId, '7');
+  for (const hex of ['000807', '0807']) assert.is(propertiesOf(schema.decode(Buffer.from(hex, 'hex'))).orderId, '7');
   assert.throws(() => schema.decode(Buffer.from('0208', 'hex')), /no message at the indexes \[4\]/);
 });
 
@@ -278,7 +279,7 @@ t('the imports that clients never register are built in', async () => {
   };
   for (const [file, type] of Object.entries(types)) {
     const schema = await parse('PROTOBUF', proto(`import "${file}.proto"; message A { ${type} a = 1; }`));
-    assert.ok(Object(again(schema, { a: {} })).a, file);
+    assert.ok(propertiesOf(again(schema, { a: {} })).a, file);
   }
 });
 
