@@ -6,10 +6,9 @@
  */
 
 import type { Clock, Handling, Timer } from '../../core/hooks/index.ts';
-import { propertiesOf } from './run-state.ts';
 import type { StepCall, StepRetry } from './context.ts';
 import { Mistake } from './replay.ts';
-import { type Attempts, messageOf } from './run-state.ts';
+import { type Attempts, messageOf, propertiesOf } from './run-state.ts';
 
 const DEFAULTS = { attempts: 5, delayMs: 1000, maxDelayMs: 60_000, unavailableMs: 3_600_000 } as const;
 /** As for the runtime's retries. */

@@ -7,12 +7,32 @@
  */
 
 import { createHash } from 'node:crypto';
-import { propertiesOf } from './run-state.ts';
-import { type CloudEvent, type HandlerContext, type Handling, type LaterReply, NonRetryableError, RequestError, type StandardSchema, type Timer, type TimerSetting, type TypedHandler, type TypedResult } from '../../core/hooks/index.ts';
+import {
+  type CloudEvent,
+  type HandlerContext,
+  type Handling,
+  type LaterReply,
+  NonRetryableError,
+  RequestError,
+  type StandardSchema,
+  type Timer,
+  type TimerSetting,
+  type TypedHandler,
+  type TypedResult,
+} from '../../core/hooks/index.ts';
 import type { Firing } from './attempts.ts';
 import type { StepRetry, WorkflowContext } from './context.ts';
 import { type Outcome, Replay } from './replay.ts';
-import { endStep, labelOf, messageOf, Room, stepsToUndo, TOO_LARGE, type WorkflowRun } from './run-state.ts';
+import {
+  endStep,
+  labelOf,
+  messageOf,
+  propertiesOf,
+  Room,
+  stepsToUndo,
+  TOO_LARGE,
+  type WorkflowRun,
+} from './run-state.ts';
 import { check, Turn, type TurnServices } from './turn.ts';
 
 /** A definition with its defaults, and without its types. */

@@ -8,12 +8,30 @@
  * A turn runs steps or emits, never both. The runtime may refuse an event, and a result in the same commit would be lost with it.
  */
 
-import { type Clock, type CloudEvent, type EventInit, NonRetryableError, type StandardSchema, type TopicRef } from '../../core/hooks/index.ts';
-import { propertiesOf } from './run-state.ts';
+import {
+  type Clock,
+  type CloudEvent,
+  type EventInit,
+  NonRetryableError,
+  type StandardSchema,
+  type TopicRef,
+} from '../../core/hooks/index.ts';
 import { attempt, type Firing, failureText } from './attempts.ts';
 import { StepError, type StepRetry } from './context.ts';
 import { idOf, Mistake, type Outcome, type Replay, type Request, type StepRequest } from './replay.ts';
-import { asStored, endStep, GROWTH, labelOf, messageOf, Room, type StepRecord, stepsToUndo, TOO_LARGE, type WorkflowRun } from './run-state.ts';
+import {
+  asStored,
+  endStep,
+  GROWTH,
+  labelOf,
+  messageOf,
+  propertiesOf,
+  Room,
+  type StepRecord,
+  stepsToUndo,
+  TOO_LARGE,
+  type WorkflowRun,
+} from './run-state.ts';
 
 export interface TurnServices {
   readonly clock: Clock;

@@ -68,7 +68,12 @@ const noting = defineHandler({
       const { event, cause } = unchecked<{ event?: { partitionkey?: string }; cause?: { message: string } }>(
         data ?? {},
       );
-      note({ key: event?.partitionkey ?? key ?? '', what: topic, id: `${partition}/${offset}`, text: cause?.message });
+      note({
+        key: event?.partitionkey ?? key ?? '',
+        what: topic,
+        id: `${partition}/${offset}`,
+        ...(cause && { text: cause.message }),
+      });
     },
   }),
 });

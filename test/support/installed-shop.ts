@@ -1,12 +1,12 @@
 /** examples/shop, or another example project, as a new user has it: copied out of the checkout, and installed with this build. */
 
 import assert from 'node:assert';
-import { propertiesOf } from '../../core/kit/properties.ts';
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
+import { propertiesOf } from '../../core/kit/properties.ts';
 import { eventually } from './eventually.ts';
 import { makeTemporaryDirectory } from './temporary-directory.ts';
 

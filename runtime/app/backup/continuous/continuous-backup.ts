@@ -6,6 +6,7 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import { type MessagePort, Worker } from 'node:worker_threads';
 import { messageOf } from '../../../../core/kit/errors.ts';
+import { backoffMs } from '../../../../core/kit/retry.ts';
 import type { BackupStatus } from '../../../ensemble/admin/metrics/runtime-report.ts';
 import type { BackupCredentials, BackupSettings } from '../../../ensemble/replica/ensemble-config.ts';
 import { refuseIfInUse } from '../../../ensemble/storage/directory-lock.ts';
@@ -159,7 +160,7 @@ export class ContinuousBackup {
       await pause(waitMs, undefined, { signal: this.#stopping.signal });
       const startMs = monotonicMs();
       failures = (await this.#sendMoment()) ? 0 : failures + 1;
-      const retryMs = Math.min(RETRY_MS_MAX, Math.min(everyMs, 500) * 2 ** failures);
+      const retryMs = backoffMs({ delayMs: 2 * Math.min(everyMs, 500), maxDelayMs: RETRY_MS_MAX }, failures);
       waitMs = failures > 0 ? retryMs : Math.max(0, startMs + everyMs - monotonicMs());
     }
   }

@@ -14,6 +14,7 @@ import { dirname, join } from 'node:path';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { lacksHardLinks, systemCodeOf } from '../../../ensemble/storage/errors.ts';
 import { makeSubdirectory, nodeFileSystem } from '../../../ensemble/storage/file-system.ts';
+import { SerialQueue } from '../../../kit/serial-queue.ts';
 import { BackupError } from '../folder.ts';
 import type { Location, StoredHead } from './location.ts';
 
@@ -23,26 +24,26 @@ const OWN_NAMES = /^(head|moments|blocks|\..*|lost\+found)$/;
 export class FolderLocation implements Location {
   readonly name: string;
   readonly traffic = { requests: 0, sentBytes: 0 };
-  #turn: Promise<unknown> = Promise.resolve();
+  readonly #operations = new SerialQueue();
 
   constructor(path: string) {
     this.name = path;
   }
 
   async get(name: string): Promise<Buffer | null> {
-    return await this.#inTurn(() => this.#read(name));
+    return await this.#operations.run(() => this.#read(name));
   }
 
   async put(name: string, body: Buffer): Promise<void> {
-    await this.#inTurn(() => this.#write(name, body, fs.rename));
+    await this.#operations.run(() => this.#write(name, body, fs.rename));
   }
 
   async remove(name: string): Promise<void> {
-    await this.#inTurn(() => this.#remove(name));
+    await this.#operations.run(() => this.#remove(name));
   }
 
   async *list(folder: string, after = ''): AsyncGenerator<string> {
-    const names = (await this.#inTurn(() => this.#namesIn(folder))).map((name) => `${folder}/${name}`);
+    const names = (await this.#operations.run(() => this.#namesIn(folder))).map((name) => `${folder}/${name}`);
     yield* names.filter((name) => name > after).sort();
   }
 
@@ -95,12 +96,6 @@ export class FolderLocation implements Location {
     if (others.length === 0) return null;
     const found = `${this.name} holds other files (${others.slice(0, 3).join(', ')}) and no continuous backup`;
     throw new BackupError(`${found}: choose a new or empty folder`);
-  }
-
-  #inTurn<Result>(operation: () => Promise<Result>): Promise<Result> {
-    const result = this.#turn.then(operation);
-    this.#turn = result.catch(() => undefined);
-    return result;
   }
 
   async #read(name: string): Promise<Buffer | null> {

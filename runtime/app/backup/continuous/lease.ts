@@ -8,6 +8,7 @@
 import { randomUUID } from 'node:crypto';
 import { hostname } from 'node:os';
 import { monotonicMs } from '../../../kit/clock.ts';
+import { SerialQueue } from '../../../kit/serial-queue.ts';
 import { BackupError } from '../folder.ts';
 import { type ClockReading, dateMoments, readClock, type TakenAt } from './backup-clock.ts';
 import { type Claim, descendsFrom, heldFor, withSent, writeClaim } from './claim.ts';
@@ -118,7 +119,7 @@ export class Lease {
   #isInDoubt = false;
   #writtenAtMs = 0;
   /** Writes take turns, because each needs the tag of the one before. */
-  #turn: Promise<unknown> = Promise.resolve();
+  readonly #writes = new SerialQueue();
 
   constructor(options: LeaseOptions) {
     this.#options = options;
@@ -138,13 +139,13 @@ export class Lease {
   async take(found: FoundHead | null): Promise<boolean> {
     // First, so that the directory recognizes its lease after a crash.
     this.save({});
-    return await this.#inTurn(() => this.#replace(found, {}));
+    return await this.#writes.run(() => this.#replace(found, {}));
   }
 
   /** Call it often: it writes only if the lease is due. */
   async renew(): Promise<void> {
     const isDue = (): boolean => monotonicMs() - this.#writtenAtMs >= this.#options.leaseMs / RENEWALS_PER_LEASE;
-    await this.#inTurn(async () => {
+    await this.#writes.run(async () => {
       if (this.#held === null || !isDue()) return;
       await this.#change(() => ({}));
       this.save({});
@@ -156,7 +157,7 @@ export class Lease {
     previous: string | null,
     moment: Omit<Committed, 'writer'> & Partial<Pick<Head, 'takenAt'>>,
   ): Promise<void> {
-    await this.#inTurn(async () => {
+    await this.#writes.run(async () => {
       // The claim names only one attempt. Any successful write settles the one before.
       if (this.#isInDoubt) await this.#change(() => ({}));
       await this.#change(({ newest, backupId }) => {
@@ -176,12 +177,12 @@ export class Lease {
 
   /** Every later head keeps it. */
   async reserve(firstOffset: number): Promise<void> {
-    await this.#inTurn(() => this.#change(() => ({ firstOffset })));
+    await this.#writes.run(() => this.#change(() => ({ firstOffset })));
   }
 
   async release(): Promise<void> {
     if (this.#held === null) return;
-    await this.#inTurn(() => this.#change(() => ({ validMs: Math.min(RELEASED_MS, this.#options.leaseMs) })));
+    await this.#writes.run(() => this.#change(() => ({ validMs: Math.min(RELEASED_MS, this.#options.leaseMs) })));
     this.#held = null;
     this.save({});
   }
@@ -235,12 +236,6 @@ export class Lease {
     this.#writtenAtMs = startMs;
     this.#claim = { ...this.#claim, ...held };
     return true;
-  }
-
-  #inTurn<Result>(write: () => Promise<Result>): Promise<Result> {
-    const result = this.#turn.then(write);
-    this.#turn = result.catch(() => undefined);
-    return result;
   }
 }
 

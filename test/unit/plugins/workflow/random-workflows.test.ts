@@ -172,7 +172,11 @@ async function interrupted({ root, events }: Script, random: () => number): Prom
     const attempted = [...effects];
     const run = (_: CloudEvent, context: WorkflowContext) => interpret(root, context, attempted);
     const workflow = { name: 'random', startOn: 'start', cancelOn: 'cancel', keepMs: 1e9, retry: {}, run };
-    const handler = new WorkflowHandler(unchecked<never>(workflow), undefined, unchecked({ clock, log: { warn() {} } }));
+    const handler = new WorkflowHandler(
+      unchecked<never>(workflow),
+      undefined,
+      unchecked({ clock, log: { warn() {} } }),
+    );
     const handling = unchecked<Parameters<typeof handler.handle>[1]>({
       key: 'k',
       state,
