@@ -157,6 +157,7 @@ export type {
   PluginLog,
   Propagator,
   ReadEvents,
+  Restore,
   ScannedEvents,
   ScanStart,
   StepContext,

@@ -419,11 +419,22 @@ export interface BrokerGroups {
   join(membership: BrokerMembership): BrokerMember;
   /** For the propagator's own data. Calls wait while the ensemble is unavailable. */
   readonly znodes: ZnodeAccess;
+  /** The restore that the znodes come from, or null. Absent if they have no data directory here, and so no backups. */
+  readonly restore?: Restore | null | undefined;
   /**
    * Decompresses the records of a Kafka batch, even if Node.js lacks the codec.
    * @throws Error if they are corrupt; an `OversizedBatchError` for more than `bytesMax`, by default 256 MiB
    */
   decompress(codec: 'gzip' | 'snappy' | 'lz4' | 'zstd', bytes: Uint8Array, bytesMax?: number): Uint8Array;
+}
+
+/** The restore of a backup. Times are in milliseconds since 1970. */
+export interface Restore {
+  /** The offset at which `log` topics continue. It differs for each restore. */
+  readonly firstOffset: number;
+  /** When the backup was taken. */
+  readonly backupMs: number;
+  readonly restoredMs: number;
 }
 
 /** A plugin's access to znodes. */

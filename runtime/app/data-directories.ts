@@ -4,6 +4,7 @@
  */
 
 import { join } from 'node:path';
+import type { BrokerGroups } from '../../core/hooks/steps.ts';
 import { type PeerId, toPeerId } from '../../core/kit/ids.ts';
 import type { EnsembleConfig, ServerConfig } from '../ensemble/replica/ensemble-config.ts';
 import {
@@ -18,6 +19,7 @@ import type { ReplicaDirectories } from '../ensemble/storage/replica-place.ts';
 import { wallMs } from '../kit/clock.ts';
 import type { Log } from '../kit/logger.ts';
 import { removeLinks, restoreInPlace } from './backup/folder.ts';
+import { noteRestore, readRestore, whatIsUndone } from './backup/last-restore.ts';
 
 /** Folder in the data directory for the topics of the event log. */
 export const EVENTS_FOLDER = 'events';
@@ -40,7 +42,11 @@ export function openDirectories(config: EnsembleConfig, log: Log): DataDirectori
   try {
     const places = placesOf(config);
     for (const place of places) {
-      const restored = restoreInPlace(place, () => checkDataDirectory(place));
+      const restored = restoreInPlace(place, (manifest) => {
+        checkDataDirectory(place);
+        noteRestore(place.path, manifest);
+        log('warn', `restoring a backup: ${whatIsUndone(Date.parse(manifest.time))}`);
+      });
       if (restored !== null) log('info', restored);
       const onLost = exitWith(`another process has taken over ${place.path}`);
       const deleted = `data directory ${place.path} or its lock was deleted, so new writes would be lost`;
@@ -109,4 +115,9 @@ function isInFolder(server: ServerConfig, { dataDir, dataLogDir }: EnsembleConfi
 /** Where the pipelines have their stores of keys. Null: in memory. */
 export function storeDirectoryOf({ inMemory, storeDir, dataDir }: EnsembleConfig): string | null {
   return inMemory ? null : (storeDir ?? join(dataDir, 'stores'));
+}
+
+/** @throws DataDirectoryError */
+export function restoreOf({ inMemory, connect, dataDir }: EnsembleConfig): BrokerGroups['restore'] {
+  return inMemory || connect !== null ? undefined : readRestore(dataDir);
 }

@@ -44,7 +44,7 @@ import type { Comparison } from './catalog/comparison.ts';
 import type { Forgotten, PipelineCatalog } from './catalog/pipeline-catalog.ts';
 import type { LoadedConfig } from './config/load.ts';
 import type { ConnectedEnsemble } from './connected-ensemble.ts';
-import { storeDirectoryOf } from './data-directories.ts';
+import { restoreOf, storeDirectoryOf } from './data-directories.ts';
 import type { Ensemble, EnsembleState, ReplicaConnections } from './ensemble.ts';
 import { jsonWarnings } from './json-warnings.ts';
 import type { LiveConfig } from './live-config/live-config.ts';
@@ -177,7 +177,8 @@ export class Runtime extends Operations {
       ]);
       const znodes = clientZnodes(() => this.client());
       const moves = await openingMoves(znodes, this.#ending.signal);
-      const eventLog = await openEventLog({ ensemble: replicas, inMemory, log, znodes });
+      const firstOffset = restoreOf(replicas.config)?.firstOffset;
+      const eventLog = await openEventLog({ ensemble: replicas, inMemory, log, znodes, firstOffset });
       await eventLog.followMoves(moves);
       return eventLog;
     };
@@ -586,7 +587,8 @@ export class Runtime extends Operations {
         const { openBrokerGroups } = await import('../events/topics/groups/broker-member.ts');
         const { BrokerLags } = await import('../events/topics/groups/broker-lags.ts');
         this.#brokerLags ??= new BrokerLags();
-        return this.#brokerLags.watch(openBrokerGroups(znodes, seams, signal), seams.clock);
+        const groups = { ...openBrokerGroups(znodes, seams, signal), restore: restoreOf(config.ensemble) };
+        return this.#brokerLags.watch(groups, seams.clock);
       },
       tree: clientTree({ connect: () => this.client() }),
       watch: (path) => this.watch(path),

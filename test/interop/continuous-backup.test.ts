@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { Bucket } from '../../runtime/app/backup/continuous/bucket.ts';
 import { Bank } from '../kills/bank.ts';
+import { OutsideWorld } from '../kills/outside-world.ts';
 import { Prng } from '../simulation/prng.ts';
 import { type FaultyStore, type StoreFault, startFaultyStore } from '../support/faulty-store.ts';
 import { assert, suite } from '../support/suite.ts';
@@ -24,6 +25,7 @@ const directory = makeTemporaryDirectory('continuous-backup');
 const banks: Bank[] = [];
 let seaweed: Seaweed;
 let store: FaultyStore;
+let world: OutsideWorld | undefined;
 let to = '';
 
 t.before(async () => {
@@ -36,6 +38,8 @@ t.before.each(() => {
 });
 t.after.each(async () => {
   seaweed.thaw();
+  await world?.close();
+  world = undefined;
   for (const bank of banks.splice(0)) {
     await bank.kill9();
     assert.not.match(bank.stdout + bank.stderr, CREDENTIALS.AWS_SECRET_ACCESS_KEY);
@@ -60,24 +64,42 @@ function loseDisk(machine: string): void {
 }
 
 t(
-  `a bank that is killed ${KILLS} times and loses its disk has consistent books, with all that status had promised`,
+  `a bank that is killed ${KILLS} times and loses its disk has consistent books, with all that status had promised, and the world outside has each transfer once`,
   async () => {
     const random = new Prng(Number(process.env.SEED ?? 1));
+    const outside = await OutsideWorld.open(join(directory.path, 'outside.db'), REPLICAS);
+    world = outside;
+    const machine = { replicas: REPLICAS, env: { OUTSIDE_WORLD: JSON.stringify(outside.addresses) } };
     let least: readonly number[] = [];
     for (let kills = 0; kills < KILLS; kills += 1) {
-      const bank = startBank('a', { keepMs: 4000 }, { replicas: REPLICAS });
+      const bank = startBank('a', { keepMs: 4000 }, machine);
       const counts = await bank.opens(least);
+      const [observed, consumed] = [outside.observed.length, outside.consumed.length];
+      await outside.connect();
+      await bank.until(() => outside.observed.length > observed && outside.consumed.length > consumed);
       await bank.advances();
       // Every other kill meets uploads that fail.
       if (kills % 2 === 1) store.faultOf = () => FAULTS[Math.floor(random.unit() * FAULTS.length * 3)] ?? null;
+      // The first one surely loses work that the world has seen.
+      if (kills === 0) {
+        store.faultOf = () => 'down';
+        const seen = outside.consumed.length;
+        await bank.until(() => outside.consumed.length > seen + 100);
+        await outside.untilWhole(outside.consumed.slice());
+      }
       await delay(random.unit() * 600);
       await bank.kill9();
+      await outside.disconnect();
       store.faultOf = () => null;
       least = counts.map((count, account) => Math.max(count, bank.promised[account] ?? 0));
       loseDisk('a');
     }
-    const last = startBank('a', {}, { replicas: REPLICAS });
+    const last = startBank('a', {}, machine);
     process.stdout.write(`transfers by account after ${KILLS} kills: ${await last.opens(least)}\n`);
+    await outside.connect();
+    await outside.untilWhole(last.transfers);
+    process.stdout.write(`charges that were repeated with their key: ${outside.repeatedCalls}\n`);
+    assert.ok(outside.repeatedCalls > 0);
     const { exitCode, stdout, stderr } = await runThreadkeeper(['verify', to], {
       cwd: directory.path,
       env: { ...CREDENTIALS, AWS_ENDPOINT_URL_S3: seaweed.endpoint },

@@ -24,6 +24,11 @@ export class Bank extends ThreadkeeperProcess {
     return this.#lines.filter((line) => line.type === 'progress');
   }
 
+  /** The ids of those that it had at its start. */
+  get transfers(): readonly string[] {
+    return this.#lines.find((line) => line.type === 'books')?.transfers ?? [];
+  }
+
   /** By account, the transfers that were acknowledged before the last safe moment that `status` has shown. */
   get promised(): readonly number[] {
     const { progress } = this;

@@ -28,6 +28,7 @@ export const SLOW: readonly string[] = [
   'scenario/local-reads',
   'scenario/move-all',
   'scenario/operators',
+  'scenario/restore',
   'scenario/own-znodes',
   'scenario/propagator-contract',
   'scenario/recipes-own-ensemble',

@@ -41,12 +41,13 @@ export class TableDatabase {
 
   async query({ sql, params }: Statement): Promise<readonly Row[]> {
     const [, name = ''] = /^SELECT position FROM (\w+) WHERE /.exec(sql) ?? [];
-    const [pipeline, topic, part, from = 0, to = 0] = params;
+    const [pipeline, topic, part] = params.slice(0, -2);
+    const [from = 0, to = 0] = params.slice(-2);
     return this.rows(name).filter(
       (row) =>
         row.pipeline === pipeline &&
         row.topic === topic &&
-        row.part === part &&
+        (part === undefined || row.part === part) &&
         Number(row.position) >= Number(from) &&
         Number(row.position) <= Number(to),
     );

@@ -9,6 +9,7 @@
 
 import { invariant } from '../../kit/assert.ts';
 import { Fifo } from '../../kit/fifo.ts';
+import { OffsetJumps } from '../log/partition/offset-jumps.ts';
 
 /** Offsets from `first` (inclusive) to `next` (exclusive). */
 export type OffsetRange = readonly [first: number, next: number];
@@ -118,10 +119,10 @@ export class OffsetTracker {
   }
 
   /** The number of unsettled events below `end`. From the position on, offsets without an event count too. */
-  lagTo(end: number, start: number): number {
+  lagTo(end: number, start: number, jumps = new OffsetJumps()): number {
     const from = Math.max(this.#position, start);
-    const done = this.#ahead.reduce((sum, [first, next]) => sum + Math.max(0, next - Math.max(first, from)), 0);
-    return this.#unsettledCount + Math.max(0, end - from - done);
+    const done = this.#ahead.reduce((sum, [first, next]) => sum + jumps.count(Math.max(first, from), next), 0);
+    return this.#unsettledCount + Math.max(0, jumps.count(from, end) - done);
   }
 
   /** Ignores offsets that are not in progress: they were settled before, or belong to another member now. */

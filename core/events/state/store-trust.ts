@@ -1,8 +1,8 @@
 /**
  * Decides whether a store of keys is still a copy of its topic, or has to be rebuilt (E160).
  *
- * A store is saved with an anchor, the last record that it has read. Offsets alone prove nothing, because a restore and `fsync: false`
- * reuse them. `CASES` lists every reason to distrust a store.
+ * A store is saved with an anchor, the last record that it has read. Offsets alone prove nothing, because an old copy of the data
+ * directory and `fsync: false` reuse them. `CASES` lists every reason to distrust a store.
  */
 
 /** Compaction keeps tombstones for a day, here and by Kafka's default. A store that is further behind accepts no gaps. */
@@ -52,6 +52,8 @@ export interface TopicFindings {
   readonly losses: string;
   /** Whether the topic still has every record from the read's start on. */
   readonly isGapless: boolean;
+  /** Whether records are known to be missing. Only the event log can tell, and only there does an erase remove deletions. */
+  readonly hasRemovals?: boolean;
   readonly hasLastCommit: boolean;
   readonly isComplete: boolean;
 }
@@ -90,6 +92,15 @@ const CASES: readonly { readonly reason: string; applies(read: TopicRead, found:
     reason: NO_LAST_COMMIT,
     applies: ({ purpose }, { isComplete, hasLastCommit }) => purpose === 'load' && isComplete && !hasLastCommit,
   },
+  {
+    reason: 'it has read beyond the end of the topic, as before a restore',
+    applies: ({ purpose, from }, { isComplete, end }) => purpose === 'load' && isComplete && end < from.next,
+  },
+  {
+    reason: 'records that it has not read are gone, as after an erase or a restore',
+    applies: ({ purpose, from }, { end, hasRemovals }) =>
+      purpose === 'load' && (from.next > 0 || from.unreadId !== null) && end > from.next && hasRemovals === true,
+  },
 ];
 
 /** Ask before each chunk is applied, and at the end. @returns why the store has to be rebuilt; null if it is trusted so far */
@@ -99,7 +110,10 @@ export function reasonToRebuild(read: TopicRead, found: TopicFindings): string |
 
 /** A negative offset counts from the topic's end. */
 export function startOffsetOf(read: TopicRead): number {
-  return expectedBy(read)?.offset ?? (read.purpose === 'anchor' ? -TAIL_OFFSETS : read.from.next);
+  const { purpose, from } = read;
+  if (purpose === 'anchor') return -TAIL_OFFSETS;
+  // A load reads at least one offset again, to learn where the topic ends.
+  return expectedBy(read)?.offset ?? (purpose === 'load' ? Math.max(0, from.next - 1) : from.next);
 }
 
 /** How the position changes with a chunk. It stays until the read has found the old anchor. */

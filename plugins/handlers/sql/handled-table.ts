@@ -11,6 +11,7 @@
  *     orders@ID             0…    offset      ID is a digest of the topic id
  *     orders@ID#2           0…    offset      a further event that operators made of the one at this offset
  *     orders~DIGEST         0…    time        an event without an offset, which operators emitted because time had passed
+ *     orders=DIGEST         0…    offset      a second row, by what the event is: after a restore, it can come again at another offset
  *     orders                0…    offset      as earlier releases wrote it; continued by at most one topic id
  *     orders                -1    0, and ID   0: it is decided which id continues those rows; ID as a number: this one
  *
@@ -18,14 +19,17 @@
  */
 
 import { createHash } from 'node:crypto';
-import type { Delivery, StepContext } from 'threadkeeper/plugin';
+import { type Delivery, emitIdOf, type StepContext } from 'threadkeeper/plugin';
 import { isAway, reasonOf, type SqlDatabase, type SqlStatement } from './connection.ts';
 
 export const WINDOW = 100_000;
 /** Offsets between two removals of old rows. */
-const PRUNE_EVERY = 1000;
+const PRUNE_EVERY = 10_000;
+/** Offsets are at least this high after a restore, which skips more than two windows of them. */
+const RESTORED_FROM = 10_000_000_000;
 const HOUR_MS = 3_600_000;
 export const TIMED_MS = 7 * 24 * HOUR_MS;
+const ANY_OFFSET = Number.MAX_SAFE_INTEGER;
 const CLAIM_PART = -1;
 /** Leaves room for the suffixes in a column of 255 characters. */
 const TOPIC_CHARS = 200;
@@ -36,6 +40,13 @@ interface Series {
   readonly name: string;
   readonly part: number;
   readonly deliveries: Delivery[];
+}
+
+/** What an event is, whatever its offset. */
+interface Identity {
+  readonly name: string;
+  /** The event is a repeat if a row has this name and at most this offset. -1: it cannot be one. */
+  readonly repeatsUpTo: number;
 }
 
 interface Unhandled {
@@ -84,14 +95,19 @@ export class HandledTable {
   async unhandled(database: SqlDatabase, deliveries: readonly Delivery[]): Promise<Unhandled> {
     const fresh = new Set<Delivery>();
     const notes: SqlStatement[] = [];
+    const emitted = new Set<string>();
     for (const series of await this.#seriesOf(database, deliveries)) {
       const unlisted = await this.#unlisted(database, series);
       for (const delivery of unlisted) {
+        const identity = this.#identityOf(delivery);
+        if (identity !== null && (emitted.has(identity.name) || (await this.#isListed(database, identity)))) continue;
+        if (identity?.repeatsUpTo === ANY_OFFSET) emitted.add(identity.name);
+        if (identity !== null) notes.push(this.#insert({ name: identity.name, part: series.part }, delivery.offset));
         fresh.add(delivery);
         const position = delivery.offset < 0 ? Math.floor(this.#context.clock.now()) : delivery.offset;
         notes.push(this.#insert(series, position));
       }
-      if (unlisted.length > 0) notes.push(...this.#removals(series));
+      if (unlisted.length > 0) notes.push(...(await this.#removals(database, series)));
     }
     return { fresh: deliveries.filter((delivery) => fresh.has(delivery)), notes };
   }
@@ -116,6 +132,26 @@ export class HandledTable {
     if (offset < 0) return `${this.#prefix}~${digestOf(JSON.stringify([event.source, event.id, event.data]))}`;
     if (outputIndex > 0) return `${this.#qualified(topicId)}#${outputIndex + 1}`;
     return this.#names.get(topicId) ?? this.#context.topic;
+  }
+
+  /** Null for an event that no restore can repeat. */
+  #identityOf({ topic, topicId, offset, outputIndex = 0, timeMs, key, event }: Delivery): Identity | null {
+    if (offset < 0 || timeMs === undefined) return null;
+    const nameOf = (...parts: unknown[]): string =>
+      `${this.#prefix}=${digestOf(JSON.stringify([outputIndex, parts], withBigInts))}`;
+    const emitId = emitIdOf(event, topic);
+    if (emitId !== null) return { name: nameOf(emitId), repeatsUpTo: ANY_OFFSET };
+    // It may have been forwarded. But a sender may publish equal events, so only one from before a restore counts.
+    const { source, id, time, type, subject, data, data_base64: bytes } = event;
+    const name = nameOf(topicId, source, id, time, type, subject, key, data, bytes);
+    return { name, repeatsUpTo: offset < RESTORED_FROM ? -1 : offset - 2 * WINDOW };
+  }
+
+  /** In any partition: an event without a key may get another one. */
+  async #isListed(database: SqlDatabase, { name, repeatsUpTo }: Identity): Promise<boolean> {
+    if (repeatsUpTo < 0) return false;
+    const sql = `SELECT position FROM ${this.#table} WHERE pipeline = ? AND topic = ? AND position BETWEEN ? AND ?`;
+    return (await database.query({ sql, params: [this.#context.pipeline, name, 0, repeatsUpTo] })).length > 0;
   }
 
   #qualified(topicId: string): string {
@@ -173,7 +209,8 @@ export class HandledTable {
     };
   }
 
-  #removals({ name, part, deliveries }: Series): readonly SqlStatement[] {
+  async #removals(database: SqlDatabase, series: Series): Promise<readonly SqlStatement[]> {
+    const { name, part, deliveries } = series;
     const { pipeline, clock } = this.#context;
     const { to } = rangeOf(deliveries);
     if (to < 0) {
@@ -184,8 +221,13 @@ export class HandledTable {
     }
     if (to - (this.#pruned.get(`${part}/${name}`) ?? 0) < PRUNE_EVERY) return [];
     this.#pruned.set(`${part}/${name}`, to);
-    const sql = `DELETE FROM ${this.#table} WHERE pipeline = ? AND topic = ? AND part = ? AND position < ?`;
-    return [{ sql, params: [pipeline, name, part, to - WINDOW] }];
+    // The rows from before a restore stay until a whole window has followed them.
+    const expired = { from: to - 2 * WINDOW, to: to - WINDOW };
+    if (to >= RESTORED_FROM && (await this.#positions(database, series, expired)).length === 0) return [];
+    return Object.entries({ '=': name, LIKE: `${this.#prefix}=%` }).map(([matches, topic]) => ({
+      sql: `DELETE FROM ${this.#table} WHERE pipeline = ? AND topic ${matches} ? AND part = ? AND position < ?`,
+      params: [pipeline, topic, part, expired.to],
+    }));
   }
 
   async #positions(
@@ -204,6 +246,10 @@ export class HandledTable {
 function rangeOf(deliveries: readonly Delivery[]): { readonly from: number; readonly to: number } {
   const offsets = deliveries.map(({ offset }) => offset);
   return { from: offsets.reduce((a, b) => Math.min(a, b)), to: offsets.reduce((a, b) => Math.max(a, b)) };
+}
+
+function withBigInts(_name: string, value: unknown): unknown {
+  return typeof value === 'bigint' ? String(value) : value;
 }
 
 /** Hex, because some databases compare strings without regard to case. */

@@ -59,6 +59,7 @@ class GroupSupply {
   /** After a failure the member joins with its old id. Otherwise the group would wait until that one's session ends. */
   #memberId: string | null = null;
   #joining: Promise<void> | null = null;
+  readonly #isRestored: boolean;
   #telling: Promise<void> | null = null;
   /** Offsets that are committed, but not copied to Kafka yet. */
   #untold = new Map<number, number>();
@@ -66,6 +67,7 @@ class GroupSupply {
   constructor(cluster: KafkaCluster, groups: BrokerGroups, options: GroupOptions) {
     this.#cluster = cluster;
     this.#options = options;
+    this.#isRestored = groups.restore != null;
     const { group, whenOpen } = options;
     this.member = groups.join({
       broker: () => this.#data,
@@ -137,7 +139,8 @@ class GroupSupply {
     const first = new Map(partitions.map((partition) => [partition, 0]));
     if (this.#isRecreated) return first;
     const { from } = this.#options;
-    const committed = await this.#committed(partitions);
+    // If the backup is older than the group, the copy of its offsets counts work that the restore has undone.
+    const committed = this.#isRestored && from === 'start' ? [] : await this.#committed(partitions);
     const layout = await this.#cluster.layout();
     // A partition without a leader can start at 0 without holding up the others. Other places cannot be guessed.
     const asked = partitions.filter((partition) => from !== 'start' || layout.partitions[partition]?.leader !== -1);

@@ -19,6 +19,7 @@ import { Followers } from './followers.ts';
 import { type GroupOptions, joinGroup } from './group.ts';
 import type { KafkaOptions } from './options.ts';
 import { IdempotentProducer, KafkaWriter } from './producer.ts';
+import { StateUndo } from './state-undo.ts';
 import { KafkaTransactions } from './transactions.ts';
 
 const BATCH_MAX = 1000;
@@ -75,6 +76,8 @@ class KafkaTopic implements Propagator {
   readonly #writer: KafkaWriter;
   readonly #producer: IdempotentProducer;
   readonly #transactions: KafkaTransactions;
+  /** Only for a state topic whose ensemble can be restored. */
+  readonly #undo: StateUndo | null = null;
   readonly #followers: Followers;
   readonly #subscriptions = new Set<Subscription>();
   /** Events get their partitions in the order of the calls. */
@@ -101,6 +104,11 @@ class KafkaTopic implements Propagator {
     this.#writer = new KafkaWriter(this.#cluster, options);
     this.#producer = new IdempotentProducer(this.#cluster, this.#writer);
     this.#transactions = new KafkaTransactions(this.#cluster, this.#writer, groups.znodes, this.#whenOpen);
+    const { znodes, restore } = groups;
+    if (context.purpose !== 'state' || restore === undefined) return;
+    const parts = { cluster: this.#cluster, transactions: this.#transactions, znodes, restore };
+    const scan = () => this.#scan(this.#cluster.signal);
+    this.#undo = new StateUndo({ ...parts, afterRestore: options.afterRestore, scan });
   }
 
   async publish(events: readonly CloudEvent[], signal: AbortSignal): Promise<void> {
@@ -112,7 +120,7 @@ class KafkaTopic implements Propagator {
 
   async prepare(events: readonly CloudEvent[], signal: AbortSignal): Promise<TransactionPart> {
     await this.#followers.starting;
-    return await this.#transactions.prepare(events, signal);
+    return await (this.#undo ?? this.#transactions).prepare(events, signal);
   }
 
   faultOf(event: CloudEvent): string | null {
@@ -125,12 +133,18 @@ class KafkaTopic implements Propagator {
 
   async *scan(signal: AbortSignal): AsyncGenerator<readonly CloudEvent[]> {
     await this.#whenOpen;
+    await this.#undo?.beforeRead(signal);
+    yield* this.#scan(signal);
+  }
+
+  async *#scan(signal: AbortSignal): AsyncGenerator<readonly CloudEvent[]> {
     await this.#transactions.finishOthers();
     yield* (await this.cursor('start', signal)).rest(signal);
   }
 
   async scanFrom({ offset, isTakeover }: ScanStart, signal: AbortSignal): Promise<AsyncIterable<ScannedEvents> | null> {
     if ((await this.#whenOpen).partitions.length > 1) return null;
+    await this.#undo?.beforeRead(signal);
     if (isTakeover) await this.#transactions.finishOthers();
     return scanFrom(this.#cluster, { offset, bytesMax: this.#options.prefetchBytes, signal });
   }

@@ -52,6 +52,8 @@ export interface Manifest {
   readonly endOffsets: Readonly<Record<string, number>>;
   /** By the same folders. */
   readonly topicIds: Readonly<Record<string, unknown>>;
+  /** Where offsets continue, if a continuous backup has reserved that for this restore. */
+  readonly firstOffset?: number | undefined;
 }
 
 /** Null: the folder has no complete backup. @throws DataDirectoryError */
@@ -150,13 +152,13 @@ interface DataDirectoryPaths {
 
 /**
  * If the data directory is a backup, completes and checks it, and makes it an ordinary data directory.
- * @param checkUsable  throws if the start would refuse the directory, which then stays a backup
+ * @param prepare  throws if the start would refuse the directory, which then stays a backup
  * @returns a line for the log; null if it is not a backup
  * @throws DataDirectoryError, DirectoryInUseError
  */
 export function restoreInPlace(
   { path, logPath = path }: DataDirectoryPaths,
-  checkUsable = (): void => {},
+  prepare: (manifest: Manifest) => void = () => {},
 ): string | null {
   const partial = join(path, PARTIAL_FOLDER);
   if (!fs.existsSync(partial) && !fs.existsSync(join(path, MANIFEST_FILE))) return null;
@@ -166,9 +168,12 @@ export function restoreInPlace(
       for (const _ of finishRun(path));
       const problem = backupProblem({ path, logPath });
       if (problem !== null) throw new DataDirectoryError(path, problem);
-      checkUsable();
+      const manifest = readManifest(path);
+      // Another process was faster.
+      if (manifest === null) return null;
+      prepare(manifest);
       const later = fs.existsSync(partial) ? '; a later backup into it was interrupted' : '';
-      const line = `${path} is the backup of ${readManifest(path)?.time}${later}; it becomes the data directory`;
+      const line = `${path} is the backup of ${manifest.time}${later}; it becomes the data directory`;
       // The pieces first: without the manifest they would make the next start refuse.
       fs.rmSync(partial, { recursive: true, force: true });
       fs.rmSync(join(path, MANIFEST_FILE));
@@ -228,11 +233,11 @@ function readManifestAt(folder: string, name: string): Manifest | null {
 
 function parseManifest(text: string): Manifest | null {
   try {
-    const { version, origin, time, zxid, files, endOffsets = {}, topicIds } = JSON.parse(text);
+    const { version, origin, time, zxid, files, endOffsets = {}, topicIds, firstOffset } = JSON.parse(text);
     const isValid = [origin, time, zxid].every((value) => typeof value === 'string') && files.every(isBackupFile);
-    const hasEnds = Object.values(endOffsets).every(Number.isSafeInteger);
+    const hasEnds = [...Object.values(endOffsets), firstOffset ?? 0].every(Number.isSafeInteger);
     return version === VERSION && isValid && hasEnds
-      ? { origin, time, zxid, files, endOffsets, topicIds: { ...topicIds } }
+      ? { origin, time, zxid, files, endOffsets, topicIds: { ...topicIds }, firstOffset }
       : null;
   } catch {
     return null;

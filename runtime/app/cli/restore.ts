@@ -17,6 +17,7 @@ import { timeOf } from '../backup/continuous/moments.ts';
 import { isBucket, openLocation } from '../backup/continuous/open-location.ts';
 import { download } from '../backup/continuous/restore.ts';
 import { BackupError, PARTIAL_FOLDER } from '../backup/folder.ts';
+import { whatIsUndone } from '../backup/last-restore.ts';
 import { loadConfig } from '../config/load.ts';
 import { parsePlace } from './events/arguments.ts';
 import { ExitCode } from './exit-code.ts';
@@ -43,6 +44,7 @@ export async function runRestore(given: string, flags: RestoreFlags): Promise<Ex
     const { location, moment, isNewest } = await restoreInto(folder, flags);
     writeClaim(folder, { ...readClaim(folder, location.name), restored: moment });
     console.log(`${folder} holds the moment of ${new Date(timeOf(moment)).toISOString()} from ${location.name}`);
+    console.log(`If you start on it, ${whatIsUndone(timeOf(moment))}.`);
     const condition = isNewest ? 'If the backup gets later moments,' : 'The backup has later moments, so';
     console.log(`${condition} set ensemble.backup.to to a new location before you start on this directory.`);
     return ExitCode.ok;

@@ -273,7 +273,7 @@ async function topicsOf(host: Runtime): Promise<readonly TopicReport[]> {
 async function countsOf(host: Runtime, names: readonly string[]): Promise<ReadonlyMap<string, EventCount>> {
   const topics = await Promise.all(names.map(async (name) => await (await host.eventLog()).findTopic(name)));
   const offsetsOf = ({ partitions }: TopicLog): number =>
-    partitions.reduce((sum, one) => sum + one.highWater - one.start, 0);
+    partitions.reduce((sum, one) => sum + one.jumps.count(one.start, one.highWater), 0);
   // A large topic must not use up the budget of the small ones.
   const smallFirst = topics.filter((topic) => topic !== null).sort((a, b) => offsetsOf(a) - offsetsOf(b));
   const countAll = async (budget: { bytes: number }): Promise<ReadonlyMap<string, EventCount>> => {

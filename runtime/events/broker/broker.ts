@@ -52,6 +52,8 @@ export interface OpenRequest {
   readonly epoch: number;
   /** See `PartitionOwner`. */
   readonly highWater: number | null;
+  /** See `PartitionLogOptions`. */
+  readonly firstOffset?: number | undefined;
   readonly settings: TopicSettings;
   /** Why Kafka clients may not write to it. Default: they may. */
   readonly refusal?: string | null;
@@ -148,6 +150,7 @@ export class Broker {
       directory: `${directory}/${topic}/${partition}`,
       epoch,
       topicId,
+      firstOffset: request.firstOffset,
       settings: segmentSettings,
       files,
       nowMs,

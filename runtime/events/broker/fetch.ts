@@ -124,7 +124,9 @@ function readFrom(home: PartitionHome, offset: number, limits: ReadLimits): Part
   const { log, partition } = home;
   const { room, isFirst, isolation, place, memory, nextPlaces } = limits;
   const { startOffset, durableOffset, stableOffset } = log;
-  if (offset < startOffset || offset > durableOffset) return failed(partition, KafkaErrorCode.offsetOutOfRange);
+  // A consumer that has read what a restore has undone waits there for the next record.
+  if (offset < startOffset || offset > Math.max(durableOffset, log.firstOffset))
+    return failed(partition, KafkaErrorCode.offsetOutOfRange);
   const answer = {
     partitionIndex: partition,
     errorCode: KafkaErrorCode.none,

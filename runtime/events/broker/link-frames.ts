@@ -5,7 +5,7 @@
  *     to the owner      byte kind · …
  *       kafka             a request of Kafka's protocol
  *       open              int id · int handle · string topic · string topicId · int partition · int epoch · long highWater (-1: none) ·
- *                         string settings (JSON) · string refusal (empty: none)
+ *                         long firstOffset · string settings (JSON) · string refusal (empty: none)
  *       close             int id · int handle
  *       forget, remove    int id · string topic        no file of it is open any more; its files are gone, durably
  *       explain           int id · int handle · long from      why nothing can be read there, which Kafka's protocol cannot say
@@ -15,7 +15,8 @@
  *       replay            int id · string prefix       the journals of ended owners whose names begin with it
  *     from the owner
  *       kafka             the response, in no order
- *       done              int id · for open: long start · long stable · int count · { long producerId · int epoch }
+ *       done              int id · for open: long start · long stable · int count · { long producerId · int epoch } ·
+ *                                            int count · { long first · long next } (its jumps)
  *                                  for explain: long next (where to continue) · string problem · boolean isAccepted
  *                                  for erase: string (JSON of `ErasedRecords`; null: the partition was closed meanwhile)
  *       failed            int id · string code · string message
@@ -25,6 +26,7 @@
  * A frame that does not decode is our bug, and closes the link.
  */
 
+import type { OffsetRange } from '../../../core/events/log/partition/offset-ranges.ts';
 import type { JuteReader } from '../../../core/kit/jute-reader.ts';
 import type { JuteWriter } from '../../../core/kit/jute-writer.ts';
 import type { OpenRequest } from './broker.ts';
@@ -55,6 +57,7 @@ export interface OpenTransaction {
 
 export interface OpenedPartition extends VisibleExtent {
   readonly open: readonly OpenTransaction[];
+  readonly jumps: readonly OffsetRange[];
 }
 
 export function writeOpenRequest(writer: JuteWriter, request: OpenRequest): void {
@@ -63,6 +66,7 @@ export function writeOpenRequest(writer: JuteWriter, request: OpenRequest): void
   writer.writeInt(request.partition);
   writer.writeInt(request.epoch);
   writer.writeLong(request.highWater ?? -1);
+  writer.writeLong(request.firstOffset ?? 0);
   writer.writeString(JSON.stringify(request.settings));
   writer.writeString(request.refusal ?? '');
 }
@@ -73,18 +77,33 @@ export function readOpenRequest(reader: JuteReader): OpenRequest {
   const partition = reader.readInt();
   const epoch = reader.readInt();
   const highWater = reader.readLong();
+  const firstOffset = reader.readLong();
   const settings = JSON.parse(reader.readString() ?? '');
   const refusal = reader.readString() || null;
-  return { topic, topicId, partition, epoch, highWater: highWater < 0 ? null : highWater, settings, refusal };
+  return {
+    topic,
+    topicId,
+    partition,
+    epoch,
+    highWater: highWater < 0 ? null : highWater,
+    firstOffset,
+    settings,
+    refusal,
+  };
 }
 
-export function writeOpened(writer: JuteWriter, { start, stable, open }: OpenedPartition): void {
+export function writeOpened(writer: JuteWriter, { start, stable, open, jumps }: OpenedPartition): void {
   writer.writeLong(start);
   writer.writeLong(stable);
   writer.writeInt(open.length);
   for (const { producerId, producerEpoch } of open) {
     writer.writeLong(producerId);
     writer.writeInt(producerEpoch);
+  }
+  writer.writeInt(jumps.length);
+  for (const { first, next } of jumps) {
+    writer.writeLong(first);
+    writer.writeLong(next);
   }
 }
 
@@ -94,5 +113,6 @@ export function readOpened(reader: JuteReader): OpenedPartition {
   const open = Array.from({ length: reader.readInt() }, () => {
     return { producerId: reader.readLong(), producerEpoch: reader.readInt() };
   });
-  return { start, stable, open };
+  const jumps = Array.from({ length: reader.readInt() }, () => ({ first: reader.readLong(), next: reader.readLong() }));
+  return { start, stable, open, jumps };
 }

@@ -164,8 +164,8 @@ export class OwnerService {
         this.#homes.set(handle, home);
         for (const loss of home.log.losses.all) this.#tellLost(handle, loss);
         home.log.losses.watch((loss) => this.#tellLost(handle, loss));
-        const { startOffset: start, stableOffset: stable } = home.log;
-        this.#answer(id, (writer) => writeOpened(writer, { start, stable, open: home.log.openTransactions() }));
+        const { startOffset: start, stableOffset: stable, jumps } = home.log;
+        this.#answer(id, (writer) => writeOpened(writer, { start, stable, jumps, open: home.log.openTransactions() }));
       } catch (error) {
         this.#refuse(id, error);
       }

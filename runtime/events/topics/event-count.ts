@@ -5,6 +5,7 @@
  * rest, and later calls continue where it stopped.
  */
 
+import type { OffsetJumps } from '../../../core/events/log/partition/offset-jumps.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import { readEvents } from './batches.ts';
 import type { Partition } from './partition.ts';
@@ -63,7 +64,7 @@ export async function countEvents(partition: Partition, offset: number, budget: 
   // Small ranges are quickly read again, and a group that keeps up would leave one behind with each call.
   const earlier = known.filter(({ next, bytes }) => next <= from && bytes >= READ_BYTES / 4);
   if (ranges.length > 0) counted.set(partition, [...earlier, ...ranges]);
-  return estimate(ranges, Math.max(0, end - from));
+  return estimate(ranges, partition.jumps.count(from, end), partition.jumps);
 }
 
 /** All visible events of a topic. */
@@ -79,7 +80,7 @@ export async function countTopic(partitions: readonly Partition[], budget: ReadB
 
 /** The offsets without an event, from an offset on. */
 export async function countGaps(partition: Partition, offset: number, budget: ReadBudget): Promise<number> {
-  const offsets = Math.max(0, partition.highWater - Math.max(offset, partition.start));
+  const offsets = partition.jumps.count(Math.max(offset, partition.start), partition.highWater);
   return offsets - (await countEvents(partition, offset, budget)).events;
 }
 
@@ -113,9 +114,9 @@ function append(ranges: CountedRange[], range: CountedRange): void {
 }
 
 /** Assumes that the offsets that were not read have as many events as the others, and at least one. */
-function estimate(ranges: readonly CountedRange[], offsets: number): EventCount {
+function estimate(ranges: readonly CountedRange[], offsets: number, jumps: OffsetJumps): EventCount {
   const events = ranges.reduce((sum, range) => sum + range.events, 0);
-  const read = ranges.reduce((sum, { first, next }) => sum + next - first, 0);
+  const read = ranges.reduce((sum, { first, next }) => sum + jumps.count(first, next), 0);
   if (read === offsets) return { events, isExact: true };
   return { events: read === 0 ? offsets : Math.max(1, Math.round((events * offsets) / read)), isExact: false };
 }

@@ -77,6 +77,8 @@ export interface EventLogOptions {
   readonly seams: Seams;
   /** Unique for each start of the process. */
   readonly run: string;
+  /** After a restore: new records and producers get no lower number. */
+  readonly firstOffset?: number | undefined;
 }
 
 /** Services that in-process members and Kafka clients share, so that both can join the same group. */
@@ -131,7 +133,7 @@ export class EventLog implements EventLogAccess {
       signal,
     };
     this.#placement = new OwnerPlacement({ hosts, znodes: this.#znodes, seams, signal, topics: this.#topics });
-    this.#producerIds = new ProducerIds(this.#znodes);
+    this.#producerIds = new ProducerIds(this.#znodes, options.firstOffset);
     this.clientTransactions = new TransactionCoordinator({
       znodes: this.#znodes,
       newProducerId: () => this.newProducerId(),
@@ -641,6 +643,7 @@ export class EventLog implements EventLogAccess {
           path,
           settings,
           refusal: () => this.#refusalOf(name),
+          firstOffset: this.#options.firstOffset,
           owned: parseOwner(path, data),
           version,
           nowMs: () => this.#options.seams.clock.now(),

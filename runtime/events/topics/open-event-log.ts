@@ -14,6 +14,8 @@ export interface OpenEventLogOptions {
   readonly inMemory: boolean;
   readonly znodes: ZnodesWithChildren;
   readonly log: Log;
+  /** See `EventLogOptions`. */
+  readonly firstOffset?: number | undefined;
   /** Only for an ensemble in memory. */
   readonly memory?: MemoryParts;
 }
@@ -24,6 +26,7 @@ export async function openEventLog({
   znodes,
   log,
   memory,
+  firstOffset,
 }: OpenEventLogOptions): Promise<EventLog> {
   const hosts = inMemory
     ? (await import('./owners/memory-hosts.ts')).memoryHosts(ensemble, log, memory)
@@ -34,5 +37,5 @@ export async function openEventLog({
     log: { info: (text: string) => log('info', text), warn: (text: string) => log('warn', text) },
   };
   const run = `${wallMs().toString(36)}${Math.floor(chance() * 2 ** 24).toString(36)}`;
-  return new EventLog({ znodes, hosts, seams, run });
+  return new EventLog({ znodes, hosts, seams, run, firstOffset });
 }

@@ -11,6 +11,7 @@ import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import { apis } from '../../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../../core/events/kafka/error-code.ts';
 import { type Loss, Losses } from '../../../core/events/log/partition/loss.ts';
+import { OffsetJumps } from '../../../core/events/log/partition/offset-jumps.ts';
 import { OffsetRanges } from '../../../core/events/log/partition/offset-ranges.ts';
 import { copyEvents } from '../../../core/events/records/event-copy.ts';
 import type { PartitionOwner } from '../../../core/events/topics/partition-owner.ts';
@@ -49,6 +50,7 @@ export interface PartitionOptions {
   readonly settings: () => TopicSettings;
   /** See `OpenRequest`. */
   readonly refusal: () => string | null;
+  readonly firstOffset?: number | undefined;
   readonly owned: PartitionOwner;
   /** The version of its znode. */
   readonly version: number;
@@ -102,6 +104,8 @@ export class Partition {
   readonly path: string;
   /** Why the last scan has failed at a loss; null once one gets through, or the loss is accepted. */
   scanProblem: string | null = null;
+  /** Use it to count offsets: a restore skips a great many. */
+  jumps = new OffsetJumps();
   readonly #options: PartitionOptions;
   readonly #queue: WriteQueue<ProduceItem>;
   #owned: PartitionOwner;
@@ -276,6 +280,7 @@ export class Partition {
       partition,
       epoch,
       highWater,
+      firstOffset: this.#options.firstOffset,
       settings: settings(),
       refusal: this.#options.refusal(),
     };
@@ -288,7 +293,10 @@ export class Partition {
       this.#mayShowMore = moved.isSpaced || this.#markers.size > 0;
       if (isOurs && this.#opening === opening) this.#moveTo(moved);
     };
-    const { handle, open, ...extent } = await link.open(request, { onMoved, onLost: (loss) => this.#losses.add(loss) });
+    const { handle, open, jumps, ...extent } = await link.open(request, {
+      onMoved,
+      onLost: (loss) => this.#losses.add(loss),
+    });
     if (this.#closedFor !== null || this.#owned.epoch !== epoch || !link.isUp) {
       if (link.isUp) await link.closePartition(handle).catch(ignoreGone);
       throw new OwnerGoneError(link.replica);
@@ -298,6 +306,7 @@ export class Partition {
     const opening: OwnerHandle = { link, handle, asking: new Set(), answered: Promise.resolve() };
     this.#opening = opening;
     this.#stoppedFor = null;
+    this.jumps = new OffsetJumps(jumps);
     isOurs = true;
     this.#queue.opened();
     this.#moveTo(news ?? extent);

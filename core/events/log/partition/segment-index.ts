@@ -33,6 +33,8 @@ export class SegmentIndex {
   /** Adds the batch at `position`; batches come in order. */
   note(batch: BatchHeader, position: number): void {
     const offset = nextOffsetOf(batch) - 1 - this.#baseOffset;
+    // The marker of a jump, which is alone in its segment.
+    if (offset >= 2 ** 31) return;
     const timeMs = latestTimeIn(batch);
     if (timeMs > this.#maxTimeMs) {
       this.#maxTimeMs = timeMs;

@@ -22,13 +22,14 @@ import type { Log } from '../../../kit/logger.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { placesOf } from '../../data-directories.ts';
 import { BackupError, PARTIAL_FOLDER, unfinishedStep } from '../folder.ts';
+import { firstOffsetAfter } from '../last-restore.ts';
 import { CLAIM_FILE, type Claim, isHeld, NO_HISTORY, readClaim } from './claim.ts';
 import { type BackupPlan, ContinuousBackup, maintainEveryMs } from './continuous-backup.ts';
 import { checkCurrent, type FoundHead, Lease, LeaseWatch, readHead, SupersededError } from './lease.ts';
 import { type Location, UnreachableError } from './location.ts';
 import { DamagedObjectError, timeOf } from './moments.ts';
 import { openLocation } from './open-location.ts';
-import { download } from './restore.ts';
+import { type Download, download } from './restore.ts';
 
 /** How long a start that has its data waits for a response. */
 const CHECK_MS_MAX = 3000;
@@ -191,9 +192,15 @@ async function restore(location: Location, lease: Lease, { config, settings, log
     dueMs = monotonicMs() + PROGRESS_EVERY_MS;
     log('info', `restored ${Math.floor(bytes / 2 ** 20)} of ${Math.ceil(totalBytes / 2 ** 20)} MiB`);
   };
+  // This disk may be lost before its first moment, and the next machine's clock may be behind.
+  const reserve: Download['reserve'] = async (ends) => {
+    const firstOffset = firstOffsetAfter(ends, lease.head?.firstOffset);
+    await lease.reserve(firstOffset);
+    return firstOffset;
+  };
   const timer = setInterval(() => lease.renew().catch(() => undefined), maintainEveryMs(settings));
   try {
-    await download({ location, moment, folder: config.dataDir, onProgress });
+    await download({ location, moment, folder: config.dataDir, onProgress, reserve });
   } finally {
     clearInterval(timer);
     // Waits for a renewal that is under way. If the lease was lost meanwhile, the start must not serve.

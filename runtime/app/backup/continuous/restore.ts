@@ -17,10 +17,12 @@ export interface Download {
   /** It must be locked, and have no data. */
   readonly folder: string;
   readonly onProgress: (bytes: number, totalBytes: number) => void;
+  /** For a start: chooses the offset at which topics continue, and stores it in the backup. */
+  readonly reserve?: (ends: Pick<Manifest, 'endOffsets'>) => Promise<number>;
 }
 
 /** @throws BackupError, a system error */
-export async function download({ location, moment: name, folder, onProgress }: Download): Promise<void> {
+export async function download({ location, moment: name, folder, onProgress, reserve }: Download): Promise<void> {
   const moment = (await readMoments(location, name)).at(-1);
   if (moment === undefined) return;
   await fs.rm(join(folder, PARTIAL_FOLDER), { recursive: true, force: true });
@@ -50,6 +52,7 @@ export async function download({ location, moment: name, folder, onProgress }: D
     ...{ origin: moment.origin, time: new Date(timeOf(name)).toISOString(), zxid: moment.zxid },
     files: files.flatMap(({ paths, bytes }) => paths.map((path) => ({ path, bytes, stamp: '', keptBytes: 0 }))),
     ...offsetsOf(moment),
+    firstOffset: await reserve?.(offsetsOf(moment)),
   });
   for (const _ of finishRun(folder)) await nextTurn();
 }

@@ -352,7 +352,14 @@ export class StateMirror {
     let found = NO_FINDINGS;
     for await (const chunk of topic.scanFrom({ offset: startOffsetOf(read), isTakeover: takeovers > 0 }, signal)) {
       const { events, next, end, losses = '', isGapless = false } = chunk;
-      found = { ...found, first: found.first ?? anchorOf(events[0]), end, losses, isGapless };
+      found = {
+        ...found,
+        first: found.first ?? anchorOf(events[0]),
+        end,
+        losses,
+        isGapless,
+        hasRemovals: chunk.isGapless === false,
+      };
       requireTrust(read, found);
       // A commit of ours may come before these records, and has to be applied first.
       if (this.#commits.size > 0) await Promise.allSettled(this.#commits);

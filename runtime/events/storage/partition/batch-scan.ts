@@ -249,7 +249,8 @@ export class BatchScan {
     const at = this.#chunk.load(position, BATCH_HEADER_SIZE);
     if (at === null || this.#chunk.bytes.length - at < BATCH_HEADER_SIZE) return false;
     const size = this.#chunk.bytes.readInt32BE(at + LENGTH_AT) + LENGTH_AT + 4;
-    return size >= BATCH_HEADER_SIZE && position + size <= this.#end && this.#chunk.bytes.readUInt16BE(at) === 0;
+    const isSafeOffset = this.#chunk.bytes.readUInt16BE(at) < 2 ** (53 - 48);
+    return size >= BATCH_HEADER_SIZE && position + size <= this.#end && isSafeOffset;
   }
 }
 

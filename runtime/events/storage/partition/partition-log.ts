@@ -20,6 +20,7 @@ import {
 import { type BatchRules, checkClientBatch } from '../../../../core/events/log/partition/batch-checks.ts';
 import type { LeaderEpochs } from '../../../../core/events/log/partition/leader-epochs.ts';
 import { type Loss, Losses } from '../../../../core/events/log/partition/loss.ts';
+import { jumpMarker, jumpsIn } from '../../../../core/events/log/partition/offset-jumps.ts';
 import type { OffsetRange } from '../../../../core/events/log/partition/offset-ranges.ts';
 import type {
   OpenTransaction,
@@ -54,6 +55,8 @@ export interface PartitionLogOptions {
   readonly epoch: number;
   /** The topic's id. Files of another topic are refused. */
   readonly topicId: string;
+  /** New batches get no lower offset: see offset-jumps.ts. Default 0. */
+  readonly firstOffset?: number | undefined;
   readonly settings: SegmentSettings;
   readonly files: FileSystem;
   /** Milliseconds since 1970. */
@@ -198,9 +201,20 @@ export class PartitionLog {
     return Math.max(this.#segments[0]?.baseOffset ?? this.#endOffset, this.#cleanup.startOffset);
   }
 
-  /** The offset that the next batch gets. */
+  /** The offset after the last batch. */
   get endOffset(): number {
     return this.#endOffset;
+  }
+
+  /** New batches get no lower offset. */
+  get firstOffset(): number {
+    return this.#options.firstOffset ?? 0;
+  }
+
+  /** The offsets that restores have skipped, and those that the next batch will skip. */
+  get jumps(): readonly OffsetRange[] {
+    const coming = this.#endOffset < this.firstOffset ? [{ first: this.#endOffset, next: this.firstOffset }] : [];
+    return [...jumpsIn(this.#segments), ...coming];
   }
 
   /** Readers see everything below. */
@@ -261,6 +275,7 @@ export class PartitionLog {
       return { type: 'repeated', first: lastOffset - offsetDelta, next: lastOffset + 1, appendTimeMs };
     }
     this.#refuseIf(known);
+    this.#jump(now);
     const first = this.#endOffset;
     const placed = this.#write(this.#formed(batch, header, now), now);
     if (placed.producerId >= 0) this.#producers.note(placed, now);
@@ -276,8 +291,9 @@ export class PartitionLog {
     this.#checkUsable();
     const now = this.#options.nowMs();
     this.#refuseIf(this.#producers.checkMarker(marker));
-    const first = this.#endOffset;
     const isOpen = this.#producers.hasOpenTransaction(marker.producerId);
+    if (isOpen) this.#jump(now);
+    const first = this.#endOffset;
     if (isOpen) {
       this.#write(encodeMarker({ timeMs: now, ...marker }), now);
       this.#syncedEnd.onMarker({ offset: first, ...marker });
@@ -490,6 +506,20 @@ export class PartitionLog {
     if (timestampType === 'append') stampAppendTime(batch, 0, nowMs);
     else if (isLogAppendTime) clearAppendTime(batch, 0);
     return codec === 'none' && compression !== 'none' ? compressBatch(batch, compression) : batch;
+  }
+
+  /** Skips to `firstOffset`. It waits for the first write, so that an idle partition gets neither files nor a lag. */
+  #jump(nowMs: number): void {
+    const { firstOffset } = this;
+    if (this.#endOffset >= firstOffset) return;
+    const marker = jumpMarker(nowMs);
+    stampPlace(marker, 0, { baseOffset: firstOffset - 1, leaderEpoch: this.#options.epoch });
+    this.#orWriteError(() => {
+      const segment = this.#segmentFor({ size: marker.length, next: Number.POSITIVE_INFINITY, nowMs });
+      segment.append(readBatchHeader(marker, 0), marker, nowMs);
+      this.#endOffset = firstOffset;
+      this.#seal(segment, nowMs);
+    });
   }
 
   #write(batch: Buffer, nowMs: number): BatchHeader {

@@ -67,6 +67,11 @@ async function fit({ topicId, offsets }: FollowPosition, topic: TopicLog): Promi
   const gaps = isSame ? [] : ['the topic was created again'];
   const fitted = ends.map((end, index) => {
     const offset = isSame ? (offsets[index] ?? 0) : 0;
+    const undone = topic.partition(index).jumps.undoneFrom(offset);
+    if (undone !== null) {
+      gaps.push(`a restore has undone the events of partition ${index} from offset ${undone} on`);
+      return undone;
+    }
     if (offset <= end || topic.partition(index).stoppedFor !== null) return offset;
     gaps.push(`partition ${index} now ends at offset ${end}, before offset ${offset}`);
     return end;

@@ -51,7 +51,7 @@ export async function* readPartition(
   const end = await partition.visibleEnd();
   if (end === null) throw closed(partition);
   // The first read skips offsets that were removed at the front.
-  for (let from = start < 0 ? Math.max(0, end + start) : start; from < end; ) {
+  for (let from = start < 0 ? Math.max(0, partition.jumps.back(end, -start)) : start; from < end; ) {
     const reply = await partition.read(from, SCAN_BYTES);
     signal.throwIfAborted();
     if (reply === null) throw closed(partition);

@@ -158,7 +158,7 @@ class BackwardCursor {
 
   /** Keeps the newest events of the window that fit. The window grows over gaps and small events, and shrinks for large ones. */
   async #readWindow(signal: AbortSignal): Promise<void> {
-    const first = Math.max(this.partition.start, this.#end - this.#window);
+    const first = Math.max(this.partition.start, this.partition.jumps.back(this.#end, this.#window));
     const kept = new Fifo<LoggedEvent>();
     let [bytes, end] = [0, first];
     for await (const events of this.#read(first, signal)) {
@@ -172,7 +172,7 @@ class BackwardCursor {
         }
       }
     }
-    this.#window = end === first ? 2 * this.#window : this.#end - end;
+    this.#window = end === first ? 2 * this.#window : this.partition.jumps.count(end, this.#end);
     this.#end = end;
     for (let event = kept.shift(); event !== undefined; event = kept.shift()) this.#events.push(event);
   }

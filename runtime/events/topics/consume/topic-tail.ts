@@ -164,7 +164,7 @@ async function startsOf(
     // Transactions and compaction leave offsets without an event, so read further back until there are enough.
     let end = partition.highWater;
     for (let span = last, found = 0; found < last && end > partition.start && !signal.aborted; span *= 2) {
-      const start = Math.max(partition.start, end - span);
+      const start = Math.max(partition.start, partition.jumps.back(end, span));
       found += await gather(newest, index, new TailCursor(partition, { start, end, bytes }));
       end = start;
     }

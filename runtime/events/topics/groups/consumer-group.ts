@@ -211,20 +211,20 @@ export class ConsumerGroup {
   /** Events that are visible and not settled. */
   lag(): number {
     const lags = this.lags();
-    return this.#options.partitions.reduce((sum, { index, committedEnd, start }) => {
+    return this.#options.partitions.reduce((sum, { index, committedEnd, start, jumps }) => {
       // Its reader knows which of the offsets that it has passed are events.
-      return sum + (this.#readerOf(index)?.tracker.lagTo(committedEnd, start) ?? lags[index]?.lag ?? 0);
+      return sum + (this.#readerOf(index)?.tracker.lagTo(committedEnd, start, jumps) ?? lags[index]?.lag ?? 0);
     }, 0);
   }
 
   /** By partition, ascending; as far as the offsets are known here. */
   lags(): readonly PartitionLag[] {
-    return this.#options.partitions.map(({ index, committedEnd, start }) => {
+    return this.#options.partitions.map(({ index, committedEnd, start, jumps }) => {
       // Its reader knows best: after the committed offset, there may be only ends of transactions.
       const { offset = start, ahead = [] } =
         this.#readerOf(index)?.tracker.placeWith() ?? this.#offsets.known(index)?.committed ?? {};
-      const done = ahead.reduce((sum, [first, next]) => sum + next - first, 0);
-      return { partition: index, offset, lag: Math.max(0, committedEnd - Math.max(offset, start) - done) };
+      const done = ahead.reduce((sum, [first, next]) => sum + jumps.count(first, next), 0);
+      return { partition: index, offset, lag: Math.max(0, jumps.count(Math.max(offset, start), committedEnd) - done) };
     });
   }
 

@@ -32,7 +32,7 @@ async function exactLag(
 ): Promise<PartitionLag> {
   const { offset, lag } = known;
   if (partition === undefined || lag === 0) return known;
-  const isShort = partition.highWater - Math.max(offset, partition.start) <= COUNTED_MAX;
+  const isShort = partition.jumps.count(Math.max(offset, partition.start), partition.highWater) <= COUNTED_MAX;
   const gaps = await countGaps(partition, offset, isShort ? { bytes: Infinity } : shared);
   // Only a complete count may say that nothing is left: a topic grows on that condition.
   return { ...known, lag: Math.max(isShort ? 0 : 1, lag - gaps) };

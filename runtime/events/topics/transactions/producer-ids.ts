@@ -9,11 +9,14 @@ const BLOCK = 1_000_000;
 
 export class ProducerIds {
   readonly #znodes: EventZnodes;
+  readonly #first: number;
   #next = 0;
   #end = 0;
   #reserving: Promise<void> | null = null;
 
-  constructor(znodes: EventZnodes) {
+  /** @param first  after a restore, producers may still have numbers that the znode has forgotten */
+  constructor(znodes: EventZnodes, first = 0) {
+    this.#first = first;
     this.#znodes = znodes;
   }
 
@@ -37,7 +40,8 @@ export class ProducerIds {
   async #reserve(): Promise<void> {
     for (;;) {
       const { data, version } = await this.#znodes.ensure(PRODUCER_IDS_PATH, jsonBytes({ next: 0 }));
-      const next = wholeNumber(PRODUCER_IDS_PATH, parseJsonZnode(PRODUCER_IDS_PATH, data), 'next');
+      const stored = wholeNumber(PRODUCER_IDS_PATH, parseJsonZnode(PRODUCER_IDS_PATH, data), 'next');
+      const next = Math.max(stored, this.#first);
       const op = { type: 'set', path: PRODUCER_IDS_PATH, data: jsonBytes({ next: next + BLOCK }), version } as const;
       if ((await this.#znodes.commit([op])) === 'conflict') continue;
       this.#next = next;

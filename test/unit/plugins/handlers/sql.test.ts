@@ -1,6 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Delivery } from '../../../../core/events/contracts.ts';
+import { makeEmitId } from '../../../../core/events/envelope/emit-id.ts';
 import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { recordOf } from '../../../../core/events/envelope/plain-record.ts';
 import { UnavailableError } from '../../../../core/events/results/failure.ts';
@@ -227,6 +228,24 @@ handler('refuses an invalid driver and table name with the reason', async () => 
     /expected an object with query, transaction and close/,
   );
   await assert.rejects(open('x', { handled: 'x; DROP TABLE readings' }), /handled: expected a table name of letters/);
+});
+
+const RESTORED = 1_800_000_000_000_000;
+
+handler('after a restore, new events are written, and those that come again at any offset are not', async () => {
+  const hook = await open('restored', { handled: 'handled' });
+  const id = makeEmitId('a'.repeat(24), { topic: 't', source: '/s' });
+  const forwarded = { timeMs: 1, event: { id: 'forwarded', data: {} } };
+  await take(hook, [0], 0, { timeMs: 1 });
+  await take(hook, [1], 0, { timeMs: 1, event: { id } });
+  await take(hook, [2, 3], 0, forwarded);
+  await take(hook, [RESTORED], 0, { timeMs: 2 });
+  await take(hook, [0], 0, { timeMs: 1 });
+  await take(hook, [RESTORED], 1, { timeMs: 2, event: { id } });
+  await take(hook, [RESTORED + 1], 0, forwarded);
+  assert.equal(ids('restored'), ['0-0', id, 'forwarded', 'forwarded', `0-${RESTORED}`]);
+  await take(hook, [RESTORED + WINDOW + 1], 0, { timeMs: 3 });
+  assert.is(databases.restored?.rows('handled').length, 2, 'old rows of both kinds go');
 });
 
 handler.run();

@@ -24,6 +24,8 @@ const FOUND: TopicFindings = {
 
 const CASES: readonly [string, Partial<TopicRead>, Partial<TopicFindings>, RegExp | null][] = [
   ['the topic has its anchor', {}, {}, null],
+  ['an erase has removed what it had not read', {}, { hasRemovals: true }, /erase/],
+  ['it has read what a restore has lost', { from: { ...from, anchor: null } }, { end: 0 }, /restore/],
   ['it is new', { from: NEW_STORE, nowMs: DAY_MS }, { first: null, losses: '3-4' }, null],
   ['another record has the offset of its anchor', {}, { first: { offset: 9, id: 'b' } }, /last commit/],
   ['its anchor has moved', { purpose: 'rescan' }, { first: { offset: 10, id: 'a' } }, /last commit/],
