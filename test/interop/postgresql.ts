@@ -2,13 +2,15 @@
 
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { chownSync, readdirSync } from 'node:fs';
+import { chownSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import pg from 'pg';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 
+const ROOT = new URL('../../../', import.meta.url);
 const VERSIONS = '/usr/lib/postgresql';
 
 export interface Postgresql {
@@ -62,6 +64,16 @@ export async function startPostgresql(): Promise<Postgresql> {
   };
   await postgresql.start();
   return postgresql;
+}
+
+/** Saves the driver from the documentation of the `sql` handler. @returns its path */
+export function writeDocumentedDriver(directory: string): string {
+  const driver = join(directory, 'my-postgres.mjs');
+  const source = readFileSync(new URL('plugins/handlers/sql/index.ts', ROOT), 'utf8');
+  const [code = ''] = /^ \* {5}\/\/ my-postgres\.mjs\n[\s\S]*?^ \* {5}\};$/m.exec(source) ?? [];
+  writeFileSync(driver, code.replace(/^ \*/gm, ''));
+  symlinkSync(fileURLToPath(new URL('node_modules', ROOT)), join(directory, 'node_modules'));
+  return driver;
 }
 
 /** PostgreSQL refuses to run as root, so then the package's own user gets the directory and runs it. */

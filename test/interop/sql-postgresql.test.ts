@@ -1,20 +1,17 @@
 /** The `sql` handler against PostgreSQL, with the driver that its documentation shows: every event becomes exactly one row. */
 
-import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { type Runtime, start } from '../../runtime/app/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
-import { type Postgresql, startPostgresql } from './postgresql.ts';
+import { type Postgresql, startPostgresql, writeDocumentedDriver } from './postgresql.ts';
 
 const t = suite('interop/sql with PostgreSQL');
 
-const ROOT = new URL('../../../', import.meta.url);
 const directory = makeTemporaryDirectory('sql-postgresql');
-const driver = join(directory.path, 'my-postgres.mjs');
+const driver = writeDocumentedDriver(directory.path);
 const NOTES = 'pipeline VARCHAR(255), topic VARCHAR(255), part INTEGER, position BIGINT';
 
 let database: Postgresql;
@@ -22,10 +19,6 @@ let runtime: Runtime | null = null;
 let tests = 0;
 
 t.before(async () => {
-  const source = readFileSync(new URL('plugins/handlers/sql/index.ts', ROOT), 'utf8');
-  const [code = ''] = /^ \* {5}\/\/ my-postgres\.mjs\n[\s\S]*?^ \* {5}\};$/m.exec(source) ?? [];
-  writeFileSync(driver, code.replace(/^ \*/gm, ''));
-  symlinkSync(fileURLToPath(new URL('node_modules', ROOT)), join(directory.path, 'node_modules'));
   database = await startPostgresql();
   await database.query('CREATE USER clerk; REVOKE CREATE ON SCHEMA public FROM PUBLIC');
 });

@@ -85,14 +85,14 @@ export class Connection {
   }
 
   /** @param signal  gives up on the connection, which may hang @throws UnavailableError, or the database's error */
-  async use(work: (database: SqlDatabase) => Promise<void>, signal?: AbortSignal): Promise<void> {
+  async use<Result>(work: (database: SqlDatabase) => Promise<Result>, signal?: AbortSignal): Promise<Result> {
     const current = this.#connect();
     const drop = (): void => this.#drop(current);
     signal?.addEventListener('abort', drop, { once: true });
     try {
       // A failure to connect is never the event's fault, whatever the cause.
       const opened = await current.catch((error: unknown) => Promise.reject(unavailable(error)));
-      await work(opened.database).catch(async (error: unknown) => {
+      return await work(opened.database).catch(async (error: unknown) => {
         if (!(await isLost(opened, error))) throw error;
         drop();
         throw unavailable(error);

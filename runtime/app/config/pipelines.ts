@@ -61,7 +61,7 @@ export function completePipelines(
     names.add(name);
     const propagator = (given.topic === undefined ? stepOf(given.propagator) : null) ?? topicOf(topic).propagator;
     const pipeline = completePipeline({ ...given, name, topic }, propagator);
-    report(...handlerProblems(pipeline), ...operatorProblems(given));
+    report(...handlerProblems(pipeline), ...operatorProblems(given), ...outboxProblems(pipeline));
     return pipeline;
   });
   const propagator = stepOf(sections.propagator);
@@ -76,6 +76,15 @@ export function completePipelines(
   // The handlers' own pipelines come last, so that the others keep their index in messages.
   const all = [...parts.map(([first]) => first), ...parts.flatMap(([, second]) => second ?? [])];
   return { propagator, topics, pipelines: all };
+}
+
+function outboxProblems({ generator, propagator, overflow }: PipelineConfig): Problem[] {
+  if (generator?.use !== 'outbox') return [];
+  const why = 'because the outbox generator deletes each row that it has passed on';
+  return [
+    ...(propagator.use === 'memory' ? [{ key: 'propagator', expected: `log or kafka, ${why}`, found: 'memory' }] : []),
+    ...(overflow === 'wait' ? [] : [{ key: 'overflow', expected: `wait, ${why}`, found: overflow }]),
+  ];
 }
 
 function formerlyProblems(pipelines: readonly PipelineConfig[]): Problem[] {

@@ -11,6 +11,7 @@ const MODULES: Readonly<Record<StepKind, Readonly<Record<string, string>>>> = {
     http: 'generators/http/index.js',
     interval: 'generators/interval.js',
     load: 'generators/load.js',
+    outbox: 'generators/outbox/index.js',
     replay: 'generators/replay/index.js',
     stdin: 'generators/lines/stdin.js',
     'topic-replay': 'generators/topic-replay/index.js',

@@ -1,0 +1,110 @@
+/**
+ * The `outbox` generator: turns each row that your application commits to a table into one event.
+ *
+ *     { "use": "outbox", "options": { "driver": "./my-postgres.mjs", "connection": { "host": "db", "user": "shop" } } }
+ *
+ * Insert the row in the same transaction as your own data, and you get both or neither:
+ *
+ *     CREATE TABLE outbox (id BIGSERIAL PRIMARY KEY, type TEXT NOT NULL, partitionkey TEXT, data TEXT);
+ *
+ *     BEGIN;
+ *     INSERT INTO orders VALUES (42, 'tea');
+ *     INSERT INTO outbox (type, partitionkey, data) VALUES ('placed', '42', '{"item": "tea"}');
+ *     COMMIT;
+ *
+ * `driver` is the same module as for the `sql` handler. The generator deletes each row after its event is stored, so it also finds a row
+ * whose transaction commits late. It needs SELECT and DELETE on the table, a `log` or `kafka` topic, and the overflow policy `wait`. Give
+ * each pipeline its own table. While the database is unavailable or the table is missing, it retries, and `status` shows the cause.
+ *
+ * | column | value |
+ * |---|---|
+ * | `id` | the event's id. It must never repeat (in SQLite, use `AUTOINCREMENT`). Rows that are committed are read in this order |
+ * | `data` | JSON in a string, or an object or array in a JSON column |
+ * | `type`, `partitionkey`, `subject`, `time`, `notbefore`, `expiresat`, `priority`, `traceparent` | the event's attributes. Only `type` is required, and other columns are ignored |
+ *
+ * A row that is not a valid event becomes a dead letter. If you restore a backup of Threadkeeper, the events after it are lost like any
+ * others, because their rows are gone.
+ */
+
+import { checked, defineGenerator, fields, json, number, type StepContext, text } from 'threadkeeper/plugin';
+import { Connection, loadDriver, reasonOf, type SqlDatabase } from '../../handlers/sql/connection.ts';
+import { eventOf, nextRows, type Receipt, receiptOf, receiptsIn } from './rows.ts';
+
+/** The name is inserted into statements. */
+const TABLE_NAME = /^(?:[A-Za-z_]\w*\.)?[A-Za-z_]\w*$/;
+/** Their receipts must fit into a checkpoint. */
+const ROWS_MAX = 200;
+const RETRY_MS = 1000;
+/** A connection that a firewall has dropped never responds. */
+const TIMEOUT_MS = 30_000;
+
+const options = fields({
+  /** A package, or a path relative to the configuration file. */
+  driver: text(),
+  /** Passed to the driver. */
+  connection: json({}),
+  /** Name of the table, optionally with its schema. */
+  table: checked(text('outbox'), (table) => (TABLE_NAME.test(table) ? null : 'a table name of letters, digits and _')),
+  /** Milliseconds between two reads of an empty table. */
+  everyMs: number({ min: 1, max: 2 ** 31 - 1, otherwise: 250 }),
+});
+
+export default defineGenerator({
+  name: 'outbox',
+  options,
+  async *generate({ driver, connection: settings, table, everyMs }, context) {
+    const open = await loadDriver(driver, context.directory);
+    const connection = new Connection(
+      () => open(settings),
+      async () => {},
+    );
+    const limit = Math.min(ROWS_MAX, context.batchSize ?? ROWS_MAX);
+    // The checkpoint is committed with the events. So after a crash, their rows are deleted instead of read again.
+    let stored: readonly Receipt[] = receiptsIn(context.checkpoint);
+    try {
+      for (;;) {
+        const rows = await persistently(
+          connection,
+          (database) => nextRows(database, { table, limit, stored }),
+          context,
+        );
+        if (rows.length + stored.length > 0) {
+          stored = rows.map(receiptOf);
+          yield { events: rows.map(eventOf), checkpoint: { stored } };
+        }
+        if (rows.length === 0) await context.clock.wait(everyMs, context.signal);
+      }
+    } finally {
+      await connection.close();
+    }
+  },
+});
+
+/** Retries every failure: a migration may still create the table, and a generator that throws is not restarted. */
+async function persistently<Result>(
+  connection: Connection,
+  work: (database: SqlDatabase) => Promise<Result>,
+  { clock, signal, report }: StepContext,
+): Promise<Result> {
+  for (;;) {
+    signal.throwIfAborted();
+    const attempt = new AbortController();
+    const end = (): void => attempt.abort();
+    signal.addEventListener('abort', end);
+    const timeout = clock
+      .wait(TIMEOUT_MS, attempt.signal)
+      .then(() => Promise.reject(new Error(`no response for ${TIMEOUT_MS} ms`)));
+    try {
+      const result = await Promise.race([connection.use(work, attempt.signal), timeout]);
+      report?.({ state: 'ok' });
+      return result;
+    } catch (error) {
+      if (signal.aborted || report === undefined) throw error;
+      report({ state: 'degraded', detail: `rows wait in the outbox: ${reasonOf(error)}` });
+    } finally {
+      signal.removeEventListener('abort', end);
+      end();
+    }
+    await clock.wait(RETRY_MS, signal);
+  }
+}
