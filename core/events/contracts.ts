@@ -120,6 +120,8 @@ export interface StatefulResult<State = unknown> extends HandlerResult {
    * unchanged.
    */
   readonly timers?: Readonly<Record<string, TimerSetting | null | undefined>> | undefined;
+  /** `TaskSettings`, if the plugin declares `tasks`. Otherwise it is ignored. */
+  readonly tasks?: unknown;
 }
 
 /** An event that could not be generated or handled, with the cause and the number of attempts. */

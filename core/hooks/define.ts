@@ -23,6 +23,7 @@ import type {
 import { andThen, isTopicDefinition, type TopicRef } from './topic-definition.ts';
 import {
   type EmitsMatch,
+  type TasksMatch,
   type TypedBatchResult,
   type TypedHandler,
   type TypedResult,
@@ -127,6 +128,10 @@ export interface HandlerDefinition<
   OfTimer = TypedResult<State, Topic>,
   OfBatch = TypedBatchResult,
   OfFailure = TypedResult<State, Topic> & FailureVerdict,
+  OfTask = TypedResult<State, Topic>,
+  TaskResult = unknown,
+  TaskData = unknown,
+  HasTasks extends boolean = boolean,
 > extends StepDefinition<Options> {
   /**
    * A topic from `defineTopic`. `event.data` is its schema's output, and invalid data fails without a retry. Default:
@@ -144,12 +149,14 @@ export interface HandlerDefinition<
   readonly state?: StandardSchema<unknown, State> | true;
   /** Enables the handler's `onFailure`. Default false. */
   readonly failures?: boolean;
+  /** Enables tasks, and state too. Default false. */
+  readonly tasks?: HasTasks;
   create(
     options: Options,
     context: HandlerContext,
   ):
-    | TypedHandler<NoInfer<Topic>, State, OfEvent, OfTimer, OfBatch, OfFailure>
-    | Promise<TypedHandler<NoInfer<Topic>, State, OfEvent, OfTimer, OfBatch, OfFailure>>;
+    | TypedHandler<NoInfer<Topic>, State, OfEvent, OfTimer, OfBatch, OfFailure, OfTask, TaskResult, TaskData>
+    | Promise<TypedHandler<NoInfer<Topic>, State, OfEvent, OfTimer, OfBatch, OfFailure, OfTask, TaskResult, TaskData>>;
 }
 
 /** The argument of `defineOperator`. */
@@ -195,11 +202,28 @@ export function defineHandler<
   const OfTimer extends TypedResult<State, Topic> = TypedResult<State, Topic>,
   const OfBatch extends TypedBatchResult = TypedBatchResult,
   const OfFailure extends TypedResult<State, Topic> & FailureVerdict = TypedResult<State, Topic> & FailureVerdict,
+  const OfTask extends TypedResult<State, Topic> = TypedResult<State, Topic>,
+  TaskResult = unknown,
+  TaskData = unknown,
+  HasTasks extends boolean = boolean,
 >(
-  definition: HandlerDefinition<Options, State, Topic, OfEvent, OfTimer, OfBatch, OfFailure> &
-    NoInfer<EmitsMatch<OfEvent | OfTimer | OfBatch | OfFailure>>,
+  definition: HandlerDefinition<
+    Options,
+    State,
+    Topic,
+    OfEvent,
+    OfTimer,
+    OfBatch,
+    OfFailure,
+    OfTask,
+    TaskResult,
+    TaskData,
+    HasTasks
+  > &
+    NoInfer<EmitsMatch<OfEvent | OfTimer | OfBatch | OfFailure | OfTask>> &
+    NoInfer<TasksMatch<HasTasks, OfEvent | OfTimer | OfFailure | OfTask, TaskData>>,
 ): Plugin {
-  const { name, concurrency, state, failures, topic } = definition;
+  const { name, concurrency, state, failures, tasks, topic } = definition;
   if (topic !== undefined && typeof topic !== 'string' && !isTopicDefinition(topic))
     throw new TypeError(`handler ${name}: expected a topic from defineTopic`);
   if (concurrency !== undefined && !(Number.isInteger(concurrency) && concurrency >= 1 && concurrency <= 10_000))
@@ -211,8 +235,9 @@ export function defineHandler<
       return isTopicDefinition(topic) ? andThen(made, (handler) => withTopic(handler, topic)) : made;
     }),
     concurrency,
-    state,
+    state: state ?? (tasks || undefined),
     failures,
+    tasks,
   };
   return { name: definition.name, apply: (host) => host.hooks.handler.for(definition.name).tap(() => recipe) };
 }

@@ -169,6 +169,7 @@ export type {
   TransactionPart,
   ZnodeAccess,
 } from './steps.ts';
+export type { Task, TaskContext, TaskError, TaskOutcome, TaskRequest, TaskSetting, TaskSettings } from './tasks.ts';
 export { asUtf8 } from './text-stream.ts';
 export type { RecordedEvent, RecordedEvents, TopicPlace, TopicReader } from './topic-access.ts';
 export {

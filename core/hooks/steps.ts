@@ -14,6 +14,7 @@ import type { ZnodeOp } from '../events/results/znode-op.ts';
 import type { NamedSettings } from '../events/topics/topic-settings.ts';
 import type { StandardSchema } from '../kit/standard-schema.ts';
 import type { FollowedPiece, FollowPosition } from './followed-topic.ts';
+import type { Task, TaskContext, TaskOutcome } from './tasks.ts';
 import type { TopicPlace, TopicReader } from './topic-access.ts';
 import type { TreeAccess, WatchZnode } from './tree-access.ts';
 
@@ -582,6 +583,8 @@ export type FailedCall = (
 ) & {
   /** Has the message and the stack of the last failure, but not its class or other fields. */
   readonly error: Error;
+  /** Set if `onTask` has failed. `event` then has the type `threadkeeper.task`. */
+  readonly task?: TaskOutcome;
 };
 
 /** What `onFailure` adds to a handler's result. */
@@ -614,6 +617,10 @@ export interface Handler<State = unknown> {
   handleBatch?(events: readonly CloudEvent[], handlings: readonly Handling[]): Returned<HandlerResult>;
   /** Handles a key's timer. It never overlaps with that key's events, and is retried like them. */
   onTimer?(timer: Timer, handling: Handling<State>): Returned<StatefulResult<State>>;
+  /** Runs a task beside its key, at least once, if the plugin declares `tasks`. It returns JSON. */
+  runTask?(task: Task, context: TaskContext<State>): unknown;
+  /** Handles a task's outcome. It never overlaps with that key's events, and is retried like them. */
+  onTask?(outcome: TaskOutcome, handling: Handling<State>): Returned<StatefulResult<State>>;
   /**
    * Called once when an event or a timer is given up, if the plugin declares `failures`. Its result is committed with the dead
    * letter. If it throws or times out, the dead letter is committed alone.
@@ -636,6 +643,8 @@ export interface StepRecipe<Step> {
   readonly state?: StandardSchema | true | undefined;
   /** For handlers: enables `onFailure`. Default false. */
   readonly failures?: boolean | undefined;
+  /** For handlers with `state`: enables tasks. Default false. */
+  readonly tasks?: boolean | undefined;
   /** For generators. Default `one`. */
   readonly instances?: GeneratorInstances;
   create(options: unknown, context: StepContext): Step | Promise<Step>;

@@ -10,6 +10,7 @@ import { type CloudEvent, type EventInit, isRecord } from '../events/envelope/en
 import { NonRetryableError } from '../events/results/failure.ts';
 import { isLaterReply } from '../events/results/reply.ts';
 import type { FailedCall, FailureVerdict, Handler, Handling, Timer } from './steps.ts';
+import type { Task, TaskContext, TaskOutcome, TaskSettings } from './tasks.ts';
 import {
   andThen,
   EventDataError,
@@ -54,7 +55,7 @@ type Returned<Result> = Result | undefined | void | Promise<Result | undefined |
 /** A `Handling` whose event is typed by a topic. */
 export type HandlingOf<Topic, State = unknown> = Handling<State> & { readonly event: EventOf<Topic> };
 
-/** A `Handler` whose events are typed by a topic. The last four type parameters are its methods' return types. */
+/** A `Handler` whose events are typed by a topic. The type parameters `Of…` are its methods' return types. */
 export interface TypedHandler<
   Topic = string,
   State = unknown,
@@ -62,6 +63,9 @@ export interface TypedHandler<
   OfTimer = TypedResult<State, Topic>,
   OfBatch = TypedBatchResult,
   OfFailure = TypedResult<State, Topic> & FailureVerdict,
+  OfTask = TypedResult<State, Topic>,
+  TaskResult = unknown,
+  TaskData = unknown,
 > extends Pick<Handler, 'close'> {
   /** Handles one event. Events with the same key run one at a time, in order. Throwing fails only this event. */
   handle?(event: EventOf<Topic>, handling: HandlingOf<Topic, State>): Returned<OfEvent>;
@@ -72,6 +76,10 @@ export interface TypedHandler<
   handleBatch?(events: readonly EventOf<Topic>[], handlings: readonly HandlingOf<Topic>[]): Returned<OfBatch>;
   /** Handles a key's timer. It never overlaps with that key's events, and is retried like them. */
   onTimer?(timer: Timer, handling: Handling<State>): Returned<OfTimer>;
+  /** Runs a task beside its key, at least once, if the definition has `tasks: true`. It returns JSON. */
+  runTask?(task: Task<TaskData>, context: TaskContext<State>): TaskResult | Promise<TaskResult>;
+  /** Handles a task's outcome. It never overlaps with that key's events, and is retried like them. */
+  onTask?(outcome: TaskOutcome<TaskResult, TaskData>, handling: Handling<State>): Returned<OfTask>;
   /**
    * Called once when an event or a timer is given up, if the definition has `failures: true`. Its result is committed with the
    * dead letter. The event is untyped, because the topic's schema may be what rejected it.
@@ -93,6 +101,19 @@ export type EmitsMatch<Result> = [Mismatch<Emitted<Result>>] extends [never]
   ? unknown
   : { readonly 'an emitted event does not match its topic': Mismatch<Emitted<Result>> };
 
+type WrongTasks<Result, Data> = Result extends { readonly tasks?: infer Tasks }
+  ? unknown extends Tasks
+    ? never
+    : Exclude<Tasks, TaskSettings<Data | Frozen<Data>> | undefined>
+  : never;
+
+/** Like `EmitsMatch`, for `tasks`. Only a handler that declares them is checked: others may use that name for anything. */
+export type TasksMatch<HasTasks, Result, Data> = [HasTasks] extends [true]
+  ? [WrongTasks<Result, Data>] extends [never]
+    ? unknown
+    : { readonly 'a task does not match runTask': { expected: TaskSettings<Data>; found: WrongTasks<Result, Data> } }
+  : unknown;
+
 /** Gives a handler the schema's output, and checks its replies. Data that the schema rejects is not retried. */
 export function withTopic(handler: Handler, topic: TopicDefinition): Handler {
   const read = (event: CloudEvent): Maybe<CloudEvent> =>
@@ -102,7 +123,7 @@ export function withTopic(handler: Handler, topic: TopicDefinition): Handler {
     });
   const checked = <Result>(returned: Maybe<Result>): Maybe<Result> =>
     topic.reply === undefined ? returned : andThen(returned, (result) => withCheckedReplies(result, topic));
-  const { handle, handleBatch, onTimer, onFailure, close } = handler;
+  const { handle, handleBatch, onTimer, runTask, onTask, onFailure, close } = handler;
   const typed: Handler = {};
   if (handle !== undefined) {
     typed.handle = (stored, handling) =>
@@ -116,6 +137,8 @@ export function withTopic(handler: Handler, topic: TopicDefinition): Handler {
       });
   }
   if (onTimer !== undefined) typed.onTimer = (timer, handling) => checked(onTimer.call(handler, timer, handling));
+  if (runTask !== undefined) typed.runTask = (task, context) => runTask.call(handler, task, context);
+  if (onTask !== undefined) typed.onTask = (outcome, handling) => checked(onTask.call(handler, outcome, handling));
   if (onFailure !== undefined)
     typed.onFailure = (failed, handling) => checked(onFailure.call(handler, failed, handling));
   if (close !== undefined) typed.close = close.bind(handler);

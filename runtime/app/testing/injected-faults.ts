@@ -89,7 +89,7 @@ export class InjectedFaults {
 
   /** Wraps the pipeline's handler, so that its faults occur before each call. */
   handlerOf(pipeline: string, inner: Handler, calls: RunningCalls): Handler {
-    const { handle, handleBatch, onTimer, onFailure, close } = inner;
+    const { handle, handleBatch, onTimer, runTask, onTask, onFailure, close } = inner;
     const failIfDue = (events: readonly CloudEvent[], signal?: AbortSignal): Promise<void> =>
       this.#failHandler(pipeline, events, signal);
     return {
@@ -109,6 +109,13 @@ export class InjectedFaults {
         onTimer: async (timer, handling) => {
           await failIfDue([handling.event], handling.signal);
           return await calls.track(pipeline, () => onTimer.call(inner, timer, handling));
+        },
+      }),
+      ...(runTask && { runTask: (task, context) => calls.track(pipeline, () => runTask.call(inner, task, context)) }),
+      ...(onTask && {
+        onTask: async (outcome, handling) => {
+          await failIfDue([handling.event], handling.signal);
+          return await calls.track(pipeline, () => onTask.call(inner, outcome, handling));
         },
       }),
       ...(onFailure && {

@@ -1,0 +1,74 @@
+/** Tasks, as a handler sees them: slow work that runs beside its key, and whose outcome returns in the key's order. */
+
+import type { EventInit } from '../events/envelope/envelope.ts';
+import type { EventRetryPolicy } from '../events/scheduling/poison.ts';
+import type { TopicRef } from './topic-definition.ts';
+
+/** Starts a task. */
+export interface TaskSetting<Data = unknown> {
+  /** JSON for `runTask` and `onTask`. */
+  readonly data?: Data;
+  /** For each attempt, up to a day. Default: the handler's. A request has none by default. */
+  readonly timeoutMs?: number | undefined;
+  /** Default: the handler's. */
+  readonly retry?: Partial<EventRetryPolicy> | undefined;
+  /** Sends a request instead of calling `runTask`. The reply is the task's result. */
+  readonly request?: TaskRequest | undefined;
+}
+
+/** A request that a task sends. */
+export interface TaskRequest {
+  readonly topic: TopicRef;
+  readonly event: EventInit;
+  /** The pipeline that replies, if several read the topic. */
+  readonly pipeline?: string | undefined;
+  /** As for an emitted event. */
+  readonly idFrom?: string | undefined;
+}
+
+/** A result's `tasks`, by name. A setting aborts the task of that name, and starts after it has ended. `null` only aborts it. */
+export type TaskSettings<Data = unknown> = Readonly<Record<string, TaskSetting<Data> | null | undefined>>;
+
+/** The first argument of `runTask`. */
+export interface Task<Data = unknown> {
+  readonly name: string;
+  readonly key: string;
+  /** The `data` of its setting. */
+  readonly data: Data;
+}
+
+/** The second argument of `runTask`. */
+export interface TaskContext<State = unknown> {
+  /** The same in every attempt, also after a restart. Use it as an idempotency key. */
+  readonly id: string;
+  /** Aborts when the task times out or is aborted, its key is erased or moves, or a stop's timeout expires. */
+  readonly signal: AbortSignal;
+  /** The attempt number, starting at 1. */
+  readonly attempt: number;
+  /** A copy of the key's committed state, from the start of this attempt. */
+  readonly state?: State | undefined;
+  /** Adds a JSON chunk to the key's stream. */
+  readonly write: (chunk: unknown) => void;
+  /** Stores JSON for the next attempt, and resolves once that is durable. Rejects if this attempt is over. */
+  readonly checkpoint: (value: unknown) => Promise<void>;
+  /** The last checkpoint of an earlier attempt, or undefined. */
+  readonly resumed: unknown;
+}
+
+/** Why a task has no result. It has the name, message, stack and causes of what was thrown, but not its class. */
+export interface TaskError extends Error {
+  /** `timeout`, `cancelled`, `crashed`, `invalid-result`, a request's reason, or the `code` of the thrown error. */
+  readonly code?: string | number;
+  /** True if an attempt may have taken effect: it was aborted or interrupted, or its result could not be stored. */
+  readonly isUncertain: boolean;
+}
+
+/** The first argument of `onTask`. */
+export type TaskOutcome<Result = unknown, Data = unknown> = Task<Data> & {
+  readonly id: string;
+  /** The number of its last attempt. */
+  readonly attempt: number;
+} & (
+    | { readonly result: Result; readonly error?: undefined }
+    | { readonly result?: undefined; readonly error: TaskError }
+  );
