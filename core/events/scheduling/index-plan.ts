@@ -57,7 +57,7 @@ export class IndexPlan {
 
   want(queue: KeyQueue): void {
     if (this.policy === 'nothing' || this.policy === 'delayed') return;
-    queue.isStoreDeferred = isCommitting(queue);
+    queue.isStoreDeferred = mustDefer(queue);
     if (!queue.isStoreDeferred) this.#wanted.add(queue);
   }
 
@@ -91,7 +91,7 @@ export class IndexPlan {
     const taken: ToStore[] = [];
     for (const queue of this.#wanted) {
       if (taken.length >= max) break;
-      queue.isStoreDeferred = isCommitting(queue);
+      queue.isStoreDeferred = mustDefer(queue);
       if (queue.isStoreDeferred || takeFrom(queue, taken, max)) this.#wanted.delete(queue);
     }
     while (taken.length < max) {
@@ -113,7 +113,9 @@ export class IndexPlan {
 }
 
 /** Its results may be committed already, offsets included. Discarded ones are about to come back. */
-function isCommitting({ first }: KeyQueue): boolean {
+function mustDefer({ first }: KeyQueue): boolean {
+  // Only the first event's attempt is stored again, so a retry waits for the `setState` that has overtaken it.
+  if (first?.kind === 'set' && first.stored !== null) return true;
   return first !== null && (first.status === 'committing' || first.isDiscarded);
 }
 

@@ -140,6 +140,25 @@ for (const what of ['event', 'timer']) {
   );
 }
 
+t('a backoff survives a restart, although a setState has overtaken its event', async () => {
+  const attempts: number[] = [];
+  const handler = (clock: Clock): Handler => ({
+    async handle(_, { attempt, signal }) {
+      attempts.push(attempt);
+      await clock.wait(100, signal);
+      throw new Error('later');
+    },
+  });
+  const retry = { attempts: 4, delayMs: 5000, maxDelayMs: 5000, jitter: 0 };
+  const rig = await PathRig.start({ handler, hasState: true, settings: { retry } });
+  await rig.publish(['flaky:a']);
+  await rig.clock.advance(5150);
+  await rig.during(rig.pipelines.setState('p', 'a', { state: 1 }));
+  await rig.restart();
+  await rig.clock.advance(5050);
+  assert.equal(attempts, [1, 2, 3]);
+});
+
 t('a pause survives a restart and a reload until a resume or a drain, and the start names it', async () => {
   const seen: string[] = [];
   const rig = await PathRig.start(orders(seen));
