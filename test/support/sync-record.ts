@@ -8,7 +8,6 @@
 import fs from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
-import { propertiesOf } from '../../core/kit/properties.ts';
 
 interface Name {
   readonly name: string;
@@ -87,7 +86,7 @@ function namesIn(folder: string): readonly Name[] {
     });
   } catch (error) {
     // Another thread has renamed or removed one meanwhile.
-    if (propertiesOf(error).code === 'ENOENT') return namesIn(folder);
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return namesIn(folder);
     throw error;
   }
 }
