@@ -5,7 +5,7 @@ import { basename, dirname, join } from 'node:path';
 import type { DataTree } from '../../core/ensemble/tree/data-tree.ts';
 import { nextOffsetOf, readBatchHeader } from '../../core/events/batch-bytes/batch-header.ts';
 import { JOURNAL_EXTENSION, JOURNAL_FOLDER, type JournalPiece } from '../../core/events/log/journal-record.ts';
-import { type OffsetRange, OffsetRanges } from '../../core/events/log/partition/offset-ranges.ts';
+import { type OffsetRange, OffsetRanges } from '../../core/events/records/offset-ranges.ts';
 import { topicPath } from '../../core/events/topics/names.ts';
 import { parseTopic } from '../../core/events/topics/topic-settings.ts';
 import { messageOf } from '../../core/kit/errors.ts';

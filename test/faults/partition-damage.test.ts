@@ -1,7 +1,7 @@
 /** Damaged and full disks under partition logs: damage is found, named and stepped over; a full disk loses nothing. */
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { OffsetRange } from '../../core/events/log/partition/offset-ranges.ts';
 import { decodeCheckpoint, encodeCheckpoint } from '../../core/events/log/partition/segment-checkpoint.ts';
+import type { OffsetRange } from '../../core/events/records/offset-ranges.ts';
 import { type FileSystem, readSmallFile } from '../../runtime/ensemble/storage/file-system.ts';
 import type { PartitionLog } from '../../runtime/events/storage/partition/partition-log.ts';
 import { verifyPartition } from '../../runtime/events/storage/partition/verify-partition.ts';

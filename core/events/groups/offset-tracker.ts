@@ -9,7 +9,7 @@
 
 import { invariant } from '../../kit/assert.ts';
 import { Fifo } from '../../kit/fifo.ts';
-import { OffsetJumps } from '../log/partition/offset-jumps.ts';
+import { OffsetJumps } from '../records/offset-jumps.ts';
 
 /** Offsets from `first` (inclusive) to `next` (exclusive). */
 export type OffsetRange = readonly [first: number, next: number];

@@ -26,7 +26,7 @@
  * A frame that does not decode is our bug, and closes the link.
  */
 
-import type { OffsetRange } from '../../../core/events/log/partition/offset-ranges.ts';
+import type { OffsetRange } from '../../../core/events/records/offset-ranges.ts';
 import type { JuteReader } from '../../../core/kit/jute-reader.ts';
 import type { JuteWriter } from '../../../core/kit/jute-writer.ts';
 import type { OpenRequest } from './broker.ts';

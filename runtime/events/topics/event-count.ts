@@ -5,7 +5,7 @@
  * rest, and later calls continue where it stopped.
  */
 
-import type { OffsetJumps } from '../../../core/events/log/partition/offset-jumps.ts';
+import type { OffsetJumps } from '../../../core/events/records/offset-jumps.ts';
 import { monotonicMs } from '../../kit/clock.ts';
 import { readEvents } from './batches.ts';
 import type { Partition } from './partition.ts';

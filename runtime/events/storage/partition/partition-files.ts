@@ -19,7 +19,6 @@ import {
   parseOffsetFileName,
 } from '../../../../core/events/log/partition/file-names.ts';
 import { LeaderEpochs } from '../../../../core/events/log/partition/leader-epochs.ts';
-import { OffsetRanges } from '../../../../core/events/log/partition/offset-ranges.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../../../core/events/log/partition/producer-snapshot.ts';
 import type { ProducerState } from '../../../../core/events/log/partition/producer-states.ts';
 import {
@@ -34,6 +33,7 @@ import {
   encodeSyncedEnd,
   type SyncedEnd,
 } from '../../../../core/events/log/partition/synced-end.ts';
+import { OffsetRanges } from '../../../../core/events/records/offset-ranges.ts';
 import { systemCodeOf } from '../../../ensemble/storage/errors.ts';
 import {
   type FileSystem,

@@ -20,14 +20,14 @@ import {
 import { type BatchRules, checkClientBatch } from '../../../../core/events/log/partition/batch-checks.ts';
 import type { LeaderEpochs } from '../../../../core/events/log/partition/leader-epochs.ts';
 import { type Loss, Losses } from '../../../../core/events/log/partition/loss.ts';
-import { jumpMarker, jumpsIn } from '../../../../core/events/log/partition/offset-jumps.ts';
-import type { OffsetRange } from '../../../../core/events/log/partition/offset-ranges.ts';
 import type {
   OpenTransaction,
   ProducerState,
   ProducerStates,
 } from '../../../../core/events/log/partition/producer-states.ts';
 import type { Refusal } from '../../../../core/events/log/partition/refusal.ts';
+import { jumpMarker, jumpsIn } from '../../../../core/events/records/offset-jumps.ts';
+import type { OffsetRange } from '../../../../core/events/records/offset-ranges.ts';
 import { encodeMarker, type TransactionMarker } from '../../../../core/events/records/transaction-marker.ts';
 import { invariant } from '../../../../core/kit/assert.ts';
 import { StorageError } from '../../../ensemble/storage/errors.ts';

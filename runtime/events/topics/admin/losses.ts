@@ -6,7 +6,7 @@
  */
 
 import type { Loss } from '../../../../core/events/log/partition/loss.ts';
-import { OffsetRanges } from '../../../../core/events/log/partition/offset-ranges.ts';
+import { OffsetRanges } from '../../../../core/events/records/offset-ranges.ts';
 import { readEvents } from '../batches.ts';
 import { readPartition } from '../consume/topic-scan.ts';
 import type { Partition } from '../partition.ts';

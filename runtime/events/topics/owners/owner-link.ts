@@ -12,7 +12,7 @@ import { apis } from '../../../../core/events/kafka/apis.ts';
 import type { Fields, ReadOf, WrittenOf } from '../../../../core/events/kafka/field.ts';
 import { decodeResponse, encodeRequestParts } from '../../../../core/events/kafka/frames.ts';
 import type { Loss } from '../../../../core/events/log/partition/loss.ts';
-import type { OffsetRange } from '../../../../core/events/log/partition/offset-ranges.ts';
+import type { OffsetRange } from '../../../../core/events/records/offset-ranges.ts';
 import { JuteReader } from '../../../../core/kit/jute-reader.ts';
 import type { JuteWriter } from '../../../../core/kit/jute-writer.ts';
 import { TransientMap } from '../../../../core/kit/transient-map.ts';

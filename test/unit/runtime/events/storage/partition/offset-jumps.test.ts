@@ -1,6 +1,6 @@
 /** A partition that continues at a higher offset after a restore. */
 
-import { OffsetJumps, offsetAfterRestore } from '../../../../../../core/events/log/partition/offset-jumps.ts';
+import { OffsetJumps, offsetAfterRestore } from '../../../../../../core/events/records/offset-jumps.ts';
 import type { FileSystem } from '../../../../../../runtime/ensemble/storage/file-system.ts';
 import { verifyPartition } from '../../../../../../runtime/events/storage/partition/verify-partition.ts';
 import { memoryFileSystem } from '../../../../../../runtime/events/storage/segments/memory-file-system.ts';

@@ -5,8 +5,8 @@
  * The skipped offsets get a segment of their own, with one marker at its end. So to every reader they look like a gap of compaction.
  */
 
-import { encodeMarker } from '../../records/transaction-marker.ts';
 import type { OffsetRange } from './offset-ranges.ts';
+import { encodeMarker } from './transaction-marker.ts';
 
 const JUMP_MIN = 300_000;
 /** For a clock that is wrong. */

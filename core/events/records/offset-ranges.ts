@@ -5,8 +5,8 @@
  *     file = "0" { first next } checksum        one a line; the checksum is CRC-32C of all before it
  */
 
-import { crc32c } from '../../../kit/crc32c.ts';
-import type { Loss } from './loss.ts';
+import { crc32c } from '../../kit/crc32c.ts';
+import type { Loss } from '../log/partition/loss.ts';
 
 export type OffsetRange = Pick<Loss, 'first' | 'next'>;
 
