@@ -143,7 +143,8 @@ for (const what of ['event', 'timer']) {
 t('a backoff survives a restart, although a setState has overtaken its event', async () => {
   const attempts: number[] = [];
   const handler = (clock: Clock): Handler => ({
-    async handle(_, { attempt, signal }) {
+    async handle({ id }, { attempt, signal }) {
+      if (id !== 'flaky') return void (await clock.wait(10, signal));
       attempts.push(attempt);
       await clock.wait(100, signal);
       throw new Error('later');
@@ -153,6 +154,8 @@ t('a backoff survives a restart, although a setState has overtaken its event', a
   const rig = await PathRig.start({ handler, hasState: true, settings: { retry } });
   await rig.publish(['flaky:a']);
   await rig.clock.advance(5150);
+  // It takes the only slot first, so the setState is still at the front when the backoff is to be stored.
+  await rig.publish(['other:b']);
   await rig.during(rig.pipelines.setState('p', 'a', { state: 1 }));
   await rig.restart();
   await rig.clock.advance(5050);
