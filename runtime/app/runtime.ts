@@ -736,6 +736,10 @@ export class Runtime extends Operations {
   }
 
   async #close(how: 'drain' | 'stop'): Promise<boolean> {
+    // An earlier process may have left its last moment to this one, so the start must get that far.
+    if (this.#backup?.hasBegun === false) {
+      await Promise.race([this.#backup.begun, this.#beginning, pause(BEGIN_GRACE_MS, null, { ref: false })]);
+    }
     this.#ending.abort(new Error('the runtime closes'));
     // At once, so that nothing new starts.
     const ending = how === 'stop' ? this.#pipelines?.stop() : undefined;

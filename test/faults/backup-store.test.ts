@@ -54,6 +54,15 @@ t('a stop sends its last moment after more failures than one request is retried 
   );
 });
 
+t('a guest that is stopped in the middle of its takeover sends the last moment', async () => {
+  const config = { ...configOf(), propagator: 'log', topics: { orders: { partitions: 1 } } };
+  const [owner, guest] = [await joinRuntime({ ...options(), config }), await joinRuntime({ ...options(), config })];
+  await firstMoment();
+  await owner.publish('orders', { type: 'the-last-order' });
+  assert.equal([await owner.stop(), await guest.stop()], [true, true], logged.join('\n'));
+  assert.ok([...store.objects.values()].some(({ body }) => body.includes('the-last-order')));
+});
+
 t('a stop resolves with false if the guest to which it has left the backup does not take over', async () => {
   const owner = await joinRuntime(options());
   const ticket = await new JoinFolder(join(cwd, 'data')).takeTicket();

@@ -15,7 +15,7 @@ import { type ControlLink, exposeControl, openControl } from '../../../kit/bus/c
 import { makeControlPorts } from '../../../kit/bus/control-ports.ts';
 import { machineMs, monotonicMs, wallMs } from '../../../kit/clock.ts';
 import type { Log } from '../../../kit/logger.ts';
-import { raceAbort } from '../../../kit/race-abort.ts';
+import { raceAbort, untilAborted } from '../../../kit/race-abort.ts';
 import type { MomentKeeper } from '../moment.ts';
 import { ageOf, readClaim } from './claim.ts';
 import { readCredentials } from './credentials.ts';
@@ -63,6 +63,8 @@ export class ContinuousBackup {
   readonly #plan: BackupPlan;
   readonly #log: Log;
   readonly #startedAtMs = monotonicMs();
+  readonly #begun = new AbortController();
+  readonly begun = untilAborted(this.#begun.signal);
   /** No more moments but the last. */
   readonly #stopping = new AbortController();
   readonly #closed = new AbortController();
@@ -94,10 +96,15 @@ export class ContinuousBackup {
     return { to, safeAtMs: this.#safeAtMs, ageMs, isLate, problem, ...this.#traffic };
   }
 
+  get hasBegun(): boolean {
+    return this.#begun.signal.aborted;
+  }
+
   /** Call it once the data directory is locked. */
   begin(keeperOf: () => Promise<MomentKeeper>): void {
     if (this.#stopping.signal.aborted) return;
     this.#keeperOf = keeperOf;
+    this.#begun.abort();
     this.#sending = this.#keepSending().catch(() => undefined);
     this.#keepLease().catch(() => undefined);
   }
@@ -111,7 +118,7 @@ export class ContinuousBackup {
   async close(): Promise<void> {
     this.#stopping.abort();
     if (await this.#hasGuests?.()) this.#outcome = 'handedOver';
-    else if (this.#keeperOf !== null && !(await this.#sendLastMoment())) this.#outcome = 'incomplete';
+    else if (!this.hasBegun || !(await this.#sendLastMoment())) this.#outcome = 'incomplete';
     this.#closed.abort();
     const ended = Promise.race([this.#thread?.worker.terminate(), pause(END_MS_MAX, null, { ref: false })]);
     await Promise.all([ended, this.#sending]);
@@ -122,7 +129,9 @@ export class ContinuousBackup {
     if (this.#outcome === 'complete' || (this.#outcome === 'handedOver' && (await this.#isTakenOver()))) return true;
     const since =
       this.#safeAtMs === null ? 'has nothing yet' : `lacks what came after ${new Date(this.#safeAtMs).toISOString()}`;
-    const failure = this.status.problem ?? `no success within ${STOP_MS_MAX / 1000} s`;
+    const failure =
+      this.status.problem ??
+      (this.hasBegun ? `no success within ${STOP_MS_MAX / 1000} s` : 'the start has not finished');
     const cause = this.#outcome === 'handedOver' ? 'no guest has taken over' : failure;
     this.#log('error', `the backup ${since} (${cause}): keep ${this.#plan.dataDir}, and start on it again`);
     return false;
