@@ -122,6 +122,10 @@ export interface StatefulResult<State = unknown> extends HandlerResult {
   readonly timers?: Readonly<Record<string, TimerSetting | null | undefined>> | undefined;
   /** `TaskSettings`, if the plugin declares `tasks`. Otherwise it is ignored. */
   readonly tasks?: unknown;
+  /** `EntrySettings`, if the plugin declares `entries`. Otherwise it is ignored. */
+  readonly entries?: unknown;
+  /** `LabelSettings`, if the plugin declares `labels`. Otherwise it is ignored. */
+  readonly labels?: unknown;
 }
 
 /** An event that could not be generated or handled, with the cause and the number of attempts. */

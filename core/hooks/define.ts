@@ -7,6 +7,7 @@
  */
 
 import type { StandardSchema } from '../kit/standard-schema.ts';
+import type { KeyAccess, KeyChangesMatch, KeyDeclarations } from './key-access.ts';
 import type { Operator } from './operator.ts';
 import type { PluginHooks } from './plugin-hooks.ts';
 import type {
@@ -132,7 +133,11 @@ export interface HandlerDefinition<
   TaskResult = unknown,
   TaskData = unknown,
   HasTasks extends boolean = boolean,
-> extends StepDefinition<Options> {
+  HasEntries extends boolean = boolean,
+  HasLabels extends boolean = boolean,
+  Access = unknown,
+> extends StepDefinition<Options>,
+    KeyDeclarations<HasEntries, HasLabels> {
   /**
    * A topic from `defineTopic`. `event.data` is its schema's output, and invalid data fails without a retry. Default:
    * any data.
@@ -155,8 +160,10 @@ export interface HandlerDefinition<
     options: Options,
     context: HandlerContext,
   ):
-    | TypedHandler<NoInfer<Topic>, State, OfEvent, OfTimer, OfBatch, OfFailure, OfTask, TaskResult, TaskData>
-    | Promise<TypedHandler<NoInfer<Topic>, State, OfEvent, OfTimer, OfBatch, OfFailure, OfTask, TaskResult, TaskData>>;
+    | TypedHandler<NoInfer<Topic>, State, OfEvent, OfTimer, OfBatch, OfFailure, OfTask, TaskResult, TaskData, Access>
+    | Promise<
+        TypedHandler<NoInfer<Topic>, State, OfEvent, OfTimer, OfBatch, OfFailure, OfTask, TaskResult, TaskData, Access>
+      >;
 }
 
 /** The argument of `defineOperator`. */
@@ -206,6 +213,8 @@ export function defineHandler<
   TaskResult = unknown,
   TaskData = unknown,
   HasTasks extends boolean = boolean,
+  HasEntries extends boolean = boolean,
+  HasLabels extends boolean = boolean,
 >(
   definition: HandlerDefinition<
     Options,
@@ -218,14 +227,20 @@ export function defineHandler<
     OfTask,
     TaskResult,
     TaskData,
-    HasTasks
+    HasTasks,
+    HasEntries,
+    HasLabels,
+    KeyAccess
   > &
+    NoInfer<KeyChangesMatch<HasEntries, HasLabels, OfEvent | OfTimer | OfFailure | OfTask>> &
     NoInfer<EmitsMatch<OfEvent | OfTimer | OfBatch | OfFailure | OfTask>> &
     NoInfer<TasksMatch<HasTasks, OfEvent | OfTimer | OfFailure | OfTask, TaskData>>,
 ): Plugin {
-  const { name, concurrency, state, failures, tasks, topic } = definition;
+  const { name, concurrency, state, failures, tasks, entries, labels, view, topic } = definition;
   if (topic !== undefined && typeof topic !== 'string' && !isTopicDefinition(topic))
     throw new TypeError(`handler ${name}: expected a topic from defineTopic`);
+  if (view !== undefined && (typeof view?.show !== 'function' || typeof view.store !== 'function'))
+    throw new TypeError(`handler ${name}: a view needs the functions show and store`);
   if (concurrency !== undefined && !(Number.isInteger(concurrency) && concurrency >= 1 && concurrency <= 10_000))
     throw new RangeError(`handler ${name}: expected a concurrency from 1 to 10000, found ${concurrency}`);
   const recipe = {
@@ -235,9 +250,12 @@ export function defineHandler<
       return isTopicDefinition(topic) ? andThen(made, (handler) => withTopic(handler, topic)) : made;
     }),
     concurrency,
-    state: state ?? (tasks || undefined),
+    state: state ?? (tasks || entries || labels || undefined),
     failures,
     tasks,
+    entries,
+    labels,
+    view,
   };
   return { name: definition.name, apply: (host) => host.hooks.handler.for(definition.name).tap(() => recipe) };
 }

@@ -21,6 +21,8 @@ export type {
   TimerSetting,
   ZnodeEffect,
 } from '../events/contracts.ts';
+export type { EntriesOptions, Entry, EntrySettings } from '../events/entries/entries.ts';
+export type { StateView, ViewedKey } from '../events/entries/state-view.ts';
 export type { RawRecord, RecordHeader, RecordLocation } from '../events/envelope/carried-record.ts';
 export { emitIdOf } from '../events/envelope/emit-id.ts';
 export {
@@ -52,6 +54,7 @@ export { isMissing, keyAt, numberAt, partOf } from '../events/envelope/parts.ts'
 export { eventOfRecord, type OutgoingRecord, recordToWrite } from '../events/envelope/passed-record.ts';
 export { type DeliveredRecord, type PlainRecordInit, plainRecord, recordOf } from '../events/envelope/plain-record.ts';
 export { traceOf, withTraceOf } from '../events/envelope/trace-context.ts';
+export type { LabelSettings, Labels } from '../events/labels/labels.ts';
 export {
   EventClock,
   type EventClockRules,
@@ -117,6 +120,7 @@ export {
   type PropagatorDefinition,
 } from './define.ts';
 export type { FollowedPiece, FollowPosition } from './followed-topic.ts';
+export type { Entries, KeyAccess } from './key-access.ts';
 export {
   DEFAULT_AHEAD_MS,
   discardLate,

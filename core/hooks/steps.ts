@@ -14,6 +14,7 @@ import type { ZnodeOp } from '../events/results/znode-op.ts';
 import type { NamedSettings } from '../events/topics/topic-settings.ts';
 import type { StandardSchema } from '../kit/standard-schema.ts';
 import type { FollowedPiece, FollowPosition } from './followed-topic.ts';
+import type { KeyDeclarations } from './key-access.ts';
 import type { Task, TaskContext, TaskOutcome } from './tasks.ts';
 import type { TopicPlace, TopicReader } from './topic-access.ts';
 import type { TreeAccess, WatchZnode } from './tree-access.ts';
@@ -630,7 +631,7 @@ export interface Handler<State = unknown> {
 }
 
 /** How to create a step. The runtime validates the options with the schema, then passes them to `create`. */
-export interface StepRecipe<Step> {
+export interface StepRecipe<Step> extends KeyDeclarations {
   readonly options?: StandardSchema | undefined;
   /**
    * For operators: true if it keeps no state. A pipeline with only stateless operators needs no change log. Default

@@ -2,6 +2,7 @@
 
 import type { EventInit } from '../events/envelope/envelope.ts';
 import type { EventRetryPolicy } from '../events/scheduling/poison.ts';
+import type { Entries } from './key-access.ts';
 import type { TopicRef } from './topic-definition.ts';
 
 /** Starts a task. */
@@ -47,6 +48,8 @@ export interface TaskContext<State = unknown> {
   readonly attempt: number;
   /** A copy of the key's committed state, from the start of this attempt. */
   readonly state?: State | undefined;
+  /** Reads the key's entries, if the handler declares them. */
+  readonly entries: Entries;
   /** Adds a JSON chunk to the key's stream. */
   readonly write: (chunk: unknown) => void;
   /** Stores JSON for the next attempt, and resolves once that is durable. Rejects if this attempt is over. */

@@ -66,25 +66,26 @@ export interface TypedHandler<
   OfTask = TypedResult<State, Topic>,
   TaskResult = unknown,
   TaskData = unknown,
+  Access = unknown,
 > extends Pick<Handler, 'close'> {
   /** Handles one event. Events with the same key run one at a time, in order. Throwing fails only this event. */
-  handle?(event: EventOf<Topic>, handling: HandlingOf<Topic, State>): Returned<OfEvent>;
+  handle?(event: EventOf<Topic>, handling: HandlingOf<Topic, State> & Access): Returned<OfEvent>;
   /**
    * Handles a batch. Events with the same key are in order. Throwing fails the batch, and its events are retried one by
    * one.
    */
   handleBatch?(events: readonly EventOf<Topic>[], handlings: readonly HandlingOf<Topic>[]): Returned<OfBatch>;
   /** Handles a key's timer. It never overlaps with that key's events, and is retried like them. */
-  onTimer?(timer: Timer, handling: Handling<State>): Returned<OfTimer>;
+  onTimer?(timer: Timer, handling: Handling<State> & Access): Returned<OfTimer>;
   /** Runs a task beside its key, at least once, if the definition has `tasks: true`. It returns JSON. */
   runTask?(task: Task<TaskData>, context: TaskContext<State>): TaskResult | Promise<TaskResult>;
   /** Handles a task's outcome. It never overlaps with that key's events, and is retried like them. */
-  onTask?(outcome: TaskOutcome<TaskResult, TaskData>, handling: Handling<State>): Returned<OfTask>;
+  onTask?(outcome: TaskOutcome<TaskResult, TaskData>, handling: Handling<State> & Access): Returned<OfTask>;
   /**
    * Called once when an event or a timer is given up, if the definition has `failures: true`. Its result is committed with the
    * dead letter. The event is untyped, because the topic's schema may be what rejected it.
    */
-  onFailure?(failed: FailedCall, handling: Handling<State>): Returned<OfFailure>;
+  onFailure?(failed: FailedCall, handling: Handling<State> & Access): Returned<OfFailure>;
 }
 
 type Emitted<Result> = Result extends { readonly events?: infer Events } ? ItemOf<Events> : never;

@@ -8,15 +8,17 @@
  */
 
 export type { DeadLetter } from '../../core/events/contracts.ts';
+export type { EntriesOptions, Entry } from '../../core/events/entries/entries.ts';
 export { type CloudEvent, EventFormatError, type EventInit } from '../../core/events/envelope/envelope.ts';
 export type { EraseOptions, EraseResult, NotErased } from '../../core/events/erase/erase-plan.ts';
+export type { LabelFilter, Labels } from '../../core/events/labels/labels.ts';
 export { NonRetryableError, RetryLaterError, UnavailableError } from '../../core/events/results/failure.ts';
 export type { RedriveFilter } from '../../core/events/results/redrive.ts';
 export { RequestError, type RequestOptions } from '../../core/events/results/reply.ts';
 export type { CancelSelection } from '../../core/events/scheduling/cancel-marks.ts';
 export type { KeyChange } from '../../core/events/state/key-record.ts';
 export type { SetStateOptions } from '../../core/events/state/set-state.ts';
-export type { KeyEntry, StatesOptions } from '../../core/events/state/state-pages.ts';
+export type { CountOptions, KeyEntry, StatesOptions } from '../../core/events/state/state-pages.ts';
 export type { TimelineEntry } from '../../core/events/timeline/entry.ts';
 export {
   type DataOf,

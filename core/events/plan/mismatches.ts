@@ -4,6 +4,7 @@
  * In: the changes of the catalog, with the leftovers counted. Out: mismatches, which are warnings, or refusals under `strict`.
  */
 
+import { keyOfEntryRecord } from '../entries/stored-entries.ts';
 import type { CloudEvent } from '../envelope/envelope.ts';
 import { stateTopicOf } from '../operators/state-log.ts';
 import { deadLetterTopicOf } from '../results/dead-letter.ts';
@@ -176,6 +177,8 @@ const WAITING_EVENT: StoreCounts = { ...NO_STORE, waiting: 1, operatorKeys: 0 };
 export class StoreTally {
   readonly #live = new Map<string | undefined, StoreCounts>();
   readonly #sum = { keys: 0, operatorKeys: 0, timers: 0, waiting: 0 };
+  /** The key of each of the first entries, by the entry's record. */
+  readonly #entries = new Map<string | undefined, string>();
 
   /** Behind waiting events alone, operators may have entries, and these decide whether the topic can change. */
   get hasEnough(): boolean {
@@ -184,10 +187,16 @@ export class StoreTally {
 
   get counts(): Pick<Leftovers, keyof StoreCounts> {
     const { operatorKeys, ...others } = this.#sum;
+    // Most keys with entries have a state too, so this is a lower bound.
+    others.keys = Math.max(others.keys, new Set(this.#entries.values()).size);
     return operatorKeys === 0 ? others : { ...others, operatorKeys };
   }
 
   add(event: CloudEvent): void {
+    const record = readStoreEvent(event);
+    const key = record && keyOfEntryRecord(record);
+    if (event.data === undefined) this.#entries.delete(event.partitionkey);
+    else if (key !== null && this.#entries.size < STORE_COUNTED_MAX) this.#entries.set(event.partitionkey, key);
     const counts = countsOf(event);
     if (isStoreCut(this.#sum) && counts !== OPERATOR_ENTRY) return;
     const before = this.#live.get(event.partitionkey);
@@ -203,7 +212,12 @@ function countsOf(event: CloudEvent): StoreCounts | undefined {
   const record = readStoreEvent(event);
   if (event.data === undefined || record?.type === 'note') return undefined;
   if (record?.type !== 'key') return record === null ? OPERATOR_ENTRY : WAITING_EVENT;
-  const { state, timers } = parseKeyRecord(record.text);
-  if (state === undefined && timers.length === 0) return undefined;
-  return { keys: Number(state !== undefined), operatorKeys: 0, timers: timers.length, waiting: 0 };
+  const { state, timers, labels } = parseKeyRecord(record.text);
+  if (state === undefined && timers.length === 0 && labels === undefined) return undefined;
+  return {
+    keys: Number(state !== undefined || labels !== undefined),
+    operatorKeys: 0,
+    timers: timers.length,
+    waiting: 0,
+  };
 }

@@ -8,9 +8,11 @@
 import { clone } from '../../kit/clone.ts';
 import { validatePath } from '../../kit/path.ts';
 import type { Combination, EmittedEvent, HandlerResult, ZnodeEffect } from '../contracts.ts';
+import { parseEntryChanges } from '../entries/entries.ts';
 import { packRecords, unpackRecords } from '../envelope/carried-record.ts';
 import { type CloudEvent, EventFormatError, type EventInit, isRecord } from '../envelope/envelope.ts';
 import { withTraceOf } from '../envelope/trace-context.ts';
+import { parseLabels } from '../labels/labels.ts';
 import { type KeyRecord, keyRecordText, withChange } from '../state/key-record.ts';
 import { checkKeyLength } from '../state/state-pages.ts';
 import { NonRetryableError } from './failure.ts';
@@ -29,7 +31,7 @@ export interface CheckedResult {
 }
 
 /** Reports a part of a result that is ignored. The caller logs only the first of each kind. */
-export type WarnOnce = (kind: 'value' | 'function' | 'no state', text: string) => void;
+export type WarnOnce = (kind: 'value' | 'function' | 'no state' | 'entries' | 'labels', text: string) => void;
 
 /** The key of a call, for a handler with state. */
 export interface CalledKey {
@@ -38,6 +40,8 @@ export interface CalledKey {
   /** The same, parsed, and without the timer that has fired. */
   readonly record: KeyRecord;
   readonly hasOnTimer: boolean;
+  /** Which of these fields of a result count. */
+  readonly declares?: { readonly entries?: boolean | undefined; readonly labels?: boolean | undefined } | undefined;
   readonly nowMs: number;
   /** Identifies the call. */
   readonly cause?: () => string;
@@ -51,9 +55,16 @@ export function checkResult(
   warn: WarnOnce,
 ): CheckedResult {
   const given = fieldsOf(returned, key !== null, warn);
-  const result = withReplies(effectsIn(given, delivery.event), delivery, given);
-  if (key === null) return { result };
-  const after = withChange(key.record, given, key.nowMs, key.cause);
+  const effects = withReplies(effectsIn(given, delivery.event), delivery, given);
+  if (key === null) return { result: effects };
+  const entries = parseEntryChanges(declaredIn(given, 'entries', key, warn), (name) =>
+    warn('function', `entries hold JSON, so ${name} is not stored: it is a function`),
+  );
+  if (entries?.bytes) checkKeyLength(delivery.key ?? '');
+  const result = entries === undefined ? effects : { ...effects, entries };
+  const labels = declaredIn(given, 'labels', key, warn);
+  const labelled = labels === undefined ? key.record : { ...key.record, labels: parseLabels(labels) };
+  const after = withChange(labelled, given, key.nowMs, key.cause);
   if (after.timers.length > 0 && !key.hasOnTimer)
     throw new NonRetryableError('the handler sets a timer, but has no onTimer');
   const record = keyRecordText(after, (name) =>
@@ -71,6 +82,18 @@ export function checkBatchResult(
 ): CheckedResult {
   const given = fieldsOf(returned, false, warn);
   return { result: withBatchReplies(effectsIn(given, null), deliveries, given) };
+}
+
+function declaredIn(
+  given: Readonly<Record<string, unknown>>,
+  name: 'entries' | 'labels',
+  { declares }: CalledKey,
+  warn: WarnOnce,
+): unknown {
+  if (declares?.[name] === true) return given[name];
+  if (given[name] != null)
+    warn(name, `it returned ${name}, which are not stored: declare ${name}: true in defineHandler`);
+  return undefined;
 }
 
 function fieldsOf(returned: unknown, hasState: boolean, warn: WarnOnce): Readonly<Record<string, unknown>> {

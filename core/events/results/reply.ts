@@ -13,6 +13,7 @@ import { messageOf } from '../../kit/errors.ts';
 import { losslessJson } from '../../kit/lossless-json.ts';
 import { merged } from '../../kit/merged.ts';
 import type { Delivery, HandlerResult } from '../contracts.ts';
+import type { EntryChanges } from '../entries/entries.ts';
 import { type CloudEvent, type EventInit, isRecord } from '../envelope/envelope.ts';
 import { replyTopicOf } from '../topics/names.ts';
 
@@ -60,6 +61,7 @@ export interface Reply {
 
 /** A checked result, with the replies to its requests. */
 export interface RepliedResult extends HandlerResult {
+  readonly entries?: EntryChanges;
   readonly replies?: readonly Reply[];
 }
 

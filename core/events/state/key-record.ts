@@ -2,6 +2,7 @@
  * What a handler remembers of one key: its state and its timers, and how a result changes them.
  *
  *     [dueMs, state, timers, dead]     dueMs: of the earliest timer, or null; parts that are empty are left out at the end
+ *     [ … dead, labels, length]        with labels; the length of their JSON finds them without parsing the state
  *     [name, atMs, data]               a timer; with [atMs, setBy] in place of atMs if the call that has set it is known
  *
  * A record is one JSON string. So it crosses threads and reaches its topic as it is, and a handler that changes its
@@ -13,6 +14,7 @@ import { losslessJson, type OnDropped } from '../../kit/lossless-json.ts';
 import { parseTime } from '../../kit/written-time.ts';
 import type { Delivery, TimerSetting } from '../contracts.ts';
 import { type CloudEvent, isRecord } from '../envelope/envelope.ts';
+import type { LabelSettings, Labels } from '../labels/labels.ts';
 
 /** Characters of one key's state and timers together. */
 export const KEY_RECORD_MAX = 256 * 1024;
@@ -35,12 +37,17 @@ export interface KeyRecord {
   readonly dead: readonly KeyTimer[];
   /** By a timer's name, the call that has set it. What the timer emits derives its id from that. */
   readonly setBy?: ReadonlyMap<string, string> | undefined;
+  readonly labels?: Labels | undefined;
 }
 
 /** The parts of a handler's result that concern its key. */
 export interface KeyChange {
   readonly state?: unknown;
   readonly timers?: Readonly<Record<string, TimerSetting | null | undefined>>;
+  /** A value sets an entry, and `null` deletes it. `entries: null` deletes all. */
+  readonly entries?: Readonly<Record<string, unknown>> | null | undefined;
+  /** They replace all labels of the key. */
+  readonly labels?: LabelSettings | undefined;
 }
 
 const EMPTY: KeyRecord = Object.freeze({ state: undefined, timers: [], dead: [] });
@@ -49,20 +56,24 @@ type TimerTuple = readonly [name: string, atMs: number | readonly [atMs: number,
 
 export function parseKeyRecord(text: string | null): KeyRecord {
   if (text === null) return EMPTY;
-  const [, state, timers = [], dead = []]: [unknown, unknown, TimerTuple[]?, TimerTuple[]?] = JSON.parse(text);
+  const [, state, timers = [], dead = [], labels]: [unknown, unknown, TimerTuple[]?, TimerTuple[]?, Labels?] =
+    JSON.parse(text);
   const record = { state: state ?? undefined, timers: timers.map(timerOf), dead: dead.map(timerOf) };
+  if (labels !== undefined) Object.assign(record, { labels });
   const setBy = timers.flatMap(([name, at]) => (typeof at === 'number' ? [] : [[name, at[1]] as const]));
   return setBy.length === 0 ? record : Object.assign(record, { setBy: new Map(setBy) });
 }
 
 /** @throws RangeError if it is too large; TypeError for a value that JSON cannot express */
 export function keyRecordText(record: KeyRecord, onDropped?: OnDropped, max = KEY_RECORD_MAX): string | null {
-  const { state, timers, dead, setBy } = record;
-  if (state === undefined && timers.length + dead.length === 0) return null;
+  const { state, timers, dead, setBy, labels } = record;
+  if (state === undefined && timers.length + dead.length === 0 && labels === undefined) return null;
   const rows = timers.map((timer) => rowOf(timer, setBy?.get(timer.name)));
   const parts = [timers[0]?.atMs ?? null, state ?? null, rows, dead.map((timer) => rowOf(timer))];
   const text = losslessJson(
-    parts.slice(0, dead.length > 0 ? 4 : timers.length > 0 ? 3 : 2),
+    labels !== undefined
+      ? [...parts, labels, JSON.stringify(labels).length]
+      : parts.slice(0, dead.length > 0 ? 4 : timers.length > 0 ? 3 : 2),
     'state and timers',
     onDropped,
   );
@@ -75,6 +86,13 @@ export function keyRecordText(record: KeyRecord, onDropped?: OnDropped, max = KE
 /** When the record's earliest timer is due; null if it has none. */
 export function dueMsOf(text: string | null): number | null {
   return text === null || text[1] === 'n' ? null : Number(text.slice(1, text.indexOf(',')));
+}
+
+export function labelsOf(text: string | null): Labels | undefined {
+  const [end = '', length] = /(?<=\}),(\d+)\]$/.exec(text?.slice(-10) ?? '') ?? [];
+  return text === null || length === undefined
+    ? undefined
+    : JSON.parse(text.slice(-end.length - Number(length), -end.length));
 }
 
 /** @param cause  identifies the call @throws TypeError that names an invalid timer */
@@ -104,7 +122,7 @@ export function withChange(
     call ??= cause?.();
     if (call !== undefined) setBy.set(name, call);
   }
-  return setBy.size === 0 ? { state: kept, timers, dead } : { state: kept, timers, dead, setBy };
+  return setBy.size === 0 ? { ...record, state: kept, timers, dead } : { ...record, state: kept, timers, dead, setBy };
 }
 
 /** The timer has fired, or was given up. @param how  `dead`: a redrive may set it again */

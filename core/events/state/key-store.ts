@@ -6,6 +6,8 @@
  *     q<partition>/<id>          a waiting event in the queue of its key
  *     w<partition>/<id>          a delayed event, and x<JSON key><partition>/<id> to find it by key
  *     n<name>                    <partition> <expiresMs> <text>
+ *     E<key>                     how many entries it has stored, so that a key with nothing else is listed too
+ *     L, A, C                    labels: see label-index.ts
  *     s<partition>               the seek whose cleared events are gone
  *     T, W, N <partition>/<time>/<key, id or name>         timers, delayed events and notes, by time
  *     N<partition>/<time>/<group>                          the names of timeline entries that expire together, each after a newline
@@ -14,14 +16,17 @@
  * Every method throws the store's `StoreDamageError`.
  */
 
-import type { KeyRange, OrderedStore } from '../store/ordered-store.ts';
-import { dueMsOf, keyRecordText, parseKeyRecord } from './key-record.ts';
+import { LabelIndex } from '../labels/label-index.ts';
+import { PROBLEM_LABEL } from '../labels/labels.ts';
+import { type KeyRange, namesIn, type OrderedStore } from '../store/ordered-store.ts';
+import { dueMsOf, keyRecordText, labelsOf, parseKeyRecord } from './key-record.ts';
 import { isLarge, noteRecords, pieceNamesOf } from './large-notes.ts';
 import {
   AS_DELAYED,
   deliveryIn,
   headOf,
   isTimelineNote,
+  keyInNoteName,
   NEVER,
   type Note,
   type StoreRecord,
@@ -62,6 +67,8 @@ export interface PartitionCounts {
   timers: number;
   delayed: number;
   bytes: number;
+  /** Keys with the label `problem`. */
+  problems?: number;
 }
 
 /** What is saved with the store. */
@@ -83,6 +90,7 @@ export function olderKeyOf({ key, partition }: Omit<StoredKey, 'text'>): string 
 }
 
 export class KeyStore {
+  readonly labels: LabelIndex;
   readonly counts: RecordCounts;
   /** Called for each entry that is put into an index by time, or stays there. */
   onDue: (kind: DueKind, partition: number, at: string, dueMs: number) => void = () => {};
@@ -90,6 +98,7 @@ export class KeyStore {
 
   constructor(store: OrderedStore, counts: RecordCounts = noRecords()) {
     this.#store = store;
+    this.labels = new LabelIndex(store);
     this.counts = counts;
   }
 
@@ -103,12 +112,13 @@ export class KeyStore {
   }
 
   keys(range: KeyRange): StoredKey[] {
-    return this.#names('k', range).flatMap((key) => this.key(key) ?? []);
+    return namesIn(this.#store, 'k', range).flatMap((key) => this.key(key) ?? []);
   }
 
-  /** Like `keys`, but reads no records. */
+  /** The keys that have a record or stored entries, in ascending order. */
   keyNames(range: KeyRange): string[] {
-    return this.#names('k', range);
+    const names = new Set([...namesIn(this.#store, 'k', range), ...namesIn(this.#store, 'E', range)]);
+    return [...names].sort().slice(0, range.limit);
   }
 
   /** Keys that have more than one record. */
@@ -213,11 +223,11 @@ export class KeyStore {
   }
 
   notes(range: KeyRange): Note[] {
-    return this.#names('n', range).flatMap((name) => this.note(name) ?? []);
+    return namesIn(this.#store, 'n', range).flatMap((name) => this.note(name) ?? []);
   }
 
   noteNames(range: KeyRange): string[] {
-    return this.#names('n', range);
+    return namesIn(this.#store, 'n', range);
   }
 
   /** The names of the notes that an entry of their index stands for. It is due again if only some of them are removed. */
@@ -263,7 +273,20 @@ export class KeyStore {
     if (next !== null && after !== null) this.#addDue('timer', next.partition, after, key);
     if (home !== null) this.#countKey(home, before, -1);
     if (next !== null) this.#countKey(next, after, 1);
+    this.#relabel(key, home, next);
     if (home !== null || next !== null) this.#store.set(`k${key}`, next && `${next.partition} ${next.text}`);
+  }
+
+  #relabel(key: string, home: StoredKey | null, next: StoredKey | null): void {
+    const [before, after] = [labelsOf(home?.text ?? null), labelsOf(next?.text ?? null)];
+    this.labels.update(key, before, after);
+    if (home !== null && before?.[PROBLEM_LABEL] !== undefined) this.#countProblem(home, -1);
+    if (next !== null && after?.[PROBLEM_LABEL] !== undefined) this.#countProblem(next, 1);
+  }
+
+  #countProblem({ partition }: StoredKey, sign: 1 | -1): void {
+    const counts = this.#countsOf(partition);
+    counts.problems = (counts.problems ?? 0) + sign;
   }
 
   #applyWaiting({ partition, id, text }: Extract<StoreRecord, { type: 'waiting' }>): void {
@@ -292,11 +315,22 @@ export class KeyStore {
     if (value === null || !this.#store.add(`n${name}`, value)) {
       const before = this.noteHead(name);
       if (value === null && before?.partition !== partition) return;
-      if (before !== null && before.expiresMs !== NEVER) this.#removeExpiry(before);
+      if (before?.expiresMs === NEVER) this.#countLasting(before, -1);
+      else if (before !== null) this.#removeExpiry(before);
       this.#store.set(`n${name}`, value);
     }
     this.#countsOf(partition);
-    if (text !== null && expiresMs !== NEVER) this.#addExpiry(partition, expiresMs, name);
+    if (text === null) return;
+    if (expiresMs === NEVER) this.#countLasting({ partition, name, text }, 1);
+    else this.#addExpiry(partition, expiresMs, name);
+  }
+
+  #countLasting({ partition, name, text }: Omit<Note, 'expiresMs'>, sign: 1 | -1): void {
+    this.#countsOf(partition).bytes += sign * keyBytes(name, text);
+    if (!name.startsWith('e/')) return;
+    const at = `E${keyInNoteName(name)}`;
+    const count = Number(this.#store.get(at)) + sign;
+    this.#store.set(at, count > 0 ? String(count) : null);
   }
 
   /** Timeline entries share index entries, which saves about a fifth of their cost. */
@@ -342,11 +376,6 @@ export class KeyStore {
     return this.#store
       .keys(rangeOf(prefix))
       .map((name) => ({ partition, id: idIn(name.slice(prefix.length)), text: this.#store.get(name) ?? '' }));
-  }
-
-  #names(prefix: string, range: KeyRange): string[] {
-    const names = this.#store.keys({ ...range, from: prefix + range.from, before: prefix + range.before });
-    return names.map((name) => name.slice(prefix.length));
   }
 
   #addDue(kind: DueKind, partition: number, dueMs: number, name: string): void {
@@ -402,5 +431,5 @@ function withTimersOf(newer: string, { text }: StoredKey): string {
     (a, b) => a.atMs - b.atMs,
   );
   const dead = [...own.dead, ...older.dead.filter(({ name }) => !names.has(name))];
-  return keyRecordText({ state: own.state, timers, dead }, undefined, Infinity) ?? newer;
+  return keyRecordText({ ...own, timers, dead }, undefined, Infinity) ?? newer;
 }

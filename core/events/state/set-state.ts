@@ -3,11 +3,9 @@
  * offset and no producer can forge it.
  */
 
-import { losslessJson } from '../../kit/lossless-json.ts';
 import type { Delivery } from '../contracts.ts';
-import { type EventInit, isRecord } from '../envelope/envelope.ts';
-import { KEY_RECORD_MAX, type KeyChange } from './key-record.ts';
-import { checkKeyLength } from './state-pages.ts';
+import type { EventInit } from '../envelope/envelope.ts';
+import type { KeyChange } from './key-record.ts';
 
 export const SET_EVENT = 'threadkeeper.set';
 
@@ -15,27 +13,23 @@ export const SET_EVENT = 'threadkeeper.set';
 export interface SetStateOptions {
   /** The change applies only if the key's state equals this value. Null means that the key has no state. */
   readonly ifState?: unknown;
+  /** Takes `state` and `ifState` as they are stored, without the handler's `view`. Default false. */
+  readonly raw?: boolean | undefined;
 }
 
 /** The event's data. */
-export interface StateChange extends KeyChange, SetStateOptions {}
+export interface StateChange extends KeyChange, SetStateOptions {
+  /** If the change is too large for an event: the name of the note that has it. */
+  readonly note?: string;
+}
 
-/** @throws TypeError or RangeError for an invalid key or change */
-export function stateChangeOf(key: string, change: KeyChange, { ifState }: SetStateOptions): StateChange {
-  if (typeof key !== 'string' || key === '') throw new TypeError('setState needs a key: a string that is not empty');
-  const { state, timers, ...others } = isRecord(change) ? change : { state: undefined, timers: undefined };
-  if (Object.keys(others).length > 0 || (state === undefined && timers === undefined))
-    throw new TypeError(
-      'setState takes { state }, { timers } or both, and nothing else. To delete a state, pass { state: null }',
-    );
-  const onlyDeletes = [state, ...Object.values(timers ?? {})].every((value) => value === null || value === undefined);
-  if (!onlyDeletes) checkKeyLength(key);
-  const text = losslessJson({ state, timers, ifState }, 'state and timers', (name) => {
-    throw new TypeError(`state and timers hold JSON, and ${name} is a function`);
-  });
-  if (text.length > 2 * KEY_RECORD_MAX + 100)
-    throw new RangeError(`the state and timers of one key may take ${KEY_RECORD_MAX} characters`);
-  return JSON.parse(text);
+/** @returns what to change; null if the key's state differs from `ifState` */
+export function unlessConflict({ ifState, raw: _, ...change }: StateChange, stateNow: () => unknown): KeyChange | null {
+  return ifState === undefined || isSameJson(ifState, stateNow() ?? null) ? change : null;
+}
+
+export function noteOfChange({ event }: Delivery): string | undefined {
+  return (event.data as StateChange).note;
 }
 
 export function setEventOf(key: string, data: StateChange): EventInit {

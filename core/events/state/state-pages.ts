@@ -1,14 +1,21 @@
 /** Lists the keys of a pipeline in key order, one page at a time, so that no list holds all of them. */
 
+import type { LabelFilter, Labels } from '../labels/labels.ts';
 import type { KeyTimer } from './key-record.ts';
 
 /** A key with its committed state and timers. */
 export interface KeyEntry<State = unknown> {
   readonly key: string;
-  /** Undefined if the key only has timers. */
+  /** Undefined if the key has no state. */
   readonly state: State | undefined;
   /** The earliest first. */
   readonly timers: readonly KeyTimer[];
+  /** Absent if it has none. */
+  readonly labels?: Labels;
+  /** Only with `raw`, and only if the key has entries. */
+  readonly hasEntries?: true;
+  /** Only with `raw`, and only if the handler has a view. Pass it on to `setState`. */
+  readonly raw?: true;
 }
 
 /** Selects the keys that `states` lists. */
@@ -19,6 +26,18 @@ export interface StatesOptions {
   readonly after?: string | undefined;
   /** Default: all keys. */
   readonly limit?: number | undefined;
+  /** Only keys that have all these labels. `true` matches any value. */
+  readonly where?: LabelFilter | undefined;
+  /** Lists states as they are stored, without the handler's `view`. Default false. */
+  readonly raw?: boolean | undefined;
+}
+
+/** The options of `countStates`. */
+export interface CountOptions {
+  /** The name of a label. Keys without it are not counted. */
+  readonly by: string;
+  /** Only keys that start with this string. */
+  readonly prefix?: string | undefined;
 }
 
 export interface PageRequest {
@@ -26,6 +45,8 @@ export interface PageRequest {
   readonly after: string | null;
   readonly limit: number;
 }
+
+export type StatePageRequest = PageRequest & Pick<StatesOptions, 'where' | 'raw'>;
 
 export interface StatePage<State = unknown> {
   /** May have fewer entries than requested, even if more follow. */

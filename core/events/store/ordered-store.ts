@@ -35,6 +35,27 @@ export interface OrderedStore {
   close(): Promise<void>;
 }
 
+/** The keys with a prefix whose rest is in the range, without that prefix. */
+export function namesIn(store: OrderedStore, prefix: string, range: KeyRange): string[] {
+  const names = store.keys({ ...range, from: prefix + range.from, before: prefix + range.before });
+  return names.map((name) => name.slice(prefix.length));
+}
+
+interface PageOptions {
+  readonly prefix?: string | undefined;
+  readonly after?: string | null | undefined;
+  readonly limit: number;
+  readonly reverse?: boolean | undefined;
+}
+
+/** The names that have the prefix, and that a list in this direction has after `after`. */
+export function pageRange({ prefix = '', after = null, limit, reverse = false }: PageOptions): Required<KeyRange> {
+  // Above every name that has no U+FFFF.
+  const end = prefix + '\uffff'.repeat(4);
+  const from = !reverse && after !== null && after >= prefix ? `${after}\0` : prefix;
+  return { from, before: reverse && after !== null && after < end ? after : end, limit, reverse };
+}
+
 /** Thrown instead of any wrong result. The store must be cleared and rebuilt. */
 export class StoreDamageError extends Error {
   override readonly name = 'StoreDamageError';

@@ -8,6 +8,8 @@
  * are one range of names, oldest first. The pipeline is not stored: its name may change.
  */
 
+import type { EntryChanges } from '../entries/entries.ts';
+import type { Labels } from '../labels/labels.ts';
 import { type KeyTimer, parseKeyRecord } from '../state/key-record.ts';
 import { STAMP_DIGITS } from '../state/record-format.ts';
 
@@ -58,6 +60,15 @@ export interface TimelineEntry {
   readonly timers?: readonly KeyTimer[];
   /** State and timers were too large: `state` is the beginning of its JSON, and `timers` has the first 50, without data. */
   readonly isCut?: true;
+  /** The key's labels afterwards. Present with `state`, if the key has any. */
+  readonly labels?: Labels;
+  /**
+   * The first 50 entries that it set or deleted, or null if it deleted all. A deleted entry has the value null. With `isCut`, the
+   * value is the beginning of its JSON.
+   */
+  readonly entries?: readonly { readonly name: string; readonly value: unknown; readonly isCut?: true }[] | null;
+  /** How many more entries it changed. */
+  readonly moreEntries?: number;
   /** The first 50 events that it emitted. */
   readonly emitted: readonly { readonly topic: string; readonly id: string; readonly key: string | null }[];
   /** How many more events it emitted. */
@@ -76,9 +87,15 @@ export interface Ended extends Pick<TimelineEntry, 'atMs' | 'event' | 'attempts'
   readonly error: string | undefined;
   /** Undefined: unchanged. */
   readonly record: string | null | undefined;
+  readonly entries?: EntryChanges | undefined;
 }
 
-type Details = Partial<Pick<TimelineEntry, 'error' | 'emitted' | 'moreEmitted' | 'state' | 'timers' | 'isCut'>>;
+type Details = Partial<
+  Pick<
+    TimelineEntry,
+    'error' | 'emitted' | 'moreEmitted' | 'state' | 'timers' | 'isCut' | 'labels' | 'entries' | 'moreEntries'
+  >
+>;
 type EventRow = [topic: string, id: string, type: string, more: Partial<TimelineEvent>];
 
 /** The names of a key's entries start with this. */
@@ -104,7 +121,7 @@ export function stampAfter(last: number, nowMs: number): number {
   return Math.max(last + 1, Math.floor(nowMs) * STAMPS_PER_MS);
 }
 
-export function entryText({ atMs, outcome, attempts, event, error, emitted, record }: Ended): string {
+export function entryText({ atMs, outcome, attempts, event, error, emitted, record, entries }: Ended): string {
   const { topic, id, type, partition, offset, timer, redriveOf } = event;
   const more = { partition, offset, timer, redriveOf };
   const isCut = typeof record === 'string' && record.length > ENTRY_RECORD_MAX;
@@ -112,6 +129,7 @@ export function entryText({ atMs, outcome, attempts, event, error, emitted, reco
   if (error !== undefined) details.error = shortened(error);
   if (emitted.length > 0) details.emitted = emitted.slice(0, ENTRY_ITEMS_MAX);
   if (emitted.length > ENTRY_ITEMS_MAX) details.moreEmitted = emitted.length - ENTRY_ITEMS_MAX;
+  if (entries !== undefined) Object.assign(details, changedEntries(entries));
   const head = JSON.stringify([atMs, outcome, attempts, [topic, shortened(id), shortened(type), more], details]);
   // The record is JSON already.
   return record === undefined || isCut ? head : `${head.slice(0, -1)},${record}]`;
@@ -120,9 +138,11 @@ export function entryText({ atMs, outcome, attempts, event, error, emitted, reco
 export function parseEntry(pipeline: string, { name, text }: { name: string; text: string }): TimelineEntry {
   const row: [number, EndedOutcome, number, EventRow, Details, unknown?] = JSON.parse(text);
   const [atMs, outcome, attempts, [topic, id, type, more], details, record] = row;
-  const { state = null, timers } = parseKeyRecord(
-    record === undefined || record === null ? null : JSON.stringify(record),
-  );
+  const {
+    state = null,
+    timers,
+    labels,
+  } = parseKeyRecord(record === undefined || record === null ? null : JSON.stringify(record));
   return {
     pipeline,
     key: keyInName(name),
@@ -131,6 +151,7 @@ export function parseEntry(pipeline: string, { name, text }: { name: string; tex
     outcome,
     attempts,
     ...(record === undefined ? {} : { state, timers }),
+    ...(labels && { labels }),
     emitted: [],
     ...details,
     cursor: `${name.slice(-STAMP_DIGITS)}/${pipeline}`,
@@ -154,12 +175,25 @@ export function lastEntries(
 }
 
 function cutRecord(record: string): Details {
-  const { state = null, timers } = parseKeyRecord(record);
+  const { state = null, timers, labels } = parseKeyRecord(record);
   return {
     state: JSON.stringify(state).slice(0, ENTRY_TEXT_MAX),
     timers: timers.slice(0, ENTRY_ITEMS_MAX).map(({ name, atMs }) => ({ name: shortened(name), atMs })),
+    ...(labels && { labels }),
     isCut: true,
   };
+}
+
+function changedEntries({ texts }: EntryChanges): Details {
+  if (texts === null) return { entries: null };
+  const entries = [...texts]
+    .slice(0, ENTRY_ITEMS_MAX)
+    .map(([name, text]) =>
+      text !== null && text.length > ENTRY_TEXT_MAX
+        ? { name, value: text.slice(0, ENTRY_TEXT_MAX), isCut: true as const }
+        : { name, value: JSON.parse(text ?? 'null') },
+    );
+  return texts.size > entries.length ? { entries, moreEntries: texts.size - entries.length } : { entries };
 }
 
 function shortened(text: string): string {

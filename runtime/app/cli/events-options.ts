@@ -205,11 +205,28 @@ function declareState(events: Command, run: RunCommand): void {
     askingCommand(events, name, description).argument('<PIPELINE>', 'name of a pipeline whose handler has state');
   const ifState = ['--if-state <JSON>', 'only if this is its state now; null if it has none'] as const;
   const prefix = ['--prefix <P>', 'only keys that start with P'] as const;
+  const where = [
+    '--where <LABEL[=VALUE]>',
+    'only keys with this label; you can repeat it',
+    (one: string, earlier: string[] = []) => [...earlier, one],
+  ] as const;
   ofKeys('state', "list the committed state of a pipeline's keys, in key order")
     .option(...prefix)
+    .option(...where)
     .option('--after <K>', 'only keys after K, for the next page')
     .addHelpText('after', examples("threadkeeper events state customers --key ada --json | jq '.[0].state'"))
     .action(run(async () => (await import('./events/state.ts')).printState));
+  ofState('count-state', "count a pipeline's keys by the value of a label")
+    .requiredOption('--by <LABEL>', 'the name of the label')
+    .option(...prefix)
+    .action(run(async () => (await import('./events/state.ts')).printCounts));
+  ofState('entries', "list a key's entries, in the order of their names")
+    .requiredOption('--key <K>', 'the key')
+    .option('--prefix <P>', 'only names that start with P')
+    .option('--after <NAME>', 'only entries after this one, for the next page')
+    .option('--reverse', 'list the last name first')
+    .option('--limit <N>', `at most N, up to ${KEYS_MAX}`, wholeNumber({ min: 1, max: KEYS_MAX }), 100)
+    .action(run(async () => (await import('./events/state.ts')).printEntries));
   ofKeys('timers', "list the timers of a pipeline's keys, earliest first").action(
     run(async () => (await import('./events/state.ts')).printTimers),
   );
@@ -219,22 +236,25 @@ function declareState(events: Command, run: RunCommand): void {
     .option('--limit <N>', 'the last N entries, up to 1000', wholeNumber({ min: 1, max: 1000 }), 100)
     .option('--before <CURSOR>', 'only entries before the one with this cursor')
     .action(run(async () => (await import('./events/timeline.ts')).printTimeline));
-  ofState('set-state', "change a key's state or timers, in order with its events")
+  ofState('set-state', "change a key's state, timers, entries or labels, in order with its events")
     .argument('[STATE]', 'the new state as JSON; without it, the state stays')
     .requiredOption('--key <K>', 'the key')
     .option('--timers <JSON>', 'timers to set or cancel, as a handler returns them')
+    .option('--entries <JSON>', 'entries to set or delete; null deletes all')
+    .option('--labels <JSON>', 'labels that replace all of its labels')
     .option(...ifState)
     .addHelpText('after', examples(`threadkeeper events set-state carts --key ada '["tea"]' --timers '{"idle":null}'`))
     .action(run(async () => (await import('./events/set-state.ts')).setState));
-  ofState('delete-state', "delete a key's state, and cancel its timers")
+  ofState('delete-state', "delete a key's state, entries and labels, and cancel its timers")
     .requiredOption('--key <K>', 'the key')
     .option(...ifState)
     .action(run(async () => (await import('./events/set-state.ts')).deleteState));
-  ofState('export-state', "print a pipeline's keys with their state and timers, as JSON lines")
+  ofState('export-state', "print a pipeline's keys with their state, timers, entries and labels, as JSON lines")
     .option(...prefix)
+    .option(...where)
     .addHelpText('after', examples('threadkeeper events export-state carts > carts.jsonl'))
     .action(run(async () => (await import('./events/state.ts')).exportState));
-  ofState('import-state', 'set the state and timers of keys from JSON lines on stdin, as export-state prints them')
+  ofState('import-state', 'set keys from JSON lines on stdin, as export-state prints them')
     .addHelpText('after', examples('threadkeeper events import-state carts < carts.jsonl'))
     .action(run(async () => (await import('./events/set-state.ts')).importState));
 }

@@ -16,7 +16,7 @@ export interface InputLine {
 }
 
 /** Bytes of the longest line. */
-const INPUT_LINE_MAX = 4 << 20;
+const INPUT_LINE_MAX = 5 << 20;
 
 const NEWLINE = 0x0a;
 

@@ -5,18 +5,21 @@
 
 import type { Observable } from 'rxjs';
 import type { DeadLetter } from '../../../core/events/contracts.ts';
+import type { EntriesOptions, Entry } from '../../../core/events/entries/entries.ts';
 import { checkKeys, type EraseOptions, type EraseResult } from '../../../core/events/erase/erase-plan.ts';
 import type { RequestOptions } from '../../../core/events/results/reply.ts';
+import { stateChangeOf } from '../../../core/events/results/state-change.ts';
 import { type CancelSelection, checkSelection } from '../../../core/events/scheduling/cancel-marks.ts';
 import type { KeyChange } from '../../../core/events/state/key-record.ts';
-import { type SetStateOptions, stateChangeOf } from '../../../core/events/state/set-state.ts';
-import type { KeyEntry, StatesOptions } from '../../../core/events/state/state-pages.ts';
+import type { SetStateOptions } from '../../../core/events/state/set-state.ts';
+import type { CountOptions, KeyEntry, StatesOptions } from '../../../core/events/state/state-pages.ts';
 import type { TimelineEntry } from '../../../core/events/timeline/entry.ts';
 import type { EventInitOf, ReplyOf, TopicRef } from '../../../core/hooks/topic-definition.ts';
 import type { RedriveOptions } from '../../events/pipeline/dead-letters/redrive.ts';
 import type { TimelineOptions } from '../../events/pipeline/keys/timelines.ts';
 import { listStates } from '../../events/pipeline/state/list-states.ts';
 import type { PipelineStatus, PipelinesStatus } from '../../events/pipeline/status/pipeline-status.ts';
+import { listPages } from '../../events/shared/list-pages.ts';
 import type { RuntimeStatus } from '../runtime-status.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from './table.ts';
 
@@ -164,7 +167,7 @@ export abstract class Operations {
   }
 
   /**
-   * Lists a pipeline's keys with their committed state and timers, in key order. It reads one page at a time, so it is not
+   * Lists a pipeline's keys with their committed state, timers and labels, in key order. It reads one page at a time, so it is not
    * a snapshot: a key that changes meanwhile appears with either state.
    * @throws RangeError for an unknown pipeline, or one whose handler has no state
    *
@@ -183,7 +186,45 @@ export abstract class Operations {
   }
 
   /**
-   * Changes a key's state or timers, as a handler's result would, and resolves after the commit. It runs in the key's order,
+   * Counts a pipeline's keys by the value of a label. With a `prefix` it reads one page at a time, so it is not a snapshot.
+   * @throws RangeError like `states`, or if the label has more than 10,000 values
+   *
+   * @example
+   * import { defineHandler } from 'threadkeeper/plugin';
+   * const use = defineHandler({ name: 'idle', labels: true, create: () => ({ handle: () => {} }) });
+   * const idle = await testTopology({ pipelines: [{ name: 'chats', topic: 'chats', handler: { use } }] });
+   * await idle.setState('chats', 'ada', { labels: { status: 'open' } });
+   * await idle.countStates('chats', { by: 'status' }); // → { open: 1 }
+   * await idle.close();
+   */
+  async countStates(pipeline: string, { by, prefix }: CountOptions): Promise<Record<string, number>> {
+    return await this.perform('countStates', { pipeline, by, prefix });
+  }
+
+  /**
+   * Lists a key's committed entries, in the order of their names. Like `states`, it reads one page at a time.
+   * @throws RangeError like `states`
+   *
+   * @example
+   * import { defineHandler } from 'threadkeeper/plugin';
+   * const use = defineHandler({ name: 'idle', entries: true, create: () => ({ handle: () => {} }) });
+   * const idle = await testTopology({ pipelines: [{ name: 'chats', topic: 'chats', handler: { use } }] });
+   * await idle.setState('chats', 'ada', { entries: { 'message/1': 'hello' } });
+   * const values = [];
+   * for await (const { value } of idle.entries('chats', 'ada')) values.push(value);
+   * values; // → ['hello']
+   * await idle.close();
+   */
+  entries<Value = unknown>(pipeline: string, key: string, options: EntriesOptions = {}): AsyncIterable<Entry<Value>> {
+    const { reverse } = options;
+    // `Value` is the caller's claim about the JSON.
+    return listPages((page) => this.perform('entries', { pipeline, key, ...page, reverse }), options) as AsyncIterable<
+      Entry<Value>
+    >;
+  }
+
+  /**
+   * Changes a key's state, timers, entries or labels, as a handler's result would, and resolves after the commit. It runs in the key's order,
    * but passes events that are parked or wait for a retry.
    * @throws RequestError with `conflict` if the state differs from `ifState`, or with `failed` if the change is invalid or
    * does not match the schema; RangeError for a pipeline that is unknown, paused or has no state

@@ -6,6 +6,7 @@
  * guest may be newer than its owner: send a new parameter only if the caller has set it.
  */
 
+import { parseLabelFilter } from '../../../core/events/labels/labels.ts';
 import type { KeyChange } from '../../../core/events/state/key-record.ts';
 import { PAGE_KEYS_MAX } from '../../../core/events/state/state-pages.ts';
 import { flag, json, list, number, optional, text, textLike } from '../../../core/kit/fields.ts';
@@ -19,7 +20,15 @@ const page = {
   after: optional(text()),
   limit: number({ min: 1, max: PAGE_KEYS_MAX, whole: true, otherwise: 100 }),
 };
-export const STATE_CHANGE = { key, state: maybe(json()), timers: maybe(json()), ifState: maybe(json()) };
+export const STATE_CHANGE = {
+  key,
+  state: maybe(json()),
+  timers: maybe(json()),
+  entries: maybe(json()),
+  labels: maybe(json()),
+  ifState: maybe(json()),
+  raw: maybe(flag(false)),
+};
 
 const operations = {
   /** Responds once the pipelines run. */
@@ -81,8 +90,20 @@ const operations = {
 
   stateOf: read({ pipeline, key }, ({ pipeline, key }, { pipelines }) => pipelines.keysOf(pipeline).stateOf(key)),
 
-  states: read({ pipeline, ...page }, ({ pipeline, ...request }, { pipelines }) =>
-    pipelines.keysOf(pipeline).entries(request),
+  states: read(
+    { pipeline, ...page, where: maybe(json()), raw: maybe(flag(false)) },
+    ({ pipeline, where, ...request }, { pipelines }) =>
+      pipelines.keysOf(pipeline).entries({ ...request, where: parseLabelFilter(where ?? {}) }),
+  ),
+
+  countStates: read({ pipeline, by: text(), prefix: maybe(page.prefix) }, ({ pipeline, ...options }, { pipelines }) =>
+    pipelines.keys.countStates(pipeline, options),
+  ),
+
+  entries: read(
+    { pipeline, key, ...page, reverse: maybe(flag(false)) },
+    ({ pipeline, key, after, ...options }, { pipelines }) =>
+      pipelines.keysOf(pipeline).entriesOf(key, { ...options, after: after ?? undefined }),
   ),
 
   setState: change(
@@ -90,8 +111,8 @@ const operations = {
     {
       inStop: 'waits',
       // `setState` checks the change.
-      run: ({ pipeline, key, ifState, ...wanted }, { pipelines }) =>
-        pipelines.setState(pipeline, key, wanted as KeyChange, { ifState }),
+      run: ({ pipeline, key, ifState, raw, ...wanted }, { pipelines }) =>
+        pipelines.setState(pipeline, key, wanted as KeyChange, { ifState, raw }),
     },
   ),
 

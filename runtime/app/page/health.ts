@@ -52,7 +52,13 @@ const TABS: Readonly<Partial<Record<Stall['cause'], Pick<Finding, 'tab'>>>> = {
 
 /** The worst first. Empty: all is well. */
 export function findingsOfPipeline(facts: PipelineFacts, status: RuntimeStatus): readonly Finding[] {
-  const findings = [...stalls(facts, status), ...ofTopic(facts, status), ...ofGenerator(facts), ...ofEvents(facts)];
+  const findings = [
+    ...stalls(facts, status),
+    ...ofTopic(facts, status),
+    ...ofGenerator(facts),
+    ...ofEvents(facts),
+    ...ofKeys(facts, status),
+  ];
   return findings.sort((a, b) => Number(b.level === 'bad') - Number(a.level === 'bad'));
 }
 
@@ -96,6 +102,18 @@ function stalls({ name, stall }: PipelineFacts, { processes = [] }: RuntimeStatu
     const other = report?.pipelines.find((one) => one.name === name)?.stall;
     return other == null ? [] : findingOf(other, `in process ${process}, `);
   });
+}
+
+/** Each process counts the keys of its own partitions. */
+function ofKeys({ name, problemKeys = 0 }: PipelineFacts, { processes = [] }: RuntimeStatus): readonly Finding[] {
+  const reported = processes.map(({ report }) => report?.pipelines.find((one) => one.name === name)?.problemKeys ?? 0);
+  const keys = Math.max(
+    problemKeys,
+    reported.reduce((sum, one) => sum + one, 0),
+  );
+  if (keys === 0) return [];
+  const detail = `${count(keys, 'key')} ${keys === 1 ? 'has' : 'have'} the label problem`;
+  return [warn('Keys with problems', detail, `List them: threadkeeper events state ${name} --where problem`)];
 }
 
 function ofTopic({ topic }: PipelineFacts, { damaged = [], pipelines }: RuntimeStatus): readonly Finding[] {

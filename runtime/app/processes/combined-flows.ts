@@ -53,15 +53,19 @@ export function combineFlows(processes: readonly ProcessStatus[]): readonly Comb
  * has the cause.
  */
 export function stallLines(
-  { name, stall, lateTimers, generatorProblem }: PipelineStatus,
+  { name, stall, lateTimers, generatorProblem, problemKeys = 0 }: PipelineStatus,
   where = '',
 ): readonly string[] {
-  const late = lateTimers ? [`${name}${where}: ${lateTimers.detail}`] : [];
-  if (!stall || (generatorProblem !== null && stall.detail.endsWith(generatorProblem))) return late;
-  return [`${name}${where} is not moving (${stall.cause}): ${stall.detail}`, ...late];
+  const lines = lateTimers ? [`${name}${where}: ${lateTimers.detail}`] : [];
+  if (problemKeys > 0)
+    lines.push(
+      `${name}${where}: ${problemKeys === 1 ? '1 key needs' : `${problemKeys} keys need`} attention: threadkeeper events state ${name} --where problem`,
+    );
+  if (!stall || (generatorProblem !== null && stall.detail.endsWith(generatorProblem))) return lines;
+  return [`${name}${where} is not moving (${stall.cause}): ${stall.detail}`, ...lines];
 }
 
-/** A line such as `clicks: its operators discarded 7 events: 6 late, 1 too-early`; none if they discarded nothing. */
+/** A line such as `clicks: its operators discarded 7 events: 6 lines, 1 too-early`; none if they discarded nothing. */
 export function discardLines(name: string, flows: readonly Pick<PipelineStatus, 'discarded'>[]): readonly string[] {
   const counts = new Map<string, number>();
   for (const [cause, count] of flows.flatMap(({ discarded = {} }) => Object.entries(discarded))) {

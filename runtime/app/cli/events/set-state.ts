@@ -1,8 +1,8 @@
 /** `threadkeeper events set-state`, `delete-state` and `import-state`: changes what a handler remembers of its keys. */
 
 import { isRecord } from '../../../../core/events/envelope/envelope.ts';
+import { stateChangeOf } from '../../../../core/events/results/state-change.ts';
 import type { KeyChange } from '../../../../core/events/state/key-record.ts';
-import { stateChangeOf } from '../../../../core/events/state/set-state.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import { parseJson } from '../../../../core/kit/json-text.ts';
 import { nearestName } from '../../../../core/kit/nearest-name.ts';
@@ -12,16 +12,20 @@ import { type AskFlags, ask, asking, perform, UsageError, unlessAway } from '../
 import { ExitCode } from '../exit-code.ts';
 import { readInputLines } from '../input-lines.ts';
 import { printable } from '../printing.ts';
-import { statesOf } from './state.ts';
+import { storedKeysOf } from './state.ts';
 
 const BATCH_KEYS_MAX = 1000;
 const BATCH_CHARS_MAX = 1 << 19;
 const LINE_FIELDS = ['key', 'state', 'timers', 'ifState'];
+/** A similar name is not taken for a typo, because another system's export may well have `label`. */
+const RARER_FIELDS = ['entries', 'labels', 'raw'];
 const IGNORED_NAMED_MAX = 20;
 
 interface SetFlags extends AskFlags {
   readonly key: string;
   readonly timers?: string;
+  readonly entries?: string;
+  readonly labels?: string;
   readonly ifState?: string;
 }
 
@@ -29,24 +33,38 @@ interface Change {
   readonly key: string;
   readonly state: unknown;
   readonly timers: unknown;
+  readonly entries?: unknown;
+  readonly labels?: unknown;
+  readonly raw?: true | undefined;
   readonly ifState?: unknown;
 }
 
 export async function setState(pipeline: string, state: string | undefined, flags: SetFlags): Promise<number> {
   return await asking(flags.clientPort, async (client) => {
-    if (state === undefined && flags.timers === undefined) throw new UsageError('give a STATE, --timers or both');
-    const change = { state: parseArgument(state, 'STATE'), timers: parseArgument(flags.timers, '--timers') };
+    const change = {
+      state: parseArgument(state, 'STATE'),
+      timers: parseArgument(flags.timers, '--timers'),
+      entries: parseArgument(flags.entries, '--entries'),
+      labels: parseArgument(flags.labels, '--labels'),
+    };
+    if (Object.values(change).every((part) => part === undefined))
+      throw new UsageError('give a STATE, --timers, --entries or --labels');
     return await changeKey(client, pipeline, change, flags, 'changed');
   });
 }
 
 export async function deleteState(pipeline: string, flags: SetFlags): Promise<number> {
   return await asking(flags.clientPort, async (client) => {
-    const names: string[] = [];
-    for await (const { key, timers } of statesOf(client, pipeline, { prefix: flags.key, limit: 1 }))
-      if (key === flags.key) names.push(...timers.map(({ name }) => name));
-    const timers = Object.fromEntries(names.map((name) => [name, null]));
-    return await changeKey(client, pipeline, { state: null, timers }, flags, 'deleted');
+    const change = { state: null, timers: {} };
+    for await (const { key, timers, labels, hasEntries } of storedKeysOf(client, pipeline, {
+      prefix: flags.key,
+      limit: 1,
+    })) {
+      if (key !== flags.key) break;
+      change.timers = Object.fromEntries(timers.map(({ name }) => [name, null]));
+      Object.assign(change, labels && { labels: null }, hasEntries && { entries: null });
+    }
+    return await changeKey(client, pipeline, change, flags, 'deleted');
   });
 }
 
@@ -67,6 +85,8 @@ async function changeKey(
 export async function importState(pipeline: string, { clientPort, json }: AskFlags): Promise<number> {
   return await asking(clientPort, async (client) => {
     const counts = { imported: 0, failed: 0 };
+    /** A key with entries takes several lines. */
+    let continued: string | null = null;
     const fail = (line: number, message: string): void => {
       counts.failed += 1;
       console.error(`line ${line}: ${printable(message)}`);
@@ -76,10 +96,13 @@ export async function importState(pipeline: string, { clientPort, json }: AskFla
     try {
       for await (const batch of readBatches(fail)) {
         const outcomes = await send(client, pipeline, [...batch.values()]);
-        for (const [index, line] of [...batch.keys()].entries()) {
+        for (const [index, [line, { key, entries }]] of [...batch].entries()) {
           const outcome = outcomes[index];
           if (outcome !== undefined && 'failure' in outcome) fail(line, outcome.failure.message);
-          else counts.imported += 1;
+          else {
+            if (key !== continued) counts.imported += 1;
+            continued = entries === undefined ? null : key;
+          }
         }
       }
     } finally {
@@ -122,7 +145,9 @@ async function* readBatches(fail: (line: number, message: string) => void): Asyn
 function extraFieldsOf(line: unknown): readonly string[] {
   const names = isRecord(line) ? Object.keys(line) : [];
   const missing = LINE_FIELDS.filter((name) => !names.includes(name));
-  const extra = names.filter((name) => !LINE_FIELDS.includes(name)).map((name) => name.slice(0, 100));
+  const extra = names
+    .filter((name) => !LINE_FIELDS.includes(name) && !RARER_FIELDS.includes(name))
+    .map((name) => name.slice(0, 100));
   for (const name of extra) {
     const near = nearestName(name, missing);
     if (near !== null) throw new TypeError(`unknown field ${name}: did you mean ${near}?`);
@@ -133,12 +158,17 @@ function extraFieldsOf(line: unknown): readonly string[] {
 function changeIn(line: unknown): Change {
   if (!isRecord(line) || typeof line.key !== 'string' || line.key === '')
     throw new TypeError('expected an object with a key, such as {"key":"ada","state":1}');
-  const { key, state, timers, ifState } = line;
+  const { key, state, timers, entries, labels, ifState, raw } = line;
   // An export lists the timers, and a handler returns them by name. A line may have either form.
-  const change = { state, timers: Array.isArray(timers) ? Object.fromEntries(timers.map(timerEntry)) : timers };
+  const change = {
+    state,
+    entries,
+    labels,
+    timers: Array.isArray(timers) ? Object.fromEntries(timers.map(timerEntry)) : timers,
+  };
   // Checked here too, because a line that is far too large would fail its whole batch.
   stateChangeOf(key, change as KeyChange, { ifState });
-  return { key, ...change, ifState };
+  return { key, ...change, ifState, raw: raw === true || undefined };
 }
 
 function timerEntry(timer: unknown): readonly [string, unknown] {

@@ -1,10 +1,15 @@
-/** `threadkeeper events state`, `timers` and `export-state`: prints what a handler remembers of its keys. */
+/** `threadkeeper events state`, `count-state`, `entries`, `timers` and `export-state`: prints what a handler remembers of its keys. */
 
-import type { KeyEntry, StatesOptions } from '../../../../core/events/state/state-pages.ts';
+import type { Entry } from '../../../../core/events/entries/entries.ts';
+import type { EntryPage } from '../../../../core/events/entries/stored-entries.ts';
+import type { LabelFilter } from '../../../../core/events/labels/labels.ts';
+import { type KeyEntry, PAGE_KEYS_MAX, type StatesOptions } from '../../../../core/events/state/state-pages.ts';
+import { messageOf } from '../../../../core/kit/errors.ts';
 import type { AdminClient } from '../../../ensemble/admin/admin-client.ts';
-import type { KeyState, TimerOfKey } from '../../../events/pipeline/state/key-states.ts';
+import type { TimerOfKey } from '../../../events/pipeline/state/key-states.ts';
 import { listStates } from '../../../events/pipeline/state/list-states.ts';
-import { type AskFlags, asking, askStream, perform } from '../asking.ts';
+import { listPages } from '../../../events/shared/list-pages.ts';
+import { type AskFlags, asking, askStream, perform, UsageError } from '../asking.ts';
 import { ExitCode } from '../exit-code.ts';
 import { formatTable, printable, printLine } from '../printing.ts';
 
@@ -12,6 +17,8 @@ interface KeyFlags extends AskFlags {
   readonly key?: string;
   readonly prefix?: string;
   readonly after?: string;
+  readonly where?: readonly string[];
+  readonly reverse?: boolean;
   readonly limit: number;
 }
 
@@ -19,28 +26,122 @@ export function statesOf(client: AdminClient, pipeline: string, options: StatesO
   return listStates((request) => perform(client, 'states', { pipeline, ...request }), options);
 }
 
-export async function exportState(pipeline: string, { clientPort, prefix }: KeyFlags): Promise<number> {
+/** The keys as they are stored. A process of an earlier release refuses `raw`, and has no use for it. */
+export async function* storedKeysOf(
+  client: AdminClient,
+  pipeline: string,
+  options: StatesOptions,
+): AsyncIterable<KeyEntry> {
+  const raw = await perform(client, 'states', { pipeline, prefix: '', after: null, limit: 1, raw: true }).then(
+    () => true,
+    (error: unknown) => (/\braw\b/.test(messageOf(error)) ? undefined : Promise.reject(error)),
+  );
+  yield* statesOf(client, pipeline, { ...options, raw });
+}
+
+/** A key's entries come before its own line, because its timers may fire as soon as that is imported. */
+export async function exportState(pipeline: string, { clientPort, prefix, where }: KeyFlags): Promise<number> {
   return await asking(clientPort, async (client) => {
-    for await (const entry of statesOf(client, pipeline, { prefix })) await printLine(JSON.stringify(entry));
+    for await (const { hasEntries, ...line } of storedKeysOf(client, pipeline, { prefix, where: filterOf(where) })) {
+      if (hasEntries) await exportEntries(client, { pipeline, key: line.key });
+      await printLine(JSON.stringify(line));
+    }
     return ExitCode.ok;
   });
 }
 
+async function exportEntries(
+  client: AdminClient,
+  { pipeline, key }: Record<'pipeline' | 'key', string>,
+): Promise<void> {
+  let after: string | null = null;
+  do {
+    const page: EntryPage<unknown> = await perform(client, 'entries', {
+      pipeline,
+      key,
+      prefix: '',
+      after,
+      limit: PAGE_KEYS_MAX,
+    });
+    const entries = Object.fromEntries(page.entries.map(({ name, value }) => [name, value]));
+    if (page.entries.length > 0) await printLine(JSON.stringify({ key, entries }));
+    after = page.next;
+  } while (after !== null);
+}
+
 export async function printState(pipeline: string, flags: KeyFlags): Promise<number> {
   return await asking(flags.clientPort, async (client) => {
-    const found: KeyState[] = [];
-    const { prefix, after } = flags;
-    const source =
-      flags.key === undefined
-        ? statesOf(client, pipeline, { prefix, after })
-        : askStream(client, 'pipelines.state', paramsOf(pipeline, flags));
-    for await (const { key, state } of source)
-      if (state !== undefined && found.push({ key, state }) > flags.limit) break;
+    const found: Omit<KeyEntry, 'timers'>[] = [];
+    const { prefix, after, key: only } = flags;
+    const range = only === undefined ? { prefix, after } : { prefix: only, limit: 1 };
+    for await (const { timers: _, ...one } of statesOf(client, pipeline, { ...range, where: filterOf(flags.where) })) {
+      const isShown = (one.state !== undefined || one.labels !== undefined) && one.key === (only ?? one.key);
+      if (isShown && found.push(one) > flags.limit) break;
+    }
+    const hasLabels = found.some(({ labels }) => labels !== undefined);
     print(
       found,
       flags,
-      { heads: ['key', 'state'], cells: ({ key, state }) => [key, JSON.stringify(state)] },
+      {
+        heads: ['key', ...(hasLabels ? ['labels'] : []), 'state'],
+        cells: ({ key, state, labels = {} }) => [
+          key,
+          ...(hasLabels ? [labelsText(labels)] : []),
+          JSON.stringify(state) ?? '-',
+        ],
+      },
       `continue with --after ${JSON.stringify(found[flags.limit - 1]?.key)}`,
+    );
+    return ExitCode.ok;
+  });
+}
+
+export function labelsText(labels: LabelFilter): string {
+  return (
+    Object.entries(labels)
+      .map((label) => label.join('='))
+      .join(', ') || '-'
+  );
+}
+
+function filterOf(where: KeyFlags['where']): LabelFilter | undefined {
+  if (where === undefined) return undefined;
+  const filter = Object.fromEntries(
+    where.map((one): [string, string | true] => {
+      const at = one.indexOf('=');
+      return at < 0 ? [one, true] : [one.slice(0, at), one.slice(at + 1)];
+    }),
+  );
+  if (Object.keys(filter).length < where.length)
+    throw new UsageError('--where names a label twice, and a label has one value');
+  return filter;
+}
+
+export async function printCounts(
+  pipeline: string,
+  { clientPort, by, prefix, json }: KeyFlags & { readonly by: string },
+): Promise<number> {
+  return await asking(clientPort, async (client) => {
+    const counts = await perform(client, 'countStates', { pipeline, by, prefix });
+    const rows = Object.entries(counts).map(([value, count]) => [printable(value), String(count)]);
+    console.log(json ? JSON.stringify(counts, null, 2) : formatTable([by, 'keys'], rows));
+    return ExitCode.ok;
+  });
+}
+
+export async function printEntries(pipeline: string, flags: KeyFlags & { readonly key: string }): Promise<number> {
+  const { key, prefix, after, limit, reverse } = flags;
+  return await asking(flags.clientPort, async (client) => {
+    const found: Entry[] = [];
+    const range = { prefix, after, limit: limit + 1 };
+    for await (const one of listPages((page) => perform(client, 'entries', { pipeline, key, reverse, ...page }), range))
+      found.push(one);
+    const advice = `continue with --after ${JSON.stringify(found[limit - 1]?.name)}`;
+    print(
+      found,
+      flags,
+      { heads: ['name', 'value'], cells: ({ name, value }) => [name, JSON.stringify(value)] },
+      advice,
     );
     return ExitCode.ok;
   });

@@ -4,6 +4,7 @@ import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
 import { type AskFlags, asking, askStream } from '../asking.ts';
 import { ExitCode } from '../exit-code.ts';
 import { formatTable, printable } from '../printing.ts';
+import { labelsText } from './state.ts';
 
 const STATE_SHOWN_MAX = 100;
 const CHANGES_SHOWN_MAX = 200;
@@ -42,11 +43,14 @@ export function timelineRows(entries: readonly TimelineEntry[]): string[][] {
 }
 
 function cellsOf(entry: TimelineEntry, state: string): string[] {
-  const { atMs, pipeline, event, outcome, attempts, reason, error, emitted } = entry;
+  const { atMs, pipeline, event, outcome, attempts, reason, error, emitted, labels, entries } = entry;
   const details = [
     reason,
     error && `error: ${error}`,
     state,
+    labels && `labels: ${labelsText(labels)}`,
+    entries !== undefined &&
+      `entries: ${shorten(entries?.map(({ name, value }) => (value === null ? `${name} deleted` : name)).join(', ') ?? 'all deleted', CHANGES_SHOWN_MAX)}`,
     emitted.length > 0 && `emitted to ${[...new Set(emitted.map(({ topic }) => topic))].join(', ')}`,
   ];
   const what = event.timer === undefined ? event.type : `timer ${event.timer}`;

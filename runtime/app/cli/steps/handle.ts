@@ -5,13 +5,17 @@
  */
 
 import type { Delivery, HandlerResult } from '../../../../core/events/contracts.ts';
+import { StoredEntries } from '../../../../core/events/entries/stored-entries.ts';
 import { keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { NO_LIMITS } from '../../../../core/events/scheduling/handling-limits.ts';
 import { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import { parseKeyRecord } from '../../../../core/events/state/key-record.ts';
+import { KeyStore } from '../../../../core/events/state/key-store.ts';
+import { memoryStore } from '../../../../core/events/store/ordered-store.ts';
 import type { Handler } from '../../../../core/hooks/steps.ts';
 import type { HandlerRunner } from '../../../events/pipeline/handler/handler-runner.ts';
 import { InlineHost } from '../../../events/pipeline/handler/inline-host.ts';
+import { serveEntries } from '../../../events/pipeline/handler/key-reads.ts';
 import { joined, type Outcome } from '../../../events/pipeline/handler/outcome.ts';
 import { SlotRunner } from '../../../events/pipeline/handler/slot-runner.ts';
 import { consoleLog } from '../../../events/shared/pipeline-log.ts';
@@ -38,7 +42,11 @@ export async function handleEvents(use: string, data: readonly string[], flags: 
   return await withStep<Handler>({ table: (hooks) => hooks.handler, use, options, topic }, async ({ step, recipe }) => {
     const { state = null } = recipe;
     const settings = { concurrency: 1, startTimer: systemTimer };
-    const host = new InlineHost({ ...settings, timeoutMs, loaded: { handler: step, state, clock: systemClock } });
+    const host = new InlineHost({
+      ...settings,
+      timeoutMs,
+      loaded: { handler: step, state, declares: recipe, clock: systemClock },
+    });
     const runner = new SlotRunner({
       ...settings,
       host,
@@ -48,7 +56,8 @@ export async function handleEvents(use: string, data: readonly string[], flags: 
       limits: NO_LIMITS,
       log: consoleLog,
     });
-    const records = new Map<string | null, string | null>();
+    const records = new KeyStore(memoryStore());
+    serveEntries(runner.main, (key, use) => use(new StoredEntries(records, key)));
     let exitCode: number = ExitCode.ok;
     try {
       await runner.ready();
@@ -57,7 +66,7 @@ export async function handleEvents(use: string, data: readonly string[], flags: 
           const deliveries = events.slice(at, at + batch).map((one) => deliveryOf(topic, one));
           for (const outcome of await handleOnce(runner, deliveries, records)) {
             if (outcome.status === 'failed') exitCode = ExitCode.failure;
-            await printLine(JSON.stringify(describeOutcome(outcome)));
+            await printLine(JSON.stringify(describeOutcome(outcome, records)));
           }
         }
       }
@@ -68,13 +77,11 @@ export async function handleEvents(use: string, data: readonly string[], flags: 
   });
 }
 
-type Records = Map<string | null, string | null>;
-
 /** One outcome for the successes of each key, and one for all keys without effects. After a failure, its key's events are skipped. */
 async function handleOnce(
   runner: HandlerRunner,
   deliveries: readonly Delivery[],
-  records: Records,
+  records: KeyStore,
 ): Promise<Outcome[]> {
   const pending = deliveries.map((delivery) => new PendingEvent(delivery.partition, delivery));
   if (runner.unit === 'batch') return [...(await call(runner, pending, null))];
@@ -93,22 +100,28 @@ async function handleOnce(
 async function handleKey(
   runner: HandlerRunner,
   pending: readonly PendingEvent[],
-  records: Records,
+  records: KeyStore,
 ): Promise<Outcome[]> {
-  const key = pending[0]?.delivery.key ?? null;
+  const key = pending[0]?.delivery.key ?? '';
+  let record: string | null | undefined = records.key(key)?.text;
   const [results, rest]: [HandlerResult[], Outcome[]] = [[], []];
   let count = 0;
   for (const one of pending) {
-    const [outcome] = await call(runner, [one], records.get(key) ?? null);
+    const [outcome] = await call(runner, [one], record ?? null);
     if (outcome?.status === 'failed') {
       rest.push(outcome, { status: 'returned', events: pending.slice(count + 1) });
       break;
     }
-    if (outcome?.status === 'done') results.push(outcome.result);
-    if (outcome?.status === 'done' && outcome.record !== undefined) records.set(key, outcome.record);
+    if (outcome?.status === 'done') {
+      const { entries } = outcome.result;
+      results.push(outcome.result);
+      if (outcome.record !== undefined) record = outcome.record;
+      records.apply({ type: 'key', partition: 0, key, text: record ?? null });
+      for (const note of entries ? new StoredEntries(records, key).recordsOf(entries, 0) : []) records.apply(note);
+    }
     count += 1;
   }
-  const done = { events: pending.slice(0, count), result: joined(results), record: records.get(key) };
+  const done = { events: pending.slice(0, count), result: joined(results), record };
   const outcomes: Outcome[] = [{ status: results.length === 0 ? 'plain' : 'done', ...done }, ...rest];
   return outcomes.filter((outcome) => outcome.events.length > 0);
 }
@@ -138,7 +151,7 @@ function deliveryOf(topic: string, { event, place, index }: CompletedEvent): Del
   return { topic, partition, offset, key: keyOf(event), event };
 }
 
-function describeOutcome(outcome: Outcome): Readonly<Record<string, unknown>> {
+function describeOutcome(outcome: Outcome, records: KeyStore): Readonly<Record<string, unknown>> {
   const of = outcome.events.map(({ delivery: { partition, offset, key, event } }) => ({
     partition,
     offset,
@@ -150,8 +163,11 @@ function describeOutcome(outcome: Outcome): Readonly<Record<string, unknown>> {
       return { status: 'done', of, znodes: [], events: [] };
     case 'done': {
       const { result, record } = outcome;
-      const { state = null, timers } = parseKeyRecord(record ?? null);
-      const remembered = record === undefined ? {} : { state, timers };
+      const { state = null, timers, labels } = parseKeyRecord(record ?? null);
+      const remembered = record === undefined ? {} : { state, timers, labels };
+      const stored = new StoredEntries(records, of[0]?.key ?? '');
+      const entries = stored.names({}).map((name) => [name, JSON.parse(stored.text(name) ?? 'null')]);
+      if (entries.length > 0) Object.assign(remembered, { entries: Object.fromEntries(entries) });
       return { status: 'done', of, znodes: result.znodes ?? [], events: result.events ?? [], ...remembered };
     }
     case 'failed': {

@@ -233,6 +233,7 @@ const PIPELINES: Table<RuntimeReport['pipelines'][number]> = [
   ['gauge', 'pipeline_stored', 'Events in the index of waiting events', ({ stored }) => stored],
   ['gauge', 'pipeline_keys', 'Keys that have state or timers', ({ keys }) => keys],
   ['gauge', 'pipeline_timers', 'Keys that have timers', ({ timers }) => timers],
+  ['gauge', 'pipeline_problem_keys', 'Keys that have the label problem', ({ problemKeys = 0 }) => problemKeys],
   ['gauge', 'pipeline_store_bytes', 'Memory of state, timers and stored events', ({ storeBytes }) => storeBytes],
   [
     'gauge',

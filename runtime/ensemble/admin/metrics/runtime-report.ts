@@ -45,6 +45,7 @@ export interface RuntimeReport {
     readonly stored: number;
     readonly keys: number;
     readonly timers: number;
+    readonly problemKeys?: number;
     readonly storeBytes: number;
     readonly oldestMs: number | null;
     readonly calls: number;

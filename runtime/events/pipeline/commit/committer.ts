@@ -19,7 +19,7 @@ import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { FencedError } from '../../../../core/events/results/failure.ts';
 import { type Reply, replyEvent } from '../../../../core/events/results/reply.ts';
 import { keyBytes } from '../../../../core/events/state/key-store.ts';
-import type { StoreRecord } from '../../../../core/events/state/record-format.ts';
+import { NEVER, type StoreRecord } from '../../../../core/events/state/record-format.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { Fifo } from '../../../../core/kit/fifo.ts';
 import { pauseAfter } from '../../../kit/retry.ts';
@@ -331,6 +331,8 @@ export class Committer implements Commits {
     const { intake, seams, signal } = this.#options;
     const { store } = intake;
     if (store.kind === 'memory' || store.topic.own.current !== null || records[0]?.type !== 'note') return true;
+    // Entries are as durable as state.
+    if (records.some((one) => one.type === 'note' && one.expiresMs === NEVER)) return true;
     if (this.#areNotesInMemory) return false;
     try {
       if (store.kind === 'none') throw new Error('its propagator lacks prepare, scan or progress');
@@ -361,6 +363,7 @@ export class Committer implements Commits {
     if (mirror.isOnDisk) return;
     let growth = 0;
     for (const commit of group) {
+      growth += commit.result.entries?.bytes ?? 0;
       if (commit.type !== 'handled' || commit.record === undefined) continue;
       const { key } = addressOf(commit.events);
       growth += keyBytes(key, commit.record) - keyBytes(key, keys.committed(key));

@@ -7,6 +7,7 @@
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { handlerPipelineOf, neededTopics, type StepShape } from '../../../../core/events/plan/config-shape.ts';
+import type { KeyDeclarations } from '../../../../core/hooks/key-access.ts';
 import type { Operator } from '../../../../core/hooks/operator.ts';
 import type { StepKind, StepTable } from '../../../../core/hooks/plugin-hooks.ts';
 import type { Generator, Handler, Propagator, StepContext, StepRecipe } from '../../../../core/hooks/steps.ts';
@@ -66,6 +67,7 @@ interface HandlerFactory {
   /** From the configuration, or else from the plugin. */
   readonly concurrency: number;
   readonly hasState: boolean;
+  readonly view: KeyDeclarations['view'];
   open(context: StepContext): Promise<HandlerRunner>;
 }
 
@@ -241,7 +243,7 @@ async function checkHandler(
     const handler = wrapHandler(pipelineName, await makeStep({ ...step, recipe: { create } }, 'handler', context));
     const enter = await loadCallContexts(contextModules, log);
     return new InlineHost({
-      loaded: { pipeline, handler, state, clock },
+      loaded: { pipeline, handler, state, declares: recipe, clock },
       enter,
       concurrency,
       timeoutMs,
@@ -264,7 +266,7 @@ async function checkHandler(
     const inline = threads > 0 ? {} : { threads: 1, idleMs: null };
     return new SlotRunner({ ...config, ...facts, ...inline, host, log, contextsOf, startTimer });
   };
-  return { name, plugin, config, ...facts, open };
+  return { name, plugin, config, ...facts, view: recipe.view, open };
 }
 
 /** Collects the problems of a ConfigError instead of throwing it. */

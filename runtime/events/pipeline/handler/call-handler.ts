@@ -19,6 +19,7 @@ import { refusal, repliesToDropped, replyAddress } from '../../../../core/events
 import type { GivenUp } from '../../../../core/events/scheduling/poison.ts';
 import {
   isFiring,
+  type KeyChange,
   type KeyRecord,
   type KeyTimer,
   keyRecordText,
@@ -27,7 +28,8 @@ import {
   withoutDead,
   withoutTimer,
 } from '../../../../core/events/state/key-record.ts';
-import { isSameJson, isSet, type StateChange } from '../../../../core/events/state/set-state.ts';
+import { isSet, type StateChange, unlessConflict } from '../../../../core/events/state/set-state.ts';
+import type { KeyDeclarations } from '../../../../core/hooks/key-access.ts';
 import type { Clock, Handler, Handling, Timer } from '../../../../core/hooks/steps.ts';
 import { andThen, type Maybe } from '../../../../core/hooks/topic-definition.ts';
 import { withTopicNames } from '../../../../core/hooks/typed-handler.ts';
@@ -35,6 +37,8 @@ import { merged } from '../../../../core/kit/merged.ts';
 import { propertiesOf } from '../../../../core/kit/properties.ts';
 import type { StandardResult, StandardSchema } from '../../../../core/kit/standard-schema.ts';
 import { causeOf, deriveId, withDerivedIds } from './causes.ts';
+import { entriesOf, RESOLVE_CHANGE, UNDECLARED_ENTRIES } from './key-reads.ts';
+import type { CallMain } from './main-calls.ts';
 
 export interface LoadedHandler {
   /** The stored name of its pipeline. Without one, emitted events get no ids. */
@@ -43,6 +47,9 @@ export interface LoadedHandler {
   /** As its plugin declares it; null: it has neither state nor timers. */
   readonly state: StandardSchema | true | null;
   readonly clock: Clock;
+  readonly declares?: KeyDeclarations;
+  /** Set by its slots. */
+  readonly callMain?: CallMain;
 }
 
 /** What `onFailure` needs to know of a failure. */
@@ -132,6 +139,12 @@ class EventHandling implements Handling {
   }
 }
 
+// On the prototype, they cost nothing for a handler that does not declare them.
+Object.defineProperties(EventHandling.prototype, {
+  entries: { value: UNDECLARED_ENTRIES, writable: true },
+  labels: { value: Object.freeze({}), writable: true },
+});
+
 export function handlingOf(
   delivery: Delivery,
   attempt: number,
@@ -220,7 +233,7 @@ function recordAfter(before: KeyRecord, timer: KeyTimer | null, { lastFailure }:
 }
 
 function callWithState(
-  { handler, state: schema, clock }: LoadedHandler,
+  { handler, state: schema, clock, declares, callMain }: LoadedHandler,
   handling: Call,
   text: string | null,
   warn: WarnOnce,
@@ -236,6 +249,8 @@ function callWithState(
   const hasOnTimer = handler.onTimer !== undefined;
   return andThen(checkState(schema, before.state, `the stored state of key ${JSON.stringify(key)}`), (state) => {
     const own = Object.assign(handling, { state });
+    if (declares?.entries && callMain) Object.assign(own, { entries: entriesOf(key, callMain) });
+    if (declares?.labels) Object.assign(own, { labels: { ...before.labels } });
     const value = callMethod(handler, own, timer === null ? null : merged(timer, { key, data: timer.data }));
     return whenReturned(value, (returned) => {
       const keepsState = propertiesOf(returned).state === undefined;
@@ -245,6 +260,7 @@ function callWithState(
         text,
         record: recordAfter(kept, timer, handling, returned),
         hasOnTimer,
+        declares,
         nowMs: clock.now(),
         cause: () => callIdOf(handling, text),
       };
@@ -257,26 +273,40 @@ function callWithState(
 }
 
 /** The handler is not called, and the stored state is not checked: it may be what needs the repair. */
-function setState(
-  { handler, state: schema, clock }: LoadedHandler,
-  handling: Call,
-  text: string | null,
-  warn: WarnOnce,
-): Maybe<CheckedResult> {
-  if (schema === null) throw new NonRetryableError('the handler no longer has state');
-  const { ifState, ...change } = handling.event.data as StateChange;
-  const record = parseKeyRecord(text);
-  if (ifState !== undefined && !isSameJson(ifState, record.state ?? null))
+function setState(loaded: LoadedHandler, handling: Call, record: string | null, warn: WarnOnce): Maybe<CheckedResult> {
+  const { state, declares, callMain } = loaded;
+  if (state === null) throw new NonRetryableError('the handler no longer has state');
+  const [key, change] = [handling.key ?? '', handling.event.data as StateChange];
+  const resolved =
+    callMain && (change.note !== undefined || declares?.view !== undefined)
+      ? callMain(RESOLVE_CHANGE, { key, record, change })
+      : unlessConflict(change, () => parseKeyRecord(record).state);
+  return andThen(resolved, (wanted) => {
+    if (wanted !== null) return applyChange(loaded, handling, { change: wanted, text: record }, warn);
     return {
       result: refusal(
         handling,
         'conflict',
-        `the state of key ${JSON.stringify(handling.key)} has changed: it differs from ifState`,
+        `the state of key ${JSON.stringify(key)} has changed: it differs from ifState`,
       ),
     };
+  });
+}
+
+function applyChange(
+  { handler, state: schema, clock, declares }: LoadedHandler,
+  handling: Call,
+  { change, text }: { readonly change: KeyChange; readonly text: string | null },
+  warn: WarnOnce,
+): Maybe<CheckedResult> {
+  // What an earlier version of the handler has left can still be deleted.
+  for (const name of ['entries', 'labels'] as const)
+    if (change[name] != null && !declares?.[name])
+      throw new NonRetryableError(`the handler has no ${name}: declare ${name}: true in defineHandler`);
   const called = {
     text,
-    record,
+    record: parseKeyRecord(text),
+    declares: { entries: true, labels: true },
     hasOnTimer: handler.onTimer !== undefined,
     nowMs: clock.now(),
     cause: () => callIdOf(handling, text),
@@ -289,7 +319,10 @@ function setState(
 function withoutCallers(checked: CheckedResult, before: string | null): CheckedResult {
   const { result, record: after } = checked;
   if (before === null || after === undefined) return checked;
-  const dropped = repliesToDropped({ before, after: after ?? '' }, "setState has removed it from its key's state");
+  const dropped = repliesToDropped(
+    { before, after: [after, ...(result.entries?.texts?.values() ?? [])].join() },
+    "setState has removed it from its key's state",
+  );
   if (dropped.length === 0) return checked;
   return { ...checked, result: { ...result, replies: [...(result.replies ?? []), ...dropped] } };
 }

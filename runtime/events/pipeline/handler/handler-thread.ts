@@ -183,7 +183,7 @@ async function loadHandler(origin: HandlerOrigin, log: PluginLog, port: MessageP
   const handler = await new HandlerWatches(relayed, context).load((watch) =>
     recipe.create(checked, { ...context, watch }),
   );
-  return { pipeline, handler, state: recipe.state ?? null, clock: systemClock };
+  return { pipeline, handler, state: recipe.state ?? null, declares: recipe, clock: systemClock };
 }
 
 /** Sends the handler's log lines ahead of the next message, or at the end of the turn. */

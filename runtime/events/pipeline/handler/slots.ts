@@ -93,7 +93,7 @@ export class Slots {
 
   /** @throws TypeError as `unitOf` */
   constructor(options: SlotsOptions) {
-    this.#options = options;
+    this.#options = { ...options, loaded: { ...options.loaded, callMain: this.main.call } };
     this.unit = unitOf(options.loaded);
     this.#count = this.unit === 'batch' ? 1 : options.concurrency;
     const { clock } = options.loaded;
@@ -268,7 +268,7 @@ export class Slots {
 
   #succeed(run: SlotRun, { result, record, isHandled }: CheckedResult, nowMs: number): number {
     const { row } = run;
-    const effects = (result.znodes?.length ?? 0) + (result.events?.length ?? 0);
+    const effects = (result.znodes?.length ?? 0) + (result.events?.length ?? 0) + (result.entries ? 1 : 0);
     const isPlain = record === undefined && effects === 0 && result.replies === undefined && isHandled === undefined;
     if (isHandled !== undefined) this.#add({ type: 'done', row, result, record, isHandled }, nowMs);
     else this.#add(isPlain ? row : { type: 'done', row, result, record }, nowMs);

@@ -1,12 +1,13 @@
 /**
  * Gives the scheduler the timers and delayed events of the store as they come due, and no more than it has room for (E161).
- * It also finds the records to clean up: expired notes, events that a seek has cleared, and keys with two states.
+ * It also finds the records to clean up: expired notes, deleted entries, events that a seek has cleared, and keys with two states.
  *
  * A record belongs to the partition in its key, its home. If the pipeline now reads a topic that lacks this partition, a single process
  * runs the record in another one.
  */
 
 import type { Delivery } from '../../../../core/events/contracts.ts';
+import { oldEntriesIn, startsGeneration } from '../../../../core/events/entries/stored-entries.ts';
 import type { Moment } from '../../../../core/events/envelope/event-times.ts';
 import { PendingEvent, StatusCounts } from '../../../../core/events/scheduling/pending-event.ts';
 import { READY_MAX, type Scheduler } from '../../../../core/events/scheduling/scheduler.ts';
@@ -37,6 +38,8 @@ const TAKE_MAX = 1024;
 const TAKE_BYTES_MIN = 256 * 1024;
 /** Notes that expire one after another are removed together. */
 const EXPIRY_STEP_MS = 10_000;
+/** In one commit. The store adds up to 19 tombstones for the pieces of each. */
+const OLD_ENTRIES_MAX = 200;
 const WARNINGS_MAX = 10;
 
 interface StoreFeedOptions {
@@ -59,6 +62,7 @@ export class StoreFeed {
   readonly #taken = new Map<number, Set<number>>();
   readonly #sweep: SeekSweep;
   #maySplit = false;
+  #hasOldEntries = false;
   /** Wall time at which it has more to give. */
   #nextMs = Infinity;
   #expiryMs = Infinity;
@@ -83,16 +87,17 @@ export class StoreFeed {
   }
 
   /** The sums over this process's partitions. `delayed` counts only what the scheduler does not have. */
-  get counts(): PartitionCounts {
+  get counts(): Required<PartitionCounts> {
     const { isShared, mirror } = this.#options.store;
     const { partitions } = mirror.counts;
-    const sum = { keys: 0, timers: 0, delayed: 0, bytes: 0 };
+    const sum = { keys: 0, timers: 0, delayed: 0, bytes: 0, problems: 0 };
     for (const home of isShared ? this.#homes() : Object.keys(partitions).map(Number)) {
-      const { keys = 0, timers = 0, delayed = 0, bytes = 0 } = partitions[home] ?? {};
+      const { keys = 0, timers = 0, delayed = 0, bytes = 0, problems = 0 } = partitions[home] ?? {};
       sum.keys += keys;
       sum.timers += timers;
       sum.delayed += Math.max(0, delayed - (this.#taken.get(home)?.size ?? 0));
       sum.bytes += bytes;
+      sum.problems += problems;
     }
     sum.delayed = Math.max(0, sum.delayed - this.#sweep.delayedCount);
     return sum;
@@ -226,6 +231,7 @@ export class StoreFeed {
     this.#sweep.keep((home) => homes.includes(home));
     this.#expiryMs = this.#cursors.note.nextMs + EXPIRY_STEP_MS;
     this.#maySplit = true;
+    this.#hasOldEntries = this.#options.store.mirror.attempt(() => this.#oldEntries(1).length > 0) ?? true;
   }
 
   /** The partition's events have left the scheduler. */
@@ -292,7 +298,7 @@ export class StoreFeed {
   /** Milliseconds until there is something to clean up; null if nothing is expected. */
   cleanUpWaitMs(): number | null {
     const { store, seams } = this.#options;
-    if (this.#maySplit && store.mirror.counts.splits > 0) return 0;
+    if (this.#hasOldEntries || (this.#maySplit && store.mirror.counts.splits > 0)) return 0;
     const expiryMs = this.#expiryMs === Infinity ? null : Math.max(0, this.#expiryMs - momentOf(seams.clock).wallMs);
     return this.#sweep.waitMs() ?? expiryMs;
   }
@@ -302,6 +308,9 @@ export class StoreFeed {
     const { seams } = this.#options;
     const cleared = this.#sweep.take(max);
     if (cleared.length > 0) return cleared;
+    const old = this.#hasOldEntries ? this.#oldEntries(Math.min(max, OLD_ENTRIES_MAX)) : [];
+    if (old.length > 0) return old;
+    this.#hasOldEntries = false;
     const joined = this.#maySplit ? this.#joinedKeys(Math.ceil(max / 4)) : [];
     this.#maySplit = joined.length > 0;
     const nowMs = seams.clock.now();
@@ -326,6 +335,10 @@ export class StoreFeed {
     else this.restart();
   }
 
+  #oldEntries(max: number): readonly StoreRecord[] {
+    return this.#read((records) => oldEntriesIn(records, (home) => this.#options.partitionOf(home) !== null, max));
+  }
+
   /** Committing a key's record removes its older ones. */
   #joinedKeys(max: number): readonly StoreRecord[] {
     const { partitionOf } = this.#options;
@@ -339,6 +352,7 @@ export class StoreFeed {
   #onRecord(record: StoreRecord): void {
     const { scheduler, partitionOf, seams, store } = this.#options;
     if (record.type === 'waiting' && record.text === null) this.#taken.get(record.partition)?.delete(record.id);
+    this.#hasOldEntries ||= startsGeneration(record);
     if (record.type !== 'key') return;
     const { key, text } = record;
     this.#maySplit ||= store.mirror.counts.splits > 0;

@@ -6,10 +6,13 @@
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { handlerPipelineOf, isReader } from '../../../../core/events/plan/config-shape.ts';
 import { RequestError } from '../../../../core/events/results/reply.ts';
+import { stateChangeOf } from '../../../../core/events/results/state-change.ts';
 import { type CancelSelection, checkSelection } from '../../../../core/events/scheduling/cancel-marks.ts';
 import type { KeyChange } from '../../../../core/events/state/key-record.ts';
-import { type SetStateOptions, setEventOf, stateChangeOf } from '../../../../core/events/state/set-state.ts';
+import { type SetStateOptions, setEventOf } from '../../../../core/events/state/set-state.ts';
+import type { CountOptions } from '../../../../core/events/state/state-pages.ts';
 import type { TimelineEntry } from '../../../../core/events/timeline/entry.ts';
+import { countStates } from '../labels/count-states.ts';
 import { logsFor, writerOf } from '../lifecycle/make-pipeline.ts';
 import type { RunningPipelines } from '../lifecycle/running-pipelines.ts';
 import type { KeyStates } from '../state/key-states.ts';
@@ -33,6 +36,13 @@ export class KeyOperations {
     const found = keyStates.get(name) ?? keyStates.get(handlerPipelineOf(name));
     if (found !== undefined) return found;
     throw new RangeError(`pipeline ${name} has no state: it needs a handler whose plugin declares state`);
+  }
+
+  /** See `Runtime.countStates`. */
+  async countStates(pipeline: string, options: CountOptions): Promise<Record<string, number>> {
+    if (typeof options.by !== 'string')
+      throw new TypeError("countStates needs the name of a label, such as { by: 'status' }");
+    return await countStates(this.statesOf(pipeline), options);
   }
 
   /** See `Runtime.timeline`. */

@@ -8,6 +8,7 @@ import type { Delivery } from '../../../../core/events/contracts.ts';
 import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
 import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
 import { takeRequest } from '../../../../core/events/results/reply.ts';
+import { keyNoteRange, NEVER, type StoreRecord } from '../../../../core/events/state/record-format.ts';
 import type { Seams } from '../../shared/seams.ts';
 import { redrivesPath } from '../dead-letters/resend.ts';
 import type { TopicEvents } from '../effects/transaction.ts';
@@ -16,6 +17,7 @@ import type { Intake } from '../intake/intake.ts';
 import type { Encoded } from '../state/pipeline-store.ts';
 
 const BATCH_CHARS_MAX = 1 << 20;
+const EVENT_CHARS_MAX = 256 * 1024;
 /** How long a change waits for its pipeline to read the events that were published before it. */
 const READ_WAIT_MS = 2000;
 const READ_LOOK_MS = 5;
@@ -30,6 +32,7 @@ interface StateSetterOptions {
 
 interface Unsent {
   readonly encoded: Encoded;
+  readonly chars: number;
   resolve(): void;
   reject(error: unknown): void;
 }
@@ -56,11 +59,17 @@ export class StateSetter {
     // The key's producer may place it differently.
     const home = await store.query(() => store.mirror.read((records) => records.key(key)?.partition));
     const partition = home !== undefined && home < count ? home : partitionOfKey(key, count);
-    const delivery: Delivery = { topic: topic.name, partition, offset: -1, key, event };
+    const { sent, notes } = withNote(event, key, partition);
+    const delivery: Delivery = { topic: topic.name, partition, offset: -1, key, event: sent };
     const encoded = store.encodeRedriven(takeRequest(delivery, settings.replyTopic));
     if (typeof encoded === 'string') throw new RangeError(`the change cannot be stored: ${encoded}`);
     await new Promise<void>((resolve, reject) => {
-      this.#unsent.push({ encoded, resolve, reject });
+      this.#unsent.push({
+        encoded: { ...encoded, records: [...notes, ...encoded.records] },
+        chars: encoded.stored.bytes + (notes[0]?.text?.length ?? 0),
+        resolve,
+        reject,
+      });
       if (!this.#isSending) void this.#sendAll();
     });
   }
@@ -92,8 +101,7 @@ export class StateSetter {
   #takeBatch(): Unsent[] {
     const max = Math.min(this.#unsent.length, this.#options.intake.store.topic.own.current?.batchMax ?? Infinity);
     let count = 0;
-    for (let chars = 0; count < max && chars < BATCH_CHARS_MAX; count += 1)
-      chars += this.#unsent[count]?.encoded.stored.bytes ?? 0;
+    for (let chars = 0; count < max && chars < BATCH_CHARS_MAX; count += 1) chars += this.#unsent[count]?.chars ?? 0;
     return this.#unsent.splice(0, count);
   }
 
@@ -124,4 +132,15 @@ export class StateSetter {
     // After a turn, whatever a pull has taken has reached the intake.
     await nextTurn();
   }
+}
+
+/** An event is one record, so a large change travels in a note. The commit that ends the event removes it. */
+function withNote(event: CloudEvent, key: string, partition: number): { sent: CloudEvent; notes: StoreRecord[] } {
+  const text = JSON.stringify(event.data);
+  if (text.length <= EVENT_CHARS_MAX) return { sent: event, notes: [] };
+  const name = keyNoteRange('v', key).from + event.id;
+  return {
+    sent: { ...event, data: { note: name } },
+    notes: [{ type: 'note', partition, name, text, expiresMs: NEVER }],
+  };
 }

@@ -345,6 +345,7 @@ async function makeSink(
     step: { plugin, hook },
     handler: handling,
     hasState,
+    view: checked.handler?.view,
     timeoutMs: checked.handler?.config.timeoutMs ?? 0,
     inFlightMax: inFlightMaxOf(checked),
     intake,
@@ -357,7 +358,7 @@ async function makeSink(
     hooks,
     seams,
   });
-  if (hasState) showKeys(checked.config, sink, services);
+  if (hasState) showKeys(checked, sink, services);
   const ready = async (): Promise<void> => {
     await runner.ready().catch((cause: unknown) => {
       throw new PluginError(plugin, hook, cause);
@@ -397,13 +398,13 @@ function repliesOf(
 
 /** Lets programs read the keys of the new sink. */
 function showKeys(
-  { name: pipeline, storedName }: CheckedPipeline['config'],
+  { config: { name: pipeline, storedName }, handler }: CheckedPipeline,
   sink: Sink,
   { keyStates, seams }: PipelineServices,
 ): void {
   const known = keyStates.get(pipeline);
-  if (known !== undefined) return known.attach(sink.intake.store);
-  keyStates.set(pipeline, new KeyStates(storedName, sink.intake.store));
+  if (known !== undefined) return known.attach(sink.intake.store, handler?.view);
+  keyStates.set(pipeline, new KeyStates(storedName, sink.intake.store, handler?.view));
   if (sink.intake.store.kind === 'memory') seams.log.warn(lostStateWarning(sink.intake.topic.name));
 }
 

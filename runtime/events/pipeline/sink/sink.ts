@@ -11,6 +11,7 @@
 
 import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
 import type { Delivery } from '../../../../core/events/contracts.ts';
+import type { StateView } from '../../../../core/events/entries/state-view.ts';
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import type { Moment } from '../../../../core/events/envelope/event-times.ts';
 import { type Reply, refusal } from '../../../../core/events/results/reply.ts';
@@ -31,6 +32,7 @@ import type { HandlingConfig } from '../config/pipeline-config.ts';
 import type { DeadLetters } from '../dead-letters/dead-letters.ts';
 import { Duplicates } from '../duplicates/duplicates.ts';
 import type { TransactionWriter } from '../effects/transaction-writer.ts';
+import { KeyEntries } from '../entries/key-entries.ts';
 import { eraseInSink } from '../erase/erase-in-sink.ts';
 import { Executor, type ReleaseMode } from '../executor/executor.ts';
 import type { EntryKeyFinders, HandlerRunner } from '../handler/handler-runner.ts';
@@ -61,6 +63,7 @@ interface SinkOptions {
   readonly handler: HandlingConfig;
   /** Whether the handler has state and timers. */
   readonly hasState: boolean;
+  readonly view: StateView | undefined;
   readonly timeoutMs: number;
   readonly inFlightMax: number;
   readonly intake: Intake;
@@ -84,6 +87,7 @@ export class Sink implements IntakeReader {
   readonly #monitor: FlowMonitor;
   readonly #duplicates: Duplicates;
   readonly #cancels: Cancels;
+  readonly #entries: KeyEntries;
   readonly #closing = sharedAbort();
   #alarm: { readonly atMs: number; readonly abort: AbortController } | null = null;
   #isAttached = false;
@@ -108,7 +112,9 @@ export class Sink implements IntakeReader {
     this.#scheduler = scheduler;
     const duplicates = new Duplicates((name) => store.noteOf(name), options.replies.dedupeMs);
     this.#duplicates = duplicates;
-    const parts = [keyRecords(store), duplicates, options.timeline];
+    this.#entries = new KeyEntries(store);
+    if (runner.main !== undefined) this.#entries.serve(runner.main, options.view);
+    const parts = [keyRecords(store), ...(hasState ? [this.#entries] : []), duplicates, options.timeline];
     this.#committer = new Committer({ ...options, parts, listener: () => this.#executor, signal, onChange });
     const isRunning = (): boolean => this.isRunning;
     this.#cancels = new Cancels({ intake, runner, commits: this.#committer, seams, isRunning, onChange });
@@ -207,7 +213,7 @@ export class Sink implements IntakeReader {
     const { counts, stoppedPartitions, stored } = this.#scheduler;
     const { slots, running, meanMs, inner } = runner.load;
     const { feed, storeBytes } = this.intake;
-    const { keys, timers, delayed } = feed.counts;
+    const { keys, timers, delayed, problems } = feed.counts;
     return {
       inFlight: this.inFlight,
       slots,
@@ -221,6 +227,7 @@ export class Sink implements IntakeReader {
       keys,
       timers,
       ...(feed.splitKeys > 0 ? { splitKeys: feed.splitKeys } : {}),
+      ...(problems > 0 ? { problemKeys: problems } : {}),
       lateTimers: this.lateTimers(),
       storeBytes,
       oldestMs: this.#scheduler.oldestMs(seams.clock.elapsedMs()),
@@ -460,7 +467,7 @@ export class Sink implements IntakeReader {
     intake.feed.step(now);
     this.#scheduler.wake(now);
     intake.markTimers();
-    const mayStart = !this.isPaused && !this.#isErasingEntries;
+    const mayStart = !this.isPaused && !this.#entries.isFull && !this.#isErasingEntries;
     if (mayStart && this.#tick === 'waiting') this.#executor.start(now);
     if (mayStart && this.#tick === 'due') this.#tickWhenQuiet();
     this.#executor.settleExpired();

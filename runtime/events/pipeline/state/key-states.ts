@@ -4,15 +4,17 @@
  * Everything comes from the store of keys, which first catches up with the topic where processes share the pipeline.
  */
 
-import { type KeyTimer, parseKeyRecord } from '../../../../core/events/state/key-record.ts';
+import type { EntriesOptions } from '../../../../core/events/entries/entries.ts';
+import { type StateView, shownState, viewedKey } from '../../../../core/events/entries/state-view.ts';
+import { type EntryPage, keyOfEntryRecord, StoredEntries } from '../../../../core/events/entries/stored-entries.ts';
+import { type KeyRecord, type KeyTimer, parseKeyRecord } from '../../../../core/events/state/key-record.ts';
 import type { KeyStore } from '../../../../core/events/state/key-store.ts';
-import type { KeyEntry, PageRequest, StatePage } from '../../../../core/events/state/state-pages.ts';
+import type { KeyEntry, StatePage, StatePageRequest } from '../../../../core/events/state/state-pages.ts';
+import { pageRange } from '../../../../core/events/store/ordered-store.ts';
 import { Observable } from '../../../kit/rxjs.ts';
 import { sharedAbort, sharedSignal } from '../../../kit/shared-abort.ts';
 import type { PipelineStore } from './pipeline-store.ts';
 
-/** Above every key that has no U+FFFF. */
-const LAST = '\uffff'.repeat(4);
 const PAGE = 256;
 
 /** A page ends after so many characters, so that it fits into one response. */
@@ -34,7 +36,7 @@ export interface KeySelection {
 }
 
 interface Watcher {
-  next(record: string | null): void;
+  next(json: string | undefined): void;
   error(error: unknown): void;
   complete(): void;
 }
@@ -45,32 +47,50 @@ export class KeyStates {
   readonly #watchers = new Map<string, Set<Watcher>>();
   readonly #ending = sharedAbort();
   #store: PipelineStore;
+  #view: StateView | undefined;
   #stopListening = (): void => {};
   /** Set while it follows what other processes commit. */
   #following: AbortController | null = null;
 
-  constructor(pipeline: string, store: PipelineStore) {
+  constructor(pipeline: string, store: PipelineStore, view?: StateView) {
     this.#pipeline = pipeline;
     this.#store = store;
-    this.attach(store);
+    this.attach(store, view);
   }
 
   /** Switches to the store of the new sink after a reload. */
-  attach(store: PipelineStore): void {
+  attach(store: PipelineStore, view?: StateView): void {
     const isOtherStore = store !== this.#store;
     const sendAll = (): void => {
       for (const [key, watchers] of this.#watchers) for (const watcher of watchers) this.#sendCurrent(key, watcher);
     };
     // A key that changes its partition has two records in one commit, so the store says which one counts.
+    const changed = new Set<string>();
     const tell = (key: string): void => {
-      const record = store.keys.committed(key);
-      for (const watcher of this.#watchers.get(key) ?? []) watcher.next(record);
+      const watchers = [...(this.#watchers.get(key) ?? [])];
+      changed.delete(key);
+      try {
+        store.mirror.attempt(() => {
+          const json = JSON.stringify(store.mirror.read((records) => this.#stateIn(records, key)));
+          for (const watcher of watchers) watcher.next(json);
+        });
+      } catch (error) {
+        for (const watcher of watchers) watcher.error(error);
+      }
     };
     this.#store = store;
+    this.#view = view;
     this.#stopListening();
     this.#stopListening = store.listen({
-      onRecord: (record) =>
-        record.type === 'key' && this.#watchers.has(record.key) && store.mirror.attempt(() => tell(record.key)),
+      onRecord: (record) => {
+        if (this.#watchers.size === 0) return;
+        const key = record.type === 'key' ? record.key : view === undefined ? null : keyOfEntryRecord(record);
+        if (key === null || !this.#watchers.has(key) || changed.has(key)) return;
+        if (view === undefined) return tell(key);
+        // A view reads several records, so it waits for the rest of the commit.
+        changed.add(key);
+        queueMicrotask(() => tell(key));
+      },
       onLoaded: sendAll,
     });
     if (!isOtherStore) return;
@@ -80,7 +100,7 @@ export class KeyStates {
 
   /** Returns undefined if the key has no state. */
   async stateOf(key: string): Promise<unknown> {
-    return parseKeyRecord(await this.#query((records) => records.key(key)?.text ?? null)).state;
+    return await this.query((records) => this.#stateIn(records, key));
   }
 
   /** Emits the current state, then each committed change. Cold; completes when the pipeline is removed or closed. */
@@ -89,13 +109,11 @@ export class KeyStates {
       if (this.#ending.signal.aborted) return subscriber.complete();
       let last: string | undefined | null = null;
       const watcher: Watcher = {
-        next: (record) => {
-          const { state } = parseKeyRecord(record);
+        next: (text) => {
           // A record also changes when only its timers do.
-          const text = JSON.stringify(state);
           if (text === last) return;
           last = text;
-          subscriber.next(state);
+          subscriber.next(text === undefined ? undefined : JSON.parse(text));
         },
         error: (error) => subscriber.error(error),
         complete: () => subscriber.complete(),
@@ -112,21 +130,38 @@ export class KeyStates {
   }
 
   /** The first keys that have the prefix and come after `after`, in key order. It reads only the records that fit into the page. */
-  entries({ prefix, after, limit }: PageRequest): Promise<StatePage> {
-    const from = after !== null && after >= prefix ? `${after}\0` : prefix;
-    return this.#query((records) => {
-      const keys = records.keyNames({ from, before: prefix + LAST, limit });
+  entries({ prefix, after, limit, where = {}, raw = false }: StatePageRequest): Promise<StatePage> {
+    const range = pageRange({ prefix, after, limit });
+    return this.query((records) => {
+      const keys = Object.keys(where).length === 0 ? records.keyNames(range) : records.labels.candidates(where, range);
       const entries: KeyEntry[] = [];
       let chars = 0;
-      for (const key of keys) {
+      for (const key of keys.filter((one) => records.labels.matches(one, where))) {
         const text = records.key(key)?.text ?? null;
-        const { state, timers } = parseKeyRecord(text);
-        if (state !== undefined || timers.length > 0) entries.push({ key, state, timers });
-        chars += key.length + (text?.length ?? 0);
+        const record = parseKeyRecord(text);
+        const { timers, labels } = record;
+        const state = raw ? record.state : this.#stateIn(records, key, record);
+        const hasEntries = (): boolean => new StoredEntries(records, key).names({ limit: 1 }).length > 0;
+        if (state !== undefined || timers.length > 0 || labels !== undefined || hasEntries())
+          entries.push({
+            key,
+            state,
+            timers,
+            ...(labels && { labels }),
+            ...(raw && hasEntries() && { hasEntries: true }),
+            ...(raw && this.#view && { raw }),
+          });
+        chars += key.length + (text?.length ?? 0) + (state === record.state ? 0 : JSON.stringify([state]).length);
         if (chars > PAGE_CHARS_MAX) return { entries, next: key };
       }
       return { entries, next: keys.length < limit ? null : (keys.at(-1) ?? null) };
     });
+  }
+
+  /** One page of a key's committed entries. */
+  async entriesOf(key: string, options: EntriesOptions & { readonly limit: number }): Promise<EntryPage<unknown>> {
+    const { entries, next } = await this.query((records) => new StoredEntries(records, key).page(options));
+    return { entries: entries.map(({ name, value }) => ({ name, value: JSON.parse(value) })), next };
   }
 
   /** Keys with a state, in their order. */
@@ -147,7 +182,7 @@ export class KeyStates {
 
   /** The timers that are due first. */
   timers({ key, limit }: KeySelection): Promise<readonly TimerOfKey[]> {
-    return this.#query((records) => {
+    return this.query((records) => {
       const firsts = (partition: string) => records.due('timer', Number(partition), { limit });
       const earliest = key !== null ? [] : Object.keys(records.counts.partitions).flatMap(firsts);
       const keys =
@@ -173,8 +208,8 @@ export class KeyStates {
     for (const watcher of this.#allWatchers()) watcher.complete();
   }
 
-  /** A reload may replace the store meanwhile. */
-  async #query<Result>(use: (records: KeyStore) => Result): Promise<Result> {
+  /** @internal A reload may replace the store meanwhile. */
+  async query<Result>(use: (records: KeyStore) => Result): Promise<Result> {
     for (;;) {
       const store = this.#store;
       try {
@@ -185,9 +220,18 @@ export class KeyStates {
     }
   }
 
+  #stateIn(
+    records: KeyStore,
+    key: string,
+    record: KeyRecord = parseKeyRecord(records.key(key)?.text ?? null),
+  ): unknown {
+    if (this.#view === undefined) return record.state;
+    return shownState(this.#view, viewedKey(key, record, new StoredEntries(records, key)));
+  }
+
   #sendCurrent(key: string, watcher: Watcher): void {
     this.#follow();
-    this.#query((records) => watcher.next(records.key(key)?.text ?? null)).catch((error: unknown) =>
+    this.query((records) => watcher.next(JSON.stringify(this.#stateIn(records, key)))).catch((error: unknown) =>
       watcher.error(error),
     );
   }

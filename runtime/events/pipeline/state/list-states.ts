@@ -1,28 +1,22 @@
-/** `runtime.states`: follows the pages of a pipeline's keys, in this process or from another. */
+/** `runtime.states`, in this process or from another. */
 
-import {
-  type KeyEntry,
-  PAGE_KEYS_MAX,
-  type PageRequest,
-  type StatePage,
-  type StatesOptions,
+import { parseLabelFilter } from '../../../../core/events/labels/labels.ts';
+import type {
+  KeyEntry,
+  StatePage,
+  StatePageRequest,
+  StatesOptions,
 } from '../../../../core/events/state/state-pages.ts';
+import { listPages } from '../../shared/list-pages.ts';
 
 /** @throws RangeError or TypeError for invalid options */
 export async function* listStates<State>(
-  pageOf: (request: PageRequest) => Promise<StatePage>,
-  { prefix = '', after: start, limit = Infinity }: StatesOptions,
+  pageOf: (request: StatePageRequest) => Promise<StatePage>,
+  { where, raw, ...options }: StatesOptions,
 ): AsyncGenerator<KeyEntry<State>, void> {
-  if (typeof prefix !== 'string' || typeof (start ?? '') !== 'string')
-    throw new TypeError('prefix and after are strings');
-  if (!(limit >= 0 && Math.floor(limit) === limit))
-    throw new RangeError(`expected a whole number as limit, found ${limit}`);
-  for (let left = limit, after = start ?? null; left > 0; ) {
-    const { entries, next } = await pageOf({ prefix, after, limit: Math.min(left, PAGE_KEYS_MAX) });
-    // `State` is not checked: it is the caller's claim about the JSON that the handler returned.
-    for (const { key, state, timers } of entries) yield { key, state: state as State | undefined, timers };
-    if (next === null) return;
-    left -= entries.length;
-    after = next;
-  }
+  // JSON would drop an undefined label, and select too many keys.
+  if (where !== undefined) parseLabelFilter(where);
+  // `State` is not checked: it is the caller's claim about the JSON that the handler returned.
+  for await (const { key, state, ...rest } of listPages((page) => pageOf({ ...page, where, raw }), options))
+    yield { key, state: state as State | undefined, ...rest };
 }

@@ -36,6 +36,8 @@ export interface SinkStatus {
   readonly timers: number;
   /** Keys that were found with two states, or that changed their partition while processes share the pipeline. Absent if none. */
   readonly splitKeys?: number;
+  /** Keys with the label `problem`, which need attention. Absent if there are none. */
+  readonly problemKeys?: number;
   /** Timers that are more than a second late, and why. Null if there are none. */
   readonly lateTimers: LateTimers | null;
   /** The estimated memory used by waiting events, and by state and timers unless they are on disk. `stateMiB` limits it. */

@@ -87,6 +87,7 @@ export class TimelineWriter implements CommitPart {
       error: ('givenUp' in commit ? commit.givenUp.message : this.#errors.get(pending)) ?? letter?.cause.message,
       emitted,
       record: recordOf(commit),
+      entries: commit.result.entries,
     };
   }
 }

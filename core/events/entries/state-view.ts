@@ -1,0 +1,57 @@
+/** Lets a handler that spreads a value over state and entries show it to programs as one state. */
+
+import { isRecord } from '../envelope/envelope.ts';
+import type { Labels } from '../labels/labels.ts';
+import type { KeyChange, KeyRecord } from '../state/key-record.ts';
+import type { EntriesOptions, Entry } from './entries.ts';
+import type { StoredEntries } from './stored-entries.ts';
+
+/** A key as a view reads it. Use it only during the call, and don't catch what `entries` throws. */
+export interface ViewedKey {
+  readonly key: string;
+  /** As it is stored, without a schema's check. Undefined if the key has none. */
+  readonly state: unknown;
+  readonly labels: Labels;
+  /** Like a handler's `entries`, but synchronous. */
+  readonly entries: {
+    get<Value = unknown>(name: string): Value | undefined;
+    list<Value = unknown>(options?: EntriesOptions): Entry<Value>[];
+  };
+}
+
+/** Translates between what a handler stores and what programs see. Both methods are synchronous, and run on the main thread. */
+export interface StateView {
+  /** Returns the JSON that `stateOf`, `stateOf$`, `states` and `ifState` see, for a key that has a state. Keep it below 256 KiB. */
+  show(state: unknown, key: ViewedKey): unknown;
+  /**
+   * Turns the `state` of a `setState`, also `null`, into a result. Timers, entries and labels that the caller has passed take
+   * precedence. Throw to refuse the change.
+   */
+  store(shown: unknown, key: ViewedKey): KeyChange;
+}
+
+export function viewedKey(key: string, { state, labels = {} }: KeyRecord, stored: StoredEntries): ViewedKey {
+  const get = (name: string) => JSON.parse(stored.text(name) ?? 'null') ?? undefined;
+  const list = (options: EntriesOptions = {}) => stored.names(options).map((name) => ({ name, value: get(name) }));
+  return { key, state, labels, entries: { get, list } };
+}
+
+export function shownState(view: StateView, key: ViewedKey): unknown {
+  return key.state === undefined ? undefined : (asJson(view.show(key.state, key)) ?? undefined);
+}
+
+export function storedChange(view: StateView, key: ViewedKey, { state, ...given }: KeyChange): KeyChange {
+  if (state === undefined) return given;
+  const change: Record<string, unknown> = { ...asJson(view.store(state, key)) };
+  for (const [name, value] of Object.entries(given)) {
+    const own = change[name];
+    change[name] = name !== 'labels' && isRecord(own) && isRecord(value) ? { ...own, ...value } : value;
+  }
+  return change;
+}
+
+function asJson<Value>(value: Value): Value {
+  if (isRecord(value) && typeof value.then === 'function')
+    throw new TypeError("a view's show and store must be synchronous");
+  return JSON.parse(JSON.stringify(value) ?? 'null');
+}

@@ -1,0 +1,37 @@
+/** Checks the arguments of `setState`, in the caller's process. */
+
+import { losslessJson } from '../../kit/lossless-json.ts';
+import { parseEntryChanges } from '../entries/entries.ts';
+import { isRecord } from '../envelope/envelope.ts';
+import { parseLabels } from '../labels/labels.ts';
+import { KEY_RECORD_MAX, type KeyChange } from '../state/key-record.ts';
+import type { SetStateOptions, StateChange } from '../state/set-state.ts';
+import { checkKeyLength } from '../state/state-pages.ts';
+
+/** With a state, they still fit into one remote call. */
+const ENTRIES_BYTES_MAX = 5_000_000;
+
+/** @throws TypeError or RangeError for an invalid key or change */
+export function stateChangeOf(key: string, change: KeyChange, { ifState, raw }: SetStateOptions): StateChange {
+  if (typeof key !== 'string' || key === '') throw new TypeError('setState needs a key: a string that is not empty');
+  const { state, timers, entries, labels, ...others }: KeyChange = isRecord(change) ? change : {};
+  if (Object.keys(others).length > 0 || [state, timers, entries, labels].every((part) => part === undefined))
+    throw new TypeError(
+      'setState takes { state }, { timers }, { entries } and { labels }, and nothing else. To delete a state, pass { state: null }',
+    );
+  const onlyDeletes = [state, entries, labels, ...Object.values(timers ?? {})].every(
+    (value) => value === null || value === undefined,
+  );
+  if (!onlyDeletes) checkKeyLength(key);
+  const text = losslessJson({ state, timers, ifState }, 'state and timers', (name) => {
+    throw new TypeError(`state and timers hold JSON, and ${name} is a function`);
+  });
+  if (text.length > 2 * KEY_RECORD_MAX + 100)
+    throw new RangeError(`the state and timers of one key may take ${KEY_RECORD_MAX} characters`);
+  const onFunction = (name: string): never => {
+    throw new TypeError(`entries hold JSON, and ${name || 'a value'} is a function`);
+  };
+  parseEntryChanges(entries, onFunction, ENTRIES_BYTES_MAX);
+  parseLabels(labels ?? null);
+  return { ...JSON.parse(text), ...JSON.parse(JSON.stringify({ entries, labels, raw })) };
+}

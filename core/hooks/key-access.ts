@@ -1,0 +1,47 @@
+/** The types with which a handler declares, reads and returns entries and labels. */
+
+import type { EntriesOptions, Entry, EntrySettings } from '../events/entries/entries.ts';
+import type { StateView } from '../events/entries/state-view.ts';
+import type { LabelSettings, Labels } from '../events/labels/labels.ts';
+
+/** What a handler's keys have beside state and timers. */
+export interface KeyDeclarations<HasEntries extends boolean = boolean, HasLabels extends boolean = boolean> {
+  /** Gives each key an ordered map of JSON values. `defineHandler` then enables state too. Default false. */
+  readonly entries?: HasEntries | undefined;
+  /** Gives each key labels, by which you can list and count keys. `defineHandler` then enables state too. Default false. */
+  readonly labels?: HasLabels | undefined;
+  /** How programs see a key's state. Default: as it is stored. */
+  readonly view?: StateView | undefined;
+}
+
+/** Reads the entries of a call's key: what is committed, and what the key's earlier results have changed. */
+export interface Entries {
+  /** Resolves with undefined if there is no such entry. */
+  get<Value = unknown>(name: string): Promise<Value | undefined>;
+  /** Resolves with entries in the order of their names. */
+  list<Value = unknown>(options?: EntriesOptions): Promise<Entry<Value>[]>;
+}
+
+/** What each call gets beside the key's state. */
+export interface KeyAccess {
+  /** Its methods reject unless the handler declares `entries`. */
+  readonly entries: Entries;
+  /** The key's current labels. Empty unless the handler declares `labels`. */
+  readonly labels: Labels;
+}
+
+type Wrong<Result, Name extends string, Expected> = Result extends { readonly [_ in Name]?: infer Found }
+  ? unknown extends Found
+    ? never
+    : Exclude<Found, Expected | undefined>
+  : never;
+
+type Matches<IsDeclared, Result, Name extends string, Expected> = [IsDeclared] extends [true]
+  ? [Wrong<Result, Name, Expected>] extends [never]
+    ? unknown
+    : { readonly [_ in `a result has invalid ${Name}`]: { expected: Expected; found: Wrong<Result, Name, Expected> } }
+  : unknown;
+
+/** Like `EmitsMatch`. Only a handler that declares entries or labels is checked: others may use these names for anything. */
+export type KeyChangesMatch<HasEntries, HasLabels, Result> = Matches<HasEntries, Result, 'entries', EntrySettings> &
+  Matches<HasLabels, Result, 'labels', LabelSettings>;

@@ -1,0 +1,6 @@
+/** `Array.fromAsync`, which Node.js 20 lacks. */
+export async function collect<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
+  const found: Item[] = [];
+  for await (const item of items) found.push(item);
+  return found;
+}
