@@ -4,7 +4,7 @@
  */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { nextOffsetOf } from '../../core/events/batch-bytes/batch-header.ts';
-import type { Loss } from '../../core/events/log/partition/loss.ts';
+import type { Loss } from '../../core/events/records/loss.ts';
 import { type FileSystem, readSmallFile } from '../../runtime/ensemble/storage/file-system.ts';
 import type { PartitionLog } from '../../runtime/events/storage/partition/partition-log.ts';
 import { EpochFencedError, ForeignPartitionError } from '../../runtime/events/storage/segments/errors.ts';

@@ -6,7 +6,7 @@
  */
 
 import { crc32c } from '../../kit/crc32c.ts';
-import type { Loss } from '../log/partition/loss.ts';
+import type { Loss } from './loss.ts';
 
 export type OffsetRange = Pick<Loss, 'first' | 'next'>;
 

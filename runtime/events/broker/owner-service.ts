@@ -3,7 +3,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { apis } from '../../../core/events/kafka/apis.ts';
 import { decodeRequestHeader } from '../../../core/events/kafka/frames.ts';
-import type { Loss } from '../../../core/events/log/partition/loss.ts';
+import type { Loss } from '../../../core/events/records/loss.ts';
 import { Fifo } from '../../../core/kit/fifo.ts';
 import { JuteReader } from '../../../core/kit/jute-reader.ts';
 import type { JuteWriter } from '../../../core/kit/jute-writer.ts';

@@ -10,8 +10,8 @@ import { stampAppendTime, stampPlace } from '../../../core/events/batch-bytes/ba
 import type { CloudEvent } from '../../../core/events/envelope/envelope.ts';
 import { apis } from '../../../core/events/kafka/apis.ts';
 import { KafkaErrorCode } from '../../../core/events/kafka/error-code.ts';
-import { type Loss, Losses } from '../../../core/events/log/partition/loss.ts';
 import { copyEvents } from '../../../core/events/records/event-copy.ts';
+import { type Loss, Losses } from '../../../core/events/records/loss.ts';
 import { OffsetJumps } from '../../../core/events/records/offset-jumps.ts';
 import { OffsetRanges } from '../../../core/events/records/offset-ranges.ts';
 import type { PartitionOwner } from '../../../core/events/topics/partition-owner.ts';

@@ -14,7 +14,7 @@ import {
   nextOffsetOf,
   readBatchHeader,
 } from '../../../../core/events/batch-bytes/batch-header.ts';
-import { FILE_MISSING, FILE_SHORT } from '../../../../core/events/log/partition/loss.ts';
+import { FILE_MISSING, FILE_SHORT } from '../../../../core/events/records/loss.ts';
 import { systemCodeOf } from '../../../ensemble/storage/errors.ts';
 import type { FileSystem } from '../../../ensemble/storage/file-system.ts';
 import { ChunkReader } from '../segments/chunk-reader.ts';

@@ -19,13 +19,13 @@ import {
 } from '../../../../core/events/batch-bytes/batch-header.ts';
 import { type BatchRules, checkClientBatch } from '../../../../core/events/log/partition/batch-checks.ts';
 import type { LeaderEpochs } from '../../../../core/events/log/partition/leader-epochs.ts';
-import { type Loss, Losses } from '../../../../core/events/log/partition/loss.ts';
 import type {
   OpenTransaction,
   ProducerState,
   ProducerStates,
 } from '../../../../core/events/log/partition/producer-states.ts';
 import type { Refusal } from '../../../../core/events/log/partition/refusal.ts';
+import { type Loss, Losses } from '../../../../core/events/records/loss.ts';
 import { jumpMarker, jumpsIn } from '../../../../core/events/records/offset-jumps.ts';
 import type { OffsetRange } from '../../../../core/events/records/offset-ranges.ts';
 import { encodeMarker, type TransactionMarker } from '../../../../core/events/records/transaction-marker.ts';

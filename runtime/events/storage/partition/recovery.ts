@@ -18,11 +18,11 @@ import { nextOffsetOf } from '../../../../core/events/batch-bytes/batch-header.t
 import { emptyBatch, type OffsetGap } from '../../../../core/events/log/partition/empty-batch.ts';
 import { FILE_NAMES } from '../../../../core/events/log/partition/file-names.ts';
 import { LeaderEpochs, NOWHERE } from '../../../../core/events/log/partition/leader-epochs.ts';
-import { FILE_MISSING, type Loss, lossIn } from '../../../../core/events/log/partition/loss.ts';
 import { ProducerStates } from '../../../../core/events/log/partition/producer-states.ts';
 import { NO_TIME_MS } from '../../../../core/events/log/partition/segment-checkpoint.ts';
 import { latestTimeIn, SegmentIndex } from '../../../../core/events/log/partition/segment-index.ts';
 import { markersIn, type PlacedMarker } from '../../../../core/events/log/partition/synced-end.ts';
+import { FILE_MISSING, type Loss, lossIn } from '../../../../core/events/records/loss.ts';
 import { readMarker } from '../../../../core/events/records/transaction-marker.ts';
 import { writeFully } from '../../../ensemble/storage/file-system.ts';
 import { EpochFencedError } from '../segments/errors.ts';

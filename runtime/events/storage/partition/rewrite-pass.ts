@@ -11,9 +11,9 @@
 import { type BatchHeader, CorruptBatchError } from '../../../../core/events/batch-bytes/batch-header.ts';
 import { emptyBatch } from '../../../../core/events/log/partition/empty-batch.ts';
 import { offsetFileName } from '../../../../core/events/log/partition/file-names.ts';
-import { FILE_SHORT } from '../../../../core/events/log/partition/loss.ts';
 import type { ProducerStates } from '../../../../core/events/log/partition/producer-states.ts';
 import type { AbortedTransaction } from '../../../../core/events/log/partition/transactions.ts';
+import { FILE_SHORT } from '../../../../core/events/records/loss.ts';
 import { batchOf } from '../../../../core/events/records/record-batch-writer.ts';
 import { type RecordView, recordsIn } from '../../../../core/events/records/record-view.ts';
 import type { SyncCallback } from '../../../ensemble/storage/file-system.ts';

@@ -6,8 +6,8 @@
  */
 
 import { type BatchHeader, CorruptBatchError, nextOffsetOf } from '../../../../core/events/batch-bytes/batch-header.ts';
-import { FILE_SHORT, type Loss, lossIn } from '../../../../core/events/log/partition/loss.ts';
 import { NO_TIME_MS } from '../../../../core/events/log/partition/segment-checkpoint.ts';
+import { FILE_SHORT, type Loss, lossIn } from '../../../../core/events/records/loss.ts';
 import { type Decompress, recordsIn } from '../../../../core/events/records/record-view.ts';
 import type { ReadMemory } from '../segments/read-memory.ts';
 import type { BatchScan, FoundBatch, ScanOptions } from './batch-scan.ts';

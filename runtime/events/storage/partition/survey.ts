@@ -8,7 +8,6 @@
 
 import { FILE_NAMES, type OffsetFile, offsetFileName } from '../../../../core/events/log/partition/file-names.ts';
 import { NOWHERE } from '../../../../core/events/log/partition/leader-epochs.ts';
-import { FILE_MISSING, FILE_SHORT, type Loss, lossIn } from '../../../../core/events/log/partition/loss.ts';
 import {
   checksumOfFiles,
   type SegmentCheckpoint,
@@ -16,6 +15,7 @@ import {
 } from '../../../../core/events/log/partition/segment-checkpoint.ts';
 import type { SyncedEnd } from '../../../../core/events/log/partition/synced-end.ts';
 import { type AbortedTransaction, decodeAborted } from '../../../../core/events/log/partition/transactions.ts';
+import { FILE_MISSING, FILE_SHORT, type Loss, lossIn } from '../../../../core/events/records/loss.ts';
 import { BatchScan, type FoundBatch } from './batch-scan.ts';
 import type { PartitionFiles } from './partition-files.ts';
 

@@ -2,11 +2,11 @@
 
 import { FILE_NAMES, offsetFileName } from '../../../../core/events/log/partition/file-names.ts';
 import { LeaderEpochs } from '../../../../core/events/log/partition/leader-epochs.ts';
-import type { Loss } from '../../../../core/events/log/partition/loss.ts';
 import { decodeSnapshot } from '../../../../core/events/log/partition/producer-snapshot.ts';
 import { checksumOfFiles, decodeCheckpoint } from '../../../../core/events/log/partition/segment-checkpoint.ts';
 import { SegmentIndex } from '../../../../core/events/log/partition/segment-index.ts';
 import { decodeSyncedEnd } from '../../../../core/events/log/partition/synced-end.ts';
+import type { Loss } from '../../../../core/events/records/loss.ts';
 import { OffsetRanges } from '../../../../core/events/records/offset-ranges.ts';
 import { readMarker } from '../../../../core/events/records/transaction-marker.ts';
 import type { FileSystem } from '../../../ensemble/storage/file-system.ts';

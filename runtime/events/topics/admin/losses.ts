@@ -5,7 +5,7 @@
  * partition is certain. Any other key may have had a later record, and keys that only lost batches had cannot be named.
  */
 
-import type { Loss } from '../../../../core/events/log/partition/loss.ts';
+import type { Loss } from '../../../../core/events/records/loss.ts';
 import { OffsetRanges } from '../../../../core/events/records/offset-ranges.ts';
 import { readEvents } from '../batches.ts';
 import { readPartition } from '../consume/topic-scan.ts';

@@ -11,7 +11,7 @@ import type { Api } from '../../../../core/events/kafka/api.ts';
 import { apis } from '../../../../core/events/kafka/apis.ts';
 import type { Fields, ReadOf, WrittenOf } from '../../../../core/events/kafka/field.ts';
 import { decodeResponse, encodeRequestParts } from '../../../../core/events/kafka/frames.ts';
-import type { Loss } from '../../../../core/events/log/partition/loss.ts';
+import type { Loss } from '../../../../core/events/records/loss.ts';
 import type { OffsetRange } from '../../../../core/events/records/offset-ranges.ts';
 import { JuteReader } from '../../../../core/kit/jute-reader.ts';
 import type { JuteWriter } from '../../../../core/kit/jute-writer.ts';
