@@ -44,6 +44,8 @@ export interface Plugin {
    * plugin's.
    */
   readonly requires?: Readonly<Record<string, string>>;
+  /** The topic that `defineApp` connects the plugin's handler to. Default: a topic with the plugin's name. */
+  readonly readsTopic?: string;
   /** Taps hooks. Called once on each thread that loads the plugin. Don't start any work here: use `hooks.start`. */
   apply(host: PluginHost): void;
 }
@@ -257,7 +259,8 @@ export function defineHandler<
     labels,
     view,
   };
-  return { name: definition.name, apply: (host) => host.hooks.handler.for(definition.name).tap(() => recipe) };
+  const reads = topic === undefined ? {} : { readsTopic: typeof topic === 'string' ? topic : topic.name };
+  return { name, ...reads, apply: (host) => host.hooks.handler.for(name).tap(() => recipe) };
 }
 
 /** Defines a plugin that provides one operator under the plugin's name. */

@@ -80,6 +80,8 @@ export function defineWorkflow<Topic extends TopicRef = string, Options = undefi
   };
   return defineHandler<Options>({
     name,
+    // Only its name: the schema is for the start event alone.
+    topic: typeof topic === 'object' ? topic.name : (topic ?? name),
     concurrency,
     state: RUN_SCHEMA,
     failures: true,

@@ -49,12 +49,15 @@ export {
   type StepSettings,
   type TopicEntry,
 } from './config/configuration.ts';
+export { type App, defineApp } from './define-app/define-app.ts';
+export type { AppOptions } from './define-app/definition.ts';
 export type { EnsembleState } from './ensemble.ts';
 export { type JoinedRuntime, type JoinOptions, joinRuntime, type Role } from './join/join-runtime.ts';
 export type { EntryHead } from './live-config/config-entry.ts';
 export type { AppliedConfig, Applying, ConfigPlan, ConfigSource, LiveConfig } from './live-config/live-config.ts';
 export type { EventsOptions, Gap } from './observers/typed-events.ts';
 export type { RuntimeOperations } from './operations/runtime-operations.ts';
+export type { AppPageOptions } from './page/mounted-page.ts';
 export { RuntimeConnectionError } from './remote/http-link.ts';
 export { Runtime, type RuntimeClientOptions, type RuntimeStatus } from './runtime.ts';
 export { type ReadyReport, type StartOptions, start } from './start-runtime.ts';

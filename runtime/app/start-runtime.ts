@@ -10,14 +10,17 @@ import type { EnsembleConfig } from '../ensemble/replica/ensemble-config.ts';
 import { StandbyThreads } from '../ensemble/replica/standby-threads.ts';
 import type { Config } from '../events/pipeline/config/pipeline-config.ts';
 import { monotonicMs } from '../kit/clock.ts';
+import { inEmptyContext } from '../kit/empty-context.ts';
 import { createLog, describeError, type Log, setLogFormat } from '../kit/logger.ts';
 import { exposuresOf, ownersOf } from './access/exposure.ts';
 import type { ContinuousBackup } from './backup/continuous/continuous-backup.ts';
+import { projectOf } from './config/build-output.ts';
 import type { Configuration } from './config/configuration.ts';
 import { withoutSettings } from './config/environment.ts';
-import { type LoadedConfig, loadUsable } from './config/load.ts';
+import { type Adjust, type LoadedConfig, type LoadOptions, loadUsable } from './config/load.ts';
 import { followProblems } from './config/pipelines.ts';
 import { openControlSocket } from './control-socket.ts';
+import { unlistHandlers } from './define-app/handler-list.ts';
 import { startEnsemble } from './ensemble.ts';
 import type { Connect, RunningPorts, Runtime } from './runtime.ts';
 
@@ -90,17 +93,19 @@ export async function openOn(threads: StandbyThreads, options: StartOptions): Pr
 }
 
 /** Loads the configuration, and completes the options. @throws ConfigError */
-export async function loadForStart(options: StartOptions): Promise<Omit<RuntimeOpenOptions, 'log'>> {
-  const { env = options.config === undefined ? process.env : withoutSettings(process.env), cwd = process.cwd() } =
-    options;
-  const loaded = await loadUsable({
-    file: options.file,
-    inline: options.config,
-    flags: options.flags ?? {},
-    env,
+export async function loadForStart(options: StartOptions, adjust?: Adjust): Promise<Omit<RuntimeOpenOptions, 'log'>> {
+  const load = loadOptionsOf(options);
+  return { loaded: await loadUsable({ ...load, adjust }), start: { ...options, env: load.env, cwd: load.cwd } };
+}
+
+export function loadOptionsOf({ file, config, flags = {}, env, cwd = process.cwd() }: StartOptions): LoadOptions {
+  return {
+    file,
+    inline: config,
+    flags,
+    env: env ?? (config === undefined ? process.env : withoutSettings(process.env)),
     cwd,
-  });
-  return { loaded, start: { ...options, env, cwd } };
+  };
 }
 
 /** Like `openOn`, for a configuration that is already loaded. */
@@ -113,9 +118,11 @@ export async function openLoaded(
   const log = start.log ?? createLog('runtime');
   for (const warning of loaded.warnings) log('warn', warning);
   for (const { message } of exposuresOf(loaded.config.ensemble)) log('warn', message);
-  if (loaded.config.ensemble.connect === null) return await openHere({ loaded, start, log, threads });
+  // A request may be what starts the runtime, and plugins must not keep its context.
+  if (loaded.config.ensemble.connect === null)
+    return await inEmptyContext(() => openHere({ loaded, start, log, threads }));
   await threads.close();
-  return await openElsewhere({ loaded, start, log });
+  return await inEmptyContext(() => openElsewhere({ loaded, start, log }));
 }
 
 interface RuntimeOpenOptions {
@@ -139,9 +146,10 @@ async function openHere({
   const { connectString, clientPorts, secureClientPorts, startMs } = ensemble;
   const { dataDir, servers } = loaded.config.ensemble;
   const port = ensemble.state.replicas[0]?.clientPort ?? null;
-  const address = port === null ? { dataDir } : { port, host: servers[0]?.host ?? '' };
+  const address = port === null ? { dataDir, folder: projectOf(start.cwd) } : { port, host: servers[0]?.host ?? '' };
   const page = await startRequests(address, loaded.config.ensemble, log);
   try {
+    if (loaded.adjust === undefined && !loaded.config.ensemble.inMemory) unlistHandlers(dataDir);
     const { znodes, plugins, topics, pipelines } = loaded.config;
     const flow = start.pipelines === false ? [] : [...pipelines, ...Object.keys(topics)];
     const toMake = [Object.keys(znodes), plugins, flow].flat();

@@ -3,9 +3,13 @@
 import { ConfigError } from '../../../core/kit/errors.ts';
 import type { ClientOptions } from '../../client/options.ts';
 import type { ProcessName } from '../../ensemble/admin/admin-protocol.ts';
+import { isRunning, listSockets, mayMean } from '../../ensemble/admin/admin-sockets.ts';
 import { CLIENT_PORT, ENSEMBLE_DEFAULTS, type EnsembleConfig } from '../../ensemble/replica/ensemble-config.ts';
+import { projectOf } from '../config/build-output.ts';
 import { clientOptionsOf } from '../config/client-options.ts';
-import { inspectConfig } from '../config/load.ts';
+import { inspectConfig, type LoadedConfig } from '../config/load.ts';
+import { useOfDirectories } from '../data-directories.ts';
+import { isOfApp } from '../define-app/handler-list.ts';
 
 /** Servers listen on these, but clients cannot connect to them. */
 const WILDCARDS: readonly string[] = ['0.0.0.0', '::'];
@@ -19,7 +23,7 @@ export interface Server {
 
 /** The first replica, or the ensemble in `connect`. Without a readable configuration or a fixed port: localhost and the default port. */
 export async function configuredServer(): Promise<Server> {
-  const ensemble = await configuredEnsemble();
+  const ensemble = (await configured())?.config.ensemble;
   if (ensemble?.connect != null) {
     return { connectString: ensemble.connect, options: await clientOptionsOf(ensemble) };
   }
@@ -34,7 +38,26 @@ export async function configuredServer(): Promise<Server> {
 
 /** The process that a start here would be. */
 export async function configuredProcess(): Promise<ProcessName> {
-  return processOf(await configuredEnsemble());
+  const loaded = await configured();
+  return (loaded === null ? null : appOf(loaded)) ?? processOf(loaded?.config.ensemble ?? null);
+}
+
+/** An app has no port unless one is set, and its code may name a data directory that no file does. Null: there is no such app. */
+export function appOf({ config: { ensemble }, origins }: LoadedConfig): ProcessName | null {
+  const isSet = (key: string): boolean => origins[`ensemble.${key}`] !== 'default';
+  if (ensemble.connect !== null || (isSet('clientPort') && ensemble.clientPort !== null)) return null;
+  const { dataDir } = ensemble;
+  const names = isSet('dataDir') ? [{ dataDir }] : [{ dataDir }, { project: projectOf(process.cwd()) }];
+  // For a stopped app too: the process on the default port is another one.
+  return names.find(hasProcess) ?? (isOfApp(dataDir) && useOfDirectories(ensemble) === null ? { dataDir } : null);
+}
+
+function hasProcess(name: ProcessName): boolean {
+  try {
+    return listSockets().some((socket) => isRunning(socket) && mayMean(name, socket));
+  } catch {
+    return false; // connecting reports it
+  }
 }
 
 export function processOf(ensemble: EnsembleConfig | null): ProcessName {
@@ -45,9 +68,9 @@ export function processOf(ensemble: EnsembleConfig | null): ProcessName {
 }
 
 /** Other problems of the file, such as a variable that this shell lacks, must not send a command to the default port. */
-async function configuredEnsemble(): Promise<EnsembleConfig | null> {
+async function configured(): Promise<LoadedConfig | null> {
   try {
-    return (await inspectConfig({ cwd: process.cwd(), env: process.env })).loaded.config.ensemble;
+    return (await inspectConfig({ cwd: process.cwd(), env: process.env })).loaded;
   } catch (error) {
     // An ensemble may be running anyway, and `start` and `config lint` report the errors.
     if (error instanceof ConfigError) return null;

@@ -34,6 +34,7 @@ import { isBucket } from '../backup/continuous/open-location.ts';
 import { backupProblem, unfinishedStep } from '../backup/folder.ts';
 import { loadConfig } from '../config/load.ts';
 import { placesOf } from '../data-directories.ts';
+import { commandOptions } from '../define-app/app-config.ts';
 import { listenError } from '../listen-error.ts';
 import {
   type DirectoryFact,
@@ -54,7 +55,7 @@ const SYNCS = 9;
 /** @param files  empty: search for the configuration, as `start` does */
 export async function runDoctor(files: readonly string[], { json }: { readonly json: boolean }): Promise<ExitCode> {
   try {
-    const { config, warnings } = await loadConfig({ file: files, env: process.env, cwd: process.cwd() });
+    const { config, warnings } = await loadConfig(await commandOptions(files));
     const findings = [...(await examine(config.ensemble)), ...warnings.map(toFinding)];
     console.log(json ? JSON.stringify({ findings }, null, 2) : findings.map(formatFinding).join('\n'));
     return findings.some(({ level }) => level === 'fail') ? ExitCode.failure : ExitCode.ok;

@@ -6,7 +6,7 @@
  */
 
 import { existsSync } from 'node:fs';
-import { dirname, resolve } from 'node:path';
+import { dirname, isAbsolute, resolve } from 'node:path';
 import { isPlain } from '../../../core/events/plan/differences.ts';
 import { shownInProblem } from '../../../core/events/plan/redaction.ts';
 import { type Report, readSetting } from '../../../core/kit/config-problems.ts';
@@ -14,6 +14,7 @@ import { ConfigError, type ConfigProblem } from '../../../core/kit/errors.ts';
 import { written } from '../../../core/kit/fields.ts';
 import { ENSEMBLE_SETTINGS } from '../../ensemble/replica/ensemble-config.ts';
 import type { Config } from '../../events/pipeline/config/pipeline-config.ts';
+import { checkDataPath, type DataPath } from './build-output.ts';
 import { ensembleProblems } from './check-ensemble.ts';
 import { completeEnsemble, type EnsembleValues, type Layers } from './complete-ensemble.ts';
 import { CONFIGURATION, LIVE_SECTIONS, type Sections } from './configuration.ts';
@@ -22,6 +23,9 @@ import { type ConfigFile, fileError, findConfigFile, ignoredConfigFiles, readCon
 import { kindOfFile } from './kind-of-file.ts';
 import { completePipelines, completeSchemas, eventLogProblems } from './pipelines.ts';
 import { fillVariables, type Placeholders } from './variables.ts';
+
+/** Changes the content of an rc file before it is checked. */
+export type Adjust = (content: unknown) => unknown;
 
 export interface LoadOptions {
   /**
@@ -39,6 +43,8 @@ export interface LoadOptions {
   readonly flags?: Readonly<Record<string, unknown>>;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly cwd: string;
+  /** Adds the handlers and defaults of `defineApp`. */
+  readonly adjust?: Adjust | undefined;
 }
 
 export interface LoadedConfig {
@@ -58,6 +64,8 @@ export interface LoadedConfig {
   readonly file: string | null;
   /** The base of relative paths in plugins and their options. */
   readonly directory: string;
+  /** As in the options. It applies to the files of later reloads too. */
+  readonly adjust?: Adjust | undefined;
 }
 
 /** @throws ConfigError with all problems at once */
@@ -71,9 +79,11 @@ export async function loadConfig(options: LoadOptions): Promise<LoadedConfig> {
  * Returns all problems, and the configuration with defaults instead of wrong values, so that the rest can be checked too.
  * @throws ConfigError for an unreadable file
  */
-export async function inspectConfig(
-  options: LoadOptions,
-): Promise<{ readonly loaded: LoadedConfig; readonly problems: readonly ConfigProblem[] }> {
+export async function inspectConfig(options: LoadOptions): Promise<{
+  readonly loaded: LoadedConfig;
+  readonly problems: readonly ConfigProblem[];
+  readonly dataPaths: readonly DataPath[];
+}> {
   const problems: ConfigProblem[] = [];
   const source = await readSource(options, problems);
   const { sections, fileOrigin, directory } = source;
@@ -113,13 +123,28 @@ export async function inspectConfig(
     warnings: [...source.warnings, ...commentWarnings(typed)],
     file: source.file,
     directory,
+    ...(options.adjust === undefined ? {} : { adjust: options.adjust }),
   });
-  return { loaded, problems };
+  return {
+    loaded,
+    problems,
+    dataPaths: dataPathsOf(loaded, { ...layers.file, ...layers.environment, ...layers.flags }),
+  };
+}
+
+function dataPathsOf({ config: { ensemble }, origins }: LoadedConfig, given: EnsembleValues): readonly DataPath[] {
+  if (ensemble.inMemory || ensemble.connect !== null) return [];
+  return (['dataDir', 'dataLogDir'] as const).flatMap((key) => {
+    const [path, origin = 'default'] = [ensemble[key], origins[`ensemble.${key}`]];
+    return path === null ? [] : { key, path, origin, isRelative: !isAbsolute(given[key] ?? '') };
+  });
 }
 
 /** The configuration for a start, without parts of a zoo.cfg that this machine cannot use. @throws ConfigError with all problems */
 export async function loadUsable(options: LoadOptions): Promise<LoadedConfig> {
-  return await usablePart(await loadConfig(options));
+  const { loaded, problems, dataPaths } = await inspectConfig(options);
+  if (problems.length > 0) throw new ConfigError(problems);
+  return await usablePart({ ...loaded, warnings: [...loaded.warnings, ...dataPaths.flatMap(checkDataPath)] });
 }
 
 /** Replaces parts of a zoo.cfg that this machine cannot use, with warnings. */
@@ -156,7 +181,8 @@ async function readSource(options: LoadOptions, problems: ConfigProblem[]): Prom
   const isSearched = inline === undefined && named.length === 0;
   const ignored = isSearched ? await ignoredConfigFiles(cwd, file?.path ?? null) : [];
   const fileOrigin = inline === undefined ? (file?.path ?? 'default') : (options.origin ?? 'the program');
-  const written = inline ?? file?.content ?? {};
+  const found = inline ?? file?.content ?? {};
+  const written = options.adjust?.(found) ?? found;
   const { content, placeholders, problems: unfilled, warnings } = fillVariables(written, env);
   const wrong: ConfigProblem[] = [];
   const report = { problems: wrong, originOf: () => fileOrigin };

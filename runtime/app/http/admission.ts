@@ -44,18 +44,27 @@ export function admit({ method, isApi, headers }: PageHead, { host, password }: 
   const login = password === null ? { user: null } : loginOf(one(headers.authorization), password);
   if (login === null) return refuse(401, 'a password is required', ASK_PASSWORD);
   if (!isApi) return login;
-  const site = one(headers['sec-fetch-site']);
-  const origin = one(headers.origin);
-  const isOwn = site === '' || site === 'same-origin' || site === 'none';
-  const isOtherOrigin = origin !== '' && nameAndPort(origin) !== one(headers.host).toLowerCase();
-  const isProxied = isOtherOrigin && one(headers['x-requested-with']) === 'threadkeeper';
-  if (!isOwn || (isOtherOrigin && !isProxied)) return refuse(403, 'requests of other sites are refused');
-  const proxy = nameIn(nameAndPort(origin));
-  if (isProxied && password === null && !isLoopback(proxy)) return refuseName(proxy, host);
-  if (method === 'POST' && !/^application\/json(;|$)/i.test(one(headers['content-type']))) {
-    return refuse(415, 'expected content type application/json');
-  }
-  return login;
+  const isProxied = isOtherOrigin(headers) && one(headers['x-requested-with']) === 'threadkeeper';
+  const refusal = refusalOfOtherSites({ method, headers }, { isProxied });
+  if (refusal !== null) return { refusal };
+  const proxy = nameIn(nameAndPort(one(headers.origin)));
+  return isProxied && password === null && !isLoopback(proxy) ? refuseName(proxy, host) : login;
+}
+
+/** Refuses a call of the API that another site may have made a browser send. Behind a proxy, the origin may differ from `host`. */
+export function refusalOfOtherSites(
+  { method, headers }: Omit<PageHead, 'isApi'>,
+  { isProxied }: { readonly isProxied: boolean },
+): Refusal | null {
+  const isOwn = ['', 'same-origin', 'none'].includes(one(headers['sec-fetch-site']));
+  if (!isOwn || (isOtherOrigin(headers) && !isProxied))
+    return { status: 403, text: 'requests of other sites are refused' };
+  const isForm = method === 'POST' && !/^application\/json(;|$)/i.test(one(headers['content-type']));
+  return isForm ? { status: 415, text: 'expected content type application/json' } : null;
+}
+
+function isOtherOrigin({ origin, host }: PageHead['headers']): boolean {
+  return one(origin) !== '' && nameAndPort(one(origin)) !== one(host).toLowerCase();
 }
 
 /** Any user name will do. Programs may send the password as a bearer token. @returns null for a wrong password */

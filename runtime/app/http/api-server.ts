@@ -17,6 +17,7 @@ import { monotonicMs } from '../../kit/clock.ts';
 import type { Log } from '../../kit/logger.ts';
 import { sharedAbort } from '../../kit/shared-abort.ts';
 import { UnreadResponses } from '../../kit/unread-responses.ts';
+import { CALLER_HEADER, MOUNTED_PAGE } from '../remote/messages.ts';
 import type { Runtime } from '../runtime.ts';
 import { type Admission, admit, type PageHead, type Refusal } from './admission.ts';
 import { answerCall, apiRefusal, describeProblem, openApi, statusOf } from './api-calls.ts';
@@ -25,8 +26,8 @@ import { withoutPrefix } from './proxy-prefix.ts';
 /** Requests that wait for a handler get this many more connections, so that they hold up no other call. */
 export const WAITING_MAX = 8192;
 /** How long `close` waits for the calls that have begun. */
-const LAST_CALLS_MS = 2000;
-const BODY_BYTES_MAX = 8 << 20;
+export const LAST_CALLS_MS = 2000;
+export const BODY_BYTES_MAX = 8 << 20;
 /** For all bodies that are arriving. */
 const BODIES_BYTES_MAX = 32 << 20;
 /** What a chunk takes in memory beside its bytes. */
@@ -116,8 +117,12 @@ export class ApiServer {
     if (why !== null) return refuse(response, { status: 403, text: why });
     const params =
       method === 'POST' ? await readBody(request, this.#bodies) : parseParams(url.searchParams.get('params') ?? '{}');
-    if (!isTrusted && (access === 'change' || access === 'privileged'))
-      this.#tellChange(name, params, { user: admission.user, address: request.socket.remoteAddress });
+    const isMounted = isTrusted && headers[CALLER_HEADER] === MOUNTED_PAGE;
+    if ((!isTrusted || isMounted) && (access === 'change' || access === 'privileged'))
+      this.#tellChange(name, params, {
+        user: admission.user,
+        address: isMounted ? 'a user of app.page' : request.socket.remoteAddress,
+      });
     const gone = sharedAbort();
     response.once('close', () => gone.abort(GONE));
     if (name === 'runtime.request' && onWaiting !== undefined && !response.closed) {
@@ -192,7 +197,7 @@ async function readBody(
 }
 
 /** @throws TypeError if the text is not a JSON object */
-function parseParams(text: string): Readonly<Record<string, unknown>> {
+export function parseParams(text: string): Readonly<Record<string, unknown>> {
   let value: unknown;
   try {
     value = parseJson(text);

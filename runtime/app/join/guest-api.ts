@@ -5,6 +5,8 @@ import { readVersion } from '../../ensemble/admin/server-version.ts';
 import { listen } from '../../ensemble/net/sockets.ts';
 import type { Log } from '../../kit/logger.ts';
 import { ApiServer, refuse, WAITING_MAX } from '../http/api-server.ts';
+import { dashboardRequests } from '../page/dashboard.ts';
+import { FlowSampler } from '../page/flow-sampler.ts';
 import { JOIN_HEADER, JOIN_PROTOCOL } from '../remote/messages.ts';
 import { adminRequests } from '../requests/all-requests.ts';
 import { GUEST_REQUESTS } from '../requests/remote-requests.ts';
@@ -12,11 +14,12 @@ import type { Runtime } from '../runtime.ts';
 import { CHECK_REQUESTS } from './check-requests.ts';
 
 export async function openGuestApi(path: string, runtime: Runtime, log: Log): Promise<{ close(): Promise<void> }> {
+  const sampler = new FlowSampler(log);
   const api = new ApiServer({
     ui: { host: 'localhost', password: null, readOnly: false },
     isTrusted: true,
     runtime: async () => runtime,
-    loadRequests: async () => adminRequests(GUEST_REQUESTS, CHECK_REQUESTS),
+    loadRequests: async () => adminRequests(GUEST_REQUESTS, CHECK_REQUESTS, dashboardRequests(sampler)),
     sendFile: (_, response) => refuse(response, { status: 404, text: 'not found' }),
     log,
   });
@@ -30,5 +33,5 @@ export async function openGuestApi(path: string, runtime: Runtime, log: Log): Pr
   server.headersTimeout = 0;
   server.requestTimeout = 0;
   await listen(server, { path, exclusive: true, backlog: WAITING_MAX });
-  return { close: () => api.close(server) };
+  return { close: () => api.close(server).finally(() => sampler.close()) };
 }

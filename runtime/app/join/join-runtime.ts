@@ -12,6 +12,9 @@ export type { JoinOptions } from './succession.ts';
  * @throws the errors of `start`, also as a guest; DataDirectoryError for another user's directory, or an incompatible owner
  */
 export async function joinRuntime(options: JoinOptions = {}): Promise<JoinedRuntime> {
-  const { JoinedRuntime } = await import('./joined-runtime.ts');
-  return await JoinedRuntime.join(options);
+  const [{ JoinedRuntime }, { Succession }] = await Promise.all([
+    import('./joined-runtime.ts'),
+    import('./succession.ts'),
+  ]);
+  return await JoinedRuntime.join(await Succession.enter(options, null), options.signal);
 }

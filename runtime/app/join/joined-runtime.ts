@@ -1,6 +1,6 @@
 /**
- * A process's membership in a shared data directory. All calls go through the owner's socket, also the owner's own. So they behave
- * the same in both roles, and every method of `RemoteRuntime` works here.
+ * A process's membership in a shared data directory. Calls use the same routes in both roles: a guest's over the owner's socket, and
+ * the owner's directly (own-calls.ts). So every method of `RemoteRuntime` works here.
  */
 
 import { setTimeout as pause } from 'node:timers/promises';
@@ -15,7 +15,7 @@ import { withFormerName } from '../operations/former-names.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from '../operations/table.ts';
 import { RemoteRuntime } from '../remote/remote-runtime.ts';
 import type { Runtime } from '../runtime.ts';
-import { type JoinOptions, Succession } from './succession.ts';
+import type { Succession } from './succession.ts';
 
 /** The pause after a failed takeover, during which other guests get their turn. */
 const BACKOFF = { delayMs: 1000, maxDelayMs: 30_000 };
@@ -36,15 +36,11 @@ export class JoinedRuntime extends RemoteRuntime {
   #succeeding: Promise<void> = Promise.resolve();
   #stopping: Promise<boolean> | null = null;
 
-  /** Use `joinRuntime`. */
-  static async join(options: JoinOptions): Promise<JoinedRuntime> {
-    const succession = await Succession.enter(options, null);
+  /** @internal Use `joinRuntime`. */
+  static async join(succession: Succession, signal?: AbortSignal): Promise<JoinedRuntime> {
     const joined = new JoinedRuntime(succession);
     try {
-      const joining = new Promise<void>((resolve, reject) => {
-        joined.#succeeding = joined.#succeed(resolve).catch(reject);
-      });
-      await raceAbort(joining, options.signal);
+      await raceAbort(joined.#untilJoined(), signal);
       return joined;
     } catch (error) {
       await joined.stop();
@@ -83,12 +79,12 @@ export class JoinedRuntime extends RemoteRuntime {
   }
 
   /** @internal */
-  protected override perform<Name extends OperationName>(name: Name, params: ParamsOf<Name>): Promise<ResultOf<Name>> {
+  override perform<Name extends OperationName>(name: Name, params: ParamsOf<Name>): Promise<ResultOf<Name>> {
     return this.#byEitherName(params, (named) => super.perform(name, named));
   }
 
   /** @internal */
-  protected override observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>): Observable<ItemOf<Name>> {
+  override observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>): Observable<ItemOf<Name>> {
     return new Observable((subscriber) =>
       super.observe(name, params).subscribe({
         next: (item) => subscriber.next(item),
@@ -110,6 +106,26 @@ export class JoinedRuntime extends RemoteRuntime {
       if (next === null) throw error;
       return await this.#byEitherName(next, call);
     }
+  }
+
+  /** @internal The runtime, while this process is the owner. */
+  get owned(): Runtime | null {
+    return this.#role.value === 'owner' ? this.#runtime : null;
+  }
+
+  /** @internal Stops the owner's runtime, and takes over again. Calls and observables continue, as at any handover. */
+  async restart(): Promise<void> {
+    await this.#succession.queueAgain();
+    await this.#runtime?.stop();
+    this.#runtime = null;
+    this.#role.next('guest');
+    await this.#untilJoined();
+  }
+
+  #untilJoined(): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.#succeeding = this.#succeed(resolve).catch(reject);
+    });
   }
 
   /** Runs until this process is the owner, or leaves. Rejects only before `onJoined`. */

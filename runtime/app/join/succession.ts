@@ -29,6 +29,7 @@ import type { PipelineNames } from '../operations/former-names.ts';
 import { HttpLink, RuntimeConnectionError } from '../remote/http-link.ts';
 import { loadForStart, type OpenedRuntime, openLoaded, type StartOptions } from '../start-runtime.ts';
 import { connectTo, JoinFolder, type Ticket } from './join-folder.ts';
+import { OwnCalls } from './own-calls.ts';
 import { acceptGuests } from './owner-socket.ts';
 import {
   checkAgainstOwner,
@@ -54,14 +55,31 @@ export interface JoinOptions extends StartOptions {
   readonly connectTimeoutMs?: number | undefined;
 }
 
-type Start = Awaited<ReturnType<typeof loadForStart>>;
+export type Start = Awaited<ReturnType<typeof loadForStart>>;
+
+export function linkToOwner(
+  folder: JoinFolder,
+  { dataDir, log, connectTimeoutMs = 30_000 }: JoinOptions & { readonly dataDir: string; readonly log: Log },
+): HttpLink {
+  const owner = { dataDir, socketPath: folder.ownerSocket, restorePath: (): void => void folder.ensureShortPath() };
+  const warn = (text: string): void => log('warn', text);
+  return new HttpLink({
+    url: new URL('http://localhost/'),
+    password: undefined,
+    ca: undefined,
+    connectTimeoutMs,
+    warn,
+    owner,
+  });
+}
 
 export class Succession {
   readonly dataDir: string;
   /** Leads to the current owner, which may be this process. */
   readonly link: HttpLink;
   readonly log: Log;
-  readonly #start: Start;
+  /** What the next takeover runs. */
+  start: Start;
   readonly #folder: JoinFolder;
   /** False in memory and with an external ensemble: the process is then the owner of a temporary folder. */
   readonly #isShared: boolean;
@@ -77,25 +95,22 @@ export class Succession {
     return new Succession(await loadForStart(options), threads, options.connectTimeoutMs);
   }
 
-  private constructor(start: Start, threads: StandbyThreads | null, connectTimeoutMs = 30_000) {
+  /** @throws DataDirectoryError */
+  constructor(start: Start, threads: StandbyThreads | null, connectTimeoutMs?: number) {
     const { inMemory, connect, dataDir, logFormat } = start.loaded.config.ensemble;
     setLogFormat(logFormat);
-    this.#start = start;
+    this.start = start;
     this.#threads = threads;
     this.#isShared = !inMemory && connect === null;
     this.log = start.start.log ?? createLog('runtime');
     this.dataDir = this.#isShared ? dataDir : mkdtempSync(join(tmpdir(), 'threadkeeper-join-'));
     this.#folder = new JoinFolder(this.dataDir);
-    const restorePath = (): void => void this.#folder.ensureShortPath();
-    const owner = { dataDir: this.dataDir, socketPath: this.#folder.ownerSocket, restorePath };
-    const warn = (text: string): void => this.log('warn', text);
-    const url = new URL('http://localhost/');
-    this.link = new HttpLink({ url, password: undefined, ca: undefined, connectTimeoutMs, warn, owner });
+    this.link = linkToOwner(this.#folder, { dataDir: this.dataDir, log: this.log, connectTimeoutMs });
   }
 
   /** The pipelines in this process's configuration. */
   get pipelines(): PipelineNames {
-    return this.#start.loaded.config.pipelines;
+    return this.start.loaded.config.pipelines;
   }
 
   /** Aborted by `leave`. */
@@ -123,6 +138,12 @@ export class Succession {
     } finally {
       this.#dropTicket();
     }
+  }
+
+  /** Makes the owner the newest guest, so that it follows itself after a stop. */
+  async queueAgain(): Promise<void> {
+    this.#isAccepted = false;
+    this.#ticket = await this.#folder.takeTicket();
   }
 
   /** This process no longer takes over, unless it has already begun to. */
@@ -188,7 +209,7 @@ export class Succession {
       this.link.retryNow();
       await this.#warmUp();
       if (!this.#isAccepted && (await this.#greet(gone.signal))) {
-        this.#ticket = await this.#folder.takeTicket();
+        this.#ticket ??= await this.#folder.takeTicket();
         this.#isAccepted = true;
         this.leaving.throwIfAborted();
         onGuest();
@@ -204,7 +225,7 @@ export class Succession {
   async #greet(signal: AbortSignal): Promise<boolean> {
     try {
       await this.link.call('runtime.hello', '{}', { signal });
-      const { loaded, start } = this.#start;
+      const { loaded, start } = this.start;
       checkDirectories(loaded);
       await this.#checkPorts(signal);
       if (start.pipelines !== false) {
@@ -226,7 +247,7 @@ export class Succession {
 
   /** The check listens on each new port for a moment, so it must not overlap with a takeover or with another guest's check. */
   async #checkPorts(signal: AbortSignal): Promise<void> {
-    const { loaded } = this.#start;
+    const { loaded } = this.start;
     while ((await newPorts(loaded, this.link, signal)).length > 0) {
       const turn = this.#lockTurn();
       try {
@@ -241,21 +262,21 @@ export class Succession {
   }
 
   async #checkBackup(signal: AbortSignal): Promise<void> {
-    const { ensemble: config } = this.#start.loaded.config;
+    const { ensemble: config } = this.start.loaded.config;
     if (config.backup === null) return;
     const { checkBackup } = await import('../backup/continuous/prepare.ts');
-    await checkBackup({ config, settings: config.backup, env: this.#start.start.env, log: this.log, signal });
+    await checkBackup({ config, settings: config.backup, env: this.start.start.env, log: this.log, signal });
   }
 
   async #warmUp(): Promise<void> {
     if (!this.#isWarm) {
-      if (this.#start.start.pipelines !== false) await checkPlugins(this.#start.loaded);
+      if (this.start.start.pipelines !== false) await checkPlugins(this.start.loaded);
       await loadOwnerCode();
       this.#isWarm = true;
     }
-    const count = this.#start.loaded.config.ensemble.servers.length;
+    const count = this.start.loaded.config.ensemble.servers.length;
     this.#threads ??= new StandbyThreads({ count, storage: 'files' });
-    if (this.#start.start.pipelines !== false) this.#endHandlerThreads = startHandlerThreads(this.#start.loaded);
+    if (this.start.start.pipelines !== false) this.#endHandlerThreads = startHandlerThreads(this.start.loaded);
   }
 
   /** A holder that is frozen, starting or in another container does not answer, and is asked again later. */
@@ -291,7 +312,7 @@ export class Succession {
     if (this.#holder() !== null) return null;
     const threads = this.#threads ?? new StandbyThreads({ count: 0, storage: 'files' });
     this.#threads = null;
-    const { loaded, start } = this.#start;
+    const { loaded, start } = this.start;
     if (this.#isAccepted) this.log('info', `taking over data directory ${this.dataDir}`);
     try {
       // The caller's signal is for the join, which may be long over.
@@ -301,6 +322,9 @@ export class Succession {
           await runtime.close();
           throw error;
         });
+        const own = new OwnCalls(runtime);
+        runtime.addEntryPoint(own);
+        if (!runtime.isStopping) this.link.direct = own;
         this.link.retryNow();
       });
       return { runtime, begun: accepting };
@@ -311,7 +335,7 @@ export class Succession {
   }
 
   #holder(): DirectoryInUseError | null {
-    return this.#isShared ? useOfDirectories(this.#start.loaded.config.ensemble) : null;
+    return this.#isShared ? useOfDirectories(this.start.loaded.config.ensemble) : null;
   }
 
   #dropTicket(): void {

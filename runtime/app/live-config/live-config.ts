@@ -130,6 +130,7 @@ export class LiveConfig {
   #applying: number | null = null;
   /** The number of the next one, as far as this process knows. */
   #next = 1;
+  #adjust: LoadedConfig['adjust'];
   /** The change that is being applied. Never rejects. */
   #underWay: Promise<unknown> = Promise.resolve();
   #condition: ConfigCondition = { number: 0, problem: null };
@@ -138,6 +139,7 @@ export class LiveConfig {
     this.#options = options;
     this.#history = new ConfigHistory(options.znodes);
     this.#sections = options.loaded.sections;
+    this.#adjust = options.loaded.adjust;
     this.#placeholders = new Map(options.loaded.placeholders);
   }
 
@@ -177,6 +179,15 @@ export class LiveConfig {
   async apply(source: ConfigSource = {}, applying: Applying = {}): Promise<AppliedConfig> {
     const apply = async (last: Applied) => await this.#apply(await this.#load(source), last, applying);
     return await this.#alone(apply, applying.expected);
+  }
+
+  /** @internal Applies a later evaluation of `defineApp`. */
+  async applyLoaded({ config, sections, file, placeholders, adjust }: LoadedConfig): Promise<void> {
+    for (const [filled, written] of placeholders) this.#placeholders.set(filled, written);
+    const wanted = { config, sections, origin: file ?? 'the program' };
+    const { restart } = await this.#alone((last) => this.#apply(wanted, last, { comment: 'hot reload' }));
+    this.#adjust = adjust;
+    if (restart.length > 0) this.#options.log('warn', `restart the process to apply ${restart.join(', ')}`);
   }
 
   /**
@@ -395,7 +406,7 @@ export class LiveConfig {
 
   async #complete(content: unknown, origin: string): Promise<CandidateConfig> {
     const { loaded, start } = this.#options;
-    const source = { inline: content, origin, directory: loaded.directory };
+    const source = { inline: content, origin, directory: loaded.directory, adjust: this.#adjust };
     const { config, sections, placeholders } = await loadConfig({ ...start, ...source });
     for (const [filled, written] of placeholders) this.#placeholders.set(filled, written);
     return { config, sections, origin };

@@ -57,7 +57,10 @@ const operations = {
     },
   ),
 
-  deadLetters: read({ pipeline: maybe(pipeline) }, ({ pipeline }, { pipelines }) => pipelines.deadLetters(pipeline)),
+  deadLetters: read({ pipeline: maybe(pipeline) }, async ({ pipeline }, { pipelines }) => {
+    await pipelines.untilRecalled();
+    return pipelines.deadLetters(pipeline);
+  }),
 
   redrive: change(
     {

@@ -1,4 +1,4 @@
-/** The requests that only the page's port has, because they need its history: the dashboard, and the data of the charts. */
+/** The requests that need the page's history: the dashboard, and the data of the charts. */
 
 import { stateTopicOf } from '../../../core/events/operators/state-log.ts';
 import { outputsOf, sideOutputsOf } from '../../../core/events/plan/config-shape.ts';
@@ -56,6 +56,7 @@ export function dashboardRequests(sampler: FlowSampler): AdminRequestGroup<Runti
 }
 
 async function dashboardOf(host: Runtime, sampler: FlowSampler): Promise<Dashboard> {
+  sampler.start(host);
   const lags = await sampler.lags(host);
   const status = await host.status();
   const { pipelines, topics } = status.pipelines;

@@ -1,5 +1,5 @@
 /**
- * Samples the pipelines for their history, from the start of the page's server to its close.
+ * Samples the pipelines for their history, from the start of the page's server, or from the first visit of a mounted page.
  *
  * A lag may need a broker that is away, which is when you need the page most. So each pipeline has at most one request for it under
  * way, and a lag that does not come in time is unknown.
@@ -7,8 +7,10 @@
 
 import { setTimeout as pause } from 'node:timers/promises';
 import { isReader } from '../../../core/events/plan/config-shape.ts';
+import { messageOf } from '../../../core/kit/errors.ts';
 import type { ReadBudget } from '../../events/topics/event-count.ts';
 import { monotonicMs } from '../../kit/clock.ts';
+import type { Log } from '../../kit/logger.ts';
 import type { Runtime } from '../runtime.ts';
 import { FlowHistory, SAMPLE_MS } from './flow-history.ts';
 
@@ -20,9 +22,21 @@ export class FlowSampler {
   readonly history = new FlowHistory();
   readonly #asking = new Map<string, Promise<number | null>>();
   readonly #closing = new AbortController();
+  readonly #log: Log;
+  #running: Promise<void> | null = null;
 
-  /** Resolves on close. */
-  async run(host: Runtime): Promise<void> {
+  constructor(log: Log) {
+    this.#log = log;
+  }
+
+  /** Idempotent. */
+  start(host: Runtime): void {
+    this.#running ??= this.#run(host).catch((error: unknown) =>
+      this.#log('warn', `page: the charts get no more data: ${messageOf(error)}`),
+    );
+  }
+
+  async #run(host: Runtime): Promise<void> {
     const { signal } = this.#closing;
     while (!signal.aborted) {
       const lags = await this.lags(host);

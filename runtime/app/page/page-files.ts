@@ -32,50 +32,64 @@ const LIBRARIES: Readonly<Record<string, string>> = {
 const MODULES = existsSync(FOLDER) ? readdirSync(FOLDER).filter((name) => name.endsWith('.js')) : [];
 /** The key's screen loads when it is opened. */
 const FIRST_MODULES = MODULES.filter((name) => !name.startsWith('key') || name === 'key-search.js');
-const IMPORTS = JSON.stringify({
-  imports: Object.fromEntries(Object.keys(LIBRARIES).map((name) => [name, `./lib/${fileNameOf(name)}`])),
-});
 
 /** The page's URLs are relative, so a proxy's prefix must end with a slash. Only the browser knows whether it does. */
 const ADD_SLASH =
   "if (!location.pathname.endsWith('/')) location.replace(location.origin + location.pathname + '/' + location.search + location.hash);";
 
-const PAGE = `<!doctype html>
+/** @param root  the URL of the page's files, relative to the page @param script  runs first */
+export function pageAt(root: string, script = ''): { readonly html: string; readonly policy: string } {
+  const imports = JSON.stringify({
+    imports: Object.fromEntries(Object.keys(LIBRARIES).map((name) => [name, `${root}lib/${fileNameOf(name)}`])),
+  });
+  const html = `<!doctype html>
 <html lang="en">
 <head>
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width, initial-scale=1">
 <meta name="color-scheme" content="light dark">
 <title>Threadkeeper</title>
-<script>${ADD_SLASH}</script>
+<script>${script}</script>
 <link rel="icon" href="data:,">
-<link rel="stylesheet" href="./lib/uplot.css">
-<link rel="stylesheet" href="./site/style.css">
-<script type="importmap">${IMPORTS}</script>
-${FIRST_MODULES.map((name) => `<link rel="modulepreload" href="./site/${name}">`).join('\n')}
+<link rel="stylesheet" href="${root}lib/uplot.css">
+<link rel="stylesheet" href="${root}site/style.css">
+<script type="importmap">${imports}</script>
+${FIRST_MODULES.map((name) => `<link rel="modulepreload" href="${root}site/${name}">`).join('\n')}
 </head>
 <body>
 <div id="page"><p>Loading…</p></div>
 <noscript>This page needs JavaScript. The commands <code>threadkeeper status</code> and <code>threadkeeper cli</code> do not.</noscript>
-<script type="module" src="./site/main.js"></script>
+<script type="module" src="${root}site/main.js"></script>
 </body>
 </html>
 `;
 
-/** Allows only scripts from this server, and no frames around the page. */
-export const CONTENT_POLICY = [
-  "default-src 'none'",
-  `script-src 'self' ${hashSource(IMPORTS)} ${hashSource(ADD_SLASH)}`,
-  "style-src 'self'",
-  "img-src 'self' data:",
-  "connect-src 'self'",
-  "base-uri 'none'",
-  "form-action 'none'",
-  "frame-ancestors 'none'",
-].join('; ');
+  // Allows only scripts from this server, and no frames around the page.
+  const policy = [
+    "default-src 'none'",
+    `script-src 'self' ${hashSource(imports)} ${hashSource(script)}`,
+    "style-src 'self'",
+    "img-src 'self' data:",
+    "connect-src 'self'",
+    "base-uri 'none'",
+    "form-action 'none'",
+    "frame-ancestors 'none'",
+  ].join('; ');
+
+  return { html, policy };
+}
+
+const PAGE = pageAt('./', ADD_SLASH);
+
+export const PAGE_HEADERS = {
+  'content-security-policy': PAGE.policy,
+  'cross-origin-resource-policy': 'same-origin',
+  'referrer-policy': 'no-referrer',
+  'x-content-type-options': 'nosniff',
+};
 
 const SOURCES: ReadonlyMap<string, { readonly type: string; readonly read: () => Buffer }> = new Map([
-  ['/', { type: 'text/html; charset=utf-8', read: () => Buffer.from(PAGE) }],
+  ['/', { type: 'text/html; charset=utf-8', read: () => Buffer.from(PAGE.html) }],
   ['/site/style.css', { type: STYLE, read: () => readFileSync(new URL('style.css', FOLDER)) }],
   ['/lib/uplot.css', { type: STYLE, read: () => readLibrary('uplot/dist/uPlot.min.css') }],
   ...MODULES.map((name) => {

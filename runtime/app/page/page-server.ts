@@ -5,26 +5,18 @@
 
 import http from 'node:http';
 import https from 'node:https';
-import { messageOf } from '../../../core/kit/errors.ts';
 import { listen } from '../../ensemble/net/sockets.ts';
 import type { EnsembleConfig, UiSettings } from '../../ensemble/replica/ensemble-config.ts';
 import type { Log } from '../../kit/logger.ts';
 import { ApiServer, refuse, WAITING_MAX } from '../http/api-server.ts';
 import type { Runtime } from '../runtime.ts';
 import { FlowSampler } from './flow-sampler.ts';
-import { CONTENT_POLICY, pageFile } from './page-files.ts';
+import { PAGE_HEADERS, pageFile } from './page-files.ts';
 
 const CONNECTIONS_MAX = 1024;
 const HEAD_BYTES_MAX = 32 << 10;
 const HEAD_WITHIN_MS = 5000;
 const REQUEST_WITHIN_MS = 30_000;
-
-const HEADERS = {
-  'content-security-policy': CONTENT_POLICY,
-  'cross-origin-resource-policy': 'same-origin',
-  'referrer-policy': 'no-referrer',
-  'x-content-type-options': 'nosniff',
-};
 
 interface PageOptions {
   readonly ui: UiSettings;
@@ -49,7 +41,7 @@ export async function openPage(options: PageOptions): Promise<PageServer> {
     headersTimeout: HEAD_WITHIN_MS,
     requestTimeout: REQUEST_WITHIN_MS,
   };
-  const sampler = new FlowSampler();
+  const sampler = new FlowSampler(options.log);
   const api = new ApiServer({
     ...options,
     isTrusted: false,
@@ -66,7 +58,7 @@ export async function openPage(options: PageOptions): Promise<PageServer> {
     },
   });
   const answer: http.RequestListener = (request, response) => {
-    for (const [name, value] of Object.entries(HEADERS)) response.setHeader(name, value);
+    for (const [name, value] of Object.entries(PAGE_HEADERS)) response.setHeader(name, value);
     void api.answer(request, response);
   };
   const server = ui.tls
@@ -74,10 +66,7 @@ export async function openPage(options: PageOptions): Promise<PageServer> {
     : http.createServer(bounds, answer);
   server.maxConnections = CONNECTIONS_MAX;
   await listen(server, { host: ui.host, port: ui.port });
-  options
-    .runtime()
-    .then((runtime) => sampler.run(runtime))
-    .catch((error: unknown) => options.log('warn', `page: the charts get no more data: ${messageOf(error)}`));
+  void options.runtime().then((runtime) => sampler.start(runtime));
   const bound = server.address();
   const port = bound !== null && typeof bound === 'object' ? bound.port : ui.port;
   const host = ui.host === '0.0.0.0' || ui.host === '::' ? 'localhost' : ui.host;

@@ -26,6 +26,7 @@ import {
   HEARTBEAT_MS,
   JOIN_HEADER,
   JOIN_PROTOCOL,
+  MOUNTED_PAGE,
   type StreamPiece,
   THIS_PROCESS,
 } from './messages.ts';
@@ -111,7 +112,25 @@ export interface StreamSubscription<Piece> {
   readonly signal: AbortSignal;
 }
 
+/** The API of a runtime in this thread. Bodies, responses and lines are JSON. */
+export interface DirectCalls {
+  readonly isOpen: boolean;
+  call(name: string, body: string, signal: AbortSignal): Promise<string>;
+  /** Resolves when the stream ends. */
+  read(name: string, body: string, onLine: (line: string) => void, signal: AbortSignal): Promise<void>;
+}
+
+interface PageRequest {
+  readonly method: string;
+  readonly path: string;
+  readonly accept: string;
+  readonly body: Uint8Array;
+  readonly signal: AbortSignal;
+}
+
 export class HttpLink {
+  /** Replaces HTTP while it is open, which is while this process is the owner. */
+  direct: DirectCalls | null = null;
   readonly #options: LinkOptions;
   readonly #http: typeof http | typeof https;
   readonly #agents: Readonly<Record<keyof typeof SOCKETS | 'streams', http.Agent>>;
@@ -168,7 +187,7 @@ export class HttpLink {
     const frozenMs = Math.min(TIMEOUT_MAX_MS, Math.max(FROZEN_MIN_MS, this.connectTimeoutMs));
     return await withAnySignal([this.#closing.signal, signal], async (until, abort) => {
       const watch = setInterval(async () => {
-        if (await this.#responds(frozenMs / 2)) return;
+        if (this.direct?.isOpen === true || (await this.#responds(frozenMs / 2))) return;
         const code = (call.isSent || call.isRepeated) && !READS.has(name) ? 'CONNECTION_LOST' : 'UNREACHABLE';
         abort(new RuntimeConnectionError(code, `the process at ${this.#origin} does not respond`));
       }, frozenMs / 2);
@@ -227,6 +246,28 @@ export class HttpLink {
     });
   }
 
+  /** Passes a request of `app.page` to the owner, once there is one. It is never repeated. */
+  async forward({ accept, body, ...options }: PageRequest): Promise<http.IncomingMessage> {
+    await this.call(routeOf('hello'), '{}', { signal: options.signal });
+    const { url, owner } = this.#options;
+    const headers = {
+      accept,
+      'content-type': 'application/json',
+      'content-length': body.length,
+      [JOIN_HEADER]: JOIN_PROTOCOL,
+      [CALLER_HEADER]: MOUNTED_PAGE,
+    };
+    // The owner's own hello has not used the socket.
+    owner?.restorePath();
+    return await new Promise((resolve, reject) => {
+      const connection = { socketPath: owner?.socketPath, agent: this.#agents.streams };
+      this.#http
+        .request(url, { ...options, ...connection, headers }, resolve)
+        .on('error', reject)
+        .end(body);
+    });
+  }
+
   close(): void {
     this.#closing.abort(new RuntimeConnectionError('CLOSED', 'the connection to the runtime is closed'));
     for (const agent of Object.values(this.#agents)) agent.destroy();
@@ -267,9 +308,11 @@ export class HttpLink {
   }
 
   async #attempt(call: Call, agent: http.Agent, signal: AbortSignal): Promise<unknown> {
-    if (this.isJoined && call.name === 'runtime.request') {
+    const direct = this.direct?.isOpen === true ? this.direct : null;
+    if (direct !== null || (this.isJoined && call.name === 'runtime.request')) {
       call.isSent = true;
-      return await this.#batches.send(call.body, signal).catch((error: unknown) => {
+      const sent = direct?.call(call.name, call.body, signal).then(JSON.parse) ?? this.#batches.send(call.body, signal);
+      return await sent.catch((error: unknown) => {
         throw error === this.#closing.signal.reason ? this.#lost(error) : error;
       });
     }
@@ -308,6 +351,16 @@ export class HttpLink {
     { signal, onPiece }: Pick<StreamSubscription<Piece>, 'signal' | 'onPiece'>,
     connection: http.RequestOptions = { agent: this.#agents.streams, timeout: SILENCE_MS },
   ): Promise<never> {
+    const onLine = (line: string): void => {
+      const message = this.#unlessAway<StreamPiece<Piece>>(JSON.parse(line));
+      if ('failure' in message) throw errorOf(message.failure);
+      if (message.piece !== undefined && !signal.aborted) onPiece(message.piece);
+    };
+    // A batch may have been opened just before the takeover.
+    if (this.direct?.isOpen === true && name !== 'runtime.requests') {
+      await this.direct.read(name, body, onLine, signal);
+      return this.#lost('the stream ended');
+    }
     const call = callOf(name, body);
     const response = await this.#post(call, { ...connection, signal });
     try {
@@ -317,11 +370,7 @@ export class HttpLink {
         const lines = chunk.split('\n');
         lines[0] = rest + lines[0];
         rest = lines.pop() ?? '';
-        for (const line of lines) {
-          const message = this.#unlessAway<StreamPiece<Piece>>(JSON.parse(line));
-          if ('failure' in message) throw errorOf(message.failure);
-          if (message.piece !== undefined && !signal.aborted) onPiece(message.piece);
-        }
+        for (const line of lines) onLine(line);
       }
       return this.#lost('the stream ended');
     } finally {

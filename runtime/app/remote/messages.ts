@@ -21,6 +21,8 @@ export const JOIN_HEADER = 'threadkeeper-join';
 export const JOIN_PROTOCOL = '1';
 /** A joined process names itself in this header, so that an owner knows its own calls. Process ids repeat across containers. */
 export const CALLER_HEADER = 'threadkeeper-caller';
+/** Its value for a request that `app.page` passes on. */
+export const MOUNTED_PAGE = 'page';
 export const THIS_PROCESS = `${process.pid}-${performance.timeOrigin}`;
 
 /** An error's name, message and other fields. */

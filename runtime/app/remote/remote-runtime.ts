@@ -184,6 +184,11 @@ export class RemoteRuntime extends Operations {
     return new EventConsumer({ source, topic, options, warn: this.#warn });
   }
 
+  /** @internal */
+  get link(): HttpLink {
+    return this.#link;
+  }
+
   /** Like `Runtime.status`. */
   async status(): Promise<RuntimeStatus> {
     return await this.perform('status', {});
@@ -203,7 +208,7 @@ export class RemoteRuntime extends Operations {
   }
 
   /** @internal */
-  protected async perform<Name extends OperationName>(name: Name, params: ParamsOf<Name>): Promise<ResultOf<Name>> {
+  async perform<Name extends OperationName>(name: Name, params: ParamsOf<Name>): Promise<ResultOf<Name>> {
     const { followsPublishes, inStop } = OPERATIONS[name];
     const body = JSON.stringify(params);
     if (followsPublishes === true) await Promise.allSettled(this.#publishing);
@@ -212,7 +217,7 @@ export class RemoteRuntime extends Operations {
   }
 
   /** @internal */
-  protected observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>): Observable<ItemOf<Name>> {
+  observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>): Observable<ItemOf<Name>> {
     const { subject, resume } = FEEDS[name];
     return new Observable((subscriber) => {
       let next = params;

@@ -165,6 +165,7 @@ async function connectToLive(sockets: readonly AdminSocket[]): Promise<readonly 
 function describeName(name: ProcessName): string {
   if (typeof name === 'number') return `with client port ${name}`;
   if ('pid' in name) return `with process id ${name.pid}`;
+  if ('project' in name) return `in ${name.project}`;
   if ('dataDir' in name) return `with the data directory ${name.dataDir}`;
   return 'connect' in name ? `connected to ${name.connect}` : `with client port ${name.port} on ${name.host}`;
 }

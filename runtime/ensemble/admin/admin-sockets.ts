@@ -15,22 +15,22 @@ import { crc32 } from '../../../core/kit/crc32.ts';
 import { userName } from '../../kit/user-name.ts';
 
 /**
- * What a runtime is known by: the client port and host of its first replica, without that port its data directory, or without replicas
- * the ensemble that it connects to.
+ * What a runtime is known by: the client port and host of its first replica, without that port its data directory and its project's
+ * folder, or without replicas the ensemble that it connects to.
  */
 export type ProcessAddress =
   | { readonly port: number; readonly host: string }
-  | { readonly dataDir: string }
+  | { readonly dataDir: string; readonly folder?: string }
   | { readonly connect: string };
 
 /** The process that a command means. A number is a client port on any host. */
-export type ProcessName = number | ProcessAddress | { readonly pid: number };
+export type ProcessName = number | ProcessAddress | { readonly pid: number } | { readonly project: string };
 
 export interface AdminSocket {
   readonly path: string;
   /** 0: the process has no client port. */
   readonly port: number;
-  /** A checksum of its host, data directory or connect string. */
+  /** A checksum of its host or connect string, or those of its data directory and folder. */
   readonly address: string;
   /** null: the process is in another pid namespace. */
   readonly pid: number | null;
@@ -48,7 +48,7 @@ const UNSPECIFIC = [...WILDCARDS, '127.0.0.1', 'localhost'];
 /** @param serial  tells apart several runtimes of one process */
 export function socketPathOf(address: ProcessAddress, serial: number): string {
   const port = 'port' in address ? address.port : 0;
-  return pathOf([network(), port, checksum(textOf(address)), pidSpace(), process.pid, serial].join('-'));
+  return pathOf([network(), port, checksumOf(address), pidSpace(), process.pid, serial].join('-'));
 }
 
 /** A name in this user's socket directory that stands for a longer path. On Windows, it names a pipe. */
@@ -92,7 +92,7 @@ export function isRunning({ pid }: AdminSocket): boolean {
 export function mayMean(name: ProcessName, socket: AdminSocket): boolean {
   if (typeof name === 'number') return socket.port === name;
   if ('pid' in name) return socket.pid === name.pid;
-  if (!('port' in name)) return socket.port === 0 && socket.pid !== null && socket.address === checksum(textOf(name));
+  if (!('port' in name)) return socket.port === 0 && socket.pid !== null && isAddressOf(name, socket);
   return socket.port === name.port && (UNSPECIFIC.includes(name.host) || listensOn(name.host, socket));
 }
 
@@ -101,11 +101,19 @@ export function listensOn(host: string, { address }: AdminSocket): boolean {
   return [host, ...WILDCARDS].some((one) => checksum(one) === address);
 }
 
-function textOf(address: ProcessAddress): string {
-  if ('port' in address) return address.host;
-  if ('connect' in address) return address.connect;
-  // Each release of a deploy may reach the directory through a link of its own.
-  return existsSync(address.dataDir) ? realpathSync(address.dataDir) : address.dataDir;
+function isAddressOf(name: ProcessAddress | { readonly project: string }, { address }: AdminSocket): boolean {
+  if ('project' in name) return address.endsWith(`_${pathChecksum(name.project)}`);
+  return 'dataDir' in name ? address.startsWith(`${pathChecksum(name.dataDir)}_`) : address === checksumOf(name);
+}
+
+function checksumOf(address: ProcessAddress): string {
+  if ('dataDir' in address) return `${pathChecksum(address.dataDir)}_${pathChecksum(address.folder ?? '')}`;
+  return checksum('port' in address ? address.host : address.connect);
+}
+
+/** Short, so that two fit in a socket's name. Each release of a deploy may reach a directory through a link of its own. */
+function pathChecksum(path: string): string {
+  return checksum(existsSync(path) ? realpathSync(path) : path).slice(-5);
 }
 
 function socketNames(): readonly string[] {

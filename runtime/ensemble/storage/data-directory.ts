@@ -101,8 +101,13 @@ function partsOf({ path, logPath = path, layout }: DataDirectorySpec) {
 function ensembleChangeOf(place: DataDirectorySpec): EnsembleChange {
   const { path } = place;
   const { replicas: wanted, placeOf } = partsOf(place);
-  const names = fs.existsSync(path) ? fs.readdirSync(path).filter((name) => isReplicaDirectory(path, name)) : [];
-  return { path, onDisk: names.map((name) => toPeerId(Number(name))), wanted, placeOf };
+  return { path, onDisk: replicasIn(path), wanted, placeOf };
+}
+
+/** The replicas that have a folder there. Empty for a new directory, and for that of a single server. */
+export function replicasIn(path: string): readonly PeerId[] {
+  const names = fs.existsSync(`${path}/.`) ? fs.readdirSync(path) : [];
+  return names.filter((name) => isReplicaDirectory(path, name)).map((name) => toPeerId(Number(name)));
 }
 
 function checkRoot(path: string, layout: DataDirectorySpec['layout']): void {

@@ -182,6 +182,11 @@ export class Pipelines {
     return this.#running.named(pipeline).stages.sink?.sink.list(selection) ?? [];
   }
 
+  /** @internal Resolves once `deadLetters` has those of earlier runs too. */
+  untilRecalled(): Promise<void> {
+    return this.#maintenance.untilRecalled();
+  }
+
   /** The dead letters in memory, oldest first: the last 1000 of one pipeline or of each pipeline. */
   deadLetters(pipeline?: string): readonly DeadLetter[] {
     return this.#chosen(pipeline).flatMap(({ letters }) => letters.list());

@@ -16,6 +16,7 @@ import { clientOptionsOf } from '../../config/client-options.ts';
 import { kindOfFile } from '../../config/kind-of-file.ts';
 import { inspectConfig, type LoadedConfig, usablePart } from '../../config/load.ts';
 import { withPlaceholders } from '../../config/variables.ts';
+import { commandOptions } from '../../define-app/app-config.ts';
 import { ExitCode } from '../exit-code.ts';
 import { namedProcess, type ProcessFlags } from '../stopped-process.ts';
 import { compareConfig } from './compare.ts';
@@ -48,7 +49,7 @@ async function lint(
 ): Promise<{ readonly file: string | null; readonly findings: readonly Finding[] }> {
   let inspected: Awaited<ReturnType<typeof inspectConfig>>;
   try {
-    inspected = await inspectConfig({ file: files, env: process.env, cwd: process.cwd() });
+    inspected = await inspectConfig(await commandOptions(files));
   } catch (error) {
     return { file: files[0] ?? null, findings: findingsOf(error) };
   }

@@ -4,6 +4,7 @@ import { ConfigError } from '../../../../core/kit/errors.ts';
 import { LIVE_SECTIONS } from '../../config/configuration.ts';
 import { loadConfig } from '../../config/load.ts';
 import { shownConfig } from '../../config/shown.ts';
+import { commandOptions } from '../../define-app/app-config.ts';
 import { ExitCode } from '../exit-code.ts';
 
 /**
@@ -15,17 +16,7 @@ export async function printConfig(
   { origins: withOrigins }: { readonly origins: boolean },
 ): Promise<number> {
   try {
-    const {
-      config: loaded,
-      placeholders,
-      origins,
-      warnings,
-      file,
-    } = await loadConfig({
-      file: files,
-      env: process.env,
-      cwd: process.cwd(),
-    });
+    const { config: loaded, placeholders, origins, warnings, file } = await loadConfig(await commandOptions(files));
     for (const warning of warnings) console.error(`warning: ${warning}`);
     const config = shownConfig(loaded, placeholders);
     if (!withOrigins) {

@@ -8,8 +8,10 @@ import { listOf } from '../../../../core/events/plan/mismatches.ts';
 import { ConfigError, messageOf } from '../../../../core/kit/errors.ts';
 import { AdminClient } from '../../../ensemble/admin/admin-client.ts';
 import type { Forgotten } from '../../catalog/pipeline-catalog.ts';
-import { loadConfig } from '../../config/load.ts';
+import { inspectConfig, loadConfig } from '../../config/load.ts';
+import { commandOptions } from '../../define-app/app-config.ts';
 import { ask, exitCodeOf } from '../asking.ts';
+import { appOf } from '../configured-server.ts';
 import { confirm } from '../confirm.ts';
 import { ExitCode } from '../exit-code.ts';
 import { connectIfRunning, hasData, namedProcess, openQuietly, type ProcessFlags } from '../stopped-process.ts';
@@ -50,7 +52,10 @@ export async function forgetPipeline(pipeline: string, flags: ForgetFlags): Prom
 async function findOwner(flags: ForgetFlags): Promise<Owner> {
   const named = namedProcess(flags);
   if (named !== null) return ownerAt(await AdminClient.connect(named));
-  const loaded = await loadConfig({ file: flags.config, env: process.env, cwd: process.cwd() });
+  const options = await commandOptions(flags.config);
+  const app = flags.config === undefined ? appOf((await inspectConfig(options)).loaded) : null;
+  if (typeof app === 'object' && app !== null && 'project' in app) return ownerAt(await AdminClient.connect(app));
+  const loaded = await loadConfig(options);
   const { ensemble } = loaded.config;
   const client = await connectIfRunning(ensemble);
   if (client !== null) return ownerAt(client, ensemble.dataDir);

@@ -54,8 +54,14 @@ export async function* stream<Piece>(name: string, params: Params, signal: Abort
   }
 }
 
+/** Relative to this module, because the address of a mounted page may lack its final slash. */
+export function urlOf(path: string): string {
+  const { origin, pathname, search } = new URL(`../${path}`, import.meta.url);
+  return origin + pathname + search;
+}
+
 async function post(name: string, params: Params, signal: AbortSignal | undefined): Promise<Response> {
-  const response = await fetch(`./api/${name}`, {
+  const response = await fetch(urlOf(`api/${name}`), {
     method: 'POST',
     headers: { 'content-type': 'application/json', 'x-requested-with': 'threadkeeper' },
     body: bodyOf(params),

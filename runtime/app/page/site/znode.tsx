@@ -2,7 +2,7 @@
 
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { type Acl, ApiError, ask, type Mark, type Stat, type Znode } from './api.js';
+import { type Acl, ApiError, ask, type Mark, type Stat, urlOf, type Znode } from './api.js';
 import { useAnswer } from './requests.js';
 import { go, linkTo } from './route.js';
 import { Action, bytesText, Dialog, Field, Problem, pretty, Table, Text, TextArea, When } from './widgets.js';
@@ -41,7 +41,7 @@ function Data({ znode, isPast, onChanged }: { znode: Znode; isPast: boolean; onC
   const [draft, setDraft] = useState<string | null>(null);
   const isText = encoding === 'utf8' || data === null;
   const download = (
-    <a href={`./data?path=${encodeURIComponent(path)}`} download>
+    <a href={urlOf(`data?path=${encodeURIComponent(path)}`)} download>
       Download {bytesText(stat.dataLength)}
     </a>
   );

@@ -4,6 +4,7 @@
  */
 
 import { copyForHandler } from '../../../../core/events/envelope/handler-copy.ts';
+import { inEmptyContext } from '../../../kit/empty-context.ts';
 import type { StartTimer } from '../../shared/seams.ts';
 import type { EnterContexts } from './call-contexts.ts';
 import type { LoadedHandler } from './call-handler.ts';
@@ -48,7 +49,7 @@ export class InlineHost implements HandlerHost {
 
   async #closeHandler(): Promise<void> {
     this.#options.watches?.close();
-    await (this.#slots ?? this.#options.loaded.handler).close?.();
+    await inEmptyContext(() => (this.#slots ?? this.#options.loaded.handler).close?.());
   }
 
   #post(message: SlotMessage): void {
@@ -61,6 +62,9 @@ export class InlineHost implements HandlerHost {
   readonly #deliver = (): void => {
     const inbox = this.#inbox;
     this.#inbox = [];
-    for (const message of inbox) this.#slots?.take(message);
+    // A message may come straight from a request of the program, whose context the handler must not see.
+    inEmptyContext(() => {
+      for (const message of inbox) this.#slots?.take(message);
+    });
   };
 }

@@ -3,6 +3,7 @@
 import type { EraseOptions, EraseResult } from '../../../../core/events/erase/erase-plan.ts';
 import { inFlowOrder } from '../../../../core/events/plan/config-shape.ts';
 import type { Plan } from '../../../../core/events/plan/plan.ts';
+import { inEmptyContext } from '../../../kit/empty-context.ts';
 import { raceAbort } from '../../../kit/race-abort.ts';
 import { sharedSignal } from '../../../kit/shared-abort.ts';
 import type { Config } from '../config/pipeline-config.ts';
@@ -65,7 +66,7 @@ export class Maintenance {
       await services.pauses.load();
       const { origin = this.#running.origin } = options;
       const wanted = await catalog.withStoredNames(options.wanted, origin);
-      return await new Reload({ ...options, wanted, origin }, this.#running).run();
+      return await inEmptyContext(() => new Reload({ ...options, wanted, origin }, this.#running).run());
     });
   }
 
@@ -77,6 +78,10 @@ export class Maintenance {
     const plan = await planReload({ running: this.#running.config, wanted, loaded: this.#running.loader, ...place });
     const { refusals, warnings } = await this.#running.catalog.check(wanted, 'reload');
     return { ...plan, refusals: [...plan.refusals, ...refusals], ...(warnings.length === 0 ? {} : { warnings }) };
+  }
+
+  async untilRecalled(): Promise<void> {
+    await this.#recalling;
   }
 
   async redrive(options: RedriveOptions): Promise<RedriveReport> {

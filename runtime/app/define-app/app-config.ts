@@ -1,0 +1,119 @@
+/**
+ * The configuration of an app: the rc file, with a pipeline for each handler, and with an app's defaults where nothing is set.
+ */
+
+import { resolve } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { isRecord } from '../../../core/events/envelope/envelope.ts';
+import type { Plugin } from '../../../core/hooks/define.ts';
+import { PluginError } from '../../../core/kit/errors.ts';
+import { propertiesOf } from '../../../core/kit/properties.ts';
+import { replicasIn } from '../../ensemble/storage/data-directory.ts';
+import { isPlugin } from '../../events/pipeline/plugins/is-plugin.ts';
+import { importCode, readCode } from '../../events/pipeline/plugins/plugin-code.ts';
+import { type Adjust, inspectConfig, type LoadedConfig, type LoadOptions } from '../config/load.ts';
+import { isOfApp, listedHandlers } from './handler-list.ts';
+
+const IDLE_MS = 10_000;
+/** Fewer wake-ups in an idle process. */
+const HEARTBEAT = { heartbeatMs: 1000, heartbeatTimeoutMs: 10_000 };
+
+export interface AppHandler {
+  readonly name: string;
+  readonly topic: string;
+  readonly use: string | Plugin;
+}
+
+/** A file is imported for its name and topic. @throws PluginError */
+export async function readHandler(given: Plugin | string | URL, directory: string): Promise<AppHandler> {
+  if (isPlugin(given)) return { name: given.name, topic: given.readsTopic ?? given.name, use: given };
+  const path = String(given);
+  const url = path.startsWith('file:') ? path : pathToFileURL(resolve(directory, path)).href;
+  try {
+    const exported = await importCode(readCode(url));
+    const plugin: unknown = typeof exported === 'function' ? exported(undefined) : exported;
+    if (!isPlugin(plugin)) throw new TypeError('expected a default export from defineHandler or defineWorkflow');
+    return { ...(await readHandler(plugin, directory)), use: url };
+  } catch (cause) {
+    throw new PluginError(path, 'load', cause);
+  }
+}
+
+/**
+ * What is malformed stays as it is, for the usual checks.
+ * @param plain  the configuration without the app
+ */
+export function adjustFor(handlers: readonly AppHandler[], plain: LoadedConfig): Adjust {
+  const defaults = ensembleDefaults(plain);
+  return (content) => {
+    const { strict = true, propagator = 'log', ensemble = {}, pipelines = [], ...others } = propertiesOf(content);
+    if (!isRecord(content) || !isRecord(ensemble) || !Array.isArray(pipelines)) return content;
+    const all = withHandlers(pipelines, handlers).map(withIdleThreads);
+    return {
+      ...others,
+      strict,
+      propagator,
+      ensemble: { ...ensemble, ...missingIn(ensemble, defaults) },
+      pipelines: all,
+    };
+  };
+}
+
+function missingIn(given: Readonly<Record<string, unknown>>, defaults: object): object {
+  return Object.fromEntries(Object.entries(defaults).filter(([key]) => given[key] === undefined));
+}
+
+function ensembleDefaults({ config: { ensemble }, origins }: LoadedConfig): object {
+  if (ensemble.connect !== null) return {};
+  const isSet = (key: string): boolean => origins[`ensemble.${key}`] !== 'default';
+  const stored = ensemble.inMemory ? 0 : replicasIn(ensemble.dataDir).length;
+  return {
+    clientPort: null,
+    ...(isSet('servers') ? {} : { replicas: Math.max(1, stored) }),
+    ...(Object.keys(HEARTBEAT).some(isSet) ? {} : HEARTBEAT),
+  };
+}
+
+/** An entry with a handler's name gives that pipeline its options. Entries keep their index, which error messages name. */
+function withHandlers(entries: readonly unknown[], handlers: readonly AppHandler[]): readonly unknown[] {
+  const all = [...entries];
+  for (const { name, topic: own, use } of handlers) {
+    const at = entries.findIndex((entry, index) => propertiesOf(entry).name === name && all[index] === entry);
+    const { topic = own, handler, ...others } = propertiesOf(entries[at]);
+    const settings = isRecord(handler) && !isPlugin(handler) ? handler : {};
+    all[at < 0 ? all.length : at] = { ...others, name, topic, handler: { ...settings, use } };
+  }
+  return all;
+}
+
+function withIdleThreads(entry: unknown): unknown {
+  const pipeline = propertiesOf(entry);
+  const handler = propertiesOf(typeof pipeline.handler === 'string' ? { use: pipeline.handler } : pipeline.handler);
+  const isTuned = [handler.threads, handler.memoryMiB, handler.idleMs].some((value) => value !== undefined);
+  return typeof handler.use !== 'string' || isTuned ? entry : { ...pipeline, handler: { ...handler, idleMs: IDLE_MS } };
+}
+
+/** How a command loads its configuration: as the app does, if one uses the data directory. @throws ConfigError for an unreadable file */
+export async function commandOptions(file: LoadOptions['file']): Promise<LoadOptions> {
+  const options = { file, env: process.env, cwd: process.cwd() };
+  const { loaded } = await inspectConfig(options);
+  const { dataDir } = loaded.config.ensemble;
+  if (!isOfApp(dataDir)) return options;
+  const handlers = listedHandlers(dataDir).map(({ name, topic, file }) => ({
+    name,
+    topic,
+    use: file ?? standIn(name),
+  }));
+  return { ...options, adjust: adjustFor(handlers, loaded) };
+}
+
+/** For a handler that only the program has. It accepts all options, and commands never create it. */
+function standIn(name: string): Plugin {
+  const options = {
+    '~standard': { version: 1, vendor: 'threadkeeper', validate: (value: unknown) => ({ value }) },
+  } as const;
+  const create = (): never => {
+    throw new Error(`handler ${name} runs only in its app`);
+  };
+  return { name, apply: ({ hooks }) => hooks.handler.for(name).tap(() => ({ options, create })) };
+}

@@ -1,0 +1,192 @@
+/**
+ * `defineApp`: a joined runtime that is safe at a module's top level. The object only forwards its calls. The runtime behind it, and
+ * the code for that, come with the first call (shared-app.ts).
+ */
+
+import type { DeadLetter } from '../../../core/events/contracts.ts';
+import type { RequestOptions } from '../../../core/events/results/reply.ts';
+import type { EventInitOf, EventOf, ReplyOf, TopicRef } from '../../../core/hooks/topic-definition.ts';
+import { propertiesOf } from '../../../core/kit/properties.ts';
+import { isPlugin } from '../../events/pipeline/plugins/is-plugin.ts';
+import type { ConsumerOptions, DeliveryOf, EventConsumer } from '../../events/topics/consume/consumer.ts';
+import { wallMs } from '../../kit/clock.ts';
+import { inEmptyContext } from '../../kit/empty-context.ts';
+import { Observable } from '../../kit/rxjs.ts';
+import type { EventsOptions } from '../observers/typed-events.ts';
+import { Operations } from '../operations/runtime-operations.ts';
+import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from '../operations/table.ts';
+import type { AppPageOptions } from '../page/mounted-page.ts';
+import type { RemoteRuntime } from '../remote/remote-runtime.ts';
+import type { RuntimeStatus } from '../runtime-status.ts';
+import { type AppHost, type AppOptions, apps, type Definition } from './definition.ts';
+
+const FRAMEWORK_COMMAND =
+  /[\\/](?:\.bin|node_modules)[\\/](?:next|vite|astro|nitro|nitropack|nuxt|nuxi|@nuxt)(?:[\\/]|$)/;
+
+/**
+ * Defines your application's runtime. It returns at once, and opens nothing until its first call or `start()`. Evaluated again, it
+ * is the same app for its data directory, with the new handlers.
+ *
+ * By default, topics are durable, `strict` is on, a new directory gets one replica, no port opens, and SIGTERM stops it gracefully.
+ * @throws TypeError for a handler that is neither a plugin nor a file. Other errors come from the first call.
+ */
+export function defineApp(options: AppOptions = {}): App {
+  const { handlers = [] } = options;
+  const isHandler = (one: unknown): boolean =>
+    isPlugin(one) || typeof one === 'string' || typeof propertiesOf(one).href === 'string';
+  if (!Array.isArray(handlers)) throw new TypeError('defineApp: expected a list as handlers');
+  const wrong = handlers.findIndex((one) => !isHandler(one));
+  if (wrong >= 0) {
+    const found =
+      handlers[wrong] === undefined ? 'undefined (do the two modules import each other?)' : typeof handlers[wrong];
+    throw new TypeError(
+      `defineApp: handlers[${wrong}]: expected a file, or what defineHandler or defineWorkflow returns, found ${found}`,
+    );
+  }
+  return new App({ options, number: ++apps().evaluations, evaluatedMs: wallMs() });
+}
+
+/** What `defineApp` returns. Each call starts the app if necessary, and then behaves as with `joinRuntime`. */
+export class App extends Operations {
+  readonly #definition: Definition;
+  #host: Promise<AppHost> | null = null;
+
+  /** @internal Use `defineApp`. */
+  constructor(definition: Definition) {
+    super();
+    this.#definition = definition;
+    // After a hot reload, timers must not run the old code until the next call.
+    if ([...apps().byDataDir.values()].some(({ isRunning }) => isRunning))
+      this.#withHost((host) => host.isRunning && host.runtimeFor(definition)).catch(() => {}); // that call gets the error
+  }
+
+  /**
+   * Starts the app, also after `stop`. Call it when your server boots, so that timers fire before the first request. Idempotent.
+   * During a framework's build, it does nothing.
+   * @throws the errors of `joinRuntime`. The next call tries again.
+   */
+  async start(): Promise<void> {
+    if (!isBuilding()) await this.#withHost((host) => host.start(this.#definition));
+  }
+
+  /**
+   * Lets running handlers finish, and leaves the data directory. Later calls are rejected until `start`. Idempotent.
+   * @returns false if an event or a generator did not finish within `stopTimeoutMs`
+   */
+  async stop(): Promise<boolean> {
+    if (this.#host === null && apps().byDataDir.size === 0) return true;
+    return await this.#withHost((host) => host.stop());
+  }
+
+  /** The same as `stop`. */
+  async close(): Promise<void> {
+    await this.stop();
+  }
+
+  /**
+   * Returns a route handler that serves the web page below `base`. Use it for GET and POST.
+   * @throws TypeError without `authorize`, or if `base` is not a path
+   */
+  page(options: AppPageOptions): (request: Request) => Promise<Response> {
+    const { base, authorize } = propertiesOf(options);
+    if (typeof authorize !== 'function')
+      throw new TypeError(
+        'app.page needs authorize: (request) => boolean, because the page can read and change all your data',
+      );
+    if (typeof base !== 'string' || !/^\/(?!\/)[^?#]*$/.test(base))
+      throw new TypeError(
+        `app.page: expected the path of its route as base, such as /admin/jobs, found ${String(base)}`,
+      );
+    return async (request) => {
+      const { servePage } = await import('../page/mounted-page.ts');
+      return await servePage(request, options, () => this.#with(({ link }) => link));
+    };
+  }
+
+  publish<Topic extends TopicRef>(
+    topic: Topic,
+    events: EventInitOf<Topic> | readonly EventInitOf<Topic>[],
+  ): Promise<void> {
+    return this.#with((runtime) => runtime.publish(topic, events));
+  }
+
+  request<Topic extends TopicRef>(
+    topic: Topic,
+    event: EventInitOf<Topic>,
+    options: RequestOptions = {},
+  ): Promise<ReplyOf<Topic>> {
+    return this.#with((runtime) => runtime.request(topic, event, options));
+  }
+
+  /** Like `Runtime.events`. Subscribing starts the app. */
+  events<Topic extends TopicRef>(topic: Topic, options: EventsOptions = {}): Observable<EventOf<Topic>> {
+    return this.#deferred((runtime) => runtime.events(topic, options));
+  }
+
+  /** Like `Runtime.consumer`. */
+  consumer<Topic extends TopicRef, Ack extends 'auto' | 'manual' = 'auto'>(
+    topic: Topic,
+    options: ConsumerOptions & { readonly ack?: Ack },
+  ): Promise<EventConsumer<DeliveryOf<Topic, Ack>>> {
+    return this.#with((runtime) => runtime.consumer<Topic, Ack>(topic, options));
+  }
+
+  /** Like `Runtime.status`. */
+  status(): Promise<RuntimeStatus> {
+    return this.perform('status', {});
+  }
+
+  deadLetters(pipeline?: string): Promise<readonly DeadLetter[]> {
+    return this.perform('deadLetters', { pipeline });
+  }
+
+  /** @internal */
+  protected perform<Name extends OperationName>(name: Name, params: ParamsOf<Name>): Promise<ResultOf<Name>> {
+    return this.#with((runtime) => runtime.perform(name, params));
+  }
+
+  /** @internal */
+  protected observe<Name extends FeedName>(name: Name, params: ParamsOf<Name>): Observable<ItemOf<Name>> {
+    return this.#deferred((runtime) => runtime.observe(name, params));
+  }
+
+  #deferred<Item>(create: (runtime: RemoteRuntime) => Observable<Item>): Observable<Item> {
+    return new Observable((subscriber) => {
+      this.#with((runtime) => subscriber.closed || create(runtime).subscribe(subscriber)).catch((error: unknown) =>
+        subscriber.error(error),
+      );
+    });
+  }
+
+  /** All calls wait for the same promises, so they keep their order. */
+  async #with<Result>(act: (runtime: RemoteRuntime) => Result | Promise<Result>): Promise<Result> {
+    if (isBuilding()) {
+      const fix = "render this route at request time (in Next.js: export const dynamic = 'force-dynamic')";
+      throw new Error(`the app does not run during a build: ${fix}`);
+    }
+    return await act(await this.#withHost((host) => host.runtimeFor(this.#definition)));
+  }
+
+  #withHost<Result>(act: (host: AppHost) => Result): Promise<Awaited<Result>> {
+    return inEmptyContext(async (): Promise<Awaited<Result>> => {
+      this.#host ??= this.#findHost();
+      return await act(await this.#host);
+    });
+  }
+
+  async #findHost(): Promise<AppHost> {
+    try {
+      return await (await import('./shared-app.ts')).hostOf(this.#definition);
+    } catch (error) {
+      this.#host = null;
+      throw error;
+    }
+  }
+}
+
+/** A build that prerenders runs the server's boot code and its routes. */
+function isBuilding(): boolean {
+  const { env, argv } = process;
+  if (env.NEXT_PHASE === 'phase-production-build' || env.SVELTEKIT_FORK === 'true') return true;
+  return (argv[2] === 'build' || argv[2] === 'generate') && FRAMEWORK_COMMAND.test(argv[1] ?? '');
+}

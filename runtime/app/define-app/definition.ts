@@ -1,0 +1,46 @@
+/** One evaluation of `defineApp`, and the apps of this thread, which outlive the modules that define them. */
+
+import type { Plugin } from '../../../core/hooks/define.ts';
+import type { JoinOptions } from '../join/succession.ts';
+import type { RemoteRuntime } from '../remote/remote-runtime.ts';
+
+/** The options of `defineApp`: those of `joinRuntime`, and the handlers. */
+export interface AppOptions extends JoinOptions {
+  /**
+   * Handlers and workflows, which run on the main thread, or their files by path or URL, which run on worker threads. Each becomes a
+   * pipeline with its name, on its topic or else on a topic of its name. Default: only the pipelines of the rc file.
+   */
+  readonly handlers?: readonly (Plugin | string | URL)[] | undefined;
+}
+
+export interface Definition {
+  readonly options: AppOptions;
+  /** A later evaluation has a higher number. */
+  readonly number: number;
+  /** Milliseconds since 1970, to compare with the times of source files. */
+  readonly evaluatedMs: number;
+}
+
+/** What all evaluations for one data directory share. */
+export interface AppHost {
+  readonly isRunning: boolean;
+  /** Starts if necessary. Resolves once this definition or a later one applies. */
+  runtimeFor(definition: Definition): Promise<RemoteRuntime>;
+  /** The same, also after a stop. */
+  start(definition: Definition): Promise<unknown>;
+  stop(): Promise<boolean>;
+}
+
+interface Apps {
+  evaluations: number;
+  readonly byDataDir: Map<string, AppHost>;
+}
+
+const APPS = Symbol.for('threadkeeper.apps');
+
+/** Global, because a development server may evaluate this library again too. */
+export function apps(): Apps {
+  const scope: typeof globalThis & { [APPS]?: Apps } = globalThis;
+  scope[APPS] ??= { evaluations: 0, byDataDir: new Map() };
+  return scope[APPS];
+}

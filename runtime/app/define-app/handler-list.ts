@@ -1,0 +1,40 @@
+/**
+ * Commands cannot run an app to learn its handlers. So each start lists them in the data directory, before it checks them
+ * against the stored pipelines: `events forget` must know that a handler is gone when the start refuses just that.
+ */
+
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { list, object, optional, text } from '../../../core/kit/fields.ts';
+import { JOIN_FOLDER } from '../join/join-folder.ts';
+
+const LIST_FILE = join(JOIN_FOLDER, 'handlers.json');
+const LIST = list(object({ name: text(), topic: text(), file: optional(text()) }));
+
+/** Not synced: the next start writes it again. @throws the system's error */
+export function listHandlers(
+  dataDir: string,
+  handlers: readonly { name: string; topic: string; use: unknown }[],
+): void {
+  const listed = handlers.map(({ name, topic, use }) => ({ name, topic, file: typeof use === 'string' ? use : null }));
+  writeFileSync(join(dataDir, LIST_FILE), JSON.stringify(listed));
+}
+
+/** Whether an app was the last to run there. */
+export function isOfApp(dataDir: string): boolean {
+  return existsSync(join(dataDir, LIST_FILE));
+}
+
+/** For a start without `defineApp`. */
+export function unlistHandlers(dataDir: string): void {
+  if (isOfApp(dataDir)) rmSync(join(dataDir, LIST_FILE), { force: true });
+}
+
+export function listedHandlers(dataDir: string) {
+  const path = join(dataDir, LIST_FILE);
+  try {
+    return LIST.read(JSON.parse(readFileSync(path, 'utf8')), [], []) ?? [];
+  } catch (cause) {
+    throw new Error(`cannot read ${path}: start the app, which writes it again`, { cause });
+  }
+}

@@ -1,0 +1,80 @@
+/**
+ * Runs the owner's own calls without HTTP. They use the guests' routes, and still pass through JSON. So a program behaves the same in
+ * both roles, also in a stop, and shares no object with the runtime.
+ */
+
+import { setImmediate as nextTurn, setTimeout as pause } from 'node:timers/promises';
+import { type AdminAnswer, AdminRequests } from '../../ensemble/admin/admin-requests.ts';
+import { monotonicMs } from '../../kit/clock.ts';
+import { inEmptyContext } from '../../kit/empty-context.ts';
+import { raceAbort } from '../../kit/race-abort.ts';
+import { sharedAbort, withAnySignal } from '../../kit/shared-abort.ts';
+import { LAST_CALLS_MS, parseParams } from '../http/api-server.ts';
+import { type DirectCalls, RuntimeConnectionError } from '../remote/http-link.ts';
+import { OPERATION_REQUESTS } from '../requests/operation-requests.ts';
+import { REMOTE_REQUESTS } from '../requests/remote-requests.ts';
+import type { Runtime } from '../runtime.ts';
+
+const REQUESTS = new AdminRequests([OPERATION_REQUESTS, REMOTE_REQUESTS]);
+
+export class OwnCalls implements DirectCalls {
+  isOpen = true;
+  readonly #runtime: Runtime;
+  readonly #closed = sharedAbort();
+  #pending = 0;
+
+  constructor(runtime: Runtime) {
+    this.#runtime = runtime;
+  }
+
+  async call(name: string, body: string, signal: AbortSignal): Promise<string> {
+    this.#pending += 1;
+    try {
+      // A caller that polls must not keep the event loop from running.
+      await nextTurn();
+      return await withAnySignal([signal, this.#closed.signal], async (until) => {
+        const answer = this.#answer(name, body, until);
+        if (answer.type !== 'value') throw new TypeError(`${name} responds with a stream`);
+        return JSON.stringify((await raceAbort(answer.value, until)) ?? null);
+      });
+    } finally {
+      this.#pending -= 1;
+    }
+  }
+
+  async read(name: string, body: string, onLine: (line: string) => void, signal: AbortSignal): Promise<void> {
+    await withAnySignal([signal, this.#closed.signal], async (until, abort) => {
+      const answer = this.#answer(name, body, until);
+      if (answer.type !== 'stream') throw new TypeError(`${name} responds with one value`);
+      const pieces = answer.pieces[Symbol.asyncIterator]();
+      try {
+        for (;;) {
+          const next = await raceAbort(
+            inEmptyContext(() => pieces.next()),
+            until,
+          );
+          if (next.done === true) return;
+          onLine(JSON.stringify(next.value));
+        }
+      } finally {
+        abort(new Error('the reader has gone'));
+        pieces.return?.().catch(() => {});
+      }
+    });
+  }
+
+  /** Later calls go to the socket, where they find the next owner. */
+  async close(): Promise<void> {
+    this.isOpen = false;
+    const endMs = monotonicMs() + LAST_CALLS_MS;
+    while (this.#pending > 0 && monotonicMs() < endMs) await pause(1);
+    this.#closed.abort(new RuntimeConnectionError('CONNECTION_LOST', 'the runtime stopped during the call'));
+  }
+
+  #answer(name: string, body: string, signal: AbortSignal): AdminAnswer {
+    signal.throwIfAborted();
+    return inEmptyContext(() =>
+      REQUESTS.answer(name, parseParams(body), { host: this.#runtime, signal, isOwnCall: true }),
+    );
+  }
+}

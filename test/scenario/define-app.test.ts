@@ -1,0 +1,217 @@
+/** `defineApp` in one process: its defaults, its life, and a module that is evaluated again. */
+
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { existsSync, mkdirSync, readdirSync, utimesSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { type App, type AppOptions, defineApp, NonRetryableError, start } from 'threadkeeper';
+import { defineHandler, defineTopic, fields, number } from 'threadkeeper/plugin';
+import { defineWorkflow } from 'threadkeeper/workflow';
+import { propertiesOf } from '../../core/kit/properties.ts';
+import { untilAborted } from '../../runtime/kit/race-abort.ts';
+import { eventually } from '../support/eventually.ts';
+import { assert, suite } from '../support/suite.ts';
+import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+
+const t = suite('scenario/define-app');
+const directory = makeTemporaryDirectory('define-app');
+const VISIT = { type: 'visit', partitionkey: 'ada' };
+let runs = 0;
+let cwd: string;
+let lines: string[];
+const opened: { close(): Promise<void> }[] = [];
+
+function define(options: AppOptions): App {
+  const app = defineApp({ cwd, env: {}, log: (_, text) => void lines.push(text), ...options });
+  opened.push(app);
+  return app;
+}
+
+/** Counts a key's visits, and replies with its version. An event `slow` waits for `wait`. */
+function visits(version: string, wait: (signal: AbortSignal) => unknown = () => {}) {
+  return defineHandler<undefined, number>({
+    name: 'visits',
+    state: true,
+    concurrency: 2,
+    create: () => ({
+      async handle({ type }, { state = 0, signal }) {
+        if (type === 'bad') throw new NonRetryableError('bad');
+        if (type === 'slow') await wait(signal);
+        return { state: state + 1, reply: `${version} ${state + 1}` };
+      },
+    }),
+  });
+}
+
+const writeRc = (content: object): void => writeFileSync(join(cwd, '.threadkeeperrc.json'), JSON.stringify(content));
+const untilRunning = (app: App) => eventually(async () => (await app.statusOf('visits')).running === 1);
+
+function editSource(): void {
+  const later = new Date(Date.now() + 60_000);
+  writeFileSync(join(cwd, 'prices.ts'), '');
+  utimesSync(join(cwd, 'prices.ts'), later, later);
+}
+
+async function withVariable(name: string, value: string, act: () => Promise<void>): Promise<void> {
+  const before = process.env[name];
+  process.env[name] = value;
+  await act().finally(() => {
+    if (before === undefined) delete process.env[name];
+    else process.env[name] = before;
+  });
+}
+
+t.before.each(() => {
+  [cwd, lines] = [join(directory.path, String(runs++)), []];
+  mkdirSync(cwd);
+});
+t.after.each(async () => {
+  for (const one of opened.splice(0).reverse()) await one.close();
+});
+t.after(() => directory.remove());
+
+t('the first call starts one replica without a port, and state and dead letters outlast a stop', async () => {
+  const listeners = process.listenerCount('SIGTERM');
+  const app = define({ handlers: [visits('one')] });
+  await app.publish('visits', { ...VISIT, type: 'bad' });
+  assert.is(await app.request('visits', VISIT), 'one 1');
+  assert.equal(
+    (await app.status()).replicas.map(({ clientPort }) => clientPort),
+    [null],
+  );
+  assert.is(await app.stop(), true);
+  assert.is(process.listenerCount('SIGTERM'), listeners);
+  await assert.rejects(app.request('visits', VISIT), /the app has stopped/);
+  await app.start();
+  assert.is((await app.deadLetters('visits')).length, 1);
+  assert.is(await app.request('visits', VISIT), 'one 2');
+});
+
+t('calls before the start keep their order, and the owner sends no HTTP request', async () => {
+  let requests = 0;
+  const count = (): void => void requests++;
+  subscribe('http.client.request.start', count);
+  const app = define({ handlers: [visits('one')] });
+  const seen: unknown[] = [];
+  app.events('visits').subscribe(({ data }) => seen.push(data));
+  await Promise.all([1, 2, 3].map((data) => app.publish('visits', { ...VISIT, data })));
+  await app.request('visits', { ...VISIT, data: 4 });
+  await eventually(() => seen.length === 4);
+  assert.equal([seen, await app.stateOf('visits', 'ada'), requests], [[1, 2, 3, 4], 4, 0]);
+  unsubscribe('http.client.request.start', count);
+});
+
+t("a workflow reads its topic, and the rc file sets its pipeline's options and adds others", async () => {
+  writeRc({
+    pipelines: [
+      { name: 'order', handler: { options: { fee: 5 } } },
+      { name: 'other', topic: 'others' },
+    ],
+  });
+  const orders = defineTopic('orders', fields({ cents: number() }));
+  const order = defineWorkflow({
+    name: 'order',
+    topic: orders,
+    startOn: 'placed',
+    options: fields({ fee: number() }),
+    run: async ({ data }, { step, options }) => await step('charge', () => data.cents + options.fee),
+  });
+  const app = define({ handlers: [order] });
+  assert.is(await app.request(orders, { type: 'placed', partitionkey: 'tea', data: { cents: 500 } }), 505);
+  assert.is((await app.statusOf('other')).topic, 'others');
+});
+
+t('a file runs on a worker thread, where it can call its app without becoming a guest', async () => {
+  const code = `import { isMainThread } from 'node:worker_threads';
+    import { defineApp } from '${import.meta.resolve('threadkeeper')}';
+    import { defineHandler } from '${import.meta.resolve('threadkeeper/plugin')}';
+    const ask = () => defineApp({ cwd: import.meta.dirname, env: {} }).request('visits', ${JSON.stringify(VISIT)});
+    export default defineHandler({ name: 'far', topic: 'trips', create: () => ({ handle: async () => ({ reply: [isMainThread, await ask()] }) }) });`;
+  writeFileSync(join(cwd, 'far.mjs'), code);
+  const app = define({ handlers: [visits('one'), pathToFileURL(join(cwd, 'far.mjs'))] });
+  assert.equal(await app.request('trips', VISIT), [false, 'one 1']);
+  assert.not.match(readdirSync(join(cwd, 'data/.join')).join(), 'guest');
+});
+
+t('it is a guest of another owner, and takes over its three replicas with the latest handlers', async () => {
+  const pipelines = [{ name: 'visits', topic: 'visits', handler: visits('owner') }];
+  const owner = await start({ cwd, config: { ensemble: { clientPort: 0 }, propagator: 'log', pipelines }, log() {} });
+  opened.push(owner);
+  assert.is(await define({ handlers: [visits('one')] }).request('visits', VISIT), 'owner 1');
+  editSource();
+  const app = define({ handlers: [visits('two')] });
+  await app.start();
+  assert.match(lines.join('\n'), 'stop it to run the edited ones');
+  await owner.stop();
+  assert.is(await app.request('visits', VISIT), 'two 2');
+  assert.is((await app.status()).replicas.length, 3);
+});
+
+t('a new evaluation takes over without a call, also for the old object, and keeps what is in memory', async () => {
+  const config = { strict: false, ensemble: { inMemory: true } };
+  const old = define({ config, handlers: [visits('one')] });
+  await old.request('visits', VISIT);
+  define({ config, handlers: [visits('two')] });
+  await eventually(async () =>
+    String(await old.request('visits', { ...VISIT, partitionkey: 'bob' })).startsWith('two'),
+  );
+  assert.is(await old.request('visits', VISIT), 'two 2');
+});
+
+t(
+  'after an edit, a handler that outlasts stopTimeoutMs is aborted, and the new code replies to its caller',
+  async () => {
+    writeRc({ pipelines: [{ name: 'visits', handler: { stopTimeoutMs: 50 } }] });
+    const old = define({ handlers: [visits('one', untilAborted)] });
+    const states: unknown[] = [];
+    old.stateOf$('visits', 'ada').subscribe((state) => states.push(state));
+    const slow = old.request('visits', { ...VISIT, type: 'slow' });
+    await untilRunning(old);
+    editSource();
+    assert.is(await define({ handlers: [visits('two')] }).request('visits', VISIT), 'two 2');
+    assert.is(await slow, 'two 1');
+    await eventually(() => states.at(-1) === 2);
+  },
+);
+
+t('a second bundle interrupts nothing, and in production replaces nothing', async () => {
+  writeRc({ pipelines: [{ name: 'visits', handler: { stopTimeoutMs: 1 } }] });
+  const release = new AbortController();
+  const first = define({ handlers: [visits('one', () => untilAborted(release.signal))] });
+  const slow = first.request('visits', { ...VISIT, type: 'slow' });
+  await untilRunning(first);
+  const second = define({ handlers: [visits('two')] });
+  assert.is(await second.request('visits', { ...VISIT, partitionkey: 'bob' }), 'one 1');
+  release.abort();
+  assert.is(await slow, 'one 1');
+  await eventually(async () => String(await second.request('visits', VISIT)).startsWith('two'));
+  await withVariable('NODE_ENV', 'production', async () => {
+    assert.match(String(await define({ handlers: [visits('three')] }).request('visits', VISIT)), 'two');
+  });
+});
+
+t('a failed start or reload says why, and a later call or evaluation recovers', async () => {
+  writeRc({ pipelines: [{ name: 'visits', handler: { concurrency: 'many' } }] });
+  const app = define({ handlers: [visits('one')] });
+  await assert.rejects(app.start(), /pipelines\[0\]\.handler\.concurrency/);
+  writeRc({});
+  await app.request('visits', VISIT);
+  const broken = defineHandler({ name: 'visits', state: true, create: () => Promise.reject(new Error('no database')) });
+  await assert.rejects(define({ handlers: [broken] }).request('visits', VISIT), /no database/);
+  assert.match(lines.join('\n'), /cannot take the new handlers: .*no database/);
+  await assert.rejects(define({ handlers: [] }).start(), /forget/);
+  await assert.rejects(define({ handlers: [visits('a'), visits('b')] }).start(), /unique name/);
+  assert.is(await define({ handlers: [visits('two')] }).request('visits', VISIT), 'two 2');
+  assert.throws(() => define({ handlers: [propertiesOf({}).missing as string] }), /handlers\[0\].*undefined/);
+});
+
+t("during a framework's build, start does nothing and a call says what to change", async () => {
+  await withVariable('NEXT_PHASE', 'phase-production-build', async () => {
+    const app = define({ handlers: [visits('one')] });
+    await app.start();
+    await assert.rejects(app.stateOf('visits', 'ada'), /does not run during a build/);
+  });
+  assert.not.ok(existsSync(join(cwd, 'data')));
+});
+
+t.run();
