@@ -96,9 +96,9 @@ class Rewrite {
 
   #onImport({ start, end, source, specifiers }: ImportDeclaration): void {
     const module = this.#moduleOf(source);
-    const isOurs = String(source.value).startsWith('.');
     for (const one of specifiers) {
-      const whole = one.type === 'ImportDefaultSpecifier' && isOurs ? `${module}.default` : module;
+      // A CommonJS module is its own default.
+      const whole = one.type === 'ImportDefaultSpecifier' ? `${module}.default ?? ${module}` : module;
       const value = one.type === 'ImportSpecifier' ? `${module}.${this.#textOf(one.imported)}` : whole;
       this.#bindings.push(`const ${one.local.name} = ${value};`);
     }
