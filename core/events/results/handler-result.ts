@@ -15,6 +15,7 @@ import { withTraceOf } from '../envelope/trace-context.ts';
 import { parseLabels } from '../labels/labels.ts';
 import { type KeyRecord, keyRecordText, withChange } from '../state/key-record.ts';
 import { checkKeyLength } from '../state/state-pages.ts';
+import type { Lineage } from '../tasks/lineage.ts';
 import { NonRetryableError } from './failure.ts';
 import { type CalledDelivery, type RepliedResult, withBatchReplies, withReplies } from './reply.ts';
 
@@ -31,7 +32,7 @@ export interface CheckedResult {
 }
 
 /** Reports a part of a result that is ignored. The caller logs only the first of each kind. */
-export type WarnOnce = (kind: 'value' | 'function' | 'no state' | 'entries' | 'labels', text: string) => void;
+export type WarnOnce = (kind: 'value' | 'function' | 'no state' | 'entries' | 'labels' | 'tasks', text: string) => void;
 
 /** The key of a call, for a handler with state. */
 export interface CalledKey {
@@ -45,6 +46,7 @@ export interface CalledKey {
   readonly nowMs: number;
   /** Identifies the call. */
   readonly cause?: () => string;
+  readonly lineage?: Lineage | undefined;
 }
 
 /** @throws TypeError or RangeError that names the location and what was expected */
@@ -64,7 +66,7 @@ export function checkResult(
   const result = entries === undefined ? effects : { ...effects, entries };
   const labels = declaredIn(given, 'labels', key, warn);
   const labelled = labels === undefined ? key.record : { ...key.record, labels: parseLabels(labels) };
-  const after = withChange(labelled, given, key.nowMs, key.cause);
+  const after = withChange(labelled, given, key.nowMs, key.cause, key.lineage);
   if (after.timers.length > 0 && !key.hasOnTimer)
     throw new NonRetryableError('the handler sets a timer, but has no onTimer');
   const record = keyRecordText(after, (name) =>

@@ -15,6 +15,7 @@ import { merged } from '../../kit/merged.ts';
 import type { Delivery, HandlerResult } from '../contracts.ts';
 import type { EntryChanges } from '../entries/entries.ts';
 import { type CloudEvent, type EventInit, isRecord } from '../envelope/envelope.ts';
+import type { TaskChange } from '../tasks/task-record.ts';
 import { replyTopicOf } from '../topics/names.ts';
 
 /** The maximum length of a reply's JSON, in characters. */
@@ -62,6 +63,7 @@ export interface Reply {
 /** A checked result, with the replies to its requests. */
 export interface RepliedResult extends HandlerResult {
   readonly entries?: EntryChanges;
+  readonly tasks?: readonly TaskChange[];
   readonly replies?: readonly Reply[];
 }
 

@@ -7,6 +7,7 @@ import { parseLabels } from '../labels/labels.ts';
 import { KEY_RECORD_MAX, type KeyChange } from '../state/key-record.ts';
 import type { SetStateOptions, StateChange } from '../state/set-state.ts';
 import { checkKeyLength } from '../state/state-pages.ts';
+import { taskValueText } from './task-changes.ts';
 
 /** With a state, they still fit into one remote call. */
 const ENTRIES_BYTES_MAX = 5_000_000;
@@ -14,10 +15,10 @@ const ENTRIES_BYTES_MAX = 5_000_000;
 /** @throws TypeError or RangeError for an invalid key or change */
 export function stateChangeOf(key: string, change: KeyChange, { ifState, raw }: SetStateOptions): StateChange {
   if (typeof key !== 'string' || key === '') throw new TypeError('setState needs a key: a string that is not empty');
-  const { state, timers, entries, labels, ...others }: KeyChange = isRecord(change) ? change : {};
-  if (Object.keys(others).length > 0 || [state, timers, entries, labels].every((part) => part === undefined))
+  const { state, timers, entries, labels, tasks, ...others }: KeyChange = isRecord(change) ? change : {};
+  if (Object.keys(others).length > 0 || [state, timers, entries, labels, tasks].every((part) => part === undefined))
     throw new TypeError(
-      'setState takes { state }, { timers }, { entries } and { labels }, and nothing else. To delete a state, pass { state: null }',
+      'setState takes { state }, { timers }, { entries }, { labels } and { tasks }, and nothing else. To delete a state, pass { state: null }',
     );
   const onlyDeletes = [state, entries, labels, ...Object.values(timers ?? {})].every(
     (value) => value === null || value === undefined,
@@ -33,5 +34,6 @@ export function stateChangeOf(key: string, change: KeyChange, { ifState, raw }: 
   };
   parseEntryChanges(entries, onFunction, ENTRIES_BYTES_MAX);
   parseLabels(labels ?? null);
-  return { ...JSON.parse(text), ...JSON.parse(JSON.stringify({ entries, labels, raw })) };
+  taskValueText(tasks, 'tasks', ENTRIES_BYTES_MAX);
+  return { ...JSON.parse(text), ...JSON.parse(JSON.stringify({ entries, labels, tasks, raw })) };
 }

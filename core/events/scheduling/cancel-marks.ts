@@ -7,6 +7,7 @@
 
 import type { Delivery } from '../contracts.ts';
 import { timerIn } from '../state/key-record.ts';
+import { isOutcome } from '../tasks/task-record.ts';
 
 /** The names of all marks. */
 export const CANCEL_NOTES = { from: 'c/', before: 'c0', limit: Infinity } as const;
@@ -44,10 +45,10 @@ export function cancelNoteName(key: string | null, unique: string): string {
   return `${CANCEL_NOTES.from}${JSON.stringify(key)}/${unique}`;
 }
 
-/** Never selects a timer, nor its redrive. A redriven event also answers to its first id. */
+/** Never selects a timer or a task's outcome, nor their redrives. A redriven event also answers to its first id. */
 export function isSelected({ key, id }: CancelSelection, delivery: Delivery): boolean {
   const { event, offset } = delivery;
-  const isTimer = offset < 0 && timerIn(event) !== null;
+  const isTimer = offset < 0 && (timerIn(event) !== null || isOutcome(delivery));
   return delivery.key === key && !isTimer && (id === undefined || id === event.id || id === event.redriveof);
 }
 

@@ -21,8 +21,9 @@ import type { GivenUp, Outage } from './poison.ts';
  * What waits in a key's queue. Only an `event` can have an offset and a credit, and start together with others.
  * - `timer`: fires the earliest timer of its key. It is a `PendingTimer`.
  * - `set`: a `setState`, which passes events that are stuck.
+ * - `outcome`: a task has ended. It is a `PendingTimer` too, unless it is redriven.
  */
-export type WorkKind = 'event' | 'timer' | 'set';
+export type WorkKind = 'event' | 'timer' | 'set' | 'outcome';
 
 export type Status =
   | 'new'

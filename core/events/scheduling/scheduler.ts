@@ -17,6 +17,7 @@ import { isExpired, type Moment, timesOf } from '../envelope/event-times.ts';
 import { firingOf, isFiring } from '../state/key-record.ts';
 import { AS_DELAYED, deliveryIn, type StoredEvent, type WaitingEvent } from '../state/record-format.ts';
 import { isSet } from '../state/set-state.ts';
+import { isOutcome } from '../tasks/task-record.ts';
 import { CancelMarks } from './cancel-marks.ts';
 import { DueQueue } from './due-queue.ts';
 import { AttemptLimiter, type HandlingLimits, NO_LIMITS } from './handling-limits.ts';
@@ -512,6 +513,7 @@ export class Scheduler {
       if (event instanceof PendingTimer && event.status === 'done') this.timers.onFinished(event);
     }
     for (const queue of queues) this.#reschedule(queue);
+    this.timers.dropOutcomes(({ key }) => keys.has(key));
     for (const mark of this.marks.all()) if (keys.has(mark.key)) this.marks.remove(mark);
     return { dropped, isBusy: events.size < theirs.length };
   }
@@ -550,6 +552,7 @@ export class Scheduler {
   /** The event or timer that waited in its key's queue when it was stored. */
   #revive({ text }: StoredEvent, partition: number): PendingEvent {
     const delivery = deliveryIn(text ?? '');
+    if (isOutcome(delivery)) return this.timers.addOutcome({ ...delivery, partition });
     const { key } = delivery;
     const event = key !== null && isFiring(delivery) ? this.timers.add({ partition, key }) : null;
     return event === null ? new PendingEvent(partition, delivery) : Object.assign(event, { delivery });
@@ -561,9 +564,14 @@ export class Scheduler {
    */
   #admitTimersBefore({ partition, key, offset }: Delivery, now: Moment): void {
     this.timers.readTo(partition, offset);
-    const own = key === null || this.counts.overdue === 0 ? null : this.timers.takeDueBefore({ partition, key });
-    if (own !== null) this.#joinTimer(own, now);
-    else if (this.timers.hasReleased) this.#admitTimer(now);
+    let hasOwn = false;
+    while (key !== null && this.counts.overdue > 0) {
+      const own = this.timers.takeDueBefore({ partition, key });
+      if (own === null) break;
+      this.#joinTimer(own, now);
+      hasOwn = true;
+    }
+    if (!hasOwn && this.timers.hasReleased) this.#admitTimer(now);
     this.timers.readTo(partition, offset + 1);
   }
 
@@ -576,10 +584,11 @@ export class Scheduler {
 
   #joinTimer(timer: PendingTimer, now: Moment): void {
     const { partition, key } = timer;
-    timer.delivery = firingOf(
-      { topic: this.#settings.topic, partition, key },
-      Math.max(timer.dueMs, this.timers.clockOf(partition)),
-    );
+    if (timer.kind === 'timer')
+      timer.delivery = firingOf(
+        { topic: this.#settings.topic, partition, key },
+        Math.max(timer.dueMs, this.timers.clockOf(partition)),
+      );
     timer.expiresAtMs = null;
     this.#join(timer, now);
   }
@@ -587,6 +596,7 @@ export class Scheduler {
   #join(event: PendingEvent, now: Moment): KeyQueue {
     const queue = this.#queues.open(this.#keyOf(event), now.elapsedMs);
     if (event.stored !== null && isSet(event.delivery)) event.kind = 'set';
+    else if (event.stored !== null && isOutcome(event.delivery)) event.kind = 'outcome';
     this.#counts.move(event, 'join');
     this.#append(queue, event, now);
     if (queue.isBlocked) this.#counts.move(event, 'block');

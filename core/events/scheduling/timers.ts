@@ -9,10 +9,12 @@
  * is overdue, the timers of its partition wait for both clocks.
  *
  * A key has one pending timer, for the earliest time in its committed record, and only once that is due: the others are in the store. Which of its timers fires, if any, is decided only when
- * it is next in the key's queue (E84).
+ * it is next in the key's queue (E84). The outcome of a task is a pending timer of its own, which is due when the task ended.
  */
 
 import { Fifo } from '../../kit/fifo.ts';
+import type { Delivery } from '../contracts.ts';
+import { taskOfEvent } from '../tasks/task-record.ts';
 import { DueQueue } from './due-queue.ts';
 import { PendingEvent, type StatusCounts } from './pending-event.ts';
 
@@ -83,6 +85,9 @@ export class Timers {
   readonly #counts: StatusCounts;
   readonly #due: DueQueue<PendingEvent>;
   readonly #byKey = new Map<string, PendingTimer>();
+  /** Unfinished outcomes by their tasks. Those that have not joined their queues also by key, the earliest first. */
+  readonly #outcomes = new Map<string, PendingTimer>();
+  readonly #outcomesByKey = new Map<string, Set<PendingTimer>>();
   readonly #partitions = new Map<number, PartitionTimers>();
   /** Partitions with overdue timers that wait for a mark, or for the events before it. */
   readonly #behind = new Set<number>();
@@ -160,6 +165,40 @@ export class Timers {
     return timer;
   }
 
+  /** Creates an outcome, with the status `new`. */
+  addOutcome(delivery: Delivery): PendingTimer {
+    const outcome = new PendingTimer({ partition: delivery.partition, key: delivery.key ?? '' });
+    outcome.kind = 'outcome';
+    outcome.delivery = delivery;
+    this.#outcomes.set(taskNameOf(delivery), outcome);
+    return outcome;
+  }
+
+  /** @returns null if the task's outcome is here already */
+  armOutcome(delivery: Delivery, endedMs: number): PendingTimer | null {
+    if (this.#outcomes.has(taskNameOf(delivery))) return null;
+    const outcome = this.addOutcome(delivery);
+    this.#outcomesByKey.set(outcome.key, (this.#outcomesByKey.get(outcome.key) ?? new Set()).add(outcome));
+    this.#counts.move(outcome, 'arm');
+    this.#due.add(endedMs, outcome);
+    return outcome;
+  }
+
+  /** It no longer stands for its task, so another can. */
+  forgetOutcome(outcome: PendingEvent): void {
+    const name = taskNameOf(outcome.delivery);
+    if (this.#outcomes.get(name) === outcome) this.#outcomes.delete(name);
+  }
+
+  /** Drops those that match, except the ones in the queues of their keys, which the scheduler drops. */
+  dropOutcomes(matches: (outcome: PendingTimer) => boolean): void {
+    for (const [name, outcome] of this.#outcomes) {
+      if (!matches(outcome)) continue;
+      this.#outcomes.delete(name);
+      if (outcome.status === 'armed' || outcome.status === 'overdue') this.#remove(outcome);
+    }
+  }
+
   /** The timer has left the scheduler's due queue. */
   onDue(timer: PendingTimer): void {
     const timers = this.#of(timer.partition);
@@ -177,6 +216,7 @@ export class Timers {
   }
 
   onFinished(timer: PendingTimer): void {
+    if (timer.kind === 'outcome') return this.forgetOutcome(timer);
     const { key, nextPartition: partition, nextMs } = timer;
     if (this.#byKey.get(key) !== timer) return;
     this.#byKey.delete(key);
@@ -220,9 +260,11 @@ export class Timers {
     return this.#take(timer, timers);
   }
 
-  /** Takes the key's timer if it goes before the key's next delivery from this partition. */
+  /** Takes the key's earliest timer or outcome if it goes before the key's next delivery from this partition. */
   takeDueBefore({ partition, key }: KeyAddress): PendingTimer | null {
-    const timer = this.#byKey.get(key);
+    const own = this.#byKey.get(key);
+    const [outcome] = this.#outcomesByKey.get(key) ?? [];
+    const timer = own?.status === 'overdue' && own.dueMs <= (outcome?.dueMs ?? Infinity) ? own : outcome;
     if (timer?.status !== 'overdue') return null;
     const clockMs = Math.max(this.#of(partition).clockMs, this.clockOf(timer.partition));
     return timer.dueMs <= clockMs ? this.#take(timer, this.#of(timer.partition)) : null;
@@ -245,6 +287,7 @@ export class Timers {
   /** Drops its timers, except those in the queues of their keys, which the scheduler drops. */
   dropPartition(partition: number): void {
     const timers = this.#of(partition);
+    this.dropOutcomes((outcome) => outcome.partition === partition);
     for (const timer of this.#byKey.values()) {
       if (timer.nextPartition === partition) timer.nextMs = null;
       if (timer.partition !== partition) continue;
@@ -264,10 +307,17 @@ export class Timers {
     if (timer.status === 'overdue') this.#take(timer, this.#of(timer.partition));
     else this.#due.remove(timer);
     this.#counts.move(timer, 'drop');
-    this.#byKey.delete(timer.key);
+    if (timer.kind === 'outcome') this.#unlist(timer);
+    else this.#byKey.delete(timer.key);
+  }
+
+  #unlist(outcome: PendingTimer): void {
+    const ofKey = this.#outcomesByKey.get(outcome.key);
+    if (ofKey?.delete(outcome) && ofKey.size === 0) this.#outcomesByKey.delete(outcome.key);
   }
 
   #take(timer: PendingTimer, timers: PartitionTimers): PendingTimer {
+    if (timer.kind === 'outcome') this.#unlist(timer);
     timers.overdue.remove(timer);
     this.#reschedule(timers);
     return timer;
@@ -295,4 +345,9 @@ export class Timers {
     }
     return timers;
   }
+}
+
+/** A later task may have the same ref, and after a seek the same id. */
+function taskNameOf({ event }: Delivery): string {
+  return `${event.id} ${taskOfEvent(event)?.ref}`;
 }

@@ -3,7 +3,7 @@
  *
  *     [dueMs, state, timers, dead]     dueMs: of the earliest timer, or null; parts that are empty are left out at the end
  *     [ … dead, labels, length]        with labels; the length of their JSON finds them without parsing the state
- *     [name, atMs, data]               a timer; with [atMs, setBy] in place of atMs if the call that has set it is known
+ *     [name, atMs, data]               a timer; with [atMs, setBy, lineage?] in place of atMs if the call that has set it is known
  *
  * A record is one JSON string. So it crosses threads and reaches its topic as it is, and a handler that changes its
  * `state` in place changes nothing. Null means a key without state and timers.
@@ -15,6 +15,7 @@ import { parseTime } from '../../kit/written-time.ts';
 import type { Delivery, TimerSetting } from '../contracts.ts';
 import { type CloudEvent, isRecord } from '../envelope/envelope.ts';
 import type { LabelSettings, Labels } from '../labels/labels.ts';
+import type { Lineage } from '../tasks/lineage.ts';
 
 /** Characters of one key's state and timers together. */
 export const KEY_RECORD_MAX = 256 * 1024;
@@ -28,6 +29,9 @@ export interface KeyTimer {
   readonly data?: unknown;
 }
 
+/** The id of a call, and what its timers inherit from it. */
+export type Setter = readonly [cause: string, lineage?: Lineage];
+
 export interface KeyRecord {
   /** Undefined: none. */
   readonly state: unknown;
@@ -36,7 +40,7 @@ export interface KeyRecord {
   /** Timers that became dead letters, and were neither set nor cancelled since. A redrive sets them again. */
   readonly dead: readonly KeyTimer[];
   /** By a timer's name, the call that has set it. What the timer emits derives its id from that. */
-  readonly setBy?: ReadonlyMap<string, string> | undefined;
+  readonly setBy?: ReadonlyMap<string, Setter> | undefined;
   readonly labels?: Labels | undefined;
 }
 
@@ -48,11 +52,13 @@ export interface KeyChange {
   readonly entries?: Readonly<Record<string, unknown>> | null | undefined;
   /** They replace all labels of the key. */
   readonly labels?: LabelSettings | undefined;
+  /** By name: a `TaskSetting` starts a task, and `null` aborts one. */
+  readonly tasks?: Readonly<Record<string, object | null | undefined>> | undefined;
 }
 
 const EMPTY: KeyRecord = Object.freeze({ state: undefined, timers: [], dead: [] });
 
-type TimerTuple = readonly [name: string, atMs: number | readonly [atMs: number, setBy: string], data?: unknown];
+type TimerTuple = readonly [name: string, atMs: number | readonly [atMs: number, ...Setter], data?: unknown];
 
 export function parseKeyRecord(text: string | null): KeyRecord {
   if (text === null) return EMPTY;
@@ -60,7 +66,9 @@ export function parseKeyRecord(text: string | null): KeyRecord {
     JSON.parse(text);
   const record = { state: state ?? undefined, timers: timers.map(timerOf), dead: dead.map(timerOf) };
   if (labels !== undefined) Object.assign(record, { labels });
-  const setBy = timers.flatMap(([name, at]) => (typeof at === 'number' ? [] : [[name, at[1]] as const]));
+  const setBy = timers.flatMap(([name, at]) =>
+    typeof at === 'number' ? [] : [[name, setterOf(at[1], at[2])] as const],
+  );
   return setBy.length === 0 ? record : Object.assign(record, { setBy: new Map(setBy) });
 }
 
@@ -101,6 +109,7 @@ export function withChange(
   { state, timers: settings }: KeyChange,
   nowMs: number,
   cause?: () => string,
+  lineage?: Lineage,
 ): KeyRecord {
   if (typeof state === 'function' || typeof state === 'symbol')
     throw new TypeError(`state and timers hold JSON, and the state is a ${typeof state}`);
@@ -120,7 +129,7 @@ export function withChange(
     // Naming a timer's time again changes nothing, and needs no write.
     if ('at' in setting && record.timers.some((one) => one.name === name && one.atMs === timer.atMs)) continue;
     call ??= cause?.();
-    if (call !== undefined) setBy.set(name, call);
+    if (call !== undefined) setBy.set(name, setterOf(call, lineage));
   }
   return setBy.size === 0 ? { ...record, state: kept, timers, dead } : { ...record, state: kept, timers, dead, setBy };
 }
@@ -162,7 +171,8 @@ export function isFiring({ offset, event }: Delivery): boolean {
  */
 export function timerDelivery(firing: Delivery, pipeline: string, record: string | null): Delivery | null {
   const { topic, partition, key } = firing;
-  const [timer] = parseKeyRecord(record).timers;
+  const { timers, setBy } = parseKeyRecord(record);
+  const [timer] = timers;
   if (timer === undefined || timer.atMs > (timerIn(firing.event)?.atMs ?? 0)) return null;
   const event: CloudEvent = {
     specversion: '1.0',
@@ -172,6 +182,7 @@ export function timerDelivery(firing: Delivery, pipeline: string, record: string
     time: isoTime(timer.atMs),
     partitionkey: key ?? '',
     data: timer,
+    ...setBy?.get(timer.name)?.[1],
   };
   return { topic, partition, offset: -1, key, event };
 }
@@ -217,7 +228,11 @@ function timerOf([name, at, data]: TimerTuple): KeyTimer {
   return data === undefined ? { name, atMs } : { name, atMs, data };
 }
 
-function rowOf({ name, atMs, data }: KeyTimer, setBy?: string): TimerTuple {
-  const at = setBy === undefined ? atMs : ([atMs, setBy] as const);
+function rowOf({ name, atMs, data }: KeyTimer, setBy?: Setter): TimerTuple {
+  const at = setBy === undefined ? atMs : ([atMs, ...setBy] as const);
   return data === undefined ? [name, at] : [name, at, data];
+}
+
+function setterOf(cause: string, lineage: Lineage | undefined): Setter {
+  return lineage === undefined ? [cause] : [cause, lineage];
 }

@@ -6,8 +6,9 @@
  *     q<partition>/<id>          a waiting event in the queue of its key
  *     w<partition>/<id>          a delayed event, and x<JSON key><partition>/<id> to find it by key
  *     n<name>                    <partition> <expiresMs> <text>
- *     E<key>                     how many entries it has stored, so that a key with nothing else is listed too
+ *     E<key>                     how many entries and tasks it has stored, so that a key with nothing else is listed too
  *     L, A, C                    labels: see label-index.ts
+ *     J, Y, B, O                 tasks: see task-index.ts
  *     s<partition>               the seek whose cleared events are gone
  *     T, W, N <partition>/<time>/<key, id or name>         timers, delayed events and notes, by time
  *     N<partition>/<time>/<group>                          the names of timeline entries that expire together, each after a newline
@@ -19,6 +20,8 @@
 import { LabelIndex } from '../labels/label-index.ts';
 import { PROBLEM_LABEL } from '../labels/labels.ts';
 import { type KeyRange, namesIn, type OrderedStore } from '../store/ordered-store.ts';
+import { type TaskCounts, TaskIndex } from '../tasks/task-index.ts';
+import { isTaskNote, taskIn } from '../tasks/task-record.ts';
 import { dueMsOf, keyRecordText, labelsOf, parseKeyRecord } from './key-record.ts';
 import { isLarge, noteRecords, pieceNamesOf } from './large-notes.ts';
 import {
@@ -69,6 +72,7 @@ export interface PartitionCounts {
   bytes: number;
   /** Keys with the label `problem`. */
   problems?: number;
+  tasks?: TaskCounts;
 }
 
 /** What is saved with the store. */
@@ -91,6 +95,7 @@ export function olderKeyOf({ key, partition }: Omit<StoredKey, 'text'>): string 
 
 export class KeyStore {
   readonly labels: LabelIndex;
+  readonly tasks: TaskIndex;
   readonly counts: RecordCounts;
   /** Called for each entry that is put into an index by time, or stays there. */
   onDue: (kind: DueKind, partition: number, at: string, dueMs: number) => void = () => {};
@@ -99,6 +104,7 @@ export class KeyStore {
   constructor(store: OrderedStore, counts: RecordCounts = noRecords()) {
     this.#store = store;
     this.labels = new LabelIndex(store);
+    this.tasks = new TaskIndex(store, (partition) => this.#countsOf(partition));
     this.counts = counts;
   }
 
@@ -115,7 +121,7 @@ export class KeyStore {
     return namesIn(this.#store, 'k', range).flatMap((key) => this.key(key) ?? []);
   }
 
-  /** The keys that have a record or stored entries, in ascending order. */
+  /** The keys that have a record, stored entries or tasks, in ascending order. */
   keyNames(range: KeyRange): string[] {
     const names = new Set([...namesIn(this.#store, 'k', range), ...namesIn(this.#store, 'E', range)]);
     return [...names].sort().slice(0, range.limit);
@@ -327,7 +333,9 @@ export class KeyStore {
 
   #countLasting({ partition, name, text }: Omit<Note, 'expiresMs'>, sign: 1 | -1): void {
     this.#countsOf(partition).bytes += sign * keyBytes(name, text);
-    if (!name.startsWith('e/')) return;
+    const task = isTaskNote(name) ? taskIn({ partition, name, text }) : null;
+    if (task !== null) this.tasks[sign > 0 ? 'add' : 'remove'](task);
+    else if (!name.startsWith('e/')) return;
     const at = `E${keyInNoteName(name)}`;
     const count = Number(this.#store.get(at)) + sign;
     this.#store.set(at, count > 0 ? String(count) : null);

@@ -38,6 +38,8 @@ export interface TimelineEvent {
   readonly offset?: number;
   /** The name of the timer. */
   readonly timer?: string;
+  /** The name of the task whose outcome this is. */
+  readonly task?: string;
   /** For a redriven event: the id that it had at first. */
   readonly redriveOf?: string;
 }
@@ -122,8 +124,8 @@ export function stampAfter(last: number, nowMs: number): number {
 }
 
 export function entryText({ atMs, outcome, attempts, event, error, emitted, record, entries }: Ended): string {
-  const { topic, id, type, partition, offset, timer, redriveOf } = event;
-  const more = { partition, offset, timer, redriveOf };
+  const { topic, id, type, partition, offset, timer, task, redriveOf } = event;
+  const more = { partition, offset, timer, task, redriveOf };
   const isCut = typeof record === 'string' && record.length > ENTRY_RECORD_MAX;
   const details: { -readonly [Name in keyof Details]: Details[Name] } = isCut ? cutRecord(record) : {};
   if (error !== undefined) details.error = shortened(error);

@@ -4,6 +4,7 @@ import type { Delivery } from '../contracts.ts';
 import type { PendingEvent } from '../scheduling/pending-event.ts';
 import type { ParkedKey } from '../scheduling/scheduler.ts';
 import { timerIn } from '../state/key-record.ts';
+import { taskOfEvent } from '../tasks/task-record.ts';
 import type { TimelineEntry, TimelineEvent } from './entry.ts';
 
 export interface Present {
@@ -24,11 +25,13 @@ export function timelineEventOf({ topic, partition, offset, event }: Delivery): 
   if (offset >= 0 && redriveof === undefined) return { topic, id, type, partition, offset };
   // A timer that has not started has no name yet.
   const timer = timerIn(event)?.name || undefined;
+  const task = taskOfEvent(event)?.name;
   return {
     topic,
     id,
     type,
     ...(timer === undefined ? {} : { timer }),
+    ...(task === undefined ? {} : { task }),
     ...(typeof redriveof === 'string' ? { redriveOf: redriveof } : {}),
   };
 }

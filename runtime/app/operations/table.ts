@@ -26,6 +26,7 @@ export const STATE_CHANGE = {
   timers: maybe(json()),
   entries: maybe(json()),
   labels: maybe(json()),
+  tasks: maybe(json()),
   ifState: maybe(json()),
   raw: maybe(flag(false)),
 };

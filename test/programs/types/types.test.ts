@@ -30,6 +30,8 @@ const MISTAKES: Readonly<Record<string, readonly [string, string]>> = {
   'emit-in-other-branch': ['count: 10', "count: 'ten'"],
   'emit-no-data': [', data: { count: 1 } }', ' }'],
   'emit-from-timer': ['to: key, ', ''],
+  'task-wrong-data': ["urls: ['a']", 'urls: 1'],
+  'task-wrong-result': ['result.toFixed(', 'result.padEnd('],
   'emit-from-batch': ['count: data.lines.length', 'count: data.lines'],
 };
 

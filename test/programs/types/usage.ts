@@ -1,7 +1,7 @@
 /** Correct use of typed topics, compiled with everything else. `types.test.ts` puts one mistake at a time into it. */
 import { defineTopic, type Runtime } from 'threadkeeper';
 import type { RemoteRuntime } from 'threadkeeper/client';
-import { defineHandler, type StandardSchema } from 'threadkeeper/plugin';
+import { defineHandler, type StandardSchema, type Task } from 'threadkeeper/plugin';
 
 type Order = { kind: 'placed'; items: string[]; at: string } | { kind: 'paid' };
 type ParsedOrder = { kind: 'placed'; items: string[]; at: Date } | { kind: 'paid' };
@@ -74,3 +74,17 @@ export function remotely(
 ): Pick<Runtime, 'publish' | 'request' | 'events' | 'consumer' | 'stateOf' | 'stateOf$'> {
   return remote;
 }
+
+defineHandler({
+  name: 'loader',
+  tasks: true,
+  create: () => ({
+    handle: ({ type }) =>
+      type === 'stop' ? { tasks: { load: null } } : { tasks: { [type]: { data: { urls: ['a'] } } } },
+    async runTask({ data }: Task<{ urls: string[] }>, { attempt }) {
+      return data.urls.length + attempt;
+    },
+    onTask: ({ data, result, error }) => ({ state: error ? error.isUncertain : result.toFixed(data.urls.length) }),
+  }),
+});
+defineHandler({ name: 'chores', create: () => ({ handle: () => ({ reply: 1, tasks: ['wash', 'dry'] }) }) });

@@ -39,7 +39,7 @@ interface GivenUpCommit extends CommitBase {
 /** Work ends without changing its key. */
 export interface DroppedCommit extends CommitBase {
   readonly type: 'dropped';
-  /** `obsolete`: the events before a timer have moved or removed it. `rejected`: the caller of `setState` gets an error. */
+  /** `obsolete`: a timer was moved or removed, or an outcome's task is gone. `rejected`: the caller of `setState` gets an error. */
   readonly reason: 'expired' | 'cancelled' | 'duplicate' | 'obsolete' | 'rejected';
 }
 

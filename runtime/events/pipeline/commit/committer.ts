@@ -282,7 +282,7 @@ export class Committer implements Commits {
     }
     const isCurrent = (): boolean => {
       intake.dropReassigned();
-      return !group.some(isDiscarded);
+      return !group.some(isDiscarded) && draft.conditions.every((holds) => holds());
     };
     const write = (stored: readonly TopicEvents[]): Promise<void> =>
       writer.apply(znodes, { publishes: [...publishes, ...stored], settles, guards: [...guards], isCurrent });
@@ -364,6 +364,7 @@ export class Committer implements Commits {
     let growth = 0;
     for (const commit of group) {
       growth += commit.result.entries?.bytes ?? 0;
+      for (const { name, task } of commit.result.tasks ?? []) growth += keyBytes(name, task?.data ?? null);
       if (commit.type !== 'handled' || commit.record === undefined) continue;
       const { key } = addressOf(commit.events);
       growth += keyBytes(key, commit.record) - keyBytes(key, keys.committed(key));

@@ -9,6 +9,8 @@ export class Draft {
   readonly settles: Delivery[] = [];
   /** Partitions that must not have moved. */
   readonly guards = new Set<number>();
+  /** If one of them is false once the offsets are held, the transaction is fenced. */
+  readonly conditions: (() => boolean)[] = [];
   readonly nowMs: number;
   readonly emission: Emission;
   readonly #store: { noteOf(name: string): Note | null };

@@ -251,7 +251,12 @@ async function checkHandler(
       watches,
     });
   };
-  const facts = { concurrency, hasState: state !== null, hasOnFailure: recipe.failures === true };
+  const facts = {
+    concurrency,
+    hasState: state !== null,
+    hasOnFailure: recipe.failures === true,
+    hasTasks: recipe.tasks === true,
+  };
   const open = async (context: StepContext): Promise<HandlerRunner> => {
     const contexts = loader.hooks.callContexts();
     const contextsOf =

@@ -11,6 +11,7 @@ import { type CloudEvent, EventFormatError, type EventInit, keyOf } from '../../
 import { partitionOfKey } from '../../../../core/events/envelope/partitioner.ts';
 import { addressedTo, discardOf, redrivenEvent } from '../../../../core/events/results/redrive.ts';
 import { timerIn } from '../../../../core/events/state/key-record.ts';
+import { taskOfEvent } from '../../../../core/events/tasks/task-record.ts';
 import type { Seams } from '../../shared/seams.ts';
 import type { TopicEvents } from '../effects/transaction.ts';
 import type { TransactionWriter } from '../effects/transaction-writer.ts';
@@ -76,7 +77,7 @@ export class Resender {
     const hasTarget =
       this.#intakeFor(letter) !== null || this.#parts.topics.get(this.#to ?? letter.topic) !== undefined;
     const event = this.#eventOf(letter);
-    return hasTarget && event !== null && !this.#isOrphanedTimer(event, letter);
+    return hasTarget && event !== null && !this.#isOrphaned(event, letter);
   }
 
   /** @throws RangeError if the index is full */
@@ -108,9 +109,9 @@ export class Resender {
     const published: { readonly topic: Topic; readonly event: CloudEvent }[] = [];
     for (const letter of letters) {
       const redriven = this.#eventOf(letter);
-      const isTimer = redriven !== null && timerIn(redriven) !== null;
-      if (redriven === null || (this.#discards && !isTimer) || this.#isOrphanedTimer(redriven, letter)) continue;
-      if (this.#edited !== null && !isTimer) await this.#checkEdited(redriven, letter);
+      const isOfKey = redriven !== null && isRemembered(redriven);
+      if (redriven === null || (this.#discards && !isOfKey) || this.#isOrphaned(redriven, letter)) continue;
+      if (this.#edited !== null && !isOfKey) await this.#checkEdited(redriven, letter);
       const event = this.#discards ? discardOf(redriven) : redriven;
       const intake = this.#intakeFor(letter);
       const encoded = intake === null ? null : await this.#encode(event, letter, intake);
@@ -123,9 +124,10 @@ export class Resender {
     return { waiting, published };
   }
 
-  /** A handler that no longer has state would take it for an ordinary event. */
-  #isOrphanedTimer(event: CloudEvent, letter: DeadLetter): boolean {
-    return timerIn(event) !== null && this.#intakeFor(letter)?.settings.hasTimers === false;
+  /** A handler that no longer has state or tasks could not take it. */
+  #isOrphaned(event: CloudEvent, letter: DeadLetter): boolean {
+    const { hasTimers, hasTasks } = this.#intakeFor(letter)?.settings ?? {};
+    return (timerIn(event) !== null && hasTimers === false) || (taskOfEvent(event) !== null && hasTasks === false);
   }
 
   #eventOf(letter: DeadLetter): CloudEvent | null {
@@ -184,7 +186,12 @@ function partitionFor(event: CloudEvent, letter: DeadLetter, topic: Topic): numb
   const ofKey = key === null ? 0 : partitionOfKey(key, count);
   if (letter.topic !== topic.name || letter.partition === null || letter.partition >= count) return ofKey;
   const isChosen = letter.keepsPartition === true && key === keyOf(redrivenEvent(letter) ?? event);
-  return isChosen || key === null || known === null || timerIn(event) !== null ? letter.partition : ofKey;
+  return isChosen || key === null || known === null || isRemembered(event) ? letter.partition : ofKey;
+}
+
+/** Its key keeps a timer or an outcome until the dead letter is redriven or discarded. */
+function isRemembered(event: CloudEvent): boolean {
+  return timerIn(event) !== null || taskOfEvent(event) !== null;
 }
 
 /** False for what a generator yielded, and for an emitted event that its topic did not accept. */

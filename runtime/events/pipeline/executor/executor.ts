@@ -32,6 +32,7 @@ import {
   withoutTimer,
 } from '../../../../core/events/state/key-record.ts';
 import type { UncommittedKeys } from '../../../../core/events/state/uncommitted-keys.ts';
+import type { EndedTask } from '../../../../core/events/tasks/task-record.ts';
 import { CauseLog } from '../../shared/pipeline-log.ts';
 import { momentOf, type Seams } from '../../shared/seams.ts';
 import {
@@ -91,6 +92,8 @@ interface ExecutorOptions {
   /** Null after operators, whose pipeline has dropped the duplicates. */
   readonly duplicates: Pick<Duplicates, 'isDuplicate'> | null;
   readonly timeline?: Pick<TimelineWriter, 'isOn' | 'onFailed'>;
+  /** Finds what an outcome stands for. Absent if the handler has no tasks: their outcomes then stay in the store. */
+  readonly tasks?: { find(outcome: PendingEvent): EndedTask | null } | undefined;
   /** The hooks `handling` and `handled`. */
   readonly observers: { readonly starting: Observer; readonly handled: Observer } | null;
   readonly seams: Seams;
@@ -117,6 +120,7 @@ export class Executor implements RunSource, CommitListener {
   #now: Moment;
   /** Of the key that `peek` has found last. */
   #record: string | null = null;
+  #ended: EndedTask | null = null;
   /** Elapsed time of the last success. */
   #succeededMs = Number.NEGATIVE_INFINITY;
 
@@ -150,7 +154,7 @@ export class Executor implements RunSource, CommitListener {
       if (next === null) return null;
       const { key } = next.delivery;
       this.#record = keys === null || key === null ? null : keys.latest(key);
-      if (next instanceof PendingTimer && !this.#findTimer(next)) {
+      if (next.kind !== 'event' && this.#isObsolete(next)) {
         this.#drop(this.#scheduler.takeRun(1, this.#now), 'obsolete');
         continue;
       }
@@ -169,7 +173,7 @@ export class Executor implements RunSource, CommitListener {
 
   take(max: number): Run {
     const events = this.#noteStart(this.#takeRun(max, []));
-    return { events, record: this.#record };
+    return { events, record: this.#record, ended: events[0]?.kind === 'outcome' ? this.#ended : null };
   }
 
   /** Runs of several keys. An event that has failed before comes alone, so that it cannot fail its neighbors again. */
@@ -221,6 +225,13 @@ export class Executor implements RunSource, CommitListener {
       this.#announced.add(event);
     }
     return events;
+  }
+
+  #isObsolete(work: PendingEvent): boolean {
+    if (work.kind !== 'outcome') return work instanceof PendingTimer && !this.#findTimer(work);
+    this.#ended = this.#options.tasks?.find(work) ?? null;
+    if (this.#ended === null) this.#scheduler.timers.forgetOutcome(work);
+    return this.#ended === null;
   }
 
   /** The events before a timer may have moved or cancelled it (E84). @returns whether one of the key's timers is still due */

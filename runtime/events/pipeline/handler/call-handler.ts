@@ -29,6 +29,8 @@ import {
   withoutTimer,
 } from '../../../../core/events/state/key-record.ts';
 import { isSet, type StateChange, unlessConflict } from '../../../../core/events/state/set-state.ts';
+import { lineageOf } from '../../../../core/events/tasks/lineage.ts';
+import type { EndedTask } from '../../../../core/events/tasks/task-record.ts';
 import type { KeyDeclarations } from '../../../../core/hooks/key-access.ts';
 import type { Clock, Handler, Handling, Timer } from '../../../../core/hooks/steps.ts';
 import { andThen, type Maybe } from '../../../../core/hooks/topic-definition.ts';
@@ -39,6 +41,7 @@ import type { StandardResult, StandardSchema } from '../../../../core/kit/standa
 import { causeOf, deriveId, withDerivedIds } from './causes.ts';
 import { entriesOf, RESOLVE_CHANGE, UNDECLARED_ENTRIES } from './key-reads.ts';
 import type { CallMain } from './main-calls.ts';
+import { callOnTask, nextOrder, outcomeOf, withTasks } from './task-results.ts';
 
 export interface LoadedHandler {
   /** The stored name of its pipeline. Without one, emitted events get no ids. */
@@ -47,7 +50,7 @@ export interface LoadedHandler {
   /** As its plugin declares it; null: it has neither state nor timers. */
   readonly state: StandardSchema | true | null;
   readonly clock: Clock;
-  readonly declares?: KeyDeclarations;
+  readonly declares?: KeyDeclarations & { readonly tasks?: boolean | undefined };
   /** Set by its slots. */
   readonly callMain?: CallMain;
 }
@@ -57,7 +60,7 @@ interface LastFailure extends Pick<GivenUp, 'fate' | 'message'> {
   readonly stack: string | undefined;
 }
 
-type Call = Handling & { readonly lastFailure?: LastFailure };
+type Call = Handling & { readonly lastFailure?: LastFailure; readonly ended?: EndedTask };
 
 /** The delivery that calls `onFailure`. */
 export function failedDelivery(delivery: Delivery, { fate, message, letter }: GivenUp): Delivery {
@@ -204,14 +207,18 @@ function callIdOf(handling: Call, record: string | null): string {
 
 const NO_EFFECT: CheckedResult = Object.freeze({ result: Object.freeze({}) });
 
-/** Calls `onFailure`, `onTimer` or `handle`. */
+/** Calls `onFailure`, `onTask`, `onTimer` or `handle`. */
 function callMethod(handler: Handler, handling: Call, timer: Timer | null): unknown {
-  const { event, lastFailure } = handling;
+  const { event, lastFailure, ended } = handling;
   if (lastFailure !== undefined) {
     const { message, stack = message } = lastFailure;
     const error = Object.assign(new Error(message), { stack });
-    return handler.onFailure?.(timer === null ? { event, error } : { timer, error }, handling);
+    return handler.onFailure?.(
+      timer === null ? { event, error, ...(ended && { task: outcomeOf(ended) }) } : { timer, error },
+      handling,
+    );
   }
+  if (ended !== undefined) return callOnTask(handler, ended, handling);
   if (timer === null) {
     if (handler.handle === undefined) throw new NonRetryableError('the handler has neither handle nor handleBatch');
     return handler.handle(event, handling);
@@ -233,11 +240,12 @@ function recordAfter(before: KeyRecord, timer: KeyTimer | null, { lastFailure }:
 }
 
 function callWithState(
-  { handler, state: schema, clock, declares, callMain }: LoadedHandler,
+  loaded: LoadedHandler,
   handling: Call,
   text: string | null,
   warn: WarnOnce,
 ): Maybe<CheckedResult> {
+  const { handler, state: schema, clock, declares, callMain } = loaded;
   const { event, key } = handling;
   if (key === null) throw new NonRetryableError('the handler has state, so each event needs a key: set partitionkey');
   const before = parseKeyRecord(text);
@@ -246,6 +254,8 @@ function callWithState(
     const after = keyRecordText(withoutDead(before, timer, isDiscard(event) ? 'discarded' : 'redriven'));
     return after === text ? NO_EFFECT : { result: {}, record: after };
   }
+  if (handling.ended !== undefined && isDiscard(event)) return NO_EFFECT;
+  const lineage = lineageOf(handling, declares?.tasks ? nextOrder(clock) : undefined);
   const hasOnTimer = handler.onTimer !== undefined;
   return andThen(checkState(schema, before.state, `the stored state of key ${JSON.stringify(key)}`), (state) => {
     const own = Object.assign(handling, { state });
@@ -260,11 +270,14 @@ function callWithState(
         text,
         record: recordAfter(kept, timer, handling, returned),
         hasOnTimer,
+        key,
+        lineage,
         declares,
         nowMs: clock.now(),
         cause: () => callIdOf(handling, text),
       };
-      const checked = withVerdict(checkResult(returned, handling, called, warn), handling, returned);
+      const plain = withVerdict(checkResult(returned, handling, called, warn), handling, returned);
+      const checked = declares?.tasks ? withTasks(plain, returned, loaded, called) : plain;
       if (schema === true || checked.record === undefined || keepsState) return checked;
       // As the next event will find it.
       return andThen(checkState(schema, parseKeyRecord(checked.record).state, 'the returned state'), () => checked);
@@ -294,24 +307,27 @@ function setState(loaded: LoadedHandler, handling: Call, record: string | null, 
 }
 
 function applyChange(
-  { handler, state: schema, clock, declares }: LoadedHandler,
+  loaded: LoadedHandler,
   handling: Call,
   { change, text }: { readonly change: KeyChange; readonly text: string | null },
   warn: WarnOnce,
 ): Maybe<CheckedResult> {
+  const { handler, state: schema, clock, declares } = loaded;
   // What an earlier version of the handler has left can still be deleted.
-  for (const name of ['entries', 'labels'] as const)
+  for (const name of ['entries', 'labels', 'tasks'] as const)
     if (change[name] != null && !declares?.[name])
       throw new NonRetryableError(`the handler has no ${name}: declare ${name}: true in defineHandler`);
   const called = {
     text,
     record: parseKeyRecord(text),
     declares: { entries: true, labels: true },
+    key: handling.key ?? '',
+    lineage: lineageOf(handling, declares?.tasks ? nextOrder(clock) : undefined),
     hasOnTimer: handler.onTimer !== undefined,
     nowMs: clock.now(),
     cause: () => callIdOf(handling, text),
   };
-  const checked = checkResult(change, handling, called, warn);
+  const checked = withTasks(checkResult(change, handling, called, warn), change, loaded, called);
   return andThen(checkState(schema, change.state ?? undefined, 'the new state'), () => withoutCallers(checked, text));
 }
 
@@ -328,7 +344,7 @@ function withoutCallers(checked: CheckedResult, before: string | null): CheckedR
 }
 
 /** @returns the schema's output */
-function checkState(schema: LoadedHandler['state'], state: unknown, what: string): unknown {
+export function checkState(schema: LoadedHandler['state'], state: unknown, what: string): unknown {
   if (schema === null || schema === true || state === undefined) return state;
   return andThen(schema['~standard'].validate(state), (checked: StandardResult<unknown>) => {
     if (checked.issues === undefined) return checked.value;

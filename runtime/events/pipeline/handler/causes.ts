@@ -5,6 +5,7 @@
  *     a published event          its position. Senders may use an id twice
  *     an emitted event           its derived id. After a restore, it comes again at another offset
  *     a timer                    the call that has set it, and its name. Set again, it has another time
+ *     a task's outcome           the task's id
  *     anything else              its id and content
  */
 
@@ -14,6 +15,7 @@ import { RECORD } from '../../../../core/events/envelope/carried-record.ts';
 import { emitIdOf, HASH_DIGITS, isEmitId, makeEmitId } from '../../../../core/events/envelope/emit-id.ts';
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { isFiring, parseKeyRecord, timerIn } from '../../../../core/events/state/key-record.ts';
+import { isOutcome } from '../../../../core/events/tasks/task-record.ts';
 import { merged } from '../../../../core/kit/merged.ts';
 
 /** A short string that is the same for the same parts, and differs for all others. */
@@ -30,9 +32,10 @@ export function causeOf(delivery: Delivery, record: string | null): string {
     if (emitId !== null) return outputIndex === 0 ? emitId.slice(0, HASH_DIGITS) : deriveId(emitId, outputIndex);
     return deriveId(topic, topicId, partition, offset, outputIndex, source, id, time);
   }
+  if (isOutcome(delivery)) return deriveId(id);
   const timer = isFiring(delivery) ? timerIn(event) : null;
   if (timer === null) return deriveId(topic, partition, key, source, id, time, event.type, textOf(event.data));
-  return deriveId(key, timer.name, parseKeyRecord(record).setBy?.get(timer.name) ?? timer.atMs);
+  return deriveId(key, timer.name, parseKeyRecord(record).setBy?.get(timer.name)?.[0] ?? timer.atMs);
 }
 
 interface Emitter {

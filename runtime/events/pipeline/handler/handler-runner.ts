@@ -7,8 +7,10 @@
 
 import type { HandlingLimits } from '../../../../core/events/scheduling/handling-limits.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
+import type { EndedTask } from '../../../../core/events/tasks/task-record.ts';
 import type { MainServices } from './main-calls.ts';
 import type { DoneOutcome, Outcome } from './outcome.ts';
+import type { SentTasks } from './sent-tasks.ts';
 
 export interface HandlerRunner {
   /** With `batch`, one result covers several events. Known once the runner is ready. */
@@ -22,6 +24,8 @@ export interface HandlerRunner {
   readonly load: RunnerLoad;
   /** Serves the handler's calls to the main thread. Operators have none. */
   readonly main?: MainServices;
+  /** Only if the handler declares tasks. */
+  readonly tasks?: SentTasks | undefined;
   /** Resolves once the handler is loaded on all its threads. Rejects if loading fails. */
   ready(): Promise<void>;
   /** Sets the one listener. It is also called without outcomes when a slot has become free, and never from within `feed`. */
@@ -68,6 +72,8 @@ export interface Run {
   readonly events: readonly PendingEvent[];
   /** The key's state and timers, for a handler that has them. */
   readonly record: string | null;
+  /** If its one event is an outcome. */
+  readonly ended?: EndedTask | null | undefined;
 }
 
 export interface RunSource {

@@ -26,6 +26,7 @@ interface InlineOptions {
 }
 
 export class InlineHost implements HandlerHost {
+  readonly isInline = true;
   readonly #options: InlineOptions;
   #slots: Slots | null = null;
   #inbox: SlotMessage[] = [];

@@ -6,6 +6,7 @@ import type { PendingEvent } from '../../../../core/events/scheduling/pending-ev
 import { failedDelivery } from './call-handler.ts';
 import type { Run } from './handler-runner.ts';
 import type { Outcome } from './outcome.ts';
+import type { OtherCause } from './sent-tasks.ts';
 import { type RunsMessage, SharedTable, type SlotEntry } from './shared-table.ts';
 
 /** Why a thread has ended. */
@@ -47,10 +48,10 @@ export class SentRuns {
     return this.runs === this.#rowsMax || this.isExclusive;
   }
 
-  add({ events, record }: Run): void {
+  add({ events, record, ended }: Run): void {
     const row = this.#freeRows.pop() ?? this.#runs.length;
     this.#runId = (this.#runId % RUN_ID_MAX) + 1;
-    this.#runs[row] = { events, record, runId: this.#runId, back: 0, release: null };
+    this.#runs[row] = { events, record, ended, runId: this.#runId, back: 0, release: null };
     this.table.open(row, this.#runId);
     this.#unsent.push(row);
     this.runs += 1;
@@ -70,8 +71,10 @@ export class SentRuns {
       const run = this.#runs[row];
       if (run === null || run === undefined) continue;
       message.runs.push(row, run.runId, run.events.length, run.events[0]?.attempt ?? 1);
-      for (const { delivery, givenUp } of run.events)
+      for (const { delivery: own, givenUp } of run.events) {
+        const delivery = run.ended ? Object.assign({ ended: run.ended }, own) : own;
         message.deliveries.push(givenUp === null ? delivery : failedDelivery(delivery, givenUp));
+      }
       if (has.state) message.records.push(run.record);
     }
     return message;
@@ -121,8 +124,21 @@ export class SentRuns {
     );
   }
 
-  /** The outcomes of everything that the thread had when it ended. Its last reports have been read. */
-  end({ message, blames }: ThreadEnd, unit: 'event' | 'batch'): Outcome[] {
+  /** What, other than a task, may have ended the thread. */
+  causeOf({ blames }: ThreadEnd): OtherCause {
+    if (blames === 'all') return 'load';
+    if (blames === 'nobody' || this.table.calling >= 0) return 'known';
+    return this.runs === 0 ? 'none' : this.isExclusive ? 'suspect' : 'events';
+  }
+
+  /**
+   * The outcomes of everything that the thread had when it ended. Its last reports have been read.
+   * @param mayBeTask  a task may have been the cause, so the running events run alone before they can fail
+   */
+  end(
+    { message, blames, mayBeTask }: ThreadEnd & { readonly mayBeTask?: boolean },
+    unit: 'event' | 'batch',
+  ): Outcome[] {
     const [plain, failed, returned]: [PendingEvent[], PendingEvent[], PendingEvent[]] = [[], [], []];
     const { calling } = this.table;
     for (const [row, run] of this.#open()) {
@@ -135,7 +151,7 @@ export class SentRuns {
       const event = run.events[suspect];
       // Running alone, it cannot fail other events. If earlier results were lost, it cannot fail yet either.
       if (event !== undefined && blames === 'running') event.isAlone = true;
-      if (suspect === run.back) this.#take(row, run, count, failed);
+      if (suspect === run.back && !mayBeTask) this.#take(row, run, count, failed);
       this.#take(row, run, run.events.length, returned);
     }
     const outcomes: Outcome[] = [

@@ -14,6 +14,7 @@ import type { PackedRecords } from '../../../../core/events/envelope/carried-rec
 import type { Failure } from '../../../../core/events/results/failure.ts';
 import type { FlatDeliveries } from './flat-deliveries.ts';
 import type { MainRequest, MainResponse } from './main-calls.ts';
+import type { TaskMessage } from './task-calls.ts';
 
 /** Runs for a thread. Flat lists, because cloning an object for each run costs as much as handling its event. */
 export interface RunsMessage {
@@ -34,6 +35,7 @@ export interface RunsMessage {
 export type SlotMessage =
   | RunsMessage
   | MainResponse
+  | TaskMessage
   /** Each call is a row, and the index of an event in its run. */
   | { readonly type: 'abort'; readonly calls: readonly (readonly [number, number])[]; readonly reason: string };
 

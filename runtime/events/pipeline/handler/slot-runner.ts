@@ -4,20 +4,23 @@
  * A message to a thread and back takes longer than many handlers. So a thread gets the work of the next few milliseconds in
  * advance, by the handler's recent duration: hundreds of instant events, or none that wait. If the guess was wrong and another
  * thread is idle, the events that have not started are taken back. A thread that ends is replaced when there is work for it.
- * With `idleMs`, the threads also end when they have had no work for that long.
+ * With `idleMs`, the threads also end when they have had no work for that long. With tasks, each key has one thread for all its calls.
  */
 
 import type { CloudEvent } from '../../../../core/events/envelope/envelope.ts';
 import { failureOf } from '../../../../core/events/results/failure.ts';
-import type { HandlingLimits } from '../../../../core/events/scheduling/handling-limits.ts';
+import { type HandlingLimits, NO_LIMITS } from '../../../../core/events/scheduling/handling-limits.ts';
 import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
 import type { PluginLog } from '../../../../core/hooks/steps.ts';
+import { ringHash } from '../../../../core/kit/placement/hash-ring.ts';
 import { type StartTimer, systemTimer } from '../../shared/seams.ts';
 import type { HandlerRunner, RunnerLoad, RunSource } from './handler-runner.ts';
 import { MainServices } from './main-calls.ts';
 import type { Outcome } from './outcome.ts';
 import { SentRuns, type ThreadEnd } from './sent-runs.ts';
+import { SentTasks } from './sent-tasks.ts';
 import type { SharedTable, SlotMessage, SlotReport } from './shared-table.ts';
+import { TASK_ENDED } from './task-calls.ts';
 
 /** How much work a slot gets in advance. */
 const AHEAD_MS = 5;
@@ -51,6 +54,7 @@ export interface ThreadEvents {
 
 /** Where a handler runs: on pool threads, or on this one. */
 export interface HandlerHost {
+  readonly isInline?: boolean;
   start(table: SharedTable, events: ThreadEvents): HandlerThread;
   /** Loads the handler without keeping a thread for it. Null: start its threads instead. */
   tryLoad?(): Promise<'event' | 'batch' | null>;
@@ -67,6 +71,7 @@ export interface SlotRunnerOptions {
   readonly batchMax: number;
   readonly hasState: boolean;
   readonly hasOnFailure?: boolean;
+  readonly hasTasks?: boolean;
   readonly limits: HandlingLimits;
   readonly startTimer: StartTimer;
   readonly log: PluginLog;
@@ -84,6 +89,7 @@ interface Worker {
 export class SlotRunner implements HandlerRunner {
   readonly order = 'key';
   readonly main = new MainServices();
+  readonly tasks: SentTasks | undefined;
   unit: 'event' | 'batch' = 'event';
   readonly #options: SlotRunnerOptions;
   readonly #workers: readonly Worker[];
@@ -105,10 +111,25 @@ export class SlotRunner implements HandlerRunner {
       thread: null,
       overMemoryLimit: null,
     }));
+    if (options.hasTasks !== true) return;
+    const { limits, contextsOf, threads, concurrency, host } = options;
+    const threadOf = (key: string): HandlerThread | null => this.#threadOf(key);
+    this.tasks = new SentTasks({
+      slots: threads * concurrency,
+      limits,
+      isInline: host.isInline === true,
+      threadOf,
+      contextsOf,
+    });
+    this.main.serve(TASK_ENDED, ({ callId, end }) => {
+      this.tasks?.end(callId, end);
+      this.#tell([]);
+    });
   }
 
+  /** With tasks, the limits count those instead. */
   get limits(): HandlingLimits {
-    return this.#options.limits;
+    return this.tasks === undefined ? this.#options.limits : NO_LIMITS;
   }
 
   get hasOnFailure(): boolean {
@@ -139,16 +160,17 @@ export class SlotRunner implements HandlerRunner {
     let next = source.peek();
     for (; next !== null; next = source.peek()) {
       const isAlone = next.isAlone && this.unit === 'event';
-      const sent = this.#leastBusy();
-      if (sent === null || (isAlone && sent.runs > 0)) break;
-      if (sent.runs >= this.#slots && sent.eventCount - this.#slots >= ahead) break;
+      const least = this.#leastBusy();
+      const sent = this.tasks === undefined ? least : roomOf(this.#workerOf(next.delivery.key ?? ''));
+      if (least === null || sent === null || (isAlone && sent.runs > 0)) break;
+      if (least.runs >= this.#slots && least.eventCount - this.#slots >= ahead) break;
       sent.add(this.unit === 'batch' ? { events: source.takeBatch(batchMax), record: null } : source.take(runMax));
       sent.isExclusive = isAlone;
     }
     // The contexts of the calls may be made by taps of `handling`.
     if (this.#options.contextsOf !== undefined) source.announce?.();
     for (const worker of this.#workers) this.#send(worker);
-    if (next === null) this.#planStealing();
+    if (next === null && this.tasks === undefined) this.#planStealing();
   }
 
   recall(): void {
@@ -196,7 +218,7 @@ export class SlotRunner implements HandlerRunner {
   }
 
   get #isBusy(): boolean {
-    return this.#workers.some(({ sent }) => sent.runs > 0);
+    return this.#workers.some(({ sent }) => sent.runs > 0) || (this.tasks?.size ?? 0) > 0;
   }
 
   async #endIdleThreads(): Promise<void> {
@@ -213,7 +235,7 @@ export class SlotRunner implements HandlerRunner {
   /** Real time bounds it, so that a test on a virtual clock can end too. */
   async #closeHandler({ thread, sent }: Worker): Promise<void> {
     const { log } = this.#options;
-    const boundMs = sent.runs === 0 ? CLOSE_MS : BUSY_CLOSE_MS;
+    const boundMs = sent.runs === 0 && !this.tasks?.size ? CLOSE_MS : BUSY_CLOSE_MS;
     let stopTimer = (): void => {};
     const late = new Promise<'late'>((resolve) => {
       stopTimer = systemTimer(boundMs, () => resolve('late'));
@@ -236,7 +258,7 @@ export class SlotRunner implements HandlerRunner {
 
   /** Events that so many slots handle in `AHEAD_MS`. With a rate, an event has to start when it gets its token. */
   #aheadOf(slots: number): number {
-    const { rate, perKey } = this.#options.limits;
+    const { rate, perKey } = this.limits;
     if (this.#meanMs === null || this.unit === 'batch' || rate !== null || perKey.rate !== null) return 0;
     return Math.floor((slots * AHEAD_MS) / Math.max(this.#meanMs, 1e-6));
   }
@@ -247,6 +269,17 @@ export class SlotRunner implements HandlerRunner {
       if (overMemoryLimit === null && !sent.isFull && (least === null || sent.runs < least.runs)) least = sent;
     }
     return least;
+  }
+
+  #workerOf(key: string): Worker | undefined {
+    return this.#workers[this.#workers.length === 1 ? 0 : ringHash(key) % this.#workers.length];
+  }
+
+  #threadOf(key: string): HandlerThread | null {
+    const worker = this.#workerOf(key);
+    if (worker?.overMemoryLimit !== null || worker.sent.isExclusive || this.#ending !== null) return null;
+    if (worker.thread === null) void this.#start(worker);
+    return worker.thread;
   }
 
   #newSentRuns(): SentRuns {
@@ -270,9 +303,11 @@ export class SlotRunner implements HandlerRunner {
         },
         onEnd: (why) => {
           resolve(why);
+          const other = why === worker.overMemoryLimit ? 'events' : sent.causeOf(why);
+          const mayBeTask = this.tasks?.onThreadEnd(worker.thread, why.message, other) === true;
           this.#forgetThread(worker);
           this.#totals.restarts += 1;
-          this.#tell(sent.end(why, this.unit));
+          this.#tell(sent.end({ ...why, mayBeTask }, this.unit));
         },
       });
     });
@@ -350,6 +385,10 @@ export class SlotRunner implements HandlerRunner {
   #tellSoon(outcomes: readonly Outcome[]): void {
     if (outcomes.length > 0) queueMicrotask(() => this.#tell(outcomes));
   }
+}
+
+function roomOf(worker: Worker | undefined): SentRuns | null {
+  return worker?.overMemoryLimit === null && !worker.sent.isFull ? worker.sent : null;
 }
 
 /** With several events, it is unknown which one cannot be cloned. They are sent one by one, so only that one fails. */

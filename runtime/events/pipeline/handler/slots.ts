@@ -18,6 +18,7 @@ import type { EnterContexts } from './call-contexts.ts';
 import { CallSignal, callBatch, callEvent, handlingOf, type LoadedHandler, unitOf } from './call-handler.ts';
 import { MainCaller } from './main-calls.ts';
 import type { RunsMessage, SharedTable, SlotEntry, SlotMessage, SlotReport } from './shared-table.ts';
+import { TaskCalls } from './task-calls.ts';
 
 /** A call that takes longer has waited for something, or has done real work. */
 const INSTANT_MS = 0.5;
@@ -71,6 +72,7 @@ export class Slots {
   readonly unit: 'event' | 'batch';
   readonly main = new MainCaller(() => this.#report());
   readonly #options: SlotsOptions;
+  readonly #tasks: TaskCalls;
   readonly #count: number;
   readonly #now: () => number;
   readonly #queue = new Fifo<SlotRun>();
@@ -96,7 +98,10 @@ export class Slots {
     this.#options = { ...options, loaded: { ...options.loaded, callMain: this.main.call } };
     this.unit = unitOf(options.loaded);
     this.#count = this.unit === 'batch' ? 1 : options.concurrency;
+    this.#tasks = new TaskCalls(options, this.main.call);
     const { clock } = options.loaded;
+    if (options.loaded.handler.runTask !== undefined && !options.loaded.declares?.tasks)
+      this.#warn('tasks', 'it has runTask, but its tasks never start: declare tasks: true in defineHandler');
     // In whole milliseconds, an instant call would look slow whenever the clock ticks.
     this.#now = clock === systemClock ? preciseMs : () => clock.elapsedMs();
   }
@@ -104,6 +109,7 @@ export class Slots {
   take(message: SlotMessage): void {
     if (message.type === 'runs') return this.#enqueue(message);
     if (message.type === 'response') return this.main.onResponse(message);
+    if (message.type !== 'abort') return this.#isClosed ? undefined : this.#tasks.take(message);
     for (const [row, at] of message.calls) {
       const call = this.#waiting.get(row);
       if (call?.at === at || this.unit === 'batch') call?.signal.abort(new Error(message.reason));
@@ -119,6 +125,7 @@ export class Slots {
       call.signal.abort(new Error('the pipeline was closed'));
     }
     this.#waiting.clear();
+    this.#tasks.close();
     this.main.close();
     await this.#options.loaded.handler.close?.();
   }
@@ -268,7 +275,11 @@ export class Slots {
 
   #succeed(run: SlotRun, { result, record, isHandled }: CheckedResult, nowMs: number): number {
     const { row } = run;
-    const effects = (result.znodes?.length ?? 0) + (result.events?.length ?? 0) + (result.entries ? 1 : 0);
+    const effects =
+      (result.znodes?.length ?? 0) +
+      (result.events?.length ?? 0) +
+      (result.tasks?.length ?? 0) +
+      (result.entries ? 1 : 0);
     const isPlain = record === undefined && effects === 0 && result.replies === undefined && isHandled === undefined;
     if (isHandled !== undefined) this.#add({ type: 'done', row, result, record, isHandled }, nowMs);
     else this.#add(isPlain ? row : { type: 'done', row, result, record }, nowMs);

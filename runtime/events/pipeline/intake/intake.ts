@@ -19,6 +19,7 @@ import { deliveryFor } from '../../../../core/events/results/redrive.ts';
 import { takeRequest } from '../../../../core/events/results/reply.ts';
 import { CANCEL_NOTES } from '../../../../core/events/scheduling/cancel-marks.ts';
 import { Scheduler, type SchedulerSettings } from '../../../../core/events/scheduling/scheduler.ts';
+import type { PartitionLoad } from '../../../../core/events/scheduling/task-retry.ts';
 import type { Note, WaitingEvent } from '../../../../core/events/state/record-format.ts';
 import { PluginError } from '../../../../core/kit/errors.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
@@ -55,6 +56,7 @@ interface IntakeOptions {
 export interface IntakeSettings extends Pick<SchedulerSettings, 'limits' | 'by' | 'setAsideMax' | 'hasTimers'> {
   readonly inFlightMax: number;
   readonly stateMiB: number;
+  readonly hasTasks: boolean;
   readonly timeoutMs: number;
   /** The name by which requests address the pipeline. */
   readonly replyTopic: string;
@@ -92,11 +94,15 @@ export class Intake {
   readonly topic: Topic;
   /** Null if no event outlives the process. */
   readonly guard: CrashGuard | null;
+  /** Increases whenever partitions have been loaded. */
+  loads = 0;
   readonly #options: IntakeOptions;
   readonly #marks: EndMarks;
   readonly #closing = sharedAbort();
   /** The partitions that are loaded, each with the number of its assignment. */
   readonly #loaded = new Map<number, number>();
+  readonly #loadsByPartition = new Map<number, PartitionLoad>();
+  #process: string | undefined;
   readonly #stops: (() => void)[] = [];
   #settings: IntakeSettings | null = null;
   #reader: IntakeReader | null = null;
@@ -270,6 +276,7 @@ export class Intake {
     for (const [partition, assignment] of this.#loaded) {
       if (assignments.get(partition) === assignment) continue;
       this.#loaded.delete(partition);
+      this.#loadsByPartition.delete(partition);
       this.feed.dropPartition();
       this.scheduler.dropPartition(partition);
       this.guard?.dropPartition(partition);
@@ -286,6 +293,21 @@ export class Intake {
     const count = this.store.isShared ? null : this.topic.propagator.partitionCount();
     const isMissing = count !== null && home >= count && !this.subscription.assignments().has(home);
     return isMissing && loaded.has(home % count) ? home % count : null;
+  }
+
+  /** Stays the same until the partition that runs this home is dropped. Its time is that of the first call. */
+  loadOf(home: number): PartitionLoad {
+    const { clock, random } = this.#options.seams;
+    const partition = this.partitionOf(home) ?? home;
+    this.#process ??= Math.floor(random() * 2 ** 48).toString(36) + Math.floor(clock.now()).toString(36);
+    const process = this.#process;
+    const load = this.#loadsByPartition.get(partition) ?? {
+      id: `${process}/${this.loads}`,
+      process,
+      atMs: clock.now(),
+    };
+    if (this.partitionOf(home) !== null) this.#loadsByPartition.set(partition, load);
+    return load;
   }
 
   #partitionOfKey(key: string): number | null {
@@ -374,6 +396,7 @@ export class Intake {
       const marks = store.notes(CANCEL_NOTES);
       const restore = this.feed.prepare((home) => this.partitionOf(home, arrived));
       this.#wasLoaded = true;
+      this.loads += 1;
       for (const [partition, assignment] of arrived) this.#loaded.set(partition, assignment);
       for (const partition of subscription.hasAssignments ? arrived.keys() : stored)
         guard?.watch(partition, leftovers?.get(partition));

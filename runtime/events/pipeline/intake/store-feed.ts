@@ -87,7 +87,7 @@ export class StoreFeed {
   }
 
   /** The sums over this process's partitions. `delayed` counts only what the scheduler does not have. */
-  get counts(): Required<PartitionCounts> {
+  get counts(): Required<Omit<PartitionCounts, 'tasks'>> {
     const { isShared, mirror } = this.#options.store;
     const { partitions } = mirror.counts;
     const sum = { keys: 0, timers: 0, delayed: 0, bytes: 0, problems: 0 };
@@ -186,10 +186,14 @@ export class StoreFeed {
       this.#read((records) => records.due(kind, partition, { limit: 1 })).find(({ dueMs }) => dueMs <= nowMs);
     const queued = this.#read((records) => records.queued(partition)).find((one) => storedEventOf(one).dueMs <= nowMs);
     const [waiting, timer] = [queued?.id ?? first('delayed')?.name, first('timer')];
+    const ended = this.#options.store.mirror.read(({ tasks }) =>
+      tasks.timed('outcome', partition, { from: '', limit: 1 }),
+    );
     return [
       ...(waiting === undefined ? [] : [`waiting ${waiting}`]),
       // These ids go to a znode, from which no erase could remove the key.
       ...(timer === undefined ? [] : [`timer ${timer.dueMs} ${ringHash(timer.name)}`]),
+      ...ended.map(({ at }) => `outcome ${ringHash(at)}`),
     ];
   }
 

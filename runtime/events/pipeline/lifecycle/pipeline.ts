@@ -178,13 +178,15 @@ export class Pipeline {
   /**
    * Removes the sink once its running handlers have finished. Its intake keeps the waiting events for the next sink. Does
    * nothing without a sink.
+   * @param tasksLate  running tasks are interrupted then
    * @returns false if that takes longer than `late` allows: the sink then continues
    */
-  async removeSink(late: AbortSignal): Promise<boolean> {
+  async removeSink(late: AbortSignal, tasksLate = late): Promise<boolean> {
     const stage = this.#stages.sink;
     if (stage === null) return true;
     const { sink } = stage;
     sink.pause();
+    await endTasks(sink, tasksLate, 'reload');
     if (!(await isBefore(late, sink.untilHandlersFinish()))) {
       if (this.#state !== 'paused') sink.resume();
       return false;
@@ -244,6 +246,12 @@ export class Pipeline {
       )
     )
       return true;
+    const sink = this.#sink;
+    if (sink?.tasks && this.#source?.state !== 'running') {
+      // Tasks alone don't make a stop unclean.
+      await endTasks(sink, late, 'stop');
+      if (await isBefore(AbortSignal.timeout(ABORTED_MS), sink.untilIdle())) return true;
+    }
     const what = this.#source?.state === 'running' ? 'generator' : 'handler';
     const handled = this.handled - handledBefore;
     if (what === 'handler' && handled > 0)
@@ -296,7 +304,9 @@ export class Pipeline {
 
   #reportLeft(sink: Sink): void {
     const { inFlight, setAside } = sink;
-    const { parked, timers } = sink.status();
+    const { parked, timers, tasks } = sink.status();
+    const lost = tasks === undefined || this.keepsBacklog ? 0 : tasks.running + tasks.waiting + tasks.ended;
+    if (lost > 0) this.#log.warn(`${lost} tasks are lost, because its topic is in memory`);
     if (this.#state === 'paused' && inFlight > 0)
       this.#log.warn(`it is paused, so ${inFlight} events were not handled`);
     if (this.keepsBacklog ? parked > 0 : setAside > 0)
@@ -364,6 +374,17 @@ export class Pipeline {
   get #isDraining(): boolean {
     return this.#state === 'draining';
   }
+}
+
+/** Lets running tasks finish until `late`, and then interrupts them. A task may take a day, so nothing waits for it. */
+async function endTasks(sink: Sink, late: AbortSignal, why: 'stop' | 'reload'): Promise<void> {
+  const { tasks } = sink;
+  if (tasks === null) return;
+  await isBefore(late, sink.untilTasksFinish());
+  if (why === 'stop') tasks.stop();
+  else tasks.interrupt('its handler is being replaced');
+  await isBefore(AbortSignal.timeout(ABORTED_MS), sink.untilTasksFinish());
+  tasks.abandon();
 }
 
 function sourceCounts({ generated, dropped }: Source): Counts {

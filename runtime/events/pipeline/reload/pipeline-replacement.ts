@@ -14,6 +14,7 @@
 import { isReader } from '../../../../core/events/plan/config-shape.ts';
 import { isSame } from '../../../../core/events/plan/differences.ts';
 import { type PipelineChange, type Stage, withoutCode } from '../../../../core/events/plan/plan.ts';
+import { sharedSignal } from '../../../kit/shared-abort.ts';
 import type { CheckedPipeline } from '../config/check-pipelines.ts';
 import type { LettersTopic } from '../dead-letters/dead-letters.ts';
 import type { Intake } from '../intake/intake.ts';
@@ -65,7 +66,7 @@ export class PipelineReplacement {
   }
 
   /** Stops the old stages. @throws Error naming what did not finish in time */
-  async stopOld(late: AbortSignal): Promise<void> {
+  async stopOld(late: AbortSignal, tasksLate: AbortSignal): Promise<void> {
     const { pipeline } = this;
     const { name } = pipeline;
     if (this.#stages.includes('source') && !(await pipeline.removeSource(late))) {
@@ -83,7 +84,8 @@ export class PipelineReplacement {
     }
     this.#oldIntake = sink.sink.intake;
     this.#oldStates = sink.states;
-    if (await pipeline.removeSink(late)) return;
+    const stopLate = AbortSignal.timeout(this.#old?.config.handling.stopTimeoutMs ?? 0);
+    if (await pipeline.removeSink(late, sharedSignal(tasksLate, stopLate))) return;
     this.#oldIntake = null;
     throw new Error(`pipeline ${name}: its handler did not finish in time`);
   }

@@ -161,7 +161,8 @@ export class Reload {
   /** Removed pipelines first, then changed ones, each in the order of the flow, so that events in progress still arrive. */
   async #stopOld(replacements: readonly PipelineReplacement[]): Promise<void> {
     const late = sharedSignal(AbortSignal.timeout(RELOAD_TIMEOUT_MS), this.#services.closing);
-    for (const replacement of replacements) await replacement.stopOld(late);
+    const tasksLate = AbortSignal.timeout(RELOAD_TIMEOUT_MS / 2);
+    for (const replacement of replacements) await replacement.stopOld(late, tasksLate);
   }
 
   /** Gives the remaining topics their new options. */

@@ -26,6 +26,7 @@ import type { HookTable } from '../../../../core/hooks/plugin-hooks.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import { momentOf, type Seams } from '../../shared/seams.ts';
 import { Cancels } from '../cancels/cancels.ts';
+import type { Commit } from '../commit/commit.ts';
 import { Committer, type Replies } from '../commit/committer.ts';
 import { keyRecords } from '../commit/key-records.ts';
 import type { HandlingConfig } from '../config/pipeline-config.ts';
@@ -39,6 +40,8 @@ import type { EntryKeyFinders, HandlerRunner } from '../handler/handler-runner.t
 import type { StepName } from '../handler/outcome.ts';
 import type { Intake, IntakeReader } from '../intake/intake.ts';
 import type { SinkCounts, SinkStatus } from '../status/pipeline-status.ts';
+import { taskCountsOf, taskStatusOf } from '../tasks/task-status.ts';
+import { Tasks } from '../tasks/tasks.ts';
 import type { TimelineWriter } from '../timeline/timeline-writer.ts';
 import type { Topics } from '../topics/topics.ts';
 import { FlowMonitor } from './flow-monitor.ts';
@@ -79,6 +82,8 @@ interface SinkOptions {
 
 export class Sink implements IntakeReader {
   readonly intake: Intake;
+  /** Null unless the handler declares them. */
+  readonly tasks: Tasks | null;
   isPaused = false;
   readonly #options: SinkOptions;
   readonly #scheduler: Scheduler;
@@ -114,7 +119,14 @@ export class Sink implements IntakeReader {
     this.#duplicates = duplicates;
     this.#entries = new KeyEntries(store);
     if (runner.main !== undefined) this.#entries.serve(runner.main, options.view);
-    const parts = [keyRecords(store), ...(hasState ? [this.#entries] : []), duplicates, options.timeline];
+    this.tasks = this.#openTasks();
+    const parts = [
+      keyRecords(store),
+      ...(this.tasks?.parts ?? []),
+      ...(hasState ? [this.#entries] : []),
+      duplicates,
+      options.timeline,
+    ];
     this.#committer = new Committer({ ...options, parts, listener: () => this.#executor, signal, onChange });
     const isRunning = (): boolean => this.isRunning;
     this.#cancels = new Cancels({ intake, runner, commits: this.#committer, seams, isRunning, onChange });
@@ -131,6 +143,7 @@ export class Sink implements IntakeReader {
       guard,
       duplicates,
       timeline: options.timeline,
+      tasks: this.tasks ?? undefined,
       observers: { starting: observer(hooks.handling), handled: observer(hooks.handled) },
       seams,
       onChange,
@@ -143,6 +156,14 @@ export class Sink implements IntakeReader {
       if (outage === null && this.#executor.outage !== null) this.#monitor.look();
       this.onChange();
     });
+  }
+
+  #openTasks(): Tasks | null {
+    const { tasks: sent, main } = this.#options.runner;
+    if (sent === undefined || main === undefined) return null;
+    const commits = { add: (commit: Commit) => this.#committer.add(commit) };
+    const [{ retry }, { signal }] = [this.#options.handler, this.#closing];
+    return new Tasks({ ...this.#options, retry, sent, main, commits, signal, onChange: () => this.onChange() });
   }
 
   /** Whether it is started and not closed. It may be paused. */
@@ -228,6 +249,7 @@ export class Sink implements IntakeReader {
       timers,
       ...(feed.splitKeys > 0 ? { splitKeys: feed.splitKeys } : {}),
       ...(problems > 0 ? { problemKeys: problems } : {}),
+      ...taskStatusOf(taskCountsOf(this.intake), this.tasks, this.isPaused),
       lateTimers: this.lateTimers(),
       storeBytes,
       oldestMs: this.#scheduler.oldestMs(seams.clock.elapsedMs()),
@@ -301,7 +323,7 @@ export class Sink implements IntakeReader {
     this.#executor.activeMs = seams.clock.elapsedMs();
     const flow = { inFlightMax, setAsideMax, stateMiB, timeoutMs, replyTopic: replies.topic };
     const onErased = (deliveries: readonly Delivery[]): void => this.#onErased(deliveries);
-    this.intake.attach(this, { ...flow, onErased, by, limits, hasTimers: hasState });
+    this.intake.attach(this, { ...flow, onErased, by, limits, hasTimers: hasState, hasTasks: this.tasks !== null });
     if (runner.tick !== undefined) void this.#keepTicking();
     this.onChange();
   }
@@ -310,6 +332,7 @@ export class Sink implements IntakeReader {
   pause(): void {
     this.isPaused = true;
     this.#options.runner.recall();
+    this.tasks?.recall();
   }
 
   resume(): void {
@@ -321,6 +344,7 @@ export class Sink implements IntakeReader {
   abortRunning(): void {
     this.#executor.isAborting = true;
     this.#options.runner.abort(() => true, 'the pipeline is stopping, and stopTimeoutMs has passed');
+    this.tasks?.stop();
   }
 
   /** Releases poison events, so that the events behind them continue. @returns how many matched, once that is committed */
@@ -367,6 +391,7 @@ export class Sink implements IntakeReader {
   async erase(keys: ReadonlySet<string>): Promise<void> {
     const { runner } = this.#options;
     this.#isErasingEntries = runner.erase !== undefined;
+    this.tasks?.onErasing(keys);
     try {
       if (this.#isErasingEntries) await this.#until(() => this.unfinished === 0 && this.#tick !== 'running');
       await eraseInSink(keys, {
@@ -384,6 +409,7 @@ export class Sink implements IntakeReader {
       this.#options.replies.onErased(keys);
     } finally {
       this.#isErasingEntries = false;
+      this.tasks?.onErasing(null);
       this.onChange();
     }
   }
@@ -407,6 +433,7 @@ export class Sink implements IntakeReader {
     const isBusy = (): boolean =>
       this.inFlight > 0 ||
       !this.#isQuiet ||
+      (this.tasks?.isStopped === false && taskCountsOf(intake).open > 0) ||
       intake.loadingSinceMs !== null ||
       intake.feed.waitMs(momentOf(seams.clock)) === 0 ||
       (hasState && this.#scheduler.counts.overdue > 0 && (this.#scheduler.timers.hasReleased || intake.hasRoom));
@@ -425,6 +452,11 @@ export class Sink implements IntakeReader {
   /** Resolves once no event is running or being committed, or on closing. Waiting events stay. */
   async untilHandlersFinish(): Promise<void> {
     await this.#until(() => this.#isQuiet);
+  }
+
+  /** Resolves once no task is running, or on closing. */
+  async untilTasksFinish(): Promise<void> {
+    await this.#until(() => !this.tasks?.attempts.size);
   }
 
   /** Stops for good, and leaves the intake to another sink. The caller pauses this one first, and closes it afterwards. */
@@ -454,7 +486,9 @@ export class Sink implements IntakeReader {
   onDropped(partition: number): void {
     const { runner } = this.#options;
     runner.recall();
-    runner.abort(({ status }) => status === 'revoked', `partition ${partition} has moved, or was assigned again`);
+    const reason = `partition ${partition} has moved, or was assigned again`;
+    runner.abort(({ status }) => status === 'revoked', reason);
+    this.tasks?.onDropped(reason);
   }
 
   /** Does everything that can be done now. Every change ends here. */
@@ -465,6 +499,7 @@ export class Sink implements IntakeReader {
     const now = momentOf(seams.clock);
     // Also while it is paused, so that timers keep their place among the events.
     intake.feed.step(now);
+    this.tasks?.takeDue(now);
     this.#scheduler.wake(now);
     intake.markTimers();
     const mayStart = !this.isPaused && !this.#entries.isFull && !this.#isErasingEntries;
@@ -472,6 +507,7 @@ export class Sink implements IntakeReader {
     if (mayStart && this.#tick === 'due') this.#tickWhenQuiet();
     this.#executor.settleExpired();
     intake.guard?.step();
+    this.tasks?.step(now, mayStart);
     this.#cancels.step(now.elapsedMs);
     const isBlocked = !this.isPaused && this.#isBlocked;
     if (isBlocked) {
@@ -489,7 +525,10 @@ export class Sink implements IntakeReader {
   }
 
   get #isQuiet(): boolean {
-    return !this.#isAttached || (this.unfinished === 0 && this.#committer.isIdle && this.#tick !== 'running');
+    return (
+      !this.#isAttached ||
+      (this.unfinished === 0 && this.#committer.isIdle && this.#tick !== 'running' && this.tasks?.isQuiet !== false)
+    );
   }
 
   /** Whether slots are idle because a few keys hold all the credits. */
@@ -503,6 +542,7 @@ export class Sink implements IntakeReader {
     const waitMs = Math.min(
       this.#scheduler.waitMs(now) ?? Infinity,
       this.intake.feed.waitMs(now) ?? Infinity,
+      this.tasks?.waitMs(now) ?? Infinity,
       // At 0, the committer is already working on it.
       indexMs || Infinity,
       isBlocked ? STUCK_MS : Infinity,

@@ -11,6 +11,20 @@ import type { GeneratorState } from '../../../ensemble/admin/metrics/runtime-rep
  */
 export type FlowState = 'running' | 'paused' | 'draining' | 'drained' | 'closed';
 
+/** The tasks of a pipeline. */
+export interface TasksStatus {
+  readonly running: number;
+  /** Tasks that wait for a slot, a retry, or a task that they replace. */
+  readonly waiting: number;
+  /** Why they wait. Null if none does. */
+  readonly reason: string | null;
+  /** Outcomes that wait for `onTask`. */
+  readonly ended: number;
+  /** Since the handler was loaded: attempts that were retried, and tasks that have failed for good. */
+  readonly retried: number;
+  readonly failed: number;
+}
+
 /** A pipeline's current workload. */
 export interface SinkStatus {
   /** Events in flight, excluding parked and delayed ones. */
@@ -34,6 +48,8 @@ export interface SinkStatus {
   /** `keys` counts the keys that have state or timers. `timers` counts those that have timers. */
   readonly keys: number;
   readonly timers: number;
+  /** Absent if the handler declares no tasks, and none are stored. */
+  readonly tasks?: TasksStatus;
   /** Keys that were found with two states, or that changed their partition while processes share the pipeline. Absent if none. */
   readonly splitKeys?: number;
   /** Keys with the label `problem`, which need attention. Absent if there are none. */

@@ -1,0 +1,84 @@
+/** Checks the `tasks` of a handler's result, and what `runTask` returns or throws. Turns them into plain data. */
+
+import { isError } from '../../kit/errors.ts';
+import { number, unknownKey, written } from '../../kit/fields.ts';
+import { losslessJson } from '../../kit/lossless-json.ts';
+import { propertiesOf } from '../../kit/properties.ts';
+import { RETRY_SETTINGS } from '../../kit/retry.ts';
+import type { StandardIssue } from '../../kit/standard-schema.ts';
+import { isRecord } from '../envelope/envelope.ts';
+import { type NewTask, type PlainError, TASK_VALUE_MAX, type TaskChange } from '../tasks/task-record.ts';
+import { failureOf, NonRetryableError } from './failure.ts';
+
+const TASKS_MAX = 1000;
+const NAME_MAX = 1024;
+/** Small enough that a task's first note is never split. */
+const DATA_MAX = 200 * 1024;
+const CAUSES_MAX = 5;
+const ERROR_TEXT_MAX = 4000;
+
+const NAMES = ['data', 'timeoutMs', 'retry'];
+const OPTIONS = written({
+  timeoutMs: number({ min: 1, max: 86_400_000, otherwise: 1 }),
+  retry: written({ ...RETRY_SETTINGS, unavailableMs: number({ min: 0, whole: true, otherwise: 0 }) }),
+});
+
+type Identify = (name: string) => Pick<NewTask, 'id' | 'lineage' | 'order'>;
+
+/** @throws NonRetryableError or TypeError that names the task */
+export function taskChangesOf(settings: unknown, identify: Identify): readonly TaskChange[] {
+  if (!isRecord(settings))
+    throw new NonRetryableError('tasks: expected an object with a setting or null for each name');
+  const named = Object.entries(settings).filter(([, setting]) => setting !== undefined);
+  if (named.length > TASKS_MAX)
+    throw new NonRetryableError(
+      `tasks: one result names ${named.length}, more than ${TASKS_MAX}: start the rest from onTask`,
+    );
+  return named.map(([name, setting]) => {
+    if (name.length > NAME_MAX)
+      throw new NonRetryableError(`tasks: a name has ${name.length} characters, more than ${NAME_MAX}`);
+    return { name, task: setting === null ? null : { ...parseSetting(`tasks.${name}`, setting), ...identify(name) } };
+  });
+}
+
+function parseSetting(at: string, setting: unknown): Pick<NewTask, 'data' | 'timeoutMs' | 'retry'> {
+  if (!isRecord(setting)) throw new NonRetryableError(`${at}: expected { ${NAMES.join(', ')} }, {} or null`);
+  const unknown = Object.keys(setting).find((name) => !NAMES.includes(name) && setting[name] !== undefined);
+  if (unknown !== undefined) throw new NonRetryableError(`${at}.${unknown}: ${unknownKey(unknown, NAMES)}`);
+  const { data, timeoutMs, retry = {} } = setting;
+  const issues: StandardIssue[] = [];
+  const options = OPTIONS.read({ timeoutMs, retry }, [at], issues);
+  if (issues.length > 0)
+    throw new NonRetryableError(issues.map(({ path = [], message }) => `${path.join('.')}: ${message}`).join('; '));
+  return { ...options, data: taskValueText(data, `${at}.data`, DATA_MAX) };
+}
+
+/** @returns JSON, or '' for undefined @throws NonRetryableError if it is too large, or JSON cannot express it */
+export function taskValueText(value: unknown, what: string, max = TASK_VALUE_MAX): string {
+  let text: string | undefined;
+  try {
+    text = losslessJson(value, 'tasks');
+  } catch (error) {
+    throw new NonRetryableError(`${what}: ${plainErrorOf(error).message}`);
+  }
+  if ((text?.length ?? 0) <= max) return text ?? '';
+  throw new NonRetryableError(`${what} takes ${text.length} characters as JSON, more than ${max}`);
+}
+
+export function plainErrorOf(thrown: unknown, causesLeft = CAUSES_MAX): PlainError {
+  const { name, message, stack, code, cause, errors } = propertiesOf(thrown);
+  const cut = (text: unknown): string => String(text).slice(0, ERROR_TEXT_MAX);
+  const next: unknown = cause ?? (Array.isArray(errors) ? errors[0] : undefined);
+  return {
+    name: isError(thrown) ? cut(name) : 'Error',
+    message: cut(typeof message === 'string' ? message : failureOf(thrown).message),
+    ...(typeof code === 'string' ? { code: cut(code) } : typeof code === 'number' && { code }),
+    ...(typeof stack === 'string' && { stack: cut(stack) }),
+    ...(next !== undefined && causesLeft > 0 && { cause: plainErrorOf(next, causesLeft - 1) }),
+  };
+}
+
+export function errorFrom({ message, cause, ...fields }: PlainError): Error {
+  const error = new Error(message, cause && { cause: errorFrom(cause) });
+  return Object.assign(error, { stack: `${fields.name}: ${message}` }, fields);
+}

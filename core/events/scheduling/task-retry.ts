@@ -1,0 +1,109 @@
+/**
+ * Decides what becomes of a task after an attempt, and finds the task that ends its thread or the process (E194).
+ *
+ * A crash costs no attempt while it is unknown what caused it. A task that was there twice is a suspect, and runs without other tasks.
+ * A process that ends reports nothing, so a task that an earlier process has left over records its start first.
+ */
+
+import type { Failure } from '../results/failure.ts';
+import type { PlainError, StoredTask, TaskEnd, TaskProgress } from '../tasks/task-record.ts';
+import { decideAfterFailure, type EventRetryPolicy } from './poison.ts';
+
+const SUSPECT_CRASHES = 2;
+/** A task that runs for hours meets kills and rebalances by chance, so an end long after its start counts less. */
+const LATE_CRASH = { afterMs: 600_000, weight: 0.25 };
+const FAILURE_MAX = 500;
+
+export type AttemptEnd =
+  | { readonly type: 'returned'; readonly result: string }
+  | { readonly type: 'failed'; readonly failure: Failure; readonly error: PlainError; readonly isUncertain: boolean }
+  /** Its thread has ended. @param isCause  false if other work was running too */
+  | { readonly type: 'crashed'; readonly message: string; readonly isCause: boolean }
+  /** Through no fault of its own. */
+  | { readonly type: 'interrupted' };
+
+/** Without an `end`, the task runs again. */
+export interface TaskVerdict {
+  readonly progress: Partial<TaskProgress>;
+  readonly end?: TaskEnd;
+}
+
+/** One time that a process has loaded a partition. */
+export interface PartitionLoad {
+  readonly id: string;
+  readonly process: string;
+  readonly atMs: number;
+}
+
+interface Circumstances {
+  /** The handler's. */
+  readonly retry: EventRetryPolicy;
+  readonly nowMs: number;
+  readonly chance: number;
+}
+
+export const INTERRUPTED = { isUncertain: true, started: undefined } as const;
+
+export function isSuspect({ crashes = 0 }: Pick<TaskProgress, 'crashes'>): boolean {
+  return crashes >= SUSPECT_CRASHES;
+}
+
+/** Whether the task may have started before this load. */
+export function isLeftover(task: StoredTask, load: PartitionLoad): boolean {
+  return task.load !== load.id && task.dueMs <= load.atMs;
+}
+
+/** A failure that the runtime has found. The attempt may have taken effect. */
+export function attemptFailure(code: string, message: string, retryable = true): AttemptEnd {
+  const name = code === 'timeout' ? 'TimeoutError' : 'Error';
+  return { type: 'failed', failure: { message, retryable }, error: { name, message, code }, isUncertain: true };
+}
+
+export function afterAbort(task: StoredTask, mayHaveRun: boolean): Required<TaskVerdict> {
+  const error = { name: 'AbortError', message: 'the task was cancelled', code: 'cancelled' };
+  const progress = { isUncertain: task.isUncertain || mayHaveRun, failure: error.message };
+  return { progress, end: { type: 'cancelled', error } };
+}
+
+export function afterAttempt(task: StoredTask, end: AttemptEnd, circumstances: Circumstances): TaskVerdict {
+  if (end.type === 'returned') return { progress: { failure: undefined }, end: { type: 'done', result: end.result } };
+  if (end.type === 'interrupted') return { progress: INTERRUPTED };
+  if (end.type === 'crashed') {
+    const crashes = (task.crashes ?? 0) + 1;
+    if (!end.isCause) return { progress: { ...INTERRUPTED, crashes } };
+    const verdict = afterAttempt(task, attemptFailure('crashed', end.message), circumstances);
+    return { ...verdict, progress: { ...verdict.progress, crashes } };
+  }
+  const { retry, nowMs, chance } = circumstances;
+  const { failure, error } = end;
+  const failed = { attempt: task.attempt, together: 1, failure, chance, nowMs, outage: task.outage ?? null };
+  const next = decideAfterFailure(failed, { retry: { ...retry, ...task.retry }, onPoison: 'skip' });
+  const isUncertain = task.isUncertain || end.isUncertain;
+  const progress = {
+    isUncertain,
+    failure: failure.message.slice(0, FAILURE_MAX),
+    started: undefined,
+    crashes: undefined,
+  };
+  if (next.type !== 'retry') return { progress, end: { type: 'failed', error } };
+  const { attempt, atMs, outage } = next;
+  return { progress: { ...progress, attempt, dueMs: Math.ceil(atMs), outage: outage ?? undefined } };
+}
+
+/** Before a leftover task starts. One kill can look like a crash, so a suspect has to end two processes before it fails. */
+export function afterTakeover(task: StoredTask, load: PartitionLoad, retry: EventRetryPolicy): TaskVerdict {
+  const { started, crashes: before = 0, attempt } = task;
+  if (started === undefined || started.process === load.process) return { progress: INTERRUPTED };
+  const crashes = before + (load.atMs - started.atMs > LATE_CRASH.afterMs && !isSuspect(task) ? LATE_CRASH.weight : 1);
+  const progress = { ...INTERRUPTED, crashes };
+  if (!isSuspect(task)) return { progress };
+  if (attempt < (task.retry?.attempts ?? retry.attempts)) return { progress: { ...progress, attempt: attempt + 1 } };
+  const alone = Math.floor(crashes - SUSPECT_CRASHES);
+  if (alone < 2) return { progress };
+  const error = {
+    name: 'Error',
+    message: `the process ended ${alone} times while this task ran alone`,
+    code: 'crashed',
+  };
+  return { progress: { ...progress, failure: error.message }, end: { type: 'failed', error } };
+}

@@ -1,0 +1,28 @@
+/**
+ * What a task or a timer inherits from the event that has caused it, as attributes of events: the trace, and `taskorder`, by which
+ * waiting tasks start. Its own event has them again, so they pass down a whole chain of work.
+ */
+
+import type { Delivery } from '../contracts.ts';
+import { traceOf } from '../envelope/trace-context.ts';
+
+export type Lineage = Readonly<Record<string, string>>;
+
+/** Later versions of the standard may append anything. */
+const TRACE_PARENT_MAX = 256;
+export const ORDER_DIGITS = 11;
+
+/** Sorts like the number. */
+export function orderText(number: number): string {
+  return number.toString(36).padStart(ORDER_DIGITS, '0');
+}
+
+/** @param order  of this call; undefined for a handler without tasks */
+export function lineageOf({ offset, event }: Pick<Delivery, 'offset' | 'event'>, order?: string): Lineage | undefined {
+  const found = traceOf(event);
+  const trace = found !== null && found.traceparent.length <= TRACE_PARENT_MAX ? found : undefined;
+  if (order === undefined) return trace;
+  // A producer cannot move its work to the front.
+  const inherited = offset < 0 && event.redriveof === undefined ? event.taskorder : undefined;
+  return { ...trace, taskorder: typeof inherited === 'string' ? inherited : order };
+}

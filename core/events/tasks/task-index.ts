@@ -1,0 +1,122 @@
+/**
+ * Sorts the tasks in a store of keys, so that those which wait cost no memory. The entries follow from the tasks' notes.
+ *
+ *     J<partition>/<rank><ref>            ready tasks, in the order in which they start
+ *     Y<JSON key>/<rank><ref>             the same by key, with the partition as value
+ *     B<partition>/<time><order><ref>     `wake`: tasks in a backoff, and aborted ones
+ *     O<partition>/<time><order><ref>     `outcome`: tasks that have ended
+ */
+
+import type { OrderedStore } from '../store/ordered-store.ts';
+import { ORDER_DIGITS, orderText } from './lineage.ts';
+import { namesIn, type StoredTask } from './task-record.ts';
+
+export interface ReadyEntry extends Pick<StoredTask, 'ref' | 'key' | 'home'> {
+  /** Its position. Those of different partitions can be compared. */
+  readonly at: string;
+}
+
+export interface TaskCounts {
+  /** Tasks that run or wait. */
+  open: number;
+  /** Outcomes that wait for `onTask`, and those in dead letters. */
+  ended: number;
+  dead: number;
+}
+
+export type TimedKind = 'wake' | 'outcome';
+const PREFIXES = { wake: 'B', outcome: 'O' } as const;
+const REF_AT = 2 * ORDER_DIGITS;
+
+export function readyEntryOf({ lineage, order, ref, key, home }: StoredTask): ReadyEntry {
+  return { at: `${lineage.taskorder ?? order}${order}${ref}`, ref, key, home };
+}
+
+/** Null if the task waits for no time. */
+export function timedEntryOf(task: StoredTask): { kind: TimedKind; at: string; dueMs: number } | null {
+  const { status, isAborted, order, ref } = task;
+  const kind = status === 'ended' ? 'outcome' : 'wake';
+  if (kind === 'wake' && (status !== 'ready' || (!isAborted && task.dueMs === 0))) return null;
+  const dueMs = kind === 'wake' && isAborted ? 0 : task.dueMs;
+  return { kind, at: `${orderText(dueMs)}${order}${ref}`, dueMs };
+}
+
+export class TaskIndex {
+  readonly #store: OrderedStore;
+  readonly #countsOf: (partition: number) => { tasks?: TaskCounts };
+
+  constructor(store: OrderedStore, countsOf: (partition: number) => { tasks?: TaskCounts }) {
+    this.#store = store;
+    this.#countsOf = countsOf;
+  }
+
+  /** A partition's first ready task from a position on. */
+  firstReady(home: number, from: string): ReadyEntry | null {
+    const [at] = this.#positions(`J${home}`, from, 1);
+    return at === undefined ? null : { at, ref: at.slice(REF_AT), key: namesIn(at.slice(REF_AT)).key, home };
+  }
+
+  /** A key's first ready task that is not busy, in a partition of this process. */
+  firstReadyOf(key: string, isBusy: (ref: string) => boolean, isOwn: (home: number) => boolean): ReadyEntry | null {
+    const stem = `Y${JSON.stringify(key)}`;
+    for (let [from, limit] = ['', 4]; ; limit = 128) {
+      const positions = this.#positions(stem, from, limit);
+      for (const at of positions) {
+        const ref = at.slice(REF_AT);
+        const home = isBusy(ref) ? null : Number(this.#store.get(`${stem}/${at}`));
+        if (home !== null && isOwn(home)) return { at, ref, key, home };
+      }
+      if (positions.length < limit) return null;
+      from = `${positions.at(-1)}\0`;
+    }
+  }
+
+  /** The earliest first. Each `name` is a ref. */
+  timed(kind: TimedKind, home: number, { from, limit }: { readonly from: string; readonly limit: number }) {
+    return this.#positions(`${PREFIXES[kind]}${home}`, from, limit).map((at) => ({
+      at,
+      dueMs: Number.parseInt(at.slice(0, ORDER_DIGITS), 36),
+      name: at.slice(REF_AT),
+    }));
+  }
+
+  /** The task's backoff is over. This needs no commit: after a rebuild it happens again. */
+  wake(task: StoredTask): void {
+    this.#setReady(task, String(task.home));
+    this.#setTimed(task, null);
+  }
+
+  add(task: StoredTask): void {
+    this.#count(task, 1);
+    if (timedEntryOf(task) !== null) this.#setTimed(task, '');
+    else if (task.status === 'ready') this.#setReady(task, String(task.home));
+  }
+
+  remove(task: StoredTask): void {
+    this.#count(task, -1);
+    this.#setTimed(task, null);
+    if (task.status === 'ready') this.#setReady(task, null);
+  }
+
+  #setReady(task: StoredTask, value: string | null): void {
+    const { at } = readyEntryOf(task);
+    this.#store.set(`J${task.home}/${at}`, value);
+    this.#store.set(`Y${JSON.stringify(task.key)}/${at}`, value);
+  }
+
+  #setTimed(task: StoredTask, value: '' | null): void {
+    const entry = timedEntryOf(task);
+    if (entry !== null) this.#store.set(`${PREFIXES[entry.kind]}${task.home}/${entry.at}`, value);
+  }
+
+  #count({ home, status }: StoredTask, sign: 1 | -1): void {
+    const counts = this.#countsOf(home);
+    counts.tasks ??= { open: 0, ended: 0, dead: 0 };
+    counts.tasks[status === 'ended' || status === 'dead' ? status : 'open'] += sign;
+  }
+
+  #positions(stem: string, from: string, limit: number): string[] {
+    const names = this.#store.keys({ from: `${stem}/${from}`, before: `${stem}0`, limit });
+    return names.map((name) => name.slice(stem.length + 1));
+  }
+}

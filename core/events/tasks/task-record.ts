@@ -1,0 +1,169 @@
+/**
+ * A task as it is stored: two notes of its key.
+ *
+ *     j/"<key>"/"<name>"/<number>     its fields as JSON, a newline, and its data
+ *     u/"<key>"/"<name>"/<number>     its checkpoint, and after its end its `TaskEnd`
+ *
+ *     blocked ──▶ ready ──▶ ended ──▶ removed with the result of onTask
+ *                             └──▶ dead ──▶ removed by a redrive or a discard
+ *
+ * Tasks of one name have consecutive numbers, and each is blocked until the one before has ended. A task is also `ready` while it runs,
+ * because a start needs no commit.
+ */
+
+import { isoTime } from '../../kit/iso-time.ts';
+import type { RetryPolicy } from '../../kit/retry.ts';
+import type { Delivery } from '../contracts.ts';
+import { type CloudEvent, isRecord } from '../envelope/envelope.ts';
+import { type Lineage, ORDER_DIGITS, orderText } from './lineage.ts';
+
+export const TASK_EVENT = 'threadkeeper.task';
+/** Characters of a result or a checkpoint, as JSON. */
+export const TASK_VALUE_MAX = 4 * 1024 * 1024;
+
+/** A checked setting. */
+export interface NewTask {
+  readonly id: string;
+  /** JSON; empty if it has none. */
+  readonly data: string;
+  readonly timeoutMs?: number | undefined;
+  readonly retry?: Partial<RetryPolicy & { readonly unavailableMs: number }> | undefined;
+  readonly lineage: Lineage;
+  /** Orders the tasks of one lineage. */
+  readonly order: string;
+}
+
+/** Aborts the key's task of this name, and may start another. */
+export interface TaskChange {
+  readonly name: string;
+  readonly task: NewTask | null;
+}
+
+/** What its attempts leave behind. */
+export interface TaskProgress {
+  /** The number of its current or next attempt. */
+  readonly attempt: number;
+  /** In wall time: when its backoff ends, or 0. After its end: when that was. */
+  readonly dueMs: number;
+  /** The beginning of its last failure's message. */
+  readonly failure?: string | undefined;
+  readonly isUncertain?: boolean | undefined;
+  /** Since when its target has been unavailable, in wall time. */
+  readonly outage?: { readonly sinceMs: number; readonly tries: number } | undefined;
+  /** How often a thread or a process has ended while it ran. */
+  readonly crashes?: number | undefined;
+  /** Recorded before an attempt that may end the process. */
+  readonly started?: { readonly process: string; readonly atMs: number } | undefined;
+}
+
+export interface StoredTask extends NewTask, TaskProgress {
+  /** The name and the partition of its note. */
+  readonly ref: string;
+  readonly home: number;
+  readonly key: string;
+  readonly name: string;
+  readonly status: 'blocked' | 'ready' | 'ended' | 'dead';
+  readonly isAborted?: boolean;
+  /** Whether it has its second note. */
+  readonly hasValue?: boolean;
+  /** The load of its partition that has last made it ready. Only that one knows whether it has started. */
+  readonly load: string;
+}
+
+/** An error as plain data. */
+export interface PlainError {
+  readonly name: string;
+  readonly message: string;
+  readonly code?: string | number;
+  readonly stack?: string;
+  readonly cause?: PlainError;
+}
+
+/** A result is JSON, or empty for undefined. */
+export type TaskEnd =
+  | { readonly type: 'done'; readonly result: string }
+  | { readonly type: 'failed' | 'cancelled'; readonly error: PlainError };
+
+/** What `onTask` is called for. */
+export interface EndedTask {
+  readonly task: StoredTask;
+  readonly end: TaskEnd;
+}
+
+const REF = /^j\/("(?:[^"\\]|\\.)*")\/(".*")\/\w+$/s;
+
+export function isTaskNote(name: string): boolean {
+  return name.startsWith('j/');
+}
+
+/** The refs of a key's tasks of one name. */
+export function refRange(key: string, name: string): { readonly from: string; readonly before: string } {
+  const stem = `j/${JSON.stringify(key)}/${JSON.stringify(name)}`;
+  return { from: `${stem}/`, before: `${stem}0` };
+}
+
+export function nextRef(ref: string): string {
+  return ref.slice(0, -ORDER_DIGITS) + orderText(Number.parseInt(ref.slice(-ORDER_DIGITS), 36) + 1);
+}
+
+export function valueNameOf(ref: string): string {
+  return `u${ref.slice(1)}`;
+}
+
+export function namesIn(ref: string): { readonly key: string; readonly name: string } {
+  const [, key = '""', name = '""'] = REF.exec(ref) ?? [];
+  return { key: JSON.parse(key), name: JSON.parse(name) };
+}
+
+export function taskText({ ref: _ref, home: _home, key: _key, name: _name, data, ...fields }: StoredTask): string {
+  return `${JSON.stringify(fields)}\n${data}`;
+}
+
+export function taskIn(
+  note: { readonly partition: number; readonly name: string; readonly text: string | null } | null,
+): StoredTask | null {
+  if (note === null || note.text === null) return null;
+  const { partition: home, name: ref, text } = note;
+  const newline = text.indexOf('\n');
+  return Object.assign(JSON.parse(text.slice(0, newline)), namesIn(ref), { ref, home, data: text.slice(newline + 1) });
+}
+
+export function endText(end: TaskEnd): string {
+  return end.type === 'done' ? `=${end.result}` : JSON.stringify(end);
+}
+
+export function endIn(text: string): TaskEnd {
+  return text.startsWith('=') ? { type: 'done', result: text.slice(1) } : JSON.parse(text);
+}
+
+/** For data, results and checkpoints. */
+export function valueIn(text: string): unknown {
+  return text === '' ? undefined : JSON.parse(text);
+}
+
+/** Stands for an outcome in its key's queue and in a dead letter. It has no result, which may be larger than a record. */
+export function taskEvent({ id, key, name, ref, dueMs, failure, lineage }: StoredTask, pipeline: string): CloudEvent {
+  const data = failure === undefined ? { name, ref } : { name, ref, failure };
+  const source = `/pipelines/${pipeline}`;
+  return {
+    specversion: '1.0',
+    id,
+    source,
+    type: TASK_EVENT,
+    time: isoTime(dueMs),
+    partitionkey: key,
+    data,
+    ...lineage,
+  };
+}
+
+/** The task of such an event, or of its redrive; null for any other event. */
+export function taskOfEvent({ type, data, id, redriveof }: CloudEvent): Pick<StoredTask, 'ref' | 'id' | 'name'> | null {
+  if (type !== TASK_EVENT || !isRecord(data) || typeof data.ref !== 'string' || !isTaskNote(data.ref)) return null;
+  return { ref: data.ref, id: String(redriveof ?? id), name: String(data.name) };
+}
+
+/** False for a published event of this type. */
+export function isOutcome({ offset, event }: Delivery): boolean {
+  return offset < 0 && taskOfEvent(event) !== null;
+}

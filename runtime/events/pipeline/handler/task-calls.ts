@@ -1,0 +1,147 @@
+/**
+ * The calls of `runTask`, on the handler's own thread. They take no slots of events.
+ *
+ * A call's end is reported once. After an abort, that is when it has returned, or else after the handler's `timeoutMs`. What it returns
+ * then is discarded, and a call that still runs continues unobserved: ending its thread would interrupt all other tasks.
+ */
+
+import { failureOf, NonRetryableError } from '../../../../core/events/results/failure.ts';
+import { plainErrorOf, taskValueText } from '../../../../core/events/results/task-changes.ts';
+import { type AttemptEnd, attemptFailure } from '../../../../core/events/scheduling/task-retry.ts';
+import { parseKeyRecord } from '../../../../core/events/state/key-record.ts';
+import { type StoredTask, valueIn } from '../../../../core/events/tasks/task-record.ts';
+import type { TaskContext } from '../../../../core/hooks/tasks.ts';
+import type { StartTimer } from '../../shared/seams.ts';
+import type { EnterContexts } from './call-contexts.ts';
+import { checkState, type LoadedHandler } from './call-handler.ts';
+import { entriesOf, UNDECLARED_ENTRIES } from './key-reads.ts';
+import type { CallMain, MainCall } from './main-calls.ts';
+
+export interface StartTask {
+  readonly type: 'start task';
+  readonly callId: number;
+  readonly task: StoredTask;
+  /** Its key's record, and its checkpoint. */
+  readonly record: string | null;
+  readonly resumed: string;
+  /** Its values of the hook `callContext`. */
+  readonly contexts?: readonly unknown[] | undefined;
+}
+
+export type TaskMessage = StartTask | { readonly type: 'abort task'; readonly callId: number; readonly reason: string };
+
+export const TASK_ENDED: MainCall<{ readonly callId: number; readonly end: AttemptEnd }, void> = { name: 'task ended' };
+export const CHECKPOINT: MainCall<{ readonly callId: number; readonly text: string }, void> = { name: 'checkpoint' };
+
+interface TaskCallsOptions {
+  readonly loaded: LoadedHandler;
+  readonly enter?: EnterContexts | null | undefined;
+  readonly timeoutMs: number;
+  readonly startTimer: StartTimer;
+}
+
+interface TaskCall {
+  readonly controller: AbortController;
+  stopTimer: () => void;
+  /** Replaces what the call returns after an abort. */
+  aborted: AttemptEnd | null;
+}
+
+export class TaskCalls {
+  readonly #options: TaskCallsOptions;
+  readonly #callMain: CallMain;
+  readonly #calls = new Map<number, TaskCall>();
+
+  constructor(options: TaskCallsOptions, callMain: CallMain) {
+    this.#options = options;
+    this.#callMain = callMain;
+  }
+
+  take(message: TaskMessage): void {
+    if (message.type === 'start task') this.#start(message);
+    else this.#abort(message.callId, new DOMException(message.reason, 'AbortError'), { type: 'interrupted' });
+  }
+
+  close(): void {
+    for (const { controller, stopTimer } of this.#calls.values()) {
+      stopTimer();
+      controller.abort(new DOMException('the pipeline was closed', 'AbortError'));
+    }
+    this.#calls.clear();
+  }
+
+  #start(message: StartTask): void {
+    const { callId, task } = message;
+    const { timeoutMs = this.#options.timeoutMs } = task;
+    const controller = new AbortController();
+    const stopTimer = this.#options.startTimer(timeoutMs, () => {
+      const why = `took longer than ${timeoutMs} ms`;
+      this.#abort(callId, new DOMException(`the task ${why}`, 'TimeoutError'), attemptFailure('timeout', why));
+    });
+    this.#calls.set(callId, { controller, stopTimer, aborted: null });
+    void this.#call(message, controller.signal)
+      .then(returned, thrown)
+      .then((end) => this.#end(callId, end));
+  }
+
+  async #call({ callId, task, record, resumed, contexts }: StartTask, signal: AbortSignal): Promise<unknown> {
+    const { loaded, enter } = this.#options;
+    const { handler } = loaded;
+    const { id, name, key, attempt } = task;
+    const what = `the stored state of key ${JSON.stringify(key)}`;
+    const context: TaskContext = {
+      id,
+      signal,
+      attempt,
+      state: await checkState(loaded.state, parseKeyRecord(record).state, what),
+      entries: loaded.declares?.entries ? entriesOf(key, this.#callMain) : UNDECLARED_ENTRIES,
+      resumed: valueIn(resumed),
+      checkpoint: (value) => this.#checkpoint(callId, value),
+      write: () => {
+        throw new NonRetryableError('this version has no streams');
+      },
+    };
+    signal.throwIfAborted();
+    if (handler.runTask === undefined) throw new NonRetryableError('the handler has no runTask');
+    const run = (): unknown => handler.runTask?.({ name, key, data: valueIn(task.data) }, context);
+    return await (contexts && enter ? enter(contexts, run) : run());
+  }
+
+  #checkpoint(callId: number, value: unknown): Promise<void> {
+    const store = async () =>
+      await this.#callMain(CHECKPOINT, { callId, text: taskValueText(value, 'the checkpoint') });
+    const stored = store();
+    stored.catch(() => {}); // a forgotten `await` must not end the program at its next stop
+    return stored;
+  }
+
+  #abort(callId: number, reason: Error, end: AttemptEnd): void {
+    const call = this.#calls.get(callId);
+    if (call === undefined || call.aborted !== null) return;
+    call.aborted = end;
+    call.stopTimer();
+    call.stopTimer = this.#options.startTimer(this.#options.timeoutMs, () => this.#end(callId, end));
+    call.controller.abort(reason);
+  }
+
+  #end(callId: number, end: AttemptEnd): void {
+    const call = this.#calls.get(callId);
+    if (call === undefined) return;
+    this.#calls.delete(callId);
+    call.stopTimer();
+    this.#callMain(TASK_ENDED, { callId, end: call.aborted ?? end }).catch(() => {}); // closed
+  }
+}
+
+function returned(value: unknown): AttemptEnd {
+  try {
+    return { type: 'returned', result: taskValueText(value, 'its result') };
+  } catch (error) {
+    // The work is done, and a retry would repeat it.
+    return attemptFailure('invalid-result', plainErrorOf(error).message, false);
+  }
+}
+
+function thrown(error: unknown): AttemptEnd {
+  return { type: 'failed', failure: failureOf(error), error: plainErrorOf(error), isUncertain: false };
+}

@@ -1,0 +1,58 @@
+/** Tasks in the calls of a key: the outcome that `onTask` gets, and the tasks that a result starts. */
+
+import { NonRetryableError } from '../../../../core/events/results/failure.ts';
+import type { CheckedResult } from '../../../../core/events/results/handler-result.ts';
+import { errorFrom, taskChangesOf } from '../../../../core/events/results/task-changes.ts';
+import { checkKeyLength } from '../../../../core/events/state/state-pages.ts';
+import { type Lineage, orderText } from '../../../../core/events/tasks/lineage.ts';
+import { type EndedTask, valueIn } from '../../../../core/events/tasks/task-record.ts';
+import type { Clock, Handler, Handling } from '../../../../core/hooks/steps.ts';
+import type { TaskOutcome } from '../../../../core/hooks/tasks.ts';
+import { propertiesOf } from '../../../../core/kit/properties.ts';
+import { deriveId } from './causes.ts';
+
+let lastOrder = 0;
+
+/** Grows with each call on this thread, and with the time across threads and restarts. */
+export function nextOrder(clock: Clock): string {
+  lastOrder = Math.max(lastOrder + 1, Math.floor(clock.now()) * 1000);
+  return orderText(lastOrder);
+}
+
+export function outcomeOf({ task, end }: EndedTask): TaskOutcome {
+  const { id, name, key, attempt, isUncertain = false } = task;
+  const common = { id, name, key, attempt, data: valueIn(task.data) };
+  if (end.type === 'done') return { ...common, result: valueIn(end.result) };
+  return { ...common, error: Object.assign(errorFrom(end.error), { isUncertain }) };
+}
+
+/** A handler may do without `onTask`, but not lose a failure that way. */
+export function callOnTask(handler: Handler, ended: EndedTask, handling: Handling): unknown {
+  const { task, end } = ended;
+  if (handler.onTask !== undefined || end.type !== 'failed') return handler.onTask?.(outcomeOf(ended), handling);
+  throw new NonRetryableError(`task ${task.name} has failed, and the handler has no onTask: ${end.error.message}`);
+}
+
+interface Starter {
+  readonly pipeline?: string;
+  readonly handler: Handler;
+  readonly clock: Clock;
+}
+
+/** Adds the `tasks` of what a handler has returned. @throws NonRetryableError if they are invalid */
+export function withTasks(
+  checked: CheckedResult,
+  returned: unknown,
+  { pipeline, handler, clock }: Starter,
+  call: { readonly key: string; readonly cause: () => string; readonly lineage: Lineage | undefined },
+): CheckedResult {
+  const { tasks: settings } = propertiesOf(returned);
+  if (settings === undefined) return checked;
+  const [cause, lineage] = [call.cause(), call.lineage ?? {}];
+  const tasks = taskChangesOf(settings, (name) => {
+    if (handler.runTask === undefined) throw new NonRetryableError('the handler starts a task, but has no runTask');
+    checkKeyLength(call.key);
+    return { id: deriveId(pipeline, cause, 'task', name), lineage, order: nextOrder(clock) };
+  });
+  return tasks.length === 0 ? checked : { ...checked, result: { ...checked.result, tasks } };
+}

@@ -1,0 +1,232 @@
+/**
+ * The life of a task's attempt, from top to bottom: it takes a slot, runs, and ends in an outcome or a retry (E192).
+ *
+ *     begin ──▶ (its start is recorded) ──▶ run ──▶ end ─┬─▶ outcome
+ *                                            ▲           └─▶ its progress is committed ──▶ it waits in the store again
+ *                                          abort
+ *
+ * A task is busy from its beginning until its call has ended and all its writes are over, and only then can it begin again.
+ */
+
+import type { Moment } from '../../../../core/events/envelope/event-times.ts';
+import type { EventRetryPolicy } from '../../../../core/events/scheduling/poison.ts';
+import type { TaskQueue } from '../../../../core/events/scheduling/task-queue.ts';
+import {
+  type AttemptEnd,
+  afterAbort,
+  afterAttempt,
+  afterTakeover,
+  INTERRUPTED,
+  isLeftover,
+  isSuspect,
+  type TaskVerdict,
+} from '../../../../core/events/scheduling/task-retry.ts';
+import { type StoredTask, type TaskProgress, taskEvent } from '../../../../core/events/tasks/task-record.ts';
+import { CauseLog } from '../../shared/pipeline-log.ts';
+import type { Seams } from '../../shared/seams.ts';
+import type { Draft } from '../commit/draft.ts';
+import type { StepName } from '../handler/outcome.ts';
+import type { SentTasks } from '../handler/sent-tasks.ts';
+import type { TaskOutcomes } from './task-outcomes.ts';
+import type { TaskIntake, TaskRecords, TaskWrite } from './task-records.ts';
+
+/** `interrupted`: by a stop or a reload. `revoked`: its partition has moved, or its key is erased. */
+type AbortCause = 'cancelled' | 'interrupted' | 'revoked';
+
+interface Attempt {
+  readonly callId: number;
+  readonly task: StoredTask;
+  readonly startedMs: number;
+  isRunning: boolean;
+  abortedBy: AbortCause | null;
+}
+
+interface TaskAttemptsOptions {
+  readonly pipeline: string;
+  readonly step: StepName;
+  readonly retry: EventRetryPolicy;
+  readonly intake: TaskIntake;
+  readonly sent: SentTasks;
+  readonly queue: TaskQueue;
+  readonly records: TaskRecords;
+  readonly outcomes: TaskOutcomes;
+  readonly seams: Seams;
+  /** The task is no longer busy, and has no outcome. */
+  readonly onFree: (task: StoredTask) => void;
+}
+
+export class TaskAttempts {
+  readonly counts = { retried: 0, failed: 0 };
+  /** Whether a suspect runs, or waits to run alone. */
+  hasSuspect = false;
+  readonly #options: TaskAttemptsOptions;
+  readonly #causes: CauseLog;
+  readonly #byCall = new Map<number, Attempt>();
+  readonly #byRef = new Map<string, Attempt>();
+  /** They have a slot, and wait for their thread. */
+  readonly #unsent = new Set<Attempt>();
+  /** By ref: how many of its updates are not committed. */
+  readonly #updates = new Map<string, number>();
+  #lastCallId = 0;
+
+  constructor(options: TaskAttemptsOptions) {
+    this.#options = options;
+    this.#causes = new CauseLog(options.seams.log);
+    options.sent.onEnd = (callId, end) => this.#end(this.#byCall.get(callId), end);
+  }
+
+  get size(): number {
+    return this.#byRef.size;
+  }
+
+  isBusy(ref: string): boolean {
+    return this.#byRef.has(ref) || this.#updates.has(ref) || this.#options.outcomes.has(ref);
+  }
+
+  /** When the task's current attempt began, in wall time. */
+  startOf(ref: string): number | undefined {
+    return this.#byRef.get(ref)?.startedMs;
+  }
+
+  /** Starts as many tasks as may run. */
+  start(now: Moment): void {
+    const { queue, records, outcomes } = this.#options;
+    const [oldest] = this.#byRef.values();
+    this.hasSuspect = oldest !== undefined && isSuspect(oldest.task);
+    while (!this.hasSuspect && !outcomes.isFull) {
+      const next = queue.peek(now.elapsedMs);
+      const task = next && records.read(next.ref);
+      if (task === null) break;
+      this.#begin(task, now);
+    }
+    for (const attempt of this.#unsent) this.#run(attempt);
+  }
+
+  #begin(stored: StoredTask, { wallMs, elapsedMs }: Moment): void {
+    const { intake, queue, retry, step } = this.#options;
+    const load = intake.loadOf(stored.home);
+    const isLeft = isLeftover(stored, load);
+    const verdict: TaskVerdict = isLeft ? afterTakeover(stored, load, retry) : { progress: {} };
+    if (verdict.end !== undefined) return this.#conclude(stored, verdict);
+    const started = isLeft || stored.crashes ? { process: load.process, atMs: Math.floor(wallMs) } : undefined;
+    const task = { ...stored, ...verdict.progress, started };
+    this.hasSuspect = isSuspect(task);
+    if (this.hasSuspect && this.size > 0) return;
+    if (this.hasSuspect)
+      this.#causes.warn(`${describe(task)} runs alone`, {
+        ...step,
+        message: 'its thread or the process has ended repeatedly',
+      });
+    const attempt = { callId: ++this.#lastCallId, task, startedMs: wallMs, isRunning: false, abortedBy: null };
+    this.#byCall.set(attempt.callId, attempt);
+    this.#byRef.set(task.ref, attempt);
+    queue.onStarted(task.key, elapsedMs);
+    if (started === undefined) return void this.#unsent.add(attempt);
+    this.#update(task, { ...verdict.progress, started }, (isApplied) => {
+      if (!this.#byCall.has(attempt.callId)) return;
+      if (isApplied) this.#unsent.add(attempt);
+      else this.#abort(attempt, 'revoked', '');
+    });
+  }
+
+  #run(attempt: Attempt): void {
+    const { intake, records, sent, pipeline } = this.#options;
+    const { callId, task } = attempt;
+    const [record, resumed] = [intake.store.keys.committed(task.key), records.valueOf(task)];
+    attempt.isRunning = sent.start({ type: 'start task', callId, task, record, resumed }, () =>
+      taskEvent(task, pipeline),
+    );
+    if (attempt.isRunning) this.#unsent.delete(attempt);
+  }
+
+  /** Commits something for a running attempt, before its end. The sink has to act afterwards. @throws Error if that is refused */
+  async write(callId: number, write: Omit<TaskWrite, 'isRetried'>): Promise<void> {
+    const attempt = this.#byCall.get(callId);
+    if (attempt === undefined || attempt.abortedBy === 'revoked')
+      throw new Error('this attempt of the task is over, so it can store nothing');
+    const isApplied = await new Promise((resolve) =>
+      this.#options.records.write(attempt.task, { ...write, isRetried: false }, resolve),
+    );
+    if (!isApplied) throw new Error('nothing was stored: the task has moved or is erased, or the log has the cause');
+  }
+
+  /** Aborts the task's attempt if its committed record says so. */
+  onStored(ref: string, task: StoredTask | null): void {
+    const attempt = this.#byRef.get(ref);
+    if (attempt === undefined) return;
+    if (task?.status !== 'ready') this.#abort(attempt, 'revoked', 'the task has ended elsewhere');
+    else if (task.isAborted) this.#abort(attempt, 'cancelled', 'the task was cancelled');
+  }
+
+  abortWhere(matches: (task: StoredTask) => boolean, cause: AbortCause, reason: string): void {
+    for (const attempt of [...this.#byRef.values()]) if (matches(attempt.task)) this.#abort(attempt, cause, reason);
+  }
+
+  /** Gives back the slots of attempts that have not reached their threads. */
+  recall(): void {
+    for (const attempt of [...this.#byRef.values()]) if (!attempt.isRunning) this.#abort(attempt, 'interrupted', '');
+  }
+
+  /** Stops waiting for aborted calls. @param dueMs  before which their tasks do not start again */
+  abandon(dueMs: number): void {
+    for (const attempt of [...this.#byRef.values()]) {
+      if (attempt.abortedBy === 'interrupted') this.#update(attempt.task, { dueMs });
+      this.#end(attempt, { type: 'interrupted' });
+    }
+  }
+
+  #abort(attempt: Attempt, cause: AbortCause, reason: string): void {
+    if (attempt.abortedBy !== null && cause !== 'revoked') return;
+    attempt.abortedBy = cause;
+    // Now, because the process may not wait for the call.
+    if (cause === 'interrupted') this.#update(attempt.task, attempt.isRunning ? INTERRUPTED : { started: undefined });
+    if (attempt.isRunning) this.#options.sent.abort(attempt.callId, reason);
+    else this.#end(attempt, { type: 'interrupted' });
+  }
+
+  /** The call may have returned while its abort was on the way. The abort counts. */
+  #end(attempt: Attempt | undefined, end: AttemptEnd): void {
+    if (attempt === undefined) return;
+    const { queue, retry, seams, onFree } = this.#options;
+    const { task, abortedBy } = attempt;
+    this.#byCall.delete(attempt.callId);
+    this.#byRef.delete(task.ref);
+    this.#unsent.delete(attempt);
+    queue.onEnded(task.key);
+    if (abortedBy === 'cancelled') this.#conclude(task, afterAbort(task, attempt.isRunning));
+    else if (abortedBy !== null) onFree(task);
+    else this.#conclude(task, afterAttempt(task, end, { retry, nowMs: seams.clock.now(), chance: seams.random() }));
+  }
+
+  #conclude(task: StoredTask, { progress, end }: TaskVerdict): void {
+    const { outcomes, queue, step } = this.#options;
+    if ((progress.attempt ?? 0) > task.attempt) this.counts.retried += 1;
+    if (progress.outage?.tries === 1)
+      this.#causes.warn(`${describe(task)} waits for its target`, { ...step, message: progress.failure ?? '' });
+    if (end === undefined) return this.#update(task, progress);
+    if (end.type === 'failed') {
+      this.counts.failed += 1;
+      this.#causes.warn(`${describe(task)} has failed in attempt ${task.attempt}`, { ...step, ...end.error });
+    }
+    outcomes.end(task, { progress, end });
+    queue.onChanged(task.key);
+  }
+
+  #update(task: StoredTask, progress: Partial<TaskProgress>, onSettled?: (isApplied: boolean) => void): void {
+    const { records, onFree } = this.#options;
+    const { ref } = task;
+    const add = (stored: StoredTask, draft: Draft): void => records.update(stored, progress, draft);
+    this.#updates.set(ref, (this.#updates.get(ref) ?? 0) + 1);
+    records.write(task, { count: 1, isRetried: true, add }, (isApplied) => {
+      const left = (this.#updates.get(ref) ?? 1) - 1;
+      if (left === 0) this.#updates.delete(ref);
+      else this.#updates.set(ref, left);
+      onSettled?.(isApplied);
+      if (!this.isBusy(ref)) onFree(task);
+    });
+  }
+}
+
+function describe({ name, key }: StoredTask): string {
+  return `task ${JSON.stringify(name)} of key ${JSON.stringify(key)}`;
+}

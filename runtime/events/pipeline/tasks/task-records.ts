@@ -1,0 +1,142 @@
+/**
+ * Every change of a stored task. Each reads the task from the transaction's draft, so changes apply in the order of their commits, and
+ * one for a task that has ended or was erased meanwhile does nothing (E190).
+ */
+
+import { NEVER } from '../../../../core/events/state/record-format.ts';
+import { orderText } from '../../../../core/events/tasks/lineage.ts';
+import {
+  type EndedTask,
+  endText,
+  nextRef,
+  refRange,
+  type StoredTask,
+  type TaskChange,
+  type TaskProgress,
+  taskIn,
+  taskText,
+  valueNameOf,
+} from '../../../../core/events/tasks/task-record.ts';
+import { addressOf, type Commit, type CommitPart, type Commits, type RecordWriter } from '../commit/commit.ts';
+import type { Draft } from '../commit/draft.ts';
+import type { Intake, StoreView } from '../intake/intake.ts';
+
+/** What a value of so many characters counts for in a transaction: more than its pieces, which also bounds the transaction's size. */
+export function valueRecordsOf(chars: number): number {
+  return chars >>> 13;
+}
+
+export type TaskIntake = StoreView &
+  Pick<Intake, 'scheduler' | 'topic' | 'guard' | 'partitionOf' | 'stillOwns' | 'loadOf' | 'loads' | 'feed'>;
+
+/** A change of a task that is committed by itself. */
+export interface TaskWrite {
+  /** At most how many records it adds. */
+  readonly count: number;
+  /** Whether it is tried again after a refusal. */
+  readonly isRetried: boolean;
+  add(task: StoredTask, draft: Draft): void;
+}
+
+export class TaskRecords implements CommitPart {
+  readonly #intake: TaskIntake;
+  readonly #commits: Pick<Commits, 'add'>;
+  /** For each draft: by the start of a name's refs, the last one that it has used. */
+  readonly #lastRefs = new WeakMap<Draft, Map<string, string>>();
+
+  constructor(intake: TaskIntake, commits: Pick<Commits, 'add'>) {
+    this.#intake = intake;
+    this.#commits = commits;
+  }
+
+  /** The committed task. */
+  read(ref: string): StoredTask | null {
+    return taskIn(this.#intake.store.noteOf(ref));
+  }
+
+  /** Its committed checkpoint or end; empty if it has none. */
+  valueOf({ ref, hasValue }: StoredTask): string {
+    return (hasValue && this.#intake.store.noteOf(valueNameOf(ref))?.text) || '';
+  }
+
+  countOf({ result }: Commit): number {
+    return 2 * (result.tasks?.length ?? 0);
+  }
+
+  addRecords({ events, result: { tasks } }: Commit, draft: Draft): void {
+    for (const change of tasks ?? []) this.#change(addressOf(events), change, draft);
+  }
+
+  /** Commits a change of a ready task. @param onSettled  gets false if it was refused, or the task is no longer ready here */
+  write({ ref, id, home }: StoredTask, write: TaskWrite, onSettled: (isApplied: boolean) => void): void {
+    const partition = this.#intake.partitionOf(home) ?? home;
+    const isOurs = this.#intake.stillOwns([partition]);
+    let isApplied = false;
+    const writer: RecordWriter = {
+      countOf: () => write.count,
+      addRecords(_, draft) {
+        const task = isOurs() ? taskIn(draft.noteOf(ref)) : null;
+        isApplied = task?.id === id && task.status === 'ready';
+        if (task === null || !isApplied) return;
+        draft.guards.add(partition);
+        draft.conditions.push(isOurs);
+        write.add(task, draft);
+      },
+    };
+    const commit = { type: 'records', what: 'a task', events: [], result: {}, writer } as const;
+    this.#commits.add({ ...commit, isRetried: write.isRetried, onSettled: (isDone) => onSettled(isDone && isApplied) });
+  }
+
+  update(task: StoredTask, progress: Partial<TaskProgress>, draft: Draft): void {
+    put({ ...task, ...progress, load: this.#intake.loadOf(task.home).id }, draft);
+  }
+
+  setCheckpoint(task: StoredTask, text: string, draft: Draft): void {
+    if (!task.hasValue) put({ ...task, hasValue: true }, draft);
+    putNote(task, valueNameOf(task.ref), text, draft);
+  }
+
+  /**
+   * Ends a ready task. This happens once for each task, unless its key is erased.
+   * @param status  `taken`: the same commit has the result of `onTask`, so nothing is stored
+   */
+  end(stored: StoredTask, { task, end }: EndedTask, status: 'ended' | 'dead' | 'taken', draft: Draft): void {
+    const next = taskIn(draft.noteOf(nextRef(task.ref)));
+    if (next?.status === 'blocked') this.update({ ...next, status: 'ready' }, {}, draft);
+    if (status === 'taken') return this.take(stored, status, draft);
+    putNote(task, valueNameOf(task.ref), endText(end), draft);
+    put({ ...task, status, hasValue: true }, draft);
+  }
+
+  /** Its outcome is handled, or is a dead letter. */
+  take(task: StoredTask, status: 'dead' | 'taken', draft: Draft): void {
+    if (status === 'dead') return put({ ...task, status }, draft);
+    putNote(task, task.ref, null, draft);
+    if (task.hasValue) putNote(task, valueNameOf(task.ref), null, draft);
+  }
+
+  /** Only the last task of a name can still need an abort. */
+  #change({ key, partition }: ReturnType<typeof addressOf>, { name, task }: TaskChange, draft: Draft): void {
+    const range = refRange(key, name);
+    const lastRefs = this.#lastRefs.get(draft) ?? new Map<string, string>();
+    const lastRef =
+      lastRefs.get(range.from) ??
+      this.#intake.store.mirror.read((records) => records.noteNames({ ...range, limit: 1, reverse: true }))[0];
+    const last = lastRef === undefined ? null : taskIn(draft.noteOf(lastRef));
+    const isOpen = last?.status === 'ready' || last?.status === 'blocked';
+    if (isOpen && !last.isAborted) put({ ...last, isAborted: true }, draft);
+    if (task === null) return;
+    const ref = lastRef === undefined ? range.from + orderText(0) : nextRef(lastRef);
+    const place = { ref, home: partition, key, name, load: this.#intake.loadOf(partition).id };
+    this.#lastRefs.set(draft, lastRefs.set(range.from, ref));
+    put({ ...task, ...place, status: isOpen ? 'blocked' : 'ready', attempt: 1, dueMs: 0 }, draft);
+  }
+}
+
+function put(task: StoredTask, draft: Draft): void {
+  putNote(task, task.ref, taskText(task), draft);
+}
+
+function putNote({ home: partition }: StoredTask, name: string, text: string | null, draft: Draft): void {
+  draft.add({ type: 'note', partition, name, text, expiresMs: NEVER });
+}

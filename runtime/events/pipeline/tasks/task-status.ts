@@ -1,0 +1,44 @@
+/** What `status` says about a pipeline's tasks, also if its handler no longer declares them. */
+
+import type { TaskCounts } from '../../../../core/events/tasks/task-index.ts';
+import type { TasksStatus } from '../status/pipeline-status.ts';
+import type { TaskIntake } from './task-records.ts';
+import type { Tasks } from './tasks.ts';
+
+export const UNDECLARED = 'the handler no longer declares tasks';
+const HELD_BY = {
+  slots: 'all slots are taken (handler.concurrency), or they wait for a retry',
+  limits: 'the handler has reached its limits',
+  key: 'their keys have reached limits.perKey, or 100 calls',
+};
+
+/** The sums over this process's partitions. */
+export function taskCountsOf(intake: Pick<TaskIntake, 'store' | 'partitionOf'>): TaskCounts {
+  const sum = { open: 0, ended: 0, dead: 0 };
+  for (const [home, { tasks }] of Object.entries(intake.store.mirror.counts.partitions)) {
+    if (tasks === undefined || intake.partitionOf(Number(home)) === null) continue;
+    for (const name of ['open', 'ended', 'dead'] as const) sum[name] += tasks[name];
+  }
+  return sum;
+}
+
+/** Empty if the pipeline has nothing to do with tasks. */
+export function taskStatusOf(
+  { open, ended }: TaskCounts,
+  tasks: Tasks | null,
+  isPaused: boolean,
+): { readonly tasks?: TasksStatus } {
+  if (tasks === null && open + ended === 0) return {};
+  if (tasks === null) return { tasks: { running: 0, waiting: open, ended, retried: 0, failed: 0, reason: UNDECLARED } };
+  const { attempts, outcomes } = tasks;
+  const waiting = Math.max(0, open - attempts.size - outcomes.held);
+  const reason = waiting === 0 ? null : reasonToWait(tasks, isPaused);
+  return { tasks: { running: attempts.size, waiting, ended: ended + outcomes.held, ...attempts.counts, reason } };
+}
+
+function reasonToWait({ attempts, outcomes, queue }: Tasks, isPaused: boolean): string {
+  if (isPaused) return 'the pipeline is paused';
+  if (attempts.hasSuspect) return 'a thread or the process has ended repeatedly, so tasks run one at a time';
+  if (outcomes.isFull) return 'earlier outcomes are not committed yet';
+  return queue.heldBy === null ? 'they wait for a retry, or for a task that they replace' : HELD_BY[queue.heldBy];
+}

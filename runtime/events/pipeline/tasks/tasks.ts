@@ -1,0 +1,278 @@
+/**
+ * The tasks of one sink: connects their parts, and follows the store. Only a handler that declares tasks has it.
+ *
+ *     a result ──▶ records ──▶ store ──▶ queue ──▶ attempts ──▶ outcomes ──▶ scheduler ──▶ onTask
+ *                                ▲                    │ retry      │
+ *                                └────────────────────┴────────────┘
+ *
+ * Starts and aborts follow from committed records alone, so they are the same after a restart, and nothing here outlives a reload.
+ */
+
+import type { Moment } from '../../../../core/events/envelope/event-times.ts';
+import type { PendingEvent } from '../../../../core/events/scheduling/pending-event.ts';
+import type { EventRetryPolicy } from '../../../../core/events/scheduling/poison.ts';
+import { TaskQueue } from '../../../../core/events/scheduling/task-queue.ts';
+import { afterAbort, isLeftover } from '../../../../core/events/scheduling/task-retry.ts';
+import { DueCursors } from '../../../../core/events/state/due-cursors.ts';
+import type { StoreRecord } from '../../../../core/events/state/record-format.ts';
+import {
+  readyEntryOf,
+  type TaskIndex,
+  type TimedKind,
+  timedEntryOf,
+} from '../../../../core/events/tasks/task-index.ts';
+import {
+  type EndedTask,
+  isTaskNote,
+  namesIn,
+  type StoredTask,
+  taskIn,
+} from '../../../../core/events/tasks/task-record.ts';
+import type { Seams } from '../../shared/seams.ts';
+import type { CommitPart, Commits } from '../commit/commit.ts';
+import type { MainServices } from '../handler/main-calls.ts';
+import type { StepName } from '../handler/outcome.ts';
+import type { SentTasks } from '../handler/sent-tasks.ts';
+import { CHECKPOINT } from '../handler/task-calls.ts';
+import { TaskAttempts } from './task-attempts.ts';
+import { TaskOutcomes } from './task-outcomes.ts';
+import { type TaskIntake, TaskRecords, valueRecordsOf } from './task-records.ts';
+
+/** How many entries of a partition it takes at a time. */
+const TAKE_MAX = 512;
+/** Events that may have ended the process run first. The next of them comes within this time. */
+const SUSPECTS_MS = 1000;
+
+interface TasksOptions {
+  readonly pipeline: string;
+  readonly step: StepName;
+  readonly retry: EventRetryPolicy;
+  readonly timeoutMs: number;
+  readonly intake: TaskIntake;
+  readonly sent: SentTasks;
+  readonly main: MainServices;
+  readonly commits: Pick<Commits, 'add'>;
+  readonly seams: Seams;
+  /** Aborted when the sink closes. */
+  readonly signal: AbortSignal;
+  readonly onChange: () => void;
+}
+
+export class Tasks {
+  /** In this order, so that `onTask` can start a task with the name of the one that has ended. */
+  readonly parts: readonly CommitPart[];
+  readonly queue: TaskQueue;
+  readonly attempts: TaskAttempts;
+  readonly outcomes: TaskOutcomes;
+  /** The stop's time is over. */
+  isStopped = false;
+  readonly #options: TasksOptions;
+  readonly #records: TaskRecords;
+  readonly #cursors: Readonly<Record<TimedKind, DueCursors>>;
+  /** `intake.loads` when the cursors last started over; null if they have to. */
+  #loads: number | null = null;
+  /** Tasks that are no longer busy, and may have been passed over meanwhile. */
+  readonly #freed = new Set<string>();
+  #erasing: ReadonlySet<string | null> | null = null;
+  /** Elapsed times: when it has more to do, and until when it leaves the process to suspect events. */
+  #nextMs = Infinity;
+  #suspectsMs = 0;
+
+  constructor(options: TasksOptions) {
+    const { intake, sent, main, commits, seams, signal, onChange } = options;
+    const records = new TaskRecords(intake, commits);
+    const outcomes = new TaskOutcomes({ ...options, records, clock: seams.clock });
+    const isBusy = (ref: string): boolean => this.attempts.isBusy(ref);
+    const queue = new TaskQueue({
+      ...sent.options,
+      firstIn: (home, from) => this.#read((index) => index.firstReady(home, from)),
+      firstOf: (key) =>
+        this.#erasing?.has(key) ? null : this.#read((index) => index.firstReadyOf(key, isBusy, this.#isOwn)),
+    });
+    const cursorsOf = (kind: TimedKind) =>
+      new DueCursors((home, range) => this.#read((index) => index.timed(kind, home, range)));
+    this.#options = options;
+    this.#records = records;
+    this.#cursors = { wake: cursorsOf('wake'), outcome: cursorsOf('outcome') };
+    this.parts = [outcomes, records];
+    this.queue = queue;
+    this.outcomes = outcomes;
+    this.attempts = new TaskAttempts({
+      ...options,
+      queue,
+      records,
+      outcomes,
+      onFree: ({ ref }) => this.#freed.add(ref),
+    });
+    main.serve(CHECKPOINT, ({ callId, text }) => {
+      const count = 2 + valueRecordsOf(text.length);
+      const stored = this.attempts.write(callId, {
+        count,
+        add: (task, draft) => records.setCheckpoint(task, text, draft),
+      });
+      onChange();
+      return stored;
+    });
+    const stop = intake.store.listen({
+      onRecord: (record) => this.#onRecord(record),
+      onLoaded: () => this.#startOver(),
+    });
+    signal.addEventListener('abort', stop, { once: true });
+  }
+
+  /** Whether no call runs, and every outcome is committed. */
+  get isQuiet(): boolean {
+    return this.attempts.size + this.outcomes.held === 0;
+  }
+
+  /** Takes what has come due in the store. Call it before `Scheduler.wake`. */
+  takeDue(now: Moment): void {
+    this.#nextMs = Infinity;
+    this.#options.intake.store.mirror.attempt(() => this.#takeDue(now));
+  }
+
+  /** Call it after the executor has started its events. */
+  step(now: Moment, mayStart: boolean): void {
+    const { guard, store } = this.#options.intake;
+    const { elapsedMs } = now;
+    this.queue.nextMs = Infinity;
+    if (guard?.hasSoloRun) this.#suspectsMs = elapsedMs + SUSPECTS_MS;
+    if (elapsedMs < this.#suspectsMs) this.#nextMs = Math.min(this.#nextMs, this.#suspectsMs);
+    else if (mayStart && !this.isStopped) store.mirror.attempt(() => this.attempts.start(now));
+    this.outcomes.commitHeld(elapsedMs, mayStart);
+  }
+
+  /** Milliseconds until it has something to do. */
+  waitMs({ elapsedMs }: Moment): number {
+    return Math.max(0, Math.min(this.#nextMs, this.queue.nextMs, this.outcomes.nextMs) - elapsedMs);
+  }
+
+  find(outcome: PendingEvent): EndedTask | null {
+    return this.#erasing?.has(outcome.delivery.key) ? null : this.outcomes.find(outcome);
+  }
+
+  /** The pipeline is paused. */
+  recall(): void {
+    this.attempts.recall();
+    queueMicrotask(this.#options.onChange);
+  }
+
+  /** Aborts the running tasks. They run again as the same attempt. */
+  interrupt(reason: string): void {
+    const { seams, onChange } = this.#options;
+    const count = this.attempts.size;
+    if (count > 0 && !this.isStopped)
+      seams.log.warn(`${count} running tasks are interrupted, which costs no attempt: ${reason}`);
+    this.attempts.abortWhere(() => true, 'interrupted', reason);
+    onChange();
+  }
+
+  stop(): void {
+    this.interrupt('the pipeline is stopping, and stopTimeoutMs has passed');
+    this.isStopped = true;
+  }
+
+  /** Stops waiting for interrupted calls. Those on the main thread continue, so their next attempts wait instead. */
+  abandon(): void {
+    const { sent, seams, timeoutMs, onChange } = this.#options;
+    // In wall time, because it is stored.
+    const nowMs = seams.clock.now();
+    this.attempts.abandon(sent.options.isInline ? Math.ceil(nowMs + timeoutMs) : 0);
+    onChange();
+  }
+
+  onDropped(reason: string): void {
+    this.#revoke(({ home }) => !this.#isOwn(home), reason);
+  }
+
+  /** Ends the keys' tasks, and starts none of them while their records are removed. @param keys  null once that is over */
+  onErasing(keys: ReadonlySet<string> | null): void {
+    this.#erasing = keys;
+    this.#revoke(({ key }) => keys?.has(key) === true, 'its key was erased');
+  }
+
+  #revoke(matches: (task: StoredTask) => boolean, reason: string): void {
+    this.attempts.abortWhere(matches, 'revoked', reason);
+    this.outcomes.forgetWhere(matches);
+    this.#loads = null;
+  }
+
+  #startOver(): void {
+    this.#loads = null;
+    this.#options.onChange();
+  }
+
+  #takeDue({ wallMs, elapsedMs }: Moment): void {
+    const { intake } = this.#options;
+    const { wake, outcome } = this.#cursors;
+    if (this.#loads !== intake.loads) this.#reset(elapsedMs);
+    for (const ref of this.#freed) {
+      this.#follow(this.#records.read(ref));
+      this.#freed.delete(ref);
+    }
+    const visit =
+      (act: (task: StoredTask) => void) =>
+      (_: number, { name: ref }: { readonly name: string }) => {
+        const task = this.#records.read(ref);
+        if (task !== null && !this.#erasing?.has(task.key)) act(task);
+      };
+    const roomIn = (home: number): number =>
+      intake.scheduler.timers.overdueIn(intake.partitionOf(home) ?? home) > TAKE_MAX ? 0 : TAKE_MAX;
+    const nextMs = Math.min(
+      outcome.take(
+        wallMs,
+        roomIn,
+        visit((task) => this.outcomes.offer(task)),
+      ),
+      wake.take(
+        wallMs,
+        () => (this.outcomes.isFull ? 0 : TAKE_MAX),
+        visit((task) => this.#wake(task)),
+      ),
+    );
+    this.#nextMs = elapsedMs + nextMs - wallMs;
+  }
+
+  #reset(elapsedMs: number): void {
+    const { intake } = this.#options;
+    const homes = Object.keys(intake.store.mirror.counts.partitions).map(Number).filter(this.#isOwn);
+    this.queue.reset(homes);
+    for (const home of homes) intake.loadOf(home);
+    for (const cursors of Object.values(this.#cursors)) cursors.reset(homes);
+    if (intake.guard?.isActive) this.#suspectsMs = elapsedMs + SUSPECTS_MS;
+    this.#loads = intake.loads;
+  }
+
+  /** Its backoff is over, or it is aborted. */
+  #wake(task: StoredTask): void {
+    if (!task.isAborted) {
+      this.#read((index) => index.wake(task));
+      this.queue.onReady(readyEntryOf(task));
+    } else if (this.attempts.isBusy(task.ref)) this.attempts.onStored(task.ref, task);
+    else this.outcomes.end(task, afterAbort(task, isLeftover(task, this.#options.intake.loadOf(task.home))));
+  }
+
+  #onRecord(record: StoreRecord): void {
+    if (record.type !== 'note' || !isTaskNote(record.name) || !this.#isOwn(record.partition)) return;
+    const task = taskIn(record);
+    this.queue.onChanged((task ?? namesIn(record.name)).key);
+    if (task?.status !== 'ready') this.outcomes.forget(record.name);
+    this.attempts.onStored(record.name, task);
+    this.#follow(task);
+  }
+
+  /** Lets the cursors and the queue find the task. */
+  #follow(task: StoredTask | null): void {
+    if (task === null || !this.#isOwn(task.home)) return;
+    const timed = timedEntryOf(task);
+    if (timed !== null) this.#cursors[timed.kind].rewind(task.home, timed.at, timed.dueMs);
+    if (task.status === 'ready' && task.dueMs <= this.#options.seams.clock.now())
+      this.queue.onReady(readyEntryOf(task));
+  }
+
+  readonly #isOwn = (home: number): boolean => this.#options.intake.partitionOf(home) !== null;
+
+  #read<Result>(use: (index: TaskIndex) => Result): Result {
+    return this.#options.intake.store.mirror.read(({ tasks }) => use(tasks));
+  }
+}

@@ -1,0 +1,335 @@
+import { NonRetryableError, UnavailableError } from '../../../../../../core/events/results/failure.ts';
+import type { Clock, Handler } from '../../../../../../core/hooks/steps.ts';
+import type { TaskContext, TaskOutcome, TaskSettings } from '../../../../../../core/hooks/tasks.ts';
+import { type PathOptions, PathRig } from '../../../../../support/path-rig.ts';
+import { assert, suite } from '../../../../../support/suite.ts';
+
+const t = suite('runtime/events/pipeline/tasks');
+const NEVER = new AbortController().signal;
+
+type Run = (context: TaskContext & { readonly clock: Clock; readonly name: string; readonly data: unknown }) => unknown;
+
+/** An event's data is the `tasks` of its result. The key's state lists its events and outcomes. */
+async function withTasks(
+  run: Run,
+  { own, ...options }: Partial<PathOptions<string[]>> & { own?: Handler<string[]> } = {},
+) {
+  const starts: string[] = [];
+  const outcomes: TaskOutcome[] = [];
+  const rig = await PathRig.start<string[]>({
+    declares: { tasks: true },
+    ...options,
+    handler: (clock) => ({
+      handle: ({ data }, { state = [] }) => ({
+        tasks: data,
+        state: data === undefined ? [...state, 'event'] : undefined,
+      }),
+      runTask({ key, name, data }, context) {
+        starts.push(`${key}/${name}#${context.attempt}`);
+        return run({ ...context, clock, name, data });
+      },
+      onTask(outcome, { state = [] }) {
+        const { name, result, error } = outcome;
+        outcomes.push(outcome);
+        const how = error
+          ? `${error.code ?? error.message}${error.isUncertain ? '?' : ''}`
+          : String(result).slice(0, 20);
+        return { state: [...state, `${name}: ${how}`] };
+      },
+      ...own,
+    }),
+  });
+  const send = (key: string, tasks?: TaskSettings, more = {}) =>
+    rig.publish([`${rig.published.length}:${key}`], tasks === undefined ? more : { data: tasks, ...more });
+  const stateOf = (key: string) => rig.pipelines.keysOf('p').stateOf(key);
+  return { rig, clock: rig.clock, starts, outcomes, send, stateOf };
+}
+
+const slow: Run = ({ clock, signal }) => clock.wait(1000, signal).then(() => 'done');
+const deaf: Run = ({ clock }) => clock.wait(1000, NEVER).then(() => 'done');
+const many = (count: number): TaskSettings =>
+  Object.fromEntries(Array.from({ length: count }, (_, n) => [`t${n}`, {}]));
+
+for (const propagator of ['log', 'memory']) {
+  t(`over ${propagator}, a key hears events while its task runs, and gets the outcome once`, async () => {
+    const { rig, clock, send, stateOf } = await withTasks(slow, { config: { propagator } });
+    await send('a', { job: {} });
+    await send('a');
+    assert.equal([await stateOf('a'), rig.status.tasks?.running, rig.status.running], [['event'], 1, 0]);
+    await clock.advance(60_000);
+    assert.equal(await stateOf('a'), ['event', 'job: done']);
+    assert.equal(rig.status.tasks, { running: 0, waiting: 0, ended: 0, retried: 0, failed: 0, reason: null });
+  });
+}
+
+t('an outcome and the result of onTask are one commit if nothing is in the way', async () => {
+  const { rig, clock, send } = await withTasks(slow);
+  await send('a', { job: {} });
+  let commits = 0;
+  rig.znodes.interfere((ops) => {
+    commits += Number(ops.some(({ path }) => path === '/threadkeeper/pipelines/p'));
+    return 'none';
+  });
+  await clock.advance(2000);
+  assert.is(commits, 1);
+});
+
+t('a pause starts no task, and an outcome is durable, and follows the events stored before it', async () => {
+  const { rig, clock, send, stateOf, starts } = await withTasks(slow);
+  await send('a', { job: {} });
+  await send('b', { job: {} });
+  await rig.pipelines.pause('p');
+  for (let count = 0; count < 3; count += 1) await send('a');
+  await clock.advance(5000);
+  assert.equal([starts, rig.status.tasks?.reason], [['a/job#1'], 'the pipeline is paused']);
+  await rig.restart();
+  await rig.pipelines.resume('p');
+  await clock.advance(5000);
+  assert.equal(
+    [await stateOf('a'), starts],
+    [
+      ['event', 'event', 'event', 'job: done'],
+      ['a/job#1', 'b/job#1'],
+    ],
+  );
+});
+
+t('an event that is stored after an outcome comes after it', async () => {
+  const { rig, clock, send, stateOf } = await withTasks(slow);
+  await send('a', many(3));
+  await rig.pipelines.pause('p');
+  await clock.advance(2000);
+  await send('a');
+  await rig.pipelines.resume('p');
+  await clock.advance(100);
+  assert.equal(await stateOf('a'), ['t0: done', 't1: done', 't2: done', 'event']);
+});
+
+t('null aborts a running task and a waiting one, and only the first is uncertain', async () => {
+  const { send, stateOf, starts } = await withTasks(slow);
+  for (const key of ['a', 'b']) await send(key, { job: {} });
+  for (const key of ['b', 'a', 'a']) await send(key, { job: null });
+  assert.equal(
+    [await stateOf('a'), await stateOf('b'), starts],
+    [['job: cancelled?'], ['job: cancelled'], ['a/job#1']],
+  );
+});
+
+t('a replacement waits for the aborted call, whose result is discarded', async () => {
+  const { clock, send, stateOf, starts, outcomes } = await withTasks(deaf);
+  for (const data of [1, 2, 3]) await send('a', { job: { data } });
+  await clock.advance(999);
+  assert.equal([starts.length, outcomes.length], [1, 0]);
+  await clock.advance(2000);
+  assert.equal(await stateOf('a'), ['job: cancelled?', 'job: cancelled', 'job: done']);
+  assert.equal([outcomes.map(({ data }) => data), starts.length], [[1, 2, 3], 2]);
+});
+
+t(
+  "after a timeout, the next attempt waits for at most the handler's timeoutMs, and late writes are refused",
+  async () => {
+    const contexts: TaskContext[] = [];
+    const hang: Run = (context) => new Promise(() => contexts.push(context));
+    const { clock, send, stateOf } = await withTasks(hang, { settings: { timeoutMs: 500 } });
+    await send('a', { job: { timeoutMs: 2000, retry: { attempts: 2 } } });
+    await clock.advance(2599);
+    assert.equal(
+      contexts.map(({ signal }) => signal.reason.name),
+      ['TimeoutError'],
+    );
+    await clock.advance(1);
+    assert.is(contexts.length, 2);
+    await assert.rejects(Promise.resolve(contexts[0]?.checkpoint(1)), /attempt of the task is over/);
+    await clock.advance(2500);
+    assert.equal(await stateOf('a'), ['job: timeout?']);
+  },
+);
+
+t('id, attempts, backoff and checkpoint survive a restart, and the error keeps its code and causes', async () => {
+  const seen: unknown[] = [];
+  const { rig, clock, send, outcomes } = await withTasks(async ({ id, attempt, resumed, checkpoint }) => {
+    seen.push([id, attempt, resumed]);
+    await checkpoint({ page: attempt });
+    throw Object.assign(new TypeError('refused', { cause: new Error('reset') }), { code: 429 });
+  });
+  await send('a', { job: { retry: { attempts: 2, delayMs: 5000 } } });
+  await rig.restart(1000);
+  await clock.advance(3999);
+  assert.is(seen.length, 1);
+  await clock.advance(1);
+  const { id, error } = outcomes[0] ?? {};
+  assert.equal(seen, [
+    [id, 1, undefined],
+    [id, 2, { page: 1 }],
+  ]);
+  assert.equal(
+    [String(error), error?.code, String(error?.cause), error?.isUncertain],
+    ['TypeError: refused', 429, 'Error: reset', false],
+  );
+  assert.match(rig.lines.join('\n'), /task "job" of key "a" has failed in attempt 2/);
+});
+
+t('an unavailable target costs no attempt', async () => {
+  let calls = 0;
+  const { clock, send, stateOf } = await withTasks(({ attempt }) => {
+    if (++calls < 8) throw new UnavailableError('down');
+    return attempt;
+  });
+  await send('a', { job: {} });
+  await clock.advance(60_000);
+  assert.equal(await stateOf('a'), ['job: 1']);
+});
+
+t('concurrency counts keys, each with up to 100 calls', async () => {
+  const { rig, clock, send, outcomes } = await withTasks(slow, { settings: { concurrency: 2 } });
+  for (const [key, count] of [
+    ['a', 150],
+    ['b', 1],
+    ['c', 1],
+  ] as const)
+    await send(key, many(count));
+  await send('b', { more: {} });
+  assert.equal([rig.status.tasks?.running, rig.status.tasks?.waiting], [102, 51]);
+  await clock.advance(2000);
+  assert.is(outcomes.length, 153);
+});
+
+t('limits count tasks, and not the calls between them', async () => {
+  const limits = { concurrent: 3, perSecond: 10, burst: 1, perKey: { concurrent: 2 } };
+  const { rig, clock, send, starts } = await withTasks(slow, { settings: { concurrency: 9, limits } });
+  for (const key of 'abc') await send(key, many(3));
+  assert.equal([rig.status.handled, starts.length], [3, 1]);
+  await clock.advance(900);
+  assert.equal(starts, ['a/t0#1', 'a/t1#1', 'b/t0#1']);
+});
+
+t('begun work goes first, also through a timer, and continues its trace', async () => {
+  const traceparent = `00-${'1'.repeat(32)}-${'2'.repeat(16)}-01`;
+  const traces: unknown[] = [];
+  const own: Handler<string[]> = {
+    onTask: ({ name }, { event }) =>
+      name === 'first' ? { timers: { nap: { afterMs: 10 } } } : void traces.push(event.traceparent),
+    onTimer: () => ({ tasks: { second: {} } }),
+  };
+  const { clock, send, starts } = await withTasks(slow, { own, topic: { partitions: 3 } });
+  for (const key of 'dcba') await send(key, { first: {} }, key === 'd' ? { traceparent } : { taskorder: '0' });
+  await clock.advance(4000);
+  assert.equal(starts, ['d/first#1', 'c/first#1', 'd/second#1', 'c/second#1', 'b/first#1']);
+  assert.equal(traces, [traceparent, undefined]);
+});
+
+t('a failed onTask is a dead letter, whose redrive has the whole result and runs no task', async () => {
+  let isBroken = true;
+  const own: Handler<string[]> = {
+    onTask({ result }) {
+      if (isBroken) throw new NonRetryableError('a bug');
+      return { state: [String(String(result).length)] };
+    },
+  };
+  const { rig, send, stateOf, starts } = await withTasks(() => 'x'.repeat(4_000_000), { own });
+  await send('a', { job: {} });
+  assert.is(rig.status.deadLetters, 1);
+  isBroken = false;
+  await rig.restart();
+  assert.is(await stateOf('a'), undefined);
+  await rig.during(rig.pipelines.redrive({ pipeline: 'p' }));
+  assert.equal([await stateOf('a'), starts.length], [['4000000'], 1]);
+});
+
+t('an invalid setting leaves the key as it was, and an invalid result is not retried', async () => {
+  const { rig, send, stateOf, starts } = await withTasks(({ name }) =>
+    name === 'map' ? new Map() : 'x'.repeat(5 << 20),
+  );
+  const wrong = [{ timeoutMs: 1e9 }, { timeout: 1 }, { retry: { attempts: 0 } }, { data: 'x'.repeat(300_000) }, true];
+  for (const job of wrong) await send('a', undefined, { data: { fine: {}, job } });
+  const named = rig.pipelines.deadLetters('p').map(({ cause }) => /tasks[\w.]*/.exec(cause.message)?.[0]);
+  assert.equal(
+    named,
+    ['.timeoutMs', '.timeout', '.retry.attempts', '.data', ''].map((rest) => `tasks.job${rest}`),
+  );
+  await send('a', { map: {}, huge: {} });
+  assert.equal([await stateOf('a'), starts.length], [['map: invalid-result?', 'huge: invalid-result?'], 2]);
+});
+
+t('cancel leaves tasks and outcomes alone, and setState aborts a task', async () => {
+  const { rig, clock, send, stateOf } = await withTasks(slow);
+  await send('a', many(2));
+  await rig.during(rig.pipelines.setState('p', 'a', { tasks: { t0: null } }));
+  await rig.pipelines.pause('p');
+  await clock.advance(2000);
+  await send('a');
+  await rig.during(rig.pipelines.cancel('p', { key: 'a' }));
+  await rig.pipelines.resume('p');
+  await clock.advance(100);
+  assert.equal(await stateOf('a'), ['t0: cancelled?', 't1: done']);
+});
+
+t('an erase aborts the tasks of its key, and nothing that they write brings it back', async () => {
+  const late: unknown[] = [];
+  const { rig, clock, send, outcomes } = await withTasks(async ({ clock, signal, checkpoint }) => {
+    await checkpoint('secret');
+    await clock.wait(10_000, NEVER);
+    late.push(signal.aborted, await checkpoint('secret').catch(() => 'refused'));
+  });
+  for (const key of 'aab') await send(key, { job: {} });
+  await rig.during(rig.pipelines.erase(['a']), () => false);
+  await clock.advance(30_000);
+  await rig.restart();
+  await clock.advance(30_000);
+  assert.equal([late, outcomes.map(({ key }) => key)], [[true, 'refused', false, undefined], ['b']]);
+});
+
+t('a stop, a reload and a rebalance interrupt a task without costing an attempt', async () => {
+  const { rig, clock, send, stateOf, starts } = await withTasks(slow, { settings: { stopTimeoutMs: 1 } });
+  await send('a', { job: { retry: { attempts: 1 } } });
+  for (let round = 0; round < 5; round += 1) {
+    assert.is(await rig.during(rig.pipelines.stop(), () => false), true);
+    await rig.restart();
+    await rig.reload();
+    await rig.reassign();
+  }
+  await clock.advance(1000);
+  assert.equal([await stateOf('a'), starts], [['job: done'], Array(16).fill('a/job#1')]);
+  assert.ok(!rig.lines.join().includes('alone'));
+});
+
+t('a task waits while its handler declares no tasks, and status says so', async () => {
+  const { rig, clock, send, stateOf } = await withTasks(slow);
+  const { options } = rig;
+  await send('a', { job: {} });
+  rig.options = { ...options, declares: {}, hasState: true };
+  await rig.restart();
+  await send('b', { ignored: {} });
+  await clock.advance(5000);
+  assert.equal([rig.status.tasks?.waiting, rig.status.tasks?.reason], [1, 'the handler no longer declares tasks']);
+  rig.options = options;
+  await rig.reload();
+  await clock.advance(1000);
+  assert.equal(await stateOf('a'), ['job: done']);
+});
+
+t('a task that ends the process fails, and its neighbors do not', async () => {
+  const run: Run = (context) => (context.name === 'killer' ? rig.die() : slow(context));
+  const { rig, clock, send, stateOf } = await withTasks(run);
+  await send('a', { before: { retry: { attempts: 1 } }, killer: {}, after: { retry: { attempts: 1 } } });
+  let ends = 0;
+  for (; rig.isDead && ends < 20; ends += 1) {
+    await rig.restart();
+    await clock.advance(10_000, () => rig.isDead);
+  }
+  assert.equal([await stateOf('a'), ends], [['before: done', 'killer: crashed?', 'after: done'], 6]);
+});
+
+t('an onTask that ends the process is a dead letter', async () => {
+  const own: Handler<string[]> = { onTask: () => rig.die() };
+  const { rig, clock, send } = await withTasks(() => 1, { own });
+  await send('a', { job: {} });
+  for (let ends = 0; rig.isDead && ends < 20; ends += 1) {
+    await rig.restart();
+    await clock.advance(10_000, () => rig.isDead);
+  }
+  assert.match(rig.pipelines.deadLetters('p')[0]?.cause.message ?? '', /the process ended/);
+});
+
+t.after.each(() => PathRig.closeAll());
+t.run();
