@@ -2,6 +2,7 @@
 
 import { backupBench } from './backup-bench.ts';
 import { clientBench } from './client-bench.ts';
+import { entriesBench } from './entries-bench.ts';
 import { eraseBench } from './erase-bench.ts';
 import { eventsBench } from './events-bench.ts';
 import { handlersBench } from './handlers-bench.ts';
@@ -26,6 +27,7 @@ const BENCHES = {
   handlers: handlersBench,
   keys: keysBench,
   timeline: timelineBench,
+  entries: entriesBench,
   erase: eraseBench,
   events: eventsBench,
   kafka: kafkaBench,

@@ -9,15 +9,14 @@
  *     gil       a dead letter that was redriven through the topic, and not handled yet
  */
 
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import { inflateRawSync } from 'node:zlib';
+import { join } from 'node:path';
 import { defineHandler } from '../../core/hooks/define.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import { eventually } from '../support/eventually.ts';
 import { start } from '../support/start-runtime.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+import { unpackFixture } from '../support/unpack-fixture.ts';
 
 const t = suite('faults/version 4 upgrade');
 let directory: ReturnType<typeof makeTemporaryDirectory>;
@@ -33,13 +32,7 @@ t.after.each(async () => {
 });
 
 async function takesEffectOnce(fixture: string): Promise<void> {
-  const url = new URL(`../../../test/fixtures/${fixture}.json`, import.meta.url);
-  // By path, deflated and in base 64.
-  const files: Readonly<Record<string, string>> = JSON.parse(readFileSync(url, 'utf8'));
-  for (const [path, content] of Object.entries(files)) {
-    mkdirSync(dirname(join(directory.path, path)), { recursive: true });
-    writeFileSync(join(directory.path, path), inflateRawSync(Buffer.from(content, 'base64')));
-  }
+  unpackFixture(fixture, directory.path);
   const use = defineHandler<undefined, readonly string[]>({
     name: 'carts',
     state: true,

@@ -7,6 +7,7 @@ import { defineHandler } from '../../core/hooks/define.ts';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import type { Runtime } from '../../runtime/app/index.ts';
 import { scanTopic } from '../../runtime/events/topics/consume/topic-scan.ts';
+import { collect } from '../support/collect.ts';
 import { eventually } from '../support/eventually.ts';
 import { findFreePorts } from '../support/free-ports.ts';
 import { range } from '../support/handler-rig.ts';
@@ -31,6 +32,8 @@ async function startWorker(worker: string): Promise<Runtime> {
   const use = defineHandler<undefined, { count: number; worker: string }>({
     name: 'counter',
     state: true,
+    entries: true,
+    labels: true,
     create: () => ({
       handle: ({ type, redriveof }, { state }) => {
         if (type === 'busy')
@@ -53,7 +56,7 @@ const visit = (partitionkey: string) => ({ type: 'visit', partitionkey });
 const statesOf = (runtime: Runtime) => Promise.all(KEYS.map((key) => runtime.stateOf('visits', key)));
 const handled = (runtime: Runtime): number => runtime.pipelines.status().pipelines[0]?.handled ?? 0;
 
-const total = (count: 'handled' | 'delayed' | 'cancelled' | 'splitKeys' | 'retried'): number =>
+const total = (count: 'handled' | 'delayed' | 'cancelled' | 'splitKeys' | 'problemKeys' | 'retried'): number =>
   [first, second].reduce((sum, one) => sum + (one.pipelines.status().pipelines[0]?.[count] ?? 0), 0);
 
 /** Visits every key once, and waits until that is committed. */
@@ -90,6 +93,20 @@ t.before(async () => {
 t.after(async () => {
   await Promise.all([first?.close(), second?.close()]);
   await server?.close();
+});
+
+t('each process sets and reads the entries and labels of every key, and counts its own problems', async () => {
+  const value = 'x'.repeat(300_000);
+  await Promise.all(
+    KEYS.map((key) => first.setState('visits', key, { entries: { [key]: value }, labels: { problem: 'yes' } })),
+  );
+  for (const runtime of [first, second]) {
+    assert.equal(await runtime.countStates('visits', { by: 'problem' }), { yes: KEYS.length });
+    for (const name of KEYS) assert.equal(await collect(runtime.entries('visits', name)), [{ name, value }]);
+  }
+  await eventually(() => total('problemKeys') === KEYS.length);
+  await Promise.all(KEYS.map((key) => second.setState('visits', key, { entries: null, labels: null })));
+  for (const key of KEYS) assert.equal(await collect(first.entries('visits', key)), []);
 });
 
 t('both read the same committed state of every key, and observe its changes', async () => {

@@ -1,18 +1,22 @@
 /**
  * The scheduler with all parts around it, under a seeded world on a virtual clock: a backlog, timers, long backoffs, dead letters and
  * their redrives, pauses, reloads, rebalances, orderly stops, kills, events that end the process, cancels, `setState`, erases,
- * `onFailure` and a damaged store. Checks E23, E38, E84 to E89, E131, E132, E150 and E160 of core/SPEC.md.
+ * `onFailure`, entries, labels and a damaged store. Checks E23, E38, E84 to E89, E131, E132, E150, E160 and E172 to E174 of core/SPEC.md.
  */
 
+import { isDeepStrictEqual } from 'node:util';
 import type { CloudEvent } from '../../core/events/envelope/envelope.ts';
 import { NonRetryableError } from '../../core/events/results/failure.ts';
 import type { Clock, Handler, Handling } from '../../core/hooks/steps.ts';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import { seededChance } from '../../runtime/app/testing/seeded-chance.ts';
+import { listPages } from '../../runtime/events/shared/list-pages.ts';
+import { collect } from '../support/collect.ts';
 import { PathRig } from '../support/path-rig.ts';
 import { seedsToPlay } from '../support/seeds.ts';
 import { damageRead, endDamage } from '../support/store-damage.ts';
 import { assert, suite } from '../support/suite.ts';
+import { changeBy, matchesModel, modelOf } from './entries-model.ts';
 
 const t = suite('simulation/event path');
 t.after.each(endDamage);
@@ -87,7 +91,7 @@ class World {
     this.#rig = new PathRig({
       handler: (clock) => this.#handler(clock),
       hasState: true,
-      declares: { failures: true },
+      declares: { failures: true, entries: true, labels: true },
       settings: { retry, concurrency: 2 },
       pipeline: { inFlightMax: 8 },
       topic: { partitions: 2 },
@@ -121,17 +125,21 @@ class World {
         await this.#work(clock, handling, { id, isFlaky: kind === 'flaky', isBad: kind === 'bad' });
         const { seen, armedBy } = handling.state ?? { seen: [], armedBy: null };
         if (kind === 'rescued') throw new NonRetryableError('rescue me');
-        if (kind === 'close') return { state: null };
-        const state = { seen: [...seen, own], armedBy };
-        if (kind === 'cancel') return { state: { ...state, armedBy: null }, timers: { t: null } };
-        if (!kind.startsWith('arm')) return { state };
+        if (kind === 'close') return { state: null, entries: null, labels: null };
+        // A call whose result is discarded may read anything, so a mismatch counts only if it is committed.
+        const state = {
+          seen: [...seen, (await matchesModel(handling, seen)) ? own : `E173: wrong read in ${own}`],
+          armedBy,
+        };
+        if (kind === 'cancel') return { ...changeBy(own), state: { ...state, armedBy: null }, timers: { t: null } };
+        if (!kind.startsWith('arm')) return { ...changeBy(own), state };
         const timer = { afterMs: this.#chance() * 2000, data: { id: own, kind } };
-        return { state: { ...state, armedBy: own }, timers: { t: timer } };
+        return { ...changeBy(own), state: { ...state, armedBy: own }, timers: { t: timer } };
       },
       onFailure: ({ event }, { state = { seen: [], armedBy: null } }) => {
         if (event?.type !== 'rescued') return {};
         reached.add('onFailure');
-        return { handled: true, state: { ...state, seen: [...state.seen, event.id] } };
+        return { ...changeBy(event.id), handled: true, state: { ...state, seen: [...state.seen, event.id] } };
       },
       onTimer: async ({ key, atMs, data }, handling) => {
         const { id, kind } = propertiesOf(data);
@@ -247,7 +255,7 @@ class World {
     const before = await this.#stateOf(key);
     const state = { seen: [...(before?.seen ?? []), id], armedBy: before?.armedBy ?? null };
     const outcome = await this.#rig
-      .during(this.#rig.pipelines.setState('p', key, { state }, { ifState: before ?? null }))
+      .during(this.#rig.pipelines.setState('p', key, { ...changeBy(id), state }, { ifState: before ?? null }))
       .then(
         () => 'set',
         ({ reason, message }) => (reason === 'conflict' ? reason : message),
@@ -313,11 +321,14 @@ class World {
     await rig.during(rig.pipelines.redrive({ pipeline: 'p', discards: true, filter: { type: 'threadkeeper.timer' } }));
     await rig.during(rig.pipelines.redrive({ pipeline: 'p' }));
     await this.#pass(60_000);
+    await this.#checkEntriesAndLabels();
     for (const key of KEYS) {
       this.#checkSeen(key, (await this.#stateOf(key))?.seen ?? []);
       await this.#send('close', key);
     }
     await this.#pass(1000);
+    await this.#checkEntriesAndLabels();
+    this.#check(rig.status.storeBytes === 0, 'E173: deleted entries are still stored');
     const { keys, stored, inFlight } = rig.status;
     this.#check(
       keys + stored + inFlight === 0,
@@ -325,6 +336,37 @@ class World {
     );
     this.#check(rig.published.length === this.#sent.length, 'E89: a redrive has reached the topic');
     assert.equal(this.#problems.slice(0, 3), []);
+  }
+
+  async #checkEntriesAndLabels(): Promise<void> {
+    const { pipelines, status } = this.#rig;
+    const groups: Record<string, number> = {};
+    const problems: string[] = [];
+    for (const key of KEYS) {
+      const { entries, labels } = modelOf((await this.#stateOf(key))?.seen ?? []);
+      const found = listPages(
+        ({ after, limit }) => pipelines.keysOf('p').entriesOf(key, { after: after ?? undefined, limit }),
+        {},
+      );
+      this.#check(
+        isDeepStrictEqual(await collect(found), entries),
+        `E173: key ${key} has other entries than its model`,
+      );
+      if (labels.group !== undefined) groups[labels.group] = (groups[labels.group] ?? 0) + 1;
+      if (labels.problem !== undefined) problems.push(key);
+    }
+    const listed = await pipelines
+      .keysOf('p')
+      .entries({ prefix: '', after: null, limit: 100, where: { problem: true } });
+    const found = [
+      await pipelines.keys.countStates('p', { by: 'group' }),
+      listed.entries.map(({ key }) => key),
+      status.problemKeys ?? 0,
+    ];
+    this.#check(
+      isDeepStrictEqual(found, [groups, problems, problems.length]),
+      `E174: the index has ${JSON.stringify(found)}`,
+    );
   }
 
   #checkSeen(key: string, seen: readonly string[]): void {

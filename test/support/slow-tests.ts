@@ -12,6 +12,7 @@ export const SLOW: readonly string[] = [
   'scenario/continuous-backup',
   'scenario/data-recipes',
   'scenario/differential',
+  'scenario/entries-and-labels',
   'scenario/erase',
   'scenario/event-log',
   'scenario/event-log-failover',

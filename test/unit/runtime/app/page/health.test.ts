@@ -36,6 +36,7 @@ function minute(rate: number, waitingAt: (sample: number) => number): PipelineFa
 
 health('whatever holds events up is a finding, the worst first', () => {
   assert.is(labels({}), '');
+  assert.is(labels({ problemKeys: 2 }), 'warn Keys with problems');
   assert.is(labels({ lateTimers: { keys: 1, lateMs: 9000, cause: 'busy', detail: 'late' } }), 'warn Timers late');
   assert.is(
     labels({
