@@ -13,6 +13,8 @@ const VALUE = 'x'.repeat(10_000);
 const FOUND = 20;
 /** So many groups of keys have a label of their own, so that each can be listed before the cache has it. */
 const GROUPS = 100;
+/** Groups that are this far apart share no page of the small store either. */
+const COLD_STEP = 5;
 const BATCH = 1000;
 const SIDES = ['small', 'large'] as const;
 type Side = (typeof SIDES)[number];
@@ -66,8 +68,12 @@ export async function entriesBench({ directory, isQuick, record }: BenchOptions)
     runtime = await runtime.close().then(open);
     for (const side of SIDES) await runtime.stateOf(side, 'chat');
     rows.push(
-      await compare(`listing ${FOUND} keys by a label, among ${keys.small} and ${keys.large}, after a restart`, list),
-      await compare('the same again', list),
+      await compare(
+        `listing ${FOUND} keys by a label, among ${keys.small} and ${keys.large}, after a restart`,
+        list,
+        COLD_STEP,
+      ),
+      await compare('the same from the cache', (side) => list(side, 0)),
       await compare('counting them by that label', (side) => runtime.countStates(side, { by: 'status' })),
     );
     const table = markdownTable([['work', 'small, ms', 'large, ms', 'large / small'], ...rows]);
@@ -96,9 +102,13 @@ async function addLabels(runtime: Runtime, side: Side, count: number): Promise<v
   while ((await runtime.pipelines.lag(side)) !== 0) await new Promise((resolve) => setTimeout(resolve, 100));
 }
 
-async function compare(title: string, work: (side: Side, round: number) => Promise<unknown>): Promise<string[]> {
+async function compare(
+  title: string,
+  work: (side: Side, round: number) => Promise<unknown>,
+  step = 1,
+): Promise<string[]> {
   const times: Record<Side, number[]> = { small: [], large: [] };
-  for (let round = 0; round < GROUPS; round += 1) {
+  for (let round = 0; round < GROUPS; round += step) {
     for (const side of round % 2 === 0 ? SIDES : SIDES.toReversed()) {
       const startMs = performance.now();
       await work(side, round);

@@ -20,7 +20,12 @@ export interface PathOptions<State> {
   readonly handler: (clock: Clock) => Handler<State>;
   readonly hasState?: boolean;
   /** What else the handler declares. */
-  readonly declares?: { readonly tasks?: true; readonly failures?: true; readonly entries?: true; readonly labels?: true };
+  readonly declares?: {
+    readonly tasks?: true;
+    readonly failures?: true;
+    readonly entries?: true;
+    readonly labels?: true;
+  };
   /** Settings of the handler, of the pipeline, of its topic, and at the top level. */
   readonly settings?: Readonly<Record<string, unknown>>;
   readonly pipeline?: Readonly<Record<string, unknown>>;

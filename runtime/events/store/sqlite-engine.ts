@@ -57,9 +57,9 @@ function translate(cause: unknown): unknown {
 }
 
 function readFailure(id: number, cause: unknown): Error {
-  const { rawCode, syscall } = propertiesOf(cause);
+  const { syscall } = propertiesOf(cause);
   const isMachine =
-    MACHINE_FAULTS.has(Number(rawCode) & 0xff) || syscall !== undefined || cause instanceof StoreLockedError;
+    MACHINE_FAULTS.has(resultCodeOf(cause) ?? 0) || syscall !== undefined || cause instanceof StoreLockedError;
   return new (isMachine ? StoreReadError : StoreDamageError)(`record ${id} cannot be read: ${messageOf(cause)}`, {
     cause,
   });

@@ -133,10 +133,11 @@ export class KeyStates {
   entries({ prefix, after, limit, where = {}, raw = false }: StatePageRequest): Promise<StatePage> {
     const range = pageRange({ prefix, after, limit });
     return this.query((records) => {
-      const keys = Object.keys(where).length === 0 ? records.keyNames(range) : records.labels.candidates(where, range);
+      const { length: labelCount } = Object.keys(where);
+      const keys = labelCount === 0 ? records.keyNames(range) : records.labels.candidates(where, range);
       const entries: KeyEntry[] = [];
       let chars = 0;
-      for (const key of keys.filter((one) => records.labels.matches(one, where))) {
+      for (const key of keys.filter((one) => labelCount < 2 || records.labels.matches(one, where))) {
         const text = records.key(key)?.text ?? null;
         const record = parseKeyRecord(text);
         const { timers, labels } = record;
