@@ -84,7 +84,7 @@ t(
       if (kills === 0) {
         store.faultOf = () => 'down';
         const seen = outside.consumed.length;
-        await bank.until(() => outside.consumed.length > seen + 100);
+        await bank.until(() => outside.consumed.length > seen + 50);
         await outside.untilWhole(outside.consumed.slice());
       }
       await delay(random.unit() * 600);

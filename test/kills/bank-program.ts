@@ -87,7 +87,7 @@ function pipelinesTo({ file, paymentsPort }: OutsideWorld['addresses']) {
   });
   return [
     { name: 'billing', topic: 'credits', handler: billing },
-    { name: 'payments', topic: 'charges', handler: payments },
+    { name: 'payments', topic: 'charges', handler: { use: payments, concurrency: 32 } },
     ...tables,
   ];
 }
@@ -111,7 +111,9 @@ const counts = await checkBooks();
 let isRunning = true;
 const tellers = ACCOUNTS.map(async (account) => {
   while (isRunning) {
-    counts[account] = Number(await runtime.request('transfers', { type: 'transfer', partitionkey: String(account) }));
+    counts[account] = Number(
+      await runtime.request('transfers', { type: 'transfer', partitionkey: String(account) }, { pipeline: 'debit' }),
+    );
   }
 });
 const reporter = setInterval(async () => {

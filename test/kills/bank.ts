@@ -62,6 +62,7 @@ export class Bank extends ThreadkeeperProcess {
     return this.stdout
       .split('\n')
       .slice(0, -1)
+      .filter((line) => line.startsWith('{'))
       .map((line) => JSON.parse(line));
   }
 }

@@ -41,8 +41,6 @@ export function readRestore(dataDir: string): Restore | null {
 }
 
 export function whatIsUndone(backupMs: number): string {
-  const seconds = Math.max(0, Math.round((wallMs() - backupMs) / 1000));
-  const age = seconds < 7200 ? `${seconds} s` : `${Math.round(seconds / 3600)} hours`;
-  const lost = `whatever was acknowledged after ${new Date(backupMs).toISOString()} (${age} ago) is lost`;
+  const lost = `whatever was acknowledged after ${new Date(backupMs).toISOString()} is lost`;
   return `${lost}, and handlers repeat their work from there. Keys that were erased since then are back: erase them again`;
 }

@@ -13,7 +13,7 @@ import { createHash } from 'node:crypto';
 import type { Delivery, EmittedEvent } from '../../../../core/events/contracts.ts';
 import { RECORD } from '../../../../core/events/envelope/carried-record.ts';
 import { emitIdOf, HASH_DIGITS, isEmitId, makeEmitId } from '../../../../core/events/envelope/emit-id.ts';
-import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
+import type { CloudEvent, EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { isFiring, parseKeyRecord, timerIn } from '../../../../core/events/state/key-record.ts';
 import { isOutcome } from '../../../../core/events/tasks/task-record.ts';
 import { merged } from '../../../../core/kit/merged.ts';
@@ -58,11 +58,22 @@ export function withDerivedIds(
     const kind = JSON.stringify([idFrom ?? [ofCall], topic, event.type, String(event.partitionkey)]);
     const count = (counts.get(kind) ?? 0) + 1;
     counts.set(kind, count);
-    const id = makeEmitId(deriveId(pipeline, kind, count), { topic, source: event.source ?? `/pipelines/${pipeline}` });
+    const id = makeEmitId(deriveId(pipeline, kind, count), {
+      topic,
+      ownId: event.id,
+      source: event.source ?? `/pipelines/${pipeline}`,
+    });
     // A copy of an emitted event must not keep the identity of its original.
     const { emitid: _, ...copy } = event;
     return { topic, event: merged(isEmitId(event.emitid) ? copy : event, { [attribute]: id }) };
   });
+}
+
+/** An operator's copy of an emitted event gets an identity of its own, because the operator may make many, now or later. */
+export function withOwnIdentity(event: CloudEvent, topic: string, { pipeline, cause }: Emitter): CloudEvent {
+  const { id, source, emitid = id } = event;
+  if (!isEmitId(emitid)) return event;
+  return merged(event, { emitid: makeEmitId(deriveId(pipeline, cause()), { topic, source, ownId: id }) });
 }
 
 /** Null: the event is another program's, and is passed on as it came. */

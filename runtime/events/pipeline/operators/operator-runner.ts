@@ -13,7 +13,7 @@
  */
 
 import type { Delivery, EmittedEvent } from '../../../../core/events/contracts.ts';
-import { type CloudEvent, keyOf } from '../../../../core/events/envelope/envelope.ts';
+import { keyOf } from '../../../../core/events/envelope/envelope.ts';
 import type { PartitionState } from '../../../../core/events/operators/partition-state.ts';
 import { stateTopicOf } from '../../../../core/events/operators/state-log.ts';
 import { type Failure, failureOf } from '../../../../core/events/results/failure.ts';
@@ -32,6 +32,7 @@ import type { StepContext } from '../../../../core/hooks/steps.ts';
 import { sharedAbort } from '../../../kit/shared-abort.ts';
 import type { Seams } from '../../shared/seams.ts';
 import { type CheckedPipeline, makeStep } from '../config/check-pipelines.ts';
+import { causeOf, deriveId, withOwnIdentity } from '../handler/causes.ts';
 import type { EntryKeyFinders, HandlerRunner, RunnerLoad, RunSource } from '../handler/handler-runner.ts';
 import type { DoneOutcome, Outcome } from '../handler/outcome.ts';
 import type { CompleteSubscription } from '../plugins/complete-propagator.ts';
@@ -235,9 +236,9 @@ class OperatorRunner implements HandlerRunner {
         continue;
       }
       const roomMax = done.length === 0 ? Number.POSITIVE_INFINITY : this.#options.changesMax;
-      const { event, offset, timeMs, topicId, replyId } = delivery;
+      const { offset, timeMs, topicId, replyId } = delivery;
       const options = { state, offset, timeMs, topicId, replyId, output, roomMax };
-      const outcome = this.#apply(() => this.#outputsOf(event, state), options);
+      const outcome = this.#apply(() => this.#outputsOf(delivery, state), options);
       if (outcome === 'applied') done.push(pending);
       else if (outcome === 'no room') {
         left.push(pending);
@@ -250,10 +251,17 @@ class OperatorRunner implements HandlerRunner {
     return { done, left, failed };
   }
 
-  #outputsOf(event: CloudEvent, state: PartitionState): readonly ChainOutput[] {
-    const { chain, seams, stage } = this.#options;
+  #outputsOf(delivery: Delivery, state: PartitionState): readonly ChainOutput[] {
+    const { chain, seams, stage, to, storedName: pipeline } = this.#options;
+    const { event } = delivery;
     const handled = stage === null ? null : pastOperators(event);
-    return handled === null ? chain.apply(event, state, seams.clock.now()) : [{ event: handled, topic: null }];
+    if (handled !== null) return [{ event: handled, topic: null }];
+    return chain.apply(event, state, seams.clock.now()).map((output, index) => {
+      const topic = output.topic ?? (stage === null ? to : null) ?? delivery.topic;
+      const cause = (): string => deriveId(causeOf(delivery, null), index);
+      const own = withOwnIdentity(output.event, topic, { pipeline, cause });
+      return own === output.event ? output : { ...output, event: own };
+    });
   }
 
   /** Applies one event or tick, completely or not at all. */

@@ -3,6 +3,7 @@ import { emitIdOf } from '../../../../../../core/events/envelope/emit-id.ts';
 import { type CloudEvent, completeEvent } from '../../../../../../core/events/envelope/envelope.ts';
 import { firingOf, KEY_RECORD_MAX, timerDelivery } from '../../../../../../core/events/state/key-record.ts';
 import { identityOf, isNewlyEmitted } from '../../../../../../core/events/topics/dedupe-window.ts';
+import { testTopology } from '../../../../../../runtime/app/testing/test-topology.ts';
 import { CallSignal, callEvent, handlingOf } from '../../../../../../runtime/events/pipeline/handler/call-handler.ts';
 import { systemClock } from '../../../../../../runtime/events/shared/seams.ts';
 import { assert, suite } from '../../../../../support/suite.ts';
@@ -70,6 +71,7 @@ causes('copies of an emitted event keep its id, and are causes of their own', as
   );
   assert.is(new Set([null, ...[event, ...events].map((one) => emitIdOf(one, 'out'))]).size, 4);
   assert.is(emitIdOf(event, 'elsewhere'), null);
+  assert.is(emitIdOf({ ...event, ...events[0], id: 'published anew' }, 'out'), null);
 });
 
 causes('a published event is forwarded as it came', async () => {
@@ -103,6 +105,21 @@ causes('dedupeMs keeps what is emitted again after a seek, and still drops ids t
   const repeat = async (n: number) => (await call(at(n), { events }, { pipeline: 'mail', nowMs: n })).event;
   assert.not(isNewlyEmitted(await repeat(1), 'out'));
   assert.is(identityOf(await repeat(1)), identityOf(await repeat(2)));
+});
+
+causes('equal events pass a handler, operators and dedupeMs, and keep identities of their own', async () => {
+  const topology = await testTopology({
+    propagator: 'log',
+    topics: { last: { propagator: { use: 'log', options: { dedupeMs: 60_000 } } } },
+    pipelines: [
+      { name: 'billing', topic: 'in', handler: () => ({ events: [CHARGE] }) },
+      { name: 'pass', topic: 'out', operators: [{ use: 'tee', options: { to: 'last' } }], handler: () => {} },
+    ],
+  });
+  await topology.publish('in', [ORDER, ORDER]);
+  const identities = topology.events('last').map(({ event }) => emitIdOf(event, 'last'));
+  await topology.close();
+  assert.is(new Set([null, ...identities]).size, 3);
 });
 
 causes.run();
