@@ -13,6 +13,7 @@ export { type CloudEvent, EventFormatError, type EventInit } from '../../core/ev
 export type { EraseOptions, EraseResult, NotErased } from '../../core/events/erase/erase-plan.ts';
 export type { LabelFilter, Labels } from '../../core/events/labels/labels.ts';
 export { NonRetryableError, RetryLaterError, UnavailableError } from '../../core/events/results/failure.ts';
+export type { KeyTask } from '../../core/events/results/key-tasks.ts';
 export type { RedriveFilter } from '../../core/events/results/redrive.ts';
 export { RequestError, type RequestOptions } from '../../core/events/results/reply.ts';
 export type { CancelSelection } from '../../core/events/scheduling/cancel-marks.ts';
@@ -37,7 +38,12 @@ export { DirectoryInUseError } from '../ensemble/storage/errors.ts';
 export type { RedriveOptions, RedriveReport } from '../events/pipeline/dead-letters/redrive.ts';
 export type { TimelineOptions } from '../events/pipeline/keys/timelines.ts';
 export type { Pipelines, ReleaseOptions } from '../events/pipeline/pipelines.ts';
-export type { ParkedEvent, PipelineStatus, PipelinesStatus } from '../events/pipeline/status/pipeline-status.ts';
+export type {
+  ParkedEvent,
+  PipelineStatus,
+  PipelinesStatus,
+  TasksStatus,
+} from '../events/pipeline/status/pipeline-status.ts';
 export { PublishRefusedError } from '../events/shared/publish-refused-error.ts';
 export type { ConsumerOptions, DeliveryOf, EventConsumer } from '../events/topics/consume/consumer.ts';
 export {

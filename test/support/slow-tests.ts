@@ -44,6 +44,7 @@ export const SLOW: readonly string[] = [
   'scenario/spent-numbers',
   'scenario/store-of-keys',
   'scenario/testing-examples',
+  'scenario/tasks',
   'scenario/time-travel',
   'scenario/timeline',
   'scenario/topic-deletion',

@@ -10,6 +10,7 @@ import { stateTopicOf } from '../operators/state-log.ts';
 import { deadLetterTopicOf } from '../results/dead-letter.ts';
 import { parseKeyRecord } from '../state/key-record.ts';
 import { readStoreEvent } from '../state/record-format.ts';
+import { isTaskNote } from '../tasks/task-record.ts';
 import type { CatalogChange, CatalogEntry, EarlierPlace, Leftovers, NameProblem } from './catalog.ts';
 
 /** Events and dead letters are counted up to this number. */
@@ -210,7 +211,9 @@ export class StoreTally {
 /** Undefined for a tombstone, and for what is not counted. */
 function countsOf(event: CloudEvent): StoreCounts | undefined {
   const record = readStoreEvent(event);
-  if (event.data === undefined || record?.type === 'note') return undefined;
+  if (event.data === undefined) return undefined;
+  // A task's outcome is an event to come.
+  if (record?.type === 'note') return isTaskNote(record.name) ? WAITING_EVENT : undefined;
   if (record?.type !== 'key') return record === null ? OPERATOR_ENTRY : WAITING_EVENT;
   const { state, timers, labels } = parseKeyRecord(record.text);
   if (state === undefined && timers.length === 0 && labels === undefined) return undefined;

@@ -1,13 +1,12 @@
 /** Checks the `tasks` of a handler's result, and what `runTask` returns or throws. Turns them into plain data. */
 
-import { isError } from '../../kit/errors.ts';
-import { number, unknownKey, written } from '../../kit/fields.ts';
+import { type Field, flag, number, object, oneOf, optional, textLike, unknownKey, written } from '../../kit/fields.ts';
 import { losslessJson } from '../../kit/lossless-json.ts';
 import { propertiesOf } from '../../kit/properties.ts';
 import { RETRY_SETTINGS } from '../../kit/retry.ts';
 import type { StandardIssue } from '../../kit/standard-schema.ts';
 import { isRecord } from '../envelope/envelope.ts';
-import { type NewTask, type PlainError, TASK_VALUE_MAX, type TaskChange } from '../tasks/task-record.ts';
+import { endText, type NewTask, type PlainError, TASK_VALUE_MAX, type TaskChange } from '../tasks/task-record.ts';
 import { failureOf, NonRetryableError } from './failure.ts';
 
 const TASKS_MAX = 1000;
@@ -22,11 +21,23 @@ const OPTIONS = written({
   timeoutMs: number({ min: 1, max: 86_400_000, otherwise: 1 }),
   retry: written({ ...RETRY_SETTINGS, unavailableMs: number({ min: 0, whole: true, otherwise: 0 }) }),
 });
+const PROGRESS = object({
+  id: textLike({ expected: "a task's id", pattern: /^[\w-]{1,128}$/ }),
+  attempt: number({ min: 1, whole: true, otherwise: 1 }),
+  dueMs: number({ min: 0, max: 253_402_300_799_999, whole: true, otherwise: 0 }),
+  isAborted: flag(false),
+  isUncertain: flag(false),
+  end: optional(oneOf(['done', 'failed', 'cancelled'])),
+});
 
 type Identify = (name: string) => Pick<NewTask, 'id' | 'lineage' | 'order'>;
 
-/** @throws NonRetryableError or TypeError that names the task */
-export function taskChangesOf(settings: unknown, identify: Identify): readonly TaskChange[] {
+/** @param from  only `setState` takes the settings of an export @throws NonRetryableError that names the task */
+export function taskChangesOf(
+  settings: unknown,
+  from: 'handler' | 'setState',
+  identify: Identify,
+): readonly TaskChange[] {
   if (!isRecord(settings))
     throw new NonRetryableError('tasks: expected an object with a setting or null for each name');
   const named = Object.entries(settings).filter(([, setting]) => setting !== undefined);
@@ -37,20 +48,41 @@ export function taskChangesOf(settings: unknown, identify: Identify): readonly T
   return named.map(([name, setting]) => {
     if (name.length > NAME_MAX)
       throw new NonRetryableError(`tasks: a name has ${name.length} characters, more than ${NAME_MAX}`);
-    return { name, task: setting === null ? null : { ...parseSetting(`tasks.${name}`, setting), ...identify(name) } };
+    const at = `tasks.${name}`;
+    if (setting === null) return { name, task: null };
+    if (!isRecord(setting)) throw new NonRetryableError(`${at}: expected { ${NAMES.join(', ')} }, {} or null`);
+    const { progress, ...rest } = setting;
+    const task = { ...parseSetting(at, from === 'setState' ? rest : setting), ...identify(name) };
+    return progress === undefined
+      ? { name, task }
+      : { name, task, imported: parseProgress(`${at}.progress`, progress) };
   });
 }
 
-function parseSetting(at: string, setting: unknown): Pick<NewTask, 'data' | 'timeoutMs' | 'retry'> {
-  if (!isRecord(setting)) throw new NonRetryableError(`${at}: expected { ${NAMES.join(', ')} }, {} or null`);
+function parseSetting(
+  at: string,
+  setting: Readonly<Record<string, unknown>>,
+): Pick<NewTask, 'data' | 'timeoutMs' | 'retry'> {
   const unknown = Object.keys(setting).find((name) => !NAMES.includes(name) && setting[name] !== undefined);
   if (unknown !== undefined) throw new NonRetryableError(`${at}.${unknown}: ${unknownKey(unknown, NAMES)}`);
   const { data, timeoutMs, retry = {} } = setting;
+  return { ...read(OPTIONS, { timeoutMs, retry }, at), data: taskValueText(data, `${at}.data`, DATA_MAX) };
+}
+
+function parseProgress(at: string, progress: unknown): NonNullable<TaskChange['imported']> {
+  const { value, ...given } = propertiesOf(progress);
+  const { end: type, ...fields } = read(PROGRESS, given, at);
+  const text = taskValueText(value, `${at}.value`);
+  if (type === null) return { ...fields, hasEnded: false, value: text };
+  const end = type === 'done' ? { type, result: text } : { type, error: plainErrorOf(value) };
+  return { ...fields, hasEnded: true, value: endText(end) };
+}
+
+function read<Value>(field: Field<Value>, given: unknown, at: string): Value {
   const issues: StandardIssue[] = [];
-  const options = OPTIONS.read({ timeoutMs, retry }, [at], issues);
-  if (issues.length > 0)
-    throw new NonRetryableError(issues.map(({ path = [], message }) => `${path.join('.')}: ${message}`).join('; '));
-  return { ...options, data: taskValueText(data, `${at}.data`, DATA_MAX) };
+  const value = field.read(given, [at], issues);
+  if (value !== undefined && issues.length === 0) return value;
+  throw new NonRetryableError(issues.map(({ path = [], message }) => `${path.join('.')}: ${message}`).join('; '));
 }
 
 /** @returns JSON, or '' for undefined @throws NonRetryableError if it is too large, or JSON cannot express it */
@@ -70,7 +102,7 @@ export function plainErrorOf(thrown: unknown, causesLeft = CAUSES_MAX): PlainErr
   const cut = (text: unknown): string => String(text).slice(0, ERROR_TEXT_MAX);
   const next: unknown = cause ?? (Array.isArray(errors) ? errors[0] : undefined);
   return {
-    name: isError(thrown) ? cut(name) : 'Error',
+    name: typeof name === 'string' ? cut(name) : 'Error',
     message: cut(typeof message === 'string' ? message : failureOf(thrown).message),
     ...(typeof code === 'string' ? { code: cut(code) } : typeof code === 'number' && { code }),
     ...(typeof stack === 'string' && { stack: cut(stack) }),

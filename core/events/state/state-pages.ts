@@ -14,6 +14,8 @@ export interface KeyEntry<State = unknown> {
   readonly labels?: Labels;
   /** Only with `raw`, and only if the key has entries. */
   readonly hasEntries?: true;
+  /** Only with `raw`, and only if the key has tasks. */
+  readonly hasTasks?: true;
   /** Only with `raw`, and only if the handler has a view. Pass it on to `setState`. */
   readonly raw?: true;
 }

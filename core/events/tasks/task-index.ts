@@ -37,7 +37,7 @@ export function timedEntryOf(task: StoredTask): { kind: TimedKind; at: string; d
   const { status, isAborted, order, ref } = task;
   const kind = status === 'ended' ? 'outcome' : 'wake';
   if (kind === 'wake' && (status !== 'ready' || (!isAborted && task.dueMs === 0))) return null;
-  const dueMs = kind === 'wake' && isAborted ? 0 : task.dueMs;
+  const dueMs = kind === 'wake' && isAborted ? (task.lingersMs ?? 0) : task.dueMs;
   return { kind, at: `${orderText(dueMs)}${order}${ref}`, dueMs };
 }
 

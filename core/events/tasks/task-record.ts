@@ -37,6 +37,11 @@ export interface NewTask {
 export interface TaskChange {
   readonly name: string;
   readonly task: NewTask | null;
+  /** For a task from an export: how far it had come, and the text of its second note. */
+  readonly imported?: Pick<StoredTask, 'id' | 'attempt' | 'dueMs' | 'isAborted' | 'isUncertain'> & {
+    readonly hasEnded: boolean;
+    readonly value: string;
+  };
 }
 
 /** What its attempts leave behind. */
@@ -45,6 +50,8 @@ export interface TaskProgress {
   readonly attempt: number;
   /** In wall time: when its backoff ends, or 0. After its end: when that was. */
   readonly dueMs: number;
+  /** In wall time: until when an aborted call of an earlier handler may still run. */
+  readonly lingersMs?: number;
   /** The beginning of its last failure's message. */
   readonly failure?: string | undefined;
   readonly isUncertain?: boolean | undefined;
@@ -94,6 +101,10 @@ const REF = /^j\/("(?:[^"\\]|\\.)*")\/(".*")\/\w+$/s;
 
 export function isTaskNote(name: string): boolean {
   return name.startsWith('j/');
+}
+
+export function isOpen({ status }: Pick<StoredTask, 'status'>): boolean {
+  return status === 'blocked' || status === 'ready';
 }
 
 /** The refs of a key's tasks of one name. */

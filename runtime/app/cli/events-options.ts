@@ -227,6 +227,10 @@ function declareState(events: Command, run: RunCommand): void {
     .option('--reverse', 'list the last name first')
     .option('--limit <N>', `at most N, up to ${KEYS_MAX}`, wholeNumber({ min: 1, max: KEYS_MAX }), 100)
     .action(run(async () => (await import('./events/state.ts')).printEntries));
+  ofState('tasks', "list a key's tasks")
+    .requiredOption('--key <K>', 'the key')
+    .option('--limit <N>', `at most N, up to ${KEYS_MAX}`, wholeNumber({ min: 1, max: KEYS_MAX }), 100)
+    .action(run(async () => (await import('./events/state.ts')).printTasks));
   ofKeys('timers', "list the timers of a pipeline's keys, earliest first").action(
     run(async () => (await import('./events/state.ts')).printTimers),
   );
@@ -236,12 +240,13 @@ function declareState(events: Command, run: RunCommand): void {
     .option('--limit <N>', 'the last N entries, up to 1000', wholeNumber({ min: 1, max: 1000 }), 100)
     .option('--before <CURSOR>', 'only entries before the one with this cursor')
     .action(run(async () => (await import('./events/timeline.ts')).printTimeline));
-  ofState('set-state', "change a key's state, timers, entries or labels, in order with its events")
+  ofState('set-state', "change a key's state, timers, entries, labels or tasks, in order with its events")
     .argument('[STATE]', 'the new state as JSON; without it, the state stays')
     .requiredOption('--key <K>', 'the key')
     .option('--timers <JSON>', 'timers to set or cancel, as a handler returns them')
     .option('--entries <JSON>', 'entries to set or delete; null deletes all')
     .option('--labels <JSON>', 'labels that replace all of its labels')
+    .option('--tasks <JSON>', 'tasks to start or abort, as a handler returns them')
     .option(...ifState)
     .addHelpText('after', examples(`threadkeeper events set-state carts --key ada '["tea"]' --timers '{"idle":null}'`))
     .action(run(async () => (await import('./events/set-state.ts')).setState));

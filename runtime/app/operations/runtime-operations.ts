@@ -7,6 +7,7 @@ import type { Observable } from 'rxjs';
 import type { DeadLetter } from '../../../core/events/contracts.ts';
 import type { EntriesOptions, Entry } from '../../../core/events/entries/entries.ts';
 import { checkKeys, type EraseOptions, type EraseResult } from '../../../core/events/erase/erase-plan.ts';
+import type { KeyTask } from '../../../core/events/results/key-tasks.ts';
 import type { RequestOptions } from '../../../core/events/results/reply.ts';
 import { stateChangeOf } from '../../../core/events/results/state-change.ts';
 import { type CancelSelection, checkSelection } from '../../../core/events/scheduling/cancel-marks.ts';
@@ -199,6 +200,24 @@ export abstract class Operations {
    */
   async countStates(pipeline: string, { by, prefix }: CountOptions): Promise<Record<string, number>> {
     return await this.perform('countStates', { pipeline, by, prefix });
+  }
+
+  /**
+   * Lists a key's tasks that run or wait, and those whose outcome is not handled yet. To abort one, use `setState`.
+   * @throws RangeError like `states`
+   *
+   * @example
+   * import { defineHandler } from 'threadkeeper/plugin';
+   * const use = defineHandler({ name: 'busy', tasks: true, create: () => ({ runTask: () => new Promise(() => {}) }) });
+   * const busy = await testTopology({ pipelines: [{ name: 'jobs', topic: 'jobs', handler: { use } }] });
+   * await busy.setState('jobs', 'ada', { tasks: { report: {} } });
+   * const found = [];
+   * for await (const { name, status } of busy.tasks('jobs', 'ada')) found.push(`${name} is ${status}`);
+   * found; // → ['report is running']
+   * await busy.close();
+   */
+  tasks(pipeline: string, key: string): AsyncIterable<KeyTask> {
+    return listPages(({ after, limit }) => this.perform('tasks', { pipeline, key, after, limit }), {});
   }
 
   /**

@@ -110,6 +110,11 @@ const operations = {
       pipelines.keysOf(pipeline).entriesOf(key, { ...options, after: after ?? undefined }),
   ),
 
+  tasks: read(
+    { pipeline, key, after: page.after, limit: page.limit, raw: maybe(flag(false)) },
+    ({ pipeline, ...request }, { pipelines }) => pipelines.keys.tasks(pipeline, request),
+  ),
+
   setState: change(
     { pipeline, ...STATE_CHANGE },
     {

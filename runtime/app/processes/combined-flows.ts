@@ -53,10 +53,14 @@ export function combineFlows(processes: readonly ProcessStatus[]): readonly Comb
  * has the cause.
  */
 export function stallLines(
-  { name, stall, lateTimers, generatorProblem, problemKeys = 0 }: PipelineStatus,
+  { name, stall, lateTimers, generatorProblem, problemKeys = 0, tasks }: PipelineStatus,
   where = '',
 ): readonly string[] {
   const lines = lateTimers ? [`${name}${where}: ${lateTimers.detail}`] : [];
+  if (tasks !== undefined && tasks.running + tasks.waiting + tasks.ended + tasks.failed > 0) {
+    const waiting = `${tasks.waiting + tasks.ended} waiting${tasks.reason === null ? '' : `: ${tasks.reason}`}`;
+    lines.push(`${name}${where}: tasks: ${tasks.running} running, ${tasks.failed} failed, ${waiting}`);
+  }
   if (problemKeys > 0)
     lines.push(
       `${name}${where}: ${problemKeys === 1 ? '1 key needs' : `${problemKeys} keys need`} attention: threadkeeper events state ${name} --where problem`,

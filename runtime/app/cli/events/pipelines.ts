@@ -47,7 +47,10 @@ export async function drainPipeline(pipeline: string, { clientPort, within, json
     const status = await ask(client, 'pipelines.drain', { pipeline, withinMs: within });
     if (json) console.log(JSON.stringify(status, null, 2));
     if (!status.inTime) {
-      throw new Error(`${pipeline} is not drained after ${within} ms: ${status.inFlight} events are in progress`);
+      const tasks = status.tasks === undefined ? '' : ` and ${status.tasks.running + status.tasks.waiting} tasks`;
+      throw new Error(
+        `${pipeline} is not drained after ${within} ms: ${status.inFlight} events${tasks} are in progress`,
+      );
     }
     if (!json) console.log(`${pipeline} is ${status.state}`);
     return ExitCode.ok;

@@ -18,7 +18,7 @@ const BATCH_KEYS_MAX = 1000;
 const BATCH_CHARS_MAX = 1 << 19;
 const LINE_FIELDS = ['key', 'state', 'timers', 'ifState'];
 /** A similar name is not taken for a typo, because another system's export may well have `label`. */
-const RARER_FIELDS = ['entries', 'labels', 'raw'];
+const RARER_FIELDS = ['entries', 'labels', 'tasks', 'raw'];
 const IGNORED_NAMED_MAX = 20;
 
 interface SetFlags extends AskFlags {
@@ -26,6 +26,7 @@ interface SetFlags extends AskFlags {
   readonly timers?: string;
   readonly entries?: string;
   readonly labels?: string;
+  readonly tasks?: string;
   readonly ifState?: string;
 }
 
@@ -35,6 +36,7 @@ interface Change {
   readonly timers: unknown;
   readonly entries?: unknown;
   readonly labels?: unknown;
+  readonly tasks?: unknown;
   readonly raw?: true | undefined;
   readonly ifState?: unknown;
 }
@@ -46,9 +48,10 @@ export async function setState(pipeline: string, state: string | undefined, flag
       timers: parseArgument(flags.timers, '--timers'),
       entries: parseArgument(flags.entries, '--entries'),
       labels: parseArgument(flags.labels, '--labels'),
+      tasks: parseArgument(flags.tasks, '--tasks'),
     };
     if (Object.values(change).every((part) => part === undefined))
-      throw new UsageError('give a STATE, --timers, --entries or --labels');
+      throw new UsageError('give a STATE, --timers, --entries, --labels or --tasks');
     return await changeKey(client, pipeline, change, flags, 'changed');
   });
 }
@@ -56,11 +59,12 @@ export async function setState(pipeline: string, state: string | undefined, flag
 export async function deleteState(pipeline: string, flags: SetFlags): Promise<number> {
   return await asking(flags.clientPort, async (client) => {
     const change = { state: null, timers: {} };
-    for await (const { key, timers, labels, hasEntries } of storedKeysOf(client, pipeline, {
+    for await (const { key, timers, labels, hasEntries, hasTasks } of storedKeysOf(client, pipeline, {
       prefix: flags.key,
       limit: 1,
     })) {
       if (key !== flags.key) break;
+      if (hasTasks) console.error('the key has tasks, which continue and may set a state again: erase it to end them');
       change.timers = Object.fromEntries(timers.map(({ name }) => [name, null]));
       Object.assign(change, labels && { labels: null }, hasEntries && { entries: null });
     }
@@ -85,8 +89,9 @@ async function changeKey(
 export async function importState(pipeline: string, { clientPort, json }: AskFlags): Promise<number> {
   return await asking(clientPort, async (client) => {
     const counts = { imported: 0, failed: 0 };
-    /** A key with entries takes several lines. */
+    /** A key with entries or tasks takes several lines. */
     let continued: string | null = null;
+    let last: string | null = null;
     const fail = (line: number, message: string): void => {
       counts.failed += 1;
       console.error(`line ${line}: ${printable(message)}`);
@@ -96,12 +101,13 @@ export async function importState(pipeline: string, { clientPort, json }: AskFla
     try {
       for await (const batch of readBatches(fail)) {
         const outcomes = await send(client, pipeline, [...batch.values()]);
-        for (const [index, [line, { key, entries }]] of [...batch].entries()) {
+        for (const [index, [line, { key, entries, tasks }]] of [...batch].entries()) {
           const outcome = outcomes[index];
           if (outcome !== undefined && 'failure' in outcome) fail(line, outcome.failure.message);
           else {
-            if (key !== continued) counts.imported += 1;
+            if (key !== continued && (tasks === undefined || key !== last)) counts.imported += 1;
             continued = entries === undefined ? null : key;
+            last = key;
           }
         }
       }
@@ -158,12 +164,13 @@ function extraFieldsOf(line: unknown): readonly string[] {
 function changeIn(line: unknown): Change {
   if (!isRecord(line) || typeof line.key !== 'string' || line.key === '')
     throw new TypeError('expected an object with a key, such as {"key":"ada","state":1}');
-  const { key, state, timers, entries, labels, ifState, raw } = line;
+  const { key, state, timers, entries, labels, tasks, ifState, raw } = line;
   // An export lists the timers, and a handler returns them by name. A line may have either form.
   const change = {
     state,
     entries,
     labels,
+    tasks,
     timers: Array.isArray(timers) ? Object.fromEntries(timers.map(timerEntry)) : timers,
   };
   // Checked here too, because a line that is far too large would fail its whole batch.

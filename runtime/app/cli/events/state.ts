@@ -1,8 +1,9 @@
-/** `threadkeeper events state`, `count-state`, `entries`, `timers` and `export-state`: prints what a handler remembers of its keys. */
+/** `threadkeeper events state`, `count-state`, `entries`, `tasks`, `timers` and `export-state`: prints what a handler remembers of its keys. */
 
 import type { Entry } from '../../../../core/events/entries/entries.ts';
 import type { EntryPage } from '../../../../core/events/entries/stored-entries.ts';
 import type { LabelFilter } from '../../../../core/events/labels/labels.ts';
+import type { KeyTask } from '../../../../core/events/results/key-tasks.ts';
 import { type KeyEntry, PAGE_KEYS_MAX, type StatesOptions } from '../../../../core/events/state/state-pages.ts';
 import { messageOf } from '../../../../core/kit/errors.ts';
 import type { AdminClient } from '../../../ensemble/admin/admin-client.ts';
@@ -39,12 +40,18 @@ export async function* storedKeysOf(
   yield* statesOf(client, pipeline, { ...options, raw });
 }
 
-/** A key's entries come before its own line, because its timers may fire as soon as that is imported. */
+/** A key's entries come before its own line, because its timers may fire as soon as that is imported. Its tasks come last. */
 export async function exportState(pipeline: string, { clientPort, prefix, where }: KeyFlags): Promise<number> {
   return await asking(clientPort, async (client) => {
-    for await (const { hasEntries, ...line } of storedKeysOf(client, pipeline, { prefix, where: filterOf(where) })) {
+    for await (const { hasEntries, hasTasks, ...line } of storedKeysOf(client, pipeline, {
+      prefix,
+      where: filterOf(where),
+    })) {
       if (hasEntries) await exportEntries(client, { pipeline, key: line.key });
       await printLine(JSON.stringify(line));
+      const { key } = line;
+      for await (const { name, setting } of hasTasks ? tasksOf(client, { pipeline, key, raw: true }) : [])
+        await printLine(JSON.stringify({ key, tasks: { [name]: setting } }));
     }
     return ExitCode.ok;
   });
@@ -145,6 +152,26 @@ export async function printEntries(pipeline: string, flags: KeyFlags & { readonl
     );
     return ExitCode.ok;
   });
+}
+
+export async function printTasks(pipeline: string, flags: KeyFlags & { readonly key: string }): Promise<number> {
+  return await asking(flags.clientPort, async (client) => {
+    const found: KeyTask[] = [];
+    for await (const one of tasksOf(client, { pipeline, key: flags.key })) if (found.push(one) > flags.limit) break;
+    const cells = ({ name, status, attempt, atMs, failure = '-' }: KeyTask) => [
+      name,
+      status,
+      String(attempt),
+      atMs ? new Date(atMs).toISOString() : '-',
+      failure,
+    ];
+    print(found, flags, { heads: ['task', 'status', 'attempt', 'time', 'last failure'], cells }, 'use export-state');
+    return ExitCode.ok;
+  });
+}
+
+function tasksOf(client: AdminClient, request: { pipeline: string; key: string; raw?: true }): AsyncIterable<KeyTask> {
+  return listPages(({ after, limit }) => perform(client, 'tasks', { ...request, after, limit }), {});
 }
 
 export async function printTimers(pipeline: string, flags: KeyFlags): Promise<number> {

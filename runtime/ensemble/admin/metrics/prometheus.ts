@@ -233,6 +233,9 @@ const PIPELINES: Table<RuntimeReport['pipelines'][number]> = [
   ['gauge', 'pipeline_stored', 'Events in the index of waiting events', ({ stored }) => stored],
   ['gauge', 'pipeline_keys', 'Keys that have state or timers', ({ keys }) => keys],
   ['gauge', 'pipeline_timers', 'Keys that have timers', ({ timers }) => timers],
+  ['gauge', 'pipeline_tasks_running', 'Tasks that are running', ({ tasks }) => tasks?.running ?? 0],
+  ['gauge', 'pipeline_tasks_waiting', 'Tasks that wait for a slot or a retry', ({ tasks }) => tasks?.waiting ?? 0],
+  ['counter', 'pipeline_tasks_failed_total', 'Tasks that have failed for good', ({ tasks }) => tasks?.failed ?? 0],
   ['gauge', 'pipeline_problem_keys', 'Keys that have the label problem', ({ problemKeys = 0 }) => problemKeys],
   ['gauge', 'pipeline_store_bytes', 'Memory of state, timers and stored events', ({ storeBytes }) => storeBytes],
   [

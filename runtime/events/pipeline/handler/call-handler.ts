@@ -327,7 +327,7 @@ function applyChange(
     nowMs: clock.now(),
     cause: () => callIdOf(handling, text),
   };
-  const checked = withTasks(checkResult(change, handling, called, warn), change, loaded, called);
+  const checked = withTasks(checkResult(change, handling, called, warn), change, loaded, called, 'setState');
   return andThen(checkState(schema, change.state ?? undefined, 'the new state'), () => withoutCallers(checked, text));
 }
 

@@ -45,11 +45,12 @@ export function withTasks(
   returned: unknown,
   { pipeline, handler, clock }: Starter,
   call: { readonly key: string; readonly cause: () => string; readonly lineage: Lineage | undefined },
+  from: 'handler' | 'setState' = 'handler',
 ): CheckedResult {
   const { tasks: settings } = propertiesOf(returned);
   if (settings === undefined) return checked;
   const [cause, lineage] = [call.cause(), call.lineage ?? {}];
-  const tasks = taskChangesOf(settings, (name) => {
+  const tasks = taskChangesOf(settings, from, (name) => {
     if (handler.runTask === undefined) throw new NonRetryableError('the handler starts a task, but has no runTask');
     checkKeyLength(call.key);
     return { id: deriveId(pipeline, cause, 'task', name), lineage, order: nextOrder(clock) };

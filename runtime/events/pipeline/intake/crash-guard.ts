@@ -215,13 +215,19 @@ export class CrashGuard {
     this.#causes.delete(partition);
   }
 
+  /** `ready` resolves once the suspects of other pipelines have run, or have had their time. */
+  reserveSoloRun(): { readonly ready: Promise<void>; readonly release: () => void } {
+    const { ready, release } = this.#options.soloRuns.reserve();
+    return { ready: within(SOLO_WAIT_MS, ready, this.#options.seams), release };
+  }
+
   async #beginSoloRun(event: PendingEvent, { record }: Leftovers): Promise<void> {
-    const { soloRuns, seams, onChange } = this.#options;
-    const { ready, release } = soloRuns.reserve();
+    const { onChange } = this.#options;
+    const { ready, release } = this.reserveSoloRun();
     const solo: SoloRun = { event, status: 'recording', release };
     const running = idOf(event);
     this.#solo = solo;
-    await within(SOLO_WAIT_MS, ready, seams);
+    await ready;
     await this.#update((records) => (records[event.partition] = { ...record, ...records[event.partition], running }));
     this.#left -= 1;
     solo.status = 'recorded';

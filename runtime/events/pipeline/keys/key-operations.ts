@@ -5,6 +5,7 @@
 
 import type { EventInit } from '../../../../core/events/envelope/envelope.ts';
 import { handlerPipelineOf, isReader } from '../../../../core/events/plan/config-shape.ts';
+import { type TaskPage, type TaskPageRequest, taskPageOf } from '../../../../core/events/results/key-tasks.ts';
 import { RequestError } from '../../../../core/events/results/reply.ts';
 import { stateChangeOf } from '../../../../core/events/results/state-change.ts';
 import { type CancelSelection, checkSelection } from '../../../../core/events/scheduling/cancel-marks.ts';
@@ -43,6 +44,16 @@ export class KeyOperations {
     if (typeof options.by !== 'string')
       throw new TypeError("countStates needs the name of a label, such as { by: 'status' }");
     return await countStates(this.statesOf(pipeline), options);
+  }
+
+  /** One page of `Runtime.tasks`. */
+  async tasks(pipeline: string, request: TaskPageRequest): Promise<TaskPage> {
+    const states = this.statesOf(pipeline);
+    const handling = this.#running.named(
+      this.#running.services.requests.handlerNameOf(this.#running.configOf(pipeline)),
+    );
+    const startOf = (ref: string) => handling.stages.sink?.sink.tasks?.attempts.startOf(ref);
+    return await states.query((records) => taskPageOf(records, request, startOf));
   }
 
   /** See `Runtime.timeline`. */

@@ -132,7 +132,7 @@ class LastRequests {
     const neededMs = (handlerMs ?? 0) * (1 + backlog / Math.max(1, slots));
     this.#setServing(requests > 0 && state !== 'paused' && neededMs < this.leftMs);
     this.#quietPolls = this.#isServing && !hasStarted && this.#mayBeStuck(status) ? this.#quietPolls + 1 : 0;
-    return running > 0 || (this.#isServing && this.#quietPolls * POLL_MS < QUIET_MS);
+    return hasCalls(status) || (this.#isServing && this.#quietPolls * POLL_MS < QUIET_MS);
   }
 
   /** Each running event has the whole bound, also one that started during the stop. */
@@ -154,8 +154,9 @@ class LastRequests {
     else sink?.pause();
   }
 
-  #mayBeStuck({ running, retrying, parked, delayed, stored }: PipelineStatus): boolean {
-    if (running > 0) return false;
+  #mayBeStuck(status: PipelineStatus): boolean {
+    const { retrying, parked, delayed, stored } = status;
+    if (hasCalls(status)) return false;
     const [retry] = retrying === 0 ? [] : (this.#pipeline.stages.sink?.sink.list({ kind: 'retrying', limit: 1 }) ?? []);
     const { wallMs } = momentOf(this.#options.clock);
     if (retry !== undefined && retry.atMs - wallMs < this.leftMs) return false;
@@ -163,8 +164,12 @@ class LastRequests {
   }
 }
 
-function isWorking({ state, running, inFlight }: PipelineStatus): boolean {
-  return running > 0 || (inFlight > 0 && state !== 'paused');
+function isWorking(status: PipelineStatus): boolean {
+  return hasCalls(status) || (status.inFlight > 0 && status.state !== 'paused');
+}
+
+function hasCalls({ running, tasks }: PipelineStatus): boolean {
+  return running + (tasks?.running ?? 0) > 0;
 }
 
 function within(ms: number, { closing }: EndOptions): AbortSignal {

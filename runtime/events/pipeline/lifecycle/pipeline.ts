@@ -199,6 +199,12 @@ export class Pipeline {
     return true;
   }
 
+  /** For a paused pipeline: resolves once it writes nothing more. @param late  running tasks are interrupted then */
+  async untilStill(late: AbortSignal): Promise<void> {
+    if (this.#sink !== null) await endTasks(this.#sink, late, 'move');
+    await this.#sink?.untilHandlersFinish();
+  }
+
   /** Takes no new events; running handlers finish. Idempotent. */
   pause(): void {
     if (this.#state === 'closed') return;
@@ -377,14 +383,15 @@ export class Pipeline {
 }
 
 /** Lets running tasks finish until `late`, and then interrupts them. A task may take a day, so nothing waits for it. */
-async function endTasks(sink: Sink, late: AbortSignal, why: 'stop' | 'reload'): Promise<void> {
+async function endTasks(sink: Sink, late: AbortSignal, why: 'stop' | 'reload' | 'move'): Promise<void> {
   const { tasks } = sink;
   if (tasks === null) return;
   await isBefore(late, sink.untilTasksFinish());
   if (why === 'stop') tasks.stop();
-  else tasks.interrupt('its handler is being replaced');
+  else tasks.interrupt(why === 'move' ? 'a topic is being moved' : 'its handler is being replaced');
   await isBefore(AbortSignal.timeout(ABORTED_MS), sink.untilTasksFinish());
-  tasks.abandon();
+  // After a move that fails, the same handler continues.
+  if (why !== 'move') tasks.abandon(why);
 }
 
 function sourceCounts({ generated, dropped }: Source): Counts {

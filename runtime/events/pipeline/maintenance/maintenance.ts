@@ -185,7 +185,9 @@ export class Maintenance {
       if (slow !== undefined)
         throw new Error(`the generator of ${slow.name} has not ended: restart, and repeat the move`);
     });
-    const finishing = this.#running.all().map(({ stages }) => stages.sink?.sink.untilHandlersFinish());
+    const finishing = this.#running
+      .all()
+      .map((one) => one.untilStill(within(this.#running.configOf(one.name).handling.stopTimeoutMs)));
     await raceAbort(Promise.all(finishing), signal);
     while (this.#running.publishing > 0 || this.#running.lock.hasRedrives)
       await this.#running.services.seams.clock.wait(HOLD_POLL_MS, signal);

@@ -40,7 +40,7 @@ import type { EntryKeyFinders, HandlerRunner } from '../handler/handler-runner.t
 import type { StepName } from '../handler/outcome.ts';
 import type { Intake, IntakeReader } from '../intake/intake.ts';
 import type { SinkCounts, SinkStatus } from '../status/pipeline-status.ts';
-import { taskCountsOf, taskStatusOf } from '../tasks/task-status.ts';
+import { taskCountsOf, taskStatusOf, UNDECLARED } from '../tasks/task-status.ts';
 import { Tasks } from '../tasks/tasks.ts';
 import type { TimelineWriter } from '../timeline/timeline-writer.ts';
 import type { Topics } from '../topics/topics.ts';
@@ -95,6 +95,8 @@ export class Sink implements IntakeReader {
   readonly #entries: KeyEntries;
   readonly #closing = sharedAbort();
   #alarm: { readonly atMs: number; readonly abort: AbortController } | null = null;
+  /** `intake.loads` when it last looked for tasks that its handler does not declare. */
+  #loads = 0;
   #isAttached = false;
   /** What the time-based work of operators is doing. */
   #tick: 'waiting' | 'due' | 'running' = 'waiting';
@@ -508,6 +510,7 @@ export class Sink implements IntakeReader {
     this.#executor.settleExpired();
     intake.guard?.step();
     this.tasks?.step(now, mayStart);
+    if (this.#loads !== intake.loads) this.#warnOfUndeclaredTasks();
     this.#cancels.step(now.elapsedMs);
     const isBlocked = !this.isPaused && this.#isBlocked;
     if (isBlocked) {
@@ -522,6 +525,13 @@ export class Sink implements IntakeReader {
     const isWaiting = intake.loadingSinceMs !== null || this.#monitor.hasLogged || this.#scheduler.counts.overdue > 0;
     if (!this.#isQuiet || isWaiting || (!this.isPaused && !intake.hasRoom)) this.#monitor.watch();
     this.#wake();
+  }
+
+  #warnOfUndeclaredTasks(): void {
+    const { open, ended } = taskCountsOf(this.intake);
+    this.#loads = this.intake.loads;
+    if (this.tasks === null && open + ended > 0)
+      this.#options.seams.log.warn(`${open + ended} tasks wait: ${UNDECLARED}`);
   }
 
   get #isQuiet(): boolean {

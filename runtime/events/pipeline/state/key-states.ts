@@ -7,6 +7,7 @@
 import type { EntriesOptions } from '../../../../core/events/entries/entries.ts';
 import { type StateView, shownState, viewedKey } from '../../../../core/events/entries/state-view.ts';
 import { type EntryPage, keyOfEntryRecord, StoredEntries } from '../../../../core/events/entries/stored-entries.ts';
+import { hasTasks } from '../../../../core/events/results/key-tasks.ts';
 import { type KeyRecord, type KeyTimer, parseKeyRecord } from '../../../../core/events/state/key-record.ts';
 import type { KeyStore } from '../../../../core/events/state/key-store.ts';
 import type { KeyEntry, StatePage, StatePageRequest } from '../../../../core/events/state/state-pages.ts';
@@ -143,13 +144,14 @@ export class KeyStates {
         const { timers, labels } = record;
         const state = raw ? record.state : this.#stateIn(records, key, record);
         const hasEntries = (): boolean => new StoredEntries(records, key).names({ limit: 1 }).length > 0;
-        if (state !== undefined || timers.length > 0 || labels !== undefined || hasEntries())
+        if (state !== undefined || timers.length > 0 || labels !== undefined || hasEntries() || hasTasks(records, key))
           entries.push({
             key,
             state,
             timers,
             ...(labels && { labels }),
             ...(raw && hasEntries() && { hasEntries: true }),
+            ...(raw && hasTasks(records, key) && { hasTasks: true }),
             ...(raw && this.#view && { raw }),
           });
         chars += key.length + (text?.length ?? 0) + (state === record.state ? 0 : JSON.stringify([state]).length);

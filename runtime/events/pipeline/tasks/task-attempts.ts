@@ -39,6 +39,8 @@ interface Attempt {
   readonly startedMs: number;
   isRunning: boolean;
   abortedBy: AbortCause | null;
+  /** Lets the suspects of other pipelines run. */
+  readonly release: (() => void) | undefined;
 }
 
 interface TaskAttemptsOptions {
@@ -53,6 +55,7 @@ interface TaskAttemptsOptions {
   readonly seams: Seams;
   /** The task is no longer busy, and has no outcome. */
   readonly onFree: (task: StoredTask) => void;
+  readonly onChange: () => void;
 }
 
 export class TaskAttempts {
@@ -117,12 +120,27 @@ export class TaskAttempts {
         ...step,
         message: 'its thread or the process has ended repeatedly',
       });
-    const attempt = { callId: ++this.#lastCallId, task, startedMs: wallMs, isRunning: false, abortedBy: null };
+    const solo = this.hasSuspect && isLeft ? intake.guard?.reserveSoloRun() : undefined;
+    const attempt = {
+      callId: ++this.#lastCallId,
+      task,
+      startedMs: wallMs,
+      isRunning: false,
+      abortedBy: null,
+      release: solo?.release,
+    };
     this.#byCall.set(attempt.callId, attempt);
     this.#byRef.set(task.ref, attempt);
     queue.onStarted(task.key, elapsedMs);
     if (started === undefined) return void this.#unsent.add(attempt);
-    this.#update(task, { ...verdict.progress, started }, (isApplied) => {
+    const record = (): void => this.#recordStart(attempt, { ...verdict.progress, started });
+    if (solo === undefined) record();
+    else void solo.ready.then(record).then(this.#options.onChange);
+  }
+
+  #recordStart(attempt: Attempt, progress: Partial<TaskProgress>): void {
+    if (!this.#byCall.has(attempt.callId)) return;
+    this.#update(attempt.task, progress, (isApplied) => {
       if (!this.#byCall.has(attempt.callId)) return;
       if (isApplied) this.#unsent.add(attempt);
       else this.#abort(attempt, 'revoked', '');
@@ -167,10 +185,12 @@ export class TaskAttempts {
     for (const attempt of [...this.#byRef.values()]) if (!attempt.isRunning) this.#abort(attempt, 'interrupted', '');
   }
 
-  /** Stops waiting for aborted calls. @param dueMs  before which their tasks do not start again */
+  /** Stops waiting for aborted calls. @param dueMs  before which their tasks neither start again nor end */
   abandon(dueMs: number): void {
     for (const attempt of [...this.#byRef.values()]) {
-      if (attempt.abortedBy === 'interrupted') this.#update(attempt.task, { dueMs });
+      if (this.#options.intake.partitionOf(attempt.task.home) !== null)
+        this.#update(attempt.task, { ...INTERRUPTED, dueMs, lingersMs: dueMs });
+      attempt.abortedBy = 'interrupted';
       this.#end(attempt, { type: 'interrupted' });
     }
   }
@@ -179,7 +199,8 @@ export class TaskAttempts {
     if (attempt.abortedBy !== null && cause !== 'revoked') return;
     attempt.abortedBy = cause;
     // Now, because the process may not wait for the call.
-    if (cause === 'interrupted') this.#update(attempt.task, attempt.isRunning ? INTERRUPTED : { started: undefined });
+    if (cause === 'interrupted')
+      this.#update(attempt.task, { started: undefined, isUncertain: attempt.isRunning || attempt.task.isUncertain });
     if (attempt.isRunning) this.#options.sent.abort(attempt.callId, reason);
     else this.#end(attempt, { type: 'interrupted' });
   }
@@ -196,6 +217,14 @@ export class TaskAttempts {
     if (abortedBy === 'cancelled') this.#conclude(task, afterAbort(task, attempt.isRunning));
     else if (abortedBy !== null) onFree(task);
     else this.#conclude(task, afterAttempt(task, end, { retry, nowMs: seams.clock.now(), chance: seams.random() }));
+    if (attempt.release !== undefined) this.#releaseSoloRun(task, attempt.release);
+  }
+
+  /** Only after its end is committed: another suspect may end the process at once. */
+  #releaseSoloRun(task: StoredTask, release: () => void): void {
+    const { outcomes, records, seams } = this.#options;
+    outcomes.commitHeld(seams.clock.elapsedMs(), false);
+    records.write(task, { count: 0, isRetried: false, add: () => {} }, release);
   }
 
   #conclude(task: StoredTask, { progress, end }: TaskVerdict): void {

@@ -8,6 +8,7 @@ import { orderText } from '../../../../core/events/tasks/lineage.ts';
 import {
   type EndedTask,
   endText,
+  isOpen,
   nextRef,
   refRange,
   type StoredTask,
@@ -27,7 +28,7 @@ export function valueRecordsOf(chars: number): number {
 }
 
 export type TaskIntake = StoreView &
-  Pick<Intake, 'scheduler' | 'topic' | 'guard' | 'partitionOf' | 'stillOwns' | 'loadOf' | 'loads' | 'feed'>;
+  Pick<Intake, 'scheduler' | 'topic' | 'guard' | 'partitionOf' | 'stillOwns' | 'loadOf' | 'loads'>;
 
 /** A change of a task that is committed by itself. */
 export interface TaskWrite {
@@ -60,7 +61,10 @@ export class TaskRecords implements CommitPart {
   }
 
   countOf({ result }: Commit): number {
-    return 2 * (result.tasks?.length ?? 0);
+    let count = 0;
+    for (const { task, imported } of result.tasks ?? [])
+      count += 3 + valueRecordsOf((task?.data.length ?? 0) + (imported?.value.length ?? 0));
+    return count;
   }
 
   addRecords({ events, result: { tasks } }: Commit, draft: Draft): void {
@@ -92,6 +96,9 @@ export class TaskRecords implements CommitPart {
   }
 
   setCheckpoint(task: StoredTask, text: string, draft: Draft): void {
+    const { store, storeRoom, storeLimit } = this.#intake;
+    if (!store.mirror.isOnDisk && text.length - this.valueOf(task).length > Math.max(0, storeRoom))
+      throw new RangeError(`state and tasks have reached ${storeLimit}: raise it, or delete state`);
     if (!task.hasValue) put({ ...task, hasValue: true }, draft);
     putNote(task, valueNameOf(task.ref), text, draft);
   }
@@ -116,20 +123,34 @@ export class TaskRecords implements CommitPart {
   }
 
   /** Only the last task of a name can still need an abort. */
-  #change({ key, partition }: ReturnType<typeof addressOf>, { name, task }: TaskChange, draft: Draft): void {
+  #change({ key, partition }: ReturnType<typeof addressOf>, { name, task, imported }: TaskChange, draft: Draft): void {
     const range = refRange(key, name);
+    // Repeating an import does no harm.
+    if (imported && this.#intake.store.notes({ ...range, limit: 100 }).some((one) => taskIn(one)?.id === imported.id))
+      return;
     const lastRefs = this.#lastRefs.get(draft) ?? new Map<string, string>();
     const lastRef =
       lastRefs.get(range.from) ??
       this.#intake.store.mirror.read((records) => records.noteNames({ ...range, limit: 1, reverse: true }))[0];
     const last = lastRef === undefined ? null : taskIn(draft.noteOf(lastRef));
-    const isOpen = last?.status === 'ready' || last?.status === 'blocked';
-    if (isOpen && !last.isAborted) put({ ...last, isAborted: true }, draft);
+    const replaces = last !== null && isOpen(last);
+    if (replaces && imported?.hasEnded)
+      throw new RangeError(`another task ${name} has not ended, so this one cannot be imported`);
+    if (replaces && !last.isAborted) put({ ...last, isAborted: true }, draft);
     if (task === null) return;
     const ref = lastRef === undefined ? range.from + orderText(0) : nextRef(lastRef);
     const place = { ref, home: partition, key, name, load: this.#intake.loadOf(partition).id };
     this.#lastRefs.set(draft, lastRefs.set(range.from, ref));
-    put({ ...task, ...place, status: isOpen ? 'blocked' : 'ready', attempt: 1, dueMs: 0 }, draft);
+    const added: StoredTask = { ...task, ...place, status: replaces ? 'blocked' : 'ready', attempt: 1, dueMs: 0 };
+    if (imported === undefined) return put(added, draft);
+    const { hasEnded, value, ...progress } = imported;
+    // Its outcome follows the events that this topic has now. An open task may have run where it came from.
+    const end = hasEnded && ({ status: 'ended', dueMs: Math.floor(draft.nowMs) } as const);
+    put(
+      { ...added, ...progress, ...end, isUncertain: progress.isUncertain || !hasEnded, hasValue: value !== '' },
+      draft,
+    );
+    if (value !== '') putNote(added, valueNameOf(ref), value, draft);
   }
 }
 

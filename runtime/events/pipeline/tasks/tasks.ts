@@ -172,12 +172,12 @@ export class Tasks {
     this.isStopped = true;
   }
 
-  /** Stops waiting for interrupted calls. Those on the main thread continue, so their next attempts wait instead. */
-  abandon(): void {
+  /** Stops waiting for interrupted calls. Those on the main thread outlive a reload, so their next attempts wait instead. */
+  abandon(why: 'stop' | 'reload'): void {
     const { sent, seams, timeoutMs, onChange } = this.#options;
     // In wall time, because it is stored.
     const nowMs = seams.clock.now();
-    this.attempts.abandon(sent.options.isInline ? Math.ceil(nowMs + timeoutMs) : 0);
+    this.attempts.abandon(sent.options.isInline && why === 'reload' ? Math.ceil(nowMs + timeoutMs) : 0);
     onChange();
   }
 

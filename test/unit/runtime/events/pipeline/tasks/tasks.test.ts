@@ -1,4 +1,5 @@
 import { NonRetryableError, UnavailableError } from '../../../../../../core/events/results/failure.ts';
+import { defineHandler } from '../../../../../../core/hooks/define.ts';
 import type { Clock, Handler } from '../../../../../../core/hooks/steps.ts';
 import type { TaskContext, TaskOutcome, TaskSettings } from '../../../../../../core/hooks/tasks.ts';
 import { type PathOptions, PathRig } from '../../../../../support/path-rig.ts';
@@ -318,6 +319,61 @@ t('a task that ends the process fails, and its neighbors do not', async () => {
     await clock.advance(10_000, () => rig.isDead);
   }
   assert.equal([await stateOf('a'), ends], [['before: done', 'killer: crashed?', 'after: done'], 6]);
+});
+
+t('a task that ends the process does not fail the task of another pipeline', async () => {
+  const { rig, clock, send, stateOf } = await withTasks(slow);
+  const use = defineHandler({
+    name: 'killer',
+    tasks: true,
+    create: () => ({
+      handle: () => ({ tasks: { kill: {} } }),
+      runTask: () => clock.wait(10, NEVER).then(() => rig.die()),
+    }),
+  });
+  const neighbor = defineHandler({ name: 'neighbor', tasks: true, create: () => rig.options.handler(clock) });
+  const pipelines = [
+    { name: 'p', topic: 'in', handler: neighbor },
+    { name: 'q', topic: 'in', handler: use },
+  ];
+  rig.options = { ...rig.options, config: { pipelines } };
+  await rig.restart();
+  await send('a', { job: { retry: { attempts: 1 } } });
+  for (let round = 0; round < 12; round += 1) {
+    await clock.advance(10_000, () => rig.isDead);
+    if (rig.isDead) await rig.restart();
+  }
+  assert.equal(await stateOf('a'), ['job: done']);
+  assert.match(rig.pipelines.deadLetters('q')[0]?.cause.message ?? '', /has no onTask: the process ended 5 times/);
+});
+
+t('onFailure gets the outcome, an export has it, and a discard removes it', async () => {
+  const own: Handler<string[]> = {
+    onTask({ key, result }) {
+      if (key === 'a') throw new NonRetryableError('a bug');
+      return { state: [`imported ${result}`] };
+    },
+    onFailure: ({ task }) => ({ state: [`lost ${task?.result}`] }),
+  };
+  const { rig, send, stateOf, starts } = await withTasks(() => 7, { own, declares: { tasks: true, failures: true } });
+  const listed = async () =>
+    (await rig.pipelines.keys.tasks('p', { key: 'a', after: null, limit: 9, raw: true })).entries;
+  await send('a', { job: {} });
+  const [task] = await listed();
+  await rig.during(rig.pipelines.setState('p', 'b', { tasks: { job: task?.setting } }));
+  await rig.during(rig.pipelines.redrive({ pipeline: 'p', discards: true }));
+  assert.equal([task?.status, await listed(), starts.length], ['dead-letter', [], 1]);
+  assert.equal([await stateOf('a'), await stateOf('b')], [['lost 7'], ['imported 7']]);
+});
+
+t('after a reload, onTask still waits for an aborted call on the main thread', async () => {
+  const { rig, clock, send, stateOf } = await withTasks(deaf, { settings: { stopTimeoutMs: 1, timeoutMs: 5000 } });
+  for (const job of [{}, null]) await send('a', { job });
+  await rig.reload();
+  await clock.advance(999);
+  assert.is(await stateOf('a'), undefined);
+  await clock.advance(5000);
+  assert.equal(await stateOf('a'), ['job: cancelled?']);
 });
 
 t('an onTask that ends the process is a dead letter', async () => {

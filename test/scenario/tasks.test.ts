@@ -1,0 +1,130 @@
+/** Tasks on real threads, disks and sockets. */
+
+import { rmSync } from 'node:fs';
+import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
+import { connectRuntime } from '../../runtime/app/client.ts';
+import { type KeyTask, type Runtime, start } from '../../runtime/app/index.ts';
+import { eventually } from '../support/eventually.ts';
+import { findFreePorts } from '../support/free-ports.ts';
+import { range } from '../support/handler-rig.ts';
+import { testPlugin } from '../support/pipelines.ts';
+import { assert, suite } from '../support/suite.ts';
+import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
+import { runThreadkeeper } from '../support/threadkeeper-process.ts';
+
+const t = suite('scenario/tasks', { timeoutMs: 120_000 });
+const PATIENCE = { withinMs: 60_000 };
+const LOCAL = { clientPort: 0, replicas: 1 };
+const runtimes: Runtime[] = [];
+const directory = makeTemporaryDirectory('tasks');
+
+t.after.each(async () => {
+  for (const runtime of runtimes.splice(0).reverse()) await runtime.close();
+});
+t.after(() => directory.remove());
+
+async function open(
+  ensemble: object,
+  { handler = {}, ...pipeline }: { handler?: object; [name: string]: unknown } = {},
+) {
+  const settings = { use: testPlugin('task-handler'), stopTimeoutMs: 300, retry: { attempts: 1 }, ...handler };
+  const pipelines = [{ name: 'jobs', topic: 'in', propagator: 'log', handler: settings, ...pipeline }];
+  const runtime = await start({ config: { ensemble, pipelines }, log: () => {} });
+  runtimes.push(runtime);
+  return runtime;
+}
+
+const send = (runtime: Runtime, key: string, type: string, data?: unknown) =>
+  runtime.request('in', { type, partitionkey: key, data }, { timeoutMs: 60_000 });
+const untilState = (runtime: Runtime, key: string, state: unknown, pipeline = 'jobs') =>
+  eventually(async () => isDeepStrictEqual(await runtime.stateOf(pipeline, key), state), PATIENCE);
+
+/** Starts the task `wait`, and resolves once it has its checkpoint. */
+async function startWaiting(runtime: Runtime, key: string): Promise<void> {
+  await send(runtime, key, 'start', { wait: {} });
+  await eventually(async () => {
+    const { entries } = await runtime.pipelines.keys.tasks('jobs', { key, after: null, limit: 1, raw: true });
+    return JSON.stringify(entries).includes('"value"');
+  }, PATIENCE);
+}
+
+t(
+  "on the pool, a task runs on its key's thread, is listed and aborted remotely, and does not spoil a stop",
+  async () => {
+    const [port = 0] = await findFreePorts(1);
+    const handler = { threads: 2, idleMs: 1000 };
+    const runtime = await open({ ...LOCAL, inMemory: true, ui: { port } }, { propagator: 'memory', handler });
+    await startWaiting(runtime, 'ada');
+    const keys = range(20, (n) => `k${n}`);
+    await Promise.all(keys.map((key) => send(runtime, key, 'start', { same: {} })));
+    for (const key of keys) await untilState(runtime, key, { same: true });
+    const remote = await connectRuntime(`http://127.0.0.1:${port}`);
+    const listed: KeyTask[] = [];
+    for await (const task of remote.tasks('jobs', 'ada')) listed.push(task);
+    await remote.setState('jobs', 'ada', { tasks: { wait: null } });
+    await remote.close();
+    assert.equal(
+      listed.map(({ name, status }) => [name, status]),
+      [['wait', 'running']],
+    );
+    await untilState(runtime, 'ada', { wait: 'cancelled' });
+    await startWaiting(runtime, 'bob');
+    assert.is(await runtime.stop(), true);
+  },
+);
+
+t('a task or an event that ends its thread fails, and costs other tasks no attempt', async () => {
+  const runtime = await open({ ...LOCAL, inMemory: true });
+  await startWaiting(runtime, 'ada');
+  await assert.rejects(send(runtime, 'eve', 'exit'), /ended its own thread/);
+  await send(runtime, 'bob', 'start', { exit: {} });
+  await eventually(async () => /one at a time/.test((await runtime.statusOf('jobs')).tasks?.reason ?? ''), PATIENCE);
+  await send(runtime, 'ada', 'go');
+  await untilState(runtime, 'ada', { wait: 'attempt 1, resumed' });
+  await untilState(runtime, 'bob', { exit: 'crashed' });
+});
+
+t('a task continues after a stop, a lost store and a rename, and after an export and import', async () => {
+  const ensemble = { ...LOCAL, dataDir: join(directory.path, 'data') };
+  const first = await open(ensemble);
+  const events = (runtime: Runtime, command: string, input = '') =>
+    runThreadkeeper(['events', command, 'jobs', '--client-port', runtime.connectString.replace(/.*:/, '')], { input });
+  await startWaiting(first, 'ada');
+  const { stdout: exported } = await events(first, 'export-state');
+  assert.is(await first.stop(), true);
+  rmSync(join(ensemble.dataDir, 'stores'), { recursive: true });
+  const renamed = await open(ensemble, { name: 'work', formerly: 'jobs' });
+  await send(renamed, 'ada', 'go');
+  await untilState(renamed, 'ada', { wait: 'attempt 1, resumed' }, 'work');
+  const other = await open({ ...LOCAL, inMemory: true });
+  for (const _ of [1, 2])
+    assert.is((await events(other, 'import-state', exported)).stdout, 'imported 1 keys into jobs\n');
+  assert.is(await other.stateOf('jobs', 'ada'), undefined);
+  await send(other, 'ada', 'go');
+  await untilState(other, 'ada', { wait: 'attempt 1, resumed' });
+});
+
+t('over kafka, tasks move to the next process, and the largest results and settings fit', async () => {
+  const [port = 0] = await findFreePorts(1);
+  const server = await start({ config: { ensemble: { ...LOCAL, inMemory: true, kafkaPort: port } }, log: () => {} });
+  runtimes.push(server);
+  const propagator = { use: 'kafka', options: { brokers: `127.0.0.1:${port}`, partitions: 2 } };
+  const join = () =>
+    open(
+      { connect: server.connectString, name: 'shop', storeDir: directory.path },
+      { propagator, handler: { threads: 0 } },
+    );
+  const first = await join();
+  for (const key of 'abcd') await startWaiting(first, key);
+  const second = await join();
+  await eventually(async () => Boolean((await second.statusOf('jobs')).tasks?.running), PATIENCE);
+  assert.is(await first.stop(), true);
+  for (const key of 'abcd') await send(second, key, 'go');
+  for (const key of 'abcd') await untilState(second, key, { wait: 'attempt 1, resumed' });
+  const each = (value: unknown) => Object.fromEntries(range(999, String).map((name) => [name, value]));
+  await send(second, 'e', 'start', { ...each({}), large: {} });
+  await untilState(second, 'e', { ...each(true), large: 4_000_000 });
+});
+
+t.run();
