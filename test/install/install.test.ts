@@ -11,11 +11,10 @@ import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { propertiesOf } from '../../core/kit/properties.ts';
 import { connect } from '../../runtime/client/index.ts';
-import { eventually } from '../support/eventually.ts';
 import { statusOf } from '../support/http-status.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
-import { startThreadkeeper } from '../support/threadkeeper-process.ts';
+import { runThreadkeeper, startThreadkeeper } from '../support/threadkeeper-process.ts';
 
 const t = suite('install', { timeoutMs: 600_000 });
 
@@ -89,7 +88,8 @@ t('the package type-checks at every door, and runs what init writes', async () =
   const running = await startThreadkeeper(['--client-port', '0', '--ui-port', '0'], { cwd: project, main });
   const client = connect(running.connectString);
   try {
-    await eventually(async () => (await client.exists('/greetings')) !== null);
+    assert.ok(await client.exists('/threadkeeper'));
+    assert.match((await runThreadkeeper([], { cwd: project, main: 'try-jobs.mjs' })).stdout, /visit 1\n.*shipped/);
     const page = / page=(\S+)/.exec(running.stdout)?.[1] ?? 'no page';
     const files = [...(await (await fetch(page)).text()).matchAll(/ (?:href|src)="\.\/([^"]+)"/g)];
     assert.ok(files.length > 5);

@@ -4,8 +4,6 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, symlinkSync, writeFil
 import { createServer } from 'node:net';
 import { join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { connect } from '../../runtime/client/index.ts';
-import { eventually } from '../support/eventually.ts';
 import { assert, suite } from '../support/suite.ts';
 import { makeTemporaryDirectory } from '../support/temporary-directory.ts';
 import { runThreadkeeper, startThreadkeeper } from '../support/threadkeeper-process.ts';
@@ -117,17 +115,20 @@ t('what init writes runs as it is', async () => {
   // In place of npm install.
   mkdirSync(join(shop, 'node_modules'));
   symlinkSync(PACKAGE, join(shop, 'node_modules', 'threadkeeper'));
-  const running = await startThreadkeeper(['--client-port', '0', '--ui-port', '0', '--in-memory'], { cwd: shop });
-  const client = connect(`127.0.0.1:${running.clientPorts[0]}`);
-  try {
-    await eventually(async () => (await client.exists('/greetings')) !== null);
-    const greeting = async () => String((await client.getData('/greetings')).data);
-    await eventually(async () => /^hello, it is \d{4}-.*: visit (?!1 )\d+ of ada$/.test(await greeting()));
-    assert.is(String((await client.getData('/config')).data), 'initial_value');
-  } finally {
-    await client.close();
-    await running.kill9();
+  assert.match(made.stdout, 'node try-jobs.mjs');
+  for (const visit of [1, 2]) {
+    const { exitCode, stdout, stderr } = await runThreadkeeper([], { cwd: shop, main: 'try-jobs.mjs' });
+    assert.equal([exitCode, stdout], [0, `hello, Ada: visit ${visit}\ncharged 500 cents, and shipped\n`], stderr);
   }
+  assert.is(readFileSync(join(shop, '.gitignore'), 'utf8'), 'node_modules/\n/data/\n');
+});
+
+t('init adds to a .gitignore, and leaves a data folder of the project alone', async () => {
+  mkdirSync(join(directory.path, 'data'));
+  writeFileSync(join(directory.path, '.gitignore'), '.env\r\n.next');
+  await typeCommand(['init'], { cwd: directory.path });
+  assert.is(readFileSync(join(directory.path, '.gitignore'), 'utf8'), '.env\r\n.next\r\n/threadkeeper-data/\r\n');
+  assert.match(readFileSync(join(directory.path, '.threadkeeperrc.json'), 'utf8'), './threadkeeper-data');
 });
 
 t('in a CommonJS project that has the package, what init writes runs, and nothing is to be installed', async () => {

@@ -85,6 +85,8 @@ t('the first call starts one replica without a port, and state and dead letters 
   await app.start();
   assert.is((await app.deadLetters('visits')).length, 1);
   assert.is(await app.request('visits', VISIT), 'one 2');
+  await Promise.allSettled([app.stop(), app.start(), app.stop()]);
+  await assert.rejects(app.status(), /the app has stopped/);
 });
 
 t('calls before the start keep their order, and the owner sends no HTTP request', async () => {
@@ -188,6 +190,32 @@ t('a second bundle interrupts nothing, and in production replaces nothing', asyn
   await withVariable('NODE_ENV', 'production', async () => {
     assert.match(String(await define({ handlers: [visits('three')] }).request('visits', VISIT)), 'two');
   });
+});
+
+t('a running task outlasts a second bundle, and runs again with the new code after an edit', async () => {
+  writeRc({ pipelines: [{ name: 'chat', handler: { stopTimeoutMs: 1 } }] });
+  const signals: AbortSignal[] = [];
+  const chat = (version: string) =>
+    defineHandler({
+      name: 'chat',
+      tasks: true,
+      create: () => ({
+        handle: () => ({ tasks: { answer: {} } }),
+        async runTask(_, { signal }) {
+          if (signals.push(signal) === 1) await untilAborted(signal);
+          return version;
+        },
+        onTask: ({ result }) => ({ state: result }),
+      }),
+    });
+  const app = define({ handlers: [chat('one')] });
+  await app.publish('chat', VISIT);
+  await eventually(() => signals.length === 1);
+  await define({ handlers: [chat('one')] }).start();
+  assert.is(signals[0]?.aborted, false);
+  editSource();
+  define({ handlers: [chat('two')] });
+  await eventually(async () => (await app.stateOf('chat', 'ada')) === 'two');
 });
 
 t('a failed start or reload says why, and a later call or evaluation recovers', async () => {

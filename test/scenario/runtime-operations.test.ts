@@ -3,6 +3,7 @@
 import {
   type CloudEvent,
   type Configuration,
+  defineApp,
   joinRuntime,
   NonRetryableError,
   type ReadyReport,
@@ -30,6 +31,7 @@ const config: Configuration = { ensemble, pipelines };
 const KINDS: Readonly<Record<string, () => Promise<RuntimeOperations>>> = {
   start: () => start({ config, log }),
   joinRuntime: () => joinRuntime({ config, log }),
+  defineApp: async () => defineApp({ config, log }),
   testTopology: () => testTopology({ pipelines }),
   async connectRuntime() {
     let address = '';

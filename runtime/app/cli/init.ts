@@ -1,9 +1,9 @@
 /**
- * `threadkeeper init [DIR]`: writes a configuration with one durable pipeline, and the handler plugin that it uses, into a new or
- * existing project. If one of the files already exists, it writes nothing.
+ * `threadkeeper init [DIR]`: writes an app with a handler and a workflow into a new or existing project. If one of the files already
+ * exists, it writes nothing. The rc file lists the pipelines, so that `threadkeeper start` can run the project too.
  */
 
-import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -11,37 +11,35 @@ import { messageOf } from '../../../core/kit/errors.ts';
 import { stripsTypes } from '../../kit/typescript-modules.ts';
 import { ExitCode } from './exit-code.ts';
 
-const configuration = (plugin: string) => ({
+const configuration = (extension: string, data: string) => ({
   // With it, editors explain and check every setting.
   $schema: './node_modules/threadkeeper/docs/settings.schema.json',
   strict: true,
-  ensemble: { replicas: 3, clientPort: 2181, dataDir: './data', ui: {} },
-  znodes: { '/config': 'initial_value' },
+  ensemble: { dataDir: `./${data}` },
   propagator: 'log',
   timeline: { keepMs: 7 * 24 * 3_600_000 },
-  topics: { guests: { partitions: 4, retentionMs: 7 * 24 * 3_600_000 } },
   pipelines: [
     {
       name: 'greetings',
       topic: 'guests',
-      generator: { use: 'interval', options: { everyMs: 1000, type: 'arrived', key: 'ada' } },
       handler: {
-        use: `./${plugin}`,
+        use: `./plugins/greeter.${extension}`,
         options: { greeting: 'hello' },
         // Two to five minutes in all, which outlasts the restart of a database.
         retry: { attempts: 15, delayMs: 500, maxDelayMs: 30_000 },
       },
     },
+    { name: 'orders', topic: 'orders', handler: `./plugins/order.${extension}` },
   ],
 });
 
 /** Valid as JavaScript and as TypeScript: the schemas give the types. */
-const PLUGIN = `/** A handler that counts the visits of each guest, and keeps the latest greeting in a znode. */
+const HANDLER = `/** A handler that counts the visits of each guest. */
 
 import { defineHandler, defineTopic, fields, number, text } from 'threadkeeper/plugin';
 
 // Any Standard Schema works in place of \`fields\`: Zod, Valibot, ArkType.
-export const guests = defineTopic('guests', fields({ tick: number() }));
+export const guests = defineTopic('guests', fields({ name: text() }));
 
 export default defineHandler({
   name: 'greeter',
@@ -50,29 +48,70 @@ export default defineHandler({
   options: fields({ greeting: text('hello') }),
   create: ({ greeting }) => ({
     // Each key has its own state. The runtime applies the result exactly once per event, even after failures.
-    handle({ time }, { key, state = { visits: 0 } }) {
+    handle({ data }, { state = { visits: 0 } }) {
       const visits = state.visits + 1;
-      return {
-        state: { visits },
-        znodes: [{ type: 'put', path: '/greetings', data: \`\${greeting}, it is \${time}: visit \${visits} of \${key}\` }],
-      };
+      return { state: { visits }, reply: \`\${greeting}, \${data.name}: visit \${visits}\` };
     },
   }),
 });
 `;
 
-const MANIFEST = { name: 'my-ensemble', private: true, type: 'module', scripts: { start: 'exec threadkeeper start' } };
+const WORKFLOW = `/** A workflow. Each order has one run, which continues after a restart. */
+
+import { defineTopic, fields, number } from 'threadkeeper/plugin';
+import { defineWorkflow } from 'threadkeeper/workflow';
+
+export const orders = defineTopic('orders', fields({ cents: number() }));
+
+export default defineWorkflow({
+  name: 'order',
+  topic: orders,
+  startOn: 'placed',
+  async run({ data }, { step, sleep }) {
+    // Effects belong in steps. A failed step is retried, and a finished one keeps its result.
+    const receipt = await step('charge', () => \`charged \${data.cents} cents\`);
+    await sleep('pack', 500);
+    return await step('ship', () => \`\${receipt}, and shipped\`);
+  },
+});
+`;
+
+const APP = `import { defineApp } from 'threadkeeper';
+
+// Import this anywhere. It runs the pipelines of .threadkeeperrc.json.
+// A server calls app.start() at boot, so that timers fire before the first request.
+export const app = defineApp();
+`;
+
+/** Always JavaScript: most TypeScript projects refuse imports that end in `.mts`. */
+const demo = (extension: string) => `import { app } from './jobs.${extension}';
+import { guests } from './plugins/greeter.${extension}';
+import { orders } from './plugins/order.${extension}';
+
+console.log(await app.request(guests, { type: 'arrived', partitionkey: 'ada', data: { name: 'Ada' } }));
+console.log(await app.request(orders, { type: 'placed', partitionkey: crypto.randomUUID(), data: { cents: 500 } }));
+await app.stop();
+`;
+
+const DEMO_FILE = 'try-jobs.mjs';
 
 /** @returns the exit code: 1 if a file already exists or cannot be written */
 export function runInit(directory: string): ExitCode {
   const root = resolve(directory);
   // .mjs is a module in every project. Node.js runs TypeScript from 22.18 on, and before that with tsx.
   const isTyped = existsSync(join(root, 'tsconfig.json')) && (stripsTypes() || isInstalledIn(root, 'tsx'));
-  const plugin = `plugins/greeter.${isTyped ? 'mts' : 'mjs'}`;
+  const extension = isTyped ? 'mts' : 'mjs';
+  const start = `${isTyped && !stripsTypes() ? 'npx tsx' : 'node'} ${DEMO_FILE}`;
+  // Many projects have a folder of this name, which git must not ignore.
+  const data = existsSync(join(root, 'data')) ? 'threadkeeper-data' : 'data';
+  const manifest = { name: 'my-app', private: true, type: 'module', scripts: { start } };
   const files: readonly (readonly [path: string, content: string])[] = [
-    ['.threadkeeperrc.json', json(configuration(plugin))],
-    [plugin, PLUGIN],
-    ...(existsSync(join(root, 'package.json')) ? [] : ([['package.json', json(MANIFEST)]] as const)),
+    ['.threadkeeperrc.json', json(configuration(extension, data))],
+    [`plugins/greeter.${extension}`, HANDLER],
+    [`plugins/order.${extension}`, WORKFLOW],
+    [`jobs.${extension}`, APP],
+    [DEMO_FILE, demo(extension)],
+    ...(existsSync(join(root, 'package.json')) ? [] : ([['package.json', json(manifest)]] as const)),
   ];
   const existing = files.filter(([path]) => existsSync(join(root, path))).map(([path]) => path);
   if (existing.length > 0) {
@@ -84,6 +123,7 @@ export function runInit(directory: string): ExitCode {
       mkdirSync(dirname(join(root, path)), { recursive: true });
       writeFileSync(join(root, path), content, { flag: 'wx' });
     }
+    ignoreFolder(join(root, '.gitignore'), data);
   } catch (error) {
     console.error(`threadkeeper: ${messageOf(error)}`);
     return ExitCode.failure;
@@ -92,15 +132,24 @@ export function runInit(directory: string): ExitCode {
   console.log(
     [
       ...files.map(([path]) => `wrote ${join(place, path)}`),
+      `${join(place, '.gitignore')} has the data directory`,
       '',
       'Next:',
       ...(place === '' ? [] : [`  cd ${place}`]),
       ...(isInstalledIn(root, 'threadkeeper') ? [] : [`  npm install ${packageFrom(root)}`]),
-      '  npx threadkeeper start',
-      '  npx threadkeeper cli get /greetings',
+      `  ${start}`,
     ].join('\n'),
   );
   return ExitCode.ok;
+}
+
+/** An existing file keeps its lines and their endings. */
+function ignoreFolder(path: string, folder: string): void {
+  if (!existsSync(path)) writeFileSync(path, 'node_modules/\n');
+  const text = readFileSync(path, 'utf8');
+  if (text.split('\n').some((line) => line.trim().replace(/^\/|\/$/g, '') === folder)) return;
+  const end = text.includes('\r\n') ? '\r\n' : '\n';
+  appendFileSync(path, `${text === '' || text.endsWith('\n') ? '' : end}/${folder}/${end}`);
 }
 
 function isInstalledIn(root: string, name: string): boolean {

@@ -147,7 +147,7 @@ function declareChecks(program: Command, run: RunCommand): void {
 
   program
     .command('init')
-    .description('create a starter configuration and handler plugin')
+    .description('create a starter app with a handler and a workflow')
     .argument('[DIR]', 'target directory', '.')
     .action(run(async () => (await import('./init.ts')).runInit));
 }

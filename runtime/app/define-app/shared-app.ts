@@ -83,6 +83,7 @@ class SharedApp implements AppHost {
   #stopping: Promise<boolean> | null = null;
   /** The evaluations up to this number don't start a stopped app by a call. */
   #lastStopped = 0;
+  #stops = 0;
 
   constructor(definition: Definition) {
     this.#latest = definition;
@@ -112,14 +113,16 @@ class SharedApp implements AppHost {
   }
 
   async start(definition: Definition): Promise<RemoteRuntime> {
-    const stopping = this.#stopping;
+    const [stopping, stops] = [this.#stopping, this.#stops];
     if (stopping !== null) await stopping.catch(() => {}); // its caller has the error
-    if (this.#stopping === stopping) [this.#stopping, this.#lastStopped] = [null, 0];
+    // A stop that came meanwhile wins.
+    if (this.#stops === stops) [this.#stopping, this.#lastStopped] = [null, 0];
     return await this.runtimeFor(definition);
   }
 
   stop(): Promise<boolean> {
     this.#lastStopped = Math.max(this.#lastStopped, apps().evaluations);
+    this.#stops += 1;
     this.#stopping ??= this.#stop();
     return this.#stopping;
   }
@@ -246,5 +249,5 @@ function outlineOf({ loaded }: LoadedApp): string {
 }
 
 function isBusy({ owned }: JoinedRuntime): boolean {
-  return owned?.pipelines.status().pipelines.some(({ running }) => running > 0) === true;
+  return owned?.pipelines.status().pipelines.some(({ running, tasks }) => running + (tasks?.running ?? 0) > 0) === true;
 }

@@ -24,7 +24,7 @@ import { listPages } from '../../events/shared/list-pages.ts';
 import type { RuntimeStatus } from '../runtime-status.ts';
 import type { FeedName, ItemOf, OperationName, ParamsOf, ResultOf } from './table.ts';
 
-/** What the results of `start`, `connectRuntime`, `joinRuntime` and `testTopology` share. Code that takes this type works with each. */
+/** What the results of `defineApp`, `start`, `connectRuntime`, `joinRuntime` and `testTopology` share. Code that takes this type works with each. */
 export interface RuntimeOperations extends Pick<Operations, keyof Operations> {}
 
 export abstract class Operations {

@@ -71,7 +71,9 @@ async function lint(
   const log = { info: (text: string) => console.error(text), warn: (text: string) => console.error(text) };
   const seams = { clock: systemClock, random: Math.random, log };
   const written = withPlaceholders(config, loaded.placeholders);
-  const pipelines = await lintPipelines({ config, written, problems, origin, directory, seams });
+  const linted = await lintPipelines({ config, written, problems, origin, directory, seams });
+  // An app feeds its topics itself.
+  const pipelines = linted.filter(({ code }) => code !== 'unfed-topic' || loaded.adjust === undefined);
   // With errors, some pipelines could only seem to be missing.
   const isComparable = problems.length === 0 && (file === null || kindOfFile(file) !== 'zoo.cfg');
   const stored = isComparable ? await storedFindings(loaded, flags) : [];
